@@ -1,9 +1,9 @@
-//! The admin listener: probes, metrics, the test controls and the page, over HTTP with one request for each connection.
+//! The admin listener: serves probes, metrics, the test controls and the web UI, with one request per connection.
 //!
-//! Connections run on the control runtime, so no disk holds up a probe. Controls and the page's questions run on the
-//! data runtime, to their end also if their connection is gone.
+//! Connections run on the control runtime, so no disk holds up a probe. Controls and the UI's queries run on the data
+//! runtime, and finish even if their connection is gone.
 //!
-//! Invariant: connections, their bytes and their time are bounded. Without `--test-controls` no request changes anything.
+//! Invariant: connections, their bytes and their time are bounded. Without `--test-controls` nothing can be changed.
 
 use super::guard::{Hosts, Refused};
 use super::login::{self, Endpoint};
@@ -25,27 +25,26 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
-/// Names the address where the command line does not.
+/// Gives the address if the command line does not.
 pub const VARIABLE: &str = "OTTLA_ADMIN_LISTENER";
-/// Where the controls and the page are if no address is named.
+/// The port of the controls and the UI if no address is given.
 pub const DEFAULT_PORT: &str = "9404";
 
 const LOGGER: &str = "kafka.server.KafkaRaftServer";
 const CONNECTIONS_MAX: usize = 64;
 const HEAD_BYTES_MAX: usize = 16 << 10;
-/// For a request to come and its response to be taken. The work of a control does not count.
+/// Bounds reading a request and writing its response. The time that a control runs does not count.
 const CONNECTION_TIME_MAX: Duration = Duration::from_secs(30);
-/// After a connection could not be accepted.
-const PAUSE: Duration = Duration::from_millis(100);
-/// Questions of the page that are worked on, or whose answers are in memory, at once.
-const QUESTIONS_MAX: usize = 8;
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+/// The most queries of the UI that run, or whose answers are in memory, at once.
+const QUERIES_MAX: usize = 8;
 
 /// Binds `PORT` on loopback, or `HOST:PORT`. The error is a sentence.
 pub fn bind(address: &str) -> Result<Bound, String> {
     http::bind(address, "the admin listener", &format!("--admin-listener, {VARIABLE}"))
 }
 
-/// Begins to answer, on the runtime that is entered. `peers` are the admin listeners of a development cluster.
+/// Starts serving on the current runtime. `peers` are the admin listeners of a development cluster.
 pub fn open(
     Bound { listener, hosts, url }: Bound,
     node: &Arc<Node>,
@@ -55,19 +54,20 @@ pub fn open(
 ) -> io::Result<()> {
     let address = listener.local_addr()?;
     tracing::info!(target: LOGGER, "Admin listener on http://{address}");
-    let control = node.controls.as_ref().map(|_| Arc::new(controls::Control::new(node, peers)));
+    let controls = node.controls.as_ref().map(|_| Arc::new(controls::TestControls::new(node, peers)));
     let ui = node.request_log.as_ref().map(|_| ui::Ui::start(node, &data));
     let who = |endpoint| login::who_gets_in(node, address, endpoint);
-    if control.is_some() {
+    if controls.is_some() {
         let who = who(Endpoint::Controls);
         tracing::warn!(target: LOGGER, "The test controls are on, at {url}/control/. They fail requests and delete all data, for {who}. Never use them in production");
     }
     if ui.is_some() {
         tracing::info!(target: LOGGER, "The page is at {url}/, for {}", who(Endpoint::Page));
     }
-    let metrics = Arc::new(metrics::Sources::new(node, data.clone(), commit));
-    let (logins, questions) = (login::Logins::default(), Arc::new(Semaphore::new(QUESTIONS_MAX)));
-    let admin = Admin { node: Arc::clone(node), hosts, data, metrics, control, ui, logins, questions };
+    let metrics = Arc::new(metrics::Exporter::new(node, data.clone(), commit));
+    let logins = login::Logins::default();
+    let queries = Arc::new(Semaphore::new(QUERIES_MAX));
+    let admin = Admin { node: Arc::clone(node), hosts, data, metrics, controls, ui, logins, queries };
     tokio::spawn(accept(TcpListener::from_std(listener)?, Arc::new(admin)));
     Ok(())
 }
@@ -77,36 +77,35 @@ struct Admin {
     node: Arc<Node>,
     hosts: Hosts,
     data: Handle,
-    metrics: Arc<metrics::Sources>,
-    control: Option<Arc<controls::Control>>,
+    metrics: Arc<metrics::Exporter>,
+    controls: Option<Arc<controls::TestControls>>,
     ui: Option<Arc<ui::Ui>>,
     logins: login::Logins,
-    questions: Arc<Semaphore>,
+    queries: Arc<Semaphore>,
 }
 
 #[derive(Debug)]
 struct Connection {
     local: SocketAddr,
     peer: SocketAddr,
-    /// A control is under way.
-    is_working: AtomicBool,
+    runs_control: AtomicBool,
 }
 
 async fn accept(listener: TcpListener, admin: Arc<Admin>) {
     let mut open: Vec<(Arc<Connection>, JoinHandle<()>)> = Vec::new();
     loop {
         let Ok((stream, peer)) = listener.accept().await else {
-            time::sleep(PAUSE).await;
+            time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
         let Ok(local) = stream.set_nodelay(true).and_then(|()| stream.local_addr()) else { continue };
         open.retain(|(_, task)| !task.is_finished());
         if open.len() == CONNECTIONS_MAX {
             // Silent peers must not make a probe fail: the node would be restarted for it.
-            let oldest = open.iter().position(|(connection, _)| !connection.is_working.load(Ordering::Relaxed));
+            let oldest = open.iter().position(|(connection, _)| !connection.runs_control.load(Ordering::Relaxed));
             open.remove(oldest.unwrap_or(0)).1.abort();
         }
-        let connection = Arc::new(Connection { local, peer, is_working: AtomicBool::new(false) });
+        let connection = Arc::new(Connection { local, peer, runs_control: AtomicBool::new(false) });
         open.push((Arc::clone(&connection), tokio::spawn(serve(stream, connection, Arc::clone(&admin)))));
     }
 }
@@ -119,7 +118,7 @@ async fn serve(stream: TcpStream, connection: Arc<Connection>, admin: Arc<Admin>
     builder.max_buf_size(HEAD_BYTES_MAX);
     let mut served = pin!(builder.serve_connection(TokioIo::new(stream), service));
     while time::timeout(CONNECTION_TIME_MAX, &mut served).await.is_err()
-        && connection.is_working.load(Ordering::Relaxed)
+        && connection.runs_control.load(Ordering::Relaxed)
     {}
 }
 
@@ -133,9 +132,9 @@ impl Admin {
             }
             Err(refused) => return refused.refusal.response(),
         };
-        let (path, node) = (request.uri().path(), &self.node);
+        let path = request.uri().path();
         let file = self.ui.as_ref().and_then(|_| ui::file(path));
-        let is_call = self.control.is_some() && (path == "/control" || path.starts_with("/control/"))
+        let is_call = self.controls.is_some() && (path == "/control" || path.starts_with("/control/"))
             || self.ui.is_some() && path.starts_with("/api/");
         if is_call {
             return self.call(request, connection).await.unwrap_or_else(Refusal::response);
@@ -145,7 +144,7 @@ impl Admin {
                 http::text(StatusCode::METHOD_NOT_ALLOWED, "allowed are GET and HEAD\n")
             }
             _ if probes::PATHS.contains(&path) => {
-                let (status, text) = probes::answer(node, path);
+                let (status, text) = probes::answer(&self.node, path);
                 http::text(status, text)
             }
             "/metrics" => match Arc::clone(&self.metrics).scrape().await {
@@ -163,7 +162,7 @@ impl Admin {
         }
     }
 
-    /// A control, or a question of the page.
+    /// Handles a control, or a query of the UI.
     async fn call(&self, request: Request<Incoming>, connection: &Connection) -> Answer<Response> {
         let node = &self.node;
         if !node.config.roles.broker {
@@ -172,25 +171,26 @@ impl Admin {
             return Err(Refusal::unavailable("the node starts"));
         }
         let (head, body) = request.into_parts();
-        let endpoint = if head.uri.path().starts_with("/control") { Endpoint::Controls } else { Endpoint::Page };
+        let path = head.uri.path().to_owned();
+        let endpoint = if path.starts_with("/control") { Endpoint::Controls } else { Endpoint::Page };
         let user = self.logins.user(node, &head.headers, connection.peer, endpoint).await?;
-        let (method, path, body) = (head.method, head.uri.path().to_owned(), http::read_json(body).await?);
-        let stops = |_| Refusal::unavailable("the node stops");
-        if let Some(control) = self.control.clone().filter(|_| endpoint == Endpoint::Controls) {
-            let admitted = control.admit(&user)?;
-            connection.is_working.store(true, Ordering::Relaxed);
+        let body = http::read_json(body).await?;
+        let stops = |_| Refusal::stopping();
+        if let Some(controls) = self.controls.clone().filter(|_| endpoint == Endpoint::Controls) {
+            let permit = controls.admit(&user)?;
+            connection.runs_control.store(true, Ordering::Relaxed);
             let working = async move {
-                let _admitted = admitted;
-                control.carry_out(&user, &method, &path, body).await
+                let _permit = permit;
+                controls.handle(&user, &head.method, &path, body).await
             };
             let done = self.data.spawn(working).await;
-            connection.is_working.store(false, Ordering::Relaxed);
+            connection.runs_control.store(false, Ordering::Relaxed);
             return Ok(http::json(StatusCode::OK, format!("{}\n", done.map_err(stops)??).into()));
         }
-        let (Some(ui), Method::POST) = (self.ui.clone(), method) else { return Err(Refusal::method("POST")) };
-        // Small answers take no slot, so the page keeps its frame while others do not take their records.
+        let (Some(ui), Method::POST) = (self.ui.clone(), head.method) else { return Err(Refusal::method("POST")) };
+        // Small answers need no permit, so the UI keeps its frame while other clients are slow to read records.
         let is_small = ["/api/node", "/api/brokers"].contains(&path.as_str());
-        let slot = if is_small { None } else { Arc::clone(&self.questions).acquire_owned().await.ok() };
+        let slot = if is_small { None } else { Arc::clone(&self.queries).acquire_owned().await.ok() };
         let answering = async move {
             let answer = ui.answer(&user, path.trim_start_matches("/api/"), body).await?;
             Ok(http::json(StatusCode::OK, http::with_slot(answer.to_string(), slot)))

@@ -1,4 +1,4 @@
-//! The socket of a port for HTTP.
+//! Binds the socket of an HTTP port.
 
 use super::guard::Hosts;
 use std::io;
@@ -8,9 +8,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 #[derive(Debug)]
 pub struct Bound {
     pub listener: std::net::TcpListener,
-    /// The names under which a browser may open it.
+    /// The names under which a browser may open the port.
     pub hosts: Hosts,
-    /// By which this machine reaches it.
+    /// The URL by which this machine reaches the port.
     pub url: String,
 }
 
@@ -31,7 +31,7 @@ pub fn bind(address: &str, what: &str, set_by: &str) -> Result<Bound, String> {
     bound().map_err(|error| format!("{what} cannot bind to {host}:{port}: {error}"))
 }
 
-/// Loopback in place of "every address".
+/// Replaces the wildcard address with loopback.
 fn reachable(bound: SocketAddr) -> SocketAddr {
     match bound.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => (Ipv4Addr::LOCALHOST, bound.port()).into(),

@@ -1,5 +1,4 @@
-//! This node's replicas that have lost offsets, for probes, metrics and the page. It reads the views of replicas, and
-//! waits for no partition.
+//! Lists this node's replicas that have lost offsets, from their published views and without waiting for a partition.
 
 use crate::node::Node;
 use ottla_storage::log::LostOffsets;
@@ -10,13 +9,14 @@ pub struct DamagedReplica {
     pub topic: Arc<str>,
     pub index: i32,
     pub lost: LostOffsets,
-    /// The leader from which it fetches them. `None` if it leads itself, if nobody leads, or if the leader lacks them too.
+    /// The leader to repair from. `None` if this replica leads, nobody leads, or the leader lacks the offsets too.
     pub peer: Option<i32>,
 }
 
-/// Sorted by topic and partition.
+/// Returns the replicas sorted by topic and partition.
 pub fn damaged_replicas(node: &Node) -> Vec<DamagedReplica> {
-    let (image, mut damaged) = (node.metadata.image_full(), Vec::new());
+    let image = node.metadata.image_full();
+    let mut damaged = Vec::new();
     for replica in node.replicas.all() {
         let view = replica.view();
         if view.log.lost.is_empty() {

@@ -1,12 +1,12 @@
-//! The fields of a call's body. What is wrong is refused with its name, its value and what is allowed.
+//! Reads the fields of a JSON body. A refusal names the field, its value and what is allowed.
 
 use crate::http::{Answer, Refusal};
 use serde_json::{Map, Value};
 use std::ops::RangeInclusive;
 
-/// Of a value that a refusal repeats.
+/// How much of a value a refusal repeats.
 const SHOWN_CHARS_MAX: usize = 100;
-/// As the protocol's strings.
+/// The limit of strings in Kafka's protocol.
 const NAME_BYTES_MAX: usize = i16::MAX as usize;
 
 /// A field that is `null` counts as left out.
@@ -14,8 +14,8 @@ const NAME_BYTES_MAX: usize = i16::MAX as usize;
 pub struct Fields(Map<String, Value>);
 
 impl Fields {
-    pub fn of(body: Value, allowed: &[&str]) -> Answer<Fields> {
-        let Value::Object(mut fields) = body else { return Err(wrong("the body", &body, "a JSON object")) };
+    pub fn parse(body: Value, allowed: &[&str]) -> Answer<Fields> {
+        let Value::Object(mut fields) = body else { return Err(invalid("the body", &body, "a JSON object")) };
         if let Some(name) = fields.keys().find(|name| !allowed.contains(&name.as_str())) {
             return Err(unknown("field", name, allowed));
         }
@@ -31,11 +31,16 @@ impl Fields {
         Value::Object(self.0.clone())
     }
 
-    fn read<'a, T>(&'a self, name: &str, read: impl Fn(&'a Value) -> Option<T>, allowed: &str) -> Answer<Option<T>> {
-        self.get(name).map(|value| read(value).ok_or_else(|| wrong(name, value, allowed))).transpose()
+    pub fn read<'a, T>(
+        &'a self,
+        name: &str,
+        read: impl Fn(&'a Value) -> Option<T>,
+        allowed: &str,
+    ) -> Answer<Option<T>> {
+        self.get(name).map(|value| read(value).ok_or_else(|| invalid(name, value, allowed))).transpose()
     }
 
-    /// Of any length.
+    /// Reads a string of any length.
     pub fn text(&self, name: &str) -> Answer<Option<&str>> {
         self.read(name, Value::as_str, "a string")
     }
@@ -45,7 +50,7 @@ impl Fields {
         self.read(name, |value| value.as_str().filter(|text| text.len() <= NAME_BYTES_MAX), &allowed)
     }
 
-    pub fn needed_name(&self, name: &str) -> Answer<&str> {
+    pub fn required_name(&self, name: &str) -> Answer<&str> {
         self.name(name)?.ok_or_else(|| left_out(name))
     }
 
@@ -57,13 +62,17 @@ impl Fields {
         self.read(name, |value| whole(value).filter(|number| range.contains(number)), &allowed)
     }
 
-    pub fn needed_number(&self, name: &str, range: RangeInclusive<i64>) -> Answer<i64> {
+    pub fn required_number(&self, name: &str, range: RangeInclusive<i64>) -> Answer<i64> {
         self.number(name, range)?.ok_or_else(|| left_out(name))
     }
 
-    /// Of a partition or a node.
+    /// Reads a partition index or an id.
     pub fn index(&self, name: &str) -> Answer<Option<i32>> {
         Ok(self.number(name, 0..=i32::MAX.into())?.map(|number| number as i32))
+    }
+
+    pub fn required_index(&self, name: &str) -> Answer<i32> {
+        self.index(name)?.ok_or_else(|| left_out(name))
     }
 
     pub fn flag(&self, name: &str) -> Answer<bool> {
@@ -71,15 +80,15 @@ impl Fields {
     }
 }
 
-pub fn left_out(name: &str) -> Refusal {
+fn left_out(name: &str) -> Refusal {
     Refusal::bad(format!("the field {name} is needed"))
 }
 
-pub fn wrong(name: &str, value: &Value, allowed: &str) -> Refusal {
+pub fn invalid(name: &str, value: &Value, allowed: &str) -> Refusal {
     Refusal::bad(format!("{name} is {}: allowed is {allowed}", shown(value)))
 }
 
-/// For a name that is none of `allowed`.
+/// Refuses a name that is not among `allowed`, and suggests the nearest one.
 pub fn unknown(kind: &str, name: &str, allowed: &[&str]) -> Refusal {
     let typed: String = name.to_lowercase().chars().take(SHOWN_CHARS_MAX).collect();
     let by_distance = allowed.iter().map(|known| (strsim::levenshtein(&typed, &known.to_lowercase()), known));
@@ -89,8 +98,8 @@ pub fn unknown(kind: &str, name: &str, allowed: &[&str]) -> Refusal {
     Refusal::bad(format!("the {kind} {} is not known{hint}; allowed are {allowed}", shown(&name.into())))
 }
 
-/// As JSON, and not too long.
-pub fn shown(value: &Value) -> String {
+/// Prints a value as JSON, cut to [`SHOWN_CHARS_MAX`].
+fn shown(value: &Value) -> String {
     let text = value.to_string();
     match text.char_indices().nth(SHOWN_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),

@@ -76,9 +76,9 @@ impl Hosts {
     fn check(&self, headers: &HeaderMap, local: IpAddr, is_for_programs: bool) -> Result<(), Refusal> {
         let is_loopback = local.to_canonical().is_loopback();
         let must_be_own = match is_loopback {
-            true => is_of_browser(headers) || !is_for_programs,
+            true => is_browser(headers) || !is_for_programs,
             // Over `https`, also through a proxy, the browser has checked the name against a certificate.
-            false => is_of_browser(headers) && !headers.contains_key(FETCH_SITE),
+            false => is_browser(headers) && !headers.contains_key(FETCH_SITE),
         };
         let is_allowed = |name: String| self.is_own(&name) || !is_loopback && is_private(&name);
         let mut hosts = headers.get_all(HOST).iter().map(text);
@@ -100,7 +100,7 @@ impl Hosts {
 }
 
 /// A browser adds `Accept-Language` to every request. A script can change its value, but not remove it.
-fn is_of_browser(headers: &HeaderMap) -> bool {
+fn is_browser(headers: &HeaderMap) -> bool {
     // Node's `fetch` sends a language too. It also sends a mode without a site, which no page can arrange.
     let has_language = headers.contains_key(ACCEPT_LANGUAGE) && !headers.contains_key(FETCH_MODE);
     has_language || headers.contains_key(ORIGIN) || headers.contains_key(FETCH_SITE)

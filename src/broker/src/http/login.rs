@@ -1,7 +1,7 @@
-//! Who calls the controls, the page or the schema registry, and what they may do.
+//! Authenticates and authorizes the callers of the controls, the web UI and the schema registry.
 //!
-//! Invariant: where Kafka's protocol asks anything of a client (a login, a certificate, a right), so do they.
-//! Each call brings its password, so one that is changed or removed counts at once.
+//! Invariant: where Kafka's protocol asks anything of a client (a login, a certificate, a permission), so does
+//! HTTP. Every call carries its credentials, so a changed or removed password takes effect at once.
 
 use super::{Answer, Refusal};
 use crate::node::Node;
@@ -18,9 +18,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// Passwords that are checked at once. Each takes a thread for milliseconds.
+/// The most passwords that are checked at once. Each check takes a thread for milliseconds.
 const CHECKS_MAX: usize = 2;
-/// In the authorizer's log: no API of Kafka's.
+/// Stands for the API key in the authorizer's log.
 const NO_API: i16 = -1;
 
 #[derive(Debug)]
@@ -36,7 +36,7 @@ impl Default for Logins {
 pub struct User {
     node: Arc<Node>,
     caller: Caller,
-    /// For the other nodes of a development cluster.
+    /// The header that the user logged in with, which controls pass on to the other nodes of a development cluster.
     pub authorization: Option<HeaderValue>,
 }
 
@@ -46,12 +46,12 @@ impl User {
         User { node: Arc::clone(node), caller, authorization }
     }
 
-    /// `None` without a login.
+    /// Returns `None` without a login.
     pub fn name(&self) -> Option<&str> {
         self.authorization.as_ref().map(|_| self.caller.principal.name())
     }
 
-    /// For what is left out otherwise.
+    /// Checks a permission without logging a denial, for filtering lists.
     pub fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.is_allowed(operation, resource, Audit::Quiet)
     }
@@ -60,7 +60,8 @@ impl User {
         if self.is_allowed(operation, resource, Audit::Refusal) {
             return Ok(());
         }
-        let ((kind, name), user) = (resource.parts(), &self.caller.principal);
+        let (kind, name) = resource.parts();
+        let user = &self.caller.principal;
         Err(Refusal::forbidden(format!("{user} lacks the permission {operation} on {kind:?} {name:?}")))
     }
 
@@ -70,17 +71,12 @@ impl User {
     }
 }
 
-/// Whether every listener of the broker takes anybody, as ANONYMOUS.
-fn are_open(guards: &[Option<Arc<Guard>>]) -> bool {
-    guards.iter().all(|guard| guard.as_deref().is_some_and(Guard::is_open))
-}
-
-/// What a call is for.
+/// The part of the admin listener that a call is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Endpoint {
-    /// Where every client is ANONYMOUS, so is its caller.
+    /// Needs no login where every Kafka client is ANONYMOUS.
     Controls,
-    /// With an authorizer it always needs a login.
+    /// The web UI, which always needs a login on a node with an authorizer.
     Page,
 }
 
@@ -88,10 +84,11 @@ pub enum Endpoint {
 pub use Endpoint as Door;
 
 fn needs_login(node: &Node, guards: &[Option<Arc<Guard>>], endpoint: Endpoint) -> bool {
-    !are_open(guards) || endpoint == Endpoint::Page && node.security.authorization.is_some()
+    let admits_anonymous = guards.iter().all(|guard| guard.as_deref().is_some_and(Guard::is_open));
+    !admits_anonymous || endpoint == Endpoint::Page && node.security.authorization.is_some()
 }
 
-/// Those at which a password is all that a client needs.
+/// Keeps the listeners at which a password is all that a client needs.
 fn with_passwords(guards: Vec<Option<Arc<Guard>>>) -> Vec<Arc<Guard>> {
     let has_passwords = |guard: &Arc<Guard>| guard.sasl.as_ref().is_some_and(|sasl| sasl.has_passwords());
     guards.into_iter().flatten().filter(|guard| has_passwords(guard) && !guard.requires_certificates()).collect()
@@ -100,7 +97,7 @@ fn with_passwords(guards: Vec<Option<Arc<Guard>>>) -> Vec<Arc<Guard>> {
 const NO_PASSWORDS: &str =
     "this node needs a login, and none of its listeners has PLAIN or SCRAM without a client certificate";
 
-/// For the log of the start.
+/// Describes who has access, for the log at start-up.
 pub fn who_gets_in(node: &Node, address: SocketAddr, endpoint: Endpoint) -> String {
     let guards = Vec::from_iter(node.security.of_broker(&node.config).into_values());
     match (needs_login(node, &guards, endpoint), address.ip().is_loopback()) {
@@ -113,7 +110,7 @@ pub fn who_gets_in(node: &Node, address: SocketAddr, endpoint: Endpoint) -> Stri
 }
 
 impl Logins {
-    /// At the admin listener, which takes the passwords of all listeners.
+    /// Authenticates a call at the admin listener, which takes the passwords of all listeners.
     pub async fn user(
         &self,
         node: &Arc<Node>,
@@ -134,7 +131,7 @@ impl Logins {
         self.check(node, guards, given.ok_or_else(needed)?, peer).await
     }
 
-    /// At a port that has the TLS of `guard`. `certified` is the user of the connection's certificate.
+    /// Authenticates a call at a port with the TLS and logins of `guard`. `certified` is the client certificate's user.
     pub async fn user_at(
         &self,
         node: &Arc<Node>,
@@ -143,59 +140,54 @@ impl Logins {
         peer: SocketAddr,
         certified: Option<String>,
     ) -> Answer<User> {
-        // A connection may be older than this demand.
+        // The connection may date from before the listener required certificates.
         if guard.requires_certificates() && certified.is_none() {
             return Err(unauthorized("this node needs a client certificate"));
         }
         let Some(sasl) = &guard.sasl else {
-            return Ok(User::new(
-                node,
-                certified.map_or_else(Principal::anonymous, |name| Principal::user(&name)),
-                peer,
-                None,
-            ));
+            let principal = certified.map_or_else(Principal::anonymous, |name| Principal::user(&name));
+            return Ok(User::new(node, principal, peer, None));
         };
-        let given = headers
-            .get(AUTHORIZATION)
-            .and_then(|header| basic(header).or_else(|| bearer(header)).map(|given| (header, given)));
-        let mechanisms = Vec::from_iter(sasl.mechanisms()).join(", ");
-        let needed = || {
-            unauthorized(&format!(
-                "this node needs a login of {mechanisms}: a password by HTTP Basic, or a Bearer token"
-            ))
+        let header = headers.get(AUTHORIZATION);
+        let Some(given) = header.zip(header.and_then(|header| basic(header).or_else(|| bearer(header)))) else {
+            let mechanisms = Vec::from_iter(sasl.mechanisms()).join(", ");
+            let why = format!("this node needs a login of {mechanisms}: a password by HTTP Basic, or a Bearer token");
+            return Err(unauthorized(&why));
         };
-        self.check(node, vec![Arc::clone(&guard)], given.ok_or_else(needed)?, peer).await
+        self.check(node, vec![Arc::clone(&guard)], given, peer).await
     }
 
     async fn check(
         &self,
         node: &Arc<Node>,
         guards: Vec<Arc<Guard>>,
-        (header, given): (&HeaderValue, Given),
+        (header, given): (&HeaderValue, Credentials),
         peer: SocketAddr,
     ) -> Answer<User> {
         let delay = guards.iter().map(|guard| guard.failure_delay).max().unwrap_or_default();
-        let (who, said) = match &given {
-            Given::Password(name, _) => {
+        let (who, reason) = match &given {
+            Credentials::Password(name, _) => {
                 (format!("user {}", OneLine(&shortened(name))), "the user name or the password is wrong")
             }
-            Given::Token(_) => ("a token".to_owned(), "the token is not valid"),
+            Credentials::Token(_) => ("a token".to_owned(), "the token is not valid"),
         };
-        let (turn, asker) = (Arc::clone(&self.0).acquire_owned().await, Arc::clone(node));
+        let permit = Arc::clone(&self.0).acquire_owned().await;
+        let shared = Arc::clone(node);
         let checking = tokio::task::spawn_blocking(move || {
-            let (_turn, wall_ms) = (turn, asker.clock.now().wall_ms);
+            let _permit = permit;
+            let wall_ms = shared.clock.now().wall_ms;
             guards.iter().flat_map(|guard| &guard.sasl).find_map(|sasl| match &given {
-                Given::Password(name, password) => {
-                    sasl.has_password(name, password, &asker.security.accounts.at(wall_ms)).then(|| name.clone())
+                Credentials::Password(name, password) => {
+                    sasl.has_password(name, password, &shared.security.accounts.at(wall_ms)).then(|| name.clone())
                 }
-                Given::Token(token) => sasl.user_of_token(token, wall_ms),
+                Credentials::Token(token) => sasl.user_of_token(token, wall_ms),
             })
         });
         let Ok(Some(name)) = checking.await else {
             tracing::info!("Failed authentication with /{} over HTTP ({who})", peer.ip().to_canonical());
-            // It slows down whoever guesses.
+            // The delay slows down guessing.
             time::sleep(delay).await;
-            return Err(unauthorized(said));
+            return Err(unauthorized(reason));
         };
         let mut header = header.clone();
         header.set_sensitive(true);
@@ -207,22 +199,21 @@ fn unauthorized(text: &str) -> Refusal {
     Refusal::new(StatusCode::UNAUTHORIZED, text)
 }
 
-/// What a request logs in with.
-enum Given {
+enum Credentials {
     Password(String, String),
     Token(String),
 }
 
-/// RFC 6750.
-fn bearer(header: &HeaderValue) -> Option<Given> {
+/// Parses a bearer token (RFC 6750).
+fn bearer(header: &HeaderValue) -> Option<Credentials> {
     let (scheme, token) = header.to_str().ok()?.split_once(' ')?;
-    scheme.eq_ignore_ascii_case("bearer").then(|| Given::Token(token.trim().to_owned()))
+    scheme.eq_ignore_ascii_case("bearer").then(|| Credentials::Token(token.trim().to_owned()))
 }
 
-/// RFC 7617.
-fn basic(header: &HeaderValue) -> Option<Given> {
+/// Parses Basic credentials (RFC 7617).
+fn basic(header: &HeaderValue) -> Option<Credentials> {
     let (scheme, encoded) = header.to_str().ok()?.split_once(' ')?;
     let decoded = STANDARD.decode(encoded.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
     let (name, password) = std::str::from_utf8(&decoded).ok()?.split_once(':')?;
-    Some(Given::Password(name.to_owned(), password.to_owned()))
+    Some(Credentials::Password(name.to_owned(), password.to_owned()))
 }

@@ -17,7 +17,7 @@ const POLICY: &str =
 pub type Response = hyper::Response<Full<Bytes>>;
 pub type Answer<T = Value> = Result<T, Refusal>;
 
-/// Why a call is not carried out.
+/// An HTTP error: its status, and a sentence for the caller.
 #[derive(Debug)]
 pub struct Refusal {
     pub status: StatusCode,
@@ -53,19 +53,23 @@ impl Refusal {
         Refusal::new(StatusCode::SERVICE_UNAVAILABLE, text)
     }
 
+    pub(super) fn stopping() -> Refusal {
+        Refusal::unavailable("the node stops")
+    }
+
     pub fn response(self) -> Response {
         json(self.status, format!("{}\n", json!({ "error": self.text })).into())
     }
 }
 
-fn response(status: StatusCode, body: Bytes, headers: &[(HeaderName, &'static str)]) -> Response {
+pub fn response(status: StatusCode, body: Bytes, headers: &[(HeaderName, &'static str)]) -> Response {
     let mut response = Response::new(Full::new(body));
     *response.status_mut() = status;
     response.headers_mut().extend(headers.iter().map(|(name, value)| (name.clone(), HeaderValue::from_static(value))));
     response
 }
 
-/// For probes and metrics.
+/// Builds the plain-text response of probes and metrics.
 pub fn text(status: StatusCode, body: impl Into<Bytes>) -> Response {
     let kind = (header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8");
     response(status, body.into(), &[kind, (header::ALLOW, "GET, HEAD")])
@@ -85,7 +89,7 @@ pub fn for_browser(status: StatusCode, kind: &'static str, body: Bytes) -> Respo
     response(status, body, &headers)
 }
 
-/// A body that keeps its slot until it is written, or given up.
+/// Ties a permit to a body, so that it is released only when the body is written or dropped.
 pub fn with_slot<B: AsRef<[u8]> + Send + 'static>(body: B, slot: Option<OwnedSemaphorePermit>) -> Bytes {
     struct Owner<B> {
         body: B,
@@ -99,7 +103,7 @@ pub fn with_slot<B: AsRef<[u8]> + Send + 'static>(body: B, slot: Option<OwnedSem
     Bytes::from_owner(Owner { body, _slot: slot })
 }
 
-/// A body of at most `bytes_max`. It is copied as it comes: chunks of one byte would take forty if they were kept.
+/// Reads at most `bytes_max`. Chunks are copied as they come: keeping a chunk of one byte would take forty.
 pub async fn read_body(body: &mut Incoming, bytes_max: usize) -> Answer<Vec<u8>> {
     let mut bytes = Vec::new();
     while body.size_hint().lower().saturating_add(bytes.len() as u64) <= bytes_max as u64 {
@@ -110,7 +114,7 @@ pub async fn read_body(body: &mut Incoming, bytes_max: usize) -> Answer<Vec<u8>>
     Err(Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, format!("a body may have {bytes_max} bytes")))
 }
 
-/// Whatever its type says: `curl -d` calls it a form. An empty body is `{}`.
+/// Reads JSON whatever the content type says, because `curl -d` calls it a form. An empty body counts as `{}`.
 pub async fn read_json(mut body: Incoming) -> Answer {
     let bytes = read_body(&mut body, BODY_BYTES_MAX).await?;
     let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).trim_ascii();

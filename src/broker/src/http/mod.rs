@@ -27,5 +27,8 @@ mod probes;
 pub mod schema_registry;
 mod ui;
 
+use fields::Fields;
+use login::User;
+
 pub use binding::{Bound, bind};
 pub use message::{Answer, Refusal, Response, for_browser, json, read_body, read_json, text, with_slot};

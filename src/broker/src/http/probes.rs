@@ -1,4 +1,4 @@
-//! Why `/ready` and `/in-sync` say no.
+//! The probes `/health`, `/ready` and `/in-sync`. They read only memory, so a hung disk delays no answer.
 
 use super::damage::damaged_replicas;
 use crate::node::Node;
@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 
 pub const PATHS: [&str; 3] = ["/health", "/ready", "/in-sync"];
 
-/// The status and the text for one of [`PATHS`].
+/// Returns the status and the text for one of [`PATHS`].
 pub fn answer(node: &Node, path: &str) -> (StatusCode, String) {
     let (why_not, yes) = match path {
         "/ready" => (why_not_ready(node), "ready"),
@@ -22,7 +22,7 @@ pub fn answer(node: &Node, path: &str) -> (StatusCode, String) {
     }
 }
 
-pub fn why_not_ready(node: &Node) -> Option<String> {
+fn why_not_ready(node: &Node) -> Option<String> {
     let with_cause = |state: &str| match node.controller.why_out_of_reach() {
         Some(cause) => format!("{state}: {cause}"),
         None => state.to_owned(),
@@ -38,15 +38,15 @@ pub fn why_not_ready(node: &Node) -> Option<String> {
     } else if !node.config.roles.broker {
         node.controller.why_out_of_reach().filter(|_| node.controller.leader().id < 0)
     } else {
-        // One that only misses its controllers serves on. If all of them were taken out of service, nobody could connect.
+        // A broker that only lacks its controllers stays ready: if all brokers left the service, nobody could connect.
         let is_fenced = node.metadata.image().broker(node.id).is_none_or(|broker| broker.fenced);
         is_fenced.then(|| with_cause("the broker is fenced"))
     }
 }
 
-/// What a rolling restart waits for before it stops the next node. Not counted are replicas that a reassignment adds, and
-/// those that have no leader to catch up with.
-pub fn why_not_in_sync(node: &Node) -> Option<String> {
+/// A rolling restart waits for this probe before it stops the next node. Replicas that a reassignment adds do not
+/// count, nor do those without a leader to catch up with.
+fn why_not_in_sync(node: &Node) -> Option<String> {
     let image = node.metadata.image();
     let mut behind = image.topics().flat_map(|topic| {
         let behind = topic.partitions.iter().filter(|(_, it)| {
@@ -61,7 +61,7 @@ pub fn why_not_in_sync(node: &Node) -> Option<String> {
     Some(format!("replicas that are not in sync: {}, such as {topic}-{index}", 1 + behind.count()))
 }
 
-/// A damaged replica leaves the ISR only a moment later. Offsets that its leader lacks too do not count: waiting brings none.
+/// A damaged replica leaves the ISR only a moment later. Offsets that its leader lacks too are not worth waiting for.
 fn why_not_repaired(node: &Node) -> Option<String> {
     let mut waiting = damaged_replicas(node).into_iter().filter(|replica| replica.peer.is_some());
     let first = waiting.next()?;

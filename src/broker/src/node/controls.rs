@@ -1,4 +1,4 @@
-//! What a node with `--test-controls` keeps on the way of requests: the faults that are set, and whether clients wait.
+//! The state of `--test-controls` that requests consult: the faults that are set, and whether clients must wait.
 //! `http/controls/` changes it, and `server/tap.rs` acts on it.
 //!
 //! Invariant: a fault hits no more requests than it was set for, however many connections race for it.
@@ -15,34 +15,34 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Controls {
-    /// The oldest first.
+    /// The faults, oldest first.
     pub faults: ArcSwap<Vec<Arc<Fault>>>,
     pub last_fault_id: AtomicU64,
     /// A reset or a move of the clock may have removed the groups and transactional ids of clients that are alive.
     pub has_forgotten_clients: AtomicBool,
-    /// By topic, partition and producer: the epoch and the sequence of a batch that a fault has refused, until it comes again.
+    /// The epoch and sequence of a batch that a fault has refused, by topic, partition and producer, until its retry.
     refused: Mutex<BTreeMap<(String, i32, i64), (i16, i32)>>,
-    /// When the node began to serve.
+    /// The metadata when the node began to serve. A reset restores its settings.
     pub first_image: OnceLock<Arc<MetadataImage>>,
-    /// Until when requests of clients wait.
+    /// Client requests wait until this time.
     held_until: watch::Sender<Option<Instant>>,
 }
 
-/// Of producers that never came back.
+/// Bounds the refused batches of producers that never retry.
 const REFUSED_MAX: usize = 10_000;
 
 impl Controls {
-    /// Whether an idempotent producer's batch overtakes one that a fault has refused. A log takes any sequence from a producer
-    /// that it does not know yet, and would then never take the first batch; a real fault would have hit both.
+    /// Whether an idempotent producer's batch overtakes one that a fault has refused. A log takes any sequence
+    /// from an unknown producer, and would then never take the first batch; a real fault would have hit both.
     pub fn overtakes(&self, topic: &str, index: i32, batch: &BatchHeader, is_refused: bool) -> bool {
         let mut refused = self.refused.lock();
         if refused.is_empty() && !is_refused || !batch.has_producer_id() {
             return false;
         }
-        let (key, own) = ((topic.to_owned(), index, batch.producer_id), (batch.producer_epoch, batch.base_sequence));
+        let key = (topic.to_owned(), index, batch.producer_id);
+        let own = (batch.producer_epoch, batch.base_sequence);
         let overtakes = refused.get(&key).is_some_and(|first| first.0 == own.0 && first.1 < own.1);
         if refused.len() >= REFUSED_MAX {
             refused.clear();
@@ -55,7 +55,7 @@ impl Controls {
         overtakes
     }
 
-    /// Lets clients wait. The limit is for a node that is never told to go on.
+    /// Makes client requests wait, for at most `limit` in case the node is never released.
     pub fn hold(&self, limit: Duration) {
         self.held_until.send_replace(Some(Instant::now() + limit));
     }
@@ -98,22 +98,22 @@ pub struct Subject {
 }
 
 impl Subject {
-    /// Whether `met` has all that this one names.
-    pub fn selects(&self, met: &Subject) -> bool {
-        fn fits<T: PartialEq>(selected: &Option<T>, met: &Option<T>) -> bool {
-            selected.is_none() || selected == met
+    /// Whether `target` has all that this one names.
+    pub fn selects(&self, target: &Subject) -> bool {
+        fn fits<T: PartialEq>(selected: &Option<T>, target: &Option<T>) -> bool {
+            selected.is_none() || selected == target
         }
-        fits(&self.transactional_id, &met.transactional_id)
-            && fits(&self.group, &met.group)
-            && fits(&self.topic, &met.topic)
-            && fits(&self.partition, &met.partition)
+        fits(&self.transactional_id, &target.transactional_id)
+            && fits(&self.group, &target.group)
+            && fits(&self.topic, &target.topic)
+            && fits(&self.partition, &target.partition)
     }
 }
 
 #[derive(Debug)]
 pub struct Fault {
     pub id: u64,
-    /// `None` is every API.
+    /// `None` selects every API.
     pub api_key: Option<i16>,
     pub client_id: Option<String>,
     pub subject: Subject,
@@ -121,7 +121,7 @@ pub struct Fault {
     pub times: Option<u64>,
     pub until: Option<Instant>,
     pub hits: AtomicU64,
-    /// As it was asked for, to be listed.
+    /// The JSON that defined the fault, for listing it.
     pub asked: serde_json::Value,
 }
 

@@ -1,8 +1,10 @@
-//! `/control/faults`: what may be asked for, and the list. `server/tap.rs` lets them hit.
+//! `/control/faults`: parses, lists and removes faults. `server/tap.rs` applies them to requests.
+//!
+//! Each node counts `times` by itself: a shared count would add a call to another node to every request.
 
 use super::nodes::{Nodes, Step};
-use crate::http::fields::{Fields, unknown};
-use crate::http::{Answer, Refusal};
+use crate::http::fields::unknown;
+use crate::http::{Answer, Fields, Refusal};
 use crate::node::controls::{Controls, Effect, Fault, Subject};
 use crate::security::authorization::OneLine;
 use crate::server::registry::APIS;
@@ -15,7 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Each request looks at all of them. Those that are used up make room.
+/// Bounds the list that every request searches. Expired faults make room for new ones.
 const FAULTS_MAX: usize = 1000;
 const DELAY_MS_MAX: i64 = 3_600_000;
 const PERIOD_MS_MAX: i64 = 365 * 24 * 3_600_000;
@@ -27,7 +29,7 @@ const GROUP: &str = "group";
 const TRANSACTION: &str = "transactional_id";
 const EFFECTS: [&str; 4] = ["error", "delay_ms", "disconnect", "lose_reply"];
 
-/// The APIs whose handlers pass an injected error on, and by what they can be selected.
+/// The APIs whose handlers pass an injected error on, each with the fields that can select its requests.
 const SELECTORS: &[(&str, &[&str])] = &[
     ("Produce", &[TOPIC, PARTITION, TRANSACTION]),
     ("Fetch", &[TOPIC, PARTITION]),
@@ -65,7 +67,7 @@ const SELECTORS: &[(&str, &[&str])] = &[
     ("StreamsGroupHeartbeat", &[GROUP]),
 ];
 
-/// Without SASL's, which a listener answers before it knows its client.
+/// Lists the APIs that a fault may name. A listener answers SASL's before it knows its client, so they are left out.
 pub fn api_names() -> Vec<&'static str> {
     let served = APIS.iter().filter(|api| api.is_served_on(Listener::Broker) && !api.name.starts_with("Sasl"));
     served.map(|api| api.name).chain([EVERY_API]).collect()
@@ -77,27 +79,26 @@ pub fn error_names() -> Vec<&'static str> {
 
 fn parse(id: u64, body: Value) -> Answer<Fault> {
     let allowed = [&["api", TOPIC, PARTITION, GROUP, TRANSACTION, "client_id"][..], &EFFECTS, &["times", "for_ms"]];
-    let fields = Fields::of(body, &allowed.concat())?;
-    let api = fields.needed_name("api")?;
+    let fields = Fields::parse(body, &allowed.concat())?;
+    let api = fields.required_name("api")?;
     if !api_names().contains(&api) {
         return Err(unknown("api", api, &api_names()));
     }
-    let effect = effect_of(&fields)?;
+    let effect = parse_effect(&fields)?;
     let selectors = SELECTORS.iter().find(|(name, _)| *name == api).map(|(_, selectors)| *selectors);
     if selectors.is_none() && matches!(effect, Effect::Error(_)) {
         let with_errors: Vec<_> = SELECTORS.iter().map(|(name, _)| *name).collect();
         return Err(Refusal::bad(format!("the api {api:?} takes no error; allowed are {}", with_errors.join(", "))));
     }
     let selectors = [selectors.unwrap_or_default(), &["client_id"]].concat();
-    let is_foreign = |name: &&str| fields.get(name).is_some() && !selectors.contains(name);
-    if let Some(name) = [TOPIC, PARTITION, GROUP, TRANSACTION].into_iter().find(is_foreign) {
-        return Err(Refusal::bad(format!(
-            "the api {api:?} cannot be selected by {name}; allowed are {}",
-            selectors.join(", ")
-        )));
+    let is_unsupported = |name: &&str| fields.get(name).is_some() && !selectors.contains(name);
+    if let Some(name) = [TOPIC, PARTITION, GROUP, TRANSACTION].into_iter().find(is_unsupported) {
+        let allowed = selectors.join(", ");
+        return Err(Refusal::bad(format!("the api {api:?} cannot be selected by {name}; allowed are {allowed}")));
     }
     let owned = |name| Answer::Ok(fields.name(name)?.map(str::to_owned));
-    let (topic, partition) = (owned(TOPIC)?, fields.index(PARTITION)?);
+    let topic = owned(TOPIC)?;
+    let partition = fields.index(PARTITION)?;
     let subject = Subject { transactional_id: owned(TRANSACTION)?, group: owned(GROUP)?, topic, partition };
     if subject.partition.is_some() && subject.topic.is_none() {
         return Err(Refusal::bad("a partition needs its topic"));
@@ -121,7 +122,7 @@ fn millis(ms: i64) -> Duration {
     Duration::from_millis(ms.unsigned_abs())
 }
 
-fn effect_of(fields: &Fields) -> Answer<Effect> {
+fn parse_effect(fields: &Fields) -> Answer<Effect> {
     let error = |name: &str| {
         let known = KafkaError::ALL.iter().find(|error| error.name() == name && !error.is_none());
         known.map(|error| Effect::Error(*error)).ok_or_else(|| unknown("error", name, &error_names()))
@@ -138,26 +139,27 @@ fn effect_of(fields: &Fields) -> Answer<Effect> {
     }
 }
 
-fn shown(fault: &Fault) -> Value {
+fn describe(fault: &Fault) -> Value {
     let mut shown = json!({ "id": fault.id });
     if let (Some(shown), Some(asked)) = (shown.as_object_mut(), fault.asked.as_object()) {
         shown.extend(asked.clone());
     }
-    (shown["hits"], shown["active"]) = (fault.hits.load(Ordering::Relaxed).into(), fault.is_active().into());
+    shown["hits"] = fault.hits.load(Ordering::Relaxed).into();
+    shown["active"] = fault.is_active().into();
     shown
 }
 
 pub async fn add(nodes: &mut Nodes, body: Value) -> Answer {
     let mut fault = parse(0, body)?;
-    // An id is not given again: the handle of an old fault would remove a new one.
+    // Ids are never reused, or the handle of an old fault would remove a new one.
     let last_ids = nodes.all(Step::Faults).await?;
     let last_id = last_ids.iter().filter_map(|(_, answer)| answer["last_id"].as_u64()).max();
     fault.id = last_id.unwrap_or(0).saturating_add(1);
     nodes.all(Step::AddFault { id: fault.id, asked: fault.asked.clone() }).await?;
-    Ok(shown(&fault))
+    Ok(describe(&fault))
 }
 
-pub fn add_here(controls: &Controls, id: u64, asked: Value) -> Answer<()> {
+pub fn add_locally(controls: &Controls, id: u64, asked: Value) -> Answer<()> {
     let fault = Arc::new(parse(id, asked)?);
     let before = controls.faults.rcu(|faults| {
         let mut faults = Vec::clone(faults);
@@ -175,15 +177,15 @@ pub fn add_here(controls: &Controls, id: u64, asked: Value) -> Answer<()> {
     Ok(())
 }
 
-pub fn of_node(controls: &Controls) -> Value {
-    let faults: Vec<_> = controls.faults.load().iter().map(|fault| shown(fault)).collect();
+pub fn list_locally(controls: &Controls) -> Value {
+    let faults: Vec<_> = controls.faults.load().iter().map(|fault| describe(fault)).collect();
     json!({ "faults": faults, "last_id": controls.last_fault_id.load(Ordering::Relaxed) })
 }
 
-/// With the hits of all nodes. A fault is active while some node may still be hit.
-fn summed(of_nodes: Vec<(i32, Value)>) -> Vec<Value> {
+/// Sums the hits of all nodes. A fault is active while it is active on some node.
+fn merge(answers: Vec<(i32, Value)>) -> Vec<Value> {
     let mut all = BTreeMap::<Option<u64>, Value>::new();
-    for fault in of_nodes.iter().filter_map(|(_, answer)| answer["faults"].as_array()).flatten() {
+    for fault in answers.iter().filter_map(|(_, answer)| answer["faults"].as_array()).flatten() {
         let add = |sum: &mut Value| {
             sum["hits"] = [&sum["hits"], &fault["hits"]].into_iter().filter_map(Value::as_u64).sum::<u64>().into();
             sum["active"] = (sum["active"] == true || fault["active"] == true).into();
@@ -194,23 +196,23 @@ fn summed(of_nodes: Vec<(i32, Value)>) -> Vec<Value> {
 }
 
 pub async fn list(nodes: &mut Nodes) -> Answer {
-    Ok(json!({ "faults": summed(nodes.all(Step::Faults).await?) }))
+    Ok(json!({ "faults": merge(nodes.all(Step::Faults).await?) }))
 }
 
-/// Answers with what is removed, and its last count of hits.
+/// Answers with the removed faults and their final counts of hits.
 pub async fn remove(nodes: &mut Nodes, named: Option<&str>) -> Answer {
     let missing = || Refusal::missing(format!("there is no fault {:?}", named.unwrap_or_default()));
     let id = named.map(|id| id.parse().map_err(|_| missing())).transpose()?;
-    let mut removed = summed(nodes.all(Step::RemoveFaults { id }).await?);
+    let mut removed = merge(nodes.all(Step::RemoveFaults { id }).await?);
     removed.iter_mut().for_each(|fault| fault["active"] = false.into());
     if id.is_some() { removed.pop().ok_or_else(missing) } else { Ok(json!({ "faults": removed })) }
 }
 
-/// All without an `id`.
-pub fn remove_here(controls: &Controls, id: Option<u64>) -> Value {
+/// Removes the fault `id`, or all faults.
+pub fn remove_locally(controls: &Controls, id: Option<u64>) -> Value {
     let stays = |fault: &&Arc<Fault>| id.is_some_and(|id| fault.id != id);
     let before = controls.faults.rcu(|faults| faults.iter().filter(stays).cloned().collect::<Vec<_>>());
     let removed =
         before.iter().filter(|fault| !stays(fault)).inspect(|it| tracing::info!("Fault {} is removed", it.id));
-    json!({ "faults": Vec::from_iter(removed.map(|fault| shown(fault))) })
+    json!({ "faults": Vec::from_iter(removed.map(|fault| describe(fault))) })
 }

@@ -1,8 +1,7 @@
-//! The nodes that take the steps of one control: this one, and the others of a development cluster over HTTP.
+//! Runs the steps of one control: on this node directly, and on the others of a development cluster over HTTP.
 
-use super::{Control, PATIENCE, refused, snapshots};
-use crate::http::login::User;
-use crate::http::{Answer, Refusal};
+use super::support::{TIMEOUT, refused};
+use crate::http::{Answer, Refusal, User};
 use crate::node::Node;
 use crate::time;
 use bytes::Bytes;
@@ -12,59 +11,59 @@ use hyper::header::{AUTHORIZATION, HOST, HeaderValue};
 use hyper_util::rt::TokioIo;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-/// Under `/control/`.
+/// The route under `/control/` at which a node gets steps from the others.
 pub const STEP_ROUTE: &str = "step";
 const ANSWER_BYTES_MAX: usize = 64 << 20;
-/// Longer than any step waits itself.
+/// Exceeds the time that any step waits itself.
 const STEP_TIME_MAX: Duration = Duration::from_secs(120);
-/// For a node that the controller has fenced. One that has just been resumed answers sooner, and must not be left out.
+/// How long a fenced node is waited for. A node that has just been resumed answers sooner, and must not be skipped.
 const FENCED_TIME_MAX: Duration = Duration::from_millis(500);
-
 /// An older step has waited for a frozen node, and its control may be over. A sender that still waits sends it again.
 const STEP_AGE_MS_MAX: i64 = 1000;
 
-/// A node's part of a control. The nodes of a development cluster run one binary, so it may change between releases.
+/// One node's part of a control. A development cluster runs one binary, so the encoding may change between releases.
+///
+/// `Hold` makes client requests wait until `Release`. `Forget` drops faults, skipped time and the files of deleted
+/// topics. `ForgetProducers` drops the producer state of restored batches, whose producers may have gone on since.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Step {
     Faults,
-    AddFault {
-        id: u64,
-        asked: Value,
-    },
-    RemoveFaults {
-        id: Option<u64>,
-    },
-    Rebalance {
-        group: String,
-    },
-    Fence {
-        transactional_id: String,
-    },
-    Skip {
-        ms: u64,
-    },
+    AddFault { id: u64, asked: Value },
+    RemoveFaults { id: Option<u64> },
+    Rebalance { group: String },
+    Fence { transactional_id: String },
+    Skip { ms: u64 },
     CleanLogs,
     Hold,
     Release,
-    CatchUp {
-        offset: i64,
-    },
-    /// Its faults, the time that was skipped, and the files of deleted topics.
+    CatchUp { offset: i64 },
     Forget,
-    /// Those of restored batches may have gone on since.
     ForgetProducers,
-    Snapshot(snapshots::Step),
+    Snapshot(SnapshotStep),
+}
+
+/// `Stage` copies the node's state. `Keep` names the staged copy, or drops it if there is no name. `Partitions` lists
+/// what a copy holds, and `Fill` writes it into the recreated topics.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum SnapshotStep {
+    Stage { name: String },
+    Keep { name: Option<String> },
+    List,
+    Partitions { name: String },
+    Fill { name: String },
+    Remove { name: String },
 }
 
 impl Step {
-    /// As another node has sent it, with the time of the machine that both run on.
-    pub fn received(node: &Node, body: Value) -> Answer<Step> {
+    /// Decodes a step from another node. Its timestamp can be compared, because both nodes run on one machine.
+    pub fn decode(node: &Node, body: Value) -> Answer<Step> {
         let (sent_ms, step): (i64, Step) =
             serde_json::from_value(body).map_err(|why| Refusal::bad(format!("no step: {why}")))?;
         let is_fresh = node.clock.now().wall_ms.saturating_sub(sent_ms) <= STEP_AGE_MS_MAX;
@@ -72,35 +71,39 @@ impl Step {
     }
 }
 
-/// See the module.
+/// Runs a step on this node.
+pub trait LocalNode: Send + Sync {
+    fn run(&self, step: Step) -> Pin<Box<dyn Future<Output = Answer> + Send + '_>>;
+}
+
+/// The nodes that take part in one control.
+#[derive(Clone)]
 pub struct Nodes {
-    control: Arc<Control>,
     pub node: Arc<Node>,
+    local: Arc<dyn LocalNode>,
+    peers: BTreeMap<i32, String>,
+    /// The caller's credentials, which the other nodes check too.
     authorization: Option<HeaderValue>,
-    /// Those that have not answered a step, and get no further one.
+    /// The nodes that have not answered a step. They get no further one.
     pub unreached: BTreeSet<i32>,
 }
 
 impl Nodes {
-    pub fn new(control: &Arc<Control>, user: &User) -> Nodes {
-        let (node, authorization) = (Arc::clone(&control.node), user.authorization.clone());
-        Nodes { control: Arc::clone(control), node, authorization, unreached: BTreeSet::new() }
+    pub fn new(node: &Arc<Node>, local: Arc<dyn LocalNode>, peers: &BTreeMap<i32, String>, user: &User) -> Nodes {
+        let authorization = user.authorization.clone();
+        Nodes { node: Arc::clone(node), local, peers: peers.clone(), authorization, unreached: BTreeSet::new() }
     }
 
-    pub fn control(&self) -> &Control {
-        &self.control
+    fn is_known(&self, id: i32) -> bool {
+        id == self.node.id || self.peers.contains_key(&id)
     }
 
     /// Refuses `what` in a cluster with brokers whose admin listeners are not known.
     pub fn check_known(&self, what: &str) -> Answer<()> {
-        let is_known = |id: i32| id == self.node.id || self.control.peers.iter().any(|(peer, _)| *peer == id);
-        match self.node.metadata.image().alive_brokers().find(|broker| !is_known(broker.id)) {
-            None => Ok(()),
-            Some(other) => Err(Refusal::conflict(format!(
-                "{what} needs a single broker, or a cluster of `ottla cluster`; there is also broker {}",
-                other.id
-            ))),
-        }
+        let other = self.node.metadata.image().alive_brokers().map(|broker| broker.id).find(|id| !self.is_known(*id));
+        let Some(id) = other else { return Ok(()) };
+        let why = format!("{what} needs a single broker, or a cluster of `ottla cluster`; there is also broker {id}");
+        Err(Refusal::conflict(why))
     }
 
     /// Refuses `what` if a node has not answered.
@@ -109,50 +112,47 @@ impl Nodes {
         self.unreached.first().map_or(Ok(()), |id| Err(refusal(id)))
     }
 
-    /// Has every node take the step, all at once. Returns the answers by node, or a refusal when all are done.
+    /// Runs the step on every node at once. When all are done, returns their answers by node id, or the first refusal.
     pub async fn all(&mut self, step: Step) -> Answer<Vec<(i32, Value)>> {
-        let ids = self.control.peers.iter().map(|(id, _)| *id).chain([self.node.id]);
-        let mut taking = JoinSet::new();
+        let ids = self.peers.keys().copied().chain([self.node.id]);
+        let mut tasks = JoinSet::new();
         for id in ids.filter(|id| !self.unreached.contains(id)) {
-            let taken = take_at(Arc::clone(&self.control), id, step.clone(), self.authorization.clone());
-            taking.spawn(async move { (id, taken.await) });
+            let answer = run_at(self.clone(), id, step.clone());
+            tasks.spawn(async move { (id, answer.await) });
         }
-        let mut answers = Vec::new();
-        while let Some(taken) = taking.join_next().await {
-            match taken.map_err(|_| Refusal::unavailable("the node stops"))? {
-                (id, Some(answer)) => answers.push((id, answer)),
+        let mut answers = BTreeMap::new();
+        while let Some(joined) = tasks.join_next().await {
+            match joined.map_err(|_| Refusal::stopping())? {
+                (id, Some(answer)) => _ = answers.insert(id, answer),
                 (id, None) => _ = self.unreached.insert(id),
             }
         }
-        answers.sort_by_key(|(id, _)| *id);
         answers.into_iter().map(|(id, answer)| Ok((id, answer?))).collect()
     }
 
-    /// Has the coordinator `id` take the step.
+    /// Runs the step on the coordinator `id`.
     pub async fn one(&self, id: i32, step: Step) -> Answer {
-        if id != self.node.id && !self.control.peers.iter().any(|(peer, _)| *peer == id) {
+        if !self.is_known(id) {
             return Err(Refusal::conflict(format!("the coordinator is broker {id}: ask its admin listener")));
         }
-        let taken = take_at(Arc::clone(&self.control), id, step, self.authorization.clone()).await;
-        taken.unwrap_or_else(|| Err(Refusal::unavailable(format!("the coordinator, broker {id}, does not answer"))))
+        let answer = run_at(self.clone(), id, step).await;
+        answer.unwrap_or_else(|| Err(Refusal::unavailable(format!("the coordinator, broker {id}, does not answer"))))
     }
 
-    /// Returns when every node has all that the controller has decided, also for a client of another node.
+    /// Waits until every node has applied the controller's latest metadata, so that clients of any node see it.
     pub async fn catch_up(&mut self) -> Answer<()> {
-        let offset = self.node.controller.last_decided(PATIENCE).await;
+        let offset = self.node.controller.last_decided(TIMEOUT).await;
         let offset = offset.map_err(|error| refused("the controller does not answer", &error))?;
         self.all(Step::CatchUp { offset }).await.map(drop)
     }
 }
 
-/// `None` if that node is down or frozen.
-async fn take_at(control: Arc<Control>, id: i32, step: Step, authorization: Option<HeaderValue>) -> Option<Answer> {
-    let Some((_, address)) = control.peers.iter().find(|(peer, _)| *peer == id) else {
-        return Some(Box::pin(control.take(step)).await);
-    };
-    let metadata = &control.node.metadata;
+/// Returns `None` if the node `id` is down or frozen.
+async fn run_at(nodes: Nodes, id: i32, step: Step) -> Option<Answer> {
+    let Some(address) = nodes.peers.get(&id) else { return Some(nodes.local.run(step).await) };
+    let metadata = &nodes.node.metadata;
     let is_fenced = || metadata.image().broker(id).is_none_or(|broker| broker.fenced);
-    let gone = async {
+    let stays_fenced = async {
         let mut applied = metadata.subscribe();
         while applied.wait_for(|_| is_fenced()).await.is_ok() {
             time::sleep(FENCED_TIME_MAX).await;
@@ -163,8 +163,8 @@ async fn take_at(control: Arc<Control>, id: i32, step: Step, authorization: Opti
     };
     let posting = async {
         loop {
-            let body = serde_json::to_vec(&(control.node.clock.now().wall_ms, &step)).ok()?;
-            match post(address, body, authorization.clone()).await {
+            let body = serde_json::to_vec(&(nodes.node.clock.now().wall_ms, &step)).ok()?;
+            match post(address, body, nodes.authorization.clone()).await {
                 Some((StatusCode::REQUEST_TIMEOUT, _)) => {}
                 posted => return posted,
             }
@@ -172,11 +172,11 @@ async fn take_at(control: Arc<Control>, id: i32, step: Step, authorization: Opti
     };
     let (status, answer) = tokio::select! {
         posted = time::timeout(STEP_TIME_MAX, posting) => posted.ok()??,
-        () = gone => return None,
+        () = stays_fenced => return None,
     };
     match (status, answer["error"].as_str()) {
         (StatusCode::OK, _) => Some(Ok(answer)),
-        // It starts.
+        // The node is starting.
         (StatusCode::SERVICE_UNAVAILABLE, _) if is_fenced() => None,
         (status, text) => Some(Err(Refusal::new(status, format!("node {id}: {}", text.unwrap_or_default())))),
     }

@@ -1,6 +1,6 @@
-//! Puts back what clients can set beside topics: dynamic configuration, quotas, SCRAM users and ACLs.
+//! Restores what clients can set besides topics: dynamic configuration, quotas, SCRAM users and ACLs.
 
-use super::{decide, refused};
+use super::support::{ask_controller, refused};
 use crate::http::Answer;
 use crate::node::Node;
 use ottla_base::errors::ApiError;
@@ -13,16 +13,16 @@ use ottla_metadata::{ConfigResource, MetadataImage};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The controller writes at most 10,000 records for one request.
-const AT_ONCE: usize = 500;
+const ITEMS_PER_REQUEST: usize = 500;
 
 /// Returns whether anything was different.
-pub async fn put_back(node: &Node, wanted: &MetadataImage) -> Answer<bool> {
+pub async fn restore(node: &Node, wanted: &MetadataImage) -> Answer<bool> {
     const WHAT: &str = "topics are reset, but settings cannot be";
     let present = node.metadata.image_full();
     let requests = [configs, quotas, users, acls].map(|requests| requests(&present, wanted)).concat();
     let is_different = !requests.is_empty();
     for request in requests {
-        let errors: Vec<ApiError> = match decide(node, WHAT, request).await? {
+        let errors: Vec<ApiError> = match ask_controller(node, WHAT, request).await? {
             Response::IncrementalAlterConfigs(all) => all.into_iter().map(|(_, error)| error).collect(),
             Response::AlterClientQuotas(all) => all.into_iter().map(|(_, error)| error).collect(),
             Response::AlterUserScramCredentials(all) => all.into_iter().map(|(_, error)| error).collect(),
@@ -35,7 +35,7 @@ pub async fn put_back(node: &Node, wanted: &MetadataImage) -> Answer<bool> {
     Ok(is_different)
 }
 
-/// For each owner the keys that differ, with the values that are wanted.
+/// Returns the keys that differ, with their wanted values, by resource or quota entity.
 fn differences<O: Ord + Clone, V: PartialEq + Clone>(
     [present, wanted]: [BTreeMap<(&O, &String), &V>; 2],
 ) -> Vec<(O, Vec<(String, Option<V>)>)> {
@@ -62,41 +62,37 @@ fn configs(present: &MetadataImage, wanted: &MetadataImage) -> Vec<Request> {
     let changes =
         differences(values).into_iter().map(|(resource, keys)| (resource, keys.into_iter().map(op).collect()));
     let request = |resources: &[_]| IncrementalAlterConfigs { resources: resources.to_vec(), ..Default::default() };
-    Vec::from_iter(changes).chunks(AT_ONCE).map(request).map(Request::IncrementalAlterConfigs).collect()
+    Vec::from_iter(changes).chunks(ITEMS_PER_REQUEST).map(request).map(Request::IncrementalAlterConfigs).collect()
 }
 
 fn quotas(present: &MetadataImage, wanted: &MetadataImage) -> Vec<Request> {
     let values = [present, wanted].map(|image| {
-        image
-            .client_quotas()
-            .flat_map(|(entity, all)| all.iter().map(move |(key, value)| ((entity, key), value)))
-            .collect()
+        let entities = image.client_quotas();
+        entities.flat_map(|(entity, all)| all.iter().map(move |(key, value)| ((entity, key), value))).collect()
     });
     let changes = differences(values).into_iter();
     let changes = changes.map(|(entity, ops)| ClientQuotaAlteration { entity: entity.into_iter().collect(), ops });
-    let request = |some: &[_]| AlterClientQuotas {
-        alterations: some.to_vec(),
+    let request = |chunk: &[_]| AlterClientQuotas {
+        alterations: chunk.to_vec(),
         unknown_hosts: BTreeSet::new(),
         validate_only: false,
     };
-    Vec::from_iter(changes).chunks(AT_ONCE).map(request).map(Request::AlterClientQuotas).collect()
+    Vec::from_iter(changes).chunks(ITEMS_PER_REQUEST).map(request).map(Request::AlterClientQuotas).collect()
 }
 
-/// A request for each: one may not name a user twice.
+/// Makes one request per credential, because a request may not name a user twice.
 fn users(present: &MetadataImage, wanted: &MetadataImage) -> Vec<Request> {
     let added = present.scram_credentials().filter(|it| wanted.scram_credential(it.mechanism, &it.name).is_none());
     let deletions = added
         .map(|it| AlterUserScramCredentials { deletions: vec![(it.name.clone(), it.mechanism)], ..Default::default() });
     let changed = wanted.scram_credentials().filter(|it| present.scram_credential(it.mechanism, &it.name) != Some(it));
     let upsertions = changed.map(|it| {
-        let (user, salt, keys) =
-            (it.name.clone(), it.salt.clone(), Some((it.stored_key.clone(), it.server_key.clone())));
         let upsertion = ScramUpsertion {
-            user,
+            user: it.name.clone(),
             mechanism: it.mechanism,
             iterations: it.iterations,
-            salt,
-            keys,
+            salt: it.salt.clone(),
+            keys: Some((it.stored_key.clone(), it.server_key.clone())),
             ..Default::default()
         };
         AlterUserScramCredentials { upsertions: vec![upsertion], ..Default::default() }
@@ -108,6 +104,6 @@ fn acls(present: &MetadataImage, wanted: &MetadataImage) -> Vec<Request> {
     let [present, wanted] = [present, wanted].map(|image| BTreeSet::from_iter(image.acls().map(|it| Acl::of(it))));
     let missing: Vec<_> = wanted.difference(&present).map(Acl::owned).collect();
     let added: Vec<_> = present.difference(&wanted).map(|acl| acl.map(|text| Some((*text).to_owned()))).collect();
-    let creations = missing.chunks(AT_ONCE).map(|some| Request::CreateAcls(some.to_vec()));
-    creations.chain(added.chunks(AT_ONCE).map(|some| Request::DeleteAcls(some.to_vec()))).collect()
+    let creations = missing.chunks(ITEMS_PER_REQUEST).map(|chunk| Request::CreateAcls(chunk.to_vec()));
+    creations.chain(added.chunks(ITEMS_PER_REQUEST).map(|chunk| Request::DeleteAcls(chunk.to_vec()))).collect()
 }

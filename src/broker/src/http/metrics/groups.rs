@@ -1,4 +1,4 @@
-//! What `/metrics` says of groups: of their coordinator, of the share coordinator, and of share partitions.
+//! Metrics of the group coordinator, the share coordinator and share partitions.
 //!
 //! The JMX exporter's rules put the tag of a coordinator's metric into its name: `…:state=Stable:consumer-group-count`.
 
@@ -10,7 +10,7 @@ use std::fmt;
 
 const GROUPS: &str = "kafka.server:group-coordinator-metrics";
 const SHARE_STATES: &str = "kafka.server:share-coordinator-metrics";
-/// Kafka's older names, of classic groups alone.
+/// The prefix of Kafka's older names, which count only classic groups.
 const CLASSIC: &str = "kafka.coordinator.group:GroupMetadataManager";
 
 const STATES: [(GroupType, &[&str]); 4] = [
@@ -21,24 +21,25 @@ const STATES: [(GroupType, &[&str]); 4] = [
 ];
 
 pub fn write(page: &mut Page<'_>, node: &Node) -> fmt::Result {
-    for (of, counts) in [(GROUPS, node.groups.counts()), (SHARE_STATES, node.share_coordinators.counts())] {
+    for (prefix, counts) in [(GROUPS, node.groups.counts()), (SHARE_STATES, node.share_coordinators.counts())] {
         for (state, count) in ["loading", "active", "failed"].into_iter().zip(counts) {
-            page.gauge(&format!("{of}:state={state}:num-partitions"), count as f64)?;
+            page.gauge(&format!("{prefix}:state={state}:num-partitions"), count as f64)?;
         }
     }
-    census(page, node)?;
+    group_counts(page, node)?;
     events(page, node)?;
     page.counter(&format!("{SHARE_STATES}:write"), node.share_coordinators.writes() as f64)?;
     share_sessions(page, node)?;
     share_partitions(page, node)
 }
 
-fn census(page: &mut Page<'_>, node: &Node) -> fmt::Result {
-    // Not known while a coordinator loads.
+fn group_counts(page: &mut Page<'_>, node: &Node) -> fmt::Result {
+    // The counts are unknown while a coordinator loads.
     let Ok(shards) = node.groups.census() else { return Ok(()) };
     for (kind, states) in STATES {
         let groups = || shards.iter().flat_map(|shard| &shard.groups).filter(|group| group.0 == kind);
-        let (protocol, count) = (kind.name(), groups().count() as f64);
+        let protocol = kind.name();
+        let count = groups().count() as f64;
         page.gauge(&format!("{GROUPS}:protocol={protocol}:group-count"), count)?;
         if kind == GroupType::Classic {
             page.gauge(&format!("{CLASSIC}:NumGroups"), count)?;
@@ -56,7 +57,7 @@ fn census(page: &mut Page<'_>, node: &Node) -> fmt::Result {
     page.gauge(&format!("{CLASSIC}:NumOffsets"), offsets)
 }
 
-/// They only grow, but the exporter makes gauges of them.
+/// These counts only grow, but the JMX exporter makes gauges of them.
 fn events(page: &mut Page<'_>, node: &Node) -> fmt::Result {
     let meters = node.groups.meters();
     let events = [

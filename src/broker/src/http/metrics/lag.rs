@@ -1,12 +1,13 @@
-//! What `/metrics` says of the lag of the groups that this node coordinates, under the names of `kafka_exporter`.
+//! The lag of the groups that this node coordinates, under the names of `kafka_exporter`.
 //!
-//! The ends of partitions that other brokers lead, and the offsets of share groups, are asked for at each scrape. What
-//! is not answered in time is left out, and counted. Time limits are inside the tasks that ask: the scrape's own thread
-//! may outlive the runtime, and a timer panics then.
+//! Each scrape requests the end offsets of partitions that other brokers lead, and the offsets of share groups. Late
+//! answers are left out and counted. Timeouts belong inside the requesting tasks: the scrape's own thread may outlive
+//! the runtime, and a timer would panic then.
 
 use super::page::{Gauge, Page};
 use crate::coordinator::persister;
 use crate::node::Node;
+use crate::server::admin_client::offsets::Partition;
 use crate::time::{self, Instant};
 use ottla_coordinator::group::meters::Progress;
 use ottla_coordinator::share_state::SharePartitionKey;
@@ -18,14 +19,12 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 
-/// For each of the two rounds of questions. Prometheus gives a scrape 10 seconds.
+/// Bounds each of the two rounds of requests. Prometheus gives a scrape 10 seconds.
 const ASK_TIME_MAX: Duration = Duration::from_secs(2);
 const SUMMARIES_AT_ONCE: usize = 32;
-/// Of the lines of one metric. A line repeats its group's name, which may have 32 KiB.
+/// Bounds the text of one metric. A line repeats its group's name, which may have 32 KiB.
 const TEXT_BYTES_MAX: usize = 16 << 20;
 const LINE_BYTES: usize = 100;
-
-type Partition = (Arc<str>, i32);
 
 /// Where a group stands in one partition.
 struct Position {
@@ -37,7 +36,7 @@ struct Position {
 }
 
 pub fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
-    // Not known while a coordinator loads.
+    // Offsets are unknown while a coordinator loads.
     let Ok(groups) = node.groups.progress() else { return Ok(()) };
     let image = node.metadata.image_full();
     let (mut positions, shared, mut unknown) = select(groups, &image, TEXT_BYTES_MAX);
@@ -45,13 +44,8 @@ pub fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
         unknown += add_share_groups(&mut positions, shared, node).await;
         ends(&positions, node, &image).await
     });
-    let labels = |it: &Position| {
-        let (topic, partition) = &it.partition;
-        vec![
-            ("consumergroup", it.group.to_string()),
-            ("partition", partition.to_string()),
-            ("topic", topic.to_string()),
-        ]
+    let labels = |Position { group, partition: (topic, index), .. }: &Position| {
+        vec![("consumergroup", group.to_string()), ("partition", index.to_string()), ("topic", topic.to_string())]
     };
     let mut offsets = positions.iter().map(|it| (labels(it), it.offset as f64));
     page.family("kafka_consumergroup_current_offset", Gauge, &mut offsets)?;
@@ -63,7 +57,7 @@ pub fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
     page.gauge("ottla_consumergroup_lag_unknown_partitions", unknown as f64)
 }
 
-/// The positions that are known, the share partitions to ask about, and how many did not fit into `bytes_max`.
+/// Returns the known positions, the share partitions to ask about, and how many did not fit into `bytes_max`.
 fn select(
     mut groups: Vec<Progress>,
     image: &MetadataImage,
@@ -71,7 +65,9 @@ fn select(
 ) -> (Vec<Position>, Vec<(SharePartitionKey, Arc<str>)>, usize) {
     // The same series are shown at each scrape, and long names crowd out no others.
     groups.sort_unstable_by(|a, b| (a.group_id.len(), &a.group_id).cmp(&(b.group_id.len(), &b.group_id)));
-    let (mut positions, mut shared, mut left_out) = (Vec::new(), Vec::new(), 0);
+    let mut positions = Vec::new();
+    let mut shared = Vec::new();
+    let mut left_out = 0;
     for Progress { group_id, offsets, shared: of_group } in groups {
         let mut fits = |topic: &str| {
             let left = bytes_max.checked_sub(LINE_BYTES + group_id.len() + topic.len());
@@ -82,18 +78,15 @@ fn select(
         for (topic, index, offset) in offsets {
             let exists = image.topic(&topic).is_some_and(|it| it.partition(index).is_some());
             if exists && offset >= 0 && fits(&topic) {
-                positions.push(Position {
-                    group: Arc::clone(&group_id),
-                    partition: (topic, index),
-                    offset,
-                    completed: 0,
-                });
+                let group = Arc::clone(&group_id);
+                positions.push(Position { group, partition: (topic, index), offset, completed: 0 });
             }
         }
         for one in of_group.all() {
             if let Some(topic) = image.topic_name(one.topic_id).filter(|topic| fits(topic)) {
-                let (group_id, topic_id, partition) = (Arc::clone(&group_id), one.topic_id, one.partition);
-                shared.push((SharePartitionKey { group_id, topic_id, partition }, Arc::from(&**topic)));
+                let group_id = Arc::clone(&group_id);
+                let key = SharePartitionKey { group_id, topic_id: one.topic_id, partition: one.partition };
+                shared.push((key, Arc::from(&**topic)));
             }
         }
     }
@@ -107,7 +100,9 @@ async fn add_share_groups(
     node: &Arc<Node>,
 ) -> usize {
     let deadline = Instant::now() + ASK_TIME_MAX;
-    let (mut unanswered, mut waiting, mut asked) = (shared.len(), shared.into_iter(), JoinSet::new());
+    let mut unanswered = shared.len();
+    let mut waiting = shared.into_iter();
+    let mut asked = JoinSet::new();
     loop {
         let room = if Instant::now() < deadline { SUMMARIES_AT_ONCE - asked.len() } else { 0 };
         for (key, topic) in waiting.by_ref().take(room) {
@@ -116,7 +111,7 @@ async fn add_share_groups(
                 let summary = time::timeout_at(deadline, persister::summary(&*asker, &key)).await;
                 (summary, key, topic)
             };
-            // Not on the control runtime: a shard of this node is locked while it writes to its disk.
+            // Keep this off the control runtime: a shard of this node is locked while it writes to its disk.
             asked.spawn_on(ask, node.share_coordinators.runtime());
         }
         let Some(answer) = asked.join_next().await else { return unanswered };
@@ -124,15 +119,17 @@ async fn add_share_groups(
         unanswered -= 1;
         // A group that has not fetched from the partition has no offset there.
         if summary.start_offset >= 0 {
-            let (offset, completed) = (summary.start_offset, summary.delivery_complete_count.max(0).into());
+            let offset = summary.start_offset;
+            let completed = summary.delivery_complete_count.max(0).into();
             positions.push(Position { group: key.group_id, partition: (topic, key.partition), offset, completed });
         }
     }
 }
 
-/// The high watermarks. All other leaders are asked at once, each in one request.
+/// Returns the high watermarks. All other leaders are asked at once, each in one request.
 async fn ends(positions: &[Position], node: &Arc<Node>, image: &MetadataImage) -> BTreeMap<Partition, i64> {
-    let (mut ends, mut by_leader) = (BTreeMap::new(), BTreeMap::<i32, BTreeMap<Arc<str>, Vec<i32>>>::new());
+    let mut ends = BTreeMap::new();
+    let mut by_leader = BTreeMap::<i32, BTreeMap<Arc<str>, Vec<i32>>>::new();
     for (topic, index) in positions.iter().map(|it| &it.partition).collect::<BTreeSet<_>>() {
         let leader = image.topic(topic).and_then(|it| it.partition(*index)).map_or(-1, |it| it.leader);
         if leader == node.id {
@@ -144,7 +141,8 @@ async fn ends(positions: &[Position], node: &Arc<Node>, image: &MetadataImage) -
     }
     let mut asked = JoinSet::new();
     for (leader, topics) in by_leader {
-        let (node, topics) = (Arc::clone(node), Vec::from_iter(topics));
+        let node = Arc::clone(node);
+        let topics = Vec::from_iter(topics);
         asked.spawn(async move { time::timeout(ASK_TIME_MAX, node.groups.end_offsets_at(leader, &topics)).await });
     }
     while let Some(answers) = asked.join_next().await {

@@ -1,41 +1,60 @@
-//! `/metrics`. In reading order: [`series`] (what it says of the node), [`groups`] and [`lag`] (of its groups),
-//! [`damage`] (of its damaged replicas), [`process`] (of its process), [`page`] (the format).
+//! `/metrics`, in Prometheus's text format and under Kafka's names where Kafka has one.
+//!
+//! Events are counted in `telemetry::metrics`. State is not kept twice: each scrape reads it, on the control runtime's
+//! blocking pool. [`series`] covers the node, [`groups`] and [`lag`] its groups, and [`process`] its process.
 
-mod damage;
 mod groups;
 mod lag;
 mod page;
 mod process;
 mod series;
 
-use crate::http::with_slot;
+use super::with_slot;
 use crate::node::Node;
 use bytes::Bytes;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, prometheus_text};
+use prometheus_client::registry::Registry;
 use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
-/// Pages of metrics that are in memory at once.
+/// The most scrapes whose text is in memory at once.
 const SCRAPES_MAX: usize = 4;
 
 #[derive(Debug)]
-pub struct Sources {
+pub struct Exporter {
     node: Arc<Node>,
     process: process::Process,
     scrapes: Arc<Semaphore>,
 }
 
-impl Sources {
+impl Exporter {
     /// `data` is the runtime whose load is shown.
-    pub fn new(node: &Arc<Node>, data: Handle, commit: &'static str) -> Sources {
+    pub fn new(node: &Arc<Node>, data: Handle, commit: &'static str) -> Exporter {
         let process = process::Process::new(data, commit, node.clock.now());
-        Sources { node: Arc::clone(node), process, scrapes: Arc::new(Semaphore::new(SCRAPES_MAX)) }
+        Exporter { node: Arc::clone(node), process, scrapes: Arc::new(Semaphore::new(SCRAPES_MAX)) }
     }
 
-    /// Gathers them on the blocking pool. `None` when the node stops.
+    /// Renders all metrics. Returns `None` when the node stops.
     pub async fn scrape(self: Arc<Self>) -> Option<Bytes> {
-        let slot = Arc::clone(&self.scrapes).acquire_owned().await.ok()?;
-        // The slot goes along: the work goes on when this connection is given up.
-        tokio::task::spawn_blocking(move || Some(with_slot(page::render(self).ok()?, Some(slot)))).await.ok()?
+        let permit = Arc::clone(&self.scrapes).acquire_owned().await.ok()?;
+        // The task owns the permit, because it goes on if the connection is dropped.
+        let rendering = tokio::task::spawn_blocking(move || {
+            let mut registry = Registry::default();
+            registry.register_collector(Box::new(self));
+            let mut text = String::new();
+            prometheus_text::encode(&mut text, &registry).ok()?;
+            Some(with_slot(text, Some(permit)))
+        });
+        rendering.await.ok()?
+    }
+}
+
+impl Collector for Exporter {
+    fn encode(&self, encoder: DescriptorEncoder) -> std::fmt::Result {
+        let mut page = page::Page(encoder);
+        series::write(&mut page, &self.node)?;
+        self.process.write(&mut page, self.node.clock.now())
     }
 }

@@ -1,34 +1,15 @@
-//! The page of metrics in Prometheus's text format.
+//! Writes metrics in Prometheus's text format.
 
-use super::{Sources, series};
-use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text};
+use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
 pub use prometheus_client::metrics::MetricType::{self, Counter, Gauge};
-use prometheus_client::registry::Registry;
 use std::fmt;
-use std::sync::Arc;
 
 /// The labels and the value of one series.
 pub type Sample = (Vec<(&'static str, String)>, f64);
 
-pub fn render(sources: Arc<Sources>) -> Result<String, fmt::Error> {
-    let (mut registry, mut text) = (Registry::default(), String::new());
-    registry.register_collector(Box::new(sources));
-    prometheus_text::encode(&mut text, &registry)?;
-    Ok(text)
-}
-
-impl Collector for Sources {
-    fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
-        let mut page = Page(encoder);
-        series::write(&mut page, &self.node)?;
-        self.process.write(&mut page, self.node.clock.now())
-    }
-}
-
-/// Takes metrics by their names in Kafka, as `kafka.server:ReplicaManager:LeaderCount`. That name is the help text, and the name of the
-/// series follows from it as the JMX exporter's rules say. Counters get `_total` in place of Kafka's `PerSec`.
-pub struct Page<'a>(DescriptorEncoder<'a>);
+/// Takes metrics by Kafka's names, such as `kafka.server:ReplicaManager:LeaderCount`. That name becomes the help text,
+/// and gives the series' name by the JMX exporter's rules. Counters get `_total` in place of Kafka's `PerSec`.
+pub struct Page<'a>(pub DescriptorEncoder<'a>);
 
 impl Page<'_> {
     pub fn gauge(&mut self, name: &str, value: f64) -> fmt::Result {

@@ -1,4 +1,4 @@
-//! What `/metrics` says of the process: what the kernel has counted, and how busy the data workers are.
+//! Metrics of the process: what the kernel has counted, and how busy the data workers are.
 
 use super::page::{Gauge, Page};
 use ottla_base::clock::Now;
@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use std::fmt;
 use tokio::runtime::Handle;
 
-/// The idle share is that of at least so much time, once the node has run for so long.
+/// The idle share is averaged over at least this time, once the node has run for so long.
 const WINDOW_MS: u64 = 30_000;
 
 #[derive(Debug)]
@@ -27,7 +27,7 @@ impl Process {
     pub fn write(&self, page: &mut Page<'_>, now: Now) -> fmt::Result {
         let build = vec![("commit", self.commit.to_owned()), ("version", env!("CARGO_PKG_VERSION").to_owned())];
         page.family("ottla_build_info", Gauge, &mut [(build, 1.0)].into_iter())?;
-        // The same threads read sockets and handle requests. The last name is the one that Strimzi's rules make of the second.
+        // The same threads read sockets and handle requests. Strimzi's rules turn the second name into the third.
         let idle = self.idle_share(now.mono_ms);
         page.gauge("kafka.server:KafkaRequestHandlerPool:RequestHandlerAvgIdle-Percent", idle)?;
         page.gauge("kafka.network:SocketServer:NetworkProcessorAvgIdlePercent", idle)?;

@@ -1,8 +1,9 @@
-//! What `/metrics` says of a node, by Kafka's names where Kafka has one. It reads the registry, the image and the views
-//! of replicas, and waits for no partition. It does wait for the coordinators' shards, and for the sizes of the volumes.
+//! Metrics of the node, from its meters, the metadata image and the views of replicas. A scrape waits for no partition,
+//! but it does wait for the coordinators' shards and for the sizes of the volumes.
 
-use super::page::{Counter, Gauge, Page};
-use super::{damage, groups, lag};
+use super::page::{Counter, Gauge, Page, Sample};
+use super::{groups, lag};
+use crate::http::damage::damaged_replicas;
 use crate::node::Node;
 use crate::remote::RemoteLogManager;
 use crate::replica::Replica;
@@ -27,7 +28,7 @@ pub fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
     network(page, node)?;
     quorum(page, node, &image)?;
     progress(page, node)?;
-    // The volumes and the coordinators' shards may wait for a disk, and the page must say that it hangs.
+    // The volumes and the coordinators' shards may wait for a disk, and a scrape must still report that it hangs.
     let may_wait = node.progress.paces().iter().all(|(_, pace)| *pace != Pace::Hung);
     if may_wait {
         disks(page, node)?;
@@ -36,14 +37,15 @@ pub fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
         controller(page, node, &image)?;
     }
     if node.config.roles.broker {
-        let local: Vec<Local> = node.replicas.all().into_iter().filter_map(|r| Local::of(r, &image)).collect();
+        let local: Vec<LocalReplica> =
+            node.replicas.all().into_iter().filter_map(|r| LocalReplica::new(r, &image)).collect();
         broker(page, node, &image)?;
         topics(page, node)?;
         schema_validation(page, node)?;
         node.remote.iter().try_for_each(|remote| tiered_storage(page, remote))?;
         replica_manager(page, node, &local)?;
         partitions(page, &local)?;
-        damage::write(page, node)?;
+        damage(page, node)?;
         if may_wait {
             transactions(page, node, &local)?;
             groups::write(page, node)?;
@@ -53,12 +55,12 @@ pub fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
     Ok(())
 }
 
-fn gauges(page: &mut Page<'_>, of: &str, counts: &[(&str, usize)]) -> fmt::Result {
-    counts.iter().try_for_each(|(name, count)| page.gauge(&format!("{of}:{name}"), *count as f64))
+fn gauges(page: &mut Page<'_>, prefix: &str, counts: &[(&str, usize)]) -> fmt::Result {
+    counts.iter().try_for_each(|(name, count)| page.gauge(&format!("{prefix}:{name}"), *count as f64))
 }
 
 fn network(page: &mut Page<'_>, node: &Node) -> fmt::Result {
-    let (mut rates, mut errors, mut counts, mut times) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let [mut rates, mut errors, mut counts, mut times] = [const { Vec::<Sample>::new() }; 4];
     for (name, requests) in node.metrics.requests() {
         let request = || ("request", name.to_owned());
         for (version, count) in &requests.by_version {
@@ -76,7 +78,7 @@ fn network(page: &mut Page<'_>, node: &Node) -> fmt::Result {
     page.family("kafka.network:RequestMetrics:ErrorsPerSec", Counter, &mut errors.into_iter())?;
     page.family("kafka.network:RequestMetrics:TotalTimeMs", Gauge, &mut times.into_iter())?;
     page.family("kafka.network:RequestMetrics:TotalTimeMs:Count", Counter, &mut counts.into_iter())?;
-    // As Strimzi's rules name it. The exporter's example puts listener and thread into the name.
+    // This is the name by Strimzi's rules. The exporter's example puts listener and thread into the name.
     let mut connections = node.config.listeners.iter().map(|endpoint| {
         let name = &endpoint.listener;
         let open = node.connections.open_at(name) + node.controller_connections.open_at(name);
@@ -103,7 +105,7 @@ fn progress(page: &mut Page<'_>, node: &Node) -> fmt::Result {
     page.counter("ottla_leader_handovers", node.metrics.handovers.count() as f64)
 }
 
-/// The volume of each log directory, and of the metadata log.
+/// Reports the volume of each log directory, and of the metadata log.
 fn disks(page: &mut Page<'_>, node: &Node) -> fmt::Result {
     let directories = node.replicas.directories();
     // The volume of a failed directory may never answer.
@@ -197,12 +199,12 @@ fn schema_validation(page: &mut Page<'_>, node: &Node) -> fmt::Result {
 
 fn tiered_storage(page: &mut Page<'_>, remote: &RemoteLogManager) -> fmt::Result {
     let values: [(&str, fn(&RemoteLogStats) -> u64); 6] = [
-        ("RemoteCopyLagBytes", |census| census.copy_lag_bytes),
-        ("RemoteCopyLagSegments", |census| census.copy_lag_segments),
-        ("RemoteDeleteLagBytes", |census| census.delete_lag_bytes),
-        ("RemoteDeleteLagSegments", |census| census.delete_lag_segments),
-        ("RemoteLogMetadataCount", |census| census.segments),
-        ("RemoteLogSizeBytes", |census| census.bytes),
+        ("RemoteCopyLagBytes", |stats| stats.copy_lag_bytes),
+        ("RemoteCopyLagSegments", |stats| stats.copy_lag_segments),
+        ("RemoteDeleteLagBytes", |stats| stats.delete_lag_bytes),
+        ("RemoteDeleteLagSegments", |stats| stats.delete_lag_segments),
+        ("RemoteLogMetadataCount", |stats| stats.segments),
+        ("RemoteLogSizeBytes", |stats| stats.bytes),
     ];
     let censuses = remote.censuses();
     for (name, value) in values {
@@ -217,24 +219,25 @@ fn tiered_storage(page: &mut Page<'_>, remote: &RemoteLogManager) -> fmt::Result
     page.counter("kafka.server:DelayedRemoteFetchMetrics:ExpiresPerSec", remote.expired_fetches.count() as f64)
 }
 
-/// A replica here, at one moment.
-struct Local {
+/// A replica of this node, as the scrape found it.
+struct LocalReplica {
     replica: Arc<Replica>,
     view: Arc<PartitionView>,
-    /// If it leads: only leaders tell of the ISR.
+    /// Set if the replica leads, because only leaders report the ISR.
     led: Option<Arc<PartitionRegistration>>,
     min_isr: usize,
 }
 
-impl Local {
-    fn of(replica: Arc<Replica>, image: &MetadataImage) -> Option<Local> {
-        let (registration, view) = (image.partition(replica.topic_id, replica.index)?, replica.view());
+impl LocalReplica {
+    fn new(replica: Arc<Replica>, image: &MetadataImage) -> Option<LocalReplica> {
+        let registration = image.partition(replica.topic_id, replica.index)?;
+        let view = replica.view();
         let wanted = usize::try_from(replica.settings().min_insync_replicas).unwrap_or(1);
         let led = view.is_leader.then(|| Arc::clone(registration));
-        Some(Local { replica, view, led, min_isr: wanted.min(registration.replicas.len()) })
+        Some(LocalReplica { replica, view, led, min_isr: wanted.min(registration.replicas.len()) })
     }
 
-    /// What `read_committed` consumers cannot read yet, because a transaction is open.
+    /// Counts the records that `read_committed` consumers cannot read yet, because a transaction is open.
     fn unstable_records(&self) -> i64 {
         self.view.log.high_watermark.saturating_sub(self.view.log.last_stable_offset)
     }
@@ -252,16 +255,16 @@ impl Local {
     }
 }
 
-fn replica_manager(page: &mut Page<'_>, node: &Node, local: &[Local]) -> fmt::Result {
-    let count = |holds: fn(&Local) -> bool| local.iter().filter(|replica| holds(replica)).count();
+fn replica_manager(page: &mut Page<'_>, node: &Node, local: &[LocalReplica]) -> fmt::Result {
+    let count = |holds: fn(&LocalReplica) -> bool| local.iter().filter(|replica| holds(replica)).count();
     let offline = node.replicas.failed_count();
     let counts = [
         ("PartitionCount", local.len() + offline),
         ("LeaderCount", count(|r| r.led.is_some())),
         ("OfflineReplicaCount", offline),
-        ("UnderReplicatedPartitions", count(Local::is_under_replicated)),
-        ("UnderMinIsrPartitionCount", count(Local::is_under_min_isr)),
-        ("AtMinIsrPartitionCount", count(Local::is_at_min_isr)),
+        ("UnderReplicatedPartitions", count(LocalReplica::is_under_replicated)),
+        ("UnderMinIsrPartitionCount", count(LocalReplica::is_under_min_isr)),
+        ("AtMinIsrPartitionCount", count(LocalReplica::is_at_min_isr)),
         ("ReassigningPartitions", count(|r| r.led.as_ref().is_some_and(|p| p.is_reassigning()))),
     ];
     gauges(page, "kafka.server:ReplicaManager", &counts)?;
@@ -271,8 +274,8 @@ fn replica_manager(page: &mut Page<'_>, node: &Node, local: &[Local]) -> fmt::Re
     page.family("kafka.server:ReplicaFetcherManager:MaxLag", Gauge, &mut [sample].into_iter())
 }
 
-fn partitions(page: &mut Page<'_>, local: &[Local]) -> fmt::Result {
-    let values: [(&str, fn(&Local) -> f64); 10] = [
+fn partitions(page: &mut Page<'_>, local: &[LocalReplica]) -> fmt::Result {
+    let values: [(&str, fn(&LocalReplica) -> f64); 10] = [
         ("kafka.log:Log:Size", |r| r.view.log.size() as f64),
         ("kafka.log:Log:NumLogSegments", |r| r.view.log.segment_count() as f64),
         ("kafka.log:Log:LogStartOffset", |r| r.view.log.log_start_offset as f64),
@@ -285,21 +288,40 @@ fn partitions(page: &mut Page<'_>, local: &[Local]) -> fmt::Result {
         ("kafka.cluster:Partition:LastStableOffsetLag", |r| r.unstable_records() as f64),
     ];
     for (name, value) in values {
-        page.family(name, Gauge, &mut local.iter().map(|r| (labels(&r.replica), value(r))))?;
+        page.family(name, Gauge, &mut local.iter().map(|r| (labels(&r.replica.topic, r.replica.index), value(r))))?;
     }
     Ok(())
 }
 
-fn labels(replica: &Replica) -> Vec<(&'static str, String)> {
-    vec![("partition", replica.index.to_string()), ("topic", replica.topic.to_string())]
+/// Reports damaged replicas and their repair. Kafka has none of these metrics.
+fn damage(page: &mut Page<'_>, node: &Node) -> fmt::Result {
+    let damaged = damaged_replicas(node);
+    page.gauge("ottla_damaged_replicas", damaged.len() as f64)?;
+    let mut lost = damaged.iter().map(|replica| (labels(&replica.topic, replica.index), replica.lost.count() as f64));
+    page.family("ottla_partition_lost_offsets", Gauge, &mut lost)?;
+    let meters = [
+        ("ottla_log_checked_bytes", &node.metrics.log_bytes_checked),
+        ("ottla_log_losses_found", &node.metrics.log_losses_found),
+        ("ottla_log_indexes_rebuilt", &node.metrics.log_indexes_rebuilt),
+        ("ottla_repairs", &node.metrics.repairs),
+        ("ottla_repaired_bytes", &node.metrics.repaired_bytes),
+        ("ottla_truncations_refused", &node.metrics.truncations_refused),
+        ("ottla_truncations_set_aside", &node.metrics.truncations_set_aside),
+    ];
+    meters.into_iter().try_for_each(|(name, meter)| page.counter(name, meter.count() as f64))
 }
 
-/// Open transactions, as the partitions and as the coordinator know them. One that hangs is known to its partitions only.
-fn transactions(page: &mut Page<'_>, node: &Node, local: &[Local]) -> fmt::Result {
+fn labels(topic: &str, index: i32) -> Vec<(&'static str, String)> {
+    vec![("partition", index.to_string()), ("topic", topic.to_string())]
+}
+
+/// Reports open transactions by partition and by coordinator, because only its partitions know a hanging one.
+fn transactions(page: &mut Page<'_>, node: &Node, local: &[LocalReplica]) -> fmt::Result {
     let waiting = local.iter().filter(|r| r.led.is_some() && r.unstable_records() > 0);
-    let mut offsets = waiting.map(|r| (labels(&r.replica), r.view.log.last_stable_offset as f64));
+    let mut offsets =
+        waiting.map(|r| (labels(&r.replica.topic, r.replica.index), r.view.log.last_stable_offset as f64));
     page.family("ottla_partition_open_transaction_offset", Gauge, &mut offsets)?;
-    // Not known while a coordinator loads.
+    // The counts are unknown while a coordinator loads.
     let Ok(census) = node.transactions.census() else { return Ok(()) };
     let mut states = census.by_state.iter().map(|(state, count)| (vec![("state", (*state).to_owned())], *count as f64));
     page.family("ottla_transactional_ids", Gauge, &mut states)?;

@@ -1,8 +1,7 @@
-//! The schema registry's side of the network. What decides is in the crate `ottla_registry`, and `coordinator/schemas.rs`
-//! runs it.
+//! The schema registry's REST API. This file authenticates and authorizes calls at a node's port, `port` serves HTTP,
+//! and [`front`] is the same port without a node. Everything runs on the data runtime.
 //!
-//! In reading order: this file (who may call a node), [`port`] (HTTP), [`calls`] (the way to the leader), [`front`] (a
-//! port without a node), [`lookup`] (the calls of schema validation). Runs on the data runtime.
+//! The crate `ottla_registry` has the routes, and [`calls`] takes each call to the leader of `_schemas`.
 
 pub mod front;
 mod port;
@@ -25,7 +24,7 @@ use std::io;
 use std::sync::Arc;
 
 pub const VARIABLE: &str = "OTTLA_SCHEMA_REGISTRY";
-/// Names the level of compatibility that holds while none is stored.
+/// Gives the compatibility level that applies while none is stored.
 pub const LEVEL_VARIABLE: &str = "OTTLA_SCHEMA_COMPATIBILITY";
 
 /// Binds `PORT` on loopback, or `HOST:PORT`. The error is a sentence.
@@ -33,25 +32,26 @@ pub fn bind(address: &str) -> Result<Bound, String> {
     http::bind(address, "the schema registry", &format!("--schema-registry, {VARIABLE}"))
 }
 
-/// Begins to answer, on the runtime that is entered. Returns the URL.
+/// Starts serving on the current runtime. Returns the URL.
 pub fn open(Bound { listener, hosts, url }: Bound, node: &Arc<Node>) -> io::Result<String> {
     let (name, guard) = guard_of(node).unzip();
     // A certificate for this machine has its name, and seldom its address.
     let secured = || url.replace("http://", "https://").replace("//127.0.0.1:", "//localhost:");
     let url = if guard.is_some_and(|guard| guard.tls.is_some()) { secured() } else { url };
-    let (address, name) = (listener.local_addr()?, name.unwrap_or_default());
+    let address = listener.local_addr()?;
+    let name = name.unwrap_or_default();
     tracing::info!("Schema registry on {address}, at {url}, with the TLS and logins of the listener {name}");
-    let service = OfNode { node: Arc::clone(node), logins: Logins::default() };
+    let service = NodeService { node: Arc::clone(node), logins: Logins::default() };
     tokio::spawn(port::accept(tokio::net::TcpListener::from_std(listener)?, hosts, service));
     Ok(url)
 }
 
-/// The listener whose TLS and logins the port has: of those for clients, the one that asks most. `None` while a listener
-/// takes nobody, because it may be that one.
+/// Returns the strictest client listener, whose TLS and logins the port uses. Returns `None` while some listener admits
+/// nobody, because that may be the strictest.
 fn guard_of(node: &Node) -> Option<(String, Arc<Guard>)> {
     let all = node.security.of_broker(&node.config).into_iter().map(|(name, guard)| Some((name, guard?)));
     let mut all: BTreeMap<_, _> = all.collect::<Option<_>>()?;
-    // The brokers' own listener may know only them. But beside a plain one for local tools, it is that of the clients too.
+    // The inter-broker listener may know only brokers. But next to an open one for local tools, clients use it too.
     if let Some((name, own)) = all.remove_entry(&node.config.inter_broker_listener)
         && !all.values().any(|other| !other.is_open() || other.tls.is_some() && own.sasl.is_none())
     {
@@ -60,21 +60,20 @@ fn guard_of(node: &Node) -> Option<(String, Arc<Guard>)> {
     all.into_iter().rev().max_by_key(|(_, guard)| (!guard.is_open(), guard.tls.is_some()))
 }
 
-struct OfNode {
+struct NodeService {
     node: Arc<Node>,
     logins: Logins,
 }
 
-impl Service for OfNode {
+impl Service for NodeService {
     type User = User;
 
-    fn tls(&self) -> Option<Option<Arc<tls::Server>>> {
-        guard_of(&self.node).map(|(_, guard)| guard.tls.clone())
+    fn tls(&self) -> Result<Option<Arc<tls::Server>>, Error> {
+        Ok(self.guard()?.tls.clone())
     }
 
     async fn log_in(&self, headers: &HeaderMap, peer: &Peer) -> Result<User, Error> {
-        let (_, guard) =
-            guard_of(&self.node).ok_or_else(|| Code::Unavailable.says("A listener of this node takes nobody"))?;
+        let guard = self.guard()?;
         let certified = peer.certified.clone().transpose().map_err(|why| Code::Unauthenticated.says(why))?;
         self.logins.user_at(&self.node, guard, headers, peer.address, certified).await.map_err(refused)
     }
@@ -87,7 +86,12 @@ impl Service for OfNode {
     }
 }
 
-impl OfNode {
+impl NodeService {
+    fn guard(&self) -> Result<Arc<Guard>, Error> {
+        let guard = guard_of(&self.node).map(|(_, guard)| guard);
+        guard.ok_or_else(|| Code::Unavailable.says("A listener of this node takes nobody"))
+    }
+
     async fn authorize(&self, user: &User, call: &Call) -> Result<(), Reply> {
         let request = Request::of(call)?;
         if let Some((operation, resource)) = request.permission() {

@@ -3,12 +3,11 @@
 //! Invariant: connections, their bytes and their time are bounded. No body is read before its sender is known.
 
 use crate::http::guard::{Hosts, Refused};
-use crate::http::{self, Refusal, Response};
+use crate::http::{self, Refusal, Response, message};
 use crate::time;
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
+use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
-use hyper::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
+use hyper::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use hyper::{HeaderMap, Request, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use ottla_net::transport::Transport;
@@ -26,33 +25,31 @@ use tokio::task::JoinHandle;
 
 const CONNECTIONS_MAX: usize = 1024;
 const HEAD_BYTES_MAX: usize = 32 << 10;
-/// For TLS, for a head, for a body, and between two requests.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Then a connection ends after its request, so a peer that takes no response does not keep it for good.
+/// Bounds the TLS handshake, reading a head or a body, and the pause between two requests.
+const IO_TIMEOUT: Duration = Duration::from_secs(30);
+/// An older connection closes after its request, so a peer that reads no response cannot keep it forever.
 const CONNECTION_TIME_MAX: Duration = Duration::from_secs(300);
-/// For the rest of a body that is refused: most clients read no response before they have sent all.
+/// How long the rest of a refused body is read: most clients read no response before they have sent everything.
 const DRAIN_TIME: Duration = Duration::from_secs(5);
 /// Requests and responses above this size need one of the slots.
 const SMALL_BYTES: usize = 64 << 10;
 const SLOTS: usize = 16;
-/// After a connection could not be accepted.
-const PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 
-/// What is known of a connection.
 #[derive(Debug)]
 pub struct Peer {
     pub address: SocketAddr,
-    /// The user of its certificate, or why that names none.
+    /// The user of the client certificate, or the reason why the certificate maps to none.
     pub certified: Option<Result<String, String>>,
 }
 
-/// What is behind a port.
+/// Answers the calls at a port: a node, or the front that forwards to one.
 pub trait Service: Send + Sync + 'static {
     type User: Send;
 
-    /// For a new connection. `None` if none is taken now.
-    fn tls(&self) -> Option<Option<Arc<tls::Server>>>;
+    /// Returns the TLS for a new connection, or an error if connections are refused now.
+    fn tls(&self) -> Result<Option<Arc<tls::Server>>, Error>;
 
     fn log_in(&self, headers: &HeaderMap, peer: &Peer) -> impl Future<Output = Result<Self::User, Error>> + Send;
 
@@ -63,19 +60,19 @@ struct Port<S> {
     service: S,
     hosts: Hosts,
     request_slots: Semaphore,
-    /// Of their own, so that uploads that stall keep nobody from reading.
+    /// Responses have their own slots, so that stalled uploads keep nobody from reading.
     response_slots: Arc<Semaphore>,
 }
 
 /// Serves until dropped.
 pub async fn accept<S: Service>(listener: TcpListener, hosts: Hosts, service: S) {
-    let (request_slots, response_slots) = (Semaphore::new(SLOTS), Arc::new(Semaphore::new(SLOTS)));
-    let port = Arc::new(Port { service, hosts, request_slots, response_slots });
-    // With whether a call is under way on it.
+    let response_slots = Arc::new(Semaphore::new(SLOTS));
+    let port = Arc::new(Port { service, hosts, request_slots: Semaphore::new(SLOTS), response_slots });
+    // Each connection's flag says whether a call is under way.
     let mut open: Vec<(Arc<AtomicBool>, JoinHandle<_>)> = Vec::new();
     loop {
         let Ok((stream, address)) = listener.accept().await else {
-            time::sleep(PAUSE).await;
+            time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
         open.retain(|(_, task)| !task.is_finished());
@@ -91,10 +88,10 @@ pub async fn accept<S: Service>(listener: TcpListener, hosts: Hosts, service: S)
 impl<S: Service> Port<S> {
     async fn serve(self: Arc<Self>, stream: TcpStream, address: SocketAddr, is_busy: Arc<AtomicBool>) -> Option<()> {
         let local = stream.set_nodelay(true).and_then(|()| stream.local_addr()).ok()?;
-        let (transport, certified) = match self.service.tls()? {
+        let (transport, certified) = match self.service.tls().ok()? {
             None => (Transport::Plain(stream), None),
             Some(tls) => {
-                let transport = time::timeout(PATIENCE, Transport::accept(stream, &tls, |_| ())).await.ok()?;
+                let transport = time::timeout(IO_TIMEOUT, Transport::accept(stream, &tls, |_| ())).await.ok()?;
                 let transport = transport
                     .inspect_err(|error| tracing::info!("Failed TLS with /{address} at the schema registry ({error})"))
                     .ok()?;
@@ -110,11 +107,11 @@ impl<S: Service> Port<S> {
         };
         let service = self.hosts.service(local, |_| true, respond);
         let mut builder = hyper::server::conn::http1::Builder::new();
-        builder.timer(TokioTimer::new()).header_read_timeout(PATIENCE).max_buf_size(HEAD_BYTES_MAX).half_close(true);
+        builder.timer(TokioTimer::new()).header_read_timeout(IO_TIMEOUT).max_buf_size(HEAD_BYTES_MAX).half_close(true);
         let mut served = pin!(builder.serve_connection(TokioIo::new(transport), service));
         if time::timeout(CONNECTION_TIME_MAX, &mut served).await.is_err() {
             served.as_mut().graceful_shutdown();
-            let _ = time::timeout(2 * PATIENCE, served).await;
+            let _ = time::timeout(2 * IO_TIMEOUT, served).await;
         }
         Some(())
     }
@@ -129,19 +126,19 @@ impl<S: Service> Port<S> {
         let user = self.service.log_in(&head.headers, peer).await?;
         let busy = || Code::Unavailable.says("Too many large requests and responses are under way: try again");
         let is_small = body.size_hint().upper().is_some_and(|bytes| bytes <= SMALL_BYTES as u64);
-        let slot = || time::timeout(PATIENCE, self.request_slots.acquire());
+        let slot = || time::timeout(IO_TIMEOUT, self.request_slots.acquire());
         let _held = if is_small { None } else { Some(slot().await.map_err(|_| busy())?) };
-        let read = time::timeout(PATIENCE, http::read_body(&mut body, BODY_BYTES_MAX)).await;
+        let read = time::timeout(IO_TIMEOUT, http::read_body(&mut body, BODY_BYTES_MAX)).await;
         let body = read.map_err(|_| Code::BadRequest.says("The body has not come in time"))?.map_err(|refusal| {
             tokio::spawn(time::timeout(DRAIN_TIME, async move { while let Some(Ok(_)) = body.frame().await {} }));
             refused(refusal)
         })?;
         is_busy.store(true, Ordering::Relaxed);
         let target = head.uri.path_and_query().map_or("/", |it| it.as_str()).to_owned();
-        let mut reply =
-            self.service.answer(user, Call { method: head.method.to_string(), target, body: body.into() }).await;
+        let call = Call { method: head.method.to_string(), target, body: body.into() };
+        let mut reply = self.service.answer(user, call).await;
         if reply.body.len() > SMALL_BYTES {
-            // It cannot wait for a slot: it has its memory already.
+            // The response cannot wait for a slot, because it holds its memory already.
             let slot = Arc::clone(&self.response_slots).try_acquire_owned().map_err(|_| busy())?;
             reply.body = http::with_slot(reply.body, Some(slot));
         }
@@ -160,9 +157,7 @@ pub fn refused(refusal: Refusal) -> Error {
 }
 
 fn response(Reply { status, body }: Reply) -> Response {
-    let mut response = Response::new(Full::<Bytes>::new(body));
-    *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    // A bare schema is a user's text.
+    // A bare schema is a user's text, which a browser must not run.
     let headers = [
         (CONTENT_TYPE, MEDIA_TYPE),
         (X_CONTENT_TYPE_OPTIONS, "nosniff"),
@@ -170,8 +165,6 @@ fn response(Reply { status, body }: Reply) -> Response {
     ];
     let challenge =
         (status == Code::Unauthenticated.status()).then_some((WWW_AUTHENTICATE, r#"Basic realm="schema registry""#));
-    response
-        .headers_mut()
-        .extend(headers.into_iter().chain(challenge).map(|(name, value)| (name, HeaderValue::from_static(value))));
-    response
+    let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    message::response(status, body, &Vec::from_iter(headers.into_iter().chain(challenge)))
 }

@@ -1,29 +1,27 @@
-//! The files of the page of `--ui`, by the names under which they are served. They are in `src/broker/page`.
+//! Serves the UI's files, which are embedded from `src/broker/page`: plain JavaScript modules, with no build step.
 
-pub const FILES: &[(&str, &str)] = &[
-    ("index.html", include_str!("../../../page/index.html")),
-    ("api.js", include_str!("../../../page/api.js")),
-    ("brokers.js", include_str!("../../../page/brokers.js")),
-    ("bytes.js", include_str!("../../../page/bytes.js")),
-    ("controls.js", include_str!("../../../page/controls.js")),
-    ("dom.js", include_str!("../../../page/dom.js")),
-    ("forms.js", include_str!("../../../page/forms.js")),
-    ("groups.js", include_str!("../../../page/groups.js")),
-    ("icon.svg", include_str!("../../../page/icon.svg")),
-    ("list.js", include_str!("../../../page/list.js")),
-    ("main.js", include_str!("../../../page/main.js")),
-    ("plot.js", include_str!("../../../page/plot.js")),
-    ("poll.js", include_str!("../../../page/poll.js")),
-    ("produce.js", include_str!("../../../page/produce.js")),
-    ("reader.js", include_str!("../../../page/reader.js")),
-    ("record.js", include_str!("../../../page/record.js")),
-    ("records.js", include_str!("../../../page/records.js")),
-    ("requests.js", include_str!("../../../page/requests.js")),
-    ("route.js", include_str!("../../../page/route.js")),
-    ("schemas.js", include_str!("../../../page/schemas.js")),
-    ("style.css", include_str!("../../../page/style.css")),
-    ("text.js", include_str!("../../../page/text.js")),
-    ("topics.js", include_str!("../../../page/topics.js")),
-    ("transactions.js", include_str!("../../../page/transactions.js")),
-    ("widgets.js", include_str!("../../../page/widgets.js")),
-];
+use crate::http::{Response, for_browser};
+use hyper::StatusCode;
+
+macro_rules! embed {
+    ($($name:literal)*) => { &[$(($name, include_str!(concat!("../../../page/", $name)))),*] };
+}
+
+/// `scripts/lint` compares this list with the folder.
+const FILES: &[(&str, &str)] = embed! {
+    "index.html" "api.js" "brokers.js" "bytes.js" "controls.js" "dom.js" "forms.js" "groups.js" "icon.svg" "list.js"
+    "main.js" "plot.js" "poll.js" "produce.js" "reader.js" "record.js" "records.js" "requests.js" "route.js"
+    "schemas.js" "style.css" "text.js" "topics.js" "transactions.js" "widgets.js"
+};
+
+pub fn file(path: &str) -> Option<Response> {
+    let name = path.strip_prefix('/').map(|name| if name.is_empty() { "index.html" } else { name })?;
+    let (_, text) = FILES.iter().find(|(known, _)| *known == name)?;
+    let kind = match name.rsplit('.').next()? {
+        "html" => "text/html; charset=utf-8",
+        "css" => "text/css; charset=utf-8",
+        "svg" => "image/svg+xml",
+        _ => "text/javascript; charset=utf-8",
+    };
+    Some(for_browser(StatusCode::OK, kind, (*text).into()))
+}

@@ -1,13 +1,11 @@
-//! Groups, their members and their lag, for the page.
+//! The UI's queries about groups, their members and their lag.
 
 use super::history::{History, Lag, lags};
-use super::{Rows, alive_brokers, partitions_shown};
-use crate::http::fields::Fields;
-use crate::http::login::User;
-use crate::http::{Answer, Refusal};
+use super::rows::{Rows, may_describe, visible_partitions};
+use crate::http::{Answer, Fields, Refusal, User};
 use crate::node::Node;
-use crate::server::admin_client::ask;
 use crate::server::admin_client::offsets::{self, Group};
+use crate::server::admin_client::{alive_brokers, ask};
 use ottla_base::errors::KafkaError;
 use ottla_client::text;
 use ottla_metadata::acl::{Operation, Resource};
@@ -19,21 +17,17 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-fn may_know(user: &User, topic: &str) -> bool {
-    user.may(Operation::Describe, Resource::Topic(topic))
-}
-
-fn known<'a>(user: &'a User, all: Option<&'a Vec<Lag>>) -> impl Iterator<Item = &'a Lag> {
-    all.into_iter().flatten().filter(|it| may_know(user, &it.partition.0))
+fn visible<'a>(user: &'a User, all: Option<&'a Vec<Lag>>) -> impl Iterator<Item = &'a Lag> {
+    all.into_iter().flatten().filter(|it| may_describe(user, &it.partition.0))
 }
 
 pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
-    let rows = Rows::of(&Fields::of(body, &Rows::FIELDS)?)?;
+    let rows = Rows::parse(&Fields::parse(body, &Rows::FIELDS)?)?;
     let (mut all, _) = offsets::groups(node, alive_brokers(node)).await;
-    all.retain(|group| rows.is_searched(&group.name) && user.may(Operation::Describe, Resource::Group(&group.name)));
-    let lags = lags(node, rows.among(&all)).await;
-    let shown = rows.among(&all).iter().map(|group| {
-        let each = known(user, lags.get(&group.name)).map(|it| it.lag);
+    all.retain(|group| rows.matches(&group.name) && user.may(Operation::Describe, Resource::Group(&group.name)));
+    let lags = lags(node, rows.page(&all)).await;
+    let shown = rows.page(&all).iter().map(|group| {
+        let each = visible(user, lags.get(&group.name)).map(|it| it.lag);
         let lag = each.reduce(|sum, lag| Some(sum?.saturating_add(lag?))).flatten();
         json!({ "name": group.name, "type": group.kind, "state": group.state, "lag": lag })
     });
@@ -41,35 +35,39 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
 }
 
 pub async fn describe(node: &Arc<Node>, user: &User, body: Value, history: &Mutex<History>) -> Answer {
-    let name = Fields::of(body, &["group"])?.needed_name("group")?.to_owned();
+    let name = Fields::parse(body, &["group"])?.required_name("group")?.to_owned();
     user.authorize(Operation::Describe, Resource::Group(&name))?;
     let missing = || Refusal::missing(format!("there is no group {name:?}"));
-    let silent =
+    let unanswered =
         |error: KafkaError| Refusal::unavailable(format!("the group's coordinator does not answer: {}", error.name()));
     node.groups.partition_for(&name).ok_or_else(missing)?;
     let coordinator = node.groups.leader_for(&name, &node.metadata.image_full()).unwrap_or(-1);
     let (all, is_complete) = offsets::groups(node, vec![coordinator]).await;
-    is_complete.map_err(silent)?;
+    is_complete.map_err(unanswered)?;
     let group = all.into_iter().find(|group| group.name == name).ok_or_else(missing)?;
     let members = members(node, user, &group).await.map_err(|error| match error {
         KafkaError::TopicAuthorizationFailed => {
             Refusal::forbidden("the group reads a topic that this user may not describe")
         }
-        error => silent(error),
+        error => unanswered(error),
     })?;
     let lags = lags(node, std::slice::from_ref(&group)).await;
-    let offsets = known(user, lags.get(&name)).map(|Lag { partition: (topic, index), committed, end, lag }| {
+    let offsets = visible(user, lags.get(&name)).map(|Lag { partition: (topic, index), committed, end, lag }| {
         json!({ "topic": &**topic, "partition": index, "committed": committed, "end": end, "lag": lag })
     });
     Ok(json!({
         "name": name, "type": group.kind, "state": group.state, "members": members, "offsets": Vec::from_iter(offsets),
-        "history": history.lock().of_group(&name, |topic| may_know(user, topic)),
+        "history": history.lock().of_group(&name, |topic| may_describe(user, topic)),
     }))
 }
 
+fn member([id, client_id, host]: [&str; 3], assignment: Value) -> Value {
+    json!({ "id": id, "client_id": client_id, "host": host, "assignment": assignment })
+}
+
 async fn members(node: &Arc<Node>, user: &User, group: &Group) -> Result<Vec<Value>, KafkaError> {
-    let shown = |[id, client_id, host]: [&str; 3], assignment: Value| json!({ "id": id, "client_id": client_id, "host": host, "assignment": assignment });
-    let (at, id) = (group.coordinator, text(&group.name));
+    let at = group.coordinator;
+    let id = text(&group.name);
     // The responses of consumer and share groups have the same fields, and different types.
     macro_rules! assigned_by_coordinator {
         ($request:ident) => {{
@@ -77,12 +75,12 @@ async fn members(node: &Arc<Node>, user: &User, group: &Group) -> Result<Vec<Val
             // Kafka refuses to describe such a group.
             let mut topics =
                 response.groups.iter().flat_map(|it| &it.members).flat_map(|it| &it.assignment.topic_partitions);
-            if !topics.all(|of| may_know(user, &of.topic_name)) {
+            if !topics.all(|of| may_describe(user, &of.topic_name)) {
                 return Err(KafkaError::TopicAuthorizationFailed);
             }
             let members = response.groups.iter().flat_map(|group| &group.members).map(|it| {
                 let topics = it.assignment.topic_partitions.iter().map(|of| (&**of.topic_name, &of.partitions[..]));
-                shown([&it.member_id, &it.client_id, &it.client_host], partitions_shown(user, topics))
+                member([&it.member_id, &it.client_id, &it.client_host], visible_partitions(user, topics))
             });
             members.collect()
         }};
@@ -96,7 +94,7 @@ async fn members(node: &Arc<Node>, user: &User, group: &Group) -> Result<Vec<Val
             let topologies = response.groups.iter().flat_map(|group| &group.topology);
             let mut read =
                 topologies.flat_map(|it| it.subtopologies.iter().flatten()).flat_map(|sub| &sub.source_topics);
-            if !read.all(|topic| may_know(user, topic)) {
+            if !read.all(|topic| may_describe(user, topic)) {
                 return Err(KafkaError::TopicAuthorizationFailed);
             }
             let members = response.groups.iter().flat_map(|group| group.members.iter().map(move |it| (group, it)));
@@ -108,7 +106,7 @@ async fn members(node: &Arc<Node>, user: &User, group: &Group) -> Result<Vec<Val
                     });
                     read.map(|topic| (&**topic, &tasks.partitions[..]))
                 });
-                shown([&it.member_id, &it.client_id, &it.client_host], partitions_shown(user, topics))
+                member([&it.member_id, &it.client_id, &it.client_host], visible_partitions(user, topics))
             });
             members.collect()
         }
@@ -119,11 +117,9 @@ async fn members(node: &Arc<Node>, user: &User, group: &Group) -> Result<Vec<Val
                 // Connect and others have assignments of their own.
                 let assignment = Some(&it.member_assignment).filter(|_| &*group.protocol_type == "consumer");
                 let assignment = assignment.and_then(|bytes| ConsumerProtocolAssignment::decode_versioned(bytes).ok());
-                let topics = assignment
-                    .iter()
-                    .flat_map(|all| &all.assigned_partitions)
-                    .map(|of| (&*of.topic, &of.partitions[..]));
-                shown([&it.member_id, &it.client_id, &it.client_host], partitions_shown(user, topics))
+                let assigned = assignment.iter().flat_map(|all| &all.assigned_partitions);
+                let topics = assigned.map(|of| (&*of.topic, &of.partitions[..]));
+                member([&it.member_id, &it.client_id, &it.client_host], visible_partitions(user, topics))
             });
             members.collect()
         }

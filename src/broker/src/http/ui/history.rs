@@ -1,8 +1,8 @@
-//! The lag of groups, now and over the last half hour. It is kept by topic: a user may know only some of a group's.
+//! The lag of groups, now and over the last half hour. The history is by topic: a user may see only some topics.
 
-use super::alive_brokers;
 use crate::node::Node;
-use crate::server::admin_client::offsets::{self, Group, Partition, Place};
+use crate::server::admin_client::alive_brokers;
+use crate::server::admin_client::offsets::{self, Group, OffsetSpec, Partition};
 use crate::time;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
@@ -12,11 +12,11 @@ use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 const SAMPLES_MAX: usize = 900;
-/// Those whose names come first.
+/// The groups whose names sort first are sampled.
 const GROUPS_MAX: usize = 1000;
-/// Pairs of a group and a topic. Each takes 8 KiB.
+/// A series is a pair of a group and a topic, and takes 8 KiB.
 const SERIES_MAX: usize = 2000;
-/// In place of a lag.
+/// Marks a sample without a lag.
 const UNKNOWN: i64 = -1;
 
 #[derive(Debug)]
@@ -27,11 +27,11 @@ pub struct Lag {
     pub lag: Option<i64>,
 }
 
-/// By the group's name.
+/// Returns the present lags by group name.
 pub async fn lags(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, Vec<Lag>> {
     let positions = offsets::of_groups(node, groups).await;
     let partitions: Vec<_> = positions.values().flatten().map(|it| it.partition.clone()).collect();
-    let ends = offsets::of_partitions(node, partitions, Place::End).await;
+    let ends = offsets::of_partitions(node, partitions, OffsetSpec::End).await;
     let lag = |it: offsets::Position| {
         let end = ends.get(&it.partition).copied();
         let lag = it.lag.or(end.map(|end| end.saturating_sub(it.offset).max(0)));
@@ -43,11 +43,11 @@ pub async fn lags(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, Vec<La
 #[derive(Debug, Default)]
 pub struct History {
     times: VecDeque<i64>,
-    /// By group and topic. The last value of each belongs to the last time.
+    /// The lags by group and topic. The last value of each series belongs to the last time.
     series: BTreeMap<String, BTreeMap<Arc<str>, VecDeque<i64>>>,
 }
 
-/// Runs until dropped.
+/// Samples the lags until it is dropped.
 pub async fn sample(node: &Arc<Node>, history: &Mutex<History>) {
     loop {
         time::sleep(INTERVAL).await;
@@ -97,10 +97,10 @@ impl History {
         }
     }
 
-    /// Times and lags, the oldest first, summed over the topics that count.
-    pub fn of_group(&self, group: &str, counts: impl Fn(&str) -> bool) -> Vec<(i64, i64)> {
+    /// Returns times and lags, oldest first, summed over the visible topics.
+    pub fn of_group(&self, group: &str, is_visible: impl Fn(&str) -> bool) -> Vec<(i64, i64)> {
         let topics = self.series.get(group).into_iter().flatten();
-        let series: Vec<_> = topics.filter(|(topic, _)| counts(topic)).map(|(_, values)| values).collect();
+        let series: Vec<_> = topics.filter(|(topic, _)| is_visible(topic)).map(|(_, values)| values).collect();
         let sample = |(at, time): (usize, &i64)| {
             let back = self.times.len() - at;
             let lags = series.iter().filter_map(|values| values.get(values.len().checked_sub(back)?).copied());

@@ -1,8 +1,7 @@
-//! Subjects and schemas for the page, and records decoded by them. As at the registry's port, every user may read them.
+//! The UI's queries about schemas, and decoding of records. As at the registry's port, every user may read schemas.
 
-use super::Rows;
-use crate::http::fields::Fields;
-use crate::http::{Answer, Refusal};
+use super::rows::Rows;
+use crate::http::{Answer, Fields, Refusal};
 use crate::node::Node;
 use crate::server::schema_registry::calls;
 use crate::time::{self, Instant};
@@ -30,47 +29,45 @@ async fn ask(node: &Arc<Node>, target: String) -> Answer<Reply> {
 
 async fn get(node: &Arc<Node>, target: String) -> Answer {
     let reply = ask(node, target).await?;
-    match (reply.status, reply.json()) {
-        (200, answer) => Ok(answer),
-        (status, answer) => {
-            let status = StatusCode::from_u16(status).unwrap_or(StatusCode::SERVICE_UNAVAILABLE);
-            Err(Refusal::new(status, answer["message"].as_str().unwrap_or_default()))
-        }
+    let answer = reply.json();
+    if reply.status == 200 {
+        return Ok(answer);
     }
+    let status = StatusCode::from_u16(reply.status).unwrap_or(StatusCode::SERVICE_UNAVAILABLE);
+    Err(Refusal::new(status, answer["message"].as_str().unwrap_or_default()))
 }
 
-/// A version, with the numbers of all and the subject's level.
+/// Describes a version, or the latest, with the subject's version numbers and compatibility level.
 async fn describe_version(node: &Arc<Node>, subject: &str, version: Option<i64>) -> Answer {
-    let (name, version) = (utf8_percent_encode(subject, NON_ALPHANUMERIC).to_string(), version.unwrap_or(-1));
-    let mut it =
-        get(node, format!("/subjects/{name}/versions/{version}?deleted={}&referenceFormat=qualified", version > 0))
-            .await?;
+    let name = utf8_percent_encode(subject, NON_ALPHANUMERIC).to_string();
+    let version = version.unwrap_or(-1);
+    let target = format!("/subjects/{name}/versions/{version}?deleted={}&referenceFormat=qualified", version > 0);
+    let mut it = get(node, target).await?;
     // The registry may have found the version in another context.
     let subject = it["subject"].as_str().unwrap_or(subject).to_owned();
     let name = utf8_percent_encode(&subject, NON_ALPHANUMERIC).to_string();
     let versions = get(node, format!("/subjects/{name}/versions")).await.unwrap_or_else(|_| json!([]));
     let mut config = get(node, format!("/config/{name}?defaultToGlobal=true")).await?;
     Ok(json!({
-        "subject": subject, "version": it["version"], "id": it["id"], "type": it["schemaType"], "schema": it["schema"].take(),
-        "references": it.get("references").unwrap_or(&json!([])), "versions": versions,
-        "compatibility": config["compatibilityLevel"].take(),
+        "subject": subject, "version": it["version"], "id": it["id"], "type": it["schemaType"],
+        "schema": it["schema"].take(), "references": it.get("references").unwrap_or(&json!([])),
+        "versions": versions, "compatibility": config["compatibilityLevel"].take(),
     }))
 }
 
 pub async fn list(node: &Arc<Node>, body: Value) -> Answer {
-    let (rows, names) = (Rows::of(&Fields::of(body, &Rows::FIELDS)?)?, get(node, "/subjects".to_owned()).await?);
-    let all: Vec<_> = names
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str)
-        .filter(|name| rows.is_searched(name))
-        .collect();
+    let rows = Rows::parse(&Fields::parse(body, &Rows::FIELDS)?)?;
+    let subjects = get(node, "/subjects".to_owned()).await?;
+    let names = subjects.as_array().into_iter().flatten().filter_map(Value::as_str);
+    let all: Vec<_> = names.filter(|name| rows.matches(name)).collect();
     let mut shown = Vec::new();
-    for name in rows.among(&all) {
+    for name in rows.page(&all) {
         match describe_version(node, name, None).await {
-            Ok(it) => shown.push(json!({ "name": name, "type": it["type"], "versions": it["versions"], "id": it["id"], "compatibility": it["compatibility"] })),
-            // It has been deleted meanwhile.
+            Ok(it) => shown.push(json!({
+                "name": name, "type": it["type"], "versions": it["versions"], "id": it["id"],
+                "compatibility": it["compatibility"],
+            })),
+            // The subject has been deleted meanwhile.
             Err(refusal) if refusal.status.is_client_error() => {}
             Err(refusal) => return Err(refusal),
         }
@@ -79,10 +76,10 @@ pub async fn list(node: &Arc<Node>, body: Value) -> Answer {
 }
 
 pub async fn describe(node: &Arc<Node>, body: Value) -> Answer {
-    let fields = Fields::of(body, &["subject", "version", "id", "context"])?;
+    let fields = Fields::parse(body, &["subject", "version", "id", "context"])?;
     let Some(id) = fields.index("id")? else {
-        return describe_version(node, fields.needed_name("subject")?, fields.number("version", 1..=i32::MAX.into())?)
-            .await;
+        let subject = fields.required_name("subject")?;
+        return describe_version(node, subject, fields.number("version", 1..=i32::MAX.into())?).await;
     };
     let context = utf8_percent_encode(fields.name("context")?.unwrap_or("."), NON_ALPHANUMERIC).to_string();
     let target = format!("/schemas/ids/{id}/versions?subject=:{context}:&limit=1");
@@ -96,13 +93,13 @@ pub async fn describe(node: &Arc<Node>, body: Value) -> Answer {
 /// A key or a value that may have a schema: its bytes from the schema's id on, which may have come in a header.
 #[derive(Debug)]
 pub struct Encoded {
-    /// Which of the records.
+    /// The index of the record.
     pub at: usize,
     pub field: &'static str,
     pub bytes: Bytes,
 }
 
-/// The route of its schema, and what follows the id.
+/// Splits Confluent's wire format into the registry's route for the schema, and the payload.
 pub fn framing(bytes: &[u8]) -> Option<(String, &[u8])> {
     match bytes.split_first()? {
         (0, rest) => {
@@ -115,12 +112,13 @@ pub fn framing(bytes: &[u8]) -> Option<(String, &[u8])> {
     }
 }
 
-/// Adds to the fields of `records` what they say. Bytes that only look like an id are left as they are.
+/// Adds the decoded text to the keys and values of `records`. Bytes that only look like an id are left as they are.
 ///
 /// A record does not name its context. So the registry is asked for the topic's subject in any context, and refuses if
 /// the id stands for different schemas.
 pub async fn decode(node: &Arc<Node>, topic: &str, records: &mut [Value], all: Vec<Encoded>, bytes_max: usize) {
-    let (deadline, mut by_schema) = (Instant::now() + DECODING_TIME_MAX, BTreeMap::<String, Vec<Encoded>>::new());
+    let deadline = Instant::now() + DECODING_TIME_MAX;
+    let mut by_schema = BTreeMap::<String, Vec<Encoded>>::new();
     for one in all {
         if let Some((route, payload)) = framing(&one.bytes) {
             let route = format!("{route}?withReferenced=true&subject=:*:{topic}-{}", one.field);
@@ -140,21 +138,17 @@ pub async fn decode(node: &Arc<Node>, topic: &str, records: &mut [Value], all: V
         let id = answer["id"].clone();
         let decoding = tokio::task::spawn_blocking(move || {
             let parsed = Parsed::of_answer(&answer);
-            let decode =
-                |one: Encoded| match parsed.as_ref().map_err(Clone::clone).and_then(|schema| schema.decode(&one.bytes))
-                {
-                    Ok(text) => (one, "decoded", text[..text.floor_char_boundary(bytes_max)].to_owned()),
-                    Err(why) => (one, "decode_error", why.0),
-                };
-            Vec::from_iter(
-                all.into_iter()
-                    .enumerate()
-                    .take_while(|(at, _)| *at == 0 || Instant::now() < deadline)
-                    .map(|(_, one)| decode(one)),
-            )
+            let decode = |one: Encoded| match parsed.as_ref().map_err(Clone::clone).and_then(|it| it.decode(&one.bytes))
+            {
+                Ok(text) => (one, "decoded", text[..text.floor_char_boundary(bytes_max)].to_owned()),
+                Err(why) => (one, "decode_error", why.0),
+            };
+            let in_time = all.into_iter().enumerate().take_while(|(at, _)| *at == 0 || Instant::now() < deadline);
+            Vec::from_iter(in_time.map(|(_, one)| decode(one)))
         });
         for (Encoded { at, field, .. }, name, text) in decoding.await.unwrap_or_default() {
-            (records[at][field]["schema_id"], records[at][field][name]) = (id.clone(), text.into());
+            records[at][field]["schema_id"] = id.clone();
+            records[at][field][name] = text.into();
             if let Some(context) = &context {
                 records[at][field]["schema_context"] = context.clone();
             }

@@ -1,11 +1,9 @@
-//! Transactions, for the page.
+//! The UI's list of transactions.
 
-use super::{Rows, alive_brokers, partitions_shown};
-use crate::http::Answer;
-use crate::http::fields::Fields;
-use crate::http::login::User;
+use super::rows::{Rows, visible_partitions};
+use crate::http::{Answer, Fields, User};
 use crate::node::Node;
-use crate::server::admin_client::ask_each;
+use crate::server::admin_client::{alive_brokers, ask_each};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
 use serde_json::{Value, json};
@@ -13,15 +11,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
-    let rows = Rows::of(&Fields::of(body, &Rows::FIELDS)?)?;
+    let rows = Rows::parse(&Fields::parse(body, &Rows::FIELDS)?)?;
     let requests: Vec<_> = alive_brokers(node).into_iter().map(|id| (id, ListTransactionsRequest::default())).collect();
     let listed = ask_each(node, requests, 0).await.into_iter().flatten().flat_map(|answer| answer.transaction_states);
     let mut all: Vec<_> = listed.map(|it| it.transactional_id).collect();
-    all.retain(|id| rows.is_searched(id) && user.may(Operation::Describe, Resource::TransactionalId(id)));
+    all.retain(|id| rows.matches(id) && user.may(Operation::Describe, Resource::TransactionalId(id)));
     all.sort_unstable();
     all.dedup();
-    let (image, mut requests) = (node.metadata.image_full(), BTreeMap::<i32, DescribeTransactionsRequest>::new());
-    for id in rows.among(&all) {
+    let image = node.metadata.image_full();
+    let mut requests = BTreeMap::<i32, DescribeTransactionsRequest>::new();
+    for id in rows.page(&all) {
         let coordinator = node.transactions.shards.leader_for(id, &image).unwrap_or(-1);
         requests.entry(coordinator).or_default().transactional_ids.push(id.clone());
     }
@@ -37,7 +36,7 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
             "producer_epoch": it.producer_epoch,
             "timeout_ms": it.transaction_timeout_ms,
             "started_ms": Some(it.transaction_start_time_ms).filter(|ms| *ms >= 0),
-            "partitions": partitions_shown(user, it.topics.iter().map(|of| (&**of.topic, &of.partitions[..]))),
+            "partitions": visible_partitions(user, it.topics.iter().map(|of| (&**of.topic, &of.partitions[..]))),
         })
     });
     Ok(json!({ "total": all.len(), "transactions": Vec::from_iter(shown) }))

@@ -1,7 +1,7 @@
-//! Kafka's requests to any broker, this one too. Own handlers are called without a socket: a node in a container often
-//! cannot reach the address that it advertises.
+//! Sends the node's own Kafka requests to any broker. This node's handlers are called without a socket, because a node
+//! in a container often cannot reach the address that it advertises.
 //!
-//! Invariant: nothing here knows the user. Callers ask for the user's rights first, and leave out what is not allowed.
+//! Invariant: these requests have every permission. Callers authorize their user first, and filter the responses.
 
 pub mod offsets;
 
@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// A broker that is frozen is fenced only later.
+/// Bounds the wait for a frozen broker, which is fenced only later.
 const TIME_MAX: Duration = Duration::from_secs(5);
 
 pub async fn ask<R: Request>(
@@ -64,16 +64,21 @@ where
     answers
 }
 
-/// The error of a code in a response.
+pub fn alive_brokers(node: &Node) -> Vec<i32> {
+    node.metadata.image().alive_brokers().map(|broker| broker.id).collect()
+}
+
+/// Turns the error code of a response into a result.
 pub fn checked(code: i16) -> Result<(), KafkaError> {
     let error = KafkaError::from_code(code).unwrap_or(KafkaError::UnknownServerError);
     if error.is_none() { Ok(()) } else { Err(error) }
 }
 
-/// The body of the handler's response.
+/// Calls this node's handler, and returns the body of its response.
 async fn call(node: &Arc<Node>, api_key: i16, api_version: i16, body: Bytes) -> Option<Bytes> {
     let guard = Guard { protocol: SecurityProtocol::Plaintext, tls: None, sasl: None, failure_delay: Duration::ZERO };
-    let (listener, peer) = (node.config.inter_broker_listener.as_str().into(), (Ipv4Addr::LOCALHOST, 0).into());
+    let listener = node.config.inter_broker_listener.as_str().into();
+    let peer = (Ipv4Addr::LOCALHOST, 0).into();
     let connection = ConnectionInfo::new(node, listener, peer, Arc::new(guard), Activity::new());
     let connection = Arc::new(ConnectionInfo { apis: registry::APIS, is_own: true, ..connection });
     let client_id = Some(StrBytes::from_string(format!("broker-{}-admin-listener", node.id)));
@@ -81,14 +86,14 @@ async fn call(node: &Arc<Node>, api_key: i16, api_version: i16, body: Bytes) -> 
     let mut frame =
         match registry::by_key(api_key)?.start(RequestContext::new(&connection, header, body.len()), body).await {
             Reply::Frame(frame) => frame,
-            Reply::Parts(parts) => tokio::task::spawn_blocking(move || gathered(&parts)).await.ok()?.ok()?,
+            Reply::Parts(parts) => tokio::task::spawn_blocking(move || concatenate(&parts)).await.ok()?.ok()?,
             Reply::Nothing | Reply::Close(_) => return None,
         };
     frame.advance(body_position(api_key, api_version).min(frame.len()));
     Some(frame)
 }
 
-fn gathered(parts: &[Part]) -> io::Result<Bytes> {
+fn concatenate(parts: &[Part]) -> io::Result<Bytes> {
     let mut frame = Vec::with_capacity(parts.iter().map(Part::len).sum());
     for part in parts {
         match part {

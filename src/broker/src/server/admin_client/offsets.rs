@@ -17,7 +17,7 @@ use std::sync::Arc;
 pub type Partition = (Arc<str>, i32);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum OffsetSpec {
     Start,
     /// The last stable offset.
     Stable,
@@ -27,36 +27,35 @@ pub enum Place {
     Time(i64),
 }
 
-/// Those whose leader does not answer are left out.
+/// Lists offsets. Partitions whose leader does not answer are left out.
 pub async fn of_partitions(
     node: &Arc<Node>,
     partitions: impl IntoIterator<Item = Partition>,
-    place: Place,
+    spec: OffsetSpec,
 ) -> BTreeMap<Partition, i64> {
-    let timestamp = match place {
-        Place::Start => -2,
-        Place::Stable | Place::End => -1,
-        Place::Time(ms) => ms,
+    let timestamp = match spec {
+        OffsetSpec::Start => -2,
+        OffsetSpec::Stable | OffsetSpec::End => -1,
+        OffsetSpec::Time(ms) => ms,
     };
-    let (image, mut by_leader) = (node.metadata.image_full(), BTreeMap::<i32, Vec<ListOffsetsTopic>>::new());
+    let image = node.metadata.image_full();
+    let mut by_leader = BTreeMap::<i32, Vec<ListOffsetsTopic>>::new();
     for (name, partition_index) in BTreeSet::from_iter(partitions) {
         let Some(state) = image.topic(&name).and_then(|topic| topic.partition(partition_index)) else { continue };
-        let (topics, asked) = (
-            by_leader.entry(state.leader).or_default(),
-            ListOffsetsPartition { partition_index, current_leader_epoch: -1, timestamp },
-        );
+        let topics = by_leader.entry(state.leader).or_default();
+        let asked = ListOffsetsPartition { partition_index, current_leader_epoch: -1, timestamp };
         match topics.last_mut().filter(|topic| *topic.name == *name) {
             Some(topic) => topic.partitions.push(asked),
             None => topics.push(ListOffsetsTopic { name: text(&name), partitions: vec![asked] }),
         }
     }
-    let isolation_level = (place == Place::Stable).into();
+    let isolation_level = (spec == OffsetSpec::Stable).into();
     let request = |topics| ListOffsetsRequest { replica_id: -1, isolation_level, topics, ..Default::default() };
     let requests: Vec<_> = by_leader.into_iter().map(|(leader, topics)| (leader, request(topics))).collect();
     let mut found = BTreeMap::new();
     for topic in ask_each(node, requests, 7).await.into_iter().flatten().flat_map(|answer| answer.topics) {
-        let (name, answered) =
-            (Arc::<str>::from(&*topic.name), topic.partitions.iter().filter(|it| it.error_code == 0));
+        let name = Arc::<str>::from(&*topic.name);
+        let answered = topic.partitions.iter().filter(|it| it.error_code == 0);
         found.extend(answered.map(|it| ((Arc::clone(&name), it.partition_index), it.offset)));
     }
     found
@@ -77,9 +76,11 @@ impl Group {
     }
 }
 
-/// The groups that these brokers coordinate, by name, and why there may be more.
+/// Lists the groups that these brokers coordinate, sorted by name. The error says why the list is incomplete.
 pub async fn groups(node: &Arc<Node>, brokers: Vec<i32>) -> (Vec<Group>, Result<(), KafkaError>) {
-    let (image, mut groups, mut is_complete) = (node.metadata.image_full(), Vec::new(), Ok(()));
+    let image = node.metadata.image_full();
+    let mut groups = Vec::new();
+    let mut is_complete = Ok(());
     let requests: Vec<_> = brokers.into_iter().map(|id| (id, ListGroupsRequest::default())).collect();
     for answer in ask_each(node, requests, 5).await {
         let listed = answer.and_then(|answer| checked(answer.error_code).map(|()| answer.groups));
@@ -101,11 +102,11 @@ pub struct Position {
     pub partition: Partition,
     pub offset: i64,
     pub metadata: String,
-    /// Of a share group, which may be done with records behind `offset`.
+    /// Set for a share group, which may be done with some records after `offset`.
     pub lag: Option<i64>,
 }
 
-/// By the group's name. A group whose coordinator does not answer for all of it is left out.
+/// Returns the positions by group name. A group with an error in any partition is left out.
 pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, Vec<Position>> {
     let mut plain = BTreeMap::<i32, OffsetFetchRequest>::new();
     let mut shared = BTreeMap::<i32, DescribeShareGroupOffsetsRequest>::new();
@@ -131,8 +132,8 @@ pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, V
         let positions = group.topics.iter().flat_map(|topic| {
             let name = Arc::<str>::from(&*topic.name);
             topic.partitions.iter().map(move |it| {
-                let (partition, metadata) =
-                    ((Arc::clone(&name), it.partition_index), it.metadata.as_deref().unwrap_or("").to_owned());
+                let partition = (Arc::clone(&name), it.partition_index);
+                let metadata = it.metadata.as_deref().unwrap_or("").to_owned();
                 (it.error_code, Position { partition, offset: it.committed_offset, metadata, lag: None })
             })
         });
@@ -142,7 +143,8 @@ pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, V
         let positions = group.topics.iter().flat_map(|topic| {
             let name = Arc::<str>::from(&*topic.topic_name);
             topic.partitions.iter().map(move |it| {
-                let (partition, lag) = ((Arc::clone(&name), it.partition_index), Some(it.lag).filter(|lag| *lag >= 0));
+                let partition = (Arc::clone(&name), it.partition_index);
+                let lag = Some(it.lag).filter(|lag| *lag >= 0);
                 (it.error_code, Position { partition, offset: it.start_offset, metadata: String::new(), lag })
             })
         });

@@ -1,12 +1,12 @@
-//! A call on its way to the leader of `_schemas`, which decides it.
+//! Takes a call of the schema registry to the leader of `_schemas`, which decides it.
 //!
 //! Invariants
 //! - Reads go to the leader too, so what one node has answered is known at every other. While no leader
 //!   answers, a node serves the committed ids of its own replica, because those never change.
 //! - A deletion is sent again only if it is certain that it was not carried out.
 //! - Nothing is written while another registry serves the topic: both would give the same next id.
-//! - Nothing is written to a context while a broker of a release without contexts runs. As the leader, that broker would
-//!   answer for the context's ids with the default context's schemas.
+//! - Nothing is written to a context while a broker of a release without contexts runs. As the leader, that broker
+//!   would answer for the context's ids with the default context's schemas.
 
 use crate::node::Node;
 use crate::time::{self, Instant};
@@ -21,10 +21,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// Longer than the controller takes to replace a frozen leader.
+/// Exceeds the time that the controller takes to replace a frozen leader.
 pub const TIME_MAX: Duration = Duration::from_secs(15);
-/// Between attempts: at first, and at most.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
+const BACKOFF_MIN: Duration = Duration::from_millis(2);
+const BACKOFF_MAX: Duration = Duration::from_millis(100);
 /// How long a call by id waits for a leader before the node reads its own replica.
 const LOCAL_READ_DELAY: Duration = Duration::from_secs(1);
 /// A frozen broker is fenced only later.
@@ -32,11 +32,10 @@ const LIST_GROUPS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The protocol type of the group in which Confluent's registries, and Karapace's, elect their writer.
 const OTHER_REGISTRIES: &str = "sr";
 
-/// How an attempt has ended.
 enum Attempt {
     Answered(Reply),
-    /// This is the answer if the time is over.
-    Again(Error),
+    /// The call is retried. The error becomes the answer when the time is up.
+    Retry(Error),
 }
 
 /// `sender` is `None` for a call that has come to this node's own port.
@@ -49,7 +48,7 @@ pub async fn answer(node: &Arc<Node>, call: &Call, sender: Option<Sender>) -> Re
         Err(error) => return error.into(),
     };
     let begin = Instant::now();
-    let mut pause = PAUSE.0;
+    let mut backoff = BACKOFF_MIN;
     loop {
         if let Some(controls) = &node.controls {
             controls.released().await;
@@ -59,7 +58,7 @@ pub async fn answer(node: &Arc<Node>, call: &Call, sender: Option<Sender>) -> Re
                 node.schemas.drop_local_copy();
                 return reply;
             }
-            Attempt::Again(error) => error,
+            Attempt::Retry(error) => error,
         };
         if request.is_for_unchanging_data()
             && (node.is_cut_off() || Instant::now() >= begin + LOCAL_READ_DELAY)
@@ -73,18 +72,18 @@ pub async fn answer(node: &Arc<Node>, call: &Call, sender: Option<Sender>) -> Re
         } else if Instant::now() >= begin + TIME_MAX {
             return error.into();
         }
-        time::sleep(pause).await;
-        pause = PAUSE.1.min(2 * pause);
+        time::sleep(backoff).await;
+        backoff = BACKOFF_MAX.min(2 * backoff);
     }
 }
 
 fn no_leader(why: impl std::fmt::Display) -> Attempt {
-    Attempt::Again(Code::NoLeader.says(format!("The leader of {TOPIC} does not serve: {why}")))
+    Attempt::Retry(Code::NoLeader.says(format!("The leader of {TOPIC} does not serve: {why}")))
 }
 
-/// Nobody knows whether it was carried out.
+/// Handles a call that may have been carried out: only a repeatable one is retried.
 fn in_doubt(call: &Call, error: Error) -> Attempt {
-    if call.is_repeatable() { Attempt::Again(error) } else { Attempt::Answered(error.into()) }
+    if call.is_repeatable() { Attempt::Retry(error) } else { Attempt::Answered(error.into()) }
 }
 
 async fn attempt(node: &Arc<Node>, call: &Call, mut request: Request, sender: Option<Sender>) -> Attempt {
@@ -93,12 +92,10 @@ async fn attempt(node: &Arc<Node>, call: &Call, mut request: Request, sender: Op
     let leader = topic.partition(0).map_or(-1, |partition| partition.leader);
     if leader < 0 {
         return no_leader("it has none");
+    } else if leader != node.id && sender == Some(Sender::Broker) {
+        return no_leader("it has moved");
     } else if leader != node.id {
-        return if sender == Some(Sender::Broker) {
-            no_leader("it has moved")
-        } else {
-            pass_on(node, leader, &request.for_any_release(call)).await
-        };
+        return forward(node, leader, &request.for_any_release(call)).await;
     }
     let replica = match node.find_replica(TOPIC, 0) {
         Ok(replica) if replica.is_leader() && !node.is_cut_off() => replica,
@@ -114,7 +111,9 @@ async fn attempt(node: &Arc<Node>, call: &Call, mut request: Request, sender: Op
                 "{TOPIC} needs cleanup.policy=compact, or retention deletes schemas: set it with kafka-configs"
             ))
         } else {
-            write_refusal(node, &request).await.inspect_err(|_| is_unsure = true).unwrap_or_else(Some)
+            let refusal = write_refusal(node, &request).await;
+            is_unsure = refusal.is_err();
+            refusal.unwrap_or_else(|error| Some(error.to_string()))
         };
     }
     let Ok(decided) = time::timeout(TIME_MAX, node.schemas.decide(&replica, request)).await else {
@@ -145,9 +144,9 @@ fn not_written(error: KafkaError) -> Error {
     }
 }
 
-/// The topic is made for the first change, so a registry that nobody writes to leaves nothing behind.
+/// The topic is created for the first change, so a registry that nobody writes to leaves nothing behind.
 async fn without_topic(node: &Arc<Node>, mut request: Request) -> Attempt {
-    // Another node may have made it a moment ago.
+    // Another node may have created it a moment ago.
     let applying = async {
         node.metadata.wait_applied(node.controller.last_decided(TIME_MAX / 3).await.ok()?).await.then_some(())
     };
@@ -169,12 +168,17 @@ async fn without_topic(node: &Arc<Node>, mut request: Request) -> Attempt {
     }
     match node.ensure_internal_topic(TOPIC).await {
         Ok(()) => no_leader("the topic has just been made"),
-        Err(_) => Attempt::Again(Code::Store.says(format!("{TOPIC} cannot be made; the broker's log has the reason"))),
+        Err(_) => Attempt::Retry(Code::Store.says(format!("{TOPIC} cannot be made; the broker's log has the reason"))),
     }
 }
 
-/// Returns why nothing may be written now, or an error if a broker does not list its groups.
-async fn write_refusal(node: &Arc<Node>, request: &Request) -> Result<Option<String>, String> {
+/// A broker has not listed its groups, so another registry may be running.
+#[derive(Debug, thiserror::Error)]
+#[error("groups cannot be listed: {}", .0.name())]
+struct GroupsUnknown(KafkaError);
+
+/// Returns why nothing may be written now, if there is a reason.
+async fn write_refusal(node: &Arc<Node>, request: &Request) -> Result<Option<String>, GroupsUnknown> {
     match other_registry(node).await? {
         None if request.has_context() => Ok(broker_without_contexts(node).await.map(|id| {
             format!("Broker {id} runs a release without contexts. Contexts can be changed once it is upgraded")
@@ -188,7 +192,7 @@ async fn broker_without_contexts(node: &Node) -> Option<i32> {
     let others = Vec::from_iter(node.metadata.image().alive_brokers().map(|it| it.id).filter(|id| *id != node.id));
     let probe = Call::get("/contexts/.probe/schemas/types".to_owned());
     for id in others {
-        if matches!(pass_on(node, id, &probe).await, Attempt::Answered(reply) if reply.status == Code::NoRoute.status())
+        if matches!(forward(node, id, &probe).await, Attempt::Answered(reply) if reply.status == Code::NoRoute.status())
         {
             return Some(id);
         }
@@ -196,7 +200,7 @@ async fn broker_without_contexts(node: &Node) -> Option<i32> {
     None
 }
 
-async fn other_registry(node: &Arc<Node>) -> Result<Option<String>, String> {
+async fn other_registry(node: &Arc<Node>) -> Result<Option<String>, GroupsUnknown> {
     let mut listings = JoinSet::new();
     for broker in node.metadata.image().alive_brokers() {
         listings.spawn(registry_group(Arc::clone(node), broker.id));
@@ -213,7 +217,7 @@ async fn other_registry(node: &Arc<Node>) -> Result<Option<String>, String> {
         (Some(group), _) => Ok(Some(format!(
             "Another schema registry runs on this cluster, as the group {group:?}. Nothing is changed here until it has stopped"
         ))),
-        (None, Some(error)) => Err(format!("groups cannot be listed: {}", error.name())),
+        (None, Some(error)) => Err(GroupsUnknown(error)),
         (None, None) => Ok(None),
     }
 }
@@ -235,25 +239,21 @@ async fn registry_group(node: Arc<Node>, broker: i32) -> Result<Option<String>, 
     Ok(running.map(|it| it.group_id.to_string()).min())
 }
 
-async fn pass_on(node: &Node, leader: i32, call: &Call) -> Attempt {
+async fn forward(node: &Node, leader: i32, call: &Call) -> Attempt {
     let failed = || {
         Code::Forwarding.says(format!(
             "Broker {leader}, the leader of {TOPIC}, does not answer. It has to be a release with a schema registry"
         ))
     };
-    match node
-        .admin_brokers
-        .call(leader, PEER, &call.encode(Sender::Broker), 2 * REPLY_BYTES_MAX)
-        .await
-        .map(Reply::decode)
-    {
+    let response = node.admin_brokers.call(leader, PEER, &call.encode(Sender::Broker), 2 * REPLY_BYTES_MAX).await;
+    match response.map(Reply::decode) {
         Ok(Some(reply))
             if reply.status == Code::NoLeader.status() && reply.json()["error_code"] == Code::NoLeader as u32 =>
         {
-            Attempt::Again(Code::NoLeader.says(reply.json()["message"].as_str().unwrap_or_default()))
+            Attempt::Retry(Code::NoLeader.says(reply.json()["message"].as_str().unwrap_or_default()))
         }
         Ok(Some(reply)) => Attempt::Answered(reply),
-        Err(KafkaError::BrokerNotAvailable) => Attempt::Again(failed()),
+        Err(KafkaError::BrokerNotAvailable) => Attempt::Retry(failed()),
         _ => in_doubt(call, failed()),
     }
 }

@@ -2,7 +2,7 @@
 
 use super::groups::GroupCopy;
 use crate::errors;
-use crate::http::controls::{PATIENCE, wait_until};
+use crate::http::controls::support::{TIMEOUT, wait_until};
 use crate::http::{Answer, Refusal};
 use crate::node::Node;
 use crate::replica::Replica;
@@ -21,10 +21,10 @@ const CHUNK_BYTES: u32 = 1 << 20;
 const SETTLING_TIME_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
-pub struct Copy {
+pub struct NodeCopy {
     pub image: Arc<MetadataImage>,
     logs: Vec<LogCopy>,
-    groups: Vec<GroupCopy>,
+    pub groups: Vec<GroupCopy>,
     pub bytes: u64,
 }
 
@@ -33,24 +33,22 @@ struct LogCopy {
     topic: Arc<str>,
     index: i32,
     offsets: Range<i64>,
-    /// Of whole batches. The first may begin below the start.
+    /// Each chunk holds whole batches. The first batch may begin below the log start offset.
     chunks: Vec<Bytes>,
 }
 
-impl Copy {
+impl NodeCopy {
     pub fn partitions(&self) -> impl Iterator<Item = (&str, i32)> {
         self.logs.iter().map(|log| (&*log.topic, log.index))
     }
 
-    pub fn group_count(&self) -> usize {
-        self.groups.len()
-    }
-
-    pub async fn take(node: &Arc<Node>, bytes_max: u64) -> Answer<Copy> {
+    /// Copies the logs that this node leads and the groups that it coordinates, once their writes have settled.
+    pub async fn read(node: &Arc<Node>, bytes_max: u64) -> Answer<NodeCopy> {
         let image = node.metadata.image_full();
         let mut led = node.replicas.all();
         led.retain(|replica| replica.is_leader() && !is_internal_topic(&replica.topic));
-        let (deadline, mut views) = (Instant::now() + SETTLING_TIME_MAX, Vec::new());
+        let deadline = Instant::now() + SETTLING_TIME_MAX;
+        let mut views = Vec::new();
         for replica in led {
             let mut view = replica.view();
             let is_stable = || {
@@ -60,33 +58,33 @@ impl Copy {
             if !wait_until(deadline, is_stable).await {
                 let is_open = view.log.last_stable_offset < view.log.high_watermark;
                 let why = if is_open { "a transaction is open" } else { "records are not replicated" };
-                return Err(Refusal::conflict(format!(
-                    "no snapshot while {why}, as in {}-{}",
-                    replica.topic, replica.index
-                )));
+                let why = format!("no snapshot while {why}, as in {}-{}", replica.topic, replica.index);
+                return Err(Refusal::conflict(why));
             }
             views.push((replica, view));
         }
-        // Offsets of a transaction count from its marker on.
+        // Offsets that a transaction commits take effect only with its marker.
         wait_until(deadline, || node.coordinators.iter().all(|coordinators| coordinators.unsettled().is_empty())).await;
-        let groups = GroupCopy::of_node(node).await?;
+        let groups = GroupCopy::read_all(node).await?;
         let bytes = groups.iter().map(GroupCopy::bytes).chain(views.iter().map(|(_, view)| view.log.size())).sum();
         if bytes > bytes_max {
-            return Err(Refusal::conflict(format!(
-                "the snapshot would take {bytes} bytes of memory, and {bytes_max} are left for snapshots"
-            )));
+            let why =
+                format!("the snapshot would take {bytes} bytes of memory, and {bytes_max} are left for snapshots");
+            return Err(Refusal::conflict(why));
         }
         let reading =
-            move || views.iter().map(|(replica, view)| LogCopy::of(replica, &view.log)).collect::<Answer<_>>();
-        Ok(Copy { image, logs: tokio::task::spawn_blocking(reading).await.map_err(stops)??, groups, bytes })
+            move || views.iter().map(|(replica, view)| LogCopy::read(replica, &view.log)).collect::<Answer<_>>();
+        let logs = tokio::task::spawn_blocking(reading).await.map_err(|_| Refusal::stopping())??;
+        Ok(NodeCopy { image, logs, groups, bytes })
     }
 
-    /// The topics are there again, and empty.
-    pub async fn fill(self: Arc<Self>, node: &Arc<Node>) -> Answer<()> {
-        let (copy, writer) = (Arc::clone(&self), Arc::clone(node));
+    /// Writes the copy back. The topics must exist and be empty.
+    pub async fn restore(self: Arc<Self>, node: &Arc<Node>) -> Answer<()> {
+        let copy = Arc::clone(&self);
+        let writer = Arc::clone(node);
         let writing = move || copy.logs.iter().map(|log| log.write(&writer)).collect::<Answer<Vec<_>>>();
-        let replicas = tokio::task::spawn_blocking(writing).await.map_err(stops)??;
-        let deadline = Instant::now() + 3 * PATIENCE;
+        let replicas = tokio::task::spawn_blocking(writing).await.map_err(|_| Refusal::stopping())??;
+        let deadline = Instant::now() + 3 * TIMEOUT;
         for (log, replica) in self.logs.iter().zip(&replicas) {
             if !wait_until(deadline, || replica.view().log.high_watermark >= log.offsets.end).await {
                 return Err(Refusal::unavailable(format!("followers do not copy {}-{}", log.topic, log.index)));
@@ -94,33 +92,27 @@ impl Copy {
             let started = replica.with_partition(|it, _| it.log_mut().increment_log_start_offset(log.offsets.start));
             started.map_err(|error| log.failed(&error))?;
         }
-        // Or the next leader would have the records that were deleted.
+        // Followers must move their log start too, or the next leader would serve deleted records.
         for (log, replica) in self.logs.iter().zip(&replicas).filter(|(log, _)| log.offsets.start > 0) {
             if !wait_until(deadline, || replica.with_partition(|it, _| it.low_watermark()) >= log.offsets.start).await {
                 return Err(Refusal::unavailable(format!("followers do not copy {}-{}", log.topic, log.index)));
             }
         }
         for group in &self.groups {
-            group.put_back(node).await?;
+            group.restore(node).await?;
         }
         Ok(())
     }
 }
 
-fn stops<E>(_: E) -> Refusal {
-    Refusal::unavailable("the node stops")
-}
-
 impl LogCopy {
-    fn of(replica: &Replica, log: &LogSnapshot) -> Answer<LogCopy> {
-        let (topic, offsets) = (Arc::clone(&replica.topic), log.log_start_offset..log.log_end_offset);
-        let (mut copy, mut next) =
-            (LogCopy { topic, index: replica.index, offsets, chunks: Vec::new() }, log.log_start_offset);
+    fn read(replica: &Replica, log: &LogSnapshot) -> Answer<LogCopy> {
+        let offsets = log.log_start_offset..log.log_end_offset;
+        let mut copy = LogCopy { topic: Arc::clone(&replica.topic), index: replica.index, offsets, chunks: Vec::new() };
+        let mut next = log.log_start_offset;
         while next < copy.offsets.end {
-            let read = log
-                .read(next, CHUNK_BYTES, copy.offsets.end, true)
-                .and_then(|plan| plan.read_all().map_err(ReadError::from));
-            let read = read.map_err(|error| copy.failed(&error))?;
+            let plan = log.read(next, CHUNK_BYTES, copy.offsets.end, true).map_err(|error| copy.failed(&error))?;
+            let read = plan.read_all().map_err(|error| copy.failed(&ReadError::from(error)))?;
             let Some((last, range)) = stored_batches(&read).map_while(Result::ok).last() else {
                 return Err(copy.failed(&format_args!("the batch at offset {next} is damaged")));
             };
@@ -135,7 +127,7 @@ impl LogCopy {
         Refusal::unavailable(format!("{}-{} cannot be copied: {why}", self.topic, self.index))
     }
 
-    /// It blocks.
+    /// Appends the copy to the empty partition. This blocks on the disk.
     fn write(&self, node: &Node) -> Answer<Arc<Replica>> {
         let replica = node.find_replica(&self.topic, self.index).map_err(|error| self.failed(&error.name()))?;
         let first = self.chunks.first().and_then(|chunk| stored_batches(chunk).next()?.ok());

@@ -1,8 +1,8 @@
-//! What a snapshot has of a group: how far it has read. Members are not kept, and join again.
+//! A group's part of a snapshot: its offsets, or its share state. Members are not kept, and join again.
 
 use crate::coordinator::persister;
 use crate::http::Answer;
-use crate::http::controls::{patiently, refused};
+use crate::http::controls::support::{refused, retry};
 use crate::node::Node;
 use crate::server::admin_client::offsets::{self, Group, Partition, Position};
 use crate::server::admin_client::{ask, checked};
@@ -17,10 +17,10 @@ use ottla_protocol::messages::offset_commit_request::{OffsetCommitRequestPartiti
 use ottla_protocol::messages::{AlterShareGroupOffsetsRequest, OffsetCommitRequest};
 use std::sync::Arc;
 
-/// What a partition counts for the limit of snapshots, beside its metadata or its batches.
+/// The bytes that a partition counts towards the memory limit, besides its metadata or its batches.
 const PARTITION_BYTES: usize = 100;
-/// In one request. They have to fit into one batch of the coordinator, each with up to 4 KiB of metadata.
-const POSITIONS_AT_ONCE: usize = 100;
+/// The offsets of one request must fit into one batch of the coordinator, each with up to 4 KiB of metadata.
+const OFFSETS_PER_REQUEST: usize = 100;
 
 #[derive(Debug)]
 pub struct GroupCopy {
@@ -31,13 +31,14 @@ pub struct GroupCopy {
 }
 
 impl GroupCopy {
-    /// Those that this node coordinates, and that have read something.
-    pub async fn of_node(node: &Arc<Node>) -> Answer<Vec<GroupCopy>> {
+    /// Copies the groups that this node coordinates and that have offsets.
+    pub async fn read_all(node: &Arc<Node>) -> Answer<Vec<GroupCopy>> {
         let read = || async {
             let (groups, is_complete) = offsets::groups(node, vec![node.id]).await;
             is_complete?;
             let (shared, plain): (Vec<_>, Vec<_>) = groups.into_iter().partition(Group::is_share);
-            let (mut positions, mut copies) = (offsets::of_groups(node, &plain).await, Vec::new());
+            let mut positions = offsets::of_groups(node, &plain).await;
+            let mut copies = Vec::new();
             let image = node.metadata.image_full();
             for Group { name, .. } in plain {
                 let mut committed = positions.remove(&name).ok_or(KafkaError::CoordinatorNotAvailable)?;
@@ -50,24 +51,24 @@ impl GroupCopy {
             copies.retain(|it| !it.committed.is_empty() || !it.shared.is_empty());
             Ok(copies)
         };
-        patiently(read).await.map_err(|error| refused("the groups cannot be read", &ApiError::bare(error)))
+        retry(read).await.map_err(|error| refused("the groups cannot be read", &ApiError::bare(error)))
     }
 
     pub fn bytes(&self) -> u64 {
-        let beside = self.committed.iter().map(|it| it.metadata.len());
-        let beside = beside.chain(self.shared.iter().map(|(_, state)| size_of_val(&state.batches[..])));
-        beside.map(|bytes| (PARTITION_BYTES + bytes) as u64).sum()
+        let extra = self.committed.iter().map(|it| it.metadata.len());
+        let extra = extra.chain(self.shared.iter().map(|(_, state)| size_of_val(&state.batches[..])));
+        extra.map(|bytes| (PARTITION_BYTES + bytes) as u64).sum()
     }
 
-    /// As the tools do it for a group without members.
-    pub async fn put_back(&self, node: &Arc<Node>) -> Answer<()> {
+    /// Sets the offsets with the requests that Kafka's tools use for a group without members.
+    pub async fn restore(&self, node: &Arc<Node>) -> Answer<()> {
         let what = format!("the offsets of the group {:?} cannot be put back", self.name);
         let failed = |error| refused(&what, &ApiError::bare(error));
-        for some in self.committed.chunks(POSITIONS_AT_ONCE) {
-            patiently(|| self.commit(node, some)).await.map_err(failed)?;
+        for chunk in self.committed.chunks(OFFSETS_PER_REQUEST) {
+            retry(|| self.commit(node, chunk)).await.map_err(failed)?;
         }
         for (partition, state) in &self.shared {
-            patiently(|| self.share(node, partition, state)).await.map_err(failed)?;
+            retry(|| self.restore_share(node, partition, state)).await.map_err(failed)?;
         }
         Ok(())
     }
@@ -85,9 +86,9 @@ impl GroupCopy {
             committed_leader_epoch: -1,
             committed_metadata: Some(text(&it.metadata)),
         };
-        let topics = positions.chunk_by(|a, b| a.partition.0 == b.partition.0).map(|of| OffsetCommitRequestTopic {
-            name: text(&of[0].partition.0),
-            partitions: of.iter().map(partition).collect(),
+        let topics = positions.chunk_by(|a, b| a.partition.0 == b.partition.0).map(|chunk| OffsetCommitRequestTopic {
+            name: text(&chunk[0].partition.0),
+            partitions: chunk.iter().map(partition).collect(),
             ..Default::default()
         });
         let request =
@@ -96,7 +97,12 @@ impl GroupCopy {
         response.topics.iter().flat_map(|topic| &topic.partitions).try_for_each(|it| checked(it.error_code))
     }
 
-    async fn share(&self, node: &Arc<Node>, (name, index): &Partition, state: &ShareState) -> Result<(), KafkaError> {
+    async fn restore_share(
+        &self,
+        node: &Arc<Node>,
+        (name, index): &Partition,
+        state: &ShareState,
+    ) -> Result<(), KafkaError> {
         let partition = AlterShareGroupOffsetsRequestPartition::default().with_partition_index(*index);
         let topic = AlterShareGroupOffsetsRequestTopic::default().with_topic_name(text(name).into());
         let topic = topic.with_partitions(vec![partition.with_start_offset(state.start_offset)]);
@@ -107,24 +113,23 @@ impl GroupCopy {
         let topic_id = node.metadata.image().topic_id(name).ok_or(KafkaError::UnknownTopicOrPartition)?;
         let key = SharePartitionKey { group_id: self.name.as_str().into(), topic_id, partition: *index };
         let state_epoch = persister::summary(node, &key).await.map_err(|it| it.error)?.state_epoch;
-        persister::write(node, &key, ShareState { state_epoch, ..state.clone() }.as_update(0))
-            .await
-            .map_err(|it| it.error)
+        let state = ShareState { state_epoch, ..state.clone() };
+        persister::write(node, &key, state.as_update(0)).await.map_err(|it| it.error)
     }
 }
 
 async fn share_states(node: &Arc<Node>, group: &str) -> Result<Vec<(Partition, ShareState)>, KafkaError> {
-    let (image, mut states) = (node.metadata.image_full(), Vec::new());
+    let image = node.metadata.image_full();
+    let mut states = Vec::new();
     let partitions = node.groups.initialized_partitions(group).await?;
     for one in partitions.all() {
-        let (topic_id, partition) = (one.topic_id, one.partition);
-        let Some(name) = image.topic_name(topic_id).filter(|name| !is_internal_topic(name)) else { continue };
-        let key = SharePartitionKey { group_id: group.into(), topic_id, partition };
+        let Some(name) = image.topic_name(one.topic_id).filter(|name| !is_internal_topic(name)) else { continue };
+        let key = SharePartitionKey { group_id: group.into(), topic_id: one.topic_id, partition: one.partition };
         let summary = persister::summary(node, &key).await.map_err(|it| it.error)?;
         if summary.start_offset >= 0 {
             // With the epoch that the coordinator has, a read fences no leader.
             let state = persister::read(node, &key, summary.leader_epoch.max(0)).await.map_err(|it| it.error)?;
-            states.push(((Arc::clone(name), partition), state));
+            states.push(((Arc::clone(name), one.partition), state));
         }
     }
     Ok(states)

@@ -1,8 +1,8 @@
-//! From fetched batches to the records that the page shows. Pure, and too slow for a worker: it decompresses.
+//! Turns fetched batches into the records that the UI shows. It decompresses, so it runs on the blocking pool.
 //!
-//! Invariant: a cursor passes a record only when that is shown, or is not what was searched for.
+//! Invariant: a cursor passes a record only once the record is shown, or does not match the search.
 
-use crate::http::ui::schemas::{Encoded, framing};
+use super::schemas::{Encoded, framing};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -15,47 +15,52 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 
-/// Of one batch. A larger one makes its partition unavailable to the page.
+/// A larger batch makes its partition unavailable to the UI.
 const DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
-/// Of a key or a value that is decoded by its schema in a list.
+/// In a list, a larger key or value is not decoded by its schema.
 const DECODED_BYTES_MAX: usize = 64 << 10;
-/// When so much has been shown, or looked at in one response, no further batch is begun.
+/// No further batch is begun once this much has been shown, or has been scanned in one round of fetches.
 const SHOWN_BYTES_MAX: usize = 4 << 20;
-const LOOKED_BYTES_MAX: usize = 64 << 20;
+const SCANNED_BYTES_MAX: usize = 64 << 20;
 
-/// Where a call stands in one partition.
+/// Where a query stands in one partition.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Cursor {
     pub next: i64,
     /// The last stable offset.
     pub stable: i64,
     pub end: i64,
-    /// Records that it may still give.
+    /// How many more records the partition may contribute.
     pub wanted: i64,
     pub has_failed: bool,
 }
 
-#[derive(Debug)]
+/// How much of a record is shown. A field is a key, a value, or the name or value of a header.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Truncation {
+    pub field_bytes_max: usize,
+    pub headers_max: usize,
+}
+
+#[derive(Debug, Default)]
 pub struct Scan {
     pub cursors: BTreeMap<i32, Cursor>,
     pub scanned: u64,
     search: Option<Regex>,
     records_max: usize,
-    /// Bytes of a field, and headers of a record.
-    cut: (usize, usize),
-    /// With the latest timestamp of their partition so far, by which they are sorted: a partition keeps its order.
+    cut: Truncation,
+    /// The records, each with its partition's latest timestamp so far. Sorting by that keeps a partition's order.
     found: Vec<(i64, Value)>,
-    /// Of those records, by their places in `found`.
+    /// The keys and values in `found` that may have a schema.
     encoded: Vec<Encoded>,
     latest: BTreeMap<i32, i64>,
     shown_bytes: usize,
-    looked_bytes: usize,
+    scanned_bytes: usize,
 }
 
 impl Scan {
-    pub fn new(cursors: BTreeMap<i32, Cursor>, search: Option<Regex>, records_max: usize, cut: (usize, usize)) -> Scan {
-        let (found, encoded, latest) = (Vec::new(), Vec::new(), BTreeMap::new());
-        Scan { cursors, scanned: 0, search, records_max, cut, found, encoded, latest, shown_bytes: 0, looked_bytes: 0 }
+    pub fn new(cursors: BTreeMap<i32, Cursor>, search: Option<Regex>, records_max: usize, cut: Truncation) -> Scan {
+        Scan { cursors, search, records_max, cut, ..Scan::default() }
     }
 
     fn is_open(&self, cursor: &Cursor) -> bool {
@@ -63,12 +68,12 @@ impl Scan {
         !is_full && !cursor.has_failed && cursor.wanted > 0 && cursor.next < cursor.end
     }
 
-    /// The partitions of which more is wanted.
+    /// Returns the partitions from which more records are wanted.
     pub fn open(&self) -> impl Iterator<Item = (i32, Cursor)> {
         self.cursors.iter().filter(|(_, cursor)| self.is_open(cursor)).map(|(index, cursor)| (*index, *cursor))
     }
 
-    /// In their order, with the keys and values that may have a schema.
+    /// Returns the records in order, and the keys and values that may have a schema.
     pub fn take_records(&mut self) -> (Vec<Value>, Vec<Encoded>) {
         let mut found: Vec<_> = self.found.drain(..).enumerate().collect();
         found.sort_by_key(|(_, (time, _))| *time);
@@ -78,14 +83,15 @@ impl Scan {
         (found.into_iter().map(|(_, (_, record))| record).collect(), encoded)
     }
 
-    /// Takes the answers for the partitions that were `asked` for. Returns whether a cursor has moved.
-    pub fn take_in(&mut self, asked: &[i32], fetched: Vec<PartitionData>) -> bool {
+    /// Scans the responses for the partitions that were `asked` for. Returns whether a cursor has moved.
+    pub fn consume(&mut self, asked: &[i32], fetched: Vec<PartitionData>) -> bool {
         let mut fetched: BTreeMap<_, _> = fetched.into_iter().map(|it| (it.partition_index, it)).collect();
         let mut has_moved = false;
-        self.looked_bytes = 0;
+        self.scanned_bytes = 0;
         for index in asked {
             let Some(mut cursor) = self.cursors.get(index).copied() else { continue };
-            let (data, before) = (fetched.remove(index).filter(|data| data.error_code == 0), cursor.next);
+            let data = fetched.remove(index).filter(|data| data.error_code == 0);
+            let before = cursor.next;
             cursor.has_failed = data.is_none_or(|data| self.walk(&data, &mut cursor).is_err());
             has_moved |= cursor.next > before;
             self.cursors.insert(*index, cursor);
@@ -94,7 +100,8 @@ impl Scan {
     }
 
     fn walk(&mut self, data: &PartitionData, cursor: &mut Cursor) -> Result<(), Box<dyn Error>> {
-        let (bytes, is_decided) = (data.records.clone().unwrap_or_default(), cursor.next < cursor.stable);
+        let bytes = data.records.clone().unwrap_or_default();
+        let is_decided = cursor.next < cursor.stable;
         let aborted = data.aborted_transactions.iter().flatten();
         let mut aborted: BTreeSet<_> = aborted.map(|it| (it.first_offset, it.producer_id.0)).collect();
         let mut aborting = BTreeSet::new();
@@ -103,11 +110,11 @@ impl Scan {
                 Err(BatchError::Truncated { .. }) => break,
                 batch => batch?,
             };
-            if !self.is_open(cursor) || self.looked_bytes >= LOOKED_BYTES_MAX {
+            if !self.is_open(cursor) || self.scanned_bytes >= SCANNED_BYTES_MAX {
                 break;
             }
-            let (header, payload) = opened(header, bytes.slice(range))?;
-            self.looked_bytes += payload.len();
+            let (header, payload) = unpack(header, bytes.slice(range))?;
+            self.scanned_bytes += payload.len();
             while aborted.first().is_some_and(|(first_offset, _)| *first_offset <= header.last_offset()) {
                 aborting.extend(aborted.pop_first().map(|(_, producer)| producer));
             }
@@ -119,8 +126,7 @@ impl Scan {
             };
             for record in records(&header, &payload) {
                 let record = record?;
-                let marker = marker_of(&header, &record);
-                if marker == Some("abort") {
+                if marker_of(&header, &record) == Some("abort") {
                     aborting.remove(&header.producer_id);
                 }
                 let offset = header.record_offset(record.offset_delta);
@@ -129,10 +135,11 @@ impl Scan {
                 } else if !self.is_open(cursor) {
                     return Ok(());
                 }
-                (cursor.next, self.scanned) = (offset.saturating_add(1), self.scanned + 1);
-                if self.is_searched(&header, &record) {
+                cursor.next = offset.saturating_add(1);
+                self.scanned += 1;
+                if self.matches(&header, &record) {
                     cursor.wanted -= 1;
-                    self.show(data.partition_index, &header, &record, [transaction, marker]);
+                    self.show(data.partition_index, &header, &record, transaction);
                 }
             }
             // Compaction may have taken the last records of the batch.
@@ -141,55 +148,41 @@ impl Scan {
         Ok(())
     }
 
-    fn is_searched(&self, header: &BatchHeader, record: &RecordView<'_>) -> bool {
+    fn matches(&self, header: &BatchHeader, record: &RecordView<'_>) -> bool {
         let headers = record.headers().flat_map(|(name, value)| [Some(name), value]);
         let mut fields = [record.key, record.value].into_iter().chain(headers).flatten();
         self.search.as_ref().is_none_or(|search| !header.is_control() && fields.any(|field| search.is_match(field)))
     }
 
-    fn show(
-        &mut self,
-        index: i32,
-        header: &BatchHeader,
-        record: &RecordView<'_>,
-        [transaction, marker]: [Option<&str>; 2],
-    ) {
-        let ((bytes_max, headers_max), timestamp) = (self.cut, header.record_timestamp(record.timestamp_delta));
+    fn show(&mut self, index: i32, header: &BatchHeader, record: &RecordView<'_>, transaction: Option<&str>) {
+        let Truncation { field_bytes_max: bytes_max, headers_max } = self.cut;
+        let timestamp = header.record_timestamp(record.timestamp_delta);
         let mut cut = |bytes: &'_ [u8]| {
             self.shown_bytes += bytes.len().min(bytes_max);
             bytes[..bytes.len().min(bytes_max)].to_vec()
         };
         let headers: Vec<_> = record.headers().take(headers_max).map(|(name, value)| (cut(name), value)).collect();
         let mut field = |bytes: Option<&[u8]>| {
-            bytes
-                .filter(|_| !header.is_control())
-                .map(|all| json!({ "size": all.len(), "base64": STANDARD.encode(cut(all)) }))
+            let all = bytes.filter(|_| !header.is_control())?;
+            Some(json!({ "size": all.len(), "base64": STANDARD.encode(cut(all)) }))
         };
-        let headers = headers
-            .iter()
-            .map(|(name, value)| json!({ "name": String::from_utf8_lossy(name), "value": field(*value) }));
-        let headers: Vec<_> = headers.collect();
+        let names = headers.iter().map(|(name, value)| (String::from_utf8_lossy(name), *value));
+        let headers: Vec<_> = names.map(|(name, value)| json!({ "name": name, "value": field(value) })).collect();
         let shown = json!({
             "partition": index, "offset": header.record_offset(record.offset_delta), "timestamp": timestamp,
-            "key": field(record.key), "value": field(record.value), "headers": headers, "header_count": record.header_count,
-            "producer_id": header.producer_id, "transaction": transaction, "marker": marker,
+            "key": field(record.key), "value": field(record.value), "headers": headers,
+            "header_count": record.header_count, "producer_id": header.producer_id, "transaction": transaction,
+            "marker": marker_of(header, record),
         });
-        for (field, id_header, bytes) in
-            [("key", "__key_schema_id", record.key), ("value", "__value_schema_id", record.value)]
-        {
-            let Some(bytes) =
-                bytes.filter(|bytes| !header.is_control() && bytes.len() <= bytes_max.max(DECODED_BYTES_MAX))
-            else {
-                continue;
-            };
+        let is_decodable = |bytes: &&[u8]| !header.is_control() && bytes.len() <= bytes_max.max(DECODED_BYTES_MAX);
+        let fields = [("key", "__key_schema_id", record.key), ("value", "__value_schema_id", record.value)];
+        for (field, id_header, bytes) in fields {
+            let Some(bytes) = bytes.filter(is_decodable) else { continue };
             let id = record.headers().find(|(name, _)| *name == id_header.as_bytes()).and_then(|(_, id)| id);
             if framing(id.unwrap_or(bytes)).is_some() {
-                self.shown_bytes += bytes.len() + id.map_or(0, <[u8]>::len);
-                self.encoded.push(Encoded {
-                    at: self.found.len(),
-                    field,
-                    bytes: [id.unwrap_or_default(), bytes].concat().into(),
-                });
+                let bytes = [id.unwrap_or_default(), bytes].concat();
+                self.shown_bytes += bytes.len();
+                self.encoded.push(Encoded { at: self.found.len(), field, bytes: bytes.into() });
             }
         }
         let latest = self.latest.entry(index).or_insert(timestamp);
@@ -198,8 +191,8 @@ impl Scan {
     }
 }
 
-/// The header in today's format, and the records without compression.
-fn opened(header: BatchHeader, batch: Bytes) -> Result<(BatchHeader, Bytes), Box<dyn Error>> {
+/// Returns the header in the current format, and the decompressed records.
+fn unpack(header: BatchHeader, batch: Bytes) -> Result<(BatchHeader, Bytes), Box<dyn Error>> {
     let batch = if header.is_legacy() { legacy::upgrade(&batch, DECOMPRESSED_BYTES_MAX)? } else { batch };
     let header = BatchHeader::parse(&batch)?;
     let payload = match header.compression()? {

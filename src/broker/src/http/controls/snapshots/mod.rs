@@ -1,0 +1,211 @@
+//! `/control/snapshots`: named states that a reset can restore.
+//!
+//! Each node keeps in memory the metadata, the logs that it leads, and the offsets of the groups that it coordinates. A
+//! restore recreates the topics with those nodes as leaders, and followers replicate the records as usual.
+//!
+//! Invariant: a snapshot replaces one of the same name only once every node has its part.
+
+mod copy;
+mod groups;
+
+use self::copy::NodeCopy;
+use super::nodes::{Nodes, SnapshotStep, Step};
+use super::support::{ask_controller, refused};
+use crate::http::fields::invalid;
+use crate::http::{Answer, Fields, Refusal};
+use crate::node::Node;
+use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
+use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
+use ottla_metadata::{MetadataImage, TopicImage};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+const SNAPSHOTS_MAX: usize = 100;
+/// The memory of all snapshots on one node.
+const BYTES_MAX: u64 = 1 << 30;
+const NAME_LENGTH_MAX: usize = 64;
+const RESTORE: &str = "a return to a snapshot";
+/// The controller writes at most 10,000 records for one request: one for each topic, partition and key.
+const RECORDS_PER_REQUEST: usize = 5000;
+
+/// This node's parts of all snapshots.
+#[derive(Debug, Default)]
+pub struct LocalSnapshots {
+    named: BTreeMap<String, Arc<NodeCopy>>,
+    /// A new copy, which gets its name once all nodes have made theirs.
+    staged: Option<Arc<NodeCopy>>,
+}
+
+pub async fn run_locally(node: &Arc<Node>, local: &Mutex<LocalSnapshots>, step: SnapshotStep) -> Answer {
+    let named = |name: &str| local.lock().named.get(name).cloned();
+    match step {
+        SnapshotStep::Stage { name } => {
+            let other_sizes: Vec<u64> =
+                local.lock().named.iter().filter(|(other, _)| **other != name).map(|(_, it)| it.bytes).collect();
+            if other_sizes.len() >= SNAPSHOTS_MAX {
+                return Err(Refusal::conflict(format!("there are {SNAPSHOTS_MAX} snapshots, and no more are allowed")));
+            }
+            let copy = Arc::new(NodeCopy::read(node, BYTES_MAX.saturating_sub(other_sizes.iter().sum())).await?);
+            local.lock().staged = Some(Arc::clone(&copy));
+            Ok(copy.partitions().count().into())
+        }
+        SnapshotStep::Keep { name } => {
+            let mut local = local.lock();
+            let staged = local.staged.take();
+            local.named.extend(name.zip(staged));
+            Ok(Value::Null)
+        }
+        SnapshotStep::List => Ok(local.lock().named.iter().map(|(name, copy)| describe(name, copy)).collect()),
+        SnapshotStep::Partitions { name } => {
+            Ok(named(&name).map_or(Value::Null, |copy| copy.partitions().map(|it| json!(it)).collect()))
+        }
+        SnapshotStep::Fill { name } => named(&name).ok_or_else(|| missing(&name))?.restore(node).await.map(Value::from),
+        SnapshotStep::Remove { name } => Ok(local.lock().named.remove(&name).is_some().into()),
+    }
+}
+
+fn describe(name: &str, copy: &NodeCopy) -> Value {
+    json!({ "name": name, "topics": topics(&copy.image).count(), "groups": copy.groups.len(), "bytes": copy.bytes })
+}
+
+fn topics(image: &MetadataImage) -> impl Iterator<Item = &Arc<TopicImage>> {
+    image.topics().filter(|topic| !is_internal_topic(&topic.name) && &*topic.name != REMOTE_LOG_METADATA_TOPIC)
+}
+
+fn missing(name: &str) -> Refusal {
+    Refusal::missing(format!(
+        "there is no snapshot {name:?}; GET /control/snapshots lists them, and a restart forgets them"
+    ))
+}
+
+pub async fn create(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Value) -> Answer {
+    const WHAT: &str = "a snapshot";
+    let name = Fields::parse(body, &["name"])?.required_name("name")?.to_owned();
+    let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+    // Clients would resolve `.` and `..` in the path of a DELETE.
+    if !is_plain || name.len() > NAME_LENGTH_MAX || name.trim_matches('.').is_empty() {
+        let allowed = format!("1 to {NAME_LENGTH_MAX} of A-Z a-z 0-9 . _ -, and not dots alone");
+        return Err(invalid("name", &name.into(), &allowed));
+    }
+    nodes.check_known(WHAT)?;
+    nodes.catch_up().await?;
+    nodes.check_reached(WHAT)?;
+    let staging = async {
+        // Clients wait, or they could commit an offset beyond the records that were copied.
+        nodes.all(Step::Hold).await?;
+        let counts = nodes.all(Step::Snapshot(SnapshotStep::Stage { name: name.clone() })).await?;
+        nodes.check_reached(WHAT)?;
+        let copied: u64 = counts.iter().filter_map(|(_, count)| count.as_u64()).sum();
+        let image = local.lock().staged.as_ref().map(|copy| Arc::clone(&copy.image));
+        if image.is_none_or(|image| topics(&image).map(|it| it.partition_count() as u64).sum::<u64>() != copied) {
+            return Err(Refusal::unavailable("a partition has no leader, or has just got another: try again"));
+        }
+        Ok(())
+    };
+    let staged = staging.await;
+    let released = nodes.all(Step::Release).await;
+    let kept = nodes.all(Step::Snapshot(SnapshotStep::Keep { name: staged.is_ok().then(|| name.clone()) })).await;
+    staged.and(released).and(kept)?;
+    tracing::info!("The snapshot {name} is taken");
+    describe_all(nodes).await?.remove(&name).ok_or_else(|| missing(&name))
+}
+
+/// Describes the snapshots by name, with the groups and bytes of all nodes summed.
+async fn describe_all(nodes: &mut Nodes) -> Answer<BTreeMap<String, Value>> {
+    let mut all = BTreeMap::<String, Value>::new();
+    for (_, parts) in nodes.all(Step::Snapshot(SnapshotStep::List)).await? {
+        for part in parts.as_array().into_iter().flatten() {
+            let add = |sum: &mut Value| {
+                for key in ["groups", "bytes"] {
+                    sum[key] = [&sum[key], &part[key]].into_iter().filter_map(Value::as_u64).sum::<u64>().into();
+                }
+            };
+            let name = part["name"].as_str().unwrap_or_default().to_owned();
+            all.entry(name).and_modify(add).or_insert_with(|| part.clone());
+        }
+    }
+    Ok(all)
+}
+
+pub async fn list(nodes: &mut Nodes) -> Answer {
+    Ok(json!({ "snapshots": Vec::from_iter(describe_all(nodes).await?.into_values()) }))
+}
+
+pub async fn remove(nodes: &mut Nodes, name: &str) -> Answer {
+    let answers = nodes.all(Step::Snapshot(SnapshotStep::Remove { name: name.to_owned() })).await?;
+    if answers.iter().any(|(_, was_there)| *was_there == true) { Ok(json!({})) } else { Err(missing(name)) }
+}
+
+/// A snapshot of which every node has its part.
+#[derive(Debug)]
+pub struct Snapshot {
+    pub name: String,
+    pub image: Arc<MetadataImage>,
+    topics: Vec<CreatableTopic>,
+}
+
+/// Checks that the snapshot can be restored. A reset calls this before it deletes anything.
+pub async fn find(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, name: &str) -> Answer<Snapshot> {
+    let parts = nodes.all(Step::Snapshot(SnapshotStep::Partitions { name: name.to_owned() })).await?;
+    let own = local.lock().named.get(name).map(|copy| Arc::clone(&copy.image));
+    if parts.iter().all(|(_, part)| part.is_null()) {
+        return Err(missing(name));
+    }
+    nodes.check_reached(RESTORE)?;
+    let lost = |id: i32| Refusal::missing(format!("node {id} has lost its part of the snapshot {name:?} by a restart"));
+    let image = own.ok_or_else(|| lost(nodes.node.id))?;
+    let mut holders = BTreeMap::new();
+    for (id, part) in parts {
+        if nodes.node.metadata.image().broker(id).is_none_or(|broker| !broker.is_active()) {
+            return Err(Refusal::unavailable(format!("{RESTORE} needs every node, and node {id} is fenced")));
+        }
+        let partitions: Vec<(String, i32)> = serde_json::from_value(part).map_err(|_| lost(id))?;
+        holders.extend(partitions.into_iter().map(|partition| (partition, id)));
+    }
+    let topics = topics(&image).map(|topic| creatable(topic, &image, &holders)).collect();
+    Ok(Snapshot { name: name.to_owned(), image, topics })
+}
+
+/// Puts the node that holds a partition's copy first among the replicas, so that it becomes the leader.
+fn creatable(topic: &TopicImage, image: &MetadataImage, holders: &BTreeMap<(String, i32), i32>) -> CreatableTopic {
+    // A reassigning partition has extra replicas, but a new topic needs the same number in every partition.
+    let count = topic.partitions.values().map(|it| it.replicas.len() - it.adding_replicas.len()).min().unwrap_or(1);
+    let assignments = topic.partitions.iter().map(|(index, state)| {
+        let holder = holders.get(&(topic.name.to_string(), *index));
+        let mut replicas = state.replicas.clone();
+        replicas.sort_by_key(|id| Some(id) != holder);
+        replicas.truncate(count);
+        (*index, replicas)
+    });
+    let configs = image.topic_configs(&topic.name).into_iter().flatten();
+    let configs = configs.map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
+    CreatableTopic { assignments: assignments.collect(), configs, ..CreatableTopic::new(&*topic.name, -1, -1) }
+}
+
+/// Recreates and fills the snapshot's topics. The cluster must have no topics.
+pub async fn restore(nodes: &mut Nodes, snapshot: &Snapshot) -> Answer<()> {
+    let mut left = snapshot.topics.iter().peekable();
+    while left.peek().is_some() {
+        let mut topics = Vec::new();
+        let mut records = 0;
+        let size = |topic: &CreatableTopic| 1 + topic.assignments.len() + topic.configs.len();
+        while let Some(topic) = left.next_if(|next| records == 0 || records + size(next) <= RECORDS_PER_REQUEST) {
+            records += size(topic);
+            topics.push(topic.clone());
+        }
+        let request = Request::CreateTopics(CreateTopics { topics, validate_only: false });
+        if let Response::CreateTopics(results) =
+            ask_controller(&nodes.node, "the snapshot's topics cannot be made", request).await?
+            && let Some(failed) = results.iter().find(|it| it.error.is_failure())
+        {
+            return Err(refused(&format!("the snapshot's topic {} cannot be made", failed.name), &failed.error));
+        }
+    }
+    nodes.catch_up().await?;
+    nodes.all(Step::Snapshot(SnapshotStep::Fill { name: snapshot.name.clone() })).await?;
+    nodes.all(Step::ForgetProducers).await?;
+    nodes.check_reached(RESTORE)?;
+    nodes.catch_up().await
+}

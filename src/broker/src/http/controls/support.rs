@@ -1,0 +1,54 @@
+//! What the controls share: time limits, waiting and retrying, and requests to the controller.
+
+use crate::http::{Answer, Refusal};
+use crate::node::Node;
+use crate::time::{self, Instant};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_metadata::requests::{Request, Response};
+use std::time::Duration;
+
+/// How long a control waits for the controller, a coordinator or followers.
+pub const TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+/// Sends a request to the controller, and waits until this node has applied the result. `what` begins the refusal.
+pub async fn ask_controller(node: &Node, what: &str, request: Request) -> Answer<Response> {
+    let response = node.controller.request_and_apply(request, TIMEOUT.as_millis() as i32).await;
+    response.map_err(|error| match (error.error, node.controller.why_out_of_reach()) {
+        (KafkaError::RequestTimedOut, Some(why)) => Refusal::unavailable(format!("{what}: {why}")),
+        _ => refused(what, &error),
+    })
+}
+
+/// Maps a Kafka error to status 503 if it is retriable, and to 409 otherwise.
+pub fn refused(what: &str, ApiError { error, message }: &ApiError) -> Refusal {
+    let text = format!("{what}: {}{}", error.name(), message.as_ref().map(|it| format!(" ({it})")).unwrap_or_default());
+    if error.is_retriable() { Refusal::unavailable(text) } else { Refusal::conflict(text) }
+}
+
+pub fn no_partition(topic: &str, index: i32, count: usize) -> Refusal {
+    Refusal::missing(format!("{topic} has no partition {index}; it has 0 to {}", count - 1))
+}
+
+/// Polls `condition` until it holds. Returns false if `deadline` comes first.
+pub async fn wait_until(deadline: Instant, mut condition: impl FnMut() -> bool) -> bool {
+    while !condition() {
+        if Instant::now() >= deadline {
+            return false;
+        }
+        time::sleep(POLL_INTERVAL).await;
+    }
+    true
+}
+
+/// Repeats `attempt` after retriable errors, for at most [`TIMEOUT`].
+pub async fn retry<T, F: Future<Output = Result<T, KafkaError>>>(mut attempt: impl FnMut() -> F) -> F::Output {
+    let deadline = Instant::now() + TIMEOUT;
+    let is_retriable = |error: KafkaError| error.is_retriable() || error == KafkaError::ConcurrentTransactions;
+    loop {
+        match attempt().await {
+            Err(error) if is_retriable(error) && Instant::now() < deadline => time::sleep(5 * POLL_INTERVAL).await,
+            result => return result,
+        }
+    }
+}
