@@ -15,7 +15,6 @@ mod disks;
 mod docs;
 mod dynamic_configs;
 mod effects;
-mod error_codes;
 mod features;
 mod fencing;
 mod fetch;

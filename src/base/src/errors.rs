@@ -1,19 +1,21 @@
-//! Kafka's protocol error codes (`org.apache.kafka.common.protocol.Errors` of 4.4.0): number, name, retriability.
+//! Kafka's error codes (`org.apache.kafka.common.protocol.Errors`), for brokers and clients alike.
 //! [`ApiError`] is a code with the text that a response carries.
-//!
-//! Plain data, owned by nobody. Kafka's default message texts are deliberately not here: clients print their own.
-//! `tests/error_codes.rs` compares this table with the client's, which is extracted from Kafka's jars.
 
 use std::fmt;
 
 macro_rules! kafka_errors {
-    ($($variant:ident = $code:literal, $name:literal, $kind:ident;)*) => {
+    ($($variant:ident = $code:literal, $name:ident, $kind:ident, $exception:literal, $message:literal;)*) => {
+        /// The codes as plain numbers, for comparisons with the fields of a response.
+        pub mod codes {
+            $(pub const $name: i16 = $code;)*
+        }
+
         /// One of Kafka's error codes.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
         #[serde(into = "i16", try_from = "i16")]
         #[repr(i16)]
         pub enum KafkaError {
-            $(#[doc = concat!("`", $name, "`")] $variant = $code,)*
+            $(#[doc = concat!("`", stringify!($name), "`")] $variant = $code,)*
         }
 
         impl KafkaError {
@@ -22,7 +24,7 @@ macro_rules! kafka_errors {
 
             /// Kafka's name, as in `UNKNOWN_MEMBER_ID`.
             pub fn name(self) -> &'static str {
-                match self { $(KafkaError::$variant => $name,)* }
+                match self { $(KafkaError::$variant => stringify!($name),)* }
             }
 
             /// The error of `code`; `None` for a number that 4.4.0 does not know.
@@ -34,152 +36,25 @@ macro_rules! kafka_errors {
             pub fn is_retriable(self) -> bool {
                 match self { $(KafkaError::$variant => kafka_errors!(@$kind),)* }
             }
+
+            /// The class of the exception that Java's clients throw, with its package. Empty for `NONE`.
+            pub fn exception(self) -> &'static str {
+                match self { $(KafkaError::$variant => $exception,)* }
+            }
+
+            /// The text that clients show if a response has none. Empty for `NONE`.
+            pub fn default_message(self) -> &'static str {
+                match self { $(KafkaError::$variant => $message,)* }
+            }
         }
     };
     (@retriable) => { true };
     (@fatal) => { false };
 }
 
-kafka_errors! {
-    UnknownServerError = -1, "UNKNOWN_SERVER_ERROR", fatal;
-    None = 0, "NONE", fatal;
-    OffsetOutOfRange = 1, "OFFSET_OUT_OF_RANGE", fatal;
-    CorruptMessage = 2, "CORRUPT_MESSAGE", retriable;
-    UnknownTopicOrPartition = 3, "UNKNOWN_TOPIC_OR_PARTITION", retriable;
-    InvalidFetchSize = 4, "INVALID_FETCH_SIZE", fatal;
-    LeaderNotAvailable = 5, "LEADER_NOT_AVAILABLE", retriable;
-    NotLeaderOrFollower = 6, "NOT_LEADER_OR_FOLLOWER", retriable;
-    RequestTimedOut = 7, "REQUEST_TIMED_OUT", retriable;
-    BrokerNotAvailable = 8, "BROKER_NOT_AVAILABLE", fatal;
-    ReplicaNotAvailable = 9, "REPLICA_NOT_AVAILABLE", retriable;
-    MessageTooLarge = 10, "MESSAGE_TOO_LARGE", fatal;
-    StaleControllerEpoch = 11, "STALE_CONTROLLER_EPOCH", fatal;
-    OffsetMetadataTooLarge = 12, "OFFSET_METADATA_TOO_LARGE", fatal;
-    NetworkException = 13, "NETWORK_EXCEPTION", retriable;
-    CoordinatorLoadInProgress = 14, "COORDINATOR_LOAD_IN_PROGRESS", retriable;
-    CoordinatorNotAvailable = 15, "COORDINATOR_NOT_AVAILABLE", retriable;
-    NotCoordinator = 16, "NOT_COORDINATOR", retriable;
-    InvalidTopicException = 17, "INVALID_TOPIC_EXCEPTION", fatal;
-    RecordListTooLarge = 18, "RECORD_LIST_TOO_LARGE", fatal;
-    NotEnoughReplicas = 19, "NOT_ENOUGH_REPLICAS", retriable;
-    NotEnoughReplicasAfterAppend = 20, "NOT_ENOUGH_REPLICAS_AFTER_APPEND", retriable;
-    InvalidRequiredAcks = 21, "INVALID_REQUIRED_ACKS", fatal;
-    IllegalGeneration = 22, "ILLEGAL_GENERATION", fatal;
-    InconsistentGroupProtocol = 23, "INCONSISTENT_GROUP_PROTOCOL", fatal;
-    InvalidGroupId = 24, "INVALID_GROUP_ID", fatal;
-    UnknownMemberId = 25, "UNKNOWN_MEMBER_ID", fatal;
-    InvalidSessionTimeout = 26, "INVALID_SESSION_TIMEOUT", fatal;
-    RebalanceInProgress = 27, "REBALANCE_IN_PROGRESS", fatal;
-    InvalidCommitOffsetSize = 28, "INVALID_COMMIT_OFFSET_SIZE", fatal;
-    TopicAuthorizationFailed = 29, "TOPIC_AUTHORIZATION_FAILED", fatal;
-    GroupAuthorizationFailed = 30, "GROUP_AUTHORIZATION_FAILED", fatal;
-    ClusterAuthorizationFailed = 31, "CLUSTER_AUTHORIZATION_FAILED", fatal;
-    InvalidTimestamp = 32, "INVALID_TIMESTAMP", fatal;
-    UnsupportedSaslMechanism = 33, "UNSUPPORTED_SASL_MECHANISM", fatal;
-    IllegalSaslState = 34, "ILLEGAL_SASL_STATE", fatal;
-    UnsupportedVersion = 35, "UNSUPPORTED_VERSION", fatal;
-    TopicAlreadyExists = 36, "TOPIC_ALREADY_EXISTS", fatal;
-    InvalidPartitions = 37, "INVALID_PARTITIONS", fatal;
-    InvalidReplicationFactor = 38, "INVALID_REPLICATION_FACTOR", fatal;
-    InvalidReplicaAssignment = 39, "INVALID_REPLICA_ASSIGNMENT", fatal;
-    InvalidConfig = 40, "INVALID_CONFIG", fatal;
-    NotController = 41, "NOT_CONTROLLER", retriable;
-    InvalidRequest = 42, "INVALID_REQUEST", fatal;
-    UnsupportedForMessageFormat = 43, "UNSUPPORTED_FOR_MESSAGE_FORMAT", fatal;
-    PolicyViolation = 44, "POLICY_VIOLATION", fatal;
-    OutOfOrderSequenceNumber = 45, "OUT_OF_ORDER_SEQUENCE_NUMBER", fatal;
-    DuplicateSequenceNumber = 46, "DUPLICATE_SEQUENCE_NUMBER", fatal;
-    InvalidProducerEpoch = 47, "INVALID_PRODUCER_EPOCH", fatal;
-    InvalidTxnState = 48, "INVALID_TXN_STATE", fatal;
-    InvalidProducerIdMapping = 49, "INVALID_PRODUCER_ID_MAPPING", fatal;
-    InvalidTransactionTimeout = 50, "INVALID_TRANSACTION_TIMEOUT", fatal;
-    ConcurrentTransactions = 51, "CONCURRENT_TRANSACTIONS", retriable;
-    TransactionCoordinatorFenced = 52, "TRANSACTION_COORDINATOR_FENCED", fatal;
-    TransactionalIdAuthorizationFailed = 53, "TRANSACTIONAL_ID_AUTHORIZATION_FAILED", fatal;
-    SecurityDisabled = 54, "SECURITY_DISABLED", fatal;
-    OperationNotAttempted = 55, "OPERATION_NOT_ATTEMPTED", fatal;
-    KafkaStorageError = 56, "KAFKA_STORAGE_ERROR", retriable;
-    LogDirNotFound = 57, "LOG_DIR_NOT_FOUND", fatal;
-    SaslAuthenticationFailed = 58, "SASL_AUTHENTICATION_FAILED", fatal;
-    UnknownProducerId = 59, "UNKNOWN_PRODUCER_ID", fatal;
-    ReassignmentInProgress = 60, "REASSIGNMENT_IN_PROGRESS", fatal;
-    DelegationTokenAuthDisabled = 61, "DELEGATION_TOKEN_AUTH_DISABLED", fatal;
-    DelegationTokenNotFound = 62, "DELEGATION_TOKEN_NOT_FOUND", fatal;
-    DelegationTokenOwnerMismatch = 63, "DELEGATION_TOKEN_OWNER_MISMATCH", fatal;
-    DelegationTokenRequestNotAllowed = 64, "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED", fatal;
-    DelegationTokenAuthorizationFailed = 65, "DELEGATION_TOKEN_AUTHORIZATION_FAILED", fatal;
-    DelegationTokenExpired = 66, "DELEGATION_TOKEN_EXPIRED", fatal;
-    InvalidPrincipalType = 67, "INVALID_PRINCIPAL_TYPE", fatal;
-    NonEmptyGroup = 68, "NON_EMPTY_GROUP", fatal;
-    GroupIdNotFound = 69, "GROUP_ID_NOT_FOUND", fatal;
-    FetchSessionIdNotFound = 70, "FETCH_SESSION_ID_NOT_FOUND", retriable;
-    InvalidFetchSessionEpoch = 71, "INVALID_FETCH_SESSION_EPOCH", retriable;
-    ListenerNotFound = 72, "LISTENER_NOT_FOUND", retriable;
-    TopicDeletionDisabled = 73, "TOPIC_DELETION_DISABLED", fatal;
-    FencedLeaderEpoch = 74, "FENCED_LEADER_EPOCH", retriable;
-    UnknownLeaderEpoch = 75, "UNKNOWN_LEADER_EPOCH", retriable;
-    UnsupportedCompressionType = 76, "UNSUPPORTED_COMPRESSION_TYPE", fatal;
-    StaleBrokerEpoch = 77, "STALE_BROKER_EPOCH", fatal;
-    OffsetNotAvailable = 78, "OFFSET_NOT_AVAILABLE", retriable;
-    MemberIdRequired = 79, "MEMBER_ID_REQUIRED", fatal;
-    PreferredLeaderNotAvailable = 80, "PREFERRED_LEADER_NOT_AVAILABLE", retriable;
-    GroupMaxSizeReached = 81, "GROUP_MAX_SIZE_REACHED", fatal;
-    FencedInstanceId = 82, "FENCED_INSTANCE_ID", fatal;
-    EligibleLeadersNotAvailable = 83, "ELIGIBLE_LEADERS_NOT_AVAILABLE", retriable;
-    ElectionNotNeeded = 84, "ELECTION_NOT_NEEDED", retriable;
-    NoReassignmentInProgress = 85, "NO_REASSIGNMENT_IN_PROGRESS", fatal;
-    GroupSubscribedToTopic = 86, "GROUP_SUBSCRIBED_TO_TOPIC", fatal;
-    InvalidRecord = 87, "INVALID_RECORD", fatal;
-    UnstableOffsetCommit = 88, "UNSTABLE_OFFSET_COMMIT", retriable;
-    ThrottlingQuotaExceeded = 89, "THROTTLING_QUOTA_EXCEEDED", retriable;
-    ProducerFenced = 90, "PRODUCER_FENCED", fatal;
-    ResourceNotFound = 91, "RESOURCE_NOT_FOUND", fatal;
-    DuplicateResource = 92, "DUPLICATE_RESOURCE", fatal;
-    UnacceptableCredential = 93, "UNACCEPTABLE_CREDENTIAL", fatal;
-    InconsistentVoterSet = 94, "INCONSISTENT_VOTER_SET", fatal;
-    InvalidUpdateVersion = 95, "INVALID_UPDATE_VERSION", fatal;
-    FeatureUpdateFailed = 96, "FEATURE_UPDATE_FAILED", fatal;
-    PrincipalDeserializationFailure = 97, "PRINCIPAL_DESERIALIZATION_FAILURE", fatal;
-    SnapshotNotFound = 98, "SNAPSHOT_NOT_FOUND", fatal;
-    PositionOutOfRange = 99, "POSITION_OUT_OF_RANGE", fatal;
-    UnknownTopicId = 100, "UNKNOWN_TOPIC_ID", retriable;
-    DuplicateBrokerRegistration = 101, "DUPLICATE_BROKER_REGISTRATION", fatal;
-    BrokerIdNotRegistered = 102, "BROKER_ID_NOT_REGISTERED", fatal;
-    InconsistentTopicId = 103, "INCONSISTENT_TOPIC_ID", retriable;
-    InconsistentClusterId = 104, "INCONSISTENT_CLUSTER_ID", fatal;
-    TransactionalIdNotFound = 105, "TRANSACTIONAL_ID_NOT_FOUND", fatal;
-    FetchSessionTopicIdError = 106, "FETCH_SESSION_TOPIC_ID_ERROR", retriable;
-    IneligibleReplica = 107, "INELIGIBLE_REPLICA", fatal;
-    NewLeaderElected = 108, "NEW_LEADER_ELECTED", fatal;
-    OffsetMovedToTieredStorage = 109, "OFFSET_MOVED_TO_TIERED_STORAGE", fatal;
-    FencedMemberEpoch = 110, "FENCED_MEMBER_EPOCH", fatal;
-    UnreleasedInstanceId = 111, "UNRELEASED_INSTANCE_ID", fatal;
-    UnsupportedAssignor = 112, "UNSUPPORTED_ASSIGNOR", fatal;
-    StaleMemberEpoch = 113, "STALE_MEMBER_EPOCH", fatal;
-    MismatchedEndpointType = 114, "MISMATCHED_ENDPOINT_TYPE", fatal;
-    UnsupportedEndpointType = 115, "UNSUPPORTED_ENDPOINT_TYPE", fatal;
-    UnknownControllerId = 116, "UNKNOWN_CONTROLLER_ID", fatal;
-    UnknownSubscriptionId = 117, "UNKNOWN_SUBSCRIPTION_ID", fatal;
-    TelemetryTooLarge = 118, "TELEMETRY_TOO_LARGE", fatal;
-    InvalidRegistration = 119, "INVALID_REGISTRATION", fatal;
-    TransactionAbortable = 120, "TRANSACTION_ABORTABLE", fatal;
-    InvalidRecordState = 121, "INVALID_RECORD_STATE", fatal;
-    ShareSessionNotFound = 122, "SHARE_SESSION_NOT_FOUND", retriable;
-    InvalidShareSessionEpoch = 123, "INVALID_SHARE_SESSION_EPOCH", retriable;
-    FencedStateEpoch = 124, "FENCED_STATE_EPOCH", fatal;
-    InvalidVoterKey = 125, "INVALID_VOTER_KEY", fatal;
-    DuplicateVoter = 126, "DUPLICATE_VOTER", fatal;
-    VoterNotFound = 127, "VOTER_NOT_FOUND", fatal;
-    InvalidRegularExpression = 128, "INVALID_REGULAR_EXPRESSION", fatal;
-    RebootstrapRequired = 129, "REBOOTSTRAP_REQUIRED", fatal;
-    StreamsInvalidTopology = 130, "STREAMS_INVALID_TOPOLOGY", fatal;
-    StreamsInvalidTopologyEpoch = 131, "STREAMS_INVALID_TOPOLOGY_EPOCH", fatal;
-    StreamsTopologyFenced = 132, "STREAMS_TOPOLOGY_FENCED", fatal;
-    ShareSessionLimitReached = 133, "SHARE_SESSION_LIMIT_REACHED", retriable;
-    GroupDeletionFailed = 134, "GROUP_DELETION_FAILED", fatal;
-    StreamsTopologyDescriptionUpdateFailed = 135, "STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED", fatal;
-    ControllerIdNotRegistered = 136, "CONTROLLER_ID_NOT_REGISTERED", fatal;
-}
+mod generated;
+
+pub use generated::{KafkaError, codes};
 
 impl KafkaError {
     /// The number on the wire.
@@ -187,7 +62,6 @@ impl KafkaError {
         self as i16
     }
 
-    /// Whether this is `NONE`.
     pub fn is_none(self) -> bool {
         self == KafkaError::None
     }
@@ -224,17 +98,14 @@ impl std::error::Error for KafkaError {}
 /// A code with the text that Kafka sends along (`ApiError`). `None` as code is success.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ApiError {
-    /// The code.
     pub error: KafkaError,
     /// Kafka's text; `None` where Kafka leaves it out and clients use their own.
     pub message: Option<String>,
 }
 
 impl ApiError {
-    /// Success.
     pub const NONE: ApiError = ApiError { error: KafkaError::None, message: None };
 
-    /// A code with a text.
     pub fn new(error: KafkaError, message: impl Into<String>) -> ApiError {
         ApiError { error, message: Some(message.into()) }
     }
@@ -244,7 +115,6 @@ impl ApiError {
         ApiError { error, message: None }
     }
 
-    /// Whether it is an error.
     pub fn is_failure(&self) -> bool {
         self.error != KafkaError::None
     }

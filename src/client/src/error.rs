@@ -1,7 +1,8 @@
 //! Failures, as the exceptions of Java's clients: the tools print their classes and messages, and scripts look for them.
 
-use crate::codes::{self, ERRORS};
+use crate::codes;
 use ottla_base::config::ConfigError;
+use ottla_base::errors::KafkaError;
 use std::{fmt, io};
 
 pub type Result<T> = std::result::Result<T, Error>;
@@ -10,7 +11,7 @@ const SSL_AUTHENTICATION: &str = "org.apache.kafka.common.errors.SslAuthenticati
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
-    /// With its package.
+    /// The name of the exception's class, with its package.
     pub class: &'static str,
     pub message: String,
     /// One of [`codes`]; `UNKNOWN_SERVER_ERROR` for an exception that has none.
@@ -19,18 +20,18 @@ pub struct Error {
 }
 
 /// A code of a later Kafka is an unknown error of the server (`Errors.forCode`).
-fn row(code: i16) -> (i16, &'static str, bool, &'static str, &'static str) {
-    *ERRORS.iter().find(|row| row.0 == code).unwrap_or(&ERRORS[0])
+fn for_code(code: i16) -> KafkaError {
+    KafkaError::from_code(code).unwrap_or(KafkaError::UnknownServerError)
 }
 
-/// As in `UNKNOWN_MEMBER_ID`.
+/// Returns Kafka's name of a code, as in `UNKNOWN_MEMBER_ID`.
 pub fn name_of(code: i16) -> &'static str {
-    if code == codes::NONE { "NONE" } else { row(code).1 }
+    for_code(code).name()
 }
 
 /// Whether the same request may succeed later.
 pub fn is_retriable(code: i16) -> bool {
-    row(code).2
+    for_code(code).is_retriable()
 }
 
 impl Error {
@@ -40,8 +41,9 @@ impl Error {
 
     /// The exception of a code, with its default message.
     pub fn of(code: i16) -> Error {
-        let (code, _, _, class, message) = row(code);
-        Error { code, ..Error::new(class, message) }
+        // NONE has no exception.
+        let error = if code == codes::NONE { KafkaError::UnknownServerError } else { for_code(code) };
+        Error { code: error.code(), ..Error::new(error.exception(), error.default_message()) }
     }
 
     pub fn with(code: i16, message: impl Into<String>) -> Error {
@@ -69,7 +71,7 @@ impl Error {
         Error::new("org.apache.kafka.common.config.ConfigException", message)
     }
 
-    /// Of bytes that are not what they should be.
+    /// Reports bytes that cannot be decoded.
     pub(crate) fn malformed(what: &str, why: &dyn fmt::Display) -> Error {
         Error::new("org.apache.kafka.common.protocol.types.SchemaException", format!("Error reading {what}: {why}"))
     }
@@ -79,7 +81,7 @@ impl Error {
         Error { cause: Some(Box::new(cause)), ..self }
     }
 
-    /// For those who try again anyway.
+    /// Drops a retriable error, for callers that try again anyway.
     pub(crate) fn unless_retriable(self) -> Result<()> {
         if self.is_retriable() { Ok(()) } else { Err(self) }
     }
@@ -101,7 +103,7 @@ impl From<ConfigError> for Error {
     }
 }
 
-/// Of a connection.
+/// Converts the failure of a connection.
 impl From<io::Error> for Error {
     fn from(error: io::Error) -> Error {
         if let Some(own) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) {
@@ -116,7 +118,7 @@ impl From<io::Error> for Error {
     }
 }
 
-/// For callers that know of connections only.
+/// Wraps the error for callers that know only I/O errors.
 impl From<Error> for io::Error {
     fn from(error: Error) -> io::Error {
         io::Error::other(error)

@@ -12,7 +12,6 @@
 pub mod admin;
 mod call;
 mod cluster;
-pub mod codes;
 pub mod config;
 pub mod connection;
 pub mod consumer;
@@ -35,6 +34,7 @@ pub use error::{Error, Result};
 pub use kafka_protocol::protocol::{Request, StrBytes};
 pub use leaders::Leaders;
 pub use offsets::{Committed, Isolation, ListedOffset, Member};
+pub use ottla_base::errors::codes;
 pub use ottla_protocol::messages;
 pub use partition::{TopicPartition, by_topic};
 pub use session::Session;
