@@ -120,13 +120,11 @@ pub trait File: Send + Sync + Debug {
 
 /// A tree of files.
 pub trait Storage: Send + Sync + Debug {
-    /// Opens a file.
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>>;
     /// Entries of a directory, sorted by name.
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>>;
     /// Makes a directory and its parents; fine when it exists.
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
-    /// Removes one file.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
     /// Removes a directory with all that it holds.
     fn remove_dir_all(&self, path: &Path) -> io::Result<()>;

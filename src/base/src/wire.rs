@@ -27,7 +27,6 @@ pub enum WireError {
     Truncated {
         /// Bytes that the value needs.
         needed: usize,
-        /// Bytes that remain.
         left: usize,
     },
     /// A varint of more than 5 (32 bit) or 10 (64 bit) bytes, or with bits beyond its width.
@@ -67,7 +66,6 @@ pub trait Source: Sized {
     /// The type of a string.
     type Text;
 
-    /// Bytes that are left.
     fn left(&self) -> usize;
     /// The next `N` bytes.
     fn get_array<const N: usize>(&mut self) -> Result<[u8; N], WireError>;
@@ -75,7 +73,6 @@ pub trait Source: Sized {
     fn get_text_of(&mut self, len: usize) -> Result<Self::Text, WireError>;
     /// The next `len` bytes.
     fn get_blob_of(&mut self, len: usize) -> Result<Bytes, WireError>;
-    /// Passes over `len` bytes.
     fn skip(&mut self, len: usize) -> Result<(), WireError>;
 
     get_int!(get_u8: u8, get_i8: i8, get_i16: i16, get_u16: u16, get_i32: i32, get_u32: u32, get_i64: i64, get_u64: u64, get_f64: f64);
@@ -155,7 +152,6 @@ pub trait Source: Sized {
         }
     }
 
-    /// A string.
     fn get_text(&mut self, flexible: bool) -> Result<Self::Text, WireError> {
         required(self.get_nullable_text(flexible)?)
     }
@@ -168,7 +164,6 @@ pub trait Source: Sized {
         }
     }
 
-    /// Bytes.
     fn get_blob(&mut self, flexible: bool) -> Result<Bytes, WireError> {
         required(self.get_nullable_blob(flexible)?)
     }
@@ -187,7 +182,6 @@ pub trait Source: Sized {
         Ok(Some(out))
     }
 
-    /// An array.
     fn get_vec<T>(
         &mut self,
         flexible: bool,
@@ -245,7 +239,6 @@ impl<'a> Reader<'a> {
         Reader { rest: bytes }
     }
 
-    /// Bytes that are left.
     pub fn remaining(&self) -> usize {
         self.rest.len()
     }
@@ -315,12 +308,10 @@ pub fn check_version(message: &'static str, version: i16, lowest: i16, highest: 
 
 /// What a message is written to.
 pub trait Sink: BufMut {
-    /// Unsigned varint.
     fn put_uvarint(&mut self, value: u32) {
         self.put_uvarlong(u64::from(value));
     }
 
-    /// Unsigned varlong.
     fn put_uvarlong(&mut self, mut value: u64) {
         while value >= 0x80 {
             self.put_u8(value as u8 | 0x80);
@@ -373,7 +364,6 @@ pub trait Sink: BufMut {
         Ok(())
     }
 
-    /// A string.
     fn put_text(&mut self, flexible: bool, value: &str) -> Result<(), WireError> {
         self.put_nullable_text(flexible, Some(value))
     }
@@ -385,7 +375,6 @@ pub trait Sink: BufMut {
         Ok(())
     }
 
-    /// Bytes.
     fn put_blob(&mut self, flexible: bool, value: &[u8]) -> Result<(), WireError> {
         self.put_nullable_blob(flexible, Some(value))
     }
@@ -401,7 +390,6 @@ pub trait Sink: BufMut {
         value.unwrap_or(&[]).iter().try_for_each(|item| element(self, item))
     }
 
-    /// An array.
     fn put_vec<T>(
         &mut self,
         flexible: bool,
@@ -465,7 +453,6 @@ impl Tags {
         Ok(())
     }
 
-    /// Writes the section.
     pub fn write(self, out: &mut BytesMut) {
         out.put_uvarint(self.count);
         out.extend_from_slice(&self.fields);

@@ -49,7 +49,7 @@ enum Reader {
     Shell,
 }
 
-/// See the module.
+/// The system properties, by their names.
 #[derive(Clone, Default)]
 pub struct JavaOptions {
     values: BTreeMap<String, String>,

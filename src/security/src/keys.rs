@@ -10,7 +10,7 @@ use std::fmt::Display;
 use std::str::FromStr;
 use std::sync::Arc;
 
-/// See the module.
+/// The settings as one client or one listener sees them.
 #[derive(Clone)]
 pub struct Keys {
     set: Arc<BTreeMap<String, String>>,
@@ -58,7 +58,7 @@ impl Keys {
         names.find(|name| self.set.contains_key(name)).unwrap_or_else(|| key.to_owned())
     }
 
-    /// Only what is set under [`Keys::own_name`].
+    /// Only what is set under `Keys::own_name`.
     pub(crate) fn own(&self, key: &str) -> Option<&str> {
         self.set.get(&self.own_name(key)).map(|value| java::trim(value)).filter(|value| !value.is_empty())
     }

@@ -26,7 +26,6 @@ pub struct BrokerConfig {
     /// Somebody has set `broker.id`, the deprecated name of `node.id` (KIP-1232).
     pub(super) has_broker_id: bool,
     pub roles: Roles,
-    /// `broker.rack`.
     pub rack: Option<String>,
     /// All bound listeners, the controller's included, in the order of the file.
     pub listeners: Vec<Endpoint>,

@@ -1,7 +1,7 @@
 //! What setting a key does in this build. Hand-written, beside the generated table; moving a key from one list to
 //! another is the whole change when it gets an effect.
 //!
-//! Rule of a look-up: [`EFFECTIVE`] first, then the first entry of [`REASONS`] whose pattern matches; what nothing
+//! Rule of a look-up: `EFFECTIVE` first, then the first entry of `REASONS` whose pattern matches; what nothing
 //! matches has no effect yet, for the plain reason that nothing reads it.
 
 use super::def::{ConfigDef, Scope};

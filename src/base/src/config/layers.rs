@@ -58,7 +58,6 @@ pub enum Origin {
     Environment(String),
     /// A flag of the command line, as typed.
     Flag(String),
-    /// Dynamic configuration.
     Dynamic,
 }
 
@@ -198,7 +197,6 @@ impl Settings {
         self.entries.insert(key.to_owned(), Setting { value: value.to_owned(), origin });
     }
 
-    /// Forgets one value.
     pub fn remove(&mut self, key: &str) {
         self.entries.remove(key);
     }

@@ -25,7 +25,6 @@ pub trait Places {
     fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
     /// Where a path leads, through all links; `None` if there is no such file or directory.
     fn real_path(&self, path: &Path) -> Option<PathBuf>;
-    /// An environment variable.
     fn variable(&self, name: &str) -> Option<String>;
 }
 

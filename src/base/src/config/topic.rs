@@ -56,9 +56,7 @@ pub struct TopicSettings {
     pub min_compaction_lag_ms: i64,
     pub max_compaction_lag_ms: i64,
     pub min_cleanable_dirty_ratio: f64,
-    /// `cleanup.policy` contains `compact`.
     pub compact: bool,
-    /// `cleanup.policy` contains `delete`.
     pub delete: bool,
     pub unclean_leader_election_enable: bool,
     pub min_insync_replicas: i32,

@@ -138,7 +138,6 @@ impl Values {
         self.get(name).map(|_| self.int(name))
     }
 
-    /// A SHORT key.
     pub(super) fn short(&self, name: &str) -> i16 {
         match self.get(name) {
             Some(Value::Short(v)) => *v,

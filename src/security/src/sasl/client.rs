@@ -7,7 +7,7 @@ use ottla_base::scram::ScramMechanism;
 use parking_lot::Mutex;
 use std::sync::Arc;
 
-/// See the module. Its clones share what they have fetched and computed.
+/// The side that logs in. Its clones share what they have fetched and computed.
 #[derive(Clone)]
 pub struct Client {
     mechanism: Mechanism,

@@ -15,7 +15,6 @@ pub trait Accounts {
     fn token(&self, mechanism: ScramMechanism, id: &str) -> Option<Token>;
 }
 
-/// A delegation token.
 #[derive(Debug)]
 pub struct Token {
     pub credential: Credential,
@@ -63,7 +62,7 @@ impl Refusal {
 /// CVE-2017-12610.
 pub(super) const OTHER_USER: &str = "Client requested an authorization id that is different from username";
 
-/// See the module.
+/// The mechanisms that one listener has enabled.
 #[derive(Debug)]
 pub struct Server {
     enabled: Vec<Arc<Enabled>>,
