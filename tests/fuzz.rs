@@ -4,6 +4,7 @@
 //!
 //! A run of the gate has few cases, always the same. `scripts/fuzz SECONDS` goes on as long as it is told and begins elsewhere
 //! each time; a panic names its seed, and `OTTLA_FUZZ_SEED` repeats it. What comes over a socket is in `hostile`.
+//! Certificates and logins are damaged beside their private code, in the tests named `fuzz_…`.
 
 use crate::fixture::*;
 use crate::hostile::samples::sample;
@@ -19,79 +20,15 @@ use ottla_metadata::image::MetadataImage;
 use ottla_protocol::audit::audit_request;
 use ottla_record::batch::validate::{ProduceRules, validate_for_produce};
 use ottla_record::batch::{self, BatchHeader, RECORD_BATCH_OVERHEAD, TimestampType};
+use ottla_seed_runner::fuzz::{cases, index, mutate};
 use ottla_storage::log::{AppendBatch, AppendOrigin, EpochCache, Log, LogConfig, OpenParams};
 use ottla_storage::log_dirs::meta_properties::MetaProperties;
 use ottla_storage::log_dirs::{checkpoints, names};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
 
 const NOW: Now = Now { mono_ms: 1_000, wall_ms: 1_790_000_000_000, ahead_ms: 0 };
-
-/// Says how to repeat a case that panics.
-struct Told<'a>(&'a str, u64);
-
-impl Drop for Told<'_> {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            eprintln!("fuzz::{}: OTTLA_FUZZ_SEED={}", self.0, self.1);
-        }
-    }
-}
-
-/// Runs `case` for so many seeds, or for as long as `scripts/fuzz` wants.
-fn cases(what: &str, gate: u64, mut case: impl FnMut(&mut Rng)) {
-    let number = |key: &str| std::env::var(key).ok().and_then(|n| n.parse::<u64>().ok());
-    let (first, seconds) = (number("OTTLA_FUZZ_SEED").unwrap_or(1), number("OTTLA_FUZZ_SECONDS"));
-    let begin = Instant::now();
-    for n in 0.. {
-        let over = match seconds {
-            Some(seconds) => begin.elapsed() >= Duration::from_secs(seconds),
-            None => n >= gate,
-        };
-        if over {
-            println!("fuzz::{what}: {n} cases from seed {first}");
-            return;
-        }
-        let seed = first.wrapping_add(n);
-        let told = Told(what, seed);
-        case(&mut Rng::from_seed(seed));
-        drop(told);
-    }
-}
-
-fn index(rng: &mut Rng, len: usize) -> usize {
-    rng.below(len.max(1) as u64) as usize
-}
-
-/// Changes `bytes` in a few places.
-fn mutate(rng: &mut Rng, bytes: &mut Vec<u8>, other: &[u8]) {
-    const ODD: [i64; 12] = [0, 1, -1, 2, 127, 128, 255, 65_535, i32::MAX as i64, i32::MIN as i64, i64::MAX, i64::MIN];
-    for _ in 0..=rng.below(4) {
-        let at = index(rng, bytes.len());
-        let to = (at + 1 + index(rng, 40)).min(bytes.len());
-        let odd = ODD[index(rng, ODD.len())].to_be_bytes();
-        match rng.below(9) {
-            0 if !bytes.is_empty() => bytes[at] ^= 1 << rng.below(8),
-            1 if !bytes.is_empty() => bytes[at] = rng.next_u64() as u8,
-            2 => bytes.iter_mut().skip(at).zip(&odd[4..]).for_each(|(to, from)| *to = *from),
-            3 => bytes.iter_mut().skip(at).zip(&odd).for_each(|(to, from)| *to = *from),
-            4 => drop(bytes.drain(at.min(to)..to)),
-            5 => bytes.truncate(at),
-            6 => {
-                let again = bytes[at.min(to)..to].to_vec();
-                drop(bytes.splice(at..at, again));
-            }
-            7 => {
-                let from = index(rng, other.len());
-                let piece = &other[from.min(other.len())..(from + 1 + index(rng, 60)).min(other.len())];
-                drop(bytes.splice(at..at, piece.iter().copied()));
-            }
-            _ => bytes.extend((0..rng.below(20)).map(|_| rng.next_u64() as u8)),
-        }
-    }
-}
 
 /// The files of a node that was stopped (so that its indexes and snapshots are whole), by their paths.
 struct Seeds {

@@ -2,6 +2,8 @@
 //!
 //! A run is a function of its seed, and fails by an error or a panic. docs/dev/testing.md lists the variables.
 
+pub mod fuzz;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::ops::Range;

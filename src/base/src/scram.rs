@@ -6,7 +6,6 @@ use bytes::Bytes;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256, Sha512};
 
-/// `ScramMechanism`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ScramMechanism {
     Sha256,
@@ -19,7 +18,6 @@ pub fn token_hmac(secret_key: &str, token_id: &str) -> Vec<u8> {
 }
 
 impl ScramMechanism {
-    /// By its SASL name.
     pub fn for_mechanism_name(name: &str) -> Option<ScramMechanism> {
         match name {
             "SCRAM-SHA-256" => Some(ScramMechanism::Sha256),
@@ -49,9 +47,7 @@ impl ScramMechanism {
         }
     }
 
-    /// Fewest iterations.
     pub const MIN_ITERATIONS: i32 = 4_096;
-    /// Most iterations.
     pub const MAX_ITERATIONS: i32 = 16_384;
 
     pub fn hmac(self, key: &[u8], parts: &[&[u8]]) -> Vec<u8> {
@@ -74,15 +70,18 @@ impl ScramMechanism {
         }
     }
 
-    /// `Hi(password, salt, iterations)`.
+    /// Computes `Hi(password, salt, iterations)`, which is PBKDF2. A count below 1 counts as 1, as in Kafka.
+    #[cfg(feature = "pbkdf2")]
     pub fn salted_password(self, password: &str, salt: &[u8], iterations: i32) -> Vec<u8> {
-        let mut last = self.hmac(password.as_bytes(), &[salt, &[0, 0, 0, 1]]);
-        let mut result = last.clone();
-        for _ in 1..iterations {
-            last = self.hmac(password.as_bytes(), &[&last]);
-            result.iter_mut().zip(&last).for_each(|(sum, byte)| *sum ^= byte);
-        }
-        result
+        use aws_lc_rs::pbkdf2;
+        use std::num::NonZeroU32;
+        let (algorithm, mut salted) = match self {
+            ScramMechanism::Sha256 => (pbkdf2::PBKDF2_HMAC_SHA256, vec![0; 32]),
+            ScramMechanism::Sha512 => (pbkdf2::PBKDF2_HMAC_SHA512, vec![0; 64]),
+        };
+        let iterations = u32::try_from(iterations).ok().and_then(NonZeroU32::new).unwrap_or(NonZeroU32::MIN);
+        pbkdf2::derive(algorithm, iterations, salt, password.as_bytes(), &mut salted);
+        salted
     }
 
     /// The keys that a server keeps: what it checks a client's proof with, and what it shows that it knows. `None` for an empty
@@ -96,7 +95,7 @@ impl ScramMechanism {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, feature = "pbkdf2"))]
 mod tests {
     use super::*;
     use base64::Engine;
@@ -108,6 +107,9 @@ mod tests {
         let (stored, server) = ScramMechanism::Sha256.keys(&salted).unwrap();
         assert_eq!(STANDARD.encode(stored), "/SiYuuBKZ2xQYBVGTen6jSfvhEZCfw2t/HsiWRVtlTY=");
         assert_eq!(STANDARD.encode(server), "SkjIAcDevnSCWoKyt0o2EBcoZISnxSWq81cLLD0Q050=");
+        let salted = |iterations| ScramMechanism::Sha512.salted_password("", b"", iterations);
+        let first_round = ScramMechanism::Sha512.hmac(b"", &[&[0, 0, 0, 1]]);
+        assert!([i32::MIN, 0, 1].into_iter().all(|iterations| salted(iterations) == first_round));
         let (stored, _) = ScramMechanism::Sha512.keys(&STANDARD.decode("YCE=").unwrap()).unwrap();
         assert_eq!(
             STANDARD.encode(stored),

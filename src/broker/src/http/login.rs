@@ -217,3 +217,27 @@ fn basic(header: &HeaderValue) -> Option<Credentials> {
     let (name, password) = std::str::from_utf8(&decoded).ok()?.split_once(':')?;
     Some(Credentials::Password(name.to_owned(), password.to_owned()))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ottla_seed_runner::fuzz::{cases, index, mutate};
+
+    #[test]
+    fn fuzz_authorization_headers() {
+        let samples = [format!("Basic {}", STANDARD.encode("älice:se:cret")), "Bearer e30.e30.".to_owned()];
+        cases("authorization_headers", 4_000, |rng| {
+            let mut bytes = samples[index(rng, samples.len())].clone().into_bytes();
+            mutate(rng, &mut bytes, samples[0].as_bytes());
+            let Ok(header) = HeaderValue::from_bytes(&bytes) else { return };
+            let text = String::from_utf8_lossy(&bytes);
+            match basic(&header).or_else(|| bearer(&header)) {
+                Some(Given::Password(name, password)) => {
+                    assert!(text.contains(&STANDARD.encode(format!("{name}:{password}"))), "{text}");
+                }
+                Some(Given::Token(token)) => assert!(text.contains(&token), "{text}"),
+                None => {}
+            }
+        });
+    }
+}

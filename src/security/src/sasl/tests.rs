@@ -7,6 +7,7 @@ use crate::keys::keys;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ottla_seed_runner::fuzz::{cases, index, mutate};
 use serde_json::{Value, json};
 use std::sync::LazyLock;
 
@@ -305,4 +306,61 @@ fn keys_and_claims_are_read_as_leniently_as_kafka_reads_them() {
         let validator = jwt::Validator::new(&keys, &crate::jaas::Module::default()).unwrap();
         assert_eq!(validator.validate(&token, NOW_MS).is_ok(), is_taken, "{field} {claims}");
     }
+}
+
+#[test]
+fn fuzz_logins() {
+    let logins = [
+        ("PLAIN", "username=alice password=secret", Some("alice")),
+        (SCRAM, ALICE, Some("a,l=ice")),
+        (SCRAM, "username=t1 password=secret tokenauth=true", Some("bob")),
+        // An unsecured token may name anybody.
+        ("OAUTHBEARER", "unsecuredLoginStringClaim_sub=carol unsecuredLoginExtension_a=b", None),
+    ];
+    let logins = logins.map(|(mechanism, options, user)| {
+        let client = keys(&[("sasl.mechanism", mechanism), ("sasl.jaas.config", &module(mechanism, options))]);
+        let client = Client::new(&client, "sasl.mechanism").unwrap();
+        (mechanism, client, Server::new(&listener(mechanism, &[])).unwrap(), user)
+    });
+    cases("logins", 3_000, |rng| {
+        let (mechanism, client, server, user) = &logins[index(rng, logins.len())];
+        let mut attempt = client.begin();
+        let mut exchange = server.begin(mechanism).unwrap();
+        let mut answer = Vec::new();
+        while let Ok(Some(mut message)) = attempt.step(&answer, NOW_MS) {
+            if rng.one_in(2) {
+                mutate(rng, &mut message, b"n,a=admin,n=t1,r==2C,tokenauth=true,p=\0\x01auth=Bearer ");
+            }
+            match exchange.step(&message, &Known, NOW_MS) {
+                // The challenge of a damaged name has another salt, and hashing with it would take most of the time.
+                Ok(Step::Challenge(challenge)) if !has_known_salt(&challenge) => return,
+                Ok(Step::Challenge(challenge)) => answer = challenge,
+                Ok(Step::Done(_, identity)) => return assert!(user.is_none_or(|user| user == identity.user)),
+                Err(_) => return,
+            }
+        }
+    });
+}
+
+fn has_known_salt(challenge: &[u8]) -> bool {
+    String::from_utf8_lossy(challenge).contains(&base64::engine::general_purpose::STANDARD.encode(&SECRET.salt))
+}
+
+#[test]
+fn fuzz_tokens() {
+    let server = Server::new(&listener("OAUTHBEARER", &[])).unwrap();
+    let header = br#"{"alg":"none","kid":"k"}"#;
+    let claims = br#"{"sub":"carol","name":"\ud83d \\ \ud83d\ude00","iat":1e3,"exp":2000000000.5,"scope":["a"]}"#;
+    let user_of = |parts: &[Vec<u8>; 2]| {
+        let [header, claims] = parts.each_ref().map(|part| URL_SAFE_NO_PAD.encode(part));
+        server.user_of_token(&format!("{header}.{claims}."), NOW_MS)
+    };
+    let good = [header.to_vec(), claims.to_vec()];
+    assert_eq!(user_of(&good).as_deref(), Some("carol"));
+    cases("tokens", 4_000, |rng| {
+        let mut parts = good.clone();
+        let at = index(rng, parts.len());
+        mutate(rng, &mut parts[at], claims);
+        assert!(user_of(&parts).is_none_or(|user| !user.is_empty() && !user.contains(char::REPLACEMENT_CHARACTER)));
+    });
 }

@@ -50,8 +50,8 @@ pub struct Key<'a> {
 }
 
 impl<'a> Key<'a> {
-    pub fn of(certificate: &Certificate<'a>) -> Key<'a> {
-        let mut fields = Der(certificate.public_key).enter(SEQUENCE).unwrap_or_default();
+    pub fn of(certificate: &'a Certificate<'_>) -> Key<'a> {
+        let mut fields = Der(&certificate.public_key).enter(SEQUENCE).unwrap_or_default();
         let algorithm = fields.bytes(SEQUENCE).unwrap_or_default();
         let bytes = fields.bytes(BITS).and_then(|bits| bits.strip_prefix(&[0])).unwrap_or_default();
         Key { id: Der(algorithm).oid().unwrap_or_default(), algorithm, bytes }

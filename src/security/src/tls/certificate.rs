@@ -1,4 +1,7 @@
-//! What is read of a certificate, and what can be judged of one alone. [`super::path`] judges chains.
+//! A certificate, parsed by x509-parser, and what can be judged of one alone. [`super::path`] judges chains.
+//!
+//! The values of names, dates and extensions are read here by Java's rules. The library ends a list silently at an entry
+//! that it cannot read, which would shorten a principal's name or drop a constraint.
 
 use super::der::{self, BITS, BOOLEAN, CONTEXT, Der, Element, INTEGER, OCTETS, SEQUENCE};
 use super::name::{self, COMMON_NAME, Name};
@@ -6,6 +9,9 @@ use chrono::NaiveDateTime;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
+use x509_parser::certificate::TbsCertificateParser;
+use x509_parser::nom::{Offset, Parser};
+use x509_parser::x509::X509Version;
 
 pub const SUBJECT_KEY_ID: &str = "2.5.29.14";
 pub const KEY_USAGE: &str = "2.5.29.15";
@@ -54,47 +60,65 @@ pub struct Certificate<'a> {
     pub signed: &'a [u8],
     pub signature_algorithm: &'a [u8],
     pub signature: &'a [u8],
-    pub subject: &'a [u8],
+    /// The content of the subject's sequence.
+    pub subject: Vec<u8>,
     pub subject_name: Name,
     pub issuer_name: Name,
     /// `SubjectPublicKeyInfo`, whole.
-    pub public_key: &'a [u8],
-    serial: &'a [u8],
+    pub public_key: Vec<u8>,
+    serial: Vec<u8>,
     validity: Der<'a>,
-    /// `None` in version 1, which has none.
-    extensions: Option<Der<'a>>,
+    is_version_1: bool,
+    extensions: Vec<Extension>,
+}
+
+struct Extension {
+    id: String,
+    is_critical: bool,
+    value: Vec<u8>,
 }
 
 impl<'a> Certificate<'a> {
     pub fn parse(bytes: &'a [u8]) -> Option<Certificate<'a>> {
         let mut outer = Der(bytes).enter(SEQUENCE)?;
         let signed = outer.element(SEQUENCE)?;
-        let mut fields = Der(signed.content);
-        let has_version = fields.element(CONTEXT).is_some();
-        let serial = fields.bytes(INTEGER)?;
-        let signature_algorithm = fields.bytes(SEQUENCE).filter(|inner| outer.bytes(SEQUENCE) == Some(inner))?;
-        let (issuer, validity, subject) = (fields.bytes(SEQUENCE)?, fields.enter(SEQUENCE)?, fields.bytes(SEQUENCE)?);
-        let public_key = fields.element(SEQUENCE)?.whole;
-        let extensions = match fields.find(|field| field.tag == CONTEXT | 3) {
-            Some(field) => Some(Der(field.content).enter(SEQUENCE).filter(|_| has_version)?),
-            None => has_version.then(Der::default),
-        };
+        let signature_algorithm = outer.bytes(SEQUENCE)?;
         let signature = outer.bytes(BITS)?.strip_prefix(&[0])?;
+        // The first sequence is the signature's algorithm once more, and the third has the dates.
+        let mut sequences = Der(signed.content).filter(|field| field.tag == SEQUENCE);
+        sequences.next().filter(|inner| inner.content == signature_algorithm)?;
+        let validity = Der(sequences.nth(1)?.content);
+
+        let der = normalized(signed, &[]);
+        let (_, fields) = TbsCertificateParser::new().with_deep_parse_extensions(false).parse(&der).ok()?;
+        // The library's raw bytes of a field end where it has stopped reading.
+        let field_at = |raw: &[u8]| Der(&der[der.as_slice().offset(raw)..]).element(SEQUENCE);
+        let subject = field_at(fields.subject.as_raw())?.content;
+        let extensions = Vec::from_iter(fields.extensions().iter().map(|extension| Extension {
+            id: der::dotted(extension.oid.as_bytes()).unwrap_or_default(),
+            is_critical: extension.critical,
+            value: extension.value.to_vec(),
+        }));
+        let is_version_1 = fields.version == X509Version::V1;
+        if is_version_1 && !extensions.is_empty() {
+            return None;
+        }
         Some(Certificate {
             signed: signed.whole,
             signature_algorithm,
             signature,
-            subject,
+            subject: subject.to_vec(),
             subject_name: Name::of(subject),
-            issuer_name: Name::of(issuer),
-            public_key,
-            serial,
+            issuer_name: Name::of(field_at(fields.issuer.as_raw())?.content),
+            public_key: field_at(fields.subject_pki.raw)?.whole.to_vec(),
+            serial: fields.raw_serial().to_vec(),
             validity,
+            is_version_1,
             extensions,
         })
     }
 
-    /// From when and until when it holds, in seconds since the epoch.
+    /// Returns the first and the last moment of validity, in seconds since the epoch.
     pub fn validity(&self) -> Option<(i64, i64)> {
         let mut times = self.validity.map(|time| {
             let text = std::str::from_utf8(time.content).ok()?;
@@ -112,27 +136,18 @@ impl<'a> Certificate<'a> {
         times.next()?.zip(times.next()?)
     }
 
-    /// Each with its identifier, whether it is critical, and its value.
-    fn extensions(&self) -> impl Iterator<Item = (String, bool, Der<'a>)> {
-        self.extensions.unwrap_or_default().sequences().map(|mut fields| {
-            let id = fields.oid().unwrap_or_default();
-            let is_critical = fields.bytes(BOOLEAN).is_some_and(|flag| flag != [0]);
-            (id, is_critical, fields.enter(OCTETS).unwrap_or_default())
-        })
-    }
-
     /// The value of an extension.
-    pub fn value(&self, wanted: &str) -> Option<Der<'a>> {
-        self.extensions().find(|(id, ..)| id == wanted).map(|(.., value)| value)
+    pub fn value(&self, wanted: &str) -> Option<Der<'_>> {
+        self.extensions.iter().find(|extension| extension.id == wanted).map(|extension| Der(&extension.value))
     }
 
     /// The content of an extension whose value is a sequence.
-    pub fn extension(&self, wanted: &str) -> Option<Der<'a>> {
+    pub fn extension(&self, wanted: &str) -> Option<Der<'_>> {
         self.value(wanted).map(|mut value| value.enter(SEQUENCE).unwrap_or_default())
     }
 
     pub fn is_critical(&self, wanted: &str) -> bool {
-        self.extensions().any(|(id, is_critical, _)| is_critical && id == wanted)
+        self.extensions.iter().any(|extension| extension.is_critical && extension.id == wanted)
     }
 
     /// Whether an extension whose value is a string of bits has one of the first eight, or is absent.
@@ -144,18 +159,18 @@ impl<'a> Certificate<'a> {
     /// Whether all of it can be read, and it asks for nothing that is not understood. Errors here continue a sentence about it.
     pub fn check_extensions(&self) -> Result<(), String> {
         let mut seen = BTreeSet::new();
-        for (id, is_critical, value) in self.extensions() {
+        for &Extension { ref id, is_critical, ref value } in &self.extensions {
             match UNDERSTOOD.iter().find(|(own, _)| *own == id) {
                 None if is_critical => return Err(format!("has the critical extension {id}, which is not understood")),
                 // Java passes over such policies if it cannot read them. They restrict nothing.
                 Some(_) if id == POLICIES && !is_critical => seen.insert(id),
-                Some((_, tag)) if value.0.first() != Some(tag) || !der::is_well_formed(value.0) => {
+                Some((_, tag)) if value.first() != Some(tag) || !der::is_well_formed(value) => {
                     return Err(format!("has the extension {id} in a form that cannot be read"));
                 }
                 _ => seen.insert(id),
             };
         }
-        if !der::is_well_formed(self.signed) || seen.len() != self.extensions.unwrap_or_default().count() {
+        if !der::is_well_formed(self.signed) || seen.len() != self.extensions.len() {
             return Err("is malformed, or has an extension twice".into());
         }
         if self.subject.is_empty() && !self.is_critical(OTHER_NAMES) {
@@ -185,7 +200,7 @@ impl<'a> Certificate<'a> {
 
     /// Whether what it signs may be trusted, if it is trusted itself.
     pub fn check_authority(&self) -> Result<(), &'static str> {
-        let is_root_of_version_1 = self.extensions.is_none() && self.is_self_issued();
+        let is_root_of_version_1 = self.is_version_1 && self.is_self_issued();
         if self.intermediates_allowed().is_none() && !is_root_of_version_1 {
             Err("has signed another, but is no authority")
         } else if !self.allows(KEY_USAGE, KEY_CERT_SIGN) {
@@ -213,22 +228,22 @@ impl<'a> Certificate<'a> {
         let field = |tag| self.extension(AUTHORITY_KEY_ID)?.find(|field| field.tag == tag).map(|field| field.content);
         let key_id = issuer.value(SUBJECT_KEY_ID).and_then(|mut value| value.bytes(OCTETS));
         field(0x80).zip(key_id).is_none_or(|(named, own)| named == own)
-            && (issuer.extensions.is_none() || field(0x82).is_none_or(|serial| serial == issuer.serial))
+            && (issuer.is_version_1 || field(0x82).is_none_or(|serial| serial == issuer.serial))
     }
 
-    /// Its subject alternative names.
-    pub fn other_names(&self) -> Der<'a> {
+    /// Returns the subject alternative names.
+    pub fn other_names(&self) -> Der<'_> {
         self.extension(OTHER_NAMES).unwrap_or_default()
     }
 
-    /// The most specific one.
-    pub fn common_name(&self) -> Option<Element<'a>> {
-        name::attributes(self.subject).into_iter().flatten().find(|(id, _)| id == COMMON_NAME).map(|(_, value)| value)
+    /// Returns the most specific common name of the subject.
+    pub fn common_name(&self) -> Option<Element<'_>> {
+        name::attributes(&self.subject).into_iter().flatten().find(|(id, _)| id == COMMON_NAME).map(|(_, value)| value)
     }
 
     /// The subject as Java writes it. ACLs have this text.
     pub fn distinguished_name(&self) -> String {
-        name::written(self.subject)
+        name::written(&self.subject)
     }
 
     /// As Java's `HostnameChecker`: an address has to be among the other names. The common name counts where they have no host.
@@ -242,6 +257,36 @@ impl<'a> Certificate<'a> {
             }
             Err(_) => self.common_name().and_then(|value| name::text(&value)).is_some_and(|own| covers(&own, host)),
         }
+    }
+}
+
+/// Rewrites the signed part of a certificate without what Java takes and x509-parser refuses: indefinite lengths, and odd
+/// forms of fields whose values we do not ask the library for. `parents` has the tags of the elements around `element`.
+fn normalized(element: Element<'_>, parents: &[u8]) -> Vec<u8> {
+    const EXTENSIONS: u8 = CONTEXT | 3;
+    const UTC_TIME: u8 = 0x17;
+    const GENERALIZED_TIME: u8 = 0x18;
+    const OCTETS_IN_PIECES: u8 = OCTETS | 0x20;
+    const INDEFINITE: u8 = 0x80;
+    match (parents, element.tag) {
+        // Any stated version counts as 3.
+        ([_], CONTEXT) => der::write(CONTEXT, &[&[INTEGER, 1, 2]]),
+        // The unique identifiers, which nothing uses.
+        ([_], 0x80..) if element.tag != EXTENSIONS => Vec::new(),
+        // The dates of a trust store's certificate do not count, so they need not be readable.
+        ([_, SEQUENCE], UTC_TIME | GENERALIZED_TIME) => der::write(UTC_TIME, &[b"700101000000Z"]),
+        // Such a value cannot be read. That refuses the certificate only if the extension counts.
+        ([_, EXTENSIONS, _, _], OCTETS_IN_PIECES) => der::write(OCTETS, &[]),
+        // The values of attributes lie deeper. They stay as they are, since a principal's name may show their bytes.
+        _ if element.is_constructed() && parents.len() < 4 => {
+            let parents = [parents, &[element.tag]].concat();
+            let mut children = Der(element.content);
+            let mut content = Vec::from_iter(children.by_ref().flat_map(|child| normalized(child, &parents)));
+            content.extend(children.0);
+            let is_unchanged = element.whole[1] != INDEFINITE && content == element.content;
+            if is_unchanged { element.whole.to_vec() } else { der::write(element.tag, &[&content]) }
+        }
+        _ => element.whole.to_vec(),
     }
 }
 

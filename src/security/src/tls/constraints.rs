@@ -106,7 +106,7 @@ fn names_in_subject(certificate: &Certificate<'_>) -> Vec<General> {
         names.retain(|name| certificate.other_names().all(|other| other.tag != name.tag));
     }
     if certificate.other_names().next().is_none() {
-        let mails = name::attributes(certificate.subject).into_iter().flatten().filter(|(id, _)| id == MAIL_ATTRIBUTE);
+        let mails = name::attributes(&certificate.subject).into_iter().flatten().filter(|(id, _)| id == MAIL_ATTRIBUTE);
         names.extend(mails.map(|(_, value)| General::of(MAIL, name::text(&value).unwrap_or_default().as_bytes())));
     }
     names

@@ -1,4 +1,8 @@
-//! Reads ASN.1 as certificates and key stores have it. Some writers of PKCS #12 leave lengths open, so that is read too.
+//! A cursor over ASN.1, for key stores, names and the values of extensions. x509-parser decodes tags and lengths.
+//!
+//! The cursor reads BER, because Java does, and some writers of PKCS #12 leave lengths indefinite.
+
+use x509_parser::asn1_rs::{Any, FromBer};
 
 pub const BOOLEAN: u8 = 1;
 pub const INTEGER: u8 = 2;
@@ -29,30 +33,17 @@ impl<'a> Iterator for Der<'a> {
 
     /// Ends at what is malformed.
     fn next(&mut self) -> Option<Element<'a>> {
-        let element = first(self.0, DEPTH_MAX)?;
-        self.0 = &self.0[element.whole.len()..];
-        Some(element)
+        let (rest, any) = Any::from_ber(self.0).ok()?;
+        let whole = &self.0[..self.0.len() - rest.len()];
+        self.0 = rest;
+        Some(Element { tag: whole[0], content: any.data, whole })
     }
 }
 
-fn first(bytes: &[u8], depth: u8) -> Option<Element<'_>> {
-    let [tag, length, rest @ ..] = bytes else { return None };
-    let (content, head_and_end) = match usize::from(*length) {
-        len @ ..0x80 => (rest.get(..len)?, 2),
-        0x80 => {
-            let mut len = 0;
-            while !rest[len..].starts_with(&[0, 0]) {
-                len += first(&rest[len..], depth.checked_sub(1)?)?.whole.len();
-            }
-            (&rest[..len], 4)
-        }
-        long @ ..0x85 => {
-            let (digits, rest) = rest.split_at_checked(long - 0x80)?;
-            (rest.get(..digits.iter().fold(0, |len, digit| len << 8 | usize::from(*digit)))?, 2 + digits.len())
-        }
-        _ => return None,
-    };
-    Some(Element { tag: *tag, content, whole: &bytes[..content.len() + head_and_end] })
+impl Element<'_> {
+    pub fn is_constructed(&self) -> bool {
+        self.tag & 0x20 != 0
+    }
 }
 
 impl<'a> Der<'a> {
@@ -77,8 +68,7 @@ impl<'a> Der<'a> {
     /// A string of bytes, in one piece or in several.
     pub fn octets(&mut self) -> Option<Vec<u8>> {
         let element = self.next()?;
-        let is_in_pieces = element.tag & 0x20 != 0;
-        Some(if is_in_pieces {
+        Some(if element.is_constructed() {
             Der(element.content).flat_map(|piece| piece.content).copied().collect()
         } else {
             element.content.to_vec()
@@ -95,39 +85,44 @@ impl<'a> Der<'a> {
 
     /// An object identifier, with dots.
     pub fn oid(&mut self) -> Option<String> {
-        let (mut arcs, mut arc) = (Vec::new(), 0_u128);
-        for byte in self.bytes(OID)? {
-            arc = arc.checked_mul(128)? | u128::from(byte & 0x7f);
-            if byte & 0x80 == 0 {
-                if arcs.is_empty() {
-                    let root = (arc / 40).min(2);
-                    arcs.push(root.to_string());
-                    arc -= 40 * root;
-                }
-                arcs.push(std::mem::take(&mut arc).to_string());
-            }
-        }
-        Some(arcs.join("."))
+        self.bytes(OID).and_then(dotted)
     }
+}
+
+/// Writes an object identifier with dots. x509-parser gets those from 2.40 on wrong, and principals' names can have them.
+pub fn dotted(content: &[u8]) -> Option<String> {
+    let mut arcs = Vec::new();
+    let mut arc = 0_u128;
+    for byte in content {
+        arc = arc.checked_mul(128)? | u128::from(byte & 0x7f);
+        if byte & 0x80 == 0 {
+            if arcs.is_empty() {
+                let root = (arc / 40).min(2);
+                arcs.push(root.to_string());
+                arc -= 40 * root;
+            }
+            arcs.push(std::mem::take(&mut arc).to_string());
+        }
+    }
+    Some(arcs.join("."))
 }
 
 /// Whether the bytes are whole elements, down to the innermost. Otherwise a reader would end early, and miss what follows.
 pub fn is_well_formed(bytes: &[u8]) -> bool {
     fn check(bytes: &[u8], depth: u8) -> bool {
         let mut elements = Der(bytes);
-        elements.all(|it| it.tag & 0x20 == 0 || depth > 0 && check(it.content, depth - 1)) && elements.0.is_empty()
+        elements.all(|it| !it.is_constructed() || depth > 0 && check(it.content, depth - 1)) && elements.0.is_empty()
     }
     check(bytes, DEPTH_MAX)
 }
 
-/// An element, for contents of less than 64 KiB.
-#[cfg(test)]
+/// Encodes an element with a definite length.
 pub fn write(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let content = parts.concat();
-    let head = match (content.len() as u16).to_be_bytes() {
-        [0, len @ ..0x80] => vec![tag, len],
-        [0, len] => vec![tag, 0x81, len],
-        [high, low] => vec![tag, 0x82, high, low],
-    };
-    [head, content].concat()
+    let length = content.len().to_be_bytes();
+    let digits = &length[content.len().leading_zeros() as usize / 8..];
+    match content.len() {
+        short @ ..0x80 => [&[tag, short as u8], &content[..]].concat(),
+        _ => [&[tag, 0x80 | digits.len() as u8], digits, &content[..]].concat(),
+    }
 }

@@ -90,7 +90,8 @@ impl Anchors {
         }
         let chain: Option<Vec<_>> =
             std::iter::once(own).chain(others.iter().map(|der| &**der)).map(Certificate::parse).collect();
-        let chain = chain.ok_or_else(|| Refusal::Fault("a certificate of the chain cannot be read".into()))?;
+        let chain =
+            chain.ok_or_else(|| Refusal::Fault("a certificate of the chain cannot be read: it is malformed".into()))?;
         let first = &chain[0];
         algorithms::check_key(first, algorithms)?;
         if self.0.get(&first.subject_name).is_some_and(|trusted| trusted.iter().any(|der| **der == *own)) {

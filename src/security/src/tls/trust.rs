@@ -26,7 +26,7 @@ pub struct Trust {
 
 impl Trust {
     pub fn new(certificates: &[CertificateDer<'static>], is_strict: bool) -> Trust {
-        let subject = |der| Some(DistinguishedName::in_sequence(Certificate::parse(der)?.subject));
+        let subject = |der| Some(DistinguishedName::in_sequence(&Certificate::parse(der)?.subject));
         let mut subjects: Vec<_> = certificates.iter().filter_map(|der| subject(der)).collect();
         if subjects.iter().map(|subject| 2 + subject.as_ref().len()).sum::<usize>() > SUBJECTS_BYTES_MAX {
             subjects.clear();

@@ -2,8 +2,11 @@
 //! algorithms, and at the bounds.
 
 use super::*;
+use crate::tls::der::Der;
 use crate::tls::path::Wanted;
 use crate::tls::trust::Trust;
+use ottla_base::rng::Rng;
+use ottla_seed_runner::fuzz::{cases, index, mutate};
 
 const CLIENT: Wanted<'static> = Wanted { role: Role::Client, host: None, now: 1_800_000_000 };
 const TAKEN: &str = "taken";
@@ -333,4 +336,55 @@ fn the_work_for_a_chain_is_bounded() {
     let (base, names) = (sequence(&[general("DNS:a")]), vec![general("DNS:a"); 600]);
     let many = team().critical(NAME_CONSTRAINTS, sequence(&[write(CONTEXT, &[&base.repeat(600)])]));
     check(&[many, client().with(OTHER_NAMES, sequence(&names))], "too many names");
+}
+
+/// Damages one element somewhere inside `bytes`. The lengths around it are mended, or nothing would read that far.
+fn damaged(rng: &mut Rng, bytes: &[u8]) -> Vec<u8> {
+    let elements = Vec::from_iter(Der(bytes));
+    if elements.is_empty() || rng.one_in(12) {
+        let mut damaged = bytes.to_vec();
+        mutate(rng, &mut damaged, bytes);
+        return damaged;
+    }
+    let at = index(rng, elements.len());
+    let mut parts = Vec::from_iter(elements.iter().map(|element| element.whole.to_vec()));
+    parts[at] = write(elements[at].tag, &[&damaged(rng, elements[at].content)]);
+    parts.concat()
+}
+
+#[test]
+fn fuzz_chains() {
+    let names = ["DNS:a.example", "mail:a@example", "URI:spiffe://a@example:1/a", "IP:10.0.0.1", "dir:O=Acme"];
+    let bases = ["DNS:example", "mail:example", "URI:example", "IP:10.0.0.0/255.0.0.0", "dir:O=Acme"];
+    let subtrees = bases.map(|base| sequence(&[general(base)])).concat();
+    let team = team().critical(NAME_CONSTRAINTS, sequence(&[write(CONTEXT, &[&subtrees])]));
+    let team = team.policy("2.999.1").requiring_policy_after(0).mapping("2.999.1", "2.999.2");
+    let own = leaf("O=Acme/mail=a@example/CN=a.example").with(OTHER_NAMES, sequence(&names.map(general)));
+    let own = own.policy("2.999.2").purpose(CLIENT_AUTH).with(KEY_USAGE, bits(DIGITAL_SIGNATURE));
+    let root = root();
+    let trust = Trust::new(&[root.self_signed()], true);
+    let issuers = [&team, &root];
+    let good = [own.signed_by(&team), team.signed_by(&root)];
+    assert_eq!(trust.verify(&good[0], &good[1..], CLIENT), Ok(()));
+    cases("chains", 600, |rng| {
+        let at = index(rng, good.len());
+        let certificate = Certificate::parse(&good[at]).unwrap();
+        let mut fields = Vec::from_iter(Der(certificate.signed).enter(SEQUENCE).unwrap().map(|it| it.whole.to_vec()));
+        // Half of the cases damage the extensions, which come last.
+        let field = index(rng, 2 * fields.len()).min(fields.len() - 1);
+        fields[field] = damaged(rng, &fields[field]);
+        let signed = sequence(&fields);
+        let algorithm = write(SEQUENCE, &[certificate.signature_algorithm]);
+        let mut chain = good.clone();
+        // With a right signature the damage reaches every rule.
+        chain[at] = issuers[at].sign(signed.clone(), algorithm.clone());
+        if let Err(refusal) = trust.verify(&chain[0], &chain[1..], CLIENT) {
+            assert!(refusal.to_string().len() < 8192, "{refusal}");
+        }
+        if let Some(parsed) = Certificate::parse(&chain[at]) {
+            assert!(!parsed.to_string().contains('\n') && !parsed.names_host("other.test"));
+        }
+        chain[at] = sequence(&[signed.clone(), algorithm, write(BITS, &[&[0], certificate.signature])]).into();
+        assert_eq!(trust.verify(&chain[0], &chain[1..], CLIENT).is_ok(), signed == certificate.signed);
+    });
 }

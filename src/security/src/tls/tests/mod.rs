@@ -1,6 +1,7 @@
 //! Certificates are made here, so that a test shows all that matters of them. Stock clients are in the suite `security`.
 
 mod chains;
+mod encodings;
 mod handshakes;
 
 use super::certificate::*;
@@ -81,7 +82,11 @@ impl Plan {
             self.stated_key.clone().unwrap_or_else(|| self.signing_key().public_key().unwrap().to_vec()),
             extensions.map_or(Vec::new(), |all| write(CONTEXT | 3, &[&sequence(all)])),
         ]);
-        let signer = issuer.signing_key().choose_scheme(&[SignatureScheme::ECDSA_NISTP256_SHA256]).unwrap();
+        issuer.sign(signed, algorithm)
+    }
+
+    fn sign(&self, signed: Vec<u8>, algorithm: Vec<u8>) -> CertificateDer<'static> {
+        let signer = self.signing_key().choose_scheme(&[SignatureScheme::ECDSA_NISTP256_SHA256]).unwrap();
         let signature = write(BITS, &[&[0], &signer.sign(&signed).unwrap()]);
         sequence(&[signed, algorithm, signature]).into()
     }
