@@ -52,7 +52,7 @@ fn every_file_on_the_map_exists() {
     sources(&root().join("src"), &mut files);
     sources(&root().join("tests"), &mut files);
     let files: Vec<String> = files.iter().map(|path| path.to_string_lossy().into_owned()).collect();
-    let page = page("dev/architecture.md");
+    let page = page("dev/architecture.md") + &page("dev/how-to-add.md");
     for name in quoted(&page).into_iter().filter(|name| name.ends_with(".rs") && !name.contains('<')) {
         assert!(files.iter().any(|file| file.replace("/src/", "/").ends_with(&format!("/{name}"))), "{name}");
     }

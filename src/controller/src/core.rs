@@ -11,6 +11,7 @@
 //! - A response is released only after every record that it depends on is committed and in the metadata log.
 //! - No image is published from a log of Apache Kafka that the voters have not agreed on yet.
 //! - Committed and speculative image come out of the same replay, record by record.
+//! - A new leader decides once an entry of its term is in the metadata log. A former one answers NOT_CONTROLLER.
 
 use crate::activation::activation_records;
 use crate::decide::{Basis, Controller, ControllerConfig, Decision, RECORDS_PER_USER_OP_MAX};

@@ -17,6 +17,9 @@
 //!   image when a controller becomes active.
 //! - Codes and texts are Kafka's (`ReplicationControlManager`, `ClusterControlManager`, `ConfigurationControlManager`,
 //!   `ControllerApis` of 4.3.1). Authorisation and quotas happen before a request gets here.
+//! - A replica outside the ISR and the ELR leads only with the best log of all replicas, or by an unclean election.
+//! - Epochs and offsets do not wrap. A partition at the highest epoch is not changed, raft writes no term above the
+//!   highest leader epoch, and a snapshot's offset is checked against `MAX_OFFSET`.
 
 mod acls;
 pub mod activation;

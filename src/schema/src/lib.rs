@@ -4,6 +4,9 @@
 //! Each also has `encode`, which turns JSON text into a record as Confluent's console producers do.
 //!
 //! Invariant: no text and no record causes a panic, a stack of more than 512 KiB, or more work than [`Work`] allows.
+//!
+//! Avro and JSON Schema are parsed here, because stored texts and verdicts must be Java's, and the work bounded.
+//! Protobuf text is parsed by `protox-parse`.
 
 pub mod avro;
 mod decimal;

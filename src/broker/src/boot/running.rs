@@ -1,8 +1,12 @@
 //! A node that serves: announces it, waits for a reason to end, and stops.
 //!
-//! Order at stop: ready file removed → the controller takes this broker's leaderships → the voters learn what is committed →
-//! connections ended, coordinators unloaded, runtimes stopped → metadata log closed, publisher ended → logs closed,
-//! checkpoints and markers written.
+//! The order of a stop:
+//! 1. The ready file is removed, and the controller gives this broker's leaderships to others. That takes 30 s at most,
+//!    and 1 s if no controller answers (under Kafka's controllers, `broker.session.timeout.ms`).
+//! 2. The voters learn what is committed. Connections end, coordinators are unloaded, and the runtimes stop.
+//! 3. The controller closes the metadata log. The publisher applies what is left, and ends.
+//! 4. Each log is closed: its indexes are sealed, its producers get a snapshot, and it is synced.
+//! 5. Checkpoints are written, then `.kafka_cleanshutdown` in each directory whose logs were all closed.
 
 use super::error::StartError;
 use super::lifecycle;

@@ -1,9 +1,18 @@
 //! Starts a node.
 //!
-//! Order at start: signals handled → configuration → log directories (lock, identity, scan) → listeners bound (their
-//! ports are advertised) → markers of a clean stop removed → metadata quorum → registration → first image applied (logs
-//! opened) → unfenced, elections applied (logs led, coordinators loaded) → connections accepted → the log lines that
-//! harnesses wait for, the ready file.
+//! The order of a start:
+//! 1. Signals are handled, and an earlier ready file is removed. The configuration is read and checked as a whole.
+//! 2. Log directories are created, locked, formatted if all are new, identified and scanned.
+//! 3. Listeners are bound, so that their ports can be advertised. Clients wait.
+//! 4. The controller opens `__cluster_metadata-0`. A sole voter wins its election at once.
+//! 5. Controller and broker register. The first image with this registration is applied, since an earlier one may lack
+//!    topics: logs are opened and recovered, and directories without a topic become `*-stray`. A directory loses its
+//!    marker of a clean stop just before its first log is opened.
+//! 6. A heartbeat has the broker unfenced. Once its partitions have their leaders, connections are accepted.
+//! 7. `Kafka Server started` is logged, and the ready file is written.
+//!
+//! Until then a signal ends the process at once, or an ephemeral node within a second. A controller that is no broker
+//! skips 5 and 6, and serves before there is a majority.
 
 use super::binding::{advertise, bind};
 use super::config::{load_config, remote_store};

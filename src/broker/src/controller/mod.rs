@@ -14,6 +14,16 @@
 //! coordinators, then publishes the image. Neither runs on the data runtime, where a write can take seconds.
 //!
 //! Invariant: an image is published after this node does what it asks, so a client that learns of a leader finds it.
+//!
+//! A change of metadata, such as CreateTopics, takes this path:
+//! 1. A broker without the active controller forwards the request in an Envelope. The handler calls
+//!    `ControllerHandle::request_and_apply`, which puts it into the controller's inbox.
+//! 2. `event_loop` takes what waits. The core validates, places replicas, and returns records.
+//! 3. `ControllerCore::drive` proposes them: raft's entry log, one sync, commit, append to `__cluster_metadata-0`,
+//!    replay into the committed image.
+//! 4. The image goes to the publisher. Then the answer leaves, with the offset that it depends on.
+//! 5. The publisher has `ReplicaManager::apply` open the logs and lead, loads coordinators, and publishes the image.
+//! 6. The handler waits for that offset (`MetadataCache::wait_applied`) and responds. The client can produce at once.
 
 pub mod cache;
 pub mod channel;

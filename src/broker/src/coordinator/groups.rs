@@ -1,4 +1,11 @@
 //! The group coordinator on this node (`GroupCoordinatorService`).
+//!
+//! A join of a classic group takes this path:
+//! 1. FindCoordinator has `__consumer_offsets` created on first use (`node::topics`), and names the partition's leader.
+//! 2. The handler of JoinGroup copies what a group keeps and submits the request, which waits while the shard loads.
+//! 3. The core decides under the shard's lock (`group/classic/join.rs`). The response waits until all members have
+//!    joined, or a timer fires.
+//! 4. At SyncGroup the new generation's records go through `Shard::settle`: append, replay, high watermark, responses.
 
 use super::brokers::Brokers;
 use super::shards::{Host, Kind, LogUse, Shards};

@@ -2,6 +2,8 @@
 //!
 //! This coordinator differs from the others in two ways. It is loaded only on first use, and clients may write to its
 //! topic: a backup that is restored, or another registry.
+//!
+//! Invariant: the shard appends only directly behind what it has read. Otherwise it is loaded again.
 
 use super::shards::{Host, Kind, LogUse, Shards};
 use crate::replica::Replica;

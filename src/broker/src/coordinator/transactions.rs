@@ -1,4 +1,13 @@
 //! The transaction coordinator on this node, and what it needs of the rest: producer ids, partitions, other brokers.
+//!
+//! A transaction takes this path:
+//! 1. Before its first batch in a partition, Produce takes a guard from the log, and `verification` has the coordinator
+//!    add or confirm the partition. The log takes the batch only if no marker has come since the guard was taken.
+//! 2. TxnOffsetCommit does the same for the group's partition. Its offsets wait beside the committed ones.
+//! 3. At EndTxn the coordinator records its decision, and responds when that is replicated.
+//! 4. `markers` takes a marker to each leader, and the coordinator repeats what fails. The group coordinator appends
+//!    the markers of its own partitions.
+//! 5. The coordinator records that the transaction is complete, and decides the requests that have waited for this.
 
 use super::brokers::Brokers;
 use super::shards::{Kind, LogUse, Shards, Submitted};

@@ -5,6 +5,8 @@
 //! ids. The store is *verified* once it has shown a foreign segment, or an operator has accepted it.
 //!
 //! Invariant: an upload to the configured location never vouches for a foreign segment.
+//!
+//! A segment's id ends with a hash of the location, so the guard needs no object, file or record that Kafka lacks.
 
 use super::manager::RemoteLogManager;
 use crate::replica::Key;

@@ -2,6 +2,9 @@
 //! followers that have fallen behind (`ReplicaManager.maybeShrinkIsr`).
 //!
 //! Owner: the node; two tasks on the control runtime. One request at a time carries all proposals that wait.
+//!
+//! Invariant: a leader applies the metadata that a change of its ISR depends on before it uses the change. Ottla's
+//! controllers send that offset. Kafka's do not, so the broker asks for their high watermark after the response.
 
 use super::blocking::off_worker;
 use super::manager::{Key, ReplicaManager, directory_name};

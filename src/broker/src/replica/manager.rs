@@ -15,6 +15,7 @@
 //!   KAFKA_STORAGE_ERROR, the rest of the node serves, and its checkpoints are kept. A log that was never open is tried
 //!   again, soon if the cause passes by itself. A log that was open is not opened again by this process.
 //! - A log that was closed cleanly is opened as clean or not at all, because a recovery may truncate it.
+//! - A replica stops leading before it is deleted or closed. Nothing is appended afterwards.
 
 use self::deletion::warn_unforgotten;
 pub use super::Key;

@@ -8,6 +8,9 @@
 //! partition *needs validation* whenever its group may have been empty: when it enters a session, when it is used after
 //! being idle, and when records are taken from a member that is gone or silent. It then delivers and writes nothing
 //! until its state has been compared with the coordinator's, and is dropped if the two differ.
+//!
+//! A partition is loaded when a member first fetches it. A partition is also dropped when another broker has led it,
+//! when the coordinator fences it, or when its group has no session left here.
 
 use super::dead_letters;
 use super::loading::{self, for_member};

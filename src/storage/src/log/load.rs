@@ -4,6 +4,9 @@
 //! Flushed data is never truncated: after a clean stop that is everything, otherwise what lies below the recovery
 //! point. Damage there is stepped over, and costs only its batch. Above it, a bad batch is a torn write and ends the
 //! log; intact batches after it are set aside first (`damage`).
+//!
+//! Invariant: a start needs no disk space for derived files. Indexes that it cannot write stay in memory and have no
+//! files, so the next start rebuilds them. Rebuilding the indexes of a synced segment removes no producer snapshot.
 
 use super::checked::Checked;
 use super::damage::copy_aside;

@@ -24,6 +24,9 @@
 //! - What is derived (indexes, producer snapshots, epoch checkpoint) may be missing or damaged at open. Damage in the
 //!   log itself costs the batch that it is in.
 //! - Messages of formats 0 and 1 stay as they are until they are compacted; nothing writes any.
+//! - The recovery point never passes what was synced. After a failed write or sync the log takes nothing more
+//!   ([`Log::is_offline`]). A full disk only refuses the append.
+//! - No log ends above [`MAX_OFFSET`]. That is checked where offsets enter: appends, full truncations and opening.
 //!
 //! Deliberately absent: splitting of segments whose offsets overflow (KAFKA-6264; such a log is reported as corrupt).
 

@@ -1,6 +1,8 @@
 //! Remembers logs that were recreated empty in place of lost ones, or have lost their ends, until the controller has
 //! been told. The list is on disk, so a later process can still report them. Under Kafka's controllers a log stays on
 //! it for as long as it must not lead.
+//!
+//! A starting broker stays fenced until the controller knows of these logs, and of those that cannot be opened.
 
 use super::{FailedLog, KnownLog};
 use crate::log::StorageError;

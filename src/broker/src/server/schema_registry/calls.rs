@@ -7,6 +7,9 @@
 //! - Nothing is written while another registry serves the topic: both would give the same next id.
 //! - Nothing is written to a context while a broker of a release without contexts runs. As the leader, that broker
 //!   would answer for the context's ids with the default context's schemas.
+//!
+//! Between nodes a call travels as HTTP's method, target and body, in Ottla's own API on broker listeners. So it has
+//! the TLS and authentication that brokers have anyway, and the leader needs no registry port.
 
 use crate::node::Node;
 use crate::time::{self, Instant};
