@@ -3,6 +3,10 @@
 //! - Stores: `stores` reads `jks`, `pkcs12` and `pem`, with `pbe` for their passwords and `der` for their bytes. `identities` chooses a key.
 //! - The other side: `trust` has `path` judge its chain, with `algorithms`, `constraints` and `policies`. `certificate` and `name` read
 //!   it, and `rules` makes a user of its subject.
+//!
+//! The formats of stores are read here, with ciphers from libraries: the crates for JKS and PKCS12 bring about seventy
+//! others, and read no encrypted PEM keys. AWS-LC checks signatures, also for rustls, because ring lacks P-521, ECDSA
+//! with SHA-512, and some RSA keys and signatures. It needs a C compiler, but neither CMake nor Apple's SDK.
 
 mod algorithms;
 mod certificate;
