@@ -166,7 +166,7 @@ impl Connection {
         self.begin(api_key, version, body, limit).await.map(drop)
     }
 
-    /// Sends a request within `limit`. Others may [follow](Connection::follow) before it is [finished](Connection::finish).
+    /// Sends a request within `limit`. Others may be sent before it is [finished](Connection::finish).
     pub async fn begin(&mut self, api_key: i16, version: i16, body: &[u8], limit: Duration) -> io::Result<Sent> {
         time::timeout(limit, self.send(api_key, version, body)).await?
     }

@@ -1,10 +1,10 @@
 //! Starts a node, puts it together, and stops it.
 //!
-//! In reading order: [`start`] (the order of a start), [`options`] and [`config`] (what it is given), [`directories`]
+//! In reading order: [`start`] (the order of a start), `options` and `config` (what it is given), `directories`
 //! and [`ephemeral`] (log directories),
-//! [`binding`] (ports), [`wiring`] (the parts of a node), [`lifecycle`], [`registration`] and [`assignments`] (the
+//! `binding` (ports), `wiring` (the parts of a node), `lifecycle`, [`registration`] and `assignments` (the
 //! broker at its controller), [`publisher`] (hands new metadata to every part), [`housekeeping`] (periodic work),
-//! [`space`] (a disk that fills), [`watchdog`] (whether the node makes progress), [`running`] (the order of a stop).
+//! `space` (a disk that fills), `watchdog` (whether the node makes progress), `running` (the order of a stop).
 //! [`check`] says beforehand what a start would meet.
 
 mod assignments;

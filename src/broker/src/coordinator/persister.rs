@@ -1,7 +1,7 @@
 //! The way to the state of a share partition, wherever its coordinator is (`DefaultStatePersister`).
 //!
 //! Runs in the task that asks. A coordinator on this node is called directly, any other by the APIs 83 to 87. What may pass is tried again
-//! for [`PATIENCE`]; then, and for all else, the error is the coordinator's. An operation that has failed may have taken effect all the same.
+//! for `PATIENCE`; then, and for all else, the error is the coordinator's. An operation that has failed may have taken effect all the same.
 
 use super::ShareCoordinators;
 use crate::time::{self, Instant};

@@ -57,7 +57,7 @@ pub trait Kind: Debug + Send + Sync + 'static {
     type Machine: StateMachine;
     const NAME: &'static str;
     const TOPIC: &'static str;
-    /// Clients may write to the topic. Then the shard appends only behind what it has read; see [`Shards::follow`].
+    /// Clients may write to the topic. Then the shard appends only behind what it has read; see `Shards::follow`.
     const HAS_OTHER_WRITERS: bool = false;
 
     /// Whether this partition is loaded when the node begins to lead it.

@@ -5,7 +5,7 @@
 //!
 //! Invariants
 //! - One look-up per question is under way at a time, however many producers wait for it.
-//! - An acceptance counts for [`ACCEPTED_TIME_MAX`] from when the registry was asked.
+//! - An acceptance counts for `ACCEPTED_TIME_MAX` from when the registry was asked.
 //! - Any other verdict counts only for requests that had arrived by then. A producer that has just registered its
 //!   schema is never refused by an older answer.
 

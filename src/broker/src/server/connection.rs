@@ -7,7 +7,7 @@
 //! - Responses leave in the order of the requests. Those of before a fault leave before the connection is closed.
 //! - A request starts only when every earlier one is answered, except that a Produce may start while earlier Produces
 //!   still wait for durability: their batches are in their partitions' inboxes in order by then.
-//! - Memory is reserved from the node's budget: the bytes of a frame as they arrive ([`super::input`]), what decoding it takes before
+//! - Memory is reserved from the node's budget: the bytes of a frame as they arrive (`super::input`), what decoding it takes before
 //!   it is decoded.
 //! - Produces hold memory until other replicas have fetched what they bring. So Fetches, and whatever nodes tell each other, have a
 //!   budget of their own.
@@ -15,7 +15,7 @@
 //! - Produces that have been read together are appended together (see [`Cork`](super::context::Cork)).
 //! - A connection without a byte in either direction for `connections.max.idle.ms` is closed, whatever it waits for, as in Kafka.
 //! - A client that exceeds a quota is answered first; then nothing of its connection is read until its time is over.
-//! - On a listener with SASL every frame goes through [`Login`] first.
+//! - On a listener with SASL every frame goes through `Login` first.
 //! - Malformed bytes close the connection, as Kafka does; nothing from the network panics here.
 //!
 //! Deliberately absent: any knowledge of what an API does, but for the pipelining of Produces and for which APIs wait.

@@ -2,7 +2,7 @@
 //!
 //! From the top; no file uses one above it:
 //! - [`listeners`] open and close, [`listener`] accepts, `admission` and `login` authenticate.
-//! - [`connection`] orders the requests between [`input`] and [`output`]. [`request_time`] measures them, and [`tap`]
+//! - [`connection`] orders the requests between `input` and [`output`]. [`request_time`] measures them, and [`tap`]
 //!   shows them to the test controls and the web UI. `admin_client` sends the node's own requests.
 //! - [`registry`] is the table of APIs, and [`handlers`] has one file for each. [`schema_registry`] reaches `_schemas`.
 //! - `dispatch` starts a request, here or at the controller. [`context`] is what a request knows, and an API's entry.

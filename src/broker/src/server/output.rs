@@ -1,9 +1,9 @@
 //! What a connection has still to write: response frames as pieces of memory and ranges of files.
 //!
 //! Owner: the connection's task. A large range that lies in the page cache leaves by `sendfile`, unless there is TLS. Other ranges are read when the
-//! socket has room for them, through one buffer of at most [`CHUNK`] bytes, so that a peer that reads slowly, or not at all, costs a chunk and not
+//! socket has room for them, through one buffer of at most `CHUNK` bytes, so that a peer that reads slowly, or not at all, costs a chunk and not
 //! what it asked for. What lies in memory, that buffer included, is counted in the node's budget (see [`crate::limits::budget`]); once responses
-//! take half of it, the buffers are of [`CHUNK_MIN`] bytes. What is not in the page cache is read on the blocking pool: a disk never holds up the
+//! take half of it, the buffers are of `CHUNK_MIN` bytes. What is not in the page cache is read on the blocking pool: a disk never holds up the
 //! other connections of a worker.
 
 use crate::limits::budget::Budget;

@@ -1,7 +1,7 @@
 //! Loggers and their levels, by Kafka's names (`LoggingController`): what BROKER_LOGGER resources describe and alter.
 //!
 //! A logger's name is the target of its events where that is Kafka's own; events of our modules belong to the logger of the
-//! class that does the same in Kafka ([`LOGGERS`]). Names are a hierarchy by dots, with [`ROOT`] above all; a logger without a
+//! class that does the same in Kafka (`LOGGERS`). Names are a hierarchy by dots, with [`ROOT`] above all; a logger without a
 //! level of its own has its nearest ancestor's.
 //!
 //! One value per process, as in Kafka: nodes that share a process share their log. Levels are forgotten at the end of the

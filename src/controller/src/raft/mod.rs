@@ -4,7 +4,7 @@
 //! [`quorum_state`] (KRaft's own election file), [`entry_log`] (raft's entries and votes on disk), [`store`] (the same
 //! in memory, for raft-rs), [`metadata_log`] (where committed batches go), [`recovery`] (reading a directory at
 //! startup), [`inheritance`] (how raft takes over Apache Kafka's logs), [`wire`] (messages between voters),
-//! [`snapshot`] (state in place of entries), [`node`] (one voter), [`format`] (what a new directory needs). For brokers
+//! [`snapshot`] (state in place of entries), [`node`] (one voter), [`mod@format`] (what a new directory needs). For brokers
 //! without a controller: [`served_log`] (what controllers answer them), [`observer`] (their copy of the log),
 //! [`upkeep`] (the files beside it), [`following`] (which controller they ask). [`inspection`] reads a directory on
 //! which another process runs. [`survivor`] makes a quorum from one stopped voter.

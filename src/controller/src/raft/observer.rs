@@ -15,7 +15,7 @@
 //!   leader is first asked for the last batch once more. An end that was never committed is cut. If more differs, a
 //!   restarted broker starts over, and what there was is kept as a stray: it may be the last copy.
 //!
-//! Snapshots of its own and the other files beside the log are written by [`upkeep`](crate::raft::upkeep).
+//! Snapshots of its own and the other files beside the log are written by [`upkeep`].
 
 use crate::raft::batches::{self, BatchCodecError};
 use crate::raft::checkpoint::{self, CheckpointError, SnapshotId, Sync};

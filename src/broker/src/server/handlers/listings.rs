@@ -1,5 +1,5 @@
 //! The bound for responses that list what the node knows. They grow with its state however small the request is, and
-//! cannot be refused in part as those with a [`super::ResponseBudget`] are.
+//! cannot be refused in part as those with a `super::ResponseBudget` are.
 //!
 //! A large one that finds the node's memory for responses used up is thrown away, and made again when its turn comes.
 //! None is refused. Peers that do not read are closed meanwhile (see `server::connection`), which makes room.

@@ -166,13 +166,13 @@ impl RaftNode {
 
     /// Whether a message shows that its sender has another history than this node. Logs it for the operator.
     fn has_diverged(&mut self, from: u64, message: &PeerMessage) -> bool {
-        let is_known = self.replicas.get(&from).is_some_and(|replica| replica.has_diverged);
+        let is_known = self.replicas.get(&from).is_some_and(|replica| replica.has_parted);
         let Some(index) = self.diverging_index(message) else {
             // A snapshot does not show what it replaces.
             return is_known && message.kind == MessageKind::Snapshot;
         };
         if let Some(replica) = self.replicas.get_mut(&from).filter(|_| !is_known) {
-            replica.has_diverged = true;
+            replica.has_parted = true;
             tracing::error!(
                 "The metadata logs of this controller ({}) and of controller {} have parted: each has committed something else as \
                  entry {index}. Voters have begun anew without the others, probably after they had lost their disks. Neither follows \
@@ -189,7 +189,7 @@ impl RaftNode {
     /// Returns the nodes whose committed log has diverged from this one.
     #[cfg(test)]
     pub(crate) fn parted_from(&self) -> Vec<i32> {
-        self.replicas.iter().filter(|(_, replica)| replica.has_diverged).filter_map(|(id, _)| node_id(*id)).collect()
+        self.replicas.iter().filter(|(_, replica)| replica.has_parted).filter_map(|(id, _)| node_id(*id)).collect()
     }
 
     /// Returns the index of an entry that is committed here and differs at the message's sender.

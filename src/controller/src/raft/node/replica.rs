@@ -16,7 +16,7 @@ pub struct ReplicaState {
     /// The node is a full member, or would be as a voter.
     pub is_member: bool,
     /// The node's committed log has diverged from this one.
-    pub has_diverged: bool,
+    pub has_parted: bool,
     /// The last epoch of the node's log, if it has requested votes with an inherited one.
     pub inherited_epoch: Option<u64>,
     /// The index of the entry that admits the node, once this leader has proposed one.
@@ -38,7 +38,7 @@ impl ReplicaState {
             incarnation,
             heard_ms: now.mono_ms,
             is_member: false,
-            has_diverged: false,
+            has_parted: false,
             inherited_epoch: None,
             admission: None,
             log_end_offset: -1,

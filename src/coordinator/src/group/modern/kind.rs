@@ -74,7 +74,7 @@ pub trait GroupKind: Clone + Debug + Default + PartialEq {
     /// Called before a record that is in the log is applied.
     fn on_replay(_group: &mut ModernGroup<Self>, _change: &Change<Self>, _now: Now) {}
 
-    /// Removes `members` with [`CoordinatorResult::remove_members`]. `why` is for the log.
+    /// Removes `members` with `CoordinatorResult::remove_members`. `why` is for the log.
     fn fence(result: &mut CoordinatorResult<'_, Self>, members: &[Arc<Member<Self>>], why: &str);
 
     /// The tombstones of the kind's own records and of the group metadata, in Kafka's order.
