@@ -25,8 +25,13 @@ impl RemoteLogManager {
         let image = self.cluster.image();
         let is_live =
             |it: &RemoteSegment| it.state == State::CopyFinished && image.topic_by_id(it.key.topic_id).is_some();
-        let has_foreign = self.metadata.segments(key).all().any(|it| is_live(it) && !self.store.is_origin_of(it));
+        let own = self.metadata.segments(key);
+        let has_foreign = own.all().any(|it| is_live(it) && !self.store.is_origin_of(it));
         let is_enough = |it: &RemoteSegment| !has_foreign && is_live(it) && self.store.is_origin_of(it);
+        // The usual upload must not cost a look at every partition of the cluster.
+        if own.all().any(|it| is_enough(it)) {
+            return Ok(());
+        }
         self.verify_store(key, &is_live, &is_enough).await
     }
 
