@@ -232,10 +232,10 @@ mod tests {
             let Ok(header) = HeaderValue::from_bytes(&bytes) else { return };
             let text = String::from_utf8_lossy(&bytes);
             match basic(&header).or_else(|| bearer(&header)) {
-                Some(Given::Password(name, password)) => {
+                Some(Credentials::Password(name, password)) => {
                     assert!(text.contains(&STANDARD.encode(format!("{name}:{password}"))), "{text}");
                 }
-                Some(Given::Token(token)) => assert!(text.contains(&token), "{text}"),
+                Some(Credentials::Token(token)) => assert!(text.contains(&token), "{text}"),
                 None => {}
             }
         });
