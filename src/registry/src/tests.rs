@@ -245,6 +245,122 @@ fn planted_bugs_are_found() {
 }
 
 #[test]
+fn the_id_of_an_unreadable_record_is_not_given_again() {
+    for context in ["", ":.team:"] {
+        let key =
+            json!({ "keytype": "SCHEMA", "subject": format!("{context}a"), "version": 1, "magic": 1 }).to_string();
+        let log = Log::from([(0, (key.into(), Some(json!({ "id": 8, "references": 1 }).to_string().into())))]);
+        let register = request("POST", format!("/subjects/{context}b/versions"), Some(1));
+        assert_eq!(load(&log, 1).state().decide(&register).reply.json()["id"], 9);
+    }
+}
+
+#[test]
+fn a_call_that_is_passed_on_names_its_context_in_the_base_path_and_means_the_same() {
+    for (target, is_changed) in [
+        ("/schemas/ids/1?subject=:.team:a", true),
+        ("/contexts/./schemas/ids/1/schema?subject=%3A.a%2Fb%3A", true),
+        ("/contexts/.team/schemas/ids/1", true),
+        ("/schemas/ids/1?subject=a", false),
+    ] {
+        let call = Call::get(target.to_owned());
+        let before = Request::of(&call).unwrap();
+        let passed = before.for_any_release(&call);
+        assert_eq!(passed.target.starts_with("/contexts/%3A"), is_changed, "{target}");
+        // A port of its own passes it to a broker, and that one to the leader.
+        let after = Request::of(&before.for_any_release(&passed)).unwrap();
+        assert_eq!(after.parameters.base, before.parameters.base, "{target}");
+        assert_eq!((after.route, after.parameters.subject), (before.route, before.parameters.subject));
+    }
+}
+
+#[test]
+fn a_long_history_of_a_wide_table_is_compared_in_full() {
+    let table = |columns: usize| {
+        let field = |at| json!({ "name": format!("column_{at}"), "type": ["null", "string"], "default": null });
+        json!({ "type": "record", "name": "Wide", "fields": Vec::from_iter((0..columns).map(field)) }).to_string()
+    };
+    let history = table(400);
+    let version = |version: i64| {
+        let key = json!({ "keytype": "SCHEMA", "subject": "a", "version": version, "magic": 1 });
+        // Only the oldest version, which is compared last, does not fit.
+        (key, json!({ "id": version, "schema": if version == 1 { r#""int""# } else { &history } }))
+    };
+    let level = (json!({ "keytype": "CONFIG", "magic": 0 }), json!({ "compatibilityLevel": "FULL_TRANSITIVE" }));
+    let records = (1..=250).map(version).chain([level]);
+    let log = (0..).zip(records.map(|(key, value)| (key.to_string().into(), Some(value.to_string().into())))).collect();
+    let body = json!({ "schema": table(401) }).to_string().into();
+    let call = Call { method: "POST".to_owned(), target: "/subjects/a/versions".to_owned(), body };
+    let answer = load(&log, 251).state().decide(&Request::of(&call).unwrap()).reply.json();
+    assert!(answer["message"].as_str().unwrap().contains("as reader of version 1:"), "{answer}");
+}
+
+#[test]
+fn a_follower_serves_an_id_only_for_a_subject_that_has_it() {
+    let key = json!({ "keytype": "SCHEMA", "subject": "a", "version": 1, "magic": 1 });
+    let value = json!({ "id": 1, "schema": r#""int""# });
+    let mut shard = load(&Log::from([(0, (key.to_string().into(), Some(value.to_string().into())))]), 1);
+    drop(shard.on_high_watermark(1, Now::default()));
+    // The subject `b` may have this id in a context that the follower has not heard of.
+    for (subject, is_served) in [("", true), ("a", true), ("b", false)] {
+        let asked = request("GET", format!("/schemas/ids/1?subject={subject}"), None);
+        assert!(shard.state().is_settled(&asked), "{subject}");
+        assert_eq!(shard.state().is_settled_on_follower(&asked), is_served, "{subject}");
+    }
+}
+
+/// Each change registers a schema, or deletes the subject permanently. The registry is loaded from the compacted log.
+fn compacted_after(changes: &[(&str, Option<u64>)]) -> Shard<Registry> {
+    let mut log = Log::new();
+    let mut end = 0;
+    for (subject, schema) in changes {
+        let delete = |query| request("DELETE", format!("/subjects/{subject}{query}"), None);
+        let requests = match schema {
+            Some(_) => vec![request("POST", format!("/subjects/{subject}/versions"), *schema)],
+            None => vec![delete(""), delete("?permanent=true")],
+        };
+        for request in requests {
+            let decision = load(&log, end).state().decide(&request);
+            assert_eq!(decision.reply.status, 200, "{}", decision.reply.json());
+            for record in decision.records {
+                let (key, value) = record.encode().unwrap();
+                log.retain(|_, (own, _)| *own != key);
+                log.extend(value.map(|value| (end, (key, Some(value)))));
+                end += 1;
+            }
+        }
+    }
+    load(&log, end)
+}
+
+#[test]
+fn a_deleted_id_is_not_taken_from_another_context() {
+    // Returns the size of the schema that id 1 stands for, or the error code.
+    let read = |shard: &Shard<Registry>, subject: &str| {
+        let asked = request("GET", format!("/schemas/ids/1/schema?subject={subject}"), None);
+        let answer = shard.state().decide(&asked).reply.json();
+        answer.get("size").unwrap_or(&answer["error_code"]).as_u64().unwrap()
+    };
+    let deleted = [("people", Some(1)), (":.team:pay", Some(2)), (":.team:pay", None)];
+    let kept_elsewhere = [&[(":.team:bills", Some(2))], &deleted[..]].concat();
+    for changes in [&deleted[..], &kept_elsewhere[..]] {
+        let shard = compacted_after(changes);
+        let answers = ["pay", ":*:pay", ":.team:pay", "people", ":*:people", ""].map(|it| read(&shard, it));
+        assert_eq!(answers, [40490, 40490, 40403, 1, 1, 1], "{changes:?}");
+    }
+
+    let moved = compacted_after(&[("pay", Some(1)), ("pay", None), (":.team:pay", Some(2))]);
+    assert_eq!(["pay", ":*:pay", ":.team:pay"].map(|it| read(&moved, it)), [40490, 40490, 2]);
+
+    // The record may have been copied within the context that has the topic's subject.
+    let copied = compacted_after(&[("people", Some(1)), (":.team:bills", Some(2)), (":.team:pay", Some(3))]);
+    assert_eq!(["pay", "copied"].map(|it| read(&copied, it)), [40490, 1]);
+
+    let without_contexts = compacted_after(&[("people", Some(1)), ("pay", Some(1)), ("pay", None)]);
+    assert_eq!(read(&without_contexts, "pay"), 1);
+}
+
+#[test]
 fn a_soft_deleted_reference_is_not_taken_from_another_context() {
     let references = json!([{ "name": "F", "subject": "common", "version": 1 }]);
     let versions = [
