@@ -35,6 +35,10 @@ impl<'a> Iterator for Der<'a> {
     fn next(&mut self) -> Option<Element<'a>> {
         let (rest, any) = Any::from_ber(self.0).ok()?;
         let whole = &self.0[..self.0.len() - rest.len()];
+        // The library also ends an indefinite length at an empty `[0]`, which would hide what follows it.
+        if !any.header.length().is_definite() && !whole.ends_with(&[0, 0]) {
+            return None;
+        }
         self.0 = rest;
         Some(Element { tag: whole[0], content: any.data, whole })
     }

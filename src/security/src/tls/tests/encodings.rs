@@ -65,6 +65,13 @@ fn odd_fields_are_taken() {
 }
 
 #[test]
+fn an_empty_field_does_not_end_a_sequence_of_indefinite_length() {
+    let cut = indefinite(SEQUENCE, &[CONTEXT, 0, BOOLEAN, 1, 0xff]);
+    assert!(!crate::tls::der::is_well_formed(&cut));
+    assert!(!crate::tls::der::is_well_formed(&indefinite(SEQUENCE, &cut)));
+}
+
+#[test]
 fn a_subject_is_written_whole_and_in_its_own_order() {
     let attribute = |id, value: &[u8]| sequence(&[oid(id), value.to_vec()]);
     let common = |value: &[u8]| attribute("2.5.4.3", value);
