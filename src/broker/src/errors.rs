@@ -4,7 +4,6 @@ use ottla_base::errors::KafkaError;
 use ottla_replication::partition::AppendFailure;
 use ottla_storage::log::{AppendError, LogError, ReadError};
 
-/// Why an append failed.
 pub fn append(failure: &AppendFailure) -> KafkaError {
     match failure {
         AppendFailure::NotLeader => KafkaError::NotLeaderOrFollower,
@@ -43,7 +42,6 @@ pub fn has_log_start_offset(failure: &AppendFailure) -> bool {
     }
 }
 
-/// Why a read failed.
 pub fn read(error: &ReadError) -> KafkaError {
     match error {
         ReadError::OutOfRange { .. } => KafkaError::OffsetOutOfRange,

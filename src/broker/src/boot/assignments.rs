@@ -71,7 +71,8 @@ pub async fn run(node: Arc<Node>) {
 /// The name of the topic, if Kafka's controllers might elect this broker's recreated log although another may have more.
 fn must_be_passed_over(node: &Node, (topic_id, index): (Uuid, i32)) -> Option<String> {
     let image = node.metadata.latest();
-    let (name, partition) = (image.topic_name(topic_id)?, image.partition(topic_id, index)?);
+    let name = image.topic_name(topic_id)?;
+    let partition = image.partition(topic_id, index)?;
     // Even an unclean election would take this replica first, and the others would delete what they have.
     let can_lead = |id: &i32| {
         let broker = image.broker(*id).filter(|broker| *id != node.id && !broker.fenced);

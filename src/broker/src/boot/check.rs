@@ -35,13 +35,13 @@ const VOTERS_SETTLE_MS: i64 = 5_000;
 const VOTERS_RECENT_MS: i64 = 60_000;
 /// The newest `metadata.version` of Kafka 4.3.
 const KAFKA_4_3: MetadataVersion = MetadataVersion(30);
-/// For what travels with a snapshot, and what is added to the metadata until the move.
+/// Room for what travels with a snapshot, and what is added to the metadata until the move.
 const SNAPSHOT_MARGIN: usize = 1 << 20;
 const PROBE_TIME_MAX: Duration = Duration::from_secs(15);
-/// Of a list in one line.
+/// The most names that one line lists.
 const NAMES_MAX: usize = 5;
 
-/// What [`check`] has found. It prints as lines, of which the last one is the answer.
+/// The findings of [`check`]. The last line that is printed is the answer.
 #[derive(Debug, Default)]
 pub struct Verdict {
     facts: Vec<String>,
@@ -170,7 +170,8 @@ impl Verdict {
         }
         self.passes(check_duplicate_logs(&scans));
         let logs: usize = scans.iter().map(|scan| scan.logs.len()).sum();
-        let (cluster, dirs) = (ensemble.cluster_id().unwrap_or("unknown"), config.log_dirs.join(", "));
+        let cluster = ensemble.cluster_id().unwrap_or("unknown");
+        let dirs = config.log_dirs.join(", ");
         self.facts.push(format!("cluster {cluster}, {logs} logs in {dirs}"));
     }
 
@@ -178,7 +179,8 @@ impl Verdict {
         let Some(version) = image.metadata_version() else {
             return self.facts.push("no metadata yet: features, topics and dynamic values are not checked".to_owned());
         };
-        let (offset, topics) = (image.last_offset(), image.topic_count());
+        let offset = image.last_offset();
+        let topics = image.topic_count();
         self.facts.push(format!("metadata up to offset {offset}: metadata.version {version}, {topics} topics"));
         if !version.is_directory_assignment_supported() {
             self.facts.push(format!(
@@ -207,7 +209,8 @@ impl Verdict {
             let value = image.topic_configs(&topic.name).and_then(|set| set.get(keys::topic::REMOTE_STORAGE_ENABLE));
             value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
         };
-        let (mut here, mut elsewhere) = (Vec::new(), Vec::new());
+        let mut here = Vec::new();
+        let mut elsewhere = Vec::new();
         for topic in image.topics().filter(is_tiered) {
             let is_here = topic.partitions.values().any(|partition| partition.replicas.contains(&config.node_id));
             if is_here { &mut here } else { &mut elsewhere }.push(topic.name.to_string());
@@ -260,7 +263,7 @@ impl Verdict {
         }
     }
 
-    /// What would show only when all of Kafka's controllers have stopped.
+    /// Checks for obstacles that would show only when all of Kafka's controllers have stopped.
     fn takeover(&mut self, config: &NodeConfig, found: &Inspection, security: Option<&Security>) {
         if found.voters().len().max(config.quorum.voters.len()) < 2 {
             return;

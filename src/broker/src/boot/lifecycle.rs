@@ -131,7 +131,8 @@ fn ask(node: &Arc<Node>, registration: &Registration, number: u64, question: Que
             Request::BrokerHeartbeat(heartbeat)
         }
     };
-    let (node, timeout_ms) = (Arc::clone(node), i32::try_from(within_ms).unwrap_or(i32::MAX));
+    let node = Arc::clone(node);
+    let timeout_ms = i32::try_from(within_ms).unwrap_or(i32::MAX);
     // The offset of the decision counts only for the one that unfences a broker that starts.
     let needs_offset = node.lifecycle.with(|lifecycle| lifecycle.phase()) == Phase::Recovery;
     let answer = async move {

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often a damaged replica looks whether another one is in sync, under controllers that take no reports.
+/// How often a damaged replica checks whether another one is in sync, under controllers that take no reports.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until dropped.

@@ -46,7 +46,8 @@ pub async fn run(node: Arc<Node>) {
         let Ok(followers) = tokio::task::spawn_blocking(move || followers_by_leader(&all)).await else { return };
         let mut rounds = JoinSet::new();
         for (leader, followers) in followers {
-            let (node, link) = (Arc::clone(&node), links.remove(&leader));
+            let node = Arc::clone(&node);
+            let link = links.remove(&leader);
             rounds.spawn(async move { (leader, round(node, leader, link, &followers).await) });
         }
         links.clear();
@@ -110,10 +111,12 @@ impl Link {
         replica.fetch_position().filter(|position| position.leader == self.leader)
     }
 
-    /// What a replica refuses here is tried again in the next round. It reports errors of its disk itself.
+    /// Follows the leader's log start. A refusal is retried in the next round; the replica reports disk errors itself.
     async fn follow_start(&mut self, replica: &Arc<Replica>) -> io::Result<()> {
         let Some(asked) = self.position(replica) else { return Ok(()) };
-        let (topic, index, epoch) = (&replica.topic, replica.index, asked.leader_epoch);
+        let topic = &replica.topic;
+        let index = replica.index;
+        let epoch = asked.leader_epoch;
         let range = fetch::log_range(&mut self.connection, self.node.id, topic, index, epoch, TIMEOUT).await?;
         let Ok((start, end)) = range else { return Ok(()) };
         if start <= asked.log_start_offset {
@@ -143,7 +146,8 @@ impl Link {
         let Some(asked) = self.position(replica).filter(|_| !is_stale && replica.flushing().is_none()) else {
             return Ok(false);
         };
-        let (key, own) = ((replica.topic_id, replica.index), (self.node.id, self.node.controller.broker_epoch()));
+        let key = (replica.topic_id, replica.index);
+        let own = (self.node.id, self.node.controller.broker_epoch());
         let mut request = Session::default().request(&BTreeMap::from([(key, asked)]), own, NO_RECORDS);
         // This epoch asks for no session.
         request.session_epoch = -1;
@@ -158,7 +162,8 @@ impl Link {
             diverging: answer.diverging,
         };
         if let Ok(Follow::Truncate(offset)) = replica.on_fetched(&asked, &fetched) {
-            let (replicas, cut) = (Arc::clone(&self.node.replicas), (Arc::clone(replica), asked, offset));
+            let replicas = Arc::clone(&self.node.replicas);
+            let cut = (Arc::clone(replica), asked, offset);
             tokio::task::spawn_blocking(move || replicas.truncate(&[cut])).await.map_err(io::Error::other)?;
         }
         Ok(self.position(replica) != Some(asked))

@@ -36,7 +36,7 @@ pub(super) struct ReleaseRounds {
 }
 
 impl ReleaseRounds {
-    /// What each worker calls before it parks.
+    /// Returns the hook that each worker calls before it parks.
     pub(super) fn on_park(self: &Arc<Self>) -> impl Fn() + Send + Sync + use<> {
         thread_local! {
             static LAST_ROUND: Cell<u64> = const { Cell::new(0) };

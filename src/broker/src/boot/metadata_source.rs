@@ -6,7 +6,6 @@ use crate::controller::thread::ControllerThread;
 use ottla_controller::wire::QuorumLeader;
 use tokio::sync::watch;
 
-/// Where a node's metadata comes from.
 #[derive(Debug)]
 pub(super) enum MetadataSource {
     /// A controller in this process.

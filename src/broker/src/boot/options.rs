@@ -1,14 +1,12 @@
-//! What the command line and the environment say about a start.
+//! The options of a start, from the command line and the environment.
 
 use crate::node::as_version::Release;
 use crate::time::MovableClock;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// What the command line says.
 #[derive(Debug, Default)]
 pub struct Options {
-    /// The properties file.
     pub properties: Option<PathBuf>,
     /// `--override key=value`, in the order given.
     pub overrides: Vec<String>,
@@ -32,7 +30,7 @@ pub struct Options {
     pub test_controls: bool,
     pub ui: bool,
     pub as_version: Option<&'static Release>,
-    /// Keep data for the life of the process only.
+    /// Keep data only until the process ends.
     pub ephemeral: bool,
     /// Names the directory of an ephemeral node, which otherwise gets a random name.
     pub ephemeral_id: Option<String>,

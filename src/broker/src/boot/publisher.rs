@@ -32,25 +32,20 @@ pub struct Publisher {
     pub node_id: i32,
     /// The image that handlers see.
     pub metadata: Arc<MetadataCache>,
-    /// Local replicas.
     pub replicas: Arc<ReplicaManager>,
     /// Keeps this broker's epoch.
     pub controller: Arc<ControllerHandle>,
     /// The tasks with which followers fetch from their leaders.
     pub fetchers: Arc<Fetchers>,
-    /// With tiered storage.
     pub remote: Option<Arc<RemoteLogManager>>,
-    /// Group coordinators.
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<Transactions>,
     pub share_coordinators: Arc<ShareCoordinators>,
     /// The group, transaction and share coordinators, in the order in which they are loaded.
     pub coordinators: Vec<Arc<dyn Coordinators>>,
-    /// Limits on connections.
     pub connections: Arc<ConnectionCounts>,
     /// Limits on connections to controller listeners.
     pub controller_connections: Arc<ConnectionCounts>,
-    /// Client quotas.
     pub quotas: Arc<Quotas>,
     pub metrics: Arc<Metrics>,
     /// Where connections are accepted.
@@ -175,8 +170,8 @@ impl Publisher {
             set.and_then(|rate| rate.trim().parse().ok()).unwrap_or(i64::MAX)
         };
         self.replicas.throttle_moves(rate(keys::dynamic::REPLICA_ALTER_LOG_DIRS_IO_MAX_BYTES_PER_SECOND));
-        let (leader, follower) =
-            (keys::dynamic::LEADER_REPLICATION_THROTTLED_RATE, keys::dynamic::FOLLOWER_REPLICATION_THROTTLED_RATE);
+        let leader = keys::dynamic::LEADER_REPLICATION_THROTTLED_RATE;
+        let follower = keys::dynamic::FOLLOWER_REPLICATION_THROTTLED_RATE;
         self.replicas.throttles().set_limits(rate(leader), rate(follower));
         let (config, left_out) = dynamic::effective_config(&self.config, maps.configs());
         for left in left_out {
@@ -203,7 +198,8 @@ impl Publisher {
     fn count(&self, image: &MetadataImage, changes: &Changes) {
         changes.topics_deleted.keys().for_each(|id| self.metrics.topic_deleted(*id));
         for ((topic, index), before) in changes.partitions.iter().filter(|_| self.started) {
-            let (Some(before), Some(now)) = (before, image.partition(*topic, *index)) else { continue };
+            let Some(before) = before else { continue };
+            let Some(now) = image.partition(*topic, *index) else { continue };
             if now.leader == self.node_id {
                 self.metrics.isr_shrinks.mark((now.isr.len() < before.isr.len()).into());
                 self.metrics.isr_expands.mark((now.isr.len() > before.isr.len()).into());

@@ -1,4 +1,4 @@
-//! What this node registers at the controller (`BrokerLifecycleManager`, `ControllerRegistrationManager`). The
+//! This node's registration at the controller (`BrokerLifecycleManager`, `ControllerRegistrationManager`). The
 //! registration is sent again when `metadata.version` is raised to a level that stores more of it
 //! (`BrokerRegistrationTracker`), and when a running controller has been unregistered.
 //!
@@ -16,7 +16,6 @@ use tracing::{info, warn};
 /// How long to wait after a registration that failed.
 const RETRY: Duration = Duration::from_secs(2);
 
-/// What one process of this node registers.
 #[derive(Clone, Debug)]
 pub struct Registration {
     /// A random id of this process.

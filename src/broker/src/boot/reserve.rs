@@ -22,7 +22,6 @@ pub(super) fn release(metadata_dir: &Path) {
     let _ = std::fs::remove_file(metadata_dir.join(FILE_NAME));
 }
 
-/// The reserve of a running node.
 #[derive(Debug)]
 pub(super) struct Reserve {
     metadata_dir: PathBuf,

@@ -34,12 +34,11 @@ pub struct RunningNode {
     pub(super) node: Arc<Node>,
     /// Where clients connect first.
     pub(super) bootstrap: String,
-    /// Bound addresses by listener.
     pub(super) addresses: Vec<(String, SocketAddr)>,
     /// Dropped before `data`, which waits for its workers.
     pub(super) spare_worker: Option<SpareWorker>,
     pub(super) data: Option<Runtime>,
-    /// That of tiered storage.
+    /// The runtime of tiered storage.
     pub(super) remote: Option<Runtime>,
     pub(super) control: Option<Runtime>,
     pub(super) listeners: Arc<Listeners>,
@@ -55,7 +54,6 @@ pub struct RunningNode {
 }
 
 impl RunningNode {
-    /// What handlers share.
     pub fn node(&self) -> &Arc<Node> {
         &self.node
     }
@@ -121,7 +119,6 @@ impl RunningNode {
         }
     }
 
-    /// Bound addresses of a listener.
     pub fn addresses_of(&self, listener: &str) -> Vec<SocketAddr> {
         self.addresses.iter().filter(|(name, _)| name == listener).map(|(_, address)| *address).collect()
     }

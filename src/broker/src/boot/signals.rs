@@ -8,12 +8,12 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tracing::info;
 
-/// What ends a node from outside.
+/// The signals that end a node from outside.
 #[derive(Debug)]
 pub struct Signals {
     terminate: Listener,
     interrupt: Listener,
-    /// A terminal that is closed, a session that ends. `None` for who was started to outlive that (`nohup`).
+    /// The terminal or the session ends. `None` if the process was started to outlive that (`nohup`).
     hang_up: Option<Listener>,
 }
 
@@ -27,7 +27,7 @@ impl Signals {
         })
     }
 
-    /// The next one, with its name.
+    /// Waits for the next signal, and returns it with its name.
     pub async fn next(&mut self) -> (Signal, &'static str) {
         let hang_up = async {
             match &mut self.hang_up {

@@ -14,7 +14,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Runs until dropped. An ephemeral node has no reserve.
 pub(super) async fn run(node: Arc<Node>, mut reserve: Option<Reserve>) {
     let directories = node.replicas.directories();
-    let (mut states, mut writes) = (directories.subscribe(), node.replicas.changes());
+    let mut states = directories.subscribe();
+    let mut writes = node.replicas.changes();
     loop {
         if !directories.any_lacking() && !directories.is_metadata_disk_full() {
             tokio::select! {

@@ -270,7 +270,8 @@ fn bind_registry(
 fn log_start(config: &NodeConfig, commit: &str) {
     let id = config.node_id;
     info!(target: "kafka.server.KafkaRaftServer", "[KafkaRaftServer nodeId={id}] starting");
-    let (version, dirs) = (env!("CARGO_PKG_VERSION"), config.log_dirs.join(", "));
+    let version = env!("CARGO_PKG_VERSION");
+    let dirs = config.log_dirs.join(", ");
     info!(target: "kafka.server.KafkaRaftServer", "Ottla {version}, data in {dirs} (commit {commit})");
     let settings = explain::settings(config);
     if !settings.is_empty() {
@@ -278,7 +279,7 @@ fn log_start(config: &NodeConfig, commit: &str) {
     }
 }
 
-/// What this process tells the controller about itself, with the ports that were bound.
+/// Builds this process's registration, with the ports that were bound.
 fn new_registration(config: &NodeConfig, bound: &[Bound], dirs: &Directories, rng: &mut Rng) -> Registration {
     let port_of = |listener: &str| bound.iter().find(|b| b.endpoint.listener == listener).map(Bound::port);
     Registration {

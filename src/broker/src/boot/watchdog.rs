@@ -1,4 +1,4 @@
-//! Looks whether the node makes progress, and carries out what [`Watchdog`] makes of it: hung directories leave
+//! Checks whether the node makes progress, and carries out what [`Watchdog`] makes of it: hung directories leave
 //! service, connections are closed, the spare worker is released, and the log says why.
 //!
 //! Runs on the control runtime. It calls no disk, and takes no lock that is held across such a call. It sleeps while no
@@ -18,7 +18,8 @@ use tracing::{error, info};
 
 /// Runs until dropped.
 pub(super) async fn run(node: Arc<Node>, data: Handle, release_spare_worker: impl Fn(), publisher: Sender<Notice>) {
-    let (progress, directories) = (&node.progress, node.replicas.directories());
+    let progress = &node.progress;
+    let directories = node.replicas.directories();
     let mut watchdog = Watchdog::new(node.patience_ms());
     let mut changes = directories.subscribe();
     let mut ping: Option<JoinHandle<()>> = None;
@@ -55,7 +56,8 @@ pub(super) async fn run(node: Arc<Node>, data: Handle, release_spare_worker: imp
 }
 
 fn look(node: &Node, workers_are_silent: bool) -> Sample {
-    let (image, directories) = (node.metadata.image(), node.replicas.directories());
+    let image = node.metadata.image();
+    let directories = node.replicas.directories();
     let leads_abandoned = || node.replicas.all().iter().any(|replica| node.standing(replica).is_abandoned());
     Sample {
         disks: node.progress.disks.look(),
@@ -70,7 +72,8 @@ fn look(node: &Node, workers_are_silent: bool) -> Sample {
 fn log_changes(node: &Node, before: &Verdict, now: &Verdict) {
     for (at, path) in node.progress.disks.paths().enumerate() {
         let hangs = |verdict: &Verdict| verdict.disks.get(at) == Some(&Pace::Hung);
-        let (path, patience_ms) = (path.display(), node.patience_ms());
+        let path = path.display();
+        let patience_ms = node.patience_ms();
         let others = if now.out_of_service.contains(&at) { ": other replicas take over where they can" } else { "" };
         match (hangs(before), hangs(now)) {
             (false, true) => {

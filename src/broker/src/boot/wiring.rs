@@ -57,15 +57,15 @@ const FETCH_SESSION_PARTITION_BYTES: usize = 384;
 /// Fetches and requests between nodes have a budget of their own: the node's budget divided by this.
 const PEER_BUDGET_DIVISOR: usize = 4;
 
-/// What the parts of a node are made from.
+/// The inputs from which the parts of a node are built.
 pub(super) struct Wiring<'a> {
     pub options: &'a Options,
     pub storage: Arc<dyn Storage>,
-    /// What `storage` is doing.
+    /// The calls of `storage` that are under way.
     pub disks: Arc<Disks>,
     pub clock: Arc<dyn Clock>,
     pub skipped: Arc<Skipped>,
-    /// Of schemas, while none is stored.
+    /// The schemas' compatibility level while none is stored.
     pub default_level: CompatibilityLevel,
     pub security: Arc<Security>,
     pub metrics: Arc<Metrics>,
@@ -74,7 +74,7 @@ pub(super) struct Wiring<'a> {
     pub registration: &'a Registration,
     pub control: &'a Handle,
     pub data: &'a Handle,
-    /// With tiered storage: its store, and its runtime.
+    /// The store and the runtime of tiered storage.
     pub remote: Option<(Store, Handle)>,
     pub rng: Rng,
 }
@@ -115,7 +115,8 @@ impl Wiring<'_> {
     }
 
     fn skipping_clock(&self, after: fn(&Skipped, Now) -> Now) -> Arc<dyn Clock> {
-        let (clock, skipped) = (Arc::clone(&self.clock), Arc::clone(&self.skipped));
+        let clock = Arc::clone(&self.clock);
+        let skipped = Arc::clone(&self.skipped);
         if self.options.test_controls { Arc::new(SkippingClock { clock, skipped, after }) } else { clock }
     }
 
@@ -206,7 +207,9 @@ impl Wiring<'_> {
         };
         let remote = self.remote.take().map(|(store, runtime)| {
             let host = Host { runtime, ..host.clone() };
-            let (replicas, controller, rng) = (Arc::clone(&replicas), Arc::clone(&controller), self.rng.fork());
+            let replicas = Arc::clone(&replicas);
+            let controller = Arc::clone(&controller);
+            let rng = self.rng.fork();
             RemoteLogManager::new(&config, remote::Parts { store, host, replicas, controller, rng }).map_err(failed)
         });
         let api_support = Arc::new(ApiSupport::new(&config, &host));
@@ -214,7 +217,8 @@ impl Wiring<'_> {
             ShareCoordinators::for_shares(&config, host.clone(), Arc::clone(&replicas), self.rng.fork());
         let dead_letter_leaders = Brokers::new(&config, &host, format!("dlq-client-{id}"));
         let admin_brokers = Brokers::new(&config, &host, format!("broker-{id}-admin-listener"));
-        let (cluster_id, commit) = (self.dirs.cluster_id.clone(), self.options.commit);
+        let cluster_id = self.dirs.cluster_id.clone();
+        let commit = self.options.commit;
         let registry = RegistryConfig { cluster_id, default_level: self.default_level, commit };
         let schemas =
             Schemas::for_schemas(registry, self.options.schema_registry.is_some(), host.clone(), self.rng.fork());

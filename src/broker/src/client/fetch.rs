@@ -1,5 +1,5 @@
-//! What a follower asks its leader: Fetch in version 17, in an incremental session (KIP-227; `FetchSessionHandler`), and
-//! ListOffsets where the leader has nothing at its offset.
+//! A follower's requests to its leader: Fetch in version 17, in an incremental session (KIP-227;
+//! `FetchSessionHandler`), and ListOffsets where the leader has nothing at its offset.
 //!
 //! Pure but for the call at the end.
 //!
@@ -23,7 +23,6 @@ use std::time::Duration;
 
 const LIST_OFFSETS_VERSION: i16 = 7;
 
-/// What does not change from one fetch to the next.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// `replica.fetch.wait.max.ms`.

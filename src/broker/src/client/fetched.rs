@@ -40,7 +40,6 @@ pub async fn fetch_in(
     Response::decode(&answer).map_err(io::Error::other)
 }
 
-/// One partition of an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchedPartition {
     pub key: Key,
@@ -51,7 +50,7 @@ pub struct FetchedPartition {
     pub diverging: Option<OffsetAndEpoch>,
     /// Id and epoch of the leader, as far as who answers knows.
     pub leader: Option<(i32, i32)>,
-    /// To be read first: the metadata log does not go back as far.
+    /// The snapshot to read first: the metadata log does not go back as far.
     pub snapshot: Option<SnapshotId>,
     /// Slices of the frame.
     pub records: Bytes,

@@ -1,4 +1,4 @@
-//! What an observer asks the active controller: Fetch of the metadata log, and FetchSnapshot.
+//! An observer's requests to the active controller: Fetch of the metadata log, and FetchSnapshot.
 
 use super::Connection;
 use super::fetched::{self, FetchedPartition, Response};

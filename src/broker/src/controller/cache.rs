@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicI16, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// What handlers see of the cluster.
+/// The cluster's metadata as handlers see it.
 #[derive(Debug)]
 pub struct MetadataCache {
     image: ArcSwap<MetadataImage>,
@@ -55,7 +55,6 @@ impl MetadataCache {
         }
     }
 
-    /// `kraft.version` of the quorum.
     pub fn kraft_version(&self) -> i16 {
         self.kraft_version.load(Ordering::Relaxed)
     }

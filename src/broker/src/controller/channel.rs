@@ -46,7 +46,6 @@ pub enum ControllerKind {
 #[doc(hidden)]
 pub use ControllerKind as Kind;
 
-/// A connection to a controller.
 #[derive(Debug)]
 pub(super) struct Link {
     pub kind: ControllerKind,

@@ -1,4 +1,4 @@
-//! What the node's configuration says about the controller, the quorum and the metadata log.
+//! The settings of the controller, the quorum and the metadata log.
 
 use ottla_base::config::BrokerConfig;
 use ottla_base::ids::Uuid;
@@ -9,7 +9,6 @@ use ottla_controller::raft::metadata_log::MetadataLogConfig;
 use ottla_controller::raft::node::RaftParams;
 use ottla_controller::raft::voters::{Voter, VoterSet};
 
-/// What the controller's decisions depend on.
 pub(super) fn controller_config(config: &BrokerConfig, cluster_id: &str) -> ControllerConfig {
     let voter_ids: Vec<i32> = match &config.quorum.voters[..] {
         [] => vec![config.node_id],
@@ -30,7 +29,6 @@ pub(super) fn raft_params(config: &BrokerConfig) -> RaftParams {
     RaftParams { heartbeat_ms: heartbeat_ms(config), logger: crate::telemetry::slog_logger(), ..RaftParams::default() }
 }
 
-/// When snapshots of the metadata are written.
 pub(super) fn snapshot_config(config: &BrokerConfig) -> SnapshotConfig {
     SnapshotConfig {
         bytes_max: u64::try_from(config.controller.snapshot_record_bytes_max).unwrap_or(20 << 20),

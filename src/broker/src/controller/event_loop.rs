@@ -71,7 +71,6 @@ pub(super) struct EventLoop {
     pub observers: Arc<Observers>,
 }
 
-/// What does not change about the quorum.
 pub(super) struct QuorumParams {
     pub cluster_id: String,
     /// The first of `controller.listener.names`.

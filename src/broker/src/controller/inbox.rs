@@ -19,7 +19,6 @@ use tokio::sync::oneshot;
 /// Messages that may wait for the controller. Every slot is allocated at the start, so messages are boxed.
 const INBOX_CAPACITY: usize = 4096;
 
-/// What the controller's thread is asked or told.
 pub(super) enum Message {
     Request(Request, oneshot::Sender<Decided>),
     DescribeQuorum(oneshot::Sender<QuorumDescription>),
@@ -79,7 +78,6 @@ pub enum VoterChange {
     Update(UpdateVoter),
 }
 
-/// The answer to a [`VoterChange`].
 #[derive(Debug)]
 pub enum VoterChanged {
     /// The new voter is to be asked for its versions.

@@ -16,7 +16,7 @@ const GREETING_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause before another controller is asked who leads.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// What a controller's thread tells the task that looks for the leader.
+/// The state that a controller's thread shares with the task that looks for the leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DiscoveryState {
     /// The controller has no vote, knows of no leader, or is recorded with other endpoints.

@@ -9,7 +9,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// What a controller knows at one moment.
 #[derive(Clone, Debug)]
 pub struct MetadataLogView {
     /// The log, and who leads.

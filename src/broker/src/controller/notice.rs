@@ -1,4 +1,4 @@
-//! What the controller's thread, or the observer's, tells the rest of the node.
+//! Notices from the controller's thread, or the observer's, to the rest of the node.
 
 use ottla_metadata::MetadataImage;
 use ottla_metadata::changes::Changes;
@@ -8,13 +8,11 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct Published {
     pub image: Arc<MetadataImage>,
-    /// What has changed since the previous image.
+    /// The changes since the previous image.
     pub changes: Changes,
-    /// `kraft.version`.
     pub kraft_version: i16,
 }
 
-/// What the publisher is told.
 #[derive(Debug)]
 pub enum Notice {
     Committed(Published),

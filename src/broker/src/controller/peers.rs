@@ -1,4 +1,4 @@
-//! What Ottla's nodes send each other: messages of raft, and questions to the active controller.
+//! The traffic between Ottla's nodes: messages of raft, and questions to the active controller.
 //!
 //! Both travel as requests of Ottla's own API ([`PEER`]) on controller listeners. Messages of raft are not answered,
 //! and one connection to each voter keeps them in order. `channel` sends the questions.
@@ -72,7 +72,7 @@ impl FromPeer {
     }
 }
 
-/// What a request's body begins with.
+/// Returns the start of a request's body.
 fn begin(kind: u8, cluster_id: &str) -> io::Result<BytesMut> {
     let mut body = BytesMut::new();
     body.put_u8(kind);
@@ -80,7 +80,6 @@ fn begin(kind: u8, cluster_id: &str) -> io::Result<BytesMut> {
     Ok(body)
 }
 
-/// The body of the request with a question.
 pub(super) fn question_body(cluster_id: &str, question: &Question) -> io::Result<BytesMut> {
     let mut body = begin(QUESTION, cluster_id)?;
     question.encode(&mut body).map_err(io::Error::other)?;

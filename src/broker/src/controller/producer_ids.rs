@@ -1,7 +1,7 @@
 //! Producer ids for idempotent producers, handed out from blocks that the controller allocates (KIP-730;
 //! `RPCProducerIdManager`).
 //!
-//! Owner: the node. Invariant: an id is handed out once in the life of the cluster; a block is taken from the
+//! Owner: the node. Invariant: an id is handed out only once in a cluster; a block is taken from the
 //! controller's log before its first id is used.
 
 use super::ControllerHandle;

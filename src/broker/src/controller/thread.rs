@@ -45,13 +45,11 @@ const STOP_WAIT_MAX: Duration = Duration::from_secs(1);
 
 const NO_LEADER: QuorumLeader = QuorumLeader { id: -1, epoch: 0, endpoints: Vec::new() };
 
-/// What a controller needs to start.
 #[derive(Debug)]
 pub struct QuorumStart<'a> {
     pub config: &'a BrokerConfig,
     pub storage: Arc<dyn Storage>,
     pub clock: Arc<dyn Clock>,
-    /// `cluster.id`.
     pub cluster_id: String,
     /// `metadata.log.dir`.
     pub metadata_dir: PathBuf,

@@ -1,4 +1,4 @@
-//! What a broker asks its controller, as Kafka's messages, and their responses as decisions.
+//! Translates a broker's requests to its controller into Kafka's messages, and their responses into decisions.
 //!
 //! Pure functions. The versions are the newest of Kafka 4.3; only the heartbeat is older for older controllers. The handlers of these APIs in `server/handlers/` do the reverse.
 

@@ -47,7 +47,7 @@ pub struct GroupKind {
     pub(super) brokers: Brokers,
     /// `consumer` is among `group.coordinator.rebalance.protocols`.
     has_consumer_protocol: bool,
-    /// And `streams`.
+    /// `streams` is among them too.
     has_streams_protocol: bool,
     /// Bounds the requests that wait for `matching`.
     line: Semaphore,
@@ -126,7 +126,7 @@ impl GroupCoordinators {
         tokio::task::block_in_place(make)
     }
 
-    /// To compile or match the patterns of a consumer group. `None` when too many wait for that.
+    /// Waits for a turn to compile or match the patterns of a consumer group. `None` when too many wait for that.
     pub async fn turn_to_match(&self) -> Option<SemaphorePermit<'_>> {
         let _place = self.kind.line.try_acquire().ok()?;
         self.kind.matching.acquire().await.ok()

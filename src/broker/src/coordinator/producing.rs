@@ -37,7 +37,7 @@ impl Producer<'_> {
         }
     }
 
-    /// To a partition that this node leads, by the rules for any producer.
+    /// Appends to a partition that this node leads, by the rules for any producer.
     async fn append(&self, topic: &TopicImage, index: i32, records: Bytes, now: Now) -> Result<(), KafkaError> {
         let replica = self.replicas.get(topic.id, index).ok_or(KafkaError::NotLeaderOrFollower)?;
         replica.meters.mark(TopicMeter::TotalProduceRequests, 1);

@@ -5,7 +5,7 @@
 
 use regex::{Regex, RegexBuilder};
 
-/// What a pattern for names of topics may take when it is compiled.
+/// The limit of a compiled pattern for names of topics.
 const TOPICS_BYTES_MAX: usize = 2 << 20;
 /// The limit of a compiled pattern for any text. Each `\pL` that a count stands for takes about 50 KiB then.
 const TEXTS_BYTES_MAX: usize = 16 << 20;
@@ -54,7 +54,7 @@ struct Translation<'a> {
     alphabet: Alphabet,
 }
 
-/// What a repetition would apply to.
+/// The item that a repetition would apply to.
 #[derive(Clone, Copy, PartialEq)]
 enum Last {
     Nothing,
@@ -215,7 +215,7 @@ impl<'a> Translation<'a> {
         Ok(())
     }
 
-    /// What is in braces, or else so many bytes.
+    /// Takes the text in braces, or else `length` bytes.
     fn argument(&mut self, length: usize) -> Option<&'a str> {
         let (argument, rest) = match self.rest.strip_prefix('{') {
             Some(rest) => rest.split_once('}')?,

@@ -35,7 +35,7 @@ pub struct SchemaKind {
     local_copy: Arc<tokio::sync::Mutex<Option<LocalCopy>>>,
 }
 
-/// What this node's replica holds. It is kept only while no leader answers.
+/// The registry as this node's replica holds it, kept only while no leader answers.
 #[derive(Debug)]
 struct LocalCopy {
     replica: Weak<Replica>,

@@ -52,7 +52,7 @@ const BACKLOG_MAX: usize = 100_000;
 /// The least between two log lines of a shard about refused appends.
 const REFUSAL_PAUSE_MS: u64 = 10_000;
 
-/// What tells one coordinator from another.
+/// The parts that tell one coordinator from another.
 pub trait Kind: Debug + Send + Sync + 'static {
     type Machine: StateMachine;
     const NAME: &'static str;
@@ -75,7 +75,7 @@ pub trait Kind: Debug + Send + Sync + 'static {
 type Request<K> = <<K as Kind>::Machine as StateMachine>::Request;
 type Response<K> = <<K as Kind>::Machine as StateMachine>::Response;
 
-/// What the node tells every coordinator.
+/// The events that the node passes to every coordinator.
 pub trait Coordinators: Debug + Send + Sync {
     fn topic(&self) -> &'static str;
 
@@ -188,11 +188,10 @@ impl<S: StateMachine> ShardHandle<S> {
 struct Place<S: StateMachine> {
     /// `None` while a thread of the blocking pool has it.
     state: Option<Box<ShardState<S>>>,
-    /// What that thread has still to do.
+    /// The jobs that the thread has still to do.
     backlog: VecDeque<Job<S>>,
 }
 
-/// Something to do with a shard.
 enum Job<S: StateMachine> {
     Request(S::Request, Option<oneshot::Sender<S::Response>>),
     Read(Box<dyn FnOnce(&S) + Send>),

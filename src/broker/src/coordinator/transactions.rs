@@ -33,7 +33,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// The transaction coordinator of this node.
 #[derive(Debug)]
 pub struct Transactions {
     pub shards: Arc<Shards<TransactionKind>>,
@@ -244,7 +243,7 @@ pub(super) fn by_topic(partitions: &[TopicPartition]) -> impl Iterator<Item = (S
     topics.filter_map(|of| Some((text(&of.first()?.0), of.iter().map(|(_, index)| *index).collect())))
 }
 
-/// What a response says of each of `asked`. What it leaves out counts as not answered.
+/// Returns a response's error for each of `asked`. A partition that it leaves out counts as not answered.
 pub(super) fn errors_of<'a>(
     asked: &[TopicPartition],
     answered: impl Iterator<Item = (&'a str, i32, i16)>,

@@ -1,4 +1,4 @@
-//! What a leader asks the transaction coordinator before a transaction begins in a partition (KIP-890; `AddPartitionsToTxnManager`).
+//! A leader asks the coordinator before a transaction enters a partition (KIP-890, `AddPartitionsToTxnManager`).
 
 use super::transactions::{Transactions, by_topic, errors_of};
 use crate::errors;
@@ -16,7 +16,7 @@ use std::sync::atomic::Ordering;
 /// Tells a coordinator that it may let the request wait. Kafka's brokers ask for all their producers on one connection.
 pub const VERIFIER_CLIENT_ID: &str = "ottla-add-partitions-to-txn";
 
-/// What the version of a client's request says of it (`TransactionSupportedOperation`).
+/// A client's abilities, by the version of its request (`TransactionSupportedOperation`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientProtocol {
     /// The client adds its partitions itself.
@@ -49,8 +49,8 @@ impl ClientProtocol {
 }
 
 impl Transactions {
-    /// For each (replica, first sequence of a batch): what the batch is to be appended with, or why it may not be. Replicas of one topic
-    /// stand side by side.
+    /// Returns for each (replica, first sequence of a batch) the check to append the batch with, or the refusal.
+    /// Replicas of one topic stand side by side.
     pub async fn verify(
         self: &Arc<Self>,
         id: &str,

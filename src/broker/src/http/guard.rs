@@ -30,7 +30,6 @@ const FETCH_DEST: &str = "sec-fetch-dest";
 #[derive(Debug)]
 pub struct Hosts(Vec<String>);
 
-/// What a route learns of a request that the guard has refused.
 #[derive(Debug)]
 pub struct Refused {
     pub path: String,

@@ -27,7 +27,6 @@ pub struct Budget {
 }
 
 impl Budget {
-    /// A budget of `limit` bytes.
     pub fn new(limit: usize) -> Arc<Budget> {
         Arc::new(Budget {
             limit: limit.max(1),
@@ -40,7 +39,6 @@ impl Budget {
         })
     }
 
-    /// The limit.
     pub fn limit(&self) -> usize {
         self.limit
     }
@@ -113,7 +111,7 @@ impl Drop for Waiting<'_> {
     }
 }
 
-/// What one request holds. Returned to the budget when dropped.
+/// The memory that one request holds, which returns to the budget when this is dropped.
 #[derive(Debug)]
 pub struct Reservation {
     budget: Arc<Budget>,
@@ -127,7 +125,6 @@ impl Reservation {
         Reservation { budget: Arc::clone(budget), held: 0, overflow: None }
     }
 
-    /// Bytes held.
     pub fn held(&self) -> usize {
         self.held
     }
@@ -192,7 +189,7 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        // First the right to overdraw: whoever is woken by the bytes may need it.
+        // Release the overdraft permit first: whoever is woken by the bytes may need it.
         self.overflow = None;
         self.budget.give_back(self.held);
     }
@@ -255,7 +252,7 @@ mod tests {
         tokio::task::yield_now().await;
         assert!(!waits.is_finished(), "70 + 50 is still too much");
         b.shrink_to(0);
-        // 60 + 50 is above the limit as well, but b no longer needs its right to overdraw.
+        // 60 + 50 is above the limit as well, but b no longer needs its overdraft permit.
         let c = waits.await.unwrap();
         assert_eq!(budget.used(), 110);
         drop((a, b, c));

@@ -27,18 +27,14 @@ const EBB_MIN: usize = 200;
 /// A rate that limits nothing.
 const UNLIMITED: i32 = i32::MAX;
 
-/// The limits in force.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectionLimits {
-    /// Of the whole node.
     pub max: usize,
-    /// From one address.
     pub max_per_ip: usize,
-    /// From the addresses that have a limit of their own.
+    /// The limits of the addresses that have a limit of their own.
     pub max_of_ip: HashMap<IpAddr, usize>,
     /// New connections per second, of the whole node.
     pub rate_max: i32,
-    /// By listener.
     pub listeners: HashMap<String, ListenerLimits>,
     /// The brokers' own listener: where there are others, it is not held up by the node's limits.
     pub protected: Option<String>,
@@ -46,7 +42,6 @@ pub struct ConnectionLimits {
     pub windows: (usize, u64),
 }
 
-/// The limits of one listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListenerLimits {
     pub max: usize,
@@ -55,8 +50,8 @@ pub struct ListenerLimits {
 }
 
 impl ConnectionLimits {
-    /// What a configuration says. Host names of overrides are resolved as Kafka does, once; those that are not known are the
-    /// error.
+    /// Reads the limits from a configuration. Host names of overrides are resolved as Kafka does, once; those that are
+    /// not known are the error.
     pub fn of(config: &BrokerConfig) -> (ConnectionLimits, Vec<String>) {
         let count = |n: i32| usize::try_from(n).unwrap_or(0);
         let mut unknown = Vec::new();
@@ -118,7 +113,7 @@ struct State {
     limits: ConnectionLimits,
     by_ip: HashMap<IpAddr, usize>,
     by_listener: HashMap<Arc<str>, usize>,
-    /// By order of arrival.
+    /// The connections in order of arrival.
     open: BTreeMap<u64, Open>,
     next: u64,
     /// The most that were open since the last ebb.
@@ -139,7 +134,7 @@ struct Open {
     listener: Arc<str>,
     activity: Arc<Activity>,
     evicted: Arc<Notify>,
-    /// It has been told to make room.
+    /// The connection has been told to make room.
     is_leaving: bool,
 }
 
@@ -196,7 +191,7 @@ impl Activity {
 /// Open until dropped.
 #[derive(Debug)]
 pub struct Slot {
-    /// For the connection to tell that it is used.
+    /// The connection reports here that it is used.
     pub activity: Arc<Activity>,
     counts: Arc<ConnectionCounts>,
     ip: IpAddr,
@@ -272,7 +267,8 @@ impl ConnectionCounts {
         let mut ip_quota = None;
         let mut rates = Vec::new();
         for (entity, quotas) in image.client_quotas() {
-            let ([(kind, name)], Some(rate)) = (&entity[..], quotas.get(CONNECTION_CREATION_RATE)) else { continue };
+            let [(kind, name)] = &entity[..] else { continue };
+            let Some(rate) = quotas.get(CONNECTION_CREATION_RATE) else { continue };
             // Kafka's is an int.
             let rate = f64::from(*rate as i32);
             match name {
@@ -286,7 +282,9 @@ impl ConnectionCounts {
         let quota_of_host = host_quotas(&known, rates, address_of);
         let quota_of_ip = quota_of_host.values().filter_map(|quota| Some((quota.ip?, quota.rate))).collect();
         let mut state = self.state.lock();
-        (state.ip_quota, state.quota_of_host, state.quota_of_ip) = (ip_quota, quota_of_host, quota_of_ip);
+        state.ip_quota = ip_quota;
+        state.quota_of_host = quota_of_host;
+        state.quota_of_ip = quota_of_ip;
     }
 
     /// A connection from `ip` is about to be taken: for how long it is to be held, unread, and then closed, because its address
@@ -323,7 +321,6 @@ impl ConnectionCounts {
         self.state.lock().limits.of_ip(ip)
     }
 
-    /// Connections that are open now.
     pub fn open(&self) -> usize {
         self.state.lock().open.len()
     }
@@ -333,7 +330,6 @@ impl ConnectionCounts {
         self.ebbed.notified().await;
     }
 
-    /// Those of one listener.
     pub fn open_at(&self, listener: &str) -> usize {
         self.state.lock().by_listener.get(listener).copied().unwrap_or(0)
     }
@@ -371,7 +367,8 @@ impl ConnectionCounts {
                     state.by_listener.insert(Arc::clone(listener), of_listener + 1);
                     let number = state.next;
                     state.next += 1;
-                    let (evicted, activity) = (Arc::new(Notify::new()), Activity::new());
+                    let evicted = Arc::new(Notify::new());
+                    let activity = Activity::new();
                     let open = Open {
                         listener: Arc::clone(listener),
                         activity: Arc::clone(&activity),
@@ -460,10 +457,12 @@ impl Rate {
         let oldest = self.windows.front().map_or(now_ms, |(start, _, _)| *start);
         let mut elapsed_ms = now_ms.saturating_sub(oldest);
         // Windows that have not passed yet count as if nothing had come in them.
-        let (full, full_min) = (elapsed_ms / window_ms, windows as u64 - 1);
+        let full = elapsed_ms / window_ms;
+        let full_min = windows as u64 - 1;
         elapsed_ms += full_min.saturating_sub(full) * window_ms;
         let elapsed_ms = elapsed_ms.max(1);
-        let (rate, limit) = (events as f64 * 1_000.0 / elapsed_ms as f64, f64::from(limit.max(0)));
+        let rate = events as f64 * 1_000.0 / elapsed_ms as f64;
+        let limit = f64::from(limit.max(0));
         if rate <= limit {
             return 0;
         }

@@ -1,4 +1,4 @@
-//! What clients may take: memory, connections, and what quotas allow. Who asks is told, not looked up: nothing here knows a request.
+//! Limits on clients: memory, connections and quotas. The caller names the client: nothing here knows a request.
 //!
 //! In reading order: [`budget`], [`connection_limits`], [`quotas`].
 

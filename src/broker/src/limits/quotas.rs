@@ -17,12 +17,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Whose use is counted.
+/// The client whose use is counted.
 #[derive(Clone, Copy, Debug)]
 pub struct Client<'a> {
     /// The name of its principal.
     pub user: &'a str,
-    /// Its client id, where it sent one.
+    /// The client id, if one was sent.
     pub id: Option<&'a str>,
 }
 
@@ -98,7 +98,6 @@ impl Quota {
     }
 }
 
-/// All kinds.
 #[derive(Debug)]
 pub struct Quotas {
     /// Bytes of Produce requests.

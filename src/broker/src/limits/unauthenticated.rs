@@ -52,7 +52,8 @@ pub struct Unauthenticated {
 impl UnauthenticatedPool {
     pub fn new() -> Arc<UnauthenticatedPool> {
         let workers = std::thread::available_parallelism().map_or(1, usize::from);
-        let (turns, budget) = (Semaphore::new(workers.div_ceil(2)), Budget::new(4 * BYTES_MAX));
+        let turns = Semaphore::new(workers.div_ceil(2));
+        let budget = Budget::new(4 * BYTES_MAX);
         Arc::new(UnauthenticatedPool { usage: Mutex::default(), next: AtomicU64::new(0), turns, budget })
     }
 
@@ -88,7 +89,8 @@ impl Unauthenticated {
         let Usage { all, bytes } = &mut *self.pool.usage.lock();
         let (own, _) = all.entry(self.number).or_insert_with(|| (0, Arc::clone(&self.evicted)));
         let more = GROWTH * count + if *own == 0 { CONNECTION_BYTES } else { 0 };
-        (*own, *bytes) = (*own + more, *bytes + more);
+        *own += more;
+        *bytes += more;
         while *bytes > BYTES_MAX
             && let Some((_, (held, oldest))) = all.pop_first()
         {

@@ -1,4 +1,4 @@
-//! What the node needs from its configuration at hand, derived once.
+//! The settings that the node needs at hand, derived once.
 
 use ottla_base::config::{BrokerConfig, RACK_AWARE_SELECTOR, keys};
 use std::ops::Deref;
@@ -7,9 +7,7 @@ use std::time::Duration;
 /// The node's configuration: Kafka's, and a few values in the types that hot paths want.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
-    /// Everything.
     pub broker: BrokerConfig,
-    /// `socket.request.max.bytes`.
     pub socket_request_max_bytes: usize,
     /// `connections.max.idle.ms`; a negative value means never, which is a hundred years here.
     pub connections_max_idle: Duration,
@@ -19,11 +17,8 @@ pub struct NodeConfig {
     pub receive_buffer_bytes: Option<usize>,
     /// `socket.listen.backlog.size` if it is set, and else as much as the system allows.
     pub listen_backlog: i32,
-    /// `auto.create.topics.enable`.
     pub auto_create_topics_enable: bool,
-    /// `max.request.partition.size.limit`.
     pub max_request_partition_size_limit: i32,
-    /// `fetch.max.bytes`.
     pub fetch_max_bytes: i32,
     /// `replica.selector.class` names Kafka's selector by racks: consumers are sent to replicas near them (KIP-392).
     pub reads_from_near_replicas: bool,
@@ -32,7 +27,6 @@ pub struct NodeConfig {
 const NEVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 impl NodeConfig {
-    /// Derives the values.
     pub fn new(broker: BrokerConfig) -> NodeConfig {
         let count = |n: i32| usize::try_from(n).unwrap_or(0);
         NodeConfig {

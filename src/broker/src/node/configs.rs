@@ -19,7 +19,7 @@ fn invalid(error: ConfigError) -> ApiError {
     ApiError::new(KafkaError::InvalidConfig, error.0)
 }
 
-/// What was set dynamically for a broker and for all brokers.
+/// The dynamic settings of a broker and of all brokers.
 #[derive(Debug)]
 pub struct DynamicMaps {
     pub broker: Map,
@@ -27,12 +27,10 @@ pub struct DynamicMaps {
 }
 
 impl DynamicMaps {
-    /// As the image holds it.
     pub fn of(node_id: i32, image: &MetadataImage) -> DynamicMaps {
         DynamicMaps { broker: map(image.broker_configs(node_id)), cluster: map(image.cluster_configs()) }
     }
 
-    /// In the form that the tables take.
     pub fn configs(&self) -> DynamicConfigs<'_> {
         DynamicConfigs { broker: &self.broker, cluster: &self.cluster }
     }
@@ -59,7 +57,7 @@ pub fn broker(config: &NodeConfig, image: &MetadataImage) -> Vec<DescribedConfig
     with_dynamic(config, image, |dynamic| describe::broker(&config.broker, dynamic))
 }
 
-/// What was set for all brokers.
+/// Describes the keys that were set for all brokers.
 pub fn cluster(config: &NodeConfig, image: &MetadataImage) -> Vec<DescribedConfig> {
     with_dynamic(config, image, |dynamic| describe::cluster(&config.broker, dynamic))
 }

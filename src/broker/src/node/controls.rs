@@ -79,7 +79,7 @@ impl Controls {
     }
 }
 
-/// What a fault does to a request.
+/// A fault's effect on a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
     Error(KafkaError),
@@ -88,7 +88,7 @@ pub enum Effect {
     LoseReply,
 }
 
-/// What a request is about, as far as its handler has come; or what a fault selects.
+/// The resources that a request's handler has met so far, or those that a fault selects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subject {
     pub transactional_id: Option<String>,

@@ -39,21 +39,18 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// What every request may use. One value per node.
+/// The state that every request may use. One value per node.
 #[derive(Debug)]
 pub struct Node {
-    /// `node.id`.
     pub id: i32,
-    /// `cluster.id`.
     pub cluster_id: String,
     pub config: NodeConfig,
-    /// Time.
     pub clock: Arc<dyn Clock>,
-    /// What tests have skipped of it. Logs and coordinators have clocks that count this in.
+    /// The time that tests have skipped. Logs and coordinators have clocks that count this in.
     pub skipped: Arc<Skipped>,
-    /// With `--test-controls`.
+    /// Present with `--test-controls`.
     pub controls: Option<controls::Controls>,
-    /// With `--ui`.
+    /// Present with `--ui`.
     pub request_log: Option<RequestLog>,
     pub as_version: Option<&'static as_version::Release>,
     /// Bytes that requests may hold.
@@ -65,22 +62,17 @@ pub struct Node {
     /// Open connections to controller listeners, which have limits of their own.
     pub controller_connections: Arc<ConnectionCounts>,
     pub security: Arc<Security>,
-    /// Client quotas.
     pub quotas: Arc<Quotas>,
     /// The cluster as this node knows it.
     pub metadata: Arc<MetadataCache>,
-    /// Local replicas.
     pub replicas: Arc<ReplicaManager>,
-    /// With tiered storage.
     pub remote: Option<Arc<RemoteLogManager>>,
     /// The way to the controller.
     pub controller: Arc<ControllerHandle>,
-    /// Group coordinators.
     pub groups: Arc<GroupCoordinators>,
     pub transactions: Arc<Transactions>,
     pub share_coordinators: Arc<ShareCoordinators>,
     pub schemas: Arc<Schemas>,
-    /// For topics with schema validation.
     pub schema_verdicts: schema_verdicts::SchemaVerdicts,
     /// The way to the leaders of dead-letter topics.
     pub dead_letter_leaders: Brokers,
@@ -92,14 +84,14 @@ pub struct Node {
     /// Incremental fetch sessions.
     pub fetch_sessions: Mutex<FetchSessions<std::sync::Weak<crate::replica::Replica>>>,
     pub shares: shares::Shares,
-    /// For ids.
+    /// The source of random ids.
     pub rng: Mutex<Rng>,
     pub metrics: Arc<Metrics>,
     /// The start is over.
     pub(crate) serves: AtomicBool,
     /// The broker's registration, heartbeats and shutdown.
     pub(crate) lifecycle: SharedLifecycle,
-    /// What keeps the node from leading, if anything does.
+    /// The watchdog's findings, which may keep the node from leading.
     pub progress: progress::Progress,
     /// When a client was last told that another broker leads, on the monotonic clock in ms.
     pub(crate) redirected_ms: AtomicU64,

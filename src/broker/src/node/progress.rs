@@ -17,12 +17,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::Notify;
 
-/// What the watchdog looks at, and what it has found.
+/// The watchdog's inputs and its verdict.
 #[derive(Debug)]
 pub struct Progress {
     pub disks: Arc<Disks>,
     verdict: Mutex<Verdict>,
-    /// As in the verdict, for requests.
+    /// A copy from the verdict, for requests.
     is_stale: AtomicBool,
     is_cut_off: AtomicBool,
     cut_off: Notify,

@@ -1,4 +1,4 @@
-//! What this broker remembers for schema validation: the registry's verdicts, and the batches that it has put off.
+//! This broker's cache for schema validation: the registry's verdicts, and the batches that it has put off.
 //!
 //! Owner: the node. The locks are held for one look-up or insertion. `server/schema_registry/lookup.rs` asks the
 //! registry.
@@ -61,7 +61,7 @@ pub struct Lookup {
     _running: watch::Sender<()>,
 }
 
-/// What a request knows of a question.
+/// The state of a question as a request sees it.
 #[derive(Debug)]
 pub enum Known {
     Verdict(Verdict),
@@ -72,7 +72,7 @@ pub enum Known {
 #[derive(Debug, Default)]
 pub struct SchemaVerdicts {
     verdicts: Mutex<Verdicts>,
-    /// By topic id, partition and producer id.
+    /// The key is topic id, partition and producer id.
     deferred: Mutex<HashMap<(Uuid, i32, i64), Deferred>>,
     warned_at: Mutex<Option<Instant>>,
 }
@@ -95,7 +95,7 @@ struct Deferred {
 }
 
 impl SchemaVerdicts {
-    /// What is known for a request that had arrived at `arrived`, and the look-up that the caller has to start.
+    /// Returns what is known for a request that had arrived at `arrived`, and the look-up that the caller has to start.
     pub fn get(&self, question: &Question, arrived: Instant, now: Instant) -> (Known, Option<Lookup>) {
         let mut verdicts = self.verdicts.lock();
         let known = verdicts.known.get(question);

@@ -1,4 +1,4 @@
-//! What a broker keeps for share consumers: their sessions, and the share partitions that it leads. [`crate::share`] works with them.
+//! A broker's state for share consumers: their sessions and the share partitions it leads, used by [`crate::share`].
 //!
 //! Locks are taken in this order: the sessions, the map of partitions, one partition, what was served.
 

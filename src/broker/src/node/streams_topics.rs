@@ -13,14 +13,16 @@ const TOPICS_MAX: usize = 10_000;
 /// A text may repeat a value from the topology.
 const FAILURE_BYTES_MAX: usize = 1_024;
 
-/// For each topic: until when it is not tried again, and what the last attempt has met with.
+/// Holds for each topic the end of its backoff, and the failure of the last attempt.
 #[derive(Debug, Default)]
 pub struct StreamsTopics(Mutex<BTreeMap<String, (Instant, Option<String>)>>);
 
 impl StreamsTopics {
-    /// Those of `topics` that the caller is to make within `time`, and `topic (why)` for those that have failed lately.
+    /// Returns the `topics` that the caller is to make within `time`, and `topic (why)` for each recent failure.
     pub fn claim(&self, mut topics: Vec<CreatableTopic>, time: Duration) -> (Vec<CreatableTopic>, Vec<String>) {
-        let (mut known, now, mut failures) = (self.0.lock(), Instant::now(), Vec::new());
+        let mut known = self.0.lock();
+        let now = Instant::now();
+        let mut failures = Vec::new();
         known.retain(|_, (until, _)| *until > now);
         topics.retain(|CreatableTopic { name, .. }| match known.get(name) {
             Some((_, failure)) => {

@@ -32,7 +32,7 @@ const SHORT_WAIT_MS: i32 = 100;
 /// How long a controller is asked to make an internal topic, whoever waits for it.
 const ATTEMPT_MS: i32 = 30_000;
 
-/// What is known of topics that are being made.
+/// The topics that are being made.
 #[derive(Debug, Default)]
 pub struct Creating {
     pub for_streams: StreamsTopics,
@@ -46,7 +46,7 @@ pub struct Creating {
 struct Attempt {
     /// Until when requests wait for it.
     deadline: Instant,
-    /// What came of it. Nothing will when the sender is gone: the node stops.
+    /// The attempt's result. None comes once the sender is gone: the node stops.
     result: watch::Receiver<Option<Result<(), KafkaError>>>,
 }
 
@@ -130,8 +130,8 @@ impl Node {
         }
     }
 
-    /// For the write of a transactional producer. After a reset it may have no coordinator, and would not ask for one: it
-    /// would try for ever, where the coordinator tells it that its id is gone.
+    /// Runs for the write of a transactional producer. After a reset it may have no coordinator, and would not ask for
+    /// one: it would try for ever, where the coordinator tells it that its id is gone.
     pub async fn revive_transactions(&self) {
         if self.has_forgotten_clients() {
             let _ = Box::pin(self.ensure_internal_topic(TRANSACTION_STATE_TOPIC)).await;
@@ -140,7 +140,8 @@ impl Node {
 
     fn begin_to_make(&self, topic: CreatableTopic) -> Attempt {
         let (sender, result) = watch::channel(None);
-        let (creating, controller) = (Arc::clone(&self.creating), Arc::clone(&self.controller));
+        let creating = Arc::clone(&self.creating);
+        let controller = Arc::clone(&self.controller);
         tokio::spawn(async move {
             let made = creating.make_internal_topic(&controller, topic).await;
             // Nobody may be waiting any more.
@@ -151,7 +152,8 @@ impl Node {
 
     fn offsets_topic(&self) -> CreatableTopic {
         let groups = &self.config.groups;
-        let (partitions, replicas) = (groups.offsets_topic_num_partitions, groups.offsets_topic_replication_factor);
+        let partitions = groups.offsets_topic_num_partitions;
+        let replicas = groups.offsets_topic_replication_factor;
         let mut topic = CreatableTopic::new(CONSUMER_OFFSETS_TOPIC, partitions, replicas);
         topic.configs = vec![
             (keys::topic::CLEANUP_POLICY.into(), Some("compact".into())),

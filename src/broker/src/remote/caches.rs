@@ -1,4 +1,4 @@
-//! What reads keep in memory: manifests and indexes (`RemoteIndexCache`), and windows with their prefetches.
+//! The caches of remote reads: manifests and indexes (`RemoteIndexCache`), and windows with their prefetches.
 
 use bytes::Bytes;
 use indexmap::IndexMap;

@@ -191,7 +191,6 @@ impl RemoteLogManager {
         super::metadata::topic_to_create(config).map(drop)
     }
 
-    /// Applies the dynamic configuration.
     pub fn reconfigure(&self, config: &BrokerConfig) {
         self.limits.store(Arc::new(Limits::of(config)));
         self.copy_quota.lock().set_limit(config.values.of(keys::REMOTE_LOG_MANAGER_COPY_MAX_BYTES_PER_SECOND));

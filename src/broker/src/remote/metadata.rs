@@ -196,7 +196,8 @@ impl RemoteLogMetadata {
         }
         let known = replayed.segments.lock().clone();
         for (_, segments) in known.iter().filter(|(key, _)| Self::partition_of(&topic, **key) != index) {
-            let (Some(first), Some(last)) = (segments.all().next(), segments.all().last()) else { continue };
+            let Some(first) = segments.all().next() else { continue };
+            let Some(last) = segments.all().last() else { continue };
             tracing::error!(
                 "Partitions were added to {TOPIC}, so the offsets {} to {} of {}-{} are not found in remote storage. \
                  Their objects stay there, and are neither read nor deleted",

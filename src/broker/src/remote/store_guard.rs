@@ -28,7 +28,7 @@ impl RemoteLogManager {
         let own = self.metadata.segments(key);
         let has_foreign = own.all().any(|it| is_live(it) && !self.store.is_origin_of(it));
         let is_enough = |it: &RemoteSegment| !has_foreign && is_live(it) && self.store.is_origin_of(it);
-        // The usual upload must not cost a look at every partition of the cluster.
+        // The usual upload must not cost a scan of every partition of the cluster.
         if own.all().any(|it| is_enough(it)) {
             return Ok(());
         }

@@ -3,7 +3,7 @@
 //! Marked by whoever publishes a partition's view, waited for by housekeeping. A mark costs one load while the last one
 //! has not been seen.
 //!
-//! Invariant: a change that was published before its mark is either seen by the look that follows a wait, or makes the
+//! Invariant: a change that was published before its mark is either seen by the check that follows a wait, or makes the
 //! next wait return at once.
 
 use crate::time;
@@ -26,13 +26,13 @@ impl Changes {
 
     pub fn mark(&self) {
         // Sequentially consistent with the store in `wait`: if this reads false, that store comes later, and so does the
-        // look that follows it.
+        // check that follows it.
         if self.seen.load(Ordering::SeqCst) && self.seen.swap(false, Ordering::SeqCst) {
             self.version.send_modify(|version| *version += 1);
         }
     }
 
-    /// For one task that waits. Its first wait returns at once: what was marked before has been seen by nobody.
+    /// Returns a waiter for one task. Its first wait returns at once: what was marked before has been seen by nobody.
     pub fn subscribe(self: &std::sync::Arc<Self>) -> ChangeWaiter {
         let mut version = self.version.subscribe();
         version.mark_changed();
@@ -46,7 +46,6 @@ impl Default for Changes {
     }
 }
 
-/// See [`Changes::subscribe`].
 #[derive(Debug)]
 pub struct ChangeWaiter {
     changes: std::sync::Arc<Changes>,
@@ -84,7 +83,8 @@ impl EarliestDeadline {
     /// Returns when the earliest deadline has passed, and forgets all: whoever still has one adds it again.
     pub async fn passed(&self, now_mono_ms: impl Fn() -> u64) {
         loop {
-            let (at, now) = (self.at_mono_ms.load(Ordering::Acquire), now_mono_ms());
+            let at = self.at_mono_ms.load(Ordering::Acquire);
+            let now = now_mono_ms();
             if at <= now {
                 self.at_mono_ms.store(u64::MAX, Ordering::Release);
                 return;

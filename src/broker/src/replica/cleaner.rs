@@ -4,10 +4,10 @@
 //! as many cleanings at once as `log.cleaner.threads` says. A partition's owner is held up for the renames only.
 //!
 //! Invariants
-//! - A checkpoint is written after what it says has reached the medium.
+//! - A checkpoint is written after what it says has reached the disk.
 //! - One cleaning per log. A log that cannot be cleaned is left alone until the process ends; others go on. One that cannot be cleaned for
 //!   now lets all others go first, which may be what makes room.
-//! - An idle node sleeps: after a look that found nothing, the next one follows a change, unless time alone may make
+//! - An idle node sleeps: after a scan that found nothing, the next one follows a change, unless time alone may make
 //!   something cleanable.
 
 pub use super::cleaner_state::{CleanerSettings, CleanerState};
@@ -22,15 +22,15 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// Longest sleep of a throttled cleaning before it looks whether it should end.
+/// Longest sleep of a throttled cleaning before it checks whether it should end.
 const NAP_MS: u64 = 100;
 
-/// What a look at all logs found.
+/// The result of a scan of all logs.
 #[derive(Debug)]
 pub(super) enum Look {
     Clean(Box<Job>),
     Nothing {
-        /// Look again without a change.
+        /// Scan again without a change.
         again: bool,
     },
 }
@@ -240,7 +240,7 @@ impl Job {
             Err(error @ CleanError::Uncleanable(_)) => mark_uncleanable(manager, &self.replica, error),
         }
         let key = self.key;
-        // The log hears that nobody is at it any more before the next look.
+        // The log must learn that this cleaning has ended before the next scan.
         drop(self);
         state.in_progress.lock().remove(&key);
         cleaned.is_ok()
@@ -285,7 +285,7 @@ impl Job {
         }
     }
 
-    /// In Kafka's words, `CleanerThread.recordStats`.
+    /// Logs the statistics in Kafka's words (`CleanerThread.recordStats`).
     fn tell(&self, took_ms: u64) {
         let stats = self.cleaning.stats();
         let mb = |bytes: u64| bytes as f64 / (1 << 20) as f64;

@@ -1,4 +1,5 @@
-//! What the cleaner's task and the replica manager share: the settings, the cleaned offsets, and each log's status.
+//! The state that the cleaner's task and the replica manager share: the settings, the cleaned offsets, and each log's
+//! status.
 
 use super::Key;
 use ottla_base::config::{BrokerConfig, keys};
@@ -15,7 +16,7 @@ pub struct CleanerSettings {
     pub(super) enabled: bool,
     pub(super) threads: usize,
     pub(super) bounds: CleanerConfig,
-    /// Of all cleanings together.
+    /// The limit for all cleanings together.
     pub(super) bytes_per_second: f64,
     pub(super) backoff: Duration,
 }
@@ -45,11 +46,11 @@ pub struct CleanerState {
     pub(super) offsets: Mutex<BTreeMap<(String, i32), i64>>,
     /// Log directories whose checkpoint could not be written, and holds what is out of date. Locked after `offsets`.
     pub(super) unwritten: Mutex<BTreeSet<usize>>,
-    /// Held during a look, so that two do not choose the same log.
+    /// Held during a scan, so that two do not choose the same log.
     pub(super) looking: Mutex<()>,
     pub(super) in_progress: Mutex<HashSet<Key>>,
     pub(super) uncleanable: Mutex<HashSet<Key>>,
-    /// Those that could not be cleaned for now, by the order in which that was seen.
+    /// The logs that could not be cleaned for now, by the order in which that was seen.
     pub(super) held_up: Mutex<HashMap<Key, u64>>,
     /// When what was read and written so far is paid for, on the monotonic clock.
     pub(super) paid_until_ms: Mutex<f64>,

@@ -8,7 +8,7 @@
 //! - A full directory refuses appends only; it is back in service when a probe could write as much as one large request.
 //! - A directory that is short of space ([`DirSpace`]) is in service. It refuses only the records of users' topics.
 //! - A hung directory serves nobody. It is back in service when it answers and its replicas have their present roles.
-//! - An offline directory stays offline for the life of the process, and nothing more is written to it.
+//! - An offline directory stays offline until the process ends, and nothing more is written to it.
 
 use super::Replica;
 use super::space::DirSpace;
@@ -61,10 +61,10 @@ pub struct Directories {
     /// Which appends each log directory refuses. Shared with the partitions that lie in it.
     spaces: Vec<Arc<DirSpace>>,
     state: Mutex<LogDirs>,
-    /// Of each directory: it gets no new partitions (`cordoned.log.dirs`, KIP-1066).
+    /// Whether each directory is to get no new partitions (`cordoned.log.dirs`, KIP-1066).
     cordoned: Vec<AtomicBool>,
     metadata_dir: PathBuf,
-    /// As in `state`, for requests, which take no lock.
+    /// A copy from `state`, for requests, which take no lock.
     metadata_waits: AtomicBool,
     is_metadata_blocked: AtomicBool,
     /// The state of each log directory's disk: [`ANSWERS`], [`HANGS`] or [`RETURNS`].
@@ -100,7 +100,7 @@ impl Directories {
         }
     }
 
-    /// As they were found at start, in the order of the configuration.
+    /// The directories as they were found at start, in the order of the configuration.
     pub fn all(&self) -> &[LogDir] {
         &self.dirs
     }
@@ -269,7 +269,7 @@ impl Directories {
         self.spaces.iter().any(|space| space.is_full())
     }
 
-    /// Looks whether full directories have room again. True when one has. Blocks.
+    /// Checks whether full directories have room again. True when one has. Blocks.
     pub fn probe(&self, storage: &dyn Storage) -> bool {
         let mut found = false;
         for (directory, space) in self.spaces.iter().enumerate() {

@@ -69,9 +69,7 @@ pub struct EffectRunner {
     pub changes: Arc<Changes>,
     /// When `flush.ms` of some log is over.
     pub flush_deadline: EarliestDeadline,
-    /// What leaders propose to the controller.
     pub isr_proposals: Latest<IsrProposal>,
-    /// What replicas have to tell the controller of their logs.
     pub log_reports: Latest<Option<LogReport>>,
     /// Followers whose fetch position has changed without an answer of their leader.
     pub moved_followers: Latest<()>,
@@ -82,7 +80,6 @@ pub struct EffectRunner {
     some_replicated: Notify,
 }
 
-/// What follows a sync of a log.
 enum NextSync {
     None,
     Now(FlushRequest),

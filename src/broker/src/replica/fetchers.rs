@@ -78,7 +78,7 @@ struct State {
     places: HashMap<Key, Place>,
 }
 
-/// Who fetches a replica.
+/// The fetcher that a replica is assigned to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Place {
     /// The leader, and which of its fetchers.
@@ -87,7 +87,7 @@ struct Place {
     leader_epoch: i32,
 }
 
-/// What one fetcher is to fetch.
+/// The replicas that one fetcher is to fetch.
 #[derive(Debug, Default)]
 struct Wanted {
     /// Since the fetcher looked last; `None` takes a replica away.
@@ -162,7 +162,8 @@ impl Fetchers {
 
     /// Puts in place what `replica` has fetched for its lost offsets. The fetcher goes on with the other replicas meanwhile.
     async fn repair(self: Arc<Self>, replica: Arc<Replica>, asked: FetchPosition) {
-        let (replicas, repaired) = (Arc::clone(&self.replicas), Arc::clone(&replica));
+        let replicas = Arc::clone(&self.replicas);
+        let repaired = Arc::clone(&replica);
         if !tokio::task::spawn_blocking(move || replicas.repair(&repaired, &asked)).await.unwrap_or(false) {
             time::sleep(REPAIR_BACKOFF).await;
         }
@@ -278,12 +279,11 @@ struct Fetcher {
     leader: i32,
     wanted: Arc<Wanted>,
     replicas: BTreeMap<Key, Arc<Replica>>,
-    /// From where each is fetched next.
     positions: BTreeMap<Key, FetchPosition>,
     /// Where the clock of `delays` is zero.
     origin: Instant,
     delays: Delays<Key>,
-    /// Those that lacked something of what the leader has committed when it answered last, or have no answer yet.
+    /// The replicas that lacked committed records when the leader last answered, or have no answer yet.
     behind: BTreeSet<Key>,
     session: Session,
     /// Until the next attempt, should this one fail.
@@ -394,7 +394,7 @@ impl Fetcher {
         self.delays.next_end_ms(now_ms, PATIENCE_MS).map(|ms| self.origin + Duration::from_millis(ms))
     }
 
-    /// What may be fetched now, unless that is everything (`shouldFollowerThrottle`).
+    /// Returns the positions that may be fetched now, or `None` if all may (`shouldFollowerThrottle`).
     fn unthrottled(&self) -> Option<BTreeMap<Key, FetchPosition>> {
         let throttle = &self.shared.replicas.throttles().follower;
         if self.behind.is_empty() || !throttle.is_exceeded() {
@@ -405,7 +405,8 @@ impl Fetcher {
     }
 
     async fn fetch_on(&mut self, connection: &mut Connection) -> io::Result<()> {
-        let (mut is_first, backoff_max) = (true, Duration::from_millis(self.shared.backoff_ms_max));
+        let mut is_first = true;
+        let backoff_max = Duration::from_millis(self.shared.backoff_ms_max);
         loop {
             self.take_changes();
             let next = self.readmit();
@@ -471,10 +472,8 @@ impl Fetcher {
         let mut cuts = Vec::new();
         for partition in partitions {
             let key = partition.key;
-            let (Some(asked), Some(replica)) = (self.positions.get(&key).copied(), self.replicas.get(&key).cloned())
-            else {
-                continue;
-            };
+            let Some(asked) = self.positions.get(&key).copied() else { continue };
+            let Some(replica) = self.replicas.get(&key).cloned() else { continue };
             let high_watermark = partition.high_watermark;
             let has_records = !partition.records.is_empty();
             let error = KafkaError::from_code(partition.error).unwrap_or(KafkaError::UnknownServerError);
@@ -572,7 +571,9 @@ impl Fetcher {
         };
         match (Remedy::of(error, asked, records), remote) {
             (Remedy::AskLogRange, _) => {
-                let (topic, epoch, limit) = (&replica.topic, asked.leader_epoch, self.shared.socket_timeout);
+                let topic = &replica.topic;
+                let epoch = asked.leader_epoch;
+                let limit = self.shared.socket_timeout;
                 match fetch::log_range(connection, self.shared.node_id, topic, key.1, epoch, limit).await? {
                     Ok((start, end)) => return Ok(Some(replica.on_out_of_range(asked, start, end))),
                     Err(refusal) => error = refusal,

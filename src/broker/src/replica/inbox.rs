@@ -23,10 +23,9 @@ const GROUP_BYTES: usize = 2 << 20;
 
 /// State that handles messages, several at a time.
 pub trait Handle {
-    /// What it handles.
     type Message;
 
-    /// What a message brings along.
+    /// The size of a message's payload.
     fn bytes(message: &Self::Message) -> usize;
 
     /// Handles `messages` in order.
@@ -118,16 +117,18 @@ impl<S: Handle> Actor<S> {
 
     fn take_group(&self) -> SmallVec<[S::Message; 1]> {
         let mut inbox = self.inbox.lock();
-        let (mut count, mut bytes) = (0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
         while let Some(next) = inbox.messages.get(count).filter(|_| count < MAX_GROUP && bytes < GROUP_BYTES) {
-            (count, bytes) = (count + 1, bytes + S::bytes(next));
+            count += 1;
+            bytes += S::bytes(next);
         }
         inbox.bytes -= bytes;
         inbox.messages.drain(..count).collect()
     }
 
-    /// Takes the state for a synchronous look or change, waiting for its owner. Messages that came meanwhile are handled
-    /// afterwards. For rare operations (deletion, truncation, shutdown).
+    /// Takes the state for a synchronous read or change, waiting for its owner. Messages that came meanwhile are
+    /// handled afterwards. For rare operations (deletion, truncation, shutdown).
     pub fn with<R>(&self, f: impl FnOnce(&mut S) -> R) -> R {
         let result = f(&mut self.state.lock());
         if !self.is_empty() {

@@ -1,5 +1,5 @@
-//! Proposals of leaders for their in-sync replicas, on their way to the controller (`AlterPartitionManager`), and the look-out for
-//! followers that have fallen behind (`ReplicaManager.maybeShrinkIsr`).
+//! Proposals of leaders for their in-sync replicas, on their way to the controller (`AlterPartitionManager`),
+//! and the check for followers that have fallen behind (`ReplicaManager.maybeShrinkIsr`).
 //!
 //! Owner: the node; two tasks on the control runtime. One request at a time carries all proposals that wait.
 //!

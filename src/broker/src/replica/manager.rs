@@ -85,7 +85,6 @@ pub struct ReplicaManager {
     /// The settings of topics without overrides; follows the cluster's dynamic configuration.
     defaults: RwLock<TopicDefaults>,
     cache: Arc<TailCache>,
-    /// What leaders know of the other brokers.
     peers: Arc<Peers>,
     pub(super) effects: Arc<EffectRunner>,
     pub(super) rng: Mutex<Rng>,
@@ -205,7 +204,6 @@ impl ReplicaManager {
         &self.directories
     }
 
-    /// Where the log of a replica is.
     pub fn path_of(&self, replica: &Replica) -> PathBuf {
         self.directories.path(self.directories.index_of(replica.directory())).join(directory_name(replica))
     }

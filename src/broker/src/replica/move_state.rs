@@ -27,12 +27,12 @@ pub struct FutureReplica {
 /// A future log, as far as this process has come with it.
 #[derive(Debug)]
 pub(super) enum Future {
-    /// It is on the disk, or is to be made there. `clean` when it needs no recovery.
+    /// The log is on the disk, or is to be made there. `clean` when it needs no recovery.
     Closed {
         clean: bool,
     },
     Open(Box<FutureLog>),
-    /// It has become the current log, or was taken away.
+    /// The log has become the current log, or was taken away.
     Ended,
 }
 
@@ -45,12 +45,12 @@ pub(super) struct Move {
     pub path: PathBuf,
     pub future: Mutex<Future>,
     pub begun: AtomicBool,
-    /// It has been told that something holds it up.
+    /// The move has been reported as held up.
     pub is_held_up: AtomicBool,
     /// Until when it leaves its place to others, on the monotonic clock.
     pub rests_until_ms: AtomicU64,
     pub called_off: AtomicBool,
-    /// Of the future log, for whoever asks.
+    /// The future log's end offset, published for readers.
     pub end: AtomicI64,
     pub size: AtomicU64,
 }
@@ -103,7 +103,7 @@ pub(super) struct Moves {
 pub(super) struct Throttle {
     /// No bound where it is not set.
     pub bytes_per_second: Option<f64>,
-    /// What is older is not counted.
+    /// Bytes that were copied before this window are not counted.
     pub window_ms: f64,
     /// When what was copied so far is paid for, on the monotonic clock.
     pub paid_until_ms: f64,

@@ -24,12 +24,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// Longest sleep of a move before it looks whether it should end.
+/// Longest sleep of a move before it checks whether it should end.
 const NAP_MS: u64 = 50;
-/// For how long a move that is held up leaves its place to others, at least.
+/// The least time for which a move that is held up leaves its place to others.
 const REST_MS: u64 = 500;
 
-/// What a step of a move came to.
 enum Step {
     Copied(u64),
     Wait,
@@ -148,7 +147,7 @@ impl ReplicaManager {
         match self.open_future(this, &mut guard) {
             Ok(()) => {}
             Err(MoveError::Refused(reason)) => {
-                // Of another topic of this name, or not to be recovered: copied again it will be right.
+                // The log is of another topic of this name, or cannot be recovered: it is copied anew.
                 tracing::warn!("{} cannot be used ({reason}); it is made anew", this.path.display());
                 self.remove_future(&this.replica, &this.path);
                 *guard = Future::Closed { clean: true };
@@ -166,7 +165,7 @@ impl ReplicaManager {
         if copied > 0 {
             return Ok(Step::Copied(copied));
         }
-        // What is on the medium now need not be waited for later.
+        // What is on the disk now need not be waited for later.
         future.flush(now)?;
         drop(guard);
         self.promote(this)
@@ -175,7 +174,8 @@ impl ReplicaManager {
     /// The future log has caught up: it takes the place of the current one.
     fn promote(self: &Arc<Self>, this: &Arc<Move>) -> Result<Step, MoveError> {
         let replica = &this.replica;
-        let (storage, dirs) = (&self.storage, self.directories());
+        let storage = &self.storage;
+        let dirs = self.directories();
         let name = (replica.topic.to_string(), replica.index);
         let source = dirs.index_of(replica.directory());
         let (live, gone) = {
@@ -191,7 +191,8 @@ impl ReplicaManager {
         logs.of(this.target).insert(&**storage, &name, [start, future.log().recovery_point(), high_watermark])?;
         let old = dirs.path(source).join(&live);
         announce(&**storage, &old).map_err(|e| MoveError::Source(ReadError::Storage(StorageError::new(&old, e))))?;
-        let (id, space) = (dirs.all().get(this.target).map(|dir| dir.id), Arc::clone(dirs.space(this.target)));
+        let id = dirs.all().get(this.target).map(|dir| dir.id);
+        let space = Arc::clone(dirs.space(this.target));
         let Some(id) = id else { return Ok(Step::Over) };
         let done = replica.take_over(id, space, |log, now| future.take_over(log, start, (&live, &gone), now));
         this.end.store(future.log().log_end_offset(), Ordering::Release);

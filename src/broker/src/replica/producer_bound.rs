@@ -9,7 +9,7 @@ pub use super::producer_count::{CountedProducers, ProducerBound};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// So many more are forgotten, so that it is seldom needed.
+/// This many more producers are forgotten, so that forgetting is seldom needed.
 const SLACK: usize = PRODUCERS_MAX / 10;
 
 impl ProducerBound {

@@ -57,7 +57,7 @@ pub enum Message {
     },
 }
 
-/// What readers reach without the owner.
+/// The state that readers reach without the owner.
 #[derive(Debug)]
 struct Published {
     view: ArcSwap<PartitionView>,
@@ -80,10 +80,10 @@ pub struct State {
     told_coordinator: Option<i64>,
     /// Somebody has been told that the log went offline.
     told_offline: bool,
-    /// What `flush.messages` does not let us acknowledge before it is on the disk: (one past its last offset, …).
+    /// Appends that `flush.messages` holds back until they are on the disk: (one past the last offset, …).
     unflushed: Vec<(i64, ProduceToken, AppendInfo)>,
     producers: CountedProducers,
-    /// What the controller was last told of the log.
+    /// The last report to the controller.
     reported: Option<LogReport>,
 }
 
@@ -143,7 +143,8 @@ impl State {
     }
 
     fn report_log(&mut self, report: Option<LogReport>) {
-        let (before, now) = (self.reported.take().unwrap_or_default(), report.clone().unwrap_or_default());
+        let before = self.reported.take().unwrap_or_default();
+        let now = report.clone().unwrap_or_default();
         if now.is_repairing && !before.is_repairing {
             self.effects.moved_followers.add(self.key, ());
         }
@@ -401,7 +402,6 @@ impl Replica {
         }
     }
 
-    /// What readers see now.
     pub fn view(&self) -> Arc<PartitionView> {
         self.published.view.load_full()
     }
@@ -530,7 +530,8 @@ impl Replica {
         }
         self.actor.with(|state| {
             let log = state.partition.log();
-            let (first_offset, end) = (log.log_end_offset(), log.log_end_offset());
+            let first_offset = log.log_end_offset();
+            let end = log.log_end_offset();
             if state.is_flushed_enough(end) || state.partition.fetch_position().is_none() {
                 return None;
             }
@@ -613,7 +614,7 @@ impl Replica {
         })
     }
 
-    /// As the leader last told it to this follower.
+    /// The high watermark that the leader last sent to this follower.
     pub fn leader_high_watermark(&self) -> i64 {
         self.leader_high_watermark.load(Ordering::Relaxed)
     }
@@ -752,7 +753,7 @@ impl Replica {
         self.actor.with(|state| Arc::clone(&state.effects))
     }
 
-    /// What `token` stands for is on the disk.
+    /// Takes note that the records of `token` are on the disk.
     pub fn on_flushed(&self, token: FlushToken) {
         self.actor.with(|state| {
             let now = state.clock.now();

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// From the opening of a log with old records to its first pass. The start itself has the disk until then.
+/// The time from the opening of a log with old records to its first pass. The start itself has the disk until then.
 const FIRST_PASS_DELAY: Duration = Duration::from_secs(5);
 const BYTES_PER_SECOND: u64 = 16 << 20;
 const STEP_BYTES: u64 = 1 << 20;

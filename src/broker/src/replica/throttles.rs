@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub struct Throttle {
     node_id: i32,
     clock: Arc<dyn Clock>,
-    /// Of the topics' configuration.
+    /// The key of the topics' configuration that names the throttled replicas.
     key: &'static str,
     quota: Mutex<ReplicationQuota>,
     topics: RwLock<HashMap<String, ThrottledReplicas>>,
@@ -63,9 +63,9 @@ impl Throttle {
 
 #[derive(Debug)]
 pub struct Throttles {
-    /// What followers are sent.
+    /// Limits the bytes sent to followers.
     pub leader: Throttle,
-    /// What is fetched from leaders.
+    /// Limits the bytes fetched from leaders.
     pub follower: Throttle,
 }
 

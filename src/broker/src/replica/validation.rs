@@ -13,8 +13,7 @@ use ottla_storage::log::AppendOrigin;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// What the records of one batch may take when decompressed so that it is validated on the connection's own worker: a few
-/// milliseconds.
+/// The largest decompressed batch that is validated on the connection's own worker, which takes a few milliseconds.
 const INLINE_BYTES: usize = 4 << 20;
 
 /// The same where the topic has them compressed anew, which takes far longer.
@@ -38,7 +37,9 @@ pub async fn validate(
     if let Some(validated) = validate_at_once(replica, settings, records, version, now) {
         return Some(validated);
     }
-    let (replica, settings, records) = (Arc::clone(replica), Arc::clone(settings), records.clone());
+    let replica = Arc::clone(replica);
+    let settings = Arc::clone(settings);
+    let records = records.clone();
     on_blocking_pool(move || validate_for_produce(&records, &rules(&replica, &settings, version, now), now.wall_ms))
         .await
 }

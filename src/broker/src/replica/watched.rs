@@ -39,7 +39,7 @@ struct Pending {
 }
 
 impl Pending {
-    /// Whether a call from before the last look is still under way.
+    /// Whether a call from before the last check is still under way.
     fn look(&self) -> bool {
         let old = 1 - self.young.load(Relaxed);
         let lasts = self.counts[old].load(SeqCst) > 0;
@@ -83,7 +83,7 @@ impl Disks {
         self.disks.iter().map(|disk| &*disk.path)
     }
 
-    /// What each disk has not finished since the last look. For the watchdog alone.
+    /// Returns each disk's I/O that is pending since the last check. Only the watchdog may call this.
     pub fn look(&self) -> Vec<PendingIo> {
         let look = |disk: &Disk| {
             let lasting = PendingIo { call: disk.calls.look(), sync: disk.syncs.look() };

@@ -20,7 +20,7 @@ pub struct Accounts {
     image: ArcSwap<MetadataImage>,
     /// `delegation.token.secret.key`.
     secret_key: String,
-    /// Of tokens that were used here. Each takes milliseconds to make.
+    /// The credentials of tokens that were used here. Each takes milliseconds to make.
     derived: Mutex<BTreeMap<(ScramMechanism, String), Credential>>,
 }
 
@@ -53,7 +53,6 @@ impl Accounts {
         token_hmac(&self.secret_key, token_id)
     }
 
-    /// As they are at a time.
     pub fn at(&self, wall_ms: i64) -> impl sasl::Accounts {
         At(self, wall_ms)
     }
@@ -71,7 +70,8 @@ impl sasl::Accounts for At<'_> {
     }
 
     fn token(&self, mechanism: ScramMechanism, id: &str) -> Option<Token> {
-        let (At(accounts, wall_ms), image) = (self, self.0.image.load());
+        let At(accounts, wall_ms) = self;
+        let image = self.0.image.load();
         let record =
             image.delegation_token(id).filter(|record| accounts.has_tokens() && !is_expired(record, *wall_ms))?;
         // Its holder is a user, so its owner has to be one.

@@ -19,7 +19,6 @@ use tracing::{debug, info, trace};
 
 const LOGGER: &str = "kafka.authorizer.logger";
 
-/// Who asks.
 #[derive(Debug)]
 pub struct Caller {
     pub principal: Principal,
@@ -123,7 +122,7 @@ impl Authorization {
     }
 }
 
-/// As Kafka's authorizer logs a decision.
+/// A decision, in the form in which Kafka's authorizer logs it.
 struct Line<'a> {
     caller: &'a Caller,
     api_key: i16,
@@ -136,7 +135,8 @@ impl fmt::Display for Line<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Line { caller: Caller { principal, address, .. }, operation, rule, .. } = self;
         let (kind, name) = self.resource.parts();
-        let (result, host) = (if rule.allows() { "Allowed" } else { "Denied" }, java_text(*address));
+        let result = if rule.allows() { "Allowed" } else { "Denied" };
+        let host = java_text(*address);
         let api = Api::of(self.api_key).map_or("", |api| api.name);
         let line = format!(
             "Principal = {principal} is {result} operation = {operation} from host = {host} on resource = {kind:?}:LITERAL:{name} \

@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What a connection to a listener goes through.
+/// The TLS and the login that a connection to a listener goes through.
 #[derive(Debug)]
 pub struct Guard {
     pub protocol: SecurityProtocol,
@@ -50,9 +50,9 @@ pub(super) struct Fault {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// Its values are in force. What is wrong is in the files that they name.
+    /// The part's values are in force. The fault is in the files that they name.
     InForce,
-    /// Its former values are in force.
+    /// The part's former values are in force.
     Stays,
     Closed,
 }
@@ -93,7 +93,7 @@ struct Inbound {
     failure_delay: Slot<Duration>,
 }
 
-/// For connections to the listener of one name on other nodes.
+/// The TLS and the login of connections to the listener of one name on other nodes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Outbound {
     tls: Slot<Stores<tls::Client>>,
@@ -108,13 +108,15 @@ pub(super) struct Guards {
 }
 
 impl Guards {
-    /// Those that are wanted, as far as they can be made. What has not changed is taken from these. It blocks.
+    /// Builds the wanted guards as far as possible, and reuses the parts that have not changed. Blocks.
     pub fn next(&self, wanted: &Wanted<'_>, moment: Moment) -> (Guards, Vec<Fault>) {
-        let (config, mut change) = (wanted.config, Change { wanted, moment, faults: Vec::new() });
+        let config = wanted.config;
+        let mut change = Change { wanted, moment, faults: Vec::new() };
         let clear = Outbound { tls: Slot::Unused, sasl: Slot::Unused };
         let mut next = Guards { listeners: HashMap::new(), to_brokers: clear.clone(), to_controllers: clear };
         for endpoint in &config.listeners {
-            let (name, protocol) = (&endpoint.listener, endpoint.protocol);
+            let name = &endpoint.listener;
+            let protocol = endpoint.protocol;
             let before = self.listeners.get(name).filter(|before| before.protocol == Some(protocol));
             next.listeners.insert(name.clone(), change.inbound(name, protocol, &before.cloned().unwrap_or_default()));
         }
@@ -123,7 +125,8 @@ impl Guards {
             next.to_controllers = change.outbound(name, mechanism, &self.to_controllers);
         }
         if config.roles.broker {
-            let (name, mechanism) = (&config.inter_broker_listener, keys::SASL_MECHANISM_INTER_BROKER_PROTOCOL.name);
+            let name = &config.inter_broker_listener;
+            let mechanism = keys::SASL_MECHANISM_INTER_BROKER_PROTOCOL.name;
             next.to_brokers = change.outbound(name, mechanism, &self.to_brokers);
             for part in [Part::Sasl, Part::Tls] {
                 change.between_brokers(name, part, self, &mut next);
@@ -136,12 +139,12 @@ impl Guards {
         self.listeners.contains_key(name)
     }
 
-    /// Of all listeners, also those that take nobody.
+    /// The names of all listeners, also those that take no connections.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.listeners.keys().map(String::as_str)
     }
 
-    /// Those of the listeners that take connections.
+    /// The guards of the listeners that take connections.
     pub fn open(&self) -> HashMap<String, Arc<Guard>> {
         let guard = |inbound: &Inbound| {
             Some(Arc::new(Guard {
@@ -162,7 +165,8 @@ impl Guards {
 
     /// Whether a broker with `other` could connect to the listener `name` of one with these.
     fn check_meets(&self, name: &str, part: Part, other: &Guards) -> Result<(), ConfigError> {
-        let (Some(own), theirs) = (self.listeners.get(name), &other.to_brokers) else { return Ok(()) };
+        let Some(own) = self.listeners.get(name) else { return Ok(()) };
+        let theirs = &other.to_brokers;
         match (part, own.tls.made().zip(theirs.tls.made()), own.sasl.made().zip(theirs.sasl.made())) {
             (Part::Tls, Some(((server, _), (client, _))), _) => server.check_meets(client),
             (Part::Sasl, _, Some((server, client))) if !server.mechanisms().any(|one| one == client.mechanism()) => {
@@ -181,7 +185,7 @@ impl Outbound {
     }
 }
 
-/// From one configuration to the next.
+/// A change from one configuration to the next.
 struct Change<'a> {
     wanted: &'a Wanted<'a>,
     moment: Moment,
@@ -269,14 +273,17 @@ impl Change<'_> {
         let Err(error) = checked else { return };
         let both = now.listeners.get(name).zip(next.listeners.get_mut(name));
         let Some((before, after)) = both.filter(|_| self.moment == Moment::Running) else {
-            let (listener, reason) = (name.to_owned(), error.into());
+            let listener = name.to_owned();
+            let reason = error.into();
             return self.faults.push(Fault { listener, part, reason, outcome: Outcome::InForce });
         };
         let texts = if part == Part::Tls {
-            (after.tls, next.to_brokers.tls) = (before.tls.clone(), now.to_brokers.tls.clone());
+            after.tls = before.tls.clone();
+            next.to_brokers.tls = now.to_brokers.tls.clone();
             before.tls.texts()
         } else {
-            (after.sasl, next.to_brokers.sasl) = (before.sasl.clone(), now.to_brokers.sasl.clone());
+            after.sasl = before.sasl.clone();
+            next.to_brokers.sasl = now.to_brokers.sasl.clone();
             before.sasl.texts()
         };
         self.fault(name, part, error.into(), texts);

@@ -1,4 +1,4 @@
-//! What guards a node: TLS and logins of its listeners ([`listeners`], made of what `wanted` has), the users that may
+//! A node's security: TLS and logins of its listeners ([`listeners`], made of what `wanted` has), the users that may
 //! log in ([`accounts`]), and what they may do ([`authorization`]).
 //!
 //! Owner: the metadata publisher changes it; connections read it. While stored values cannot be honoured, a thread
@@ -31,12 +31,11 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Lists keys whose stored values do not count. A controller whose listener is closed can be given no other value.
 const IGNORED_VARIABLE: &str = "OTTLA_IGNORE_DYNAMIC";
 
-/// See the module.
 #[derive(Debug)]
 pub struct Security {
     around: Surroundings,
     guards: ArcSwap<Guards>,
-    /// Of the listeners that take connections.
+    /// The guards of the listeners that take connections.
     open: ArcSwap<HashMap<String, Arc<Guard>>>,
     /// Held while the guards are changed.
     backlog: Mutex<Backlog>,
@@ -56,7 +55,7 @@ pub struct Security {
 struct Backlog {
     /// The last configuration, while some of its values are not in force.
     config: Option<Box<BrokerConfig>>,
-    /// What the log has been told of it.
+    /// The faults that have been logged.
     faults: Vec<Fault>,
     has_thread: bool,
 }
@@ -70,7 +69,8 @@ impl Security {
     /// Reads all that the configuration names. It blocks.
     pub fn new(config: &BrokerConfig, environment: &[(String, String)]) -> Result<Security, ConfigError> {
         let variable = |name: &str| environment.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone());
-        let (java, providers) = (JavaOptions::of(variable), providers::declarations(&config.settings));
+        let java = JavaOptions::of(variable);
+        let providers = providers::declarations(&config.settings);
         let around = Surroundings { java, environment: environment.to_vec(), providers };
         for option in around.java.passed_over() {
             warn!(target: "kafka.server.KafkaConfig", "Java's option {option} has no effect: Ottla has no JVM");
@@ -123,7 +123,8 @@ impl Security {
         if !names_listeners && !names_providers && !named.iter().any(|key| is_of_guards(config, key)) {
             return Ok(());
         }
-        let (now, wanted) = (self.guards.load_full(), Wanted::new(config, &self.around));
+        let now = self.guards.load_full();
+        let wanted = Wanted::new(config, &self.around);
         let is_named = |Fault { listener, part, .. }: &&Fault| {
             named.iter().any(|key| Part::of(listener, key) == Some(*part))
                 || names_listeners && !now.has_listener(listener)
@@ -204,7 +205,8 @@ impl Security {
             info!(target: LOGGER, "All dynamic values of TLS and SASL are in force");
         }
         *self.retried.lock() = is_behind.then(|| Texts::of_all(&config));
-        (backlog.config, backlog.faults) = (is_behind.then_some(config), faults);
+        backlog.config = is_behind.then_some(config);
+        backlog.faults = faults;
     }
 
     fn put_in_force(&self, guards: Guards) {

@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// What is made of some of a listener's keys. One that fails leaves the others alone.
+/// A part of a listener's security, built from some of its keys. A part that fails leaves the others alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Part {
     Tls,
     Sasl,
-    /// Who builds principals, and how long a failure is delayed.
+    /// The principal builder, and the delay after a failed login.
     Rest,
 }
 
@@ -38,7 +38,7 @@ pub(super) fn is_of_guards(config: &BrokerConfig, key: &str) -> bool {
     config.protocol_map.keys().any(|listener| Part::of(listener, key).is_some())
 }
 
-/// What the node was started with.
+/// The environment that the node was started with.
 pub(super) struct Surroundings {
     pub java: JavaOptions,
     pub environment: Vec<(String, String)>,
@@ -85,7 +85,8 @@ impl From<ConfigError> for Reason {
 pub(super) struct Texts(Vec<(String, String)>);
 
 impl Texts {
-    /// Those of all parts of all listeners, with the keys that say which listeners and providers there are.
+    /// Collects the values of all parts of all listeners, with the keys that say which listeners and providers there
+    /// are.
     pub fn of_all(config: &BrokerConfig) -> Texts {
         let is_general = |key: &str| {
             key == "listeners" || key == "listener.security.protocol.map" || key.starts_with("config.providers")
@@ -101,19 +102,20 @@ impl std::fmt::Debug for Texts {
     }
 }
 
-/// See the module.
+/// The security settings that a configuration asks for, with their variables resolved.
 pub(super) struct Wanted<'a> {
     pub config: &'a BrokerConfig,
     keys: Keys,
-    /// By the keys whose dynamic values have variables.
+    /// The providers' answers, for the keys whose dynamic values have variables.
     looked_up: BTreeMap<&'a str, Result<Vec<Found>, ConfigError>>,
 }
 
 impl<'a> Wanted<'a> {
-    /// It blocks.
+    /// Blocks.
     pub fn new(config: &'a BrokerConfig, around: &Surroundings) -> Wanted<'a> {
         let automatic = around.java.get(providers::AUTOMATIC);
-        let (mut set, mut looked_up) = (BTreeMap::new(), BTreeMap::new());
+        let mut set = BTreeMap::new();
+        let mut looked_up = BTreeMap::new();
         for (key, setting) in config.settings.iter() {
             let mut value = setting.value.clone();
             if setting.origin == Origin::Dynamic && providers::has_variable(&value) && is_of_guards(config, key) {
@@ -142,7 +144,8 @@ impl<'a> Wanted<'a> {
         part: Part,
         make: impl FnOnce(&Keys) -> Result<T, ConfigError>,
     ) -> Result<T, Reason> {
-        let (mut names, mut found) = (Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut found = Vec::new();
         for (key, looked_up) in self.looked_up.iter().filter(|(key, _)| Part::of(listener, key) == Some(part)) {
             found.extend(looked_up.as_ref().map_err(|error| ConfigError(format!("{key}: {error}")))?);
             names.push(*key);

@@ -1,4 +1,4 @@
-//! From an accepted socket to its end: TLS, then the login, then requests.
+//! Takes an accepted socket to its end: TLS, then the login, then requests.
 //!
 //! Owner: the connection's task on the data runtime.
 //!

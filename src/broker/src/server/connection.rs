@@ -51,9 +51,9 @@ use tracing::debug;
 
 /// Produces of one connection that may wait for durability at once. Kafka's clients send at most five.
 const MAX_IN_FLIGHT: usize = 32;
-/// With as much to write, nothing more is started.
+/// No further request is started while this many bytes wait to be written.
 const WRITE_GATHER: usize = 64 * 1024;
-/// What a request may keep of its reservation for free while it waits for others (see [`InFlight::waits`]).
+/// The reserved bytes that a request may keep for free while it waits for others (see [`InFlight::waits`]).
 const FREE_WAITING_BYTES: usize = 64 * 1024;
 /// From this size on, a frame that waits is not kept for the sake of its client id.
 const PIN_MAX: usize = 1024;
@@ -63,7 +63,7 @@ const STALL_CHECK: Duration = Duration::from_secs(10);
 const OVERDRAFT_CHECK: Duration = Duration::from_secs(2);
 /// The least that a peer must send, or take, while others wait for the memory that it holds.
 const STALL_BYTES_PER_MS: usize = 64;
-/// Which part of an unfinished frame's memory is enough to send between two looks, however slow that is.
+/// A peer that sends this fraction of an unfinished frame's memory between two checks has not stalled.
 const STALL_DIVISOR: usize = 8;
 /// How long a peer may take to accept the last responses once its connection is to be closed.
 const CLOSING_TIME: Duration = Duration::from_secs(5);
@@ -599,7 +599,7 @@ impl Connection<'_> {
         }
     }
 
-    /// What a frame holds of the budget while the peer is free to send the rest of it, and the reservation that says who waits for it.
+    /// Returns a frame's reserved bytes and its reservation, while the peer is free to send the rest of it.
     fn unfinished(&self) -> Option<(usize, &Reservation)> {
         let is_read = self.ended.is_none()
             && self.next.is_none()

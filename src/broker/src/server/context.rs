@@ -36,7 +36,6 @@ use std::time::Duration;
 
 pub use api::*;
 
-/// What all requests of one connection share.
 #[derive(Debug)]
 pub struct ConnectionInfo {
     /// No other connection of this process has it, nor has had it.
@@ -59,7 +58,7 @@ pub struct ConnectionInfo {
     pub caller: OnceLock<Caller>,
     /// Produces whose batches are not all in their inboxes yet: no other may start, or batches could change places.
     pub unordered: AtomicUsize,
-    /// For how many milliseconds nothing more is read, once what is answered is written; taken by the connection.
+    /// The pause in reading that begins once the responses are written. The connection takes the value.
     pub throttle_ms: AtomicU32,
     /// Holds back appends while more of them are at hand.
     pub cork: Cork,
@@ -176,7 +175,7 @@ struct Held {
 }
 
 impl Cork {
-    /// What is appended from here on is held back.
+    /// Holds back the appends from here on.
     pub fn set(&self) {
         self.is_on.store(true, Ordering::Relaxed);
     }
@@ -398,7 +397,7 @@ impl RequestContext {
         self.caller().is_some_and(may)
     }
 
-    /// What the caller may do to a resource, as a field of bits.
+    /// The operations that the caller may perform on a resource, as a field of bits.
     pub fn authorized_operations(&self, resource: Resource<'_>) -> i32 {
         let Some(Caller { principal, address, .. }) = self.caller() else { return 0 };
         match &self.node().security.authorization {
@@ -425,7 +424,6 @@ impl RequestContext {
         format!("/{}", self.connection.peer.ip().to_canonical())
     }
 
-    /// What a group coordinator needs to know about the sender.
     pub fn group_context(&self) -> ottla_coordinator::group::api::Requester {
         ottla_coordinator::group::api::Requester {
             api_version: self.version(),

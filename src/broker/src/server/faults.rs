@@ -31,7 +31,7 @@ pub(super) struct Seen {
     pub errors: SmallVec<[i16; 4]>,
 }
 
-/// What a handler is about to work on.
+/// The thing that a handler is about to work on.
 #[derive(Clone, Copy, Debug)]
 pub enum FaultTarget<'a> {
     /// The request as a whole, where it names nothing.

@@ -1,4 +1,4 @@
-//! What has come on a connection and is not taken apart yet, and the memory that it takes.
+//! The bytes that a connection has received and not yet parsed, and the memory that they take.
 //!
 //! Owner: the connection's task ([`super::connection`]), which says when there is use for more.
 //!
@@ -19,10 +19,10 @@ use tokio::io::AsyncReadExt;
 
 use super::context::PRODUCE_KEY;
 
-/// What one read takes when no large frame is under way. A request with one full batch of a producer's default size, 16 KiB,
-/// fits, so that it takes one read.
+/// The size of a read when no large frame is under way. A request with one full batch of a producer's default size, 16
+/// KiB, fits, so that it takes one read.
 pub const READ_CHUNK: usize = 20 * 1024;
-/// What one read takes while Produces come faster than one by one: the batches that it brings go into one write.
+/// The size of a read while Produces come faster than one by one: the batches that it brings go into one write.
 const READ_AHEAD: usize = 128 * 1024;
 /// The most that one read asks for.
 const READ_CHUNK_MAX: usize = 1024 * 1024;
@@ -58,7 +58,7 @@ pub struct Input {
     ahead: Option<Reservation>,
     /// The last read was of Produces and left something: more is at hand than it took.
     streaming: bool,
-    /// What the frame at the head holds, or the one that was taken last and has not started.
+    /// The memory of the frame at the head, or of the one that was taken last and has not started.
     memory: Memory,
     frame_bytes_max: usize,
 }
@@ -299,8 +299,8 @@ impl Input {
         }
     }
 
-    /// What an unfinished frame holds of the budget, and the reservation that says who waits for it. `None` for what any connection may
-    /// hold, and while this one waits for memory itself.
+    /// Returns an unfinished frame's reserved bytes, and the reservation that says who waits for it. `None` for what
+    /// any connection may hold, and while this one waits for memory itself.
     pub fn held(&self) -> Option<(usize, &Reservation)> {
         let reading = match &self.memory {
             Memory::Held(reading) => Some(reading),

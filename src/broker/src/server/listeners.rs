@@ -79,7 +79,7 @@ struct State {
     node: Option<Weak<Node>>,
     /// Ends a listener with its connections, by its name.
     open: HashMap<String, watch::Sender<bool>>,
-    /// What was asked for before the start.
+    /// The endpoints that were asked for before the start.
     wanted: Option<Vec<Endpoint>>,
 }
 

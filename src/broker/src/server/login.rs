@@ -33,7 +33,6 @@ const SESSION_MS_MAX: u64 = 1 << 40;
 /// Room for tagged fields, and for a few keys of FindCoordinator.
 const DECODED_BYTES_MAX: usize = 16 * 1024;
 
-/// What becomes of a frame.
 #[derive(Debug)]
 pub enum Taken {
     /// The frame is an ordinary request.

@@ -1,4 +1,4 @@
-//! What a connection has still to write: response frames as pieces of memory and ranges of files.
+//! A connection's pending output: response frames as pieces of memory and ranges of files.
 //!
 //! Owner: the connection's task. A large range that lies in the page cache leaves by `sendfile`, unless there is TLS. Other ranges are read when the
 //! socket has room for them, through one buffer of at most `CHUNK` bytes, so that a peer that reads slowly, or not at all, costs a chunk and not
@@ -30,7 +30,7 @@ const SLICES_MAX: usize = 64;
 
 /// Smaller ranges are copied: several of them, and what lies between them, then take one call.
 const SENDFILE_MIN: usize = 16 * 1024;
-/// So much is taken to be in the page cache if its first and its last byte are.
+/// A range up to this size is taken to be in the page cache if its first and its last byte are.
 const CACHED_MAX: usize = 1024 * 1024;
 
 /// A piece of a response.
@@ -124,14 +124,14 @@ pub struct Output {
     /// Read from files, or copied, and not written yet: `chunk[chunk_at..]`.
     chunk: Vec<u8>,
     chunk_at: usize,
-    /// The next chunk, which comes from the medium.
+    /// The next chunk, which comes from the disk.
     reading: Option<JoinHandle<io::Result<Vec<u8>>>>,
     budget: Arc<Budget>,
-    /// What of the parts was counted in the budget.
+    /// The bytes of the parts that were counted in the budget.
     counted: usize,
-    /// What was counted there for the chunk, or for the one that is being read.
+    /// The bytes counted there for the chunk, or for the one that is being read.
     chunk_counted: usize,
-    /// What TLS has taken and the socket has not. It is part of `len`, and counted in the budget.
+    /// The bytes that TLS has taken and the socket has not. They are part of `len`, and counted in the budget.
     unflushed: usize,
     /// How much of the first range of a file was found in the page cache, and is not sent yet.
     cached: usize,
@@ -292,7 +292,6 @@ impl Output {
         self.budget.sub_outgoing(std::mem::replace(&mut self.chunk_counted, bytes));
     }
 
-    /// What the next chunk may take.
     fn chunk_bytes_max(&self) -> usize {
         let of_others = self.budget.outgoing().saturating_sub(self.chunk_counted);
         if of_others < self.budget.limit() / 2 { CHUNK } else { CHUNK_MIN }
@@ -313,7 +312,7 @@ impl Output {
         false
     }
 
-    /// Fills the chunk: with what is in the page cache, or, if nothing is, from the medium.
+    /// Fills the chunk: with what is in the page cache, or, if nothing is, from the disk.
     fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.reading.is_none() {
             let max = self.chunk_bytes_max();

@@ -1,4 +1,4 @@
-//! What an Ottla broker adds to Kafka's requests at an Ottla controller, and what it gets back ([`OwnFields`]).
+//! The fields that Ottla's brokers and controllers add to Kafka's requests and responses ([`OwnFields`]).
 //!
 //! Runs in the connection's task. Invariant: only a request with Ottla's tag gets a response with one.
 

@@ -28,11 +28,11 @@ const SINCE_SHARE_VERSION: i16 = 2;
 const TOPIC_NAME: &str = "errors.deadletterqueue.topic.name";
 const COPY_RECORD: &str = "errors.deadletterqueue.copy.record.enable";
 
-/// For how long one batch is tried: about what Kafka's five attempts take.
+/// The time for which one batch is retried: about what Kafka's five attempts take.
 const RETRY_TIME: Duration = Duration::from_secs(15);
 /// Between attempts: at first, and at most.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
-/// For the controller, and for remote storage.
+/// The timeout for the controller, and for remote storage.
 const TIMEOUT_MS: u16 = 30_000;
 
 /// Batches that are in memory at once.
@@ -51,7 +51,8 @@ pub async fn enqueue(node: &Node, key: &SharePartitionKey, ranges: &[DlqRange]) 
     let topic = node.metadata.image().topic_name(key.topic_id).cloned();
     let topic = topic.unwrap_or_else(|| uuid_to_text(key.topic_id).into());
     let letters = DlqRecords { key: key.clone(), topic, ranges: ranges.into() };
-    let (mut deadline, mut backoff) = (None, BACKOFF.0);
+    let mut deadline = None;
+    let mut backoff = BACKOFF.0;
     loop {
         let failure = match Box::pin(send_some(node, &letters)).await {
             Ok(last_offset) => return Ok(last_offset),
@@ -81,7 +82,8 @@ async fn send_some(node: &Node, letters: &DlqRecords) -> Result<i64, ApiError> {
     let built = match node.replicas.get(key.topic_id, key.partition).filter(|_| copies) {
         None => letters.batch(None, None, bytes_max, wall_ms),
         Some(source) => {
-            let (letters, log) = (letters.clone(), Arc::clone(&source.view().log));
+            let letters = letters.clone();
+            let log = Arc::clone(&source.view().log);
             let first = letters.ranges.first().map_or(0, |range| range.offsets.first).max(log.log_start_offset);
             let deadline = Instant::now() + Duration::from_millis(TIMEOUT_MS.into());
             let window = match &node.remote {
@@ -115,8 +117,8 @@ async fn destination(node: &Node, group_id: &str) -> Result<Arc<TopicImage>, Api
         let text = format!("The dead-letter topic '{name}' of share group {group_id} {why}.");
         Err(ApiError::new(KafkaError::InvalidConfig, text))
     };
-    let (prefix, creates) =
-        (keys::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX, keys::ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE);
+    let prefix = keys::ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX;
+    let creates = keys::ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE;
     let prefix = dynamic(node, &image, prefix.name).map_or_else(|| node.config.values.of(prefix), str::trim);
     if name.is_empty() || name.starts_with("__") || !name.starts_with(prefix) {
         return refused(&format!("needs a name that begins with '{prefix}', and not with '__'"));
@@ -158,7 +160,7 @@ fn of_group<'a>(image: &'a MetadataImage, group_id: &str, key: &str) -> &'a str 
     group_setting(image, group_id, key).unwrap_or_default()
 }
 
-/// What was set for this broker while it runs, or for all.
+/// Returns the dynamic value of `key` for this broker, or else for all.
 fn dynamic<'a>(node: &Node, image: &'a MetadataImage, key: &str) -> Option<&'a str> {
     image.config(&ConfigResource::broker(node.id), key).or_else(|| image.config(&ConfigResource::cluster(), key))
 }

@@ -21,7 +21,8 @@ pub(super) async fn state(
     replica: &Arc<Replica>,
     began: &PartitionView,
 ) -> Result<ShareState, KafkaError> {
-    let (key, leader_epoch) = (&handle.key, began.leader_epoch);
+    let key = &handle.key;
+    let leader_epoch = began.leader_epoch;
     let told = |error| for_member(error).error;
     let mut state = persister::read(node, key, leader_epoch).await.map_err(told)?;
     let view = replica.view();
@@ -33,7 +34,8 @@ pub(super) async fn state(
     let is_inherited =
         leader_epoch > 0 && !state.batches.is_empty() && !node.shares.served.lock().may_have(key, leader_epoch);
     let end = if is_inherited { began.leader_start_offset } else { view.log.log_end_offset };
-    let (is_new, is_cut) = (state.start_offset < 0, state.cut_off_at(end));
+    let is_new = state.start_offset < 0;
+    let is_cut = state.cut_off_at(end);
     if is_cut {
         tracing::warn!(
             "Share group {} had got beyond offset {end} of {}-{}, where the log ended. Records may have been lost in \
@@ -75,7 +77,7 @@ async fn first_offset(node: &Node, replica: &Arc<Replica>, group_id: &str) -> Re
     found.map(|it| it.offset).filter(|offset| *offset < view.log.high_watermark).ok_or(KafkaError::OffsetNotAvailable)
 }
 
-/// What a member is told of the coordinator's error. It hears the text only of a write.
+/// Maps the coordinator's error to the member's. A member gets the text only for a write.
 pub(super) fn for_member(ApiError { error, message }: ApiError) -> ApiError {
     use KafkaError::*;
     let text = message.unwrap_or_else(|| ottla_client::Error::of(error.code()).message.to_string());

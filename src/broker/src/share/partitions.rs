@@ -58,7 +58,8 @@ fn find(node: &Node, key: &SharePartitionKey) -> Option<Arc<SharePartitionHandle
             }
             let now_ms = node.data_time().mono_ms;
             state.needs_validation |= now_ms.saturating_sub(state.asked_ms) >= IDLE_MS;
-            (state.leader_epoch, state.is_abandoned) = (view.leader_epoch.max(state.leader_epoch), false);
+            state.leader_epoch = view.leader_epoch.max(state.leader_epoch);
+            state.is_abandoned = false;
             state.asked_ms = now_ms;
             drop(state);
             Some(handle)
@@ -184,7 +185,7 @@ pub(super) fn run_effects(
 
 /// The next read and write at the share coordinator. One step is under way at a time.
 struct PersisterStep {
-    /// For a validation: the state that the coordinator must have, and the leader epoch to read it with.
+    /// The state that a validation expects at the coordinator, and the leader epoch to read it with.
     expected: Option<(Recorded, i32)>,
     update: Option<StateUpdate>,
 }
@@ -239,7 +240,8 @@ async fn ask_coordinator(node: Arc<Node>, handle: Arc<SharePartitionHandle>, fir
             Some((recorded, leader_epoch)) => Box::pin(compare(&node, &handle.key, recorded, leader_epoch)).await,
             None => Ok(()),
         };
-        let (is_unvalidated, has_update) = (compared.is_err(), update.is_some());
+        let is_unvalidated = compared.is_err();
+        let has_update = update.is_some();
         let result = match (compared, update) {
             (Ok(()), Some(update)) => persister::write(&node, &handle.key, update).await.map_err(for_member),
             (compared, _) => compared,
@@ -327,7 +329,8 @@ async fn send(node: Arc<Node>, handle: Arc<SharePartitionHandle>, mut letters: V
     while !letters.is_empty() && leads(&node, &handle) && matches!(handle.state.lock().phase, Phase::Active(_)) {
         let last = dead_letters::enqueue(&node, &handle.key, &letters).await.unwrap_or_else(|error| {
             let count: i64 = letters.iter().map(|it| it.offsets.count()).sum();
-            let (first, last) = (letters[0].offsets.first, letters[letters.len() - 1].offsets.last);
+            let first = letters[0].offsets.first;
+            let last = letters[letters.len() - 1].offsets.last;
             tracing::error!(
                 "{count} records of {:?} at offsets {first} to {last} are archived without dead letters: {error:?}",
                 handle.key

@@ -12,10 +12,10 @@ use ottla_replication::share_partition::{AcquireRequest, Acquired, LogBatch, Set
 use ottla_storage::log::{FetchPlan, ReadError};
 use std::sync::Arc;
 
-/// What is loaded from remote storage at a time.
+/// The bytes that are loaded from remote storage at a time.
 const REMOTE_BYTES: u32 = 1 << 20;
 
-/// What a member has got of one partition.
+/// The records that a member has acquired in one partition.
 #[derive(Debug, Default)]
 pub struct Taken {
     pub acquired: Vec<Acquired>,
@@ -23,14 +23,14 @@ pub struct Taken {
     pub records: FetchPlan,
 }
 
-/// What one member may still get.
+/// One member's read, with the limits that are left.
 #[derive(Debug)]
 pub struct Reading<'a> {
     pub node: &'a Arc<Node>,
     pub settings: &'a Settings,
     pub wanted: AcquireRequest,
     pub max_bytes: u64,
-    /// It has got nothing so far, so a batch is not too large for it.
+    /// The member has got nothing so far, so a batch is not too large for it.
     pub is_first: bool,
 }
 
@@ -69,9 +69,11 @@ impl Reading<'_> {
         replica: &Arc<Replica>,
         view: &PartitionView,
     ) -> Result<Taken, ReadError> {
-        let (log, settings) = (&view.log, self.settings);
+        let log = &view.log;
+        let settings = self.settings;
         let max_bytes = u32::try_from(self.max_bytes).unwrap_or(u32::MAX);
-        let (bound, reach) = (view.bound(settings.bound), partition.reach(next, &self.wanted, settings));
+        let bound = view.bound(settings.bound);
+        let reach = partition.reach(next, &self.wanted, settings);
         let is_committed = settings.bound == ReadBound::LastStableOffset;
         // A member takes few records at a time, whatever bytes it allows.
         let (plan, headers, aborted) =
@@ -104,7 +106,8 @@ impl Reading<'_> {
             batches.push(LogBatch { offsets: Span { first, last: header.last_offset() }, is_aborted });
         }
         let acquired = partition.acquire(next, &batches, &self.wanted, settings, self.node.data_time());
-        let (Some(first), Some(last)) = (acquired.first(), acquired.last()) else { return Ok(Taken::default()) };
+        let Some(first) = acquired.first() else { return Ok(Taken::default()) };
+        let Some(last) = acquired.last() else { return Ok(Taken::default()) };
         let bytes_of = |count: usize| headers[..count].iter().map(|header| header.size_in_bytes() as u64).sum::<u64>();
         let from = bytes_of(batches.partition_point(|batch| batch.offsets.last < first.offsets.first));
         let to = bytes_of(batches.partition_point(|batch| batch.offsets.first <= last.offsets.last));

@@ -9,12 +9,11 @@ use std::time::Duration;
 
 /// Bytes that wait at most; as many again may be on their way.
 const BYTES_MAX: usize = 1 << 20;
-/// What stays reserved when nothing waits.
+/// The capacity that stays reserved when nothing waits.
 const IDLE_BYTES: usize = 4 << 10;
 /// How long the end of the process waits for a reader.
 const END_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// Those of this process.
 pub static LINES: Lines = Lines::new();
 
 /// Lines that wait for the thread that writes them.
@@ -55,7 +54,7 @@ impl Lines {
         self.more.notify_one();
     }
 
-    /// Writes what comes, for the life of the process.
+    /// Writes what comes, until the process ends.
     pub fn write_to(&self, mut out: impl Write) {
         let mut bytes = Vec::new();
         loop {
@@ -92,7 +91,7 @@ pub fn exit(code: i32) -> ! {
     std::process::exit(code)
 }
 
-/// For `tracing`, which hands a line over whole.
+/// The writer for `tracing`, which hands a line over whole.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LineWriter;
 

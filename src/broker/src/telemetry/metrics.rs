@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// Quantiles are those of so many of the latest requests of a kind.
 const SAMPLES: usize = 1024;
 
-/// What is counted for each topic (`BrokerTopicMetrics`).
+/// The meters of each topic (`BrokerTopicMetrics`).
 #[derive(Clone, Copy, Debug)]
 pub enum TopicMeter {
     MessagesIn,
@@ -56,7 +56,7 @@ impl TopicMeter {
         Self::TotalFetchRequests,
         Self::FailedFetchRequests,
     ];
-    /// Those that exist only with tiered storage.
+    /// The meters that exist only with tiered storage.
     pub const REMOTE: [TopicMeter; 10] = [
         Self::RemoteCopyBytes,
         Self::RemoteCopyRequests,
@@ -86,7 +86,7 @@ impl TopicMeters {
     }
 }
 
-/// What a batch counts for once it is in a log.
+/// The size with which a batch is counted once it is in a log.
 #[derive(Clone, Copy, Debug)]
 pub struct BatchSize {
     records: usize,
@@ -103,7 +103,7 @@ impl BatchSize {
 #[derive(Debug, Default)]
 struct Topics {
     by_id: BTreeMap<Uuid, (Arc<str>, Arc<TopicMeters>)>,
-    /// What topics had that are gone: the node's sums must not fall.
+    /// The counts of deleted topics: the node's sums must not fall.
     deleted: [u64; TOPIC_METERS],
 }
 
@@ -151,10 +151,9 @@ impl FromIterator<i16> for ErrorCounts {
     }
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Metrics {
-    /// Somebody may read them. Requests are counted only then: that takes a lock and a look at the clock.
+    /// The metrics can be read. Requests are counted only then: that takes a lock and reads the clock.
     pub is_shown: bool,
     pub replication_bytes_in: Meter,
     pub replication_bytes_out: Meter,
@@ -221,7 +220,8 @@ impl Metrics {
 
     /// One meter of the whole node, and of each topic.
     pub fn of_topics(&self, meter: TopicMeter) -> (u64, Vec<(Arc<str>, u64)>) {
-        let (topics, at) = (self.topics.lock(), meter as usize);
+        let topics = self.topics.lock();
+        let at = meter as usize;
         let each: Vec<_> = topics.by_id.values().map(|(name, all)| (Arc::clone(name), all.0[at].count())).collect();
         (topics.deleted[at] + each.iter().map(|(_, count)| count).sum::<u64>(), each)
     }

@@ -1,5 +1,5 @@
-//! What a node tells about itself: where raft-rs' log goes, [`loggers`] (levels of the log), [`lines`] (their way to standard output),
-//! [`metrics`] (what is counted).
+//! A node's logs and metrics: where raft-rs' log goes, [`loggers`] (levels of the log), [`lines`] (their way to
+//! standard output), [`metrics`] (what is counted).
 
 pub mod lines;
 pub mod loggers;

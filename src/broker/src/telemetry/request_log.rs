@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 const KEPT: usize = 1000;
-/// Of a client id or a user's name, which may have 32 KiB.
+/// The most that is kept of a client id or a user's name, which may have 32 KiB.
 const NAME_CHARS_MAX: usize = 200;
 
 #[derive(Debug, Default)]
@@ -41,7 +41,7 @@ impl RequestLog {
         kept.push_back((number, request));
     }
 
-    /// With their numbers, the newest first.
+    /// Returns the requests with their numbers, the newest first.
     pub fn all(&self) -> Vec<(u64, Logged)> {
         self.0.lock().iter().rev().cloned().collect()
     }

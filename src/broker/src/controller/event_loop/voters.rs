@@ -145,7 +145,6 @@ impl EventLoop {
         });
     }
 
-    /// The answer to DescribeQuorum.
     pub(super) fn describe(&mut self, now: Now) -> QuorumDescription {
         let node = self.core.node();
         let quorum = node.describe(now);

@@ -1,4 +1,4 @@
-//! What the controls share: time limits, waiting and retrying, and requests to the controller.
+//! The controls' helpers: time limits, waiting and retrying, and requests to the controller.
 
 use crate::http::{Answer, Refusal};
 use crate::node::Node;

@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 
 pub const ROWS_MAX: i64 = 500;
 
-/// The rows of a list that a query asks for.
 pub struct Rows {
     search: String,
     skip: usize,

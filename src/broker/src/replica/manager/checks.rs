@@ -5,7 +5,7 @@ use ottla_storage::log::ReadError;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// From the end of a pass over everything to the next one.
+/// The time from the end of a pass over everything to the next one.
 const PASS_INTERVAL_MS: u64 = 7 * 24 * 3_600_000;
 
 impl ReplicaManager {
@@ -39,7 +39,8 @@ impl ReplicaManager {
 
     /// Looks for the cause of a failed read, on the blocking pool. One search at a time is enough: readers try again.
     pub(super) fn examine(self: &Arc<Self>, replica: &Arc<Replica>, error: ReadError) {
-        let (replica, key) = (Arc::clone(replica), (replica.topic_id, replica.index));
+        let replica = Arc::clone(replica);
+        let key = (replica.topic_id, replica.index);
         if self.scrub.examining.lock().insert(key) {
             self.effects.later(move |manager| {
                 replica.view().log.examine(&error);
@@ -50,7 +51,8 @@ impl ReplicaManager {
     }
 
     fn count_checks(&self, replica: &Replica) {
-        let (counts, metrics) = (replica.view().log.take_check_counts(), &self.effects.metrics);
+        let counts = replica.view().log.take_check_counts();
+        let metrics = &self.effects.metrics;
         metrics.log_bytes_checked.mark(counts.bytes as usize);
         metrics.log_losses_found.mark(counts.losses as usize);
         metrics.log_indexes_rebuilt.mark(counts.rebuilt_indexes as usize);

@@ -1,5 +1,4 @@
-//! What follows when a disk fails or is full: replicas and log directories go offline, and are tried again if the cause
-//! may pass.
+//! Handles failed and full disks: replicas and log directories go offline, and are tried again if the cause may pass.
 //!
 //! Errors are reported from any thread. Replicas go offline on the blocking pool, so the caller does not wait.
 
@@ -20,7 +19,8 @@ impl ReplicaManager {
         match self.directories.report(directory, error) {
             Outcome::AsBefore | Outcome::BecameFull => {}
             Outcome::ReplicaFailed => {
-                let (replica, text) = (Arc::clone(replica), error.to_string());
+                let replica = Arc::clone(replica);
+                let text = error.to_string();
                 self.effects.later(move |manager| manager.fail_alone(&replica, &text));
             }
             Outcome::WentOffline => self.effects.later(move |manager| manager.stop_serving(directory)),
@@ -30,8 +30,8 @@ impl ReplicaManager {
     /// Reports a failed read, and returns the error for a consumer.
     ///
     /// A read may fail only because retention or compaction has just removed its files. So it counts only if the disk
-    /// itself has failed, or if a second look finds the damage again. Then its offsets are lost, and the replica stays in
-    /// service. A consumer is told to try again if another replica can serve them.
+    /// itself has failed, or if a second read finds the damage again. Then its offsets are lost, and the replica stays
+    /// in service. A consumer is told to try again if another replica can serve them.
     pub fn report_read(self: &Arc<Self>, replica: &Arc<Replica>, error: &ReadError) -> KafkaError {
         match error {
             ReadError::Storage(error) if error.damage() == Damage::Directory => self.report(replica, error),
@@ -39,7 +39,9 @@ impl ReplicaManager {
                 self.examine(replica, error.duplicate().into())
             }
             ReadError::Corrupt { path, position, reason } => {
-                let (path, position, reason) = (path.clone(), *position, reason.clone());
+                let path = path.clone();
+                let position = *position;
+                let reason = reason.clone();
                 self.examine(replica, ReadError::Corrupt { path, position, reason });
             }
             ReadError::Lost { dir, offsets } if replica.view().log.has_findings() => {
@@ -78,10 +80,11 @@ impl ReplicaManager {
         }
     }
 
-    /// Takes a replica out of service, for the life of this process: its disk cannot be trusted.
+    /// Takes a replica out of service until the process ends: its disk cannot be trusted.
     pub fn fail(&self, replica: &Replica, error: &dyn std::fmt::Display) {
         tracing::error!(topic = %replica.topic, partition = replica.index, %error, "the replica goes offline");
-        let (topic, directory) = (Arc::clone(&replica.topic), self.directories.index_of(replica.directory()));
+        let topic = Arc::clone(&replica.topic);
+        let directory = self.directories.index_of(replica.directory());
         let failed = replica.with_partition(|partition, _| FailedLog::open(topic, partition.log(), directory, false));
         replica.fail();
         let key = (replica.topic_id, replica.index);

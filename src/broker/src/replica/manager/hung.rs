@@ -29,7 +29,9 @@ impl ReplicaManager {
     pub fn roles_in(&self, directory: usize, image: &MetadataImage) -> LocalReplicaChanges {
         let mut local = LocalReplicaChanges::default();
         for replica in self.all().iter().filter(|it| self.directories.index_of(it.directory()) == directory) {
-            let (topic, topic_id, index) = (Arc::clone(&replica.topic), replica.topic_id, replica.index);
+            let topic = Arc::clone(&replica.topic);
+            let topic_id = replica.topic_id;
+            let index = replica.index;
             let Some(partition) = image.partition(topic_id, index).cloned() else { continue };
             if partition.leader == self.node_id {
                 local.elected_leaders.insert((topic_id, index));

@@ -98,7 +98,7 @@ impl ReplicaManager {
         Some(replica)
     }
 
-    /// What is known of a log that is about to be opened. `None` if this process must not open it.
+    /// Returns what is known of a log that is about to be opened. `None` if this process must not open it.
     fn known(&self, change: &LocalPartition) -> Option<KnownLog> {
         if let Some(failed) = self.failed.read().get(&(change.topic_id, change.index)) {
             return (!failed.was_open).then_some(failed.known);

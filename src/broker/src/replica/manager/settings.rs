@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 impl ReplicaManager {
-    /// What is in force for a topic. An override that does not parse (it was written by something else) is ignored
+    /// Resolves a topic's settings. An override that does not parse (it was written by something else) is ignored
     /// with a warning rather than taking the topic out of service.
     pub fn settings(&self, topic: &str, image: &MetadataImage) -> TopicSettings {
         let mut overrides: TopicOverrides =

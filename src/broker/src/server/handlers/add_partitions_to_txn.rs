@@ -28,7 +28,7 @@ typed_api!("AddPartitionsToTxn", 0..=5, AddPartitionsToTxnRequest, handle; Write
 
 const FIRST_VERSION_OF_BROKERS: i16 = 4;
 
-/// At the coordinator, or refused with a code for each partition.
+/// A request that is at the coordinator, or refused with a code for each partition.
 type Begun = Result<Submitted<TransactionResponse>, Vec<KafkaError>>;
 
 async fn handle(context: RequestContext, request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnResponse {

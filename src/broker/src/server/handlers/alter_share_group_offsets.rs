@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 
 typed_api!("AlterShareGroupOffsets", 0..=0, AlterShareGroupOffsetsRequest, handle; Read Group, Read Topic);
 
-/// What a partition takes until it is answered, with the text of an error.
+/// The memory that a partition takes until it is answered, with the text of an error.
 const PARTITION_BYTES: usize = 256;
 
 async fn handle(context: RequestContext, request: AlterShareGroupOffsetsRequest) -> AlterShareGroupOffsetsResponse {

@@ -1,6 +1,6 @@
-//! What IncrementalAlterConfigs and AlterConfigs share: the checks that a broker makes before it asks the controller
-//! (`ConfigAdminManager`), and the answers put together in the order of the request. On a controller's listener nobody makes
-//! these checks (`ControllerApis`): that is how a value that brokers refuse is changed or removed.
+//! The code that IncrementalAlterConfigs and AlterConfigs share: the checks that a broker makes before it asks the
+//! controller (`ConfigAdminManager`), and the answers put together in the order of the request. On a controller's
+//! listener nobody makes these checks (`ControllerApis`): so a value that brokers refuse can be changed or removed.
 //!
 //! Runs in the connection's task. Levels of broker loggers change here, at once; all else is decided by the controller and
 //! in effect on this node before the answer.
@@ -42,7 +42,7 @@ pub struct RequestedChange {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
     Incremental,
-    /// What is not named goes back to its default.
+    /// A key that is not named goes back to its default.
     Whole,
 }
 

@@ -1,9 +1,11 @@
-//! BrokerRegistration (key 62), versions 0–4: a broker of another process begins its life (`ControllerApis.handleBrokerRegistration`).
+//! BrokerRegistration (key 62), versions 0–4: a broker of another process gets a broker epoch
+//! (`ControllerApis.handleBrokerRegistration`).
 //!
 //! Behaviour
 //! - Decided by the active controller. Another one passes a request of Kafka's brokers on, and refuses one of Ottla's.
 //! Versions
-//! - 1: ZooKeeper migration, which is over. 2: log directories. 3: the epoch of the life before. 4: features whose lowest level is 0.
+//! - 1: ZooKeeper migration, which is over. 2: log directories. 3: the previous broker epoch. 4: features whose lowest
+//!   level is 0.
 
 use super::{RequestContext, decide_for_broker, typed_api};
 use ottla_base::errors::KafkaError;

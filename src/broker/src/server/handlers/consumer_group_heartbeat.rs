@@ -96,7 +96,7 @@ async fn ask(
     }
 }
 
-/// What is wrong with a pattern, if anything. One can be made to take long to compile.
+/// Returns a pattern's fault, if any. A pattern can be made to take long to compile.
 async fn fault_of(context: &RequestContext, regex: String) -> Result<Option<&'static str>, ApiError> {
     let busy = || ApiError::bare(KafkaError::CoordinatorLoadInProgress);
     let _turn = context.node().groups.turn_to_match().await.ok_or_else(busy)?;

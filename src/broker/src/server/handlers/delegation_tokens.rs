@@ -79,7 +79,7 @@ fn parties(context: &RequestContext, request: &CreateDelegationTokenRequest) -> 
     (caller, owner, renewers.collect())
 }
 
-/// What a broker checks before it asks the controller for a token.
+/// Makes a broker's checks before it asks the controller for a token.
 pub fn check_creation(context: &RequestContext, request: &CreateDelegationTokenRequest) -> Result<(), KafkaError> {
     let (caller, owner, renewers) = parties(context, request);
     requester(context)?;

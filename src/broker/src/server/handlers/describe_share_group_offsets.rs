@@ -22,7 +22,7 @@ use ottla_protocol::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGr
 
 typed_api!("DescribeShareGroupOffsets", 0..=1, DescribeShareGroupOffsetsRequest, handle; Describe Group, Describe Topic);
 
-/// What a partition takes until it is answered, with the text of an error.
+/// The memory that a partition takes until it is answered, with the text of an error.
 const PARTITION_BYTES: usize = 256;
 
 async fn handle(

@@ -106,7 +106,7 @@ fn cursor(topic: &str, partition: i32) -> Cursor {
     Cursor::default().with_topic_name(topic_name(topic)).with_partition_index(partition)
 }
 
-/// What Kafka answers when it throws: it knows nothing about the topics then.
+/// Kafka's answer when it throws: it knows nothing about the topics then.
 fn refused(name: &str, error: KafkaError) -> DescribeTopicPartitionsResponseTopic {
     let topic = error_topic(name, error);
     topic.with_is_internal(false)

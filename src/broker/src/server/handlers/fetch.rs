@@ -62,8 +62,8 @@ pub const API: Api = Api {
 };
 
 const READ_COMMITTED: i8 = 1;
-/// For how long a partition without news is passed over at most, where other replicas matter. A leader has to know until
-/// when a follower had everything, and which replica is near a consumer can change without a mark.
+/// The longest time that a partition without news is passed over, where other replicas matter. A leader has to know
+/// until when a follower had everything, and which replica is near a consumer can change without a mark.
 const SETTLED_AMONG_REPLICAS_MS: u64 = 250;
 /// The same limit for other consumers, so that the meters of an idle topic go on counting their fetches.
 const SETTLED_MS: u64 = 5_000;
@@ -79,7 +79,6 @@ fn handle(context: RequestContext, mut body: Bytes) -> HandlerFuture {
     }
 }
 
-/// What the whole request says.
 struct Params {
     version: i16,
     replica_id: i32,
@@ -157,7 +156,7 @@ fn moment(node: &Node, image: &MetadataImage) -> Moment {
     Moment { now: node.clock.now(), metadata_offset: image.last_change_offset() }
 }
 
-/// What Kafka answers when it throws: the error for each partition, as long as topics are named.
+/// Kafka's answer when it throws: the error for each partition, as long as topics are named.
 fn refused(request: &FetchRequest, version: i16, error: KafkaError) -> Response {
     let partitions = |topic: &FetchTopic| {
         topic.partitions.iter().map(|p| Partition::unread(p.partition, error.code())).collect::<Vec<_>>()

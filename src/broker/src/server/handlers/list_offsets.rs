@@ -112,7 +112,7 @@ fn is_supported(timestamp: i64, version: i16) -> bool {
     }
 }
 
-/// What of a search's result may be told.
+/// The bound on the offsets that a search may reveal.
 #[derive(Clone, Copy)]
 struct Shown {
     below: i64,

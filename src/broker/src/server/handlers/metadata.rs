@@ -179,7 +179,7 @@ fn defer_deleted(context: &RequestContext, mut missing: Vec<String>) -> Vec<Stri
     missing
 }
 
-/// What Kafka answers when it throws: the error for every topic, and nothing about the cluster.
+/// Kafka's answer when it throws: the error for every topic, and nothing about the cluster.
 fn refused(asked: &[MetadataRequestTopic], error: KafkaError) -> MetadataResponse {
     let mut response = MetadataResponse::default();
     response.cluster_id = None;

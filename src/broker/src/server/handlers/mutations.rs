@@ -17,7 +17,7 @@ const WAIT_MS: i32 = 2_000;
 /// `Errors.THROTTLING_QUOTA_EXCEEDED.message()`.
 pub(super) const EXCEEDED: &str = "The throttling quota has been exceeded.";
 
-/// What one request may still change.
+/// One request's use of the quota of mutations.
 #[derive(Debug)]
 pub struct Mutations<'a> {
     context: &'a RequestContext,

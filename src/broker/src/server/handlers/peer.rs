@@ -13,7 +13,7 @@ use ottla_controller::wire::Answer;
 use ottla_metadata::acl::Operation;
 use ottla_protocol::api::PEER;
 
-/// Not in the registry: what is there is advertised.
+/// This API is not in the registry, whose entries are advertised.
 pub static API: Api = Api {
     key: PEER,
     name: "Peer",

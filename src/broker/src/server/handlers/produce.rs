@@ -63,7 +63,7 @@ pub const API: Api = Api {
     handle,
 };
 
-/// For how long one request with many partitions keeps a worker from others.
+/// The longest time that one request with many partitions keeps a worker from others.
 const TURN: Duration = Duration::from_millis(5);
 
 /// The client id of Kafka's own admin tools, which alone may write to internal topics.
@@ -120,7 +120,7 @@ impl Turn {
     }
 }
 
-/// What the partitions of one request share.
+/// The limits that the partitions of one request share.
 struct Allowance {
     record_errors_left: usize,
     /// When the first batch needed schema validation. The wait for the registry is bounded from then on.
@@ -268,8 +268,9 @@ async fn appended(
     }
 }
 
-/// What Kafka answers for all partitions before it looks at them one by one. Whether a request is transactional is read from its bytes:
-/// its own field proves nothing (`RequestUtils.hasTransactionalRecords`, CVE-2018-17196).
+/// The error that Kafka answers for all partitions before it looks at them one by one. Whether a request is
+/// transactional is read from its bytes: its own field proves nothing (`RequestUtils.hasTransactionalRecords`,
+/// CVE-2018-17196).
 fn transactional_error(context: &RequestContext, request: &ProduceRequest) -> Option<(i16, Option<String>)> {
     for records in request.topic_data.iter().flat_map(|t| &t.partition_data).filter_map(|p| p.records.as_ref()) {
         match (peek_transactional(records), &request.transactional_id) {
@@ -469,7 +470,7 @@ fn invalid(replica: &Replica, mut error: ProduceError, bytes: usize, allowance: 
     Outcome::Done(refused_response(replica.index, replica, error))
 }
 
-/// What enters the partition's inbox, its size, and where its result will be.
+/// Returns the append for the partition's inbox, its size, and where its result will be.
 fn entering(
     validated: ValidatedBatch,
     txn: TxnCheck,

@@ -16,7 +16,7 @@ use ottla_registry::TOPIC;
 use ottla_registry::call::Call;
 use ottla_registry::errors::Code;
 
-/// Not in the registry of APIs: what is there is advertised.
+/// This API is not in the registry of APIs, whose entries are advertised.
 pub static API: Api = Api {
     key: PEER,
     name: "SchemaCall",

@@ -1,5 +1,5 @@
-//! What brokers ask a share coordinator (KIP-932): InitializeShareGroupState (key 83), ReadShareGroupState (84), WriteShareGroupState (85),
-//! DeleteShareGroupState (86), ReadShareGroupStateSummary (87).
+//! Brokers' requests to a share coordinator (KIP-932): InitializeShareGroupState (key 83), ReadShareGroupState (84),
+//! WriteShareGroupState (85), DeleteShareGroupState (86), ReadShareGroupStateSummary (87).
 //!
 //! Behaviour
 //! - Each partition goes to its own shard, and is answered once the in-sync replicas have all that its answer rests on.

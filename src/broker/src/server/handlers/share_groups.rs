@@ -1,4 +1,4 @@
-//! What the APIs of share groups have in common: the steps between the group coordinator and the share coordinator
+//! The steps that the APIs of share groups take between the group coordinator and the share coordinator
 //! (`GroupCoordinatorService`).
 
 use super::{RequestContext, with_default_message};
@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 /// Partitions of one request for which the share coordinators are asked at the same time.
 const CONCURRENT_MAX: usize = 32;
 
-/// At most a UUID with its dashes, in UTF-16 units.
+/// A member id is at most as long as a UUID with its dashes, in UTF-16 units.
 pub(super) fn is_member_id(id: &str) -> bool {
     (1..=36).contains(&id.encode_utf16().count())
 }
@@ -51,7 +51,6 @@ pub(super) async fn ask(node: &Node, group_id: &str, operation: Operation) -> Re
     }
 }
 
-/// What a share coordinator is asked about a partition.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum PersisterRequest {
     Initialize { state_epoch: i32, start_offset: i64 },

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 /// The size limit of a batch with several records, even if the topic allows more.
 const BATCH_BYTES_MAX: usize = 1 << 20;
-/// What the lengths, deltas and attributes of a letter take at most.
+/// The most that the lengths, deltas and attributes of a dead letter take.
 const FRAMING_BYTES: usize = 40;
 
 /// The dead-letter records for some ranges of a source partition, one for each offset.
@@ -36,7 +36,8 @@ impl DlqRecords {
         bytes_max: usize,
         wall_ms: i64,
     ) -> Option<(Bytes, i64)> {
-        let (ranges, builder) = (&*self.ranges, BatchBuilder::new(0));
+        let ranges = &*self.ranges;
+        let builder = BatchBuilder::new(0);
         let mut batch = DlqBatchBuilder { letters: self, ranges, last_offset: -1, builder, bytes_max, wall_ms };
         while source.and_then(|log| batch.copy_from(log, remote)).is_some() {}
         batch.fill_below(i64::MAX);
@@ -96,7 +97,8 @@ impl DlqBatchBuilder<'_> {
     }
 
     fn add(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) {
-        let (Some(range), Some(next)) = (self.ranges.first().copied(), self.next_offset()) else { return };
+        let Some(range) = self.ranges.first().copied() else { return };
+        let Some(next) = self.next_offset() else { return };
         let DlqRecords { key: source, topic, .. } = self.letters;
         let [partition, offset, count] =
             [source.partition.into(), next, range.delivery_count.into()].map(|number| number.to_string());

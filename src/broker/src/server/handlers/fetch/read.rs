@@ -21,10 +21,10 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
-/// What the passes of one fetch have found.
+/// The results of one fetch's passes.
 #[derive(Default)]
 pub(super) struct Reads {
-    /// By position in the fetch's partitions; `None` for one that has to be read.
+    /// The reads by position in the fetch's partitions; `None` for one that has to be read.
     pub all: Vec<Option<Read>>,
     /// The positions in the order of the response.
     pub order: Vec<usize>,
@@ -36,7 +36,7 @@ pub(super) struct Reads {
     pub awaits_store: bool,
     /// Whether some partition's records have to be checked.
     pub awaits_check: bool,
-    /// By position: why the check of a partition's records has failed. The next pass answers with that.
+    /// The errors of failed checks of records, by position. The next pass answers with them.
     pub failed_checks: BTreeMap<usize, ReadError>,
 }
 
@@ -48,7 +48,6 @@ pub(super) struct Read {
     pub found: Found,
 }
 
-/// What lies at the fetch offset.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Found {
     /// No records, until the replica marks a change.
@@ -71,7 +70,7 @@ impl Read {
     }
 }
 
-/// What the partitions read so far have left to the next one.
+/// The limits that the partitions read so far have left to the next one.
 #[derive(Clone, Copy)]
 struct Allowance {
     bytes: i32,

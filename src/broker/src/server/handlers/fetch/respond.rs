@@ -140,7 +140,7 @@ fn in_parts(context: &RequestContext, response: Response) -> Reply {
     context.reply_in_parts(|frame, version| response.encode(frame, version).map_err(|e| e.to_string()))
 }
 
-/// What Kafka takes for the size of a response (`FetchResponse.sizeOf`): the frame without the response's header.
+/// The size of a response as Kafka counts it (`FetchResponse.sizeOf`): the frame without the response's header.
 fn size_of(reply: &Reply, version: i16) -> usize {
     let header = if version >= 12 { 5 } else { 4 };
     match reply {

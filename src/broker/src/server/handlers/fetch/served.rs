@@ -10,7 +10,7 @@ use ottla_storage::log::{FetchPlan, PlanPart, ReadError, StorageError};
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 
-/// What was read from `replica`, as pieces of a response.
+/// Turns a read of `replica` into pieces of a response.
 pub(in crate::server::handlers) fn parts_of(plan: FetchPlan, node: &Arc<Node>, replica: &Arc<Replica>) -> Vec<Part> {
     let part = |part| match part {
         PlanPart::Bytes(bytes) => Part::Bytes(bytes),

@@ -10,7 +10,7 @@ use ottla_record::batch::BatchHeader;
 use ottla_record::batch::validate::check_request;
 use ottla_storage::log::{Producer, TxnCheck};
 
-/// What a batch is appended with, or why it is not.
+/// The check that a batch is appended with, or its refusal.
 pub type Verdict = Result<TxnCheck, KafkaError>;
 
 fn protocol(context: &RequestContext) -> ClientProtocol {
@@ -61,7 +61,7 @@ pub async fn verify(context: &RequestContext, request: &ProduceRequest, id: &str
     Some(verdicts)
 }
 
-/// What a producer is told of a refusal. All of them retry NOT_ENOUGH_REPLICAS, without asking for metadata.
+/// Maps a refusal to the producer's error. All producers retry NOT_ENOUGH_REPLICAS, without asking for metadata.
 pub fn client_error(context: &RequestContext, error: KafkaError) -> (KafkaError, Option<String>) {
     use KafkaError::{
         ConcurrentTransactions, CoordinatorLoadInProgress, CoordinatorNotAvailable, NetworkException, NotCoordinator,

@@ -18,7 +18,6 @@ use ottla_replication::share_partition::sessions::{MemberKey, PartitionId};
 use ottla_replication::share_partition::{AcquireRequest, Settings};
 use std::sync::Arc;
 
-/// What the request says.
 pub(super) struct Asked<'a> {
     pub member: &'a MemberKey,
     /// The session epoch and the connection of the request.
@@ -37,7 +36,6 @@ struct Source {
     handle: Arc<SharePartitionHandle>,
 }
 
-/// What was seen of a [`Source`].
 struct Seen {
     view: Arc<PartitionView>,
     /// `None` while it loads, is doubted, or has too many records in flight.

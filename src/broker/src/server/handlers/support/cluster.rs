@@ -1,4 +1,4 @@
-//! What several handlers ask of the other brokers, the controller and the metadata.
+//! Several handlers' queries to the other brokers, the controller and the metadata.
 
 use crate::server::context::RequestContext;
 use ottla_base::errors::{ApiError, KafkaError};
