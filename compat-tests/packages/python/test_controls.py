@@ -8,7 +8,7 @@ from http.client import HTTPConnection
 
 import ottla
 import pytest
-from confluent_kafka import KafkaException, Producer
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 AWKWARD = 'a "b" \\ {ü}'
@@ -140,8 +140,9 @@ def test_leaders_and_coordinators_move(ottla_cluster):
     kafka = {"bootstrap.servers": ottla_cluster.bootstrap_servers}
     send(ottla_cluster)
     Producer(kafka | {"transactional.id": "till"}).init_transactions(120)
-    admin = AdminClient(kafka)
-    admin.describe_consumer_groups(["billing"], request_timeout=120)["billing"].result()
+    # A consumer asks again if its coordinator has not heard of the new offsets topic yet. The admin client does not.
+    with closing(Consumer(kafka | {"group.id": "billing"})) as consumer:
+        consumer.committed([TopicPartition("orders", 0)], timeout=120)
 
     before = topics(ottla_cluster)["orders"].partitions[0].leader
     assert ottla_cluster.move_leader("orders", 0) == topics(ottla_cluster)["orders"].partitions[0].leader != before
