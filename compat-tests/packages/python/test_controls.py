@@ -9,7 +9,6 @@ from http.client import HTTPConnection
 import ottla
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient
 
 AWKWARD = 'a "b" \\ {ü}'
 SASL = {
