@@ -287,7 +287,10 @@ impl<T> WindowCache<T> {
     /// Raises a load's reservation once the manifest has told its size. Returns false if there is no room.
     pub fn grow(&mut self, place: Place, bytes: usize, now_ms: u64) -> bool {
         let more = reservation(bytes).saturating_sub(self.slots.get(&place).map_or(0, |slot| slot.bytes));
-        let fits = more == 0 || self.make_room(more, Claim::Awaited, now_ms);
+        // A load that began with a small estimate must not take the room of readers that have waited longer.
+        let turn_ms = self.slots.get(&place).and_then(|slot| slot.turn_ms).unwrap_or(now_ms);
+        let reserved_bytes = self.reserved_bytes(|turn| turn < (turn_ms, place), now_ms);
+        let fits = more == 0 || self.make_room(more + reserved_bytes, Claim::Awaited, now_ms);
         if let Some(slot) = self.slots.get_mut(&place).filter(|_| fits) {
             slot.bytes += more;
         }
