@@ -4,7 +4,7 @@
 //! the subject, the alternative names, and the host that is connected to.
 
 use super::certificate::{Certificate, DNS_NAME, IP_ADDRESS, NAME_CONSTRAINTS};
-use super::der::{CONTEXT, Der, SEQUENCE};
+use super::der::{self, CONTEXT, Der, SEQUENCE};
 use super::name::{self, Name};
 use super::path::Refusal;
 use std::net::IpAddr;
@@ -40,8 +40,11 @@ pub fn check(
 ) -> Result<(), Refusal> {
     for (above, authority) in path.iter().copied().chain([anchor]).enumerate().skip(1) {
         let Some(extension) = authority.extension(NAME_CONSTRAINTS) else { continue };
-        let (permitted, excluded) =
-            subtrees(extension).ok_or_else(|| Refusal::of(authority, "has name constraints that cannot be read"))?;
+        // No other check reads an anchor's extensions, and the cursor would end silently at a malformed subtree.
+        let is_whole = authority.value(NAME_CONSTRAINTS).is_some_and(|value| der::is_well_formed(value.0));
+        let (permitted, excluded) = subtrees(extension)
+            .filter(|_| is_whole)
+            .ok_or_else(|| Refusal::of(authority, "has name constraints that cannot be read"))?;
         for (at, certificate) in path[..above].iter().enumerate().filter(|(at, it)| *at == 0 || !it.is_self_issued()) {
             let mut names = stated_names(certificate);
             if above < path.len() {

@@ -72,6 +72,16 @@ fn an_empty_field_does_not_end_a_sequence_of_indefinite_length() {
 }
 
 #[test]
+fn an_anchor_whose_name_constraints_cannot_be_read_vouches_for_nobody() {
+    let excluded = write(CONTEXT | 1, &[&sequence(&[write(0xa4, &[&sequence(&[name("CN=a")])])])]);
+    let hidden = indefinite(SEQUENCE, &[&[CONTEXT, 0], &excluded[..]].concat());
+    let root = authority("CN=root").critical(NAME_CONSTRAINTS, hidden);
+    let client = leaf("CN=a").purpose(CLIENT_AUTH).signed_by(&root);
+    let refusal = Trust::new(&[root.self_signed()], true).verify(&client, &[], CLIENT).unwrap_err();
+    assert!(refusal.to_string().contains("name constraints that cannot be read"), "{refusal}");
+}
+
+#[test]
 fn a_subject_is_written_whole_and_in_its_own_order() {
     let attribute = |id, value: &[u8]| sequence(&[oid(id), value.to_vec()]);
     let common = |value: &[u8]| attribute("2.5.4.3", value);
