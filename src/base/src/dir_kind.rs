@@ -9,7 +9,7 @@ pub enum DirKind {
     Delete,
     /// A replica that moves here from another log directory.
     Future,
-    /// Of a partition that the metadata does not know, or not here.
+    /// A replica that the metadata does not know, or does not assign to this broker.
     Stray,
 }
 
