@@ -25,12 +25,15 @@ export function address(section, name, query = {}) {
  * @param {URLSearchParams} query @param {Record<string, string | number>} changes
  */
 export function remember(query, changes) {
+  // A table puts its order into the address without the view's query.
+  const { section, name, query: shown } = current();
   for (const [key, value] of Object.entries(changes)) {
-    if (value === "") query.delete(key);
-    else query.set(key, `${value}`);
+    for (const it of [query, shown]) {
+      if (value === "") it.delete(key);
+      else it.set(key, `${value}`);
+    }
   }
-  const { section, name } = current();
-  history.replaceState(null, "", address(section, name, Object.fromEntries(query)));
+  history.replaceState(null, "", address(section, name, Object.fromEntries(shown)));
 }
 
 /** A whole number of the query that is not negative. @param {URLSearchParams} query @param {string} key */

@@ -10,7 +10,12 @@ interface Column<Row> {
   cell: (row: Row) => Child;
   /** `number` is set flush right, `wide` takes the width that is left, `tight` no more than it needs. */
   kind?: "number" | "wide" | "tight";
+  /** What the rows are sorted by, if not by the cell's text. */
+  by?: (row: Row) => string | number | bigint | null;
+  /** In a list that the node cuts into pages: the field of a row by which it sorts. */
+  field?: string;
 }
+type Slice = [start: number, end: number];
 
 interface NodeInfo {
   node_id: number; cluster_id: string; version: string; kafka_version: string; user: string | null; controls: boolean;

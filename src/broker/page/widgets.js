@@ -4,6 +4,8 @@ import { h } from "./dom.js";
 import { address } from "./route.js";
 import { absent, counted, line, ranges } from "./text.js";
 
+export { table } from "./table.js";
+
 const ASSIGNED_MAX = 8;
 /** The states of groups, transactions and records that have a colour. @type {[RegExp, string][]} */
 const TONES = [
@@ -59,18 +61,6 @@ export function assigned(topics) {
   const shown = topics.slice(0, ASSIGNED_MAX).map((it) =>
     h("div", {}, link("topics", it.topic), " ", ranges(it.partitions)));
   return [shown, topics.length > ASSIGNED_MAX && absent(`and ${counted(topics.length - ASSIGNED_MAX, "more topic")}`)];
-}
-
-/**
- * In a narrow window each row becomes a card, whose cells are named by `data-label`.
- * @template Row
- * @param {string} label @param {Row[]} rows @param {(row: Row) => string | number} key @param {Column<Row>[]} columns
- */
-export function table(label, rows, key, columns) {
-  return h("table", { "aria-label": label },
-    h("thead", {}, h("tr", {}, columns.map(({ title, kind }) => h("th", { scope: "col", class: kind }, title)))),
-    h("tbody", {}, rows.map((row) => h("tr", { "data-key": key(row) },
-      columns.map(({ title, kind, cell }) => h("td", { class: kind, "data-label": title }, cell(row)))))));
 }
 
 /** A modal panel at the side. @param {Child} title @param {Child[]} content */
