@@ -4,6 +4,7 @@ mod clock;
 mod faults;
 mod guards;
 mod page;
+mod requests;
 mod reset;
 
 use crate::admin_listener::send;

@@ -7,7 +7,7 @@ import { live } from "./poll.js";
 import { absent, counted, digits, duration, line, time } from "./text.js";
 import { badge, button, empty, footer, heading, section, table } from "./widgets.js";
 
-const SELECTORS = /** @type {const} */ (["topic", "partition", "group", "transactional_id", "client_id"]);
+const SELECTORS = /** @type {const} */ (["topic", "partition", "group", "transactional_id", "client_id", "node"]);
 const EFFECTS = [["error", "Error"], ["delay_ms", "Delay"], ["disconnect", "Disconnect"], ["lose_reply", "Lost reply"]];
 const UNITS = [["1000", "seconds"], ["60000", "minutes"], ["3600000", "hours"], ["86400000", "days"]];
 
@@ -34,6 +34,7 @@ function faultForm(node, changed) {
   const delay = numberInput({ value: 1000 });
   const [topic, group, transactionalId, clientId] = Array.from({ length: 4 }, () => input({ placeholder: "any" }));
   const partition = numberInput({ placeholder: "any" });
+  const broker = numberInput({ placeholder: "any" });
   const times = numberInput({ min: 1, value: 1, placeholder: "no limit" });
   const period = numberInput({ min: 1, placeholder: "no limit" });
   const [errorField, delayField] = [field("Error", error), field("Delay (ms)", delay)];
@@ -54,6 +55,7 @@ function faultForm(node, changed) {
       group: group.value || undefined,
       transactional_id: transactionalId.value || undefined,
       client_id: clientId.value || undefined,
+      node: numberOf(broker),
       times: numberOf(times),
       for_ms: numberOf(period),
     });
@@ -63,7 +65,7 @@ function faultForm(node, changed) {
   return h("div", { class: "card" }, form("Set the fault", submit,
     field("API", api), field("Effect", effect), errorField, delayField, field("Times", times),
     field("For (ms)", period), h("hr"), field("Topic", topic), field("Partition", partition), field("Group", group),
-    field("Transactional id", transactionalId), field("Client id", clientId)));
+    field("Transactional id", transactionalId), field("Client id", clientId), field("Node", broker)));
 }
 
 /** @param {Fault[]} faults @param {() => unknown} changed */

@@ -72,7 +72,7 @@ interface KafkaRequest {
 }
 interface Fault {
   id: number; hits: number; active: boolean; api: string;
-  topic?: string; partition?: number; group?: string; transactional_id?: string; client_id?: string;
+  topic?: string; partition?: number; group?: string; transactional_id?: string; client_id?: string; node?: number;
   error?: string; delay_ms?: number; disconnect?: boolean; lose_reply?: boolean; times?: number; for_ms?: number;
 }
 

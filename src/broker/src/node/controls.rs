@@ -3,6 +3,7 @@
 //!
 //! Invariant: a fault hits no more requests than it was set for, however many connections race for it.
 
+use crate::telemetry::failed_requests::{Digest, Failure};
 use crate::time::{self, Instant};
 use arc_swap::ArcSwap;
 use ottla_base::errors::KafkaError;
@@ -20,6 +21,8 @@ pub struct Controls {
     /// The faults, oldest first.
     pub faults: ArcSwap<Vec<Arc<Fault>>>,
     pub last_fault_id: AtomicU64,
+    /// The requests that have failed since the last reset, with their times in ms.
+    pub failed: Mutex<Digest<Failure, i64>>,
     /// A reset or a move of the clock may have removed the groups and transactional ids of clients that are alive.
     pub has_forgotten_clients: AtomicBool,
     /// The epoch and sequence of a batch that a fault has refused, by topic, partition and producer, until its retry.

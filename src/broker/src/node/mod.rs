@@ -26,6 +26,7 @@ use crate::limits::quotas::Quotas;
 use crate::remote::{RemoteLogManager, Source};
 use crate::replica::{Replica, ReplicaManager};
 use crate::security::Security;
+use crate::telemetry::failed_requests;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::request_log::RequestLog;
 use config::NodeConfig;
@@ -103,6 +104,12 @@ impl Node {
     /// The time of records, groups, transactions and share locks. Connections and other nodes keep that of `clock`.
     pub fn data_time(&self) -> Now {
         self.skipped.after(self.clock.now())
+    }
+
+    /// Whether somebody watches the requests of clients: the test controls, the web UI, or the request logger.
+    #[inline]
+    pub fn is_tapped(&self) -> bool {
+        self.controls.is_some() || self.request_log.is_some() || failed_requests::are_logged()
     }
 
     /// See [`controls::Controls::has_forgotten_clients`].

@@ -7,6 +7,7 @@
 
 use super::connection::{self, Closed};
 use super::context::ConnectionInfo;
+use super::logged::{self, Closing};
 use crate::limits::unauthenticated::Unauthenticated;
 use crate::security::authorization::{Caller, OneLine};
 use ottla_metadata::acl::Principal;
@@ -37,6 +38,12 @@ pub async fn serve(stream: TcpStream, info: &Arc<ConnectionInfo>) -> Closed {
         let id = info.node.id;
         let address = info.peer.ip().to_canonical();
         tracing::info!(target: "org.apache.kafka.common.network.Selector", "[SocketServer listener={}, nodeId={id}] Failed authentication with /{address} ({})", info.listener, OneLine(why));
+    }
+    match &closed {
+        // These are ordinary ends, and a handler's request is logged already.
+        Closed::Peer | Closed::Io(_) | Closed::Idle | Closed::Handler(_) => {}
+        Closed::Authentication(why) => logged::connection(info, Closing::FailedLogin, why),
+        other => logged::connection(info, Closing::Other, &other.to_string()),
     }
     closed
 }

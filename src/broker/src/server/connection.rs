@@ -380,7 +380,7 @@ impl Connection<'_> {
     }
 
     fn is_tapped(&self) -> bool {
-        self.info.node.controls.is_some() || self.info.node.request_log.is_some()
+        self.info.node.is_tapped()
     }
 
     /// Queues the answer to a frame that no handler gets.

@@ -22,6 +22,7 @@ use bytes::{BufMut, BytesMut};
 use kafka_protocol::protocol::Encodable;
 use ottla_base::clock::Now;
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::ids::Uuid;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::api::{Listener, PEER};
 use ottla_protocol::frame::finish_frame;
@@ -273,7 +274,7 @@ pub struct RequestContext {
     pub spent: Option<Arc<Spent>>,
     /// The original client, if a broker has forwarded the request.
     pub forwarded: Option<Arc<Caller>>,
-    /// Set for a client's request on a node with `--test-controls` or `--ui`.
+    /// Set for a client's request on a node that [is tapped](Node::is_tapped).
     pub tap: Option<Arc<Tap>>,
     /// Ottla's own fields, if an Ottla broker has sent the request to a controller.
     pub own: Option<Arc<Exchange>>,
@@ -318,14 +319,15 @@ impl RequestContext {
 
     /// Checks a permission, and logs a denial. The error is that of the resource's type, or an injected one.
     pub fn authorize(&self, operation: Operation, resource: Resource<'_>) -> Result<(), KafkaError> {
-        self.check_permission(operation, resource, Audit::Refusal)?;
+        let permitted = self.check_permission(operation, resource, Audit::Refusal);
+        permitted.inspect_err(|_| self.tap.iter().for_each(|tap| tap.note_failed(resource)))?;
         self.injected(FaultTarget::Resource(resource))
     }
 
     /// Returns the error that a test injects for `target`. Handlers call it where they check no permission.
     #[inline]
     pub fn injected(&self, target: FaultTarget<'_>) -> Result<(), KafkaError> {
-        self.tap.as_ref().map_or(Ok(()), |tap| tap.check(self.node(), &self.header, self.connection.peer, target))
+        self.tap.as_ref().map_or(Ok(()), |tap| tap.meet(self.node(), &self.header, self.connection.peer, target))
     }
 
     /// Whether the node acts as an older release, which lists the APIs of this feature and has it switched off.
@@ -357,11 +359,19 @@ impl RequestContext {
 
     /// Counts the errors of a response with records. Other responses are scanned for theirs.
     pub fn count_errors(&self, api: &'static str, codes: impl Iterator<Item = i16>) {
-        self.node().metrics.count_errors(api, || {
-            let counts = ErrorCounts::from_iter(codes);
-            self.tap.iter().for_each(|tap| tap.note_errors(counts.codes()));
-            counts
-        });
+        let metrics = &self.node().metrics;
+        let Some(tap) = &self.tap else { return metrics.count_errors(api, || ErrorCounts::from_iter(codes)) };
+        let counts = ErrorCounts::from_iter(codes);
+        tap.note_errors(counts.codes());
+        metrics.count_errors(api, || counts);
+    }
+
+    /// Tells the logs of requests that a topic, known by its id or else by its name, gets the error `code`.
+    pub fn note_topic_error(&self, name: &str, id: Uuid, code: i16) {
+        let Some(tap) = self.tap.as_ref().filter(|_| code != 0) else { return };
+        let image = self.node().metadata.image();
+        tap.note_failed(Resource::Topic(image.topic_name(id).map_or(name, |known| &**known)));
+        tap.note_errors(std::iter::once(code));
     }
 
     /// Checks a permission whose denial is no refusal: there is another way, or the resource is merely left out.

@@ -9,7 +9,7 @@
 use crate::node::Node;
 use crate::node::controls::{Effect, Fault, Subject};
 use crate::security::authorization::OneLine;
-use crate::telemetry::request_log::shortened;
+use crate::telemetry::request_log::{Names, shortened};
 use ottla_base::errors::KafkaError;
 use ottla_metadata::acl::Resource;
 use ottla_protocol::header::RequestHeader;
@@ -20,7 +20,7 @@ use smallvec::SmallVec;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// The fault and the errors of one request.
+/// The fault, the names and the errors of one request.
 #[derive(Debug, Default)]
 pub struct Tap(pub(super) Mutex<Seen>);
 
@@ -29,6 +29,9 @@ pub(super) struct Seen {
     subject: Subject,
     pub hit: Option<Arc<Fault>>,
     pub errors: SmallVec<[i16; 4]>,
+    pub names: Names,
+    /// `names` has only topics that have failed.
+    has_failed_topic: bool,
 }
 
 /// The thing that a handler is about to work on.
@@ -42,9 +45,53 @@ pub enum FaultTarget<'a> {
     Batch(&'a str, i32, &'a [u8]),
 }
 
+impl<'a> FaultTarget<'a> {
+    fn resource(self) -> Option<Resource<'a>> {
+        match self {
+            FaultTarget::Request => None,
+            FaultTarget::Resource(resource) => Some(resource),
+            FaultTarget::Partition(topic, _) | FaultTarget::Batch(topic, ..) => Some(Resource::Topic(topic)),
+        }
+    }
+}
+
 impl Tap {
+    /// Notes the name of `target` for the logs, and returns the error with which the handler is to refuse it.
+    pub(super) fn meet(
+        &self,
+        node: &Node,
+        header: &RequestHeader,
+        peer: SocketAddr,
+        target: FaultTarget<'_>,
+    ) -> Result<(), KafkaError> {
+        let checked = self.check(node, header, peer, target);
+        match (target.resource(), checked) {
+            (None, _) => {}
+            (Some(resource), Ok(())) => self.note(resource),
+            (Some(resource), Err(_)) => self.note_failed(resource),
+        }
+        checked
+    }
+
+    fn note(&self, resource: Resource<'_>) {
+        let mut seen = self.0.lock();
+        if !(seen.has_failed_topic && matches!(resource, Resource::Topic(_))) {
+            seen.names.note(resource);
+        }
+    }
+
+    /// Notes a resource that gets an error. Topics that fail take the place of the others.
+    pub(super) fn note_failed(&self, resource: Resource<'_>) {
+        let mut seen = self.0.lock();
+        if matches!(resource, Resource::Topic(_)) && !std::mem::replace(&mut seen.has_failed_topic, true) {
+            seen.names.topics.clear();
+            seen.names.more = false;
+        }
+        seen.names.note(resource);
+    }
+
     /// The error with which the handler is to refuse `target`.
-    pub(super) fn check(
+    fn check(
         &self,
         node: &Node,
         header: &RequestHeader,

@@ -19,6 +19,7 @@ pub mod handlers;
 mod input;
 pub mod listener;
 pub mod listeners;
+mod logged;
 mod login;
 pub mod output;
 mod own_fields;

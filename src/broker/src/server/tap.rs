@@ -1,5 +1,5 @@
-//! Wraps a client's request on a node with `--test-controls` or `--ui`: the wait during a reset, faults (`faults`), and
-//! the request log. On other nodes no request comes here.
+//! Wraps a client's request on a node that [is tapped](crate::node::Node::is_tapped): the wait during a reset, faults
+//! (`faults`), and the logs of requests (`logged`). On other nodes no request comes here.
 //!
 //! Invariant: requests between brokers do not wait, are not hit, and are not logged. A broker is known by its
 //! connection (`ConnectionInfo::is_of_node`), never by its client id.
@@ -7,14 +7,12 @@
 use super::context::{API_VERSIONS_KEY, Api, RequestContext};
 #[doc(hidden)]
 pub use super::faults::FaultTarget as Met;
-use super::faults::Seen;
 pub use super::faults::{FaultTarget, Tap};
-use super::reply::{HandlerFuture, Reply, errors_in};
+use super::logged;
+use super::reply::{HandlerFuture, Reply};
 use crate::node::controls::{Effect, Fault};
-use crate::telemetry::request_log::{Logged, shortened};
 use crate::time;
 use bytes::Bytes;
-use smallvec::SmallVec;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -48,27 +46,7 @@ pub fn start(api: &'static Api, mut context: RequestContext, body: Bytes) -> Han
             }
             Some(Effect::Error(_)) | None => reply,
         };
-        log(&tap, api, &context, &reply);
+        logged::request(&tap, api, &context, &reply);
         reply
     })
-}
-
-fn log(tap: &Tap, api: &'static Api, context: &RequestContext, reply: &Reply) {
-    let node = context.node();
-    let Some(log) = &node.request_log else { return };
-    if let Reply::Frame(frame) = reply {
-        tap.note_errors(errors_in(api.key, context.version(), frame).codes());
-    }
-    let Seen { hit, errors, .. } = std::mem::take(&mut *tap.0.lock());
-    log.add(Logged {
-        received_ms: context.received.wall_ms,
-        duration_ms: node.clock.now().mono_ms.saturating_sub(context.received.mono_ms),
-        api: api.name,
-        version: context.version(),
-        client_id: shortened(context.client_id()),
-        address: context.connection.peer,
-        user: context.caller().map(|caller| shortened(caller.principal.name())),
-        errors: if matches!(reply, Reply::Close(_)) { SmallVec::new() } else { errors },
-        fault: hit.map(|fault| fault.id),
-    });
 }

@@ -1,6 +1,7 @@
 //! A node's logs and metrics: where raft-rs' log goes, [`loggers`] (levels of the log), [`lines`] (their way to
-//! standard output), [`metrics`] (what is counted).
+//! standard output), [`metrics`] (what is counted), [`request_log`] and [`failed_requests`] (for people who test).
 
+pub mod failed_requests;
 pub mod lines;
 pub mod loggers;
 pub mod metrics;

@@ -1,6 +1,8 @@
 //! The last requests of clients, for the page of `--ui`.
 
+use ottla_metadata::acl::Resource;
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -8,16 +10,21 @@ use std::net::SocketAddr;
 const KEPT: usize = 1000;
 /// The most that is kept of a client id or a user's name, which may have 32 KiB.
 const NAME_CHARS_MAX: usize = 200;
+/// The most topics, groups and transactional ids that are kept of one request, each.
+const NAMES_MAX: usize = 5;
+/// A longer name is left out. A part of it would not do, since permissions go by the whole name.
+const RESOURCE_BYTES_MAX: usize = 255;
 
 #[derive(Debug, Default)]
 pub struct RequestLog(Mutex<VecDeque<(u64, Logged)>>);
 
-/// A request that was answered.
+/// A request that was answered, or a connection that the node has closed outside a request.
 #[derive(Clone, Debug)]
 pub struct Logged {
     pub received_ms: i64,
     pub duration_ms: u64,
     pub api: &'static str,
+    /// −1 for a connection.
     pub version: i16,
     pub client_id: String,
     pub address: SocketAddr,
@@ -25,6 +32,55 @@ pub struct Logged {
     /// Each once, and without NONE.
     pub errors: SmallVec<[i16; 4]>,
     pub fault: Option<u64>,
+    pub names: Names,
+    /// Why the node has closed the connection.
+    pub closed: Option<String>,
+}
+
+/// What a request is about. If some of its topics have failed, these are its topics.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Names {
+    pub topics: Vec<String>,
+    pub groups: Vec<String>,
+    pub transactional_ids: Vec<String>,
+    /// The request has more names than are kept.
+    pub more: bool,
+}
+
+impl Names {
+    pub fn note(&mut self, resource: Resource<'_>) {
+        let (names, name) = match resource {
+            Resource::Topic(name) => (&mut self.topics, name),
+            Resource::Group(name) => (&mut self.groups, name),
+            Resource::TransactionalId(name) => (&mut self.transactional_ids, name),
+            Resource::Cluster | Resource::DelegationToken(_) | Resource::User(_) => return,
+        };
+        if name.is_empty() || names.iter().any(|known| known == name) {
+            return;
+        }
+        if names.len() < NAMES_MAX && name.len() <= RESOURCE_BYTES_MAX {
+            names.push(name.to_owned());
+        } else {
+            self.more = true;
+        }
+    }
+
+    pub fn retain(&mut self, is_kept: impl Fn(Resource<'_>) -> bool) {
+        self.topics.retain(|name| is_kept(Resource::Topic(name)));
+        self.groups.retain(|name| is_kept(Resource::Group(name)));
+        self.transactional_ids.retain(|name| is_kept(Resource::TransactionalId(name)));
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &str> {
+        self.topics.iter().chain(&self.groups).chain(&self.transactional_ids).map(String::as_str)
+    }
+
+    /// Returns each name quoted, after its kind.
+    pub fn words(&self) -> Vec<String> {
+        let kinds = [("transactional id", &self.transactional_ids), ("group", &self.groups), ("topic", &self.topics)];
+        let words = kinds.iter().flat_map(|(kind, names)| names.iter().map(move |name| format!("{kind} {name:?}")));
+        words.chain(self.more.then(|| "…".to_owned())).collect()
+    }
 }
 
 pub fn shortened(name: &str) -> String {

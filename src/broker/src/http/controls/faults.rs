@@ -3,7 +3,7 @@
 //! Each node counts `times` by itself: a shared count would add a call to another node to every request.
 
 use super::nodes::{Nodes, Step};
-use crate::http::fields::unknown;
+use crate::http::fields::{invalid, unknown};
 use crate::http::{Answer, Fields, Refusal};
 use crate::node::controls::{Controls, Effect, Fault, Subject};
 use crate::security::authorization::OneLine;
@@ -27,6 +27,7 @@ const TOPIC: &str = "topic";
 const PARTITION: &str = "partition";
 const GROUP: &str = "group";
 const TRANSACTION: &str = "transactional_id";
+const NODE: &str = "node";
 const EFFECTS: [&str; 4] = ["error", "delay_ms", "disconnect", "lose_reply"];
 
 /// The APIs whose handlers pass an injected error on, each with the fields that can select its requests.
@@ -77,8 +78,10 @@ pub fn error_names() -> Vec<&'static str> {
     KafkaError::ALL.iter().filter(|error| !error.is_none()).map(|error| error.name()).collect()
 }
 
-fn parse(id: u64, body: Value) -> Answer<Fault> {
-    let allowed = [&["api", TOPIC, PARTITION, GROUP, TRANSACTION, "client_id"][..], &EFFECTS, &["times", "for_ms"]];
+/// Returns the fault, and the node that it selects.
+fn parse(id: u64, body: Value) -> Answer<(Fault, Option<i32>)> {
+    let allowed =
+        [&["api", TOPIC, PARTITION, GROUP, TRANSACTION, "client_id", NODE][..], &EFFECTS, &["times", "for_ms"]];
     let fields = Fields::parse(body, &allowed.concat())?;
     let api = fields.required_name("api")?;
     if !api_names().contains(&api) {
@@ -90,7 +93,7 @@ fn parse(id: u64, body: Value) -> Answer<Fault> {
         let with_errors: Vec<_> = SELECTORS.iter().map(|(name, _)| *name).collect();
         return Err(Refusal::bad(format!("the api {api:?} takes no error; allowed are {}", with_errors.join(", "))));
     }
-    let selectors = [selectors.unwrap_or_default(), &["client_id"]].concat();
+    let selectors = [selectors.unwrap_or_default(), &["client_id", NODE]].concat();
     let is_unsupported = |name: &&str| fields.get(name).is_some() && !selectors.contains(name);
     if let Some(name) = [TOPIC, PARTITION, GROUP, TRANSACTION].into_iter().find(is_unsupported) {
         let allowed = selectors.join(", ");
@@ -105,7 +108,7 @@ fn parse(id: u64, body: Value) -> Answer<Fault> {
     } else if api == "FindCoordinator" && subject.group.is_some() && subject.transactional_id.is_some() {
         return Err(Refusal::bad("FindCoordinator is for a group or for a transactional_id, never for both"));
     }
-    Ok(Fault {
+    let fault = Fault {
         id,
         api_key: APIS.iter().find(|known| known.name == api).map(|known| known.key),
         client_id: owned("client_id")?,
@@ -115,7 +118,8 @@ fn parse(id: u64, body: Value) -> Answer<Fault> {
         until: fields.number("for_ms", 1..=PERIOD_MS_MAX)?.map(|ms| Instant::now() + millis(ms)),
         hits: AtomicU64::new(0),
         asked: fields.to_json(),
-    })
+    };
+    Ok((fault, fields.index(NODE)?))
 }
 
 fn millis(ms: i64) -> Duration {
@@ -150,17 +154,32 @@ fn describe(fault: &Fault) -> Value {
 }
 
 pub async fn add(nodes: &mut Nodes, body: Value) -> Answer {
-    let mut fault = parse(0, body)?;
+    let (mut fault, node) = parse(0, body)?;
+    if let Some(id) = node.filter(|id| !nodes.ids().contains(id)) {
+        if nodes.node.metadata.image().broker(id).is_some() {
+            return Err(Refusal::conflict(format!("the fault is for broker {id}: ask its admin listener")));
+        }
+        let ids: Vec<_> = nodes.ids().iter().map(i32::to_string).collect();
+        return Err(invalid(NODE, &id.into(), &format!("one of {}", ids.join(", "))));
+    }
     // Ids are never reused, or the handle of an old fault would remove a new one.
     let last_ids = nodes.all(Step::Faults).await?;
+    if let Some(id) = node.filter(|id| nodes.unreached.contains(id)) {
+        return Err(Refusal::unavailable(format!("the fault is for node {id}, which does not answer")));
+    }
     let last_id = last_ids.iter().filter_map(|(_, answer)| answer["last_id"].as_u64()).max();
     fault.id = last_id.unwrap_or(0).saturating_add(1);
     nodes.all(Step::AddFault { id: fault.id, asked: fault.asked.clone() }).await?;
     Ok(describe(&fault))
 }
 
-pub fn add_locally(controls: &Controls, id: u64, asked: Value) -> Answer<()> {
-    let fault = Arc::new(parse(id, asked)?);
+pub fn add_locally(own_id: i32, controls: &Controls, id: u64, asked: Value) -> Answer<()> {
+    let (mut fault, node) = parse(id, asked)?;
+    if node.is_some_and(|node| node != own_id) {
+        // The other nodes keep it as used up, so that it can be listed and removed while its node is down.
+        fault.times = Some(0);
+    }
+    let fault = Arc::new(fault);
     let before = controls.faults.rcu(|faults| {
         let mut faults = Vec::clone(faults);
         if let Some(used_up) = faults.iter().position(|it| !it.is_active()).filter(|_| faults.len() >= FAULTS_MAX) {

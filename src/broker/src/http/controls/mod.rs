@@ -13,6 +13,7 @@ mod clock;
 mod faults;
 mod leaders;
 mod nodes;
+mod requests;
 mod reset;
 mod settings;
 mod snapshots;
@@ -44,8 +45,9 @@ const CALLS_MAX: usize = 48;
 const HOLD_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The controls and their methods, for the text of refusals.
-const ROUTES: [(&str, &str); 9] = [
+const ROUTES: [(&str, &str); 10] = [
     ("faults", "GET, POST, DELETE"),
+    ("requests", "GET"),
     ("rebalance", "POST"),
     ("fence", "POST"),
     ("leader", "POST"),
@@ -101,6 +103,7 @@ impl TestControls {
             ("POST", "faults", None) => faults::add(nodes, body).await,
             ("GET", "faults", None) => faults::list(nodes).await,
             ("DELETE", "faults", id) => faults::remove(nodes, id).await,
+            ("GET", "requests", None) => requests::list(nodes, user).await,
             ("POST", "rebalance", None) => clients::rebalance(nodes, body).await,
             ("POST", "fence", None) => clients::fence(nodes, body).await,
             ("POST", "produce", None) => clients::produce(&self.node, user, body).await,
@@ -128,7 +131,8 @@ impl TestControls {
         let state = node.controls.as_ref().ok_or_else(|| Refusal::missing("the test controls need --test-controls"))?;
         match step {
             Step::Faults => return Ok(faults::list_locally(state)),
-            Step::AddFault { id, asked } => faults::add_locally(state, id, asked)?,
+            Step::FailedRequests => return Ok(requests::list_locally(state)),
+            Step::AddFault { id, asked } => faults::add_locally(node.id, state, id, asked)?,
             Step::RemoveFaults { id } => return Ok(faults::remove_locally(state, id)),
             Step::Rebalance { group } => clients::rebalance_locally(node, group).await?,
             Step::Fence { transactional_id } => clients::fence_locally(node, &transactional_id).await?,
@@ -155,6 +159,7 @@ impl TestControls {
             }
             Step::Forget => {
                 faults::remove_locally(state, None);
+                *state.failed.lock() = Default::default();
                 node.skipped.forget();
                 node.metadata.deleted_topics.clear();
                 node.replicas.remove_deleted_now();

@@ -35,6 +35,7 @@ const STEP_AGE_MS_MAX: i64 = 1000;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Step {
     Faults,
+    FailedRequests,
     AddFault { id: u64, asked: Value },
     RemoveFaults { id: Option<u64> },
     Rebalance { group: String },
@@ -96,6 +97,11 @@ impl Nodes {
 
     fn is_known(&self, id: i32) -> bool {
         id == self.node.id || self.peers.contains_key(&id)
+    }
+
+    /// The ids of all nodes, in their order.
+    pub fn ids(&self) -> BTreeSet<i32> {
+        self.peers.keys().copied().chain([self.node.id]).collect()
     }
 
     /// Refuses `what` in a cluster with brokers whose admin listeners are not known.

@@ -80,15 +80,18 @@ pub fn requests(node: &Node, user: &User, body: Value) -> Answer {
     let fields = Fields::parse(body, &["search", "limit", "errors_only"])?;
     let rows = Rows::parse(&fields)?;
     let errors_only = fields.flag("errors_only")?;
-    let shown = |(number, it): (u64, Logged)| {
+    let shown = |(number, mut it): (u64, Logged)| {
+        it.names.retain(|resource| user.may(Operation::Describe, resource));
         let errors: Vec<_> =
             it.errors.iter().filter_map(|code| KafkaError::from_code(*code)).map(KafkaError::name).collect();
-        let is_searched = [&*it.client_id, it.api].iter().chain(&errors).any(|name| rows.matches(name));
-        (is_searched && !(errors_only && errors.is_empty() && it.fault.is_none())).then(|| {
+        let is_searched = [&*it.client_id, it.api].iter().chain(&errors).any(|name| rows.matches(name))
+            || it.names.iter().any(|name| rows.matches(name));
+        let has_failed = !errors.is_empty() || it.fault.is_some() || it.closed.is_some();
+        (is_searched && (has_failed || !errors_only)).then(|| {
             json!({
                 "seq": number, "time": it.received_ms, "duration_ms": it.duration_ms, "api": it.api,
                 "version": it.version, "client_id": it.client_id, "address": it.address.to_string(), "user": it.user,
-                "errors": errors, "fault": it.fault,
+                "errors": errors, "fault": it.fault, "subject": it.names, "closed": it.closed,
             })
         })
     };

@@ -136,6 +136,10 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
         }
     }
     response.topics.extend(denied);
+    for topic in response.topics.iter().filter(|topic| topic.error_code != 0) {
+        let name = topic.name.as_ref().map_or("", |name| name.as_str());
+        context.note_topic_error(name, topic.topic_id, topic.error_code);
+    }
 
     // librdkafka forgets the brokers that a response does not name. Left with none, a transactional producer never returns.
     let itself = image.broker(context.node().id).filter(|_| image.alive_brokers().next().is_none());

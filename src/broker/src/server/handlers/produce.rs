@@ -223,7 +223,10 @@ async fn respond(
                     concluded(&context, index, &replica, size, appended)
                 }
             };
-            failed |= partition.error_code != 0;
+            if partition.error_code != 0 {
+                failed = true;
+                context.note_topic_error(&topic.name, id, partition.error_code);
+            }
             if version >= 10 && partition.error_code == KafkaError::NotLeaderOrFollower.code() {
                 add_endpoint(&context, &mut response, partition.current_leader.leader_id);
             }

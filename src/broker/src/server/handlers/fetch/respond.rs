@@ -133,6 +133,11 @@ fn assemble<'a>(
 pub(super) fn encoded(context: &RequestContext, response: Response) -> Reply {
     let of_partitions = response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error);
     context.count_errors(super::API.name, of_partitions.chain([response.error]));
+    if context.tap.is_some() {
+        for topic in &response.topics {
+            topic.partitions.iter().for_each(|it| context.note_topic_error(&topic.name, topic.id, it.error));
+        }
+    }
     in_parts(context, response)
 }
 

@@ -1,0 +1,131 @@
+//! The requests that have failed, as a failed test shows them: in `GET /control/requests`, and as lines of the logger
+//! [`LOGGER`], which `ottla run` reads.
+
+use super::request_log::Names;
+use ottla_base::errors::KafkaError;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// Logs each failed request at DEBUG.
+pub const LOGGER: &str = "kafka.request.logger";
+/// Ends the part of a failure's text that says what kind of failure it is.
+pub const KIND_END: &str = ": ";
+
+/// Whether failed requests are logged.
+#[inline]
+pub fn are_logged() -> bool {
+    tracing::enabled!(target: LOGGER, tracing::Level::DEBUG)
+}
+
+/// Whether the error is a step of the protocol, which healthy clients get too.
+pub fn is_routine(api: &str, error: KafkaError) -> bool {
+    use KafkaError::*;
+    match error {
+        MemberIdRequired | RebalanceInProgress | CoordinatorLoadInProgress | ConcurrentTransactions => true,
+        FetchSessionIdNotFound | InvalidFetchSessionEpoch => true,
+        // Admin clients try this API first, and then the one for classic groups.
+        GroupIdNotFound => api == "ConsumerGroupDescribe",
+        _ => false,
+    }
+}
+
+/// A failed request, or a connection that the node has closed. Repetitions are equal.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Failure {
+    pub api: String,
+    /// The name of the first error.
+    pub error: String,
+    /// What has happened, such as "Produce failed with INVALID_RECORD".
+    pub kind: String,
+    pub names: Names,
+    pub client_id: String,
+    pub user: Option<String>,
+    /// Why the connection was closed, in one line.
+    pub reason: Option<String>,
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut parts = self.names.words();
+        parts.extend((!self.client_id.is_empty()).then(|| format!("client {:?}", self.client_id)));
+        parts.extend(self.user.as_ref().map(|user| format!("user {user:?}")));
+        parts.extend(self.reason.clone());
+        write!(f, "{}{}{}", self.kind, if parts.is_empty() { "" } else { KIND_END }, parts.join(", "))
+    }
+}
+
+/// Something that has happened `count` times, and when it last did.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Repeated<T, Time> {
+    pub kind: String,
+    pub what: T,
+    pub count: u64,
+    pub last: Time,
+}
+
+impl<T, Time> Repeated<T, Time> {
+    /// The end of its line: nothing, or how often it has happened.
+    pub fn times(&self) -> String {
+        if self.count > 1 { format!(" ({} times)", self.count) } else { String::new() }
+    }
+}
+
+/// The last failures, oldest first. A client that retries must not crowd out the one failure that explains a test. So
+/// repetitions take one place, and a full digest drops the oldest failure of the kind that it has most of.
+#[derive(Debug)]
+pub struct Digest<T, Time>(Vec<Repeated<T, Time>>);
+
+impl<T, Time> Default for Digest<T, Time> {
+    fn default() -> Self {
+        Digest(Vec::new())
+    }
+}
+
+impl<T: PartialEq, Time> Digest<T, Time> {
+    const KEPT: usize = 50;
+
+    pub fn add(&mut self, mut new: Repeated<T, Time>) {
+        let kept = &mut self.0;
+        if let Some(at) = kept.iter().position(|it| it.what == new.what) {
+            new.count = new.count.saturating_add(kept.remove(at).count);
+        }
+        kept.push(new);
+        if kept.len() > Self::KEPT {
+            let alike = |at: &usize| kept.iter().filter(|it| it.kind == kept[*at].kind).count();
+            // Of equal ones `max_by_key` takes the last, which is the oldest here.
+            let dropped = (0..kept.len()).rev().max_by_key(alike);
+            kept.remove(dropped.unwrap_or(0));
+        }
+    }
+
+    pub fn all(&self) -> &[Repeated<T, Time>] {
+        &self.0
+    }
+
+    /// Makes one digest of the entries of several, by their time.
+    pub fn merged(mut entries: Vec<Repeated<T, Time>>) -> Self
+    where
+        Time: Ord,
+    {
+        entries.sort_by(|a, b| a.last.cmp(&b.last));
+        let mut digest = Digest::default();
+        entries.into_iter().for_each(|entry| digest.add(entry));
+        digest
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn neither_retries_nor_many_clients_crowd_out_a_rare_failure() {
+        let mut digest = Digest::default();
+        let mut add = |kind: &str, what, last| digest.add(Repeated { kind: kind.into(), what, count: 1, last });
+        add("rare", 0, 0);
+        (1..200).for_each(|client| add("common", client, client));
+        (200..300).for_each(|time| add("retried", -1, time));
+        let kept: Vec<_> = digest.all().iter().map(|it| (it.what, it.count, it.last)).collect();
+        assert_eq!((kept.len(), kept[0], kept[1], kept[49]), (50, (0, 1, 0), (152, 1, 152), (-1, 100, 299)));
+    }
+}
