@@ -24,7 +24,7 @@ def main(packages: Path, only: list[str] | None) -> int:
     settings = [word for pair in clients.SETTINGS.items() for word in pair]
     environment = {name: value for name, value in os.environ.items() if name not in ("OTTLA_BIN", "PYTHONPATH")}
     with tempfile.TemporaryDirectory() as scratch, first_use.programs("librdkafka") as users:
-        # Go's package has no binary, and takes the one that the wheel has put on the PATH.
+        # The packages for Go and Rust have no binary, and take the one that the wheel has put on the PATH.
         environment["PATH"] = f"{scratch}/python/venv/bin{os.pathsep}{environment['PATH']}"
         for name, install in INSTALLS.items():
             project = Path(scratch, name)
@@ -80,4 +80,14 @@ def go(packages: Path, project: Path) -> first_use.Command:
     return [project / "hold"]
 
 
-INSTALLS = {"python": python, "node": node, "java": java, "go": go}
+def rust(packages: Path, project: Path) -> first_use.Command:
+    cache.command(["cargo", "init", "--vcs=none", "--name=hold"], cwd=project)
+    shutil.copy(HOLDERS / "rust" / "examples" / "holder.rs", project / "src" / "main.rs")
+    shutil.copy(HOLDERS / "rust" / "Cargo.lock", project)
+    cache.command(["tar", "-xzf", packages / f"ottla-test-{VERSION}.crate"], cwd=project)
+    cache.command(["cargo", "add", "--path", f"ottla-test-{VERSION}"], tries=3, cwd=project)
+    cache.command(["cargo", "install", "--debug", "--locked", "--path=.", "--root=."], tries=3, cwd=project)
+    return [project / "bin" / "hold"]
+
+
+INSTALLS = {"python": python, "node": node, "java": java, "go": go, "rust": rust}

@@ -21,13 +21,13 @@ from collections.abc import Iterator
 from pathlib import Path
 from unittest import mock
 
-from . import cache, first_use, fixtures, holders, network, nodes, process, shipped, summary
+from . import cache, first_use, fixtures, holders, network, nodes, packages_dotnet, packages_rust, process, shipped, summary
 
 PROJECTS = cache.COMPAT / "packages"
 NOT_INHERITED = ("OTTLA_", "KAFKA_", "PYTHONPATH", "CARGO_TARGET_DIR", "NODES", "AS_VERSION", "SCHEMA_REGISTRY")
 DOCS = cache.ROOT / "docs"
 # Of each use: its section of docs/tests.md, and where its files of docs/examples/tests go.
-SECTIONS = {"run": "Any command", "python": "Python", "node": "Node.js", "java": "Java", "go": "Go"}
+SECTIONS = {"run": "Any command", "python": "Python", "node": "Node.js", "java": "Java", "go": "Go", "rust": "Rust", "dotnet": ".NET"}
 EXAMPLES = {
     "python": ["test_failures.py"],
     "node": ["failures.test.mjs", "recipes.test.mjs"],
@@ -80,7 +80,7 @@ class Project:
 
     def build(self) -> None:
         cache.command([cache.ROOT / "scripts" / "packages", "--binary", shipped.binary(), "--only", self.name, "--out", self.dist])
-        if self.name != "go":
+        if self.name not in ("go", "rust"):
             with self.case("each package with a binary has the notices"):
                 missing = {name: shipped.missing_phrases(text) for name, text in shipped.notices_by_package(self.dist).items()}
                 assert missing and not any(missing.values()), missing
@@ -131,6 +131,8 @@ def main(only: list[str] | None) -> int:
         for name in only or [name for name in USES if name != "cargo"]:
             if name == "debian" and (why := why_no_debian()):
                 report.skip(name, why)
+            elif name == "dotnet" and not shutil.which("micromamba"):
+                report.skip(name, "there is no micromamba to fetch the SDK")
             else:
                 use(name, report, users)
     return report.close()
@@ -289,4 +291,5 @@ def cargo(project: Project) -> None:
         assert not (failures := first_use.failures(project.users, broker.bootstrap)), failures
 
 
-USES = {"python": python, "node": node, "java": java, "go": go, "debian": debian, "run": run, "binaries": binaries, "cargo": cargo}
+USES = {"python": python, "node": node, "java": java, "go": go, "rust": packages_rust.use, "dotnet": packages_dotnet.use,
+        "debian": debian, "run": run, "binaries": binaries, "cargo": cargo}

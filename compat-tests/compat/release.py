@@ -148,7 +148,8 @@ def check_notices(report: summary.Report, out: Path) -> None:
         missing = shipped.missing_phrases(text)
         report.check(f"{name} has its target's notices", f"for {processor}-{system}" in text and not missing, missing)
     others = {file.name.replace(f"-{VERSION}", "") for file in out.iterdir() if file.name not in notices}
-    without_binary = {"ottla.tgz", "ottla-registry.tgz", "ottla-chart.tgz", "ottlatest.tar.gz", "SHA256SUMS"}
+    without_binary = {"ottla.tgz", "ottla-registry.tgz", "ottla-chart.tgz", "SHA256SUMS"}
+    without_binary |= {"ottlatest.tar.gz", "ottla-test.crate"}
     report.check("only files without a binary have no notices", others == without_binary, others)
 
 

@@ -1,5 +1,8 @@
 package example;
 
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.net.URI;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -30,7 +33,24 @@ public class Scenarios {
                     use(kafka.withNetwork(network).withListener("kafka:19092"), KafkaContainer::getBootstrapServers);
                 }
             }
+            case "registry" -> {
+                var kafka = new KafkaContainer(image.asCompatibleSubstituteFor("apache/kafka"))
+                    .withEnv("OTTLA_SCHEMA_REGISTRY", "8081")
+                    .withExposedPorts(9092, 8081);
+                use(kafka, started -> {
+                    printSubjects("http://" + started.getHost() + ":" + started.getMappedPort(8081));
+                    return started.getBootstrapServers();
+                });
+            }
             default -> throw new IllegalArgumentException("no such mode");
+        }
+    }
+
+    private static void printSubjects(String registry) {
+        try (var answer = URI.create(registry + "/subjects").toURL().openStream()) {
+            System.out.println("subjects " + new String(answer.readAllBytes()).strip());
+        } catch (IOException error) {
+            throw new UncheckedIOException(error);
         }
     }
 

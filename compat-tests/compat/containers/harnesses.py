@@ -2,6 +2,7 @@
 
 Each is used by a program in compat-tests/clients/testcontainers-*. It is given $MODE, $IMAGE and $VALUE, prints `started` when the module
 has handed the broker over, writes the value, and prints `read VALUE` when it has got it back.
+In the mode `registry`, which replaces the Redpanda module, it first prints the schema registry's `subjects []`.
 """
 
 import os
@@ -88,6 +89,7 @@ class Use:
             print(f"  {self.name} did not start:\n{done.stdout[-1500:]}{engine.last_lines()}", flush=True)
             engine.remove_containers()
         assert done.returncode == 0 and f"read {value}" in done.stdout.splitlines(), done.stdout[-4000:]
+        assert self.mode != "registry" or "subjects []" in done.stdout.splitlines(), done.stdout[-4000:]
 
 
 USES = [
@@ -102,6 +104,9 @@ USES = [
     Use("node", "default", "confluentinc/cp-kafka:7.9.0"),
     Use("node", "kraft", "confluentinc/cp-kafka:7.2.2"),
     Use("node", "default", "ottla:8.0.0"),
+    Use("java", "registry", "ottla:latest"),
+    Use("python", "registry", "ottla:latest"),
+    Use("node", "registry", "ottla:8.0.0"),
     Use("go", "kraft", "confluentinc/confluent-local:7.5.0"),
     Use("go", "kraft", "ottla:latest"),
     Use("rust", "apache", "apache/kafka-native:3.8.0"),

@@ -91,8 +91,8 @@ struct Arguments {
     #[arg(long, hide = true, value_name = "ID", requires = "ephemeral", allow_hyphen_values = true, value_parser = ephemeral::parse_id)]
     ephemeral_id: Option<String>,
 
-    /// Stops when the process that started it ends, however that ends (`ottla cluster`, the packages).
-    #[arg(long, hide = true)]
+    /// Stops when the process that started it ends, however that ends. On Linux: the thread that started it.
+    #[arg(long)]
     stop_with_parent: bool,
 }
 

@@ -1,0 +1,64 @@
+//! Starts a Kafka broker or a cluster for a test. It runs the binary that `$OTTLA_BIN` names, or `ottla` on the path.
+//!
+//! ```no_run
+//! let broker = ottla_test::Options::new().topic("orders:3").start()?;
+//! let fault = broker.fault("Produce").times(1).error("NOT_ENOUGH_REPLICAS")?;
+//! // Let the code under test write to `broker.bootstrap_servers()`.
+//! assert_eq!(fault.hits()?, 1);
+//! # Ok::<(), ottla_test::Error>(())
+//! ```
+//!
+//! A [`Broker`] or [`Cluster`] ends when it is dropped, and with the process at the latest. Both have the methods of
+//! [`Controls`], and can be shared between threads. All calls block, and none needs an async runtime.
+
+#![forbid(unsafe_code)]
+#![warn(missing_debug_implementations, missing_docs)]
+
+mod broker;
+mod cluster;
+mod controls;
+mod failure;
+mod fault;
+mod http;
+mod options;
+mod process;
+
+pub use broker::Broker;
+pub use cluster::Cluster;
+pub use controls::Controls;
+pub use failure::ReportOnPanic;
+pub use fault::{Fault, FaultBuilder};
+pub use options::Options;
+
+use std::fmt;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// How long a broker may take to start or to stop.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The result of this crate's calls.
+pub type Result<T = (), E = Error> = std::result::Result<T, E>;
+
+/// Why a start or a control failed, in the broker's words if it has refused.
+pub struct Error(String);
+
+impl fmt::Display for Error {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.0)
+    }
+}
+
+/// `unwrap` prints this, and a broker's log is unreadable with escaped line breaks.
+impl fmt::Debug for Error {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Error {}
+
+/// Ignores poisoning: one test's panic must not fail the others that share its broker.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

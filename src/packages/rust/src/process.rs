@@ -1,0 +1,172 @@
+//! One run of the binary.
+//!
+//! Invariant: a thread of its own starts each process, and lives as long as that does. On Linux the parent that
+//! `--stop-with-parent` watches is a thread, and a broker in a `static` must outlive the test that used it first.
+
+use crate::options::flag;
+use crate::{Error, Options, PATIENCE, Result, lock};
+use std::ffi::{OsStr, OsString};
+use std::hash::{BuildHasher, RandomState};
+use std::io::{self, BufRead, BufReader, Write};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::{Arc, Mutex, mpsc};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+use std::{env, fs};
+
+const POLL: Duration = Duration::from_millis(1);
+
+/// What processes have written.
+pub(crate) type Output = Arc<Mutex<String>>;
+
+/// An `--ephemeral-id` and its directory.
+#[derive(Debug)]
+pub(crate) struct Home {
+    id: String,
+    pub directory: PathBuf,
+}
+
+impl Home {
+    /// The id is short, because a cluster has a socket in the directory, whose path has a limit.
+    pub fn new() -> Home {
+        let id = format!("{:016x}", RandomState::new().hash_one(std::process::id()));
+        Home { directory: env::temp_dir().join(format!("ottla-{id}")), id }
+    }
+
+    /// The command that serves from this directory. `words` come first.
+    pub fn command(&self, words: &[&str], options: &Options, registry_port: &str) -> Command {
+        let mut command = command(binary());
+        command.args(words).args(options.flags());
+        command.args(["--ephemeral", "--stop-with-parent"]);
+        command.args([flag("ephemeral-id", &self.id), flag("ready-file", self.ready_file())]);
+        if options.schema_registry {
+            command.arg(flag("schema-registry", registry_port));
+            command.arg(flag("schema-registry-file", self.directory.join("schema-registry")));
+        }
+        // These are variables and not flags, so that an older binary starts too.
+        command.env("OTTLA_TEST_CONTROLS", "1").env("OTTLA_ADMIN_FILE", self.directory.join("admin"));
+        command
+    }
+
+    fn ready_file(&self) -> PathBuf {
+        self.directory.with_extension("ready")
+    }
+}
+
+/// Where a process serves. What it does not serve is empty.
+#[derive(Debug)]
+pub(crate) struct Addresses {
+    pub bootstrap_servers: String,
+    pub admin_urls: Vec<String>,
+    pub schema_registry_url: String,
+}
+
+/// Dropping it stops the process.
+#[derive(Debug)]
+pub(crate) struct Process {
+    child: Child,
+    parent: JoinHandle<()>,
+}
+
+impl Process {
+    /// Runs a command of [`Home::command`], and returns when it serves.
+    pub fn serve(command: Command, home: &Home, output: &Output) -> Result<(Process, Addresses)> {
+        let program = Path::new(command.get_program()).display().to_string();
+        let mut process = Process::spawn(command, Arc::clone(output)).map_err(|error| {
+            Error(format!("{program} cannot be run (OTTLA_BIN names the binary, or else it is on the PATH): {error}"))
+        })?;
+        let ready = process.wait_for(&home.ready_file());
+        let bootstrap_servers = ready.map_err(|reason| Error(format!("{reason}:\n{}", lock(output))))?;
+        let read = |name: &str| fs::read_to_string(home.directory.join(name)).unwrap_or_default().trim().to_owned();
+        let admin_urls = read("admin").split_terminator(',').map(str::to_owned).collect();
+        Ok((process, Addresses { bootstrap_servers, admin_urls, schema_registry_url: read("schema-registry") }))
+    }
+
+    /// Ends the process as a crash does, and returns when its output is read.
+    pub fn kill(&mut self) {
+        // Both fail only for a process that has ended already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        self.wait_for_end_of_output();
+    }
+
+    fn spawn(mut command: Command, output: Output) -> io::Result<Process> {
+        let (reader, writer) = UnixStream::pair()?;
+        command.stdout(OwnedFd::from(writer.try_clone()?)).stderr(OwnedFd::from(writer));
+        let (sender, spawned) = mpsc::channel();
+        let parent = thread::Builder::new().name("ottla".to_owned()).spawn(move || {
+            let _ = sender.send(command.spawn());
+            // The command holds the writing end, and the output would never end.
+            drop(command);
+            for line in BufReader::new(reader).split(b'\n').map_while(io::Result::ok) {
+                let line = format!("{}\n", String::from_utf8_lossy(&line));
+                warn_of_unknown_key(&line);
+                lock(&output).push_str(&line);
+            }
+        })?;
+        Ok(Process { child: spawned.recv().map_err(io::Error::other)??, parent })
+    }
+
+    fn wait_for(&mut self, ready_file: &Path) -> Result<String, String> {
+        let deadline = Instant::now() + PATIENCE;
+        while Instant::now() < deadline {
+            if let Ok(address) = fs::read_to_string(ready_file) {
+                // A killed broker would leave the file behind, and the next start would seem ready at once.
+                let _ = fs::remove_file(ready_file);
+                return Ok(address.trim().to_owned());
+            }
+            if let Ok(Some(status)) = self.child.try_wait() {
+                self.wait_for_end_of_output();
+                let how = status.code().map_or_else(|| status.to_string(), |code| format!("exit code {code}"));
+                return Err(format!("ottla ended with {how}"));
+            }
+            thread::sleep(POLL);
+        }
+        Err(format!("ottla did not serve within {PATIENCE:?}"))
+    }
+
+    fn wait_for_end_of_output(&self) {
+        let deadline = Instant::now() + PATIENCE;
+        while !self.parent.is_finished() && Instant::now() < deadline {
+            thread::sleep(POLL);
+        }
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // The id of a process that was waited for may belong to another by now.
+        if let Ok(None) = self.child.try_wait() {
+            // The standard library sends only SIGKILL, after which the data would stay.
+            let _ = command("/bin/sh").args(["-c", r#"kill -TERM "$0""#, &self.child.id().to_string()]).status();
+            self.wait_for_end_of_output();
+        }
+        self.kill();
+    }
+}
+
+pub(crate) fn binary() -> OsString {
+    env::var_os("OTTLA_BIN").filter(|path| !path.is_empty()).unwrap_or_else(|| "ottla".into())
+}
+
+pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(program);
+    // KAFKA_* of the application under test would configure the broker.
+    command.env_clear().env("TMPDIR", env::temp_dir());
+    command.envs(["OTTLA_LOG", "PATH", "TZ"].into_iter().filter_map(|name| Some((name, env::var_os(name)?))));
+    // In a process group of its own it can still clean up when that of the test is killed.
+    command.process_group(0).stdin(Stdio::null());
+    command
+}
+
+/// Shows a line about a key that the broker does not know: the test would run with the default unnoticed.
+pub(crate) fn warn_of_unknown_key(line: &str) {
+    if line.contains("is no key of a broker") || line.contains("were supplied but are not used") {
+        // The test harness would hide `eprintln!` of a test that passes.
+        let _ = writeln!(io::stderr(), "ottla: {}", line.trim_end());
+    }
+}
