@@ -1,5 +1,6 @@
 //! The test controls and the page's data, with raw requests. Stock clients and clusters are in the suite `controls`.
 
+mod changes;
 mod clock;
 mod faults;
 mod guards;

@@ -5,6 +5,7 @@ use ottla_broker::node::as_version::{self, Release};
 
 const CONTROLS_VARIABLE: &str = "OTTLA_TEST_CONTROLS";
 const UI_VARIABLE: &str = "OTTLA_UI";
+const UI_WRITE_VARIABLE: &str = "OTTLA_UI_WRITE";
 const AS_VERSION_VARIABLE: &str = "OTTLA_AS_VERSION";
 
 #[derive(Clone, Debug, Default, Args)]
@@ -17,6 +18,10 @@ pub struct ForTests {
     #[arg(long)]
     ui: bool,
 
+    /// Like --ui, and the page can change topics, records, groups and schemas. Also $OTTLA_UI_WRITE.
+    #[arg(long)]
+    ui_write: bool,
+
     /// Offers clients only the APIs and versions of this release of Kafka, from 2.8 on. Also $OTTLA_AS_VERSION.
     #[arg(long, value_name = "RELEASE")]
     as_version: Option<String>,
@@ -27,6 +32,7 @@ pub struct ForTests {
 pub struct Chosen {
     pub test_controls: bool,
     pub ui: bool,
+    pub ui_write: bool,
     pub as_version: Option<&'static Release>,
 }
 
@@ -39,12 +45,13 @@ impl ForTests {
                 .map_err(|allowed| format!("--as-version ({AS_VERSION_VARIABLE}) is {text:?}: {allowed}"))
         });
         let (test_controls, ui) = (self.test_controls || is_on(CONTROLS_VARIABLE)?, self.ui || is_on(UI_VARIABLE)?);
-        Ok(Chosen { test_controls, ui, as_version: as_version? })
+        let ui_write = self.ui_write || is_on(UI_WRITE_VARIABLE)?;
+        Ok(Chosen { test_controls, ui: ui || ui_write, ui_write, as_version: as_version? })
     }
 
     /// For a process that this one starts. It has the variables too.
     pub fn arguments(&self) -> Vec<String> {
-        let flags = [(self.test_controls, "--test-controls"), (self.ui, "--ui")];
+        let flags = [(self.test_controls, "--test-controls"), (self.ui, "--ui"), (self.ui_write, "--ui-write")];
         let flags = flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag.to_owned());
         flags.chain(self.as_version.iter().map(|release| format!("--as-version={release}"))).collect()
     }

@@ -295,7 +295,10 @@ fn run(for_tests: &ForTests, mut options: Options) -> ExitCode {
     options.schema_registry = options.schema_registry.or_else(|| WithRegistry::default().address());
     options.schema_registry_file = options.schema_registry_file.or_else(|| path_in(schema_registry::FILE_VARIABLE));
     match for_tests.chosen() {
-        Ok(it) => (options.test_controls, options.ui, options.as_version) = (it.test_controls, it.ui, it.as_version),
+        Ok(it) => {
+            (options.test_controls, options.ui, options.as_version) = (it.test_controls, it.ui, it.as_version);
+            options.ui_write = it.ui_write;
+        }
         Err(reason) => {
             eprintln!("ottla: {reason}");
             return ExitCode::FAILURE;

@@ -108,6 +108,39 @@ impl Parsed {
         each!(self, schema => schema.decode(payload))
     }
 
+    /// Reverses [`Parsed::decode`]. `message` is Protobuf's, by default the first. Returns `None` for Avro's null.
+    pub fn encode_readable(&self, message: Option<&str>, json: &str) -> Result<Option<Vec<u8>>, Invalid> {
+        match self {
+            Parsed::Avro(schema) => schema.encode_readable(json),
+            Parsed::Protobuf(schema) => schema.encode(message, json).map(Some),
+            Parsed::Json(schema) => schema.encode(json).map(|text| Some(text.into_bytes())),
+        }
+    }
+
+    /// Returns JSON to start a record from.
+    pub fn example(&self, message: Option<&str>) -> String {
+        let example = match self {
+            Parsed::Avro(schema) => Ok(schema.example()),
+            Parsed::Protobuf(schema) => {
+                schema.encode(message, "{}").and_then(|empty| schema.decode_as(&empty, protobuf::Style::Java))
+            }
+            Parsed::Json(schema) => schema.encode("{}"),
+        };
+        example.unwrap_or_else(|_| "{}".to_owned())
+    }
+
+    /// Returns the outermost messages of a Protobuf schema.
+    pub fn messages(&self) -> Vec<String> {
+        let Parsed::Protobuf(schema) = self else { return Vec::new() };
+        schema.messages().map(str::to_owned).collect()
+    }
+
+    /// Returns the Protobuf message of a record, from the first bytes after its schema id.
+    pub fn message_of(&self, payload: &[u8]) -> Option<String> {
+        let Parsed::Protobuf(schema) = self else { return None };
+        schema.message_of(payload).map(str::to_owned)
+    }
+
     /// Returns the reasons why this schema cannot read data of `writer`.
     pub(crate) fn differences(&self, writer: &Parsed, is_lenient: bool, work: &mut Work) -> Result<Vec<Difference>> {
         let found = match (self, writer) {

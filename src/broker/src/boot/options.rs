@@ -29,6 +29,8 @@ pub struct Options {
     pub schema_registry_file: Option<PathBuf>,
     pub test_controls: bool,
     pub ui: bool,
+    /// With `ui`: the page may make changes, as it may with `test_controls`.
+    pub ui_write: bool,
     pub as_version: Option<&'static Release>,
     /// Keep data only until the process ends.
     pub ephemeral: bool,

@@ -244,6 +244,7 @@ impl Wiring<'_> {
             skipped: Arc::clone(&self.skipped),
             controls: self.options.test_controls.then(Default::default),
             request_log: self.options.ui.then(Default::default),
+            ui_writes: self.options.ui && (self.options.ui_write || self.options.test_controls),
             as_version: self.options.as_version,
             budget: Budget::new(budget_bytes),
             peer_budget: Budget::new(budget_bytes / PEER_BUDGET_DIVISOR),

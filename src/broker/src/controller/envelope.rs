@@ -27,7 +27,7 @@ pub struct Body {
     pub bytes: Bytes,
 }
 
-pub(super) fn wrap(sender: &Sender, body: &Body) -> Result<EnvelopeRequest, WireError> {
+pub(crate) fn wrap(sender: &Sender, body: &Body) -> Result<EnvelopeRequest, WireError> {
     let mut frame = BytesMut::with_capacity(64 + body.bytes.len());
     frame.put_i16(body.api_key);
     frame.put_i16(body.version);
@@ -54,7 +54,7 @@ pub(super) fn wrap(sender: &Sender, body: &Body) -> Result<EnvelopeRequest, Wire
 }
 
 /// The body of the response to `asked`, from what came back in the Envelope.
-pub(super) fn unwrap(asked: &Body, response: &Bytes) -> Result<Bytes, WireError> {
+pub(crate) fn unwrap(asked: &Body, response: &Bytes) -> Result<Bytes, WireError> {
     let header = &mut Reader::new(response);
     header.get_i32()?;
     if Api::of(asked.api_key).is_some_and(|api| api.response_header_version(asked.version) >= 1) {

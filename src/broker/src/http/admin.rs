@@ -3,7 +3,8 @@
 //! Connections run on the control runtime, so no disk holds up a probe. Controls and the UI's queries run on the data
 //! runtime, and finish even if their connection is gone.
 //!
-//! Invariant: connections, their bytes and their time are bounded. Without `--test-controls` nothing can be changed.
+//! Invariant: connections, their bytes and their time are bounded. Without `--test-controls` or `--ui-write`
+//! nothing can be changed.
 
 use super::guard::{Hosts, Refused};
 use super::login::{self, Endpoint};
@@ -63,6 +64,14 @@ pub fn open(
     }
     if ui.is_some() {
         tracing::info!(target: LOGGER, "The page is at {url}/, for {}", who(Endpoint::Page));
+    }
+    if node.ui_writes {
+        let limit = match node.security.authorization {
+            Some(_) => "as far as their ACLs allow",
+            None => "and no authorizer limits them",
+        };
+        let who = who(Endpoint::Page);
+        tracing::info!(target: LOGGER, "The page can change and delete topics, records, groups and schemas, for {who}, {limit}");
     }
     let metrics = Arc::new(metrics::Exporter::new(node, data.clone(), commit));
     let logins = login::Logins::default();

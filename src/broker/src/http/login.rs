@@ -51,6 +51,10 @@ impl User {
         self.authorization.as_ref().map(|_| self.caller.principal.name())
     }
 
+    pub(super) fn caller(&self) -> &Caller {
+        &self.caller
+    }
+
     /// Checks a permission without logging a denial, for filtering lists.
     pub fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.is_allowed(operation, resource, Audit::Quiet)

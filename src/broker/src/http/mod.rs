@@ -10,6 +10,7 @@
 //! | [`schema_registry`] | the registry's REST API, on a port of its own |
 //! | [`guard`], [`login`] | protection against other web sites; authentication and authorization |
 //! | `binding`, `message`, `fields` | sockets; responses and request bodies; the fields of a JSON body |
+//! | `new_record`, `serializer` | a record in a JSON body, and its encoding by a schema |
 //! | `damage` | replicas that have lost offsets, for probes, metrics and the UI |
 //!
 //! Invariant: every request passes the guard before it reaches a route.
@@ -23,8 +24,10 @@ pub mod guard;
 pub mod login;
 mod message;
 mod metrics;
+mod new_record;
 mod probes;
 pub mod schema_registry;
+mod serializer;
 mod ui;
 
 use fields::Fields;

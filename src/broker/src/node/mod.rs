@@ -53,6 +53,8 @@ pub struct Node {
     pub controls: Option<controls::Controls>,
     /// Present with `--ui`.
     pub request_log: Option<RequestLog>,
+    /// The web UI may make changes: with `--ui-write`, or with `--ui` and `--test-controls`.
+    pub(crate) ui_writes: bool,
     pub as_version: Option<&'static as_version::Release>,
     /// Bytes that requests may hold.
     pub budget: Arc<Budget>,

@@ -113,6 +113,9 @@ impl HttpPorts {
         if self.chosen.ui {
             say(&format!("the page is at {all}"));
         }
+        if self.chosen.ui_write {
+            say("the page can change and delete data, with its user's permissions");
+        }
         if !self.registry.ports.is_empty() {
             say(&format!("schema.registry.url={}", self.registry.urls(",")));
         }

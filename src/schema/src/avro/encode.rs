@@ -26,11 +26,11 @@ pub fn record(types: &Types, root: Id, text: &str) -> Result<Option<Vec<u8>>, In
     }
 }
 
-struct Encoder<'a> {
-    types: &'a Types,
+pub struct Encoder<'a> {
+    pub types: &'a Types,
     /// The fields that are being written, the outermost first.
-    path: Vec<&'a str>,
-    out: Vec<u8>,
+    pub path: Vec<&'a str>,
+    pub out: Vec<u8>,
 }
 
 impl<'a> Encoder<'a> {
@@ -89,7 +89,7 @@ impl<'a> Encoder<'a> {
         Ok((&types[branches[index]], inner))
     }
 
-    fn scalar(&mut self, this: &Type, json: &Json) -> Result<(), String> {
+    pub fn scalar(&mut self, this: &Type, json: &Json) -> Result<(), String> {
         let unfit = || format!("{} is no value of the type {}", excerpt(json), this.full_name());
         match &this.kind {
             Kind::Primitive(Primitive::Null) if *json == Json::Null => {}
@@ -113,18 +113,18 @@ impl<'a> Encoder<'a> {
     }
 
     /// An empty array or map has only the count that ends it.
-    fn block(&mut self, count: usize) {
+    pub fn block(&mut self, count: usize) {
         if count > 0 {
             self.long(count as i64);
         }
     }
 
-    fn sized(&mut self, bytes: &[u8]) {
+    pub fn sized(&mut self, bytes: &[u8]) {
         self.long(bytes.len() as i64);
         self.out.extend(bytes);
     }
 
-    fn long(&mut self, value: i64) {
+    pub fn long(&mut self, value: i64) {
         encode_varint(((value << 1) ^ (value >> 63)) as u64, &mut self.out);
     }
 }
@@ -139,7 +139,7 @@ fn real<T: std::str::FromStr>(json: &Json) -> Option<T> {
     json.as_number().or_else(not_finite)?.parse().ok()
 }
 
-fn bytes(json: &Json) -> Result<Vec<u8>, String> {
+pub fn bytes(json: &Json) -> Result<Vec<u8>, String> {
     let bytes = json.as_str().and_then(|text| text.chars().map(|letter| u8::try_from(letter).ok()).collect());
     let allowed = "which are a string with one character from \\u0000 to \\u00ff for each";
     bytes.ok_or_else(|| format!("{} is no value of bytes, {allowed}", excerpt(json)))

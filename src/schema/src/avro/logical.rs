@@ -1,10 +1,11 @@
 //! Logical types: which ones are valid, and their values as text. An invalid one is ignored, as Avro prescribes.
 
-use chrono::{DateTime, NaiveTime, SecondsFormat};
+use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, SecondsFormat, Timelike};
 
 use super::types::{Kind, Primitive};
 use crate::json_text::{Json, Members};
 
+const FIXED_DECIMAL_BYTES_MAX: usize = 1024;
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
 /// Java ignores the logical type of a schema that names a class for its values.
 const CLASS_PROPERTIES: [&str; 4] = ["avro.java.string", "java-class", "java-key-class", "java-element-class"];
@@ -66,6 +67,63 @@ impl LogicalType {
                 Some(instant(per_second)?.to_rfc3339_opts(SecondsFormat::AutoSi, true))
             }
             LogicalType::LocalTimestamp { per_second } => Some(format!("{:?}", instant(per_second)?.naive_utc())),
+            _ => None,
+        }
+    }
+
+    /// Reverses [`LogicalType::number_text`]. Returns `None` for a time with more digits than the type has.
+    pub fn number_of(self, text: &str) -> Option<i64> {
+        let units = |seconds: i64, nanos: u32, per_second: i64| {
+            let (nanos, unit) = (i64::from(nanos), NANOS_PER_SECOND / per_second);
+            let all = i128::from(seconds) * i128::from(per_second) + i128::from(nanos / unit);
+            i64::try_from(all).ok().filter(|_| nanos % unit == 0 && nanos < NANOS_PER_SECOND)
+        };
+        match self {
+            LogicalType::Date => {
+                Some(text.parse::<NaiveDate>().ok()?.and_time(NaiveTime::MIN).and_utc().timestamp() / 86_400)
+            }
+            LogicalType::Time { per_second } => {
+                let time = text.parse::<NaiveTime>().ok()?;
+                units(time.num_seconds_from_midnight().into(), time.nanosecond(), per_second)
+            }
+            LogicalType::Timestamp { per_second } => {
+                let instant = text.parse::<DateTime<FixedOffset>>().ok()?;
+                units(instant.timestamp(), instant.timestamp_subsec_nanos(), per_second)
+            }
+            LogicalType::LocalTimestamp { per_second } => {
+                let instant = text.parse::<NaiveDateTime>().ok()?.and_utc();
+                units(instant.timestamp(), instant.timestamp_subsec_nanos(), per_second)
+            }
+            _ => None,
+        }
+    }
+
+    /// Reverses [`LogicalType::bytes_text`]. `size` is that of a fixed, and `properties` has a decimal's precision.
+    pub fn bytes_of(self, text: &str, size: Option<usize>, properties: &Members) -> Option<Vec<u8>> {
+        match self {
+            LogicalType::Uuid => {
+                let bytes = u128::from_str_radix(&text.replace('-', ""), 16).ok()?.to_be_bytes();
+                self.bytes_text(&bytes)?.eq_ignore_ascii_case(text).then(|| bytes.to_vec())
+            }
+            LogicalType::Decimal { scale: scale @ ..=100 } => {
+                let (whole, places) = text.split_once('.').unwrap_or((text, ""));
+                let places = places.trim_end_matches('0');
+                if places.len() > scale || !whole.ends_with(|digit: char| digit.is_ascii_digit()) {
+                    return None;
+                }
+                let unscaled: i128 = format!("{whole}{places:0<scale$}").parse().ok()?;
+                let digits = unscaled.unsigned_abs().checked_ilog10().map_or(1, |log| log + 1);
+                let sign_bits = if unscaled < 0 { unscaled.leading_ones() } else { unscaled.leading_zeros() };
+                let needed = (129 - sign_bits as usize).div_ceil(8);
+                let size = size.unwrap_or(needed);
+                let precision = properties.get("precision")?.as_int()?;
+                if i64::from(digits) > precision.into() || !(needed..=FIXED_DECIMAL_BYTES_MAX).contains(&size) {
+                    return None;
+                }
+                let mut bytes = vec![if unscaled < 0 { 0xff } else { 0 }; size - needed];
+                bytes.extend(&unscaled.to_be_bytes()[16 - needed..]);
+                Some(bytes)
+            }
             _ => None,
         }
     }

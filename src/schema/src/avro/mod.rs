@@ -7,9 +7,11 @@ mod compare;
 mod decode;
 mod defaults;
 mod encode;
+mod example;
 mod logical;
 mod parse;
 mod print;
+mod readable;
 #[cfg(test)]
 mod tests;
 mod types;
@@ -99,6 +101,16 @@ impl Schema {
     /// Converts Avro's JSON encoding to the bytes after the schema id. Returns `None` for a null, which has no bytes.
     pub fn encode(&self, json: &str) -> Result<Option<Vec<u8>>, Invalid> {
         encode::record(&self.types, self.root, json)
+    }
+
+    /// Like [`Schema::encode`], for the JSON that [`Language::decode`] prints. Fields with a default may be left out.
+    pub fn encode_readable(&self, json: &str) -> Result<Option<Vec<u8>>, Invalid> {
+        readable::record(&self.types, self.root, json)
+    }
+
+    /// Returns a record to start from, for [`Schema::encode_readable`].
+    pub fn example(&self) -> String {
+        example::record(&self.types, self.root)
     }
 
     /// Decodes a record to Avro's JSON encoding, as Confluent's console consumer prints it.

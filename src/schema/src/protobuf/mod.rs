@@ -157,6 +157,17 @@ impl Schema {
         decode::record(&self.pool, payload, style)
     }
 
+    /// Returns the full names of the outermost messages.
+    pub fn messages(&self) -> impl Iterator<Item = &str> {
+        let all = self.pool.file.messages.iter().map(|position| &self.pool.messages[*position]);
+        all.filter(|message| !message.is_group).map(|message| message.name.as_str())
+    }
+
+    /// Returns the full name of the message that the indexes at the beginning of `payload` name.
+    pub fn message_of(&self, mut payload: &[u8]) -> Option<&str> {
+        indexes::messages(&self.pool, &mut payload).ok()?.first().map(|message| message.name.as_str())
+    }
+
     /// Returns the full name of the message that [`Schema::encode`] writes.
     pub fn message_name(&self, message: Option<&str>) -> Result<&str, Invalid> {
         encode::find(&self.pool, message).map(|(_, message)| message.name.as_str())

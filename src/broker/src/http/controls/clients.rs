@@ -1,20 +1,15 @@
 //! Controls that do what another client could: cause a rebalance, fence a producer, write a record.
 
 use super::nodes::{Nodes, Step};
-use super::support::{TIMEOUT, no_partition, refused, retry};
+use super::support::{refused, retry};
+use crate::http::new_record::{self, NewRecord};
 use crate::http::{Answer, Fields, Refusal, User};
 use crate::node::Node;
-use crate::server::admin_client::{ask, checked};
+use crate::server::admin_client::ask;
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_base::ids::is_internal_topic;
-use ottla_client::producer::partitioner::partition_of_key;
-use ottla_client::text;
 use ottla_coordinator::group::{GroupRequest, GroupResponse};
 use ottla_coordinator::transaction::api::Operation;
 use ottla_metadata::acl::{self, Resource};
-use ottla_protocol::messages::ProduceRequest;
-use ottla_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use ottla_record::batch::{BatchBuilder, Record};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -67,46 +62,13 @@ pub async fn fence_locally(node: &Node, id: &str) -> Answer<()> {
 }
 
 pub async fn produce(node: &Arc<Node>, user: &User, body: Value) -> Answer {
-    let fields = Fields::parse(body, &["topic", "partition", "key", "value", "headers"])?;
+    let fields = Fields::parse(body, &new_record::FIELDS)?;
     let name = fields.required_name("topic")?;
-    let key = fields.text("key")?.map(str::as_bytes);
-    let value = fields.text("value")?.map(str::as_bytes);
-    let headers = &fields.read("headers", parse_headers, "[[name, value], …] of strings")?.unwrap_or_default();
     user.authorize(acl::Operation::Write, Resource::Topic(name))?;
-    if is_internal_topic(name) {
-        return Err(Refusal::bad(format!("{name} is an internal topic, and only its coordinator writes to it")));
-    }
-    let image = node.metadata.image_full();
-    let topic = image.topic(name).ok_or_else(|| Refusal::missing(format!("there is no topic {name:?}")))?;
-    let count = topic.partition_count().max(1);
-    let index = match (fields.index("partition")?, key) {
-        (Some(index), _) => index,
-        (None, Some(key)) => partition_of_key(key, count) as i32,
-        (None, None) => node.rng.lock().below(count as u64) as i32,
-    };
-    let leader = topic.partition(index).ok_or_else(|| no_partition(name, index, count))?.leader;
-    let batch =
-        BatchBuilder::new(0).append(Record { timestamp: node.data_time().wall_ms, key, value, headers }).build();
-    let partition = PartitionProduceData::default().with_index(index).with_records(batch.ok());
-    let topic = TopicProduceData::default().with_name(text(name).into()).with_partition_data(vec![partition]);
-    let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(TIMEOUT.as_millis() as i32 / 4);
-    let not_written = |error: ApiError| refused("the record is not acknowledged", &error);
-    let response = ask(node, leader, &request.with_topic_data(vec![topic]), 9).await;
-    let response = response.map_err(|error| not_written(ApiError::bare(error)))?;
-    let answer = response.responses.iter().flat_map(|topic| &topic.partition_responses).next();
-    let answer = answer.ok_or_else(|| not_written(ApiError::bare(KafkaError::UnknownServerError)))?;
-    let record_error = answer.record_errors.iter().find_map(|it| it.batch_index_error_message.as_ref());
-    let message = record_error.or(answer.error_message.as_ref()).map(ToString::to_string);
-    checked(answer.error_code).map_err(|error| not_written(ApiError { error, message }))?;
-    tracing::info!("A record is written to {name}-{index} at offset {}", answer.base_offset);
-    Ok(json!({ "partition": index, "offset": answer.base_offset }))
-}
-
-fn parse_headers(all: &Value) -> Option<Vec<(&str, Option<&[u8]>)>> {
-    let headers = all.as_array()?.iter().map(|header| match header.as_array()?.as_slice() {
-        [Value::String(name), Value::String(value)] => Some((name.as_str(), Some(value.as_bytes()))),
-        [Value::String(name), Value::Null] => Some((name.as_str(), None)),
-        _ => None,
-    });
-    headers.collect()
+    let NewRecord { partition, leader, request } = NewRecord::of(node, &fields).await?;
+    let response = ask(node, leader, &request, new_record::PRODUCE_VERSION).await.map_err(ApiError::bare);
+    let offset = response.and_then(|response| new_record::offset_in(&response));
+    let offset = offset.map_err(|error| refused("the record is not acknowledged", &error))?;
+    tracing::info!("A record is written to {name}-{partition} at offset {offset}");
+    Ok(json!({ "partition": partition, "offset": offset }))
 }

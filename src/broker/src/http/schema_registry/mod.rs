@@ -8,11 +8,11 @@ mod port;
 
 use self::port::{Peer, Service, refused};
 use super::login::{Logins, User};
-use crate::http::{self, Bound};
+use crate::http::{self, Answer, Bound, Refusal};
 use crate::node::Node;
 use crate::security::listeners::Guard;
 use crate::server::schema_registry::calls;
-use hyper::HeaderMap;
+use hyper::{HeaderMap, StatusCode};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_registry::call::{Call, Reply};
 use ottla_registry::errors::{Code, Error};
@@ -79,10 +79,7 @@ impl Service for NodeService {
     }
 
     async fn answer(&self, user: User, call: Call) -> Reply {
-        match self.authorize(&user, &call).await {
-            Ok(()) => calls::answer(&self.node, &call, None).await,
-            Err(refusal) => refusal,
-        }
+        answer_user(&self.node, &user, &call).await
     }
 }
 
@@ -91,39 +88,57 @@ impl NodeService {
         let guard = guard_of(&self.node).map(|(_, guard)| guard);
         guard.ok_or_else(|| Code::Unavailable.says("A listener of this node takes nobody"))
     }
+}
 
-    async fn authorize(&self, user: &User, call: &Call) -> Result<(), Reply> {
-        let request = Request::of(call)?;
-        if let Some((operation, resource)) = request.permission() {
-            user.authorize(operation, resource).map_err(refused)?;
-        }
-        // The number of contexts is limited, and only those who may delete one may use it up.
-        if let Some(context) = request.context_to_create()
-            && !user.may(Operation::AlterConfigs, Resource::Cluster)
-            && !self.is_open_to_writers(context).await?
-        {
-            user.authorize(Operation::AlterConfigs, Resource::Cluster).map_err(|refusal| {
-                Code::Forbidden.says(format!("The context {context} does not exist, and {}", refusal.text))
-            })?;
-        }
-        Ok(())
+/// Answers a call if the user has the permission for it.
+pub(super) async fn answer_user(node: &Arc<Node>, user: &User, call: &Call) -> Reply {
+    match authorize(node, user, call).await {
+        Ok(()) => calls::answer(node, call, None).await,
+        Err(refusal) => refusal,
     }
+}
 
-    /// Whether the context exists, or an operator has configured it.
-    async fn is_open_to_writers(&self, context: &str) -> Result<bool, Reply> {
-        let name = utf8_percent_encode(context, NON_ALPHANUMERIC).to_string();
-        let listed = calls::answer(&self.node, &Call::get(format!("/contexts?contextPrefix={name}")), None).await;
-        if listed.status != 200 {
-            return Err(listed);
-        }
-        if listed.json().as_array().is_some_and(|all| all.iter().any(|it| it == context)) {
-            return Ok(true);
-        }
-        let config = calls::answer(&self.node, &Call::get(format!("/config/:{name}:")), None).await;
-        match config.status {
-            200 => Ok(true),
-            404 => Ok(false),
-            _ => Err(config),
-        }
+/// Turns a reply into an answer of the admin listener.
+pub(super) fn checked(reply: &Reply) -> Answer {
+    let answer = reply.json();
+    if reply.status == 200 {
+        return Ok(answer);
+    }
+    let status = StatusCode::from_u16(reply.status).unwrap_or(StatusCode::SERVICE_UNAVAILABLE);
+    Err(Refusal::new(status, answer["message"].as_str().unwrap_or_default()))
+}
+
+async fn authorize(node: &Arc<Node>, user: &User, call: &Call) -> Result<(), Reply> {
+    let request = Request::of(call)?;
+    if let Some((operation, resource)) = request.permission() {
+        user.authorize(operation, resource).map_err(refused)?;
+    }
+    // The number of contexts is limited, and only those who may delete one may use it up.
+    if let Some(context) = request.context_to_create()
+        && !user.may(Operation::AlterConfigs, Resource::Cluster)
+        && !is_open_to_writers(node, context).await?
+    {
+        user.authorize(Operation::AlterConfigs, Resource::Cluster).map_err(|refusal| {
+            Code::Forbidden.says(format!("The context {context} does not exist, and {}", refusal.text))
+        })?;
+    }
+    Ok(())
+}
+
+/// Whether the context exists, or an operator has configured it.
+async fn is_open_to_writers(node: &Arc<Node>, context: &str) -> Result<bool, Reply> {
+    let name = utf8_percent_encode(context, NON_ALPHANUMERIC).to_string();
+    let listed = calls::answer(node, &Call::get(format!("/contexts?contextPrefix={name}")), None).await;
+    if listed.status != 200 {
+        return Err(listed);
+    }
+    if listed.json().as_array().is_some_and(|all| all.iter().any(|it| it == context)) {
+        return Ok(true);
+    }
+    let config = calls::answer(node, &Call::get(format!("/config/:{name}:")), None).await;
+    match config.status {
+        200 => Ok(true),
+        404 => Ok(false),
+        _ => Err(config),
     }
 }

@@ -22,6 +22,7 @@ pub fn describe_node(node: &Node, user: &User) -> Value {
         "kafka_version": node.as_version.map_or(KAFKA_VERSION, |release| release.name),
         "user": user.name(),
         "controls": node.controls.is_some() && user.may(Operation::Alter, Resource::Cluster),
+        "writes": node.ui_writes,
         "schemas": node.schemas.is_in_use(),
         "now_ms": now.wall_ms,
         "ahead_ms": now.ahead_ms,

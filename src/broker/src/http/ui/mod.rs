@@ -4,8 +4,9 @@
 //! Invariants
 //! - An answer holds only what Kafka's protocol would tell the same user. The admin client has every permission, so
 //!   each query authorizes and filters by itself.
-//! - No query changes anything.
+//! - No query changes anything, except those of [`changes`].
 
+mod changes;
 mod cluster;
 mod files;
 mod groups;
@@ -45,6 +46,9 @@ impl Ui {
 
     pub async fn answer(&self, user: &User, query: &str, body: Value) -> Answer {
         let node = &self.node;
+        if let Some(route) = query.strip_prefix("write/") {
+            return Box::pin(changes::answer(node, user, route, body)).await;
+        }
         match query {
             "node" => Ok(cluster::describe_node(node, user)),
             "brokers" => Ok(cluster::brokers(node, user)),

@@ -10,6 +10,7 @@
 use super::{RequestContext, typed_api};
 use crate::limits::budget::Reservation;
 use crate::security::authorization::Caller;
+use crate::server::context::Api;
 use crate::server::dispatch::{self, Found, memory_to_handle};
 use crate::server::reply::Reply;
 use crate::time;
@@ -36,7 +37,7 @@ async fn handle(context: RequestContext, request: EnvelopeRequest) -> EnvelopeRe
         if context.own.is_some() && !context.node().controller.is_own_active() {
             return Err(KafkaError::NotController);
         }
-        answer(&context, caller(&request)?, request.request_data.clone()).await
+        answer(&context, caller(&request)?, request.request_data.clone(), Api::is_forwardable).await
     };
     match answered.await {
         Ok(answer) => response.response_data = Some(answer),
@@ -50,7 +51,7 @@ async fn handle(context: RequestContext, request: EnvelopeRequest) -> EnvelopeRe
 }
 
 /// The principal is `DefaultPrincipalData` behind its version.
-fn caller(request: &EnvelopeRequest) -> Result<Caller, KafkaError> {
+pub(super) fn caller(request: &EnvelopeRequest) -> Result<Caller, KafkaError> {
     let read = |bytes: &Bytes| {
         let fields = &mut Reader::new(bytes);
         fields.get_i16().ok().filter(|version| *version == 0)?;
@@ -67,10 +68,11 @@ fn caller(request: &EnvelopeRequest) -> Result<Caller, KafkaError> {
     })
 }
 
-async fn answer(context: &RequestContext, caller: Caller, frame: Bytes) -> Result<Bytes, KafkaError> {
+/// Runs the request in `frame` for `caller`, if `is_served` accepts its API.
+pub(super) async fn answer(context: &RequestContext, caller: Caller, frame: Bytes, is_served: fn(&Api) -> bool) -> Result<Bytes, KafkaError> {
     let (header, body_at) = parse_header(&frame).map_err(|_| KafkaError::InvalidRequest)?;
     let api = match dispatch::find(context.connection.apis, &header, &context.connection) {
-        Found::Api(api) if api.is_forwardable() => api,
+        Found::Api(api) if is_served(api) => api,
         _ => return Err(KafkaError::InvalidRequest),
     };
     let body = ottla_protocol::repair::audit(header.api_key, header.api_version, frame.slice(body_at..))

@@ -4,8 +4,9 @@
 //! - The caller needs CLUSTER_ACTION, or READ and WRITE on `_schemas`, with which any client could do the same. A node
 //!   that passes a call on has authorized its user.
 //! - A broker's call goes no further. That of `ottla schema-registry` goes on to the leader.
+//! - A body that begins with the tag of `delegated` is no such call, and is handled there.
 
-use super::permissions;
+use super::{delegated, permissions};
 use crate::server::context::{Api, Forwarding, RequestContext};
 use crate::server::reply::{HandlerFuture, Reply};
 use crate::server::schema_registry::calls;
@@ -29,6 +30,9 @@ pub static API: Api = Api {
 };
 
 fn handle(context: RequestContext, body: Bytes) -> HandlerFuture {
+    if body.first() == Some(&delegated::TAG) {
+        return Box::pin(delegated::handle(context, body.slice(1..)));
+    }
     Box::pin(async move {
         let Some((sender, call)) = Call::decode(&body) else {
             return Reply::Close("it is no call of the schema registry");

@@ -1,0 +1,124 @@
+//! One record in a JSON body, for `/control/produce` and the web UI: its bytes, its partition, and its Produce.
+//!
+//! Invariant: JSON for a field with a schema is encoded by it or refused, unless the body asks for another format.
+
+use super::fields::{invalid, unknown};
+use super::{Answer, Fields, Refusal, serializer};
+use crate::node::Node;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::ids::is_internal_topic;
+use ottla_client::producer::partitioner::partition_of_key;
+use ottla_client::text;
+use ottla_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use ottla_protocol::messages::{ProduceRequest, ProduceResponse};
+use ottla_record::batch::{BatchBuilder, Record};
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+pub const FIELDS: [&str; 9] =
+    ["topic", "partition", "key", "value", "headers", "key_format", "value_format", "key_schema", "value_schema"];
+pub const PRODUCE_VERSION: i16 = 9;
+
+const FORMATS: [&str; 3] = ["text", "base64", "schema"];
+const ACK_TIMEOUT_MS: i32 = 2500;
+
+#[derive(Debug)]
+pub struct NewRecord {
+    pub partition: i32,
+    pub leader: i32,
+    pub request: ProduceRequest,
+}
+
+impl NewRecord {
+    /// The caller has checked that its user may know of the topic.
+    pub async fn of(node: &Arc<Node>, fields: &Fields) -> Answer<NewRecord> {
+        let name = fields.required_name("topic")?;
+        let allowed = "[[name, value], …], where a value is a string, null or {\"base64\": string}";
+        let mut headers = fields.read("headers", parse_headers, allowed)?.unwrap_or_default();
+        if is_internal_topic(name) {
+            return Err(Refusal::bad(format!("{name} is an internal topic, and only its coordinator writes to it")));
+        }
+        let topic = node.metadata.image().topic(name).cloned();
+        let topic = topic.ok_or_else(|| Refusal::missing(format!("there is no topic {name:?}")))?;
+        let key = serialize(node, name, "key", fields, &mut headers).await?;
+        let value = serialize(node, name, "value", fields, &mut headers).await?;
+        let count = topic.partition_count().max(1);
+        let partition = match (fields.index("partition")?, &key) {
+            (Some(index), _) => index,
+            (None, Some(key)) => partition_of_key(key, count) as i32,
+            (None, None) => node.rng.lock().below(count as u64) as i32,
+        };
+        let absent = || Refusal::missing(format!("{name} has no partition {partition}; it has 0 to {}", count - 1));
+        let leader = topic.partition(partition).ok_or_else(absent)?.leader;
+        let headers = &Vec::from_iter(headers.iter().map(|(name, value)| (*name, value.as_deref())));
+        let timestamp = node.data_time().wall_ms;
+        let record = Record { timestamp, key: key.as_deref(), value: value.as_deref(), headers };
+        let batch = BatchBuilder::new(0).append(record).build();
+        let data = PartitionProduceData::default().with_index(partition).with_records(batch.ok());
+        let topic = TopicProduceData::default().with_name(text(name).into()).with_partition_data(vec![data]);
+        let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(ACK_TIMEOUT_MS);
+        Ok(NewRecord { partition, leader, request: request.with_topic_data(vec![topic]) })
+    }
+}
+
+/// Returns the offset of the record.
+pub fn offset_in(response: &ProduceResponse) -> Result<i64, ApiError> {
+    let answer = response.responses.iter().flat_map(|topic| &topic.partition_responses).next();
+    let answer = answer.ok_or(ApiError::bare(KafkaError::UnknownServerError))?;
+    let record_error = answer.record_errors.iter().find_map(|it| it.batch_index_error_message.as_ref());
+    let message = record_error.or(answer.error_message.as_ref()).map(ToString::to_string);
+    match KafkaError::from_code(answer.error_code).unwrap_or(KafkaError::UnknownServerError) {
+        KafkaError::None => Ok(answer.base_offset),
+        error => Err(ApiError { error, message }),
+    }
+}
+
+type Headers<'a> = Vec<(&'a str, Option<Vec<u8>>)>;
+
+/// Returns the bytes of `field`, which is `key` or `value`.
+async fn serialize(
+    node: &Arc<Node>,
+    topic: &str,
+    field: &str,
+    fields: &Fields,
+    headers: &mut Headers<'_>,
+) -> Answer<Option<Vec<u8>>> {
+    let Some(given) = fields.text(field)? else { return Ok(None) };
+    let choice = fields.get(&format!("{field}_schema"));
+    let format = fields.name(&format!("{field}_format"))?.or(choice.map(|_| "schema"));
+    let as_text = || Ok(Some(given.as_bytes().to_vec()));
+    match format {
+        Some("text") => return as_text(),
+        Some("base64") => return STANDARD.decode(given).map(Some).map_err(|_| invalid(field, &given.into(), "base64")),
+        // Text that is no JSON is not mistaken for a decoded record. Tests write it to see how a consumer fails.
+        None if serde_json::from_str::<IgnoredAny>(given).is_err() => return as_text(),
+        Some("schema") | None => {}
+        Some(other) => return Err(unknown("format", other, &FORMATS)),
+    }
+    let choice = Fields::parse(choice.cloned().unwrap_or_else(|| json!({})), &serializer::CHOICE)?;
+    let schema = match serializer::find(node, topic, field, &choice).await? {
+        Some(schema) => schema,
+        None if format.is_none() => return as_text(),
+        None => return Err(Refusal::missing(format!("there is no subject {topic}-{field}"))),
+    };
+    // A deserializer would prefer a schema's id in a header, and take the one in the bytes for data.
+    let id_header = format!("__{field}_schema_id");
+    headers.retain(|(name, _)| *name != id_header);
+    schema.encode(choice.name("message")?, given).await.map_err(|refusal| {
+        let hint = if format.is_none() { format!("; \"{field}_format\": \"text\" writes it as it is") } else { String::new() };
+        Refusal::new(refusal.status, format!("the {field} does not fit schema {}: {}{hint}", schema.id, refusal.text))
+    })
+}
+
+fn parse_headers(all: &Value) -> Option<Headers<'_>> {
+    let headers = all.as_array()?.iter().map(|header| match header.as_array()?.as_slice() {
+        [Value::String(name), Value::String(value)] => Some((name.as_str(), Some(value.as_bytes().to_vec()))),
+        [Value::String(name), Value::Null] => Some((name.as_str(), None)),
+        [Value::String(name), binary] => Some((name.as_str(), Some(STANDARD.decode(binary["base64"].as_str()?).ok()?))),
+        _ => None,
+    });
+    headers.collect()
+}

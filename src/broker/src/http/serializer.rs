@@ -1,0 +1,76 @@
+//! Finds the schema for a key or a value, and encodes JSON by it, in Confluent's wire format.
+
+use super::{Answer, Fields, Refusal};
+use crate::node::Node;
+use crate::server::schema_registry::calls;
+use ottla_registry::call::Call;
+use ottla_registry::parsed::Parsed;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value;
+use std::sync::Arc;
+
+/// The fields that choose a schema. Without `id` and `subject` it is the latest of `TOPIC-key` or `TOPIC-value`.
+pub const CHOICE: [&str; 3] = ["id", "subject", "message"];
+
+#[derive(Debug)]
+pub struct Schema {
+    pub id: i32,
+    /// The subject and its version, unless the schema was chosen by its id.
+    pub version: Option<(String, i64)>,
+    /// The registry's answer, with the schemas that it refers to.
+    pub answer: Value,
+}
+
+/// `field` is `key` or `value`. Returns `None` if `choice` names nothing, and the topic has no subject for the field.
+pub async fn find(node: &Arc<Node>, topic: &str, field: &str, choice: &Fields) -> Answer<Option<Schema>> {
+    let own = format!("{topic}-{field}");
+    let named = choice.name("subject")?;
+    let (id, subject, version) = match choice.index("id")? {
+        // As when a record is decoded, the topic's subject decides among contexts.
+        Some(id) => (id, named.map_or_else(|| format!(":*:{own}"), str::to_owned), None),
+        None => {
+            let subject = named.unwrap_or(&own);
+            let latest = match get(node, format!("/subjects/{}/versions/latest", escaped(subject))).await {
+                Err(refusal) if named.is_none() && refusal.status == 404 => return Ok(None),
+                other => other?,
+            };
+            let subject = latest["subject"].as_str().unwrap_or(subject).to_owned();
+            let id = latest["id"].as_i64().and_then(|id| i32::try_from(id).ok()).unwrap_or(-1);
+            (id, subject, latest["version"].as_i64())
+        }
+    };
+    let answer = get(node, format!("/schemas/ids/{id}?withReferenced=true&subject={}", escaped(&subject))).await?;
+    Ok(Some(Schema { id, version: version.map(|version| (subject, version)), answer }))
+}
+
+pub fn escaped(name: &str) -> String {
+    utf8_percent_encode(name, NON_ALPHANUMERIC).to_string()
+}
+
+async fn get(node: &Arc<Node>, target: String) -> Answer {
+    if !node.schemas.is_in_use() {
+        return Err(Refusal::missing("there is no schema registry"));
+    }
+    let reply = calls::answer(node, &Call::get(target), None).await;
+    super::schema_registry::checked(&reply)
+}
+
+impl Schema {
+    /// Runs `work` on the parsed schema, off the data runtime. Its error is a sentence.
+    pub async fn with<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Parsed) -> Result<T, String> + Send + 'static,
+    ) -> Answer<T> {
+        let answer = self.answer.clone();
+        let working = tokio::task::spawn_blocking(move || work(&Parsed::of_answer(&answer).map_err(|why| why.0)?));
+        working.await.map_err(|_| Refusal::stopping())?.map_err(Refusal::bad)
+    }
+
+    /// Returns `None` for Avro's null. `message` is Protobuf's, by default the first.
+    pub async fn encode(&self, message: Option<&str>, json: &str) -> Answer<Option<Vec<u8>>> {
+        let (message, json) = (message.map(str::to_owned), json.to_owned());
+        let encode = move |parsed: &Parsed| parsed.encode_readable(message.as_deref(), &json).map_err(|why| why.0);
+        let payload = self.with(encode).await?;
+        Ok(payload.map(|payload| [&[0][..], &self.id.to_be_bytes(), &payload].concat()))
+    }
+}

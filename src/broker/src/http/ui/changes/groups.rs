@@ -1,0 +1,201 @@
+//! Resets the offsets of a group, and deletes groups.
+//!
+//! Invariant: a reset computes nothing. It commits the offsets that the preview has given, for topics of the same ids.
+
+use super::writer::{Writer, checked, topic_id, unanswered};
+use crate::http::fields::unknown;
+use crate::http::{Answer, Fields, Refusal};
+use crate::server::admin_client::offsets::{self, Group, OffsetSpec, Partition};
+use ottla_base::errors::KafkaError;
+use ottla_base::ids::{Uuid, uuid_to_text};
+use ottla_client::text;
+use ottla_metadata::TopicImage;
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_protocol::messages::alter_share_group_offsets_request::{
+    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
+use ottla_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use ottla_protocol::messages::{AlterShareGroupOffsetsRequest, DeleteGroupsRequest, OffsetCommitRequest};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The reset of so many partitions fits into a request's body.
+const PARTITIONS_MAX: usize = 7000;
+const NOT_RESET: &str = "The offsets are not reset";
+const HAS_MEMBERS: &str = "The group has members. Stop its consumers, and try again when it is empty.";
+
+#[derive(Clone, Copy)]
+enum Target {
+    Earliest,
+    Latest,
+    Time(i64),
+    Offset(i64),
+    Shift(i64),
+}
+
+fn parse_target(fields: &Fields) -> Answer<Target> {
+    Ok(match fields.required_name("to")? {
+        "earliest" => Target::Earliest,
+        "latest" => Target::Latest,
+        "time" => Target::Time(fields.required_number("at", 0..=i64::MAX)?),
+        "offset" => Target::Offset(fields.required_number("at", 0..=i64::MAX)?),
+        "shift" => Target::Shift(fields.required_number("at", i64::MIN..=i64::MAX)?),
+        other => return Err(unknown("target", other, &["earliest", "latest", "time", "offset", "shift"])),
+    })
+}
+
+/// Computes new offsets as `kafka-consumer-groups --reset-offsets` does: they stay within the log, and a time after the
+/// last record is the end. Without `topic` it takes the topics for which the group has offsets.
+pub async fn preview(writer: &Writer<'_>, body: Value) -> Answer {
+    let Writer { node, user } = writer;
+    let fields = Fields::parse(body, &["group", "topic", "partition", "to", "at"])?;
+    let target = parse_target(&fields)?;
+    let group = find(writer, &fields).await?;
+    let positions = offsets::of_groups(node, std::slice::from_ref(&group)).await.remove(&group.name);
+    let positions = positions.ok_or_else(|| Refusal::unavailable("the group's coordinator does not answer"))?;
+    let committed = BTreeMap::from_iter(positions.into_iter().map(|it| (it.partition, it.offset)));
+    let image = node.metadata.image_full();
+    let topics = match fields.name("topic")? {
+        Some(name) => {
+            user.authorize(Operation::Describe, Resource::Topic(name))?;
+            vec![image.topic(name).ok_or_else(|| Refusal::missing(format!("there is no topic {name:?}")))?]
+        }
+        None => {
+            let names = BTreeSet::from_iter(committed.keys().map(|(name, _)| name));
+            let visible = names.into_iter().filter(|name| user.may(Operation::Describe, Resource::Topic(name)));
+            visible.filter_map(|name| image.topic(name)).collect()
+        }
+    };
+    let only = fields.index("partition")?;
+    let mut chosen = Vec::<(Uuid, Partition)>::new();
+    for topic in topics {
+        let indexes = topic.partitions.keys().filter(|index| only.is_none_or(|only| only == **index));
+        chosen.extend(indexes.map(|index| (topic.id, (Arc::clone(&topic.name), *index))));
+    }
+    if chosen.is_empty() {
+        return Err(Refusal::missing("no partition is selected: name a topic, or a partition that it has"));
+    } else if chosen.len() > PARTITIONS_MAX {
+        return Err(Refusal::bad(format!("a reset may have {PARTITIONS_MAX} partitions: select fewer")));
+    }
+    let partitions = Vec::from_iter(chosen.iter().map(|(_, partition)| partition.clone()));
+    let at = |spec| offsets::of_partitions(node, partitions.clone(), spec);
+    let (starts, ends) = tokio::join!(at(OffsetSpec::Start), at(OffsetSpec::End));
+    let by_time = if let Target::Time(ms) = target { at(OffsetSpec::Time(ms)).await } else { BTreeMap::new() };
+    let mut rows = Vec::new();
+    for (id, partition) in &chosen {
+        let (name, index) = partition;
+        let silent = || Refusal::unavailable(format!("the leader of {name}-{index} does not answer"));
+        let (start, end) = (*starts.get(partition).ok_or_else(silent)?, *ends.get(partition).ok_or_else(silent)?);
+        let current = committed.get(partition).copied();
+        let wanted = match target {
+            Target::Earliest => Some(start),
+            Target::Latest => Some(end),
+            Target::Time(_) => Some(by_time.get(partition).map(|at| if *at < 0 { end } else { *at }).ok_or_else(silent)?),
+            Target::Offset(offset) => Some(offset),
+            Target::Shift(by) => current.map(|current| current.saturating_add(by)),
+        };
+        rows.push(json!({
+            "topic": &**name, "id": uuid_to_text(*id), "partition": index, "current": current, "start": start,
+            "end": end, "offset": wanted.map(|wanted| wanted.max(start).min(end)),
+        }));
+    }
+    Ok(json!({ "state": group.state, "offsets": rows }))
+}
+
+type Offsets = Vec<(Arc<TopicImage>, Vec<(i32, i64)>)>;
+
+/// `topics` is `[{topic, id, offsets: [[partition, offset], …]}, …]`.
+pub async fn reset(writer: &Writer<'_>, body: Value) -> Answer {
+    fn pairs(all: &Value) -> Option<Vec<(i32, i64)>> {
+        let pair = |it: &Value| Some((it[0].as_i64()?.try_into().ok()?, it[1].as_i64().filter(|offset| *offset >= 0)?));
+        all.as_array()?.iter().map(pair).collect()
+    }
+    fn topics(all: &Value) -> Option<Vec<(&str, Uuid, Vec<(i32, i64)>)>> {
+        let each = all.as_array()?.iter();
+        each.map(|it| Some((it["topic"].as_str()?, topic_id(&it["id"])?, pairs(&it["offsets"])?))).collect()
+    }
+    let fields = Fields::parse(body, &["group", "topics"])?;
+    let group = find(writer, &fields).await?;
+    let mut all = Offsets::new();
+    for (name, id, offsets) in fields.read("topics", topics, "[{topic, id, offsets}, …]")?.unwrap_or_default() {
+        all.push((writer.topic(name, id)?, offsets));
+    }
+    let wanted: usize = all.iter().map(|(_, offsets)| offsets.len()).sum();
+    if wanted == 0 {
+        return Err(Refusal::bad("no offset is given"));
+    }
+    let codes = match group.is_share() {
+        true => alter_share_offsets(writer, &group, &all).await?,
+        false => commit(writer, &group, &all).await?,
+    };
+    let done = codes.iter().filter(|code| **code == 0).count();
+    if done > 0 {
+        writer.log(&format!("reset {done} offsets of the group {}", group.name));
+    }
+    let what = if done == 0 { NOT_RESET.to_owned() } else { format!("Only {done} of {wanted} offsets are reset") };
+    codes.into_iter().try_for_each(|code| in_plain_words(&what, code))?;
+    if done < wanted { Err(unanswered(&what)) } else { Ok(json!({})) }
+}
+
+/// Returns the error codes of the partitions.
+async fn commit(writer: &Writer<'_>, group: &Group, all: &Offsets) -> Answer<Vec<i16>> {
+    let partition = |&(partition_index, committed_offset): &(i32, i64)| OffsetCommitRequestPartition {
+        partition_index,
+        committed_offset,
+        committed_leader_epoch: -1,
+        committed_metadata: Some(text("")),
+    };
+    let topics = all.iter().map(|(topic, offsets)| OffsetCommitRequestTopic {
+        topic_id: topic.id,
+        partitions: offsets.iter().map(partition).collect(),
+        ..Default::default()
+    });
+    let request = OffsetCommitRequest { group_id: text(&group.name), topics: topics.collect(), ..Default::default() };
+    let response = writer.send(NOT_RESET, group.coordinator, &request, 10).await?;
+    Ok(response.topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.error_code).collect())
+}
+
+async fn alter_share_offsets(writer: &Writer<'_>, group: &Group, all: &Offsets) -> Answer<Vec<i16>> {
+    let partition = |&(index, offset): &(i32, i64)| {
+        AlterShareGroupOffsetsRequestPartition::default().with_partition_index(index).with_start_offset(offset)
+    };
+    let topics = all.iter().map(|(topic, offsets)| {
+        let named = AlterShareGroupOffsetsRequestTopic::default().with_topic_name(text(&topic.name).into());
+        named.with_partitions(offsets.iter().map(partition).collect())
+    });
+    let request = AlterShareGroupOffsetsRequest::default().with_group_id(text(&group.name).into());
+    let request = request.with_topics(topics.collect());
+    let response = writer.send(NOT_RESET, group.coordinator, &request, 0).await?;
+    in_plain_words(NOT_RESET, response.error_code)?;
+    Ok(response.responses.iter().flat_map(|topic| &topic.partitions).map(|it| it.error_code).collect())
+}
+
+pub async fn delete(writer: &Writer<'_>, body: Value) -> Answer {
+    const WHAT: &str = "The group is not deleted";
+    let group = find(writer, &Fields::parse(body, &["group"])?).await?;
+    let request = DeleteGroupsRequest { groups_names: vec![text(&group.name)] };
+    let response = writer.send(WHAT, group.coordinator, &request, 2).await?;
+    in_plain_words(WHAT, response.results.first().ok_or_else(|| unanswered(WHAT))?.error_code)?;
+    writer.log(&format!("delete the group {}", group.name));
+    Ok(json!({}))
+}
+
+async fn find(Writer { node, user }: &Writer<'_>, fields: &Fields) -> Answer<Group> {
+    let name = fields.required_name("group")?;
+    user.authorize(Operation::Describe, Resource::Group(name))?;
+    let missing = || Refusal::missing(format!("there is no group {name:?}"));
+    node.groups.partition_for(name).ok_or_else(missing)?;
+    let coordinator = node.groups.leader_for(name, &node.metadata.image_full()).unwrap_or(-1);
+    let (all, is_complete) = offsets::groups(node, vec![coordinator]).await;
+    is_complete.map_err(|error| Refusal::unavailable(format!("the group's coordinator does not answer: {error}")))?;
+    all.into_iter().find(|group| group.name == name).ok_or_else(missing)
+}
+
+/// A group with members refuses a commit from outside as that of an unknown member.
+fn in_plain_words(what: &str, code: i16) -> Answer<()> {
+    use KafkaError::{IllegalGeneration, NonEmptyGroup, RebalanceInProgress, StaleMemberEpoch, UnknownMemberId};
+    let of_members = [UnknownMemberId, NonEmptyGroup, RebalanceInProgress, IllegalGeneration, StaleMemberEpoch];
+    let message = of_members.iter().any(|error| error.code() == code).then(|| text(HAS_MEMBERS));
+    checked(what, code, message.as_ref())
+}

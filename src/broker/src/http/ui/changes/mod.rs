@@ -1,0 +1,38 @@
+//! The UI's routes under `/api/write/`: the changes, and the questions that their forms ask first.
+//!
+//! Invariant: every route needs a [`Writer`], which only a node that allows changes gives, and changes nothing but
+//! through it.
+
+mod forms;
+mod groups;
+mod records;
+mod schemas;
+mod topics;
+mod writer;
+
+use self::writer::Writer;
+use crate::http::{Answer, Refusal, User};
+use crate::node::Node;
+use serde_json::Value;
+use std::sync::Arc;
+
+pub async fn answer(node: &Arc<Node>, user: &User, route: &str, body: Value) -> Answer {
+    let writer = &Writer::admit(node, user).await?;
+    match route {
+        "may" => forms::permissions(writer, body),
+        "settings" => forms::settings(writer, body),
+        "create_topic" => topics::create(writer, body).await,
+        "configure_topic" => topics::configure(writer, body).await,
+        "add_partitions" => topics::add_partitions(writer, body).await,
+        "empty_topic" => topics::empty(writer, body).await,
+        "delete_topic" => topics::delete(writer, body).await,
+        "serializer" => records::serializer(writer, body).await,
+        "produce" => records::produce(writer, body).await,
+        "preview_offsets" => groups::preview(writer, body).await,
+        "reset_offsets" => groups::reset(writer, body).await,
+        "delete_group" => groups::delete(writer, body).await,
+        "check_schema" => schemas::check(writer, body).await,
+        "register_schema" => schemas::register(writer, body).await,
+        _ => Err(Refusal::missing("the page makes no such change")),
+    }
+}

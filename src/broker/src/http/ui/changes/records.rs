@@ -1,0 +1,48 @@
+//! Produces a record, and tells the form by which schema.
+
+use super::writer::{Writer, refused};
+use crate::http::new_record::{self, NewRecord, PRODUCE_VERSION};
+use crate::http::{Answer, Fields, Refusal, serializer};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_registry::parsed::Parsed;
+use serde_json::{Value, json};
+
+pub async fn produce(writer: &Writer<'_>, body: Value) -> Answer {
+    const WHAT: &str = "The record is not acknowledged";
+    let fields = Fields::parse(body, &new_record::FIELDS)?;
+    let name = fields.required_name("topic")?;
+    writer.user.authorize(Operation::Describe, Resource::Topic(name))?;
+    let NewRecord { partition, leader, request } = NewRecord::of(writer.node, &fields).await?;
+    let response = writer.send(WHAT, leader, &request, PRODUCE_VERSION).await?;
+    let offset = new_record::offset_in(&response).map_err(|error| refused(WHAT, &error))?;
+    writer.log(&format!("write a record to {name}-{partition} at offset {offset}"));
+    Ok(json!({ "partition": partition, "offset": offset }))
+}
+
+/// Describes the schema that `schema` chooses for a key or a value, with a record to start from.
+///
+/// `like` has the first bytes of a record, in base64, and chooses its message of a Protobuf schema.
+pub async fn serializer(writer: &Writer<'_>, body: Value) -> Answer {
+    let fields = Fields::parse(body, &["topic", "field", "schema", "like"])?;
+    let field = fields.read("field", |it| it.as_str().filter(|it| ["key", "value"].contains(it)), "key or value")?;
+    let field = field.ok_or_else(|| Refusal::bad("the field field is needed"))?;
+    let choice = Fields::parse(fields.get("schema").cloned().unwrap_or_else(|| json!({})), &serializer::CHOICE)?;
+    let like = fields.read("like", |it| STANDARD.decode(it.as_str()?).ok(), "base64")?.unwrap_or_default();
+    let Some(schema) = serializer::find(writer.node, fields.required_name("topic")?, field, &choice).await? else {
+        return Ok(json!({ "schema": null }));
+    };
+    let named = choice.name("message")?.map(str::to_owned);
+    let describe = move |parsed: &Parsed| {
+        let messages = parsed.messages();
+        let message = named.or_else(|| parsed.message_of(&like)).or_else(|| messages.first().cloned());
+        Ok((parsed.example(message.as_deref()), message, messages))
+    };
+    let (example, message, messages) = schema.with(describe).await?;
+    let (subject, version) = schema.version.unzip();
+    Ok(json!({ "schema": {
+        "id": schema.id, "type": schema.answer["schemaType"], "subject": subject, "version": version,
+        "example": example, "message": message, "messages": messages,
+    } }))
+}

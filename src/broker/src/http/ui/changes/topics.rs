@@ -1,0 +1,177 @@
+//! Creates, configures, empties and deletes topics. A change to one that exists names it by its id too.
+
+use super::writer::{TIMEOUT_MS, Writer, checked, topic_id, unanswered};
+use crate::http::{Answer, Fields, Refusal};
+use ottla_base::errors::KafkaError;
+use ottla_base::ids::uuid_to_text;
+use ottla_client::text;
+use ottla_metadata::TopicImage;
+use ottla_metadata::image::ConfigResource;
+use ottla_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use ottla_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use ottla_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use ottla_protocol::messages::delete_topics_request::DeleteTopicState;
+use ottla_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use ottla_protocol::messages::{
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
+    IncrementalAlterConfigsRequest,
+};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The operations of IncrementalAlterConfigs.
+const SET: i8 = 0;
+const DELETE: i8 = 1;
+/// DeleteRecords takes this for the high watermark.
+const HIGH_WATERMARK: i64 = -1;
+const ONLY_COMPACTED: &str = "Kafka deletes no records of a topic that is only compacted. Produce tombstones, delete the \
+    topic, or set cleanup.policy=compact,delete first, which lets retention delete old records too.";
+
+pub async fn create(writer: &Writer<'_>, body: Value) -> Answer {
+    const WHAT: &str = "The topic is not created";
+    let fields = Fields::parse(body, &["topic", "partitions", "replicas", "config"])?;
+    let name = fields.required_name("topic")?;
+    let configs = config_in(&fields)?.into_iter();
+    let configs = configs.map(|(key, value)| CreatableTopicConfig::default().with_name(text(key)).with_value(value.map(text)));
+    let topic = CreatableTopic::default()
+        .with_name(text(name).into())
+        .with_num_partitions(fields.number("partitions", 1..=i32::MAX.into())?.map_or(-1, |count| count as i32))
+        .with_replication_factor(fields.number("replicas", 1..=i16::MAX.into())?.map_or(-1, |count| count as i16))
+        .with_configs(configs.collect());
+    let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
+    let response = writer.send(WHAT, writer.node.id, &request, 7).await?;
+    let result = response.topics.first().ok_or_else(|| unanswered(WHAT))?;
+    checked(WHAT, result.error_code, result.error_message.as_ref())?;
+    writer.log(&format!("create the topic {name}"));
+    Ok(json!({ "id": uuid_to_text(result.topic_id) }))
+}
+
+/// Sets the keys of `config`, and removes those whose value is null.
+pub async fn configure(writer: &Writer<'_>, body: Value) -> Answer {
+    const WHAT: &str = "The configuration is not changed";
+    let fields = Fields::parse(body, &["topic", "id", "config"])?;
+    let topic = shown(writer, &fields)?;
+    let config = config_in(&fields)?;
+    let changes = config.iter().map(|(key, value)| {
+        let change = AlterableConfig::default().with_name(text(key)).with_value(Some(text(value.unwrap_or_default())));
+        change.with_config_operation(if value.is_some() { SET } else { DELETE })
+    });
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(ConfigResource::TOPIC)
+        .with_resource_name(text(&topic.name))
+        .with_configs(changes.collect());
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    let response = writer.send(WHAT, writer.node.id, &request, 1).await?;
+    let result = response.responses.first().ok_or_else(|| unanswered(WHAT))?;
+    checked(WHAT, result.error_code, result.error_message.as_ref())?;
+    let keys = Vec::from_iter(config.iter().take(20).map(|(key, _)| *key));
+    writer.log(&format!("configure the topic {}: {}", topic.name, keys.join(", ")));
+    Ok(json!({}))
+}
+
+/// `partitions` is the new number of them.
+pub async fn add_partitions(writer: &Writer<'_>, body: Value) -> Answer {
+    const WHAT: &str = "No partition is added";
+    let fields = Fields::parse(body, &["topic", "id", "partitions"])?;
+    let topic = shown(writer, &fields)?;
+    let count = fields.required_index("partitions")?;
+    let grown = CreatePartitionsTopic::default().with_name(text(&topic.name).into()).with_count(count);
+    let request = CreatePartitionsRequest::default().with_topics(vec![grown.with_assignments(None)]);
+    let response = writer.send(WHAT, writer.node.id, &request.with_timeout_ms(TIMEOUT_MS), 3).await?;
+    let result = response.results.first().ok_or_else(|| unanswered(WHAT))?;
+    checked(WHAT, result.error_code, result.error_message.as_ref())?;
+    writer.log(&format!("give the topic {} {count} partitions", topic.name));
+    Ok(json!({}))
+}
+
+/// Deletes the records of all partitions, or of `partition`. A leader that fails does not keep the others from it.
+pub async fn empty(writer: &Writer<'_>, body: Value) -> Answer {
+    let fields = Fields::parse(body, &["topic", "id", "partition"])?;
+    let topic = shown(writer, &fields)?;
+    let only = fields.index("partition")?;
+    let mut by_leader = BTreeMap::<i32, Vec<i32>>::new();
+    for (index, state) in topic.partitions.iter().filter(|(index, _)| only.is_none_or(|only| only == **index)) {
+        by_leader.entry(state.leader).or_default().push(*index);
+    }
+    let wanted: usize = by_leader.values().map(Vec::len).sum();
+    if let Some(index) = only.filter(|_| wanted == 0) {
+        return Err(Refusal::missing(format!("{} has no partition {index}", topic.name)));
+    }
+    let (mut emptied, mut failure) = (0, None);
+    for (leader, indexes) in by_leader {
+        // DeleteRecords knows topics by name only, and the last leader may have taken long.
+        shown(writer, &fields)?;
+        for result in delete_records(writer, &topic.name, leader, &indexes).await {
+            match result {
+                Ok(()) => emptied += 1,
+                Err(refusal) => failure = failure.or(Some(refusal)),
+            }
+        }
+    }
+    if emptied > 0 {
+        writer.log(&format!("empty {emptied} partitions of the topic {}", topic.name));
+    }
+    match failure {
+        None => Ok(json!({})),
+        Some(refusal) if emptied == 0 => Err(refusal),
+        Some(Refusal { status, text }) => {
+            Err(Refusal::new(status, format!("{emptied} of {wanted} partitions are emptied. {text}")))
+        }
+    }
+}
+
+async fn delete_records(writer: &Writer<'_>, name: &str, leader: i32, indexes: &[i32]) -> Vec<Answer<()>> {
+    let what = |index: i32| format!("Partition {index} is not emptied");
+    let partition = |index: &i32| DeleteRecordsPartition::default().with_partition_index(*index).with_offset(HIGH_WATERMARK);
+    let topic = DeleteRecordsTopic::default().with_name(text(name).into());
+    let topic = topic.with_partitions(indexes.iter().map(partition).collect());
+    let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
+    let response = match writer.send(&what(indexes.first().copied().unwrap_or(0)), leader, &request, 2).await {
+        Ok(response) => response,
+        Err(refusal) => return vec![Err(refusal)],
+    };
+    let results = response.topics.iter().flat_map(|topic| &topic.partitions).map(|it| {
+        match KafkaError::from_code(it.error_code) {
+            Some(KafkaError::PolicyViolation) if !name.starts_with("__") => {
+                checked("No record is deleted", it.error_code, Some(&text(ONLY_COMPACTED)))
+            }
+            Some(KafkaError::RequestTimedOut) => {
+                let what = format!("Partition {} is emptied at its leader, but not at all replicas", it.partition_index);
+                checked(&what, it.error_code, None)
+            }
+            _ => checked(&what(it.partition_index), it.error_code, None),
+        }
+    });
+    results.collect()
+}
+
+pub async fn delete(writer: &Writer<'_>, body: Value) -> Answer {
+    const WHAT: &str = "The topic is not deleted";
+    let topic = shown(writer, &Fields::parse(body, &["topic", "id"])?)?;
+    let by_id = DeleteTopicState::default().with_name(None).with_topic_id(topic.id);
+    let request = DeleteTopicsRequest::default().with_topics(vec![by_id]).with_timeout_ms(TIMEOUT_MS);
+    let response = writer.send(WHAT, writer.node.id, &request, 6).await?;
+    let result = response.responses.first().ok_or_else(|| unanswered(WHAT))?;
+    checked(WHAT, result.error_code, result.error_message.as_ref())?;
+    writer.log(&format!("delete the topic {}", topic.name));
+    Ok(json!({}))
+}
+
+fn shown(writer: &Writer<'_>, fields: &Fields) -> Answer<Arc<TopicImage>> {
+    let id = fields.read("id", topic_id, "a topic's id")?.ok_or_else(|| Refusal::bad("the field id is needed"))?;
+    writer.topic(fields.required_name("topic")?, id)
+}
+
+fn config_in(fields: &Fields) -> Answer<Vec<(&str, Option<&str>)>> {
+    fn entries(config: &Value) -> Option<Vec<(&str, Option<&str>)>> {
+        let fits = |text: &str| text.len() <= i16::MAX as usize;
+        let entries = config.as_object()?.iter().map(|(key, value)| match value {
+            Value::String(value) if fits(key) && fits(value) => Some((key.as_str(), Some(value.as_str()))),
+            Value::Null if fits(key) => Some((key.as_str(), None)),
+            _ => None,
+        });
+        entries.collect()
+    }
+    Ok(fields.read("config", entries, "an object of nulls and strings of at most 32767 bytes")?.unwrap_or_default())
+}

@@ -1,0 +1,97 @@
+//! The one place through which the UI's changes pass.
+//!
+//! Invariant: a change is a Kafka request, or a call of the schema registry, with the permissions of the user.
+
+use crate::http::{Answer, Refusal, User, schema_registry};
+use crate::node::Node;
+use crate::security::authorization::OneLine;
+use crate::server::as_user;
+use hyper::StatusCode;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::ids::{Uuid, uuid_from_text};
+use ottla_client::{Request, StrBytes};
+use ottla_metadata::TopicImage;
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_registry::call::Call;
+use serde_json::Value;
+use std::sync::Arc;
+
+/// How long a request may wait for the controller or for followers.
+pub const TIMEOUT_MS: i32 = 10_000;
+
+pub struct Writer<'a> {
+    pub node: &'a Arc<Node>,
+    pub user: &'a User,
+}
+
+impl<'a> Writer<'a> {
+    /// Waits while the test controls hold clients back.
+    pub async fn admit(node: &'a Arc<Node>, user: &'a User) -> Answer<Writer<'a>> {
+        if !node.ui_writes {
+            return Err(Refusal::forbidden("the page is read-only: changes need --ui-write or --test-controls"));
+        }
+        if let Some(controls) = &node.controls {
+            controls.released().await;
+        }
+        Ok(Writer { node, user })
+    }
+
+    /// `what` begins a refusal.
+    pub async fn send<R: Request>(&self, what: &str, broker: i32, request: &R, version: i16) -> Answer<R::Response> {
+        let asked = as_user::ask(self.node, self.user.caller(), broker, request, version).await;
+        asked.map_err(|error| refused(what, &error))
+    }
+
+    pub async fn call_registry(&self, target: String, body: &Value) -> Answer {
+        if !self.node.schemas.is_in_use() {
+            return Err(Refusal::conflict("there is no schema registry: it needs --schema-registry"));
+        }
+        let call = Call { method: "POST".to_owned(), target, body: body.to_string().into() };
+        schema_registry::checked(&schema_registry::answer_user(self.node, self.user, &call).await)
+    }
+
+    /// Returns the topic that the page has shown, and refuses a later one of that name.
+    pub fn topic(&self, name: &str, id: Uuid) -> Answer<Arc<TopicImage>> {
+        self.user.authorize(Operation::Describe, Resource::Topic(name))?;
+        match self.node.metadata.latest().topic(name) {
+            Some(topic) if topic.id == id => Ok(Arc::clone(topic)),
+            Some(_) => Err(Refusal::conflict(format!("{name} has been deleted and created again since it was shown"))),
+            None => Err(Refusal::missing(format!("there is no topic {name:?}"))),
+        }
+    }
+
+    /// Logs a change that has been made.
+    pub fn log(&self, change: &str) {
+        let caller = self.user.caller();
+        let user = caller.principal.to_string();
+        tracing::info!("{} at {} has used the page to {}", OneLine(&user), caller.address, OneLine(change));
+    }
+}
+
+pub fn topic_id(value: &Value) -> Option<Uuid> {
+    uuid_from_text(value.as_str()?)
+}
+
+/// Turns the error code and the message of a response into a result.
+pub fn checked(what: &str, code: i16, message: Option<&StrBytes>) -> Answer<()> {
+    match KafkaError::from_code(code).unwrap_or(KafkaError::UnknownServerError) {
+        KafkaError::None => Ok(()),
+        error => Err(refused(what, &ApiError { error, message: message.map(ToString::to_string) })),
+    }
+}
+
+pub fn refused(what: &str, ApiError { error, message }: &ApiError) -> Refusal {
+    use KafkaError::*;
+    let status = match error {
+        TopicAuthorizationFailed | GroupAuthorizationFailed | ClusterAuthorizationFailed => StatusCode::FORBIDDEN,
+        error if error.is_retriable() => StatusCode::SERVICE_UNAVAILABLE,
+        _ => StatusCode::CONFLICT,
+    };
+    let why = message.as_deref().filter(|it| !it.is_empty()).unwrap_or(error.default_message());
+    Refusal::new(status, format!("{what}. {why} ({})", error.name()))
+}
+
+/// The refusal for a response that lacks the result.
+pub fn unanswered(what: &str) -> Refusal {
+    refused(what, &ApiError::bare(KafkaError::UnknownServerError))
+}

@@ -1,0 +1,85 @@
+//! Sends a Kafka request to any broker in the name of a user who has logged in over HTTP.
+//!
+//! Invariant: the handler that does the work authorizes that user's principal and address, as it does a client's. The
+//! node's own permissions decide nothing, except that another broker believes only a node with CLUSTER_ACTION.
+//!
+//! Deliberately absent: the faults of the test controls, which are meant for the application under test.
+
+use super::context::{ConnectionInfo, RequestContext};
+use super::handlers::delegated;
+use super::registry::{self, Reply};
+use super::reply::body_position;
+use crate::controller::envelope::{self, Body, Sender};
+use crate::limits::connection_limits::Activity;
+use crate::node::Node;
+use crate::security::authorization::Caller;
+use crate::security::listeners::Guard;
+use bytes::{BufMut, Bytes, BytesMut};
+use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
+use ottla_base::config::SecurityProtocol;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_protocol::api::PEER;
+use ottla_protocol::header::RequestHeader;
+use ottla_protocol::messages::EnvelopeResponse;
+use std::sync::Arc;
+use std::time::Duration;
+
+const CLIENT_ID: &str = "ottla-ui";
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
+
+/// A request for the controller goes to this node, which forwards it.
+pub async fn ask<R: Request>(
+    node: &Arc<Node>,
+    caller: &Caller,
+    broker: i32,
+    request: &R,
+    version: i16,
+) -> Result<R::Response, ApiError> {
+    let mut bytes = BytesMut::new();
+    request.encode(&mut bytes, version).map_err(|_| ApiError::bare(KafkaError::InvalidRequest))?;
+    let body = Body { api_key: R::KEY, version, bytes: bytes.freeze() };
+    let sender = Sender {
+        principal: caller.principal.clone(),
+        address: caller.address,
+        has_delegation_token: caller.has_delegation_token,
+        client_id: Some(StrBytes::from_static_str(CLIENT_ID)),
+    };
+    let mut response = match broker == node.id {
+        true => ask_here(node, sender, body).await.ok_or(ApiError::bare(KafkaError::UnknownServerError))?,
+        false => Box::pin(ask_there(node, broker, &sender, &body)).await?,
+    };
+    R::Response::decode(&mut response, version).map_err(|_| ApiError::bare(KafkaError::UnknownServerError))
+}
+
+async fn ask_here(node: &Arc<Node>, sender: Sender, Body { api_key, version, bytes }: Body) -> Option<Bytes> {
+    let Sender { principal, address, has_delegation_token, client_id } = sender;
+    let guard = Guard { protocol: SecurityProtocol::Plaintext, tls: None, sasl: None, failure_delay: Duration::ZERO };
+    let listener = node.config.inter_broker_listener.as_str().into();
+    let connection = ConnectionInfo::new(node, listener, (address, 0).into(), Arc::new(guard), Activity::new());
+    let connection = Arc::new(ConnectionInfo { apis: registry::APIS, ..connection });
+    connection.admit(Caller { principal, address, has_delegation_token });
+    let header = RequestHeader { api_key, api_version: version, correlation_id: 0, client_id };
+    let context = RequestContext::new(&connection, header, bytes.len());
+    let Reply::Frame(frame) = registry::by_key(api_key)?.start(context, bytes).await else { return None };
+    Some(frame.slice(body_position(api_key, version).min(frame.len())..))
+}
+
+async fn ask_there(node: &Node, broker: i32, sender: &Sender, body: &Body) -> Result<Bytes, ApiError> {
+    let malformed = || ApiError::bare(KafkaError::UnknownServerError);
+    let mut call = BytesMut::new();
+    call.put_u8(delegated::TAG);
+    envelope::wrap(sender, body).map_err(|_| malformed())?.encode(&mut call, 0).map_err(|_| malformed())?;
+    let mut answer = node.admin_brokers.call(broker, PEER, &call, RESPONSE_BYTES_MAX).await.map_err(|error| {
+        let why = match error {
+            KafkaError::BrokerNotAvailable if broker < 0 => "There is no leader now.".to_owned(),
+            KafkaError::BrokerNotAvailable => format!("Broker {broker} cannot be reached."),
+            _ => format!("Broker {broker} has not answered, and may have done it. Or its release has no --ui-write."),
+        };
+        ApiError::new(error, why)
+    })?;
+    let response = EnvelopeResponse::decode(&mut answer, 0).map_err(|_| malformed())?;
+    match KafkaError::from_code(response.error_code).ok_or_else(malformed)? {
+        KafkaError::None => envelope::unwrap(body, &response.response_data.unwrap_or_default()).map_err(|_| malformed()),
+        error => Err(ApiError::new(error, format!("Broker {broker} takes no user's request from node {}.", node.id))),
+    }
+}

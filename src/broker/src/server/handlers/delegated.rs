@@ -1,0 +1,50 @@
+//! A client's request that another broker sends in the client's name (Ottla's own API on the inter-broker listener;
+//! never advertised). The web UI's changes reach leaders and coordinators so.
+//!
+//! Behaviour
+//! - The body is [`TAG`] and an Envelope, and the answer an Envelope's. Kafka serves Envelopes on controllers only.
+//! - The broker needs CLUSTER_ACTION. The inner request is authorized by the principal and the address of the client.
+//! - Only the APIs of [`KEYS`] are served.
+
+use super::envelope;
+use crate::server::context::{ENVELOPE_KEY, RequestContext};
+use crate::server::dispatch::memory_to_handle;
+use crate::server::reply::Reply;
+use bytes::Bytes;
+use kafka_protocol::protocol::Decodable;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_protocol::messages::{ApiKey, EnvelopeRequest, EnvelopeResponse};
+use ottla_protocol::repair;
+
+/// The first byte of the body. Calls of the schema registry, in the same API, begin with 0x51 or 0x52.
+pub const TAG: u8 = 0x53;
+
+const KEYS: [i16; 5] = [
+    ApiKey::Produce as i16,
+    ApiKey::OffsetCommit as i16,
+    ApiKey::DeleteRecords as i16,
+    ApiKey::DeleteGroups as i16,
+    ApiKey::AlterShareGroupOffsets as i16,
+];
+
+/// `body` is what follows the tag.
+pub(super) async fn handle(context: RequestContext, body: Bytes) -> Reply {
+    let response = EnvelopeResponse::default();
+    context.reply(&match answer(&context, body).await {
+        Ok(answer) => response.with_response_data(Some(answer)),
+        Err(error) => response.with_error_code(error.code()),
+    })
+}
+
+async fn answer(context: &RequestContext, body: Bytes) -> Result<Bytes, KafkaError> {
+    context.authorize(Operation::ClusterAction, Resource::Cluster)?;
+    if *context.connection.listener != *context.node().config.inter_broker_listener {
+        return Err(KafkaError::ClusterAuthorizationFailed);
+    }
+    let body = repair::audit(ENVELOPE_KEY, 0, body).map_err(|_| KafkaError::InvalidRequest)?;
+    memory_to_handle(&context.connection, body.decoded_bytes).ok_or(KafkaError::InvalidRequest)?;
+    let request = EnvelopeRequest::decode(&mut body.repaired(), 0).map_err(|_| KafkaError::InvalidRequest)?;
+    let caller = envelope::caller(&request)?;
+    envelope::answer(context, caller, request.request_data, |api| KEYS.contains(&api.key)).await
+}

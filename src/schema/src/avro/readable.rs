@@ -1,0 +1,296 @@
+//! Converts JSON as people write it, and as `Language::decode` prints it, to Avro's binary encoding.
+//!
+//! A union's value stands alone, and goes to the first branch that it fits. Wrapped in a branch's name, it goes to that
+//! one. Dates, times, decimals and UUIDs are strings. A missing field gets its default, and an unknown one is refused.
+
+use super::encode::{Encoder, bytes};
+use super::logical::LogicalType;
+use super::types::{Id, Kind, Primitive, Type, Types};
+use super::{excerpt, quoted};
+use crate::json_text::{self, Dialect, Json, Members};
+use crate::{DECODED_BYTES_MAX, DEPTH_MAX, Invalid, Work};
+
+/// Reading this many bytes of a name or a value counts as one step.
+const BYTES_PER_STEP: usize = 8;
+/// What a failed attempt costs, which builds a message.
+const STEPS_PER_FAILURE: usize = 16;
+
+/// Returns `None` for a null, which serializers send as a record without a value.
+pub fn record(types: &Types, root: Id, text: &str) -> Result<Option<Vec<u8>>, Invalid> {
+    let json = json_text::parse(text, "the record", Dialect::Strict)?;
+    let encoder = Encoder { types, path: Vec::new(), out: Vec::new() };
+    let mut reader = Reader { encoder, work: Work::default(), is_in_default: false };
+    let encoded = match types[root].kind {
+        // Confluent's serializers write the bytes of this schema without their length.
+        Kind::Primitive(Primitive::Bytes) => reader.bytes(&types[root], &json).map(|all| reader.encoder.out = all),
+        _ => reader.value(root, &json, 0),
+    };
+    let Encoder { path, out, .. } = reader.encoder;
+    match encoded {
+        Ok(()) => Ok((json != Json::Null).then_some(out)),
+        Err(why) if path.is_empty() => Err(Invalid(why)),
+        Err(why) => Err(Invalid(format!("in the field {}: {why}", quoted(&path.join("."))))),
+    }
+}
+
+struct Reader<'a> {
+    encoder: Encoder<'a>,
+    /// Trying the branches of nested unions takes exponential time.
+    work: Work,
+    /// A default has the bytes of a decimal, not its digits.
+    is_in_default: bool,
+}
+
+impl<'a> Reader<'a> {
+    fn spend(&mut self, steps: usize) -> Result<(), String> {
+        self.work.spend(steps).map_err(|_| format!("encoding takes more than {} steps", Work::STEPS_MAX))
+    }
+
+    fn value(&mut self, id: Id, json: &Json, depth: usize) -> Result<(), String> {
+        let types = self.encoder.types;
+        let this = &types[id];
+        let text_bytes = json.as_str().or(json.as_number()).map_or(0, str::len);
+        self.spend(1 + (text_bytes + this.full_name().len()) / BYTES_PER_STEP)?;
+        if depth > DEPTH_MAX {
+            return Err(format!("values are nested more than {DEPTH_MAX} levels deep"));
+        } else if self.encoder.out.len() > DECODED_BYTES_MAX {
+            return Err(format!("the record has more than {DECODED_BYTES_MAX} bytes"));
+        }
+        match (&this.kind, json) {
+            (Kind::Union(branches), _) => self.union(branches, json, depth)?,
+            (Kind::Record { .. }, Json::Object(members)) => self.fields(this, members, depth)?,
+            (Kind::Array(inner), Json::Array(items)) => {
+                self.encoder.block(items.len());
+                items.iter().try_for_each(|item| self.value(*inner, item, depth + 1))?;
+                self.encoder.long(0);
+            }
+            (Kind::Map(inner), Json::Object(members)) => {
+                self.encoder.block(members.len());
+                for (key, member) in members.iter() {
+                    self.spend(key.len() / BYTES_PER_STEP)?;
+                    self.encoder.sized(key.as_bytes());
+                    self.value(*inner, member, depth + 1)?;
+                }
+                self.encoder.long(0);
+            }
+            (_, Json::Array(_) | Json::Object(_)) => {
+                return Err(format!("{} is no value of the type {}", brief(json), quoted(this.full_name())));
+            }
+            _ => self.scalar(this, json)?,
+        }
+        Ok(())
+    }
+
+    fn fields(&mut self, this: &'a Type, members: &Members, depth: usize) -> Result<(), String> {
+        let Kind::Record { fields, .. } = &this.kind else { return Ok(()) };
+        for name in members.keys() {
+            self.spend(1 + name.len() / BYTES_PER_STEP)?;
+            if !fields.contains_key(name) {
+                return Err(format!("{} has no field {}", quoted(this.full_name()), quoted(name)));
+            }
+        }
+        let was_in_default = self.is_in_default;
+        for (name, field) in fields {
+            self.spend(name.len() / BYTES_PER_STEP)?;
+            self.encoder.path.push(name);
+            let member = members.get(name);
+            let given = member.or(field.default.as_ref()).ok_or("it is missing, and has no default")?;
+            self.is_in_default = was_in_default || member.is_none();
+            let encoded = self.value(field.type_id, given, depth + 1);
+            self.is_in_default = was_in_default;
+            encoded?;
+            self.encoder.path.pop();
+        }
+        Ok(())
+    }
+
+    fn union(&mut self, branches: &[Id], json: &Json, depth: usize) -> Result<(), String> {
+        let types = self.encoder.types;
+        self.spend(branches.len())?;
+        let bare = branches.iter().enumerate().filter_map(|(index, id)| Some((rank(&types[*id], json)?, index, json)));
+        let mut attempts = Vec::from_iter(bare);
+        attempts.sort_by_key(|(rank, ..)| *rank);
+        if let Json::Object(members) = json
+            && let Some((name, inner)) = members.first().filter(|_| members.len() == 1)
+            && let Some(index) = branches.iter().position(|id| types[*id].full_name() == name)
+        {
+            attempts.push((0, index, inner));
+        }
+        let (written, outer) = (self.encoder.out.len(), self.encoder.path.len());
+        let mut failure = None;
+        for (_, index, value) in attempts {
+            self.encoder.out.truncate(written);
+            self.encoder.path.truncate(outer);
+            self.encoder.long(index as i64);
+            match self.value(branches[index], value, depth) {
+                Ok(()) => return Ok(()),
+                Err(why) => failure = Some(why),
+            }
+            self.spend(STEPS_PER_FAILURE)?;
+        }
+        Err(failure.unwrap_or_else(|| {
+            let names = Vec::from_iter(branches.iter().take(10).map(|id| quoted(types[*id].full_name())));
+            format!("{} is no value of the types {}", brief(json), names.join(", "))
+        }))
+    }
+
+    fn scalar(&mut self, this: &Type, json: &Json) -> Result<(), String> {
+        match (&this.kind, this.logical, json) {
+            (Kind::Primitive(Primitive::Int | Primitive::Long), Some(logical), Json::String(text)) => {
+                let number = logical.number_of(text).ok_or_else(|| unfit(json, logical))?;
+                self.encoder.scalar(this, &Json::Number(number.to_string()))
+            }
+            (Kind::Primitive(Primitive::Bytes) | Kind::Fixed(_), Some(_), _) => {
+                let bytes = self.bytes(this, json)?;
+                self.spend(bytes.len() / BYTES_PER_STEP)?;
+                self.encoder.scalar(this, &Json::String(bytes.into_iter().map(char::from).collect()))
+            }
+            _ => self.encoder.scalar(this, json),
+        }
+    }
+
+    fn bytes(&self, this: &Type, json: &Json) -> Result<Vec<u8>, String> {
+        let Some(logical) = this.logical.filter(|it| *it != LogicalType::Other && !self.is_in_default) else {
+            return bytes(json);
+        };
+        let size = if let Kind::Fixed(size) = this.kind { Some(size) } else { None };
+        let text = json.as_str().or(json.as_number()).unwrap_or_default();
+        if let Some(bytes) = logical.bytes_of(text, size, &this.properties) {
+            return Ok(bytes);
+        }
+        // A decimal beyond 128 bits is shown as its bytes. A mistyped one is not taken for those.
+        let is_typed = text.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic());
+        bytes(json).ok().filter(|all| !is_typed && logical.bytes_text(all).is_none()).ok_or_else(|| unfit(json, logical))
+    }
+}
+
+/// Returns `None` if a branch cannot hold this kind of JSON. Of several, one with a lower rank loses less.
+fn rank(branch: &Type, json: &Json) -> Option<u8> {
+    use Primitive::{Boolean, Bytes, Double, Float, Int, Long, Null};
+    let is_decimal = matches!(branch.logical, Some(LogicalType::Decimal { .. }));
+    Some(match (&branch.kind, json) {
+        (Kind::Primitive(Null), Json::Null) | (Kind::Primitive(Boolean), Json::Bool(_)) => 0,
+        (Kind::Array(_), Json::Array(_)) | (Kind::Map(_) | Kind::Record { .. }, Json::Object(_)) => 0,
+        (Kind::Primitive(Int | Long), Json::Number(text)) if text.parse::<i64>().is_ok() => 0,
+        (Kind::Primitive(Double), Json::Number(_)) => 1,
+        (Kind::Primitive(Float), Json::Number(_)) => 2,
+        (Kind::Primitive(Int | Long), Json::Number(_)) => 3,
+        (_, Json::Number(_)) if is_decimal => 3,
+        (Kind::Enum { .. } | Kind::Primitive(Primitive::String), Json::String(_)) => 0,
+        (_, Json::String(_)) if branch.logical.is_some() => 0,
+        (Kind::Primitive(Bytes | Float | Double) | Kind::Fixed(_), Json::String(_)) => 1,
+        _ => return None,
+    })
+}
+
+/// Names a value without walking it.
+fn brief(json: &Json) -> String {
+    match json {
+        Json::Array(_) => "an array".to_owned(),
+        Json::Object(_) => "an object".to_owned(),
+        _ => excerpt(json),
+    }
+}
+
+fn unfit(json: &Json, logical: LogicalType) -> String {
+    let kind = match logical {
+        LogicalType::Decimal { scale } => &format!("decimal of this precision with at most {scale} places"),
+        LogicalType::Uuid => "UUID",
+        LogicalType::Date => "date such as 2030-01-31",
+        LogicalType::Time { .. } => "time of this precision such as 23:59:59.999",
+        LogicalType::Timestamp { .. } => "time of this precision such as 2030-01-31T23:59:59.999Z",
+        LogicalType::LocalTimestamp { .. } => "time of this precision such as 2030-01-31T23:59:59.999",
+        LogicalType::Other => "value of this type",
+    };
+    format!("{} is no {kind}", brief(json))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Language;
+    use crate::avro::Schema;
+
+    fn with_field(kind: &str) -> Schema {
+        Schema::parse(&format!(r#"{{"type":"record","name":"R","fields":[{{"name":"f","type":{kind}}}]}}"#), &[]).unwrap()
+    }
+
+    fn there_and_back(kind: &str, value: &str) -> Result<String, String> {
+        let schema = with_field(kind);
+        let bytes = schema.encode_readable(&format!(r#"{{"f":{value}}}"#)).map_err(|why| why.0)?.unwrap();
+        let shown = schema.decode(&bytes).unwrap();
+        Ok(shown[5..shown.len() - 1].to_owned())
+    }
+
+    const DECIMAL: &str = r#"{"type":"bytes","logicalType":"decimal","precision":5,"scale":2}"#;
+    const FIXED: &str = r#"{"type":"fixed","name":"D","size":20,"logicalType":"decimal","precision":9,"scale":1}"#;
+    const MILLIS: &str = r#"{"type":"long","logicalType":"timestamp-millis"}"#;
+    const INNER: &str = r#"["null",{"type":"record","name":"I","fields":[{"name":"n","type":"int","default":7}]}]"#;
+
+    #[test]
+    fn what_is_shown_can_be_encoded_and_so_can_the_example() {
+        for (kind, value) in [
+            (r#"["null","string"]"#, r#""a""#),
+            (r#"["null","string"]"#, "null"),
+            (r#"["float","double","long"]"#, "9007199254740993"),
+            (r#"["int","float","double"]"#, "0.1234567890123"),
+            (r#""double""#, r#""NaN""#),
+            (r#"["null",{"type":"map","values":"string"},"string"]"#, r#"{"string":"a"}"#),
+            (r#"{"type":"array","items":["null","R"]}"#, r#"[{"f":[null]}]"#),
+            (r#"{"type":"enum","name":"E","symbols":["A","B"]}"#, r#""B""#),
+            (DECIMAL, r#""-1.28""#),
+            (DECIMAL, r#""1.28""#),
+            (DECIMAL, r#""0.00""#),
+            (FIXED, r#""-0.5""#),
+            (MILLIS, r#""1969-12-31T23:59:59.999Z""#),
+            (r#"{"type":"int","logicalType":"date"}"#, r#""1969-02-28""#),
+            (r#"{"type":"long","logicalType":"time-micros"}"#, r#""23:59:59.000001""#),
+            (r#"{"type":"long","logicalType":"local-timestamp-nanos"}"#, r#""2030-01-31T01:02:03.000000004""#),
+            (
+                r#"{"type":"fixed","name":"U","size":16,"logicalType":"uuid"}"#,
+                r#""00112233-4455-6677-8899-aabbccddeeff""#,
+            ),
+        ] {
+            assert_eq!(there_and_back(kind, value).as_deref(), Ok(value), "{kind}");
+            let schema = with_field(kind);
+            assert!(schema.encode_readable(&schema.example()).is_ok(), "{}", schema.example());
+        }
+    }
+
+    #[test]
+    fn shorter_and_wrapped_forms_are_read() {
+        for (kind, value, shown) in [
+            (INNER, "{}", r#"{"n":7}"#),
+            (INNER, r#"{"I":{"n":1}}"#, r#"{"n":1}"#),
+            (DECIMAL, "1.5", r#""1.50""#),
+            (MILLIS, "1000", r#""1970-01-01T00:00:01Z""#),
+            (MILLIS, r#""1970-01-01T02:00:00+02:00""#, r#""1970-01-01T00:00:00Z""#),
+        ] {
+            assert_eq!(there_and_back(kind, value).as_deref(), Ok(shown));
+        }
+    }
+
+    #[test]
+    fn what_would_be_lost_is_refused_with_its_field() {
+        for (kind, value, said) in [
+            (INNER, r#"{"m":1}"#, "in the field 'f': 'I' has no field 'm'"),
+            (INNER, r#"{"n":"1"}"#, "in the field 'f.n': \"1\" is no value of the type int"),
+            (INNER, "true", "true is no value of the types 'null', 'I'"),
+            (DECIMAL, r#""1.234""#, "at most 2 places"),
+            (DECIMAL, r#""1234""#, "is no decimal"),
+            (DECIMAL, r#""one""#, "is no decimal"),
+            (MILLIS, r#""2030-01-31T00:00:00.0001Z""#, "is no time"),
+        ] {
+            let why = there_and_back(kind, value).unwrap_err();
+            assert!(why.contains(said), "{why}");
+        }
+    }
+
+    #[test]
+    fn unions_that_fail_late_take_bounded_work() {
+        let twin = r#"{"type":"record","name":"S","fields":[{"name":"f","type":["R","S"]}]}"#;
+        let value = format!("{}1{}", r#"{"f":"#.repeat(90), "}".repeat(90));
+        crate::on_small_stack(move || {
+            assert!(there_and_back(&format!(r#"["R",{twin}]"#), &value).unwrap_err().ends_with("steps"));
+        });
+    }
+}
