@@ -210,7 +210,10 @@ fn the_users_permissions_decide_at_the_node_that_acts() {
     node.refuses("create_topic", json!({ "topic": "new" }), 401, "login");
     node.log_in("alice", "alice");
     wait_for("broker 2 to know broker 1", || node.ask("groups", json!({}))["total"] == 2);
-    assert_eq!(node.write("may", json!({ "topic": "theirs", "group": "theirs", "subject": "theirs-key" }))["may"], json!([]));
+    assert_eq!(
+        node.write("may", json!({ "topic": "theirs", "group": "theirs", "subject": "theirs-key" }))["may"],
+        json!([])
+    );
     assert_eq!(node.write("may", json!({ "group": "mine" }))["may"], json!(["reset_offsets", "delete_group"]));
     node.refuses("create_topic", json!({ "topic": "new" }), 403, "TOPIC_AUTHORIZATION_FAILED");
     node.refuses("register_schema", json!({ "subject": "theirs-value", "schema": "\"int\"" }), 403, "WRITE");

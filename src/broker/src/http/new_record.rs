@@ -108,7 +108,8 @@ async fn serialize(
     let id_header = format!("__{field}_schema_id");
     headers.retain(|(name, _)| *name != id_header);
     schema.encode(choice.name("message")?, given).await.map_err(|refusal| {
-        let hint = if format.is_none() { format!("; \"{field}_format\": \"text\" writes it as it is") } else { String::new() };
+        let hint =
+            if format.is_none() { format!("; \"{field}_format\": \"text\" writes it as it is") } else { String::new() };
         Refusal::new(refusal.status, format!("the {field} does not fit schema {}: {}{hint}", schema.id, refusal.text))
     })
 }

@@ -79,7 +79,9 @@ async fn ask_there(node: &Node, broker: i32, sender: &Sender, body: &Body) -> Re
     })?;
     let response = EnvelopeResponse::decode(&mut answer, 0).map_err(|_| malformed())?;
     match KafkaError::from_code(response.error_code).ok_or_else(malformed)? {
-        KafkaError::None => envelope::unwrap(body, &response.response_data.unwrap_or_default()).map_err(|_| malformed()),
+        KafkaError::None => {
+            envelope::unwrap(body, &response.response_data.unwrap_or_default()).map_err(|_| malformed())
+        }
         error => Err(ApiError::new(error, format!("Broker {broker} takes no user's request from node {}.", node.id))),
     }
 }

@@ -160,7 +160,10 @@ impl<'a> Reader<'a> {
         }
         // A decimal beyond 128 bits is shown as its bytes. A mistyped one is not taken for those.
         let is_typed = text.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic());
-        bytes(json).ok().filter(|all| !is_typed && logical.bytes_text(all).is_none()).ok_or_else(|| unfit(json, logical))
+        bytes(json)
+            .ok()
+            .filter(|all| !is_typed && logical.bytes_text(all).is_none())
+            .ok_or_else(|| unfit(json, logical))
     }
 }
 
@@ -211,7 +214,8 @@ mod tests {
     use crate::avro::Schema;
 
     fn with_field(kind: &str) -> Schema {
-        Schema::parse(&format!(r#"{{"type":"record","name":"R","fields":[{{"name":"f","type":{kind}}}]}}"#), &[]).unwrap()
+        Schema::parse(&format!(r#"{{"type":"record","name":"R","fields":[{{"name":"f","type":{kind}}}]}}"#), &[])
+            .unwrap()
     }
 
     fn there_and_back(kind: &str, value: &str) -> Result<String, String> {

@@ -69,7 +69,12 @@ pub(super) fn caller(request: &EnvelopeRequest) -> Result<Caller, KafkaError> {
 }
 
 /// Runs the request in `frame` for `caller`, if `is_served` accepts its API.
-pub(super) async fn answer(context: &RequestContext, caller: Caller, frame: Bytes, is_served: fn(&Api) -> bool) -> Result<Bytes, KafkaError> {
+pub(super) async fn answer(
+    context: &RequestContext,
+    caller: Caller,
+    frame: Bytes,
+    is_served: fn(&Api) -> bool,
+) -> Result<Bytes, KafkaError> {
     let (header, body_at) = parse_header(&frame).map_err(|_| KafkaError::InvalidRequest)?;
     let api = match dispatch::find(context.connection.apis, &header, &context.connection) {
         Found::Api(api) if is_served(api) => api,

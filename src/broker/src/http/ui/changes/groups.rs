@@ -91,7 +91,9 @@ pub async fn preview(writer: &Writer<'_>, body: Value) -> Answer {
         let wanted = match target {
             Target::Earliest => Some(start),
             Target::Latest => Some(end),
-            Target::Time(_) => Some(by_time.get(partition).map(|at| if *at < 0 { end } else { *at }).ok_or_else(silent)?),
+            Target::Time(_) => {
+                Some(by_time.get(partition).map(|at| if *at < 0 { end } else { *at }).ok_or_else(silent)?)
+            }
             Target::Offset(offset) => Some(offset),
             Target::Shift(by) => current.map(|current| current.saturating_add(by)),
         };

@@ -33,7 +33,8 @@ pub async fn create(writer: &Writer<'_>, body: Value) -> Answer {
     let fields = Fields::parse(body, &["topic", "partitions", "replicas", "config"])?;
     let name = fields.required_name("topic")?;
     let configs = config_in(&fields)?.into_iter();
-    let configs = configs.map(|(key, value)| CreatableTopicConfig::default().with_name(text(key)).with_value(value.map(text)));
+    let configs =
+        configs.map(|(key, value)| CreatableTopicConfig::default().with_name(text(key)).with_value(value.map(text)));
     let topic = CreatableTopic::default()
         .with_name(text(name).into())
         .with_num_partitions(fields.number("partitions", 1..=i32::MAX.into())?.map_or(-1, |count| count as i32))
@@ -123,7 +124,8 @@ pub async fn empty(writer: &Writer<'_>, body: Value) -> Answer {
 
 async fn delete_records(writer: &Writer<'_>, name: &str, leader: i32, indexes: &[i32]) -> Vec<Answer<()>> {
     let what = |index: i32| format!("Partition {index} is not emptied");
-    let partition = |index: &i32| DeleteRecordsPartition::default().with_partition_index(*index).with_offset(HIGH_WATERMARK);
+    let partition =
+        |index: &i32| DeleteRecordsPartition::default().with_partition_index(*index).with_offset(HIGH_WATERMARK);
     let topic = DeleteRecordsTopic::default().with_name(text(name).into());
     let topic = topic.with_partitions(indexes.iter().map(partition).collect());
     let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
@@ -137,7 +139,8 @@ async fn delete_records(writer: &Writer<'_>, name: &str, leader: i32, indexes: &
                 checked("No record is deleted", it.error_code, Some(&text(ONLY_COMPACTED)))
             }
             Some(KafkaError::RequestTimedOut) => {
-                let what = format!("Partition {} is emptied at its leader, but not at all replicas", it.partition_index);
+                let what =
+                    format!("Partition {} is emptied at its leader, but not at all replicas", it.partition_index);
                 checked(&what, it.error_code, None)
             }
             _ => checked(&what(it.partition_index), it.error_code, None),
