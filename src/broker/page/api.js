@@ -45,6 +45,15 @@ export function ask(name, body, signal) {
   return send("POST", `api/${name}`, body, AbortSignal.any([signal, AbortSignal.timeout(PATIENCE_MS)]));
 }
 
+/**
+ * A change, or a question of its form. Leaving the view does not end a change.
+ * @template {keyof Changes} Name
+ * @param {Name} name @param {object} body @param {AbortSignal} [signal] @returns {Promise<Changes[Name]>}
+ */
+export function write(name, body, signal = AbortSignal.timeout(CONTROL_PATIENCE_MS)) {
+  return send("POST", `api/write/${name}`, body, signal);
+}
+
 /** @param {string} method @param {string} path @param {object} [body] @param {AbortSignal} [signal] */
 export function control(method, path, body, signal = AbortSignal.timeout(CONTROL_PATIENCE_MS)) {
   return send(method, `control/${path}`, body, signal);

@@ -1,8 +1,9 @@
-// The test controls that belong to no topic or group: faults and the clock.
+// The test controls that belong to no topic or group: faults, the clock and the reset.
 
 import { control } from "./api.js";
+import { destroying, note, question, toned, typed, wide } from "./changes.js";
 import { h } from "./dom.js";
-import { act, field, form, input, numberInput, numberOf, select } from "./forms.js";
+import { act, announce, field, form, input, numberInput, numberOf, select, toggle } from "./forms.js";
 import { live } from "./poll.js";
 import { absent, counted, digits, duration, line, time } from "./text.js";
 import { badge, button, empty, footer, heading, section, table } from "./widgets.js";
@@ -23,7 +24,7 @@ export function controlsView({ node, signal }) {
     return faults.length ? faultTable(faults, refresh) : empty("No fault is set.");
   });
   return [heading("Controls"), section("Set a fault", faultForm(node, refresh)), section("Faults", element),
-    section("Clock", clockForm())];
+    section("Clock", clockForm()), section("Reset", resetCard(node, refresh))];
 }
 
 /** @param {NodeInfo} node @param {() => unknown} changed */
@@ -114,4 +115,30 @@ function clockForm() {
   return h("div", { class: "card" },
     h("p", {}, "Sessions, offsets and transactions expire, and retention deletes records, as if that time had passed."),
     form("Advance the clock", submit, field("Advance by", amount), field("Unit", unit)));
+}
+
+/** @param {NodeInfo} node @param {() => unknown} changed */
+function resetCard(node, changed) {
+  const open = () => question("Reset the cluster?", async (close) => {
+    /** @type {{ snapshots: { name: string }[] }} */
+    const { snapshots } = await control("GET", "snapshots");
+    const snapshot = select([["", "None"], ...snapshots.map((it) => it.name)]);
+    const keep = toggle("Keep the topics, without their records", false, () => {});
+    const submit = async () => {
+      await control("POST", "reset",
+        { snapshot: snapshot.value || undefined, keep_topics: keep.box.checked || undefined });
+      close();
+      changed();
+      announce("The cluster is reset.");
+      return null;
+    };
+    return destroying("Delete everything", submit,
+      note("All topics, records, groups, transactions, schemas and faults of the cluster ",
+        h("code", {}, line(node.cluster_id)), " are deleted for good."),
+      keep.element, snapshots.length > 0 && wide(field("Then restore a snapshot", snapshot)),
+      typed("Type “reset”", "reset"));
+  });
+  return h("div", { class: "card" },
+    h("p", {}, "Deletes all data and faults, and sets the clock back. Snapshots stay, and one can be restored."),
+    toned("Reset the cluster", open, "danger"));
 }

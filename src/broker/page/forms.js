@@ -62,7 +62,23 @@ export function form(verb, submit, ...fields) {
  * @param {() => Promise<Child>} action
  */
 export async function act(action) {
-  const outcome = await attempt(action);
+  toast(await attempt(action));
+}
+
+/**
+ * Says at the edge of the window that something is done.
+ * @param {Child} message @param {string} [next] the address of the view to go to first
+ */
+export function announce(message, next = location.hash) {
+  const say = () => toast(h("p", { class: "done" }, message));
+  if (next === location.hash) return say();
+  // A new view removes what was said.
+  addEventListener("hashchange", say, { once: true });
+  location.hash = next;
+}
+
+/** @param {Child} outcome */
+function toast(outcome) {
   patch(part("#toast"), outcome);
   clearTimeout(toastTimer);
   toastTimer = setTimeout(() => patch(part("#toast")), TOAST_MS);

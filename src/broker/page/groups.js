@@ -3,6 +3,7 @@
 import { ask, control } from "./api.js";
 import { act } from "./forms.js";
 import { listView, paged } from "./list.js";
+import { groupActions } from "./offsets.js";
 import { lagPlot } from "./plot.js";
 import { live } from "./poll.js";
 import { line, number, sum } from "./text.js";
@@ -51,7 +52,8 @@ export function groupView({ node, query, signal }, name) {
   };
   const rebalanceButton = button("Force a rebalance", () => act(rebalance));
   rebalanceButton.hidden = true;
-  return [heading(trail("groups", "Groups", name), node.controls && rebalanceButton), element];
+  return [heading(trail("groups", "Groups", name), node.controls && rebalanceButton,
+    groupActions(signal, name, refresh)), element];
 }
 
 /** @param {Group["offsets"]} rows @param {string} committed the title of that column */

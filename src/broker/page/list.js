@@ -12,21 +12,23 @@ const TYPING_MS = 150;
 /**
  * A whole view of a list that the node searches and cuts into pages.
  * @param {Scope} scope @param {string} title
- * @param {{ none: string, flag?: [key: string, label: string],
+ * @param {{ none: string | ((signal: AbortSignal) => Promise<Child>), flag?: [key: string, label: string],
+ *   action?: Child,
  *   load: (page: object, signal: AbortSignal) => Promise<[total: number, table: Child]> }} list
  */
-export function listView(scope, title, { none, flag, load }) {
+export function listView(scope, title, { none, flag, action, load }) {
   const { query } = scope;
   const { element, refresh } = live(scope.signal, async (signal) => {
     const [search, skip] = [query.get("search") ?? "", whole(query, "skip") ?? 0];
     const [total, table] = await load({ search, skip, limit: PAGE_ROWS }, signal);
-    if (!total) return search ? empty("Nothing matches “", line(search), "”.") : empty(none);
+    if (!total && search) return empty("Nothing matches “", line(search), "”.");
+    if (!total) return typeof none === "string" ? empty(none) : none(signal);
     if (skip >= total) turn(query, "skip", lastPage(total), refresh);
     return [table, pager(total, skip, (to) => turn(query, "skip", to, refresh))];
   });
   const restart = () => turn(query, "skip", 0, refresh);
   return [heading(title, flag && flagToggle(query, ...flag, restart),
-    searchBox(scope, `Search ${title.toLowerCase()}`, restart)), element];
+    searchBox(scope, `Search ${title.toLowerCase()}`, restart), action), element];
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import { ask, Failure, logIn, logOut } from "./api.js";
 import { brokersView } from "./brokers.js";
+import { noteNode } from "./changes.js";
 import { controlsView } from "./controls.js";
 import { h, nodes, part, patch } from "./dom.js";
 import { field, form, input } from "./forms.js";
@@ -69,8 +70,9 @@ async function askNode() {
 /** @param {NodeInfo} answer */
 function enter(answer) {
   const isOther = answer.user !== node?.user || answer.controls !== node?.controls
-    || answer.cluster_id !== node?.cluster_id || answer.schemas !== node?.schemas;
+    || answer.cluster_id !== node?.cluster_id || answer.schemas !== node?.schemas || answer.writes !== node?.writes;
   node = answer;
+  noteNode(node);
   patch(part("#banner"));
   patch(part("#session"),
     node.ahead_ms > 0 && badge(`clock +${duration(node.ahead_ms)}`, "busy"),

@@ -134,5 +134,6 @@ function askToDelete(name, load) {
 /** @param {Topic} topic */
 function summary({ id, partitions }) {
   const records = sum(partitions.map(({ start, end }) => (start === null || end === null ? null : end - start)));
-  return facts(["Records", number(records)], ["Partitions", number(partitions.length)], ["Topic id", h("code", {}, id)]);
+  return facts(["Records", number(records)], ["Partitions", number(partitions.length)],
+    ["Topic id", h("code", {}, id)]);
 }

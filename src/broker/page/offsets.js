@@ -90,7 +90,8 @@ function previewOf(group, { state, offsets }, done) {
     return null;
   };
   return h("section", { class: "preview" }, h("h3", {}, "Preview"),
-    facts(["Partitions", number(count)], ["Records to read again", number(again)], ["Records skipped", number(skipped)]),
+    facts(["Partitions", number(count)], ["Records to read again", number(again)],
+      ["Records skipped", number(skipped)]),
     h("div", { class: "scrolls" }, table("New offsets", offsets, (it) => `${it.partition} ${it.topic}`, [
       { title: "Topic", kind: "wide", cell: (it) => line(it.topic) },
       { title: "Partition", kind: "number", cell: (it) => it.partition },

@@ -15,19 +15,23 @@ const TYPES = new Map([["AVRO", "Avro"], ["PROTOBUF", "Protobuf"], ["JSON", "JSO
 /** A magic byte and an id. */
 const FRAMING_BYTES = 5;
 
-/** The button of an open record. @param {AbortSignal} signal @param {string} topic @param {KafkaRecord} record */
-export function againButton(signal, topic, record) {
-  const open = () => openProducer(topic, () => {}, record);
-  return !record.marker && actions(signal, { topic }, [["produce", "Produce again", open]]);
+/**
+ * Adds a button to the drawer of an open record.
+ * @param {HTMLDialogElement} dialog @param {string} topic @param {KafkaRecord} record
+ */
+export function offerAgain(dialog, topic, record) {
+  if (record.marker || !dialog.open) return;
+  const shown = new AbortController();
+  dialog.addEventListener("close", () => shown.abort());
+  const open = () => {
+    dialog.addEventListener("close", () => openProducer(topic, () => {}, record));
+    dialog.close();
+  };
+  dialog.querySelector("h2")?.after(actions(shown.signal, { topic }, [["produce", "Produce again", open]]) ?? "");
 }
 
 /** @param {string} topic @param {() => unknown} written @param {KafkaRecord} [like] */
 export function openProducer(topic, written, like) {
-  // Two drawers would have the same ids. A closed one is removed only later.
-  for (const open of document.querySelectorAll("dialog")) {
-    open.close();
-    open.remove();
-  }
   drawer(["Produce to ", line(topic)], later(async () => {
     const parts = like ? [like.key, like.value, ...like.headers.map((it) => it.value)] : [];
     if (parts.some((it) => it && decode(it).length < it.size) || (like && like.header_count > like.headers.length)) {

@@ -3,6 +3,7 @@
 import { ask, Failure } from "./api.js";
 import { asText, decode, hexDump, indented, isJson, preview } from "./bytes.js";
 import { h, patch } from "./dom.js";
+import { offerAgain } from "./produce.js";
 import { schemaLink } from "./schemas.js";
 import { absent, block, counted, digits, line, size, time } from "./text.js";
 import { badge, button, drawer, empty, facts, footer, problem, state, table } from "./widgets.js";
@@ -16,7 +17,10 @@ export function openRecord(which, signal) {
   const content = h("div", {}, empty("Loading…"));
   const dialog = drawer(`Offset ${digits(which.offset)} of partition ${which.partition}`, content);
   ask("record", which, signal).then(
-    (record) => content.replaceChildren(details(record, `${which.topic}-${which.partition}-${which.offset}`)),
+    (record) => {
+      content.replaceChildren(details(record, `${which.topic}-${which.partition}-${which.offset}`));
+      offerAgain(dialog, which.topic, record);
+    },
     (error) => patch(content, problem(error instanceof Failure ? error.message : `${error}`)));
   return dialog;
 }

@@ -29,7 +29,8 @@ function registration(latest) {
     autofocus: !latest });
   const type = select(TYPES, latest?.type);
   const text = h("textarea", { rows: 16, required: true, spellcheck: "false", autofocus: !!latest });
-  const references = h("textarea", { rows: 2, spellcheck: "false", placeholder: "NAME SUBJECT VERSION, one on each line" });
+  const references = h("textarea", { rows: 2, spellcheck: "false",
+    placeholder: "NAME SUBJECT VERSION, one on each line" });
   text.value = pretty(latest?.schema ?? "");
   references.value = latest?.references.map((it) => `${it.name} ${it.subject} ${it.version}`).join("\n") ?? "";
   const verdict = h("div", { class: "verdict", role: "status" });
@@ -41,10 +42,12 @@ function registration(latest) {
     const { reasons } = await write("check_schema", body());
     verdict.replaceChildren(h("div", {},
       reasons.length
-        ? h("div", { class: "problem" }, h("strong", {}, `It is not compatible${latest ? ` (${latest.compatibility})` : ""}.`),
+        ? h("div", { class: "problem" },
+          h("strong", {}, `It is not compatible${latest ? ` (${latest.compatibility})` : ""}.`),
           h("ul", {}, reasons.map((it) => h("li", {}, line(it, 1000)))))
         : h("p", { class: "done" }, "It is compatible."),
-      latest && h("section", {}, h("h3", {}, `Changes since v${latest.version}`), differences(latest.schema, text.value))));
+      latest && h("section", {}, h("h3", {}, `Changes since v${latest.version}`),
+        differences(latest.schema, text.value))));
     verdict.scrollIntoView({ block: "nearest" });
     return !reasons.length;
   };

@@ -2,11 +2,13 @@
 
 import { ask } from "./api.js";
 import { indented, isJson } from "./bytes.js";
+import { differences } from "./compare.js";
 import { h } from "./dom.js";
 import { listView } from "./list.js";
 import { live } from "./poll.js";
+import { registerButton, subjectActions } from "./register.js";
 import { address, whole } from "./route.js";
-import { block, digits, line, number } from "./text.js";
+import { absent, block, digits, line, number } from "./text.js";
 import { button, facts, footer, heading, link, section, table, trail } from "./widgets.js";
 
 // A browser needs seconds to lay out a megabyte of coloured text, so a schema is shown piece by piece.
@@ -21,6 +23,7 @@ export function schemasView(scope) {
   if (id !== undefined) return [heading(trail("schemas", "Schemas", `Id ${id}`)), schemaView(scope, { id, context })];
   return listView(scope, "Schemas", {
     none: "There are no subjects to show yet. One appears when a client registers a schema.",
+    action: registerButton(scope),
     async load(page, signal) {
       const { total, subjects } = await ask("subjects", page, signal);
       return [total, table("Subjects", subjects, (it) => it.name, [
@@ -37,7 +40,8 @@ export function schemasView(scope) {
 /** @param {Scope} scope @param {string} subject */
 export function subjectView(scope, subject) {
   const version = whole(scope.query, "version");
-  return [heading(trail("schemas", "Schemas", subject)), schemaView(scope, { subject, version })];
+  return [heading(trail("schemas", "Schemas", subject), subjectActions(scope, subject)),
+    schemaView(scope, { subject, version })];
 }
 
 /** @param {number} id @param {string} [context] */
@@ -45,7 +49,8 @@ export const schemaLink = (id, context) =>
   h("a", { href: address("schemas", undefined, { id: `${id}`, ...(context ? { context } : {}) }) }, `schema ${id}`);
 
 /** @param {Scope} scope @param {{ id: number, context?: string } | { subject: string, version?: number }} which */
-function schemaView({ signal }, which) {
+function schemaView({ query, signal }, which) {
+  const other = whole(query, "compare");
   let shown = SHOWN_FIRST;
   const showMore = () => {
     shown *= 4;
@@ -55,13 +60,16 @@ function schemaView({ signal }, which) {
   const { element, refresh } = live(signal, async (signal) => {
     const found = await ask("schema", which, signal);
     const text = found.schema;
+    const compared = other !== undefined && await ask("schema", { subject: found.subject, version: other }, signal);
     return [
       facts(["Id", found.id], ["Type", found.type], ["Compatibility", found.compatibility],
         ...("id" in which ? [/** @type {[string, Child]} */ (["Subject", link("schemas", found.subject)])] : [])),
       versions(found),
-      h("pre", { class: "schema", "aria-label": "Schema", role: "region", tabindex: 0 },
-        isJson(text) ? indented(text, shown) : block(text.slice(0, shown))),
-      text.length > SHOWN_FIRST && footer(
+      found.versions.length > 1 && comparisons(found, other),
+      compared ? comparison(compared, found)
+        : h("pre", { class: "schema", "aria-label": "Schema", role: "region", tabindex: 0 },
+          isJson(text) ? indented(text, shown) : block(text.slice(0, shown))),
+      !compared && text.length > SHOWN_FIRST && footer(
         `${digits(Math.min(shown, text.length))} of ${digits(text.length)} characters`,
         button("Show more", shown < text.length && showMore)),
       found.references.length > 0 && section("References", references(found.references)),
@@ -71,13 +79,39 @@ function schemaView({ signal }, which) {
 }
 
 /** The first, the latest, and those around the one that is shown. @param {Schema} schema */
-function versions({ subject, version, versions }) {
+function offered({ version, versions }) {
   const shownAt = versions.indexOf(version);
-  const offered = versions.filter((_, at) =>
-    at === 0 || at === versions.length - 1 || Math.abs(at - shownAt) <= NEIGHBOURS);
-  return h("nav", { class: "tabs", "aria-label": "Versions" }, offered.map((it) =>
+  return versions.filter((_, at) => at === 0 || at === versions.length - 1 || Math.abs(at - shownAt) <= NEIGHBOURS);
+}
+
+/** @param {Schema} schema */
+function versions(schema) {
+  const { subject, version } = schema;
+  return h("nav", { class: "tabs", "aria-label": "Versions" }, offered(schema).map((it) =>
     h("a", { href: address("schemas", subject, { version: `${it}` }), "aria-current": it === version && "page" },
       `v${it}`)));
+}
+
+/**
+ * A second click on the version that is compared shows the schema again.
+ * @param {Schema} schema @param {number} [other]
+ */
+function comparisons(schema, other) {
+  const { subject, version } = schema;
+  return h("div", { class: "offers comparisons" }, absent("Compare with"),
+    offered(schema).filter((it) => it !== version).map((it) => h("a", {
+      href: address("schemas", subject, { version: `${version}`, ...(it !== other && { compare: `${it}` }) }),
+      "aria-label": `Compare with version ${it}`, "aria-current": it === other && "true",
+    }, `v${it}`)));
+}
+
+/** @param {Schema[]} both */
+function comparison(...both) {
+  const [older, newer] = both.sort((a, b) => a.version - b.version);
+  const [before, after] = [older, newer].map(({ references }) =>
+    references.map((it) => `${it.name}: ${it.subject} v${it.version}`).join("\n"));
+  return [section(`From v${older.version} to v${newer.version}`, differences(older.schema, newer.schema)),
+    before !== after && section("Changed references", differences(before, after))];
 }
 
 /** @param {Schema["references"]} rows */

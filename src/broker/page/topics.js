@@ -3,17 +3,19 @@
 import { ask } from "./api.js";
 import { h } from "./dom.js";
 import { listView, paged } from "./list.js";
+import { createButton, topicActions } from "./manage.js";
 import { live } from "./poll.js";
-import { openProducer } from "./produce.js";
 import { recordsView } from "./records.js";
 import { address } from "./route.js";
 import { absent, digits, line, number, sum } from "./text.js";
-import { badge, button, empty, facts, heading, link, table, trail } from "./widgets.js";
+import { welcome } from "./welcome.js";
+import { badge, empty, facts, heading, link, table, trail } from "./widgets.js";
 
 /** @param {Scope} scope */
 export function topicsView(scope) {
   return listView(scope, "Topics", {
-    none: "There are no topics to show yet.",
+    none: (signal) => welcome(scope, signal),
+    action: createButton(scope),
     flag: ["internal", "Internal topics"],
     async load(page, signal) {
       const { total, topics } = await ask("topics", { ...page, internal: scope.query.has("internal") }, signal);
@@ -56,8 +58,7 @@ export function topicView(scope, name) {
       tab === "configuration" && configuration(topic, scope.node),
     ];
   });
-  const produce = scope.node.controls && button("Produce a record", () => openProducer(name, refresh));
-  return [heading(trail("topics", "Topics", name), produce), element, records?.element];
+  return [heading(trail("topics", "Topics", name), topicActions(scope, name, refresh)), element, records?.element];
 }
 
 /** @param {Partition} partition */

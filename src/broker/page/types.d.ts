@@ -19,7 +19,7 @@ type Slice = [start: number, end: number];
 
 interface NodeInfo {
   node_id: number; cluster_id: string; version: string; kafka_version: string; user: string | null; controls: boolean;
-  schemas: boolean; now_ms: number; ahead_ms: number; apis: string[]; errors: string[];
+  writes: boolean; schemas: boolean; now_ms: number; ahead_ms: number; apis: string[]; errors: string[];
 }
 interface Broker { id: number; endpoints: string[]; rack: string | null; fenced: boolean; leaders: number;
   replicas: number }
@@ -74,6 +74,32 @@ interface Fault {
   id: number; hits: number; active: boolean; api: string;
   topic?: string; partition?: number; group?: string; transactional_id?: string; client_id?: string; node?: number;
   error?: string; delay_ms?: number; disconnect?: boolean; lose_reply?: boolean; times?: number; for_ms?: number;
+}
+
+/** The schema by which a key or a value is written. */
+interface Serializer {
+  id: number; type: string; subject: string | null; version: number | null; example: string; message: string | null;
+  messages: string[];
+}
+/** What the node answers under /api/write/. */
+interface Changes {
+  may: { may: string[] };
+  settings: { keys: { name: string; default: string | null; documentation: string | null }[]; set: [string, string][] };
+  create_topic: { id: string };
+  configure_topic: {};
+  add_partitions: {};
+  empty_topic: {};
+  delete_topic: {};
+  serializer: { schema: Serializer | null };
+  produce: { partition: number; offset: number };
+  preview_offsets: { state: string; offsets: {
+    topic: string; id: string; partition: number; current: number | null; offset: number | null; start: number;
+    end: number;
+  }[] };
+  reset_offsets: {};
+  delete_group: {};
+  check_schema: { reasons: string[] };
+  register_schema: { id: number; version: number };
 }
 
 interface Answers {

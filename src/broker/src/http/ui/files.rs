@@ -13,6 +13,7 @@ const FILES: &[(&str, &str)] = embed! {
     "main.js" "plot.js" "poll.js" "produce.js" "reader.js" "record.js" "records.js" "requests.js" "route.js"
     "schemas.js" "style.css" "text.js" "topics.js" "transactions.js" "widgets.js"
     "table.js"
+    "changes.js" "compare.js" "manage.js" "offsets.js" "pretty.js" "register.js" "settings.js" "welcome.js"
 };
 
 pub fn file(path: &str) -> Option<Response> {
