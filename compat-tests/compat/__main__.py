@@ -145,6 +145,9 @@ def main():
     suites.add_parser("fixtures", help="docs/recipes.md and the Python package's test controls, under pytest")
     packages = suites.add_parser("packages", help="the packages, installed and used as docs/tests.md says")
     packages.add_argument("--only", action="append", help="python, node, java, go, debian, run, binaries or cargo; default: all but cargo")
+    spring = suites.add_parser("spring", help="Spring Boot and Quarkus, as docs/spring.md says")
+    spring.add_argument("--only", action="append", default=[], help="boot, boot-3, embedded-kafka, times or quarkus; default: all")
+    spring.add_argument("--rounds", type=int, default=1, help="how often `times` runs the class with each annotation")
     bench = suites.add_parser("bench", help="latency and CPU of streams beside Apache Kafka's, into docs/performance.md")
     bench.add_argument("--rounds", "--pairs", dest="pairs", type=int, default=5, metavar="ROUNDS", help="turns of each broker")
     bench.add_argument("--stream", action="append", default=[], choices=[*"12345", "cluster", "silent", "silent-10", "silent-2000"],
@@ -362,6 +365,9 @@ def main():
     if args.suite == "packages":
         from . import packages
         return packages.main(args.only)
+    if args.suite == "spring":
+        from . import spring
+        return spring.main(args.only, args.rounds)
     if args.suite == "bench" and args.first_read:
         from . import bench_first_read
         return bench_first_read.main(args.pairs, args.scale, args.against)

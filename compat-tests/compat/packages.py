@@ -217,7 +217,10 @@ def java(project: Project) -> None:
     with repository.with_suffix(".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         shutil.rmtree(repository / "ottla", ignore_errors=True)
-        project.follow_page(says="Tests run: 21, Failures: 0, Errors: 0, Skipped: 0")
+        project.follow_page(says="Tests run: 24, Failures: 0, Errors: 0, Skipped: 0")
+        with project.case("a failed test shows warnings, failed requests and the UI, and an aborted one nothing"):
+            project.shell("OTTLA_UI_ON_FAILURE=1s mvn -B test -Dtest=Failing", code=1, says=r"(?s)\A(?!.*isAborted failed).*creates failed\n"
+                          r".*warnings:\n[^\n]*num.partitons.*requests:\n[^\n]*INVALID_REPLICATION_FACTOR.*UI is at http://\S+ for 1 s")
     project.keeps_promises("java", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-Djava.io.tmpdir=$TMPDIR",
                            "-cp", f"{project.directory}/target/test-classes:{project.dist}/*", "Holder")
     with project.case("the jar for macOS has its binary under the names that a JVM has there"):

@@ -5,7 +5,7 @@
   <groupId>ottla</groupId>
   <artifactId>ottla-junit</artifactId>
   <version>0.0.0</version>
-  <description>A Kafka broker for tests: the binary and a JUnit 5 extension</description>
+  <description>A Kafka broker for tests: the binary, a JUnit 5 extension, and an annotation for Spring</description>
   <licenses>
     <license><name>Apache-2.0</name></license>
   </licenses>
@@ -16,6 +16,33 @@
       <artifactId>junit-jupiter-api</artifactId>
       <version>5.13.4</version>
       <optional>true</optional>
+    </dependency>
+    <!-- Only @EmbeddedOttla and tests that have a Spring context load these, from the user's own dependencies. -->
+    <dependency>
+      <groupId>org.springframework</groupId>
+      <artifactId>spring-context</artifactId>
+      <version>7.1.0</version>
+      <optional>true</optional>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework</groupId>
+      <artifactId>spring-test</artifactId>
+      <version>7.1.0</version>
+      <optional>true</optional>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework.kafka</groupId>
+      <artifactId>spring-kafka-test</artifactId>
+      <version>4.2.0</version>
+      <optional>true</optional>
+      <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka-clients</artifactId>
+      <version>4.4.0</version>
+      <optional>true</optional>
+      <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
     </dependency>
   </dependencies>
 </project>

@@ -7,8 +7,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.stream.Collectors;
+import java.util.stream.Stream;
 
-/** An empty Kafka broker on a free port. It ends with this JVM at the latest. This class needs no JUnit. */
+/** A new Kafka broker on a free port. It ends with this JVM at the latest. This class needs no JUnit. */
 public final class Broker extends Controls implements AutoCloseable {
     /** Removes a directory at the end of its input, which comes when this JVM ends in whatever way. */
     private static final String JANITOR = "trap '' HUP INT TERM; read line; rm -rf \"$0\"";
@@ -39,7 +40,7 @@ public final class Broker extends Controls implements AutoCloseable {
         this.options = options;
         this.settings = new HashMap<>(settings);
         this.settings.putIfAbsent("listeners", "PLAINTEXT://127.0.0.1:0");
-        serve(List.of(), "0");
+        serve(options.portArguments(), "0");
     }
 
     /** The value for {@code bootstrap.servers}. */
@@ -47,7 +48,7 @@ public final class Broker extends Controls implements AutoCloseable {
         return runs.get(0).address;
     }
 
-    /** {@code http://host:port} of the admin listener. */
+    /** {@code http://host:port} of the admin listener, which serves the web UI with {@link Options#withUi}. */
     public String adminUrl() {
         return String.join("", urls());
     }
@@ -65,6 +66,11 @@ public final class Broker extends Controls implements AutoCloseable {
     /** What the broker has logged so far, also before restarts. */
     public String log() {
         return runs.stream().map(Run::log).collect(Collectors.joining());
+    }
+
+    @Override
+    Stream<String> logLines() {
+        return log().lines();
     }
 
     /** Ends the broker as a crash does. Its data stay for {@link #restart}. */

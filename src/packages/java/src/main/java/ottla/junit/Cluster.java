@@ -5,12 +5,15 @@ import java.io.UncheckedIOException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.stream.IntStream;
+import java.util.stream.Stream;
 
 /**
- * An empty Kafka cluster with the nodes 1, 2, and so on, each of them broker and controller. It ends with this JVM at
+ * A new Kafka cluster with the nodes 1, 2, and so on, each of them broker and controller. It ends with this JVM at
  * the latest. What cannot be done to a node is an {@link IllegalStateException} with the reason.
  */
 public final class Cluster extends Controls implements AutoCloseable {
@@ -46,8 +49,10 @@ public final class Cluster extends Controls implements AutoCloseable {
         directory = Run.directory(id);
         // Restarts need the binary, so its copy is in the directory that the cluster removes at its end.
         binary = new Binary(directory);
+        List<String> arguments = new ArrayList<>(List.of("cluster", "--nodes=" + nodes));
+        arguments.addAll(options.portArguments());
         try {
-            run = new Run(binary, List.of("cluster", "--nodes=" + nodes), id, settings, options, null, "0");
+            run = new Run(binary, arguments, id, settings, options, null, "0");
         } catch (RuntimeException error) {
             try (binary) {
                 throw error;
@@ -85,6 +90,15 @@ public final class Cluster extends Controls implements AutoCloseable {
         } catch (IOException error) {
             throw new UncheckedIOException(error);
         }
+    }
+
+    /** The sort is stable, and compares the time with which a line begins. */
+    @Override
+    Stream<String> logLines() {
+        return IntStream.rangeClosed(1, urls().size()).boxed()
+                .filter(node -> Files.exists(directory.resolve("node-" + node + "/log")))
+                .flatMap(node -> log(node).lines().map(line -> line + " [node " + node + "]"))
+                .sorted(Comparator.comparing(line -> line.substring(0, line.indexOf(']'))));
     }
 
     /** Ends a node as a crash does. */

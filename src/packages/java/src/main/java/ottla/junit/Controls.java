@@ -20,6 +20,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
+import java.util.stream.Stream;
 
 /**
  * The test controls that {@link Broker} and {@link Cluster} have in common. A control that is refused throws an
@@ -31,6 +32,8 @@ public abstract class Controls {
     /** The start of a JSON object, or a name with its value if that is a string or a number. */
     private static final Pattern TOKEN = Pattern.compile("\\{|" + STRING + "\\s*:\\s*(?:" + STRING + "|(-?\\d+))?");
     private static final Pattern ESCAPE = Pattern.compile("\\\\(?:u(\\p{XDigit}{4})|(.))");
+    private static final Pattern WARNING = Pattern.compile("\\[[^]]*] (WARN|ERROR) (?!The test controls are on)");
+    private static final int WARNINGS_SHOWN = 20;
 
     /** Nodes that are down are not tried: another test's broker may have their port by now. */
     final Set<Integer> silentNodes = ConcurrentHashMap.newKeySet();
@@ -42,6 +45,9 @@ public abstract class Controls {
 
     /** The admin listeners of the nodes 1, 2, and so on. An older binary has none. */
     abstract List<String> urls();
+
+    /** What all nodes have logged, oldest first. */
+    abstract Stream<String> logLines();
 
     /** Sets the PLAIN or SCRAM user of later controls, for a broker that requires authentication. */
     public void login(String user, String password) {
@@ -73,12 +79,20 @@ public abstract class Controls {
         post("clock", Map.of("advance_ms", by.toMillis()));
     }
 
-    /** Deletes all topics, groups, transactions and faults, and sets the clock back. Snapshots stay. */
+    /**
+     * Deletes all topics, groups, transactions and faults, and sets the clock back. Declared topics and the seed come
+     * back. Snapshots stay.
+     */
     public void reset() {
         post("reset", Map.of());
     }
 
-    /** Keeps topics, records and committed offsets in memory for {@link #restore}. A restart forgets them. */
+    /** As {@link #reset}, but the topics stay. They have only the records of the seed. */
+    public void resetKeepingTopics() {
+        post("reset", Map.of("keep_topics", true));
+    }
+
+    /** Keeps topics, records and committed offsets for {@link #restore}. */
     public void snapshot(String name) {
         post("snapshots", Map.of("name", name));
     }
@@ -86,6 +100,51 @@ public abstract class Controls {
     /** Resets, and then brings back what a snapshot has. */
     public void restore(String name) {
         post("reset", Map.of("snapshot", name));
+    }
+
+    /** As {@link #restore}, but topics that the snapshot lacks stay, without their records. */
+    public void restoreKeepingTopics(String name) {
+        post("reset", Map.of("snapshot", name, "keep_topics", true));
+    }
+
+    /** The last warnings and errors of the log, and the last failed requests. It is empty if there are none. */
+    public String report() {
+        List<String> warnings = logLines()
+                .filter(line -> WARNING.matcher(line).lookingAt())
+                .collect(Collectors.toList());
+        List<String> last = warnings.subList(Math.max(0, warnings.size() - WARNINGS_SHOWN), warnings.size());
+        return section("the broker's last warnings", last) + section("the last failed requests", failedRequests());
+    }
+
+    /**
+     * Prints the {@link #report} on standard error, and with OTTLA_UI_ON_FAILURE waits while the user looks at the web
+     * UI. {@link OttlaExtension} and {@link EmbeddedOttla} call this themselves.
+     */
+    public void showFailure(String test) {
+        String report = report();
+        if (!report.isEmpty()) {
+            System.err.print("ottla: " + test + " failed\n" + report);
+        }
+        runningUrl().ifPresent(url -> Ui.keepOpen(test, url));
+    }
+
+    private List<String> failedRequests() {
+        if (runningUrl().isEmpty()) {
+            return List.of();
+        }
+        try {
+            return call("GET", "requests", null).stream()
+                    .filter(request -> request.containsKey("text"))
+                    .map(request -> request.get("text"))
+                    .collect(Collectors.toList());
+        } catch (IllegalStateException refusal) {
+            // This must not hide the test's own failure.
+            return List.of("unknown: " + refusal.getMessage());
+        }
+    }
+
+    private static String section(String title, List<String> lines) {
+        return lines.isEmpty() ? "" : "ottla: " + title + ":\n  " + String.join("\n  ", lines) + "\n";
     }
 
     /** A fault that is not set yet. A request must match all that is selected. Each call returns a new builder. */
@@ -119,6 +178,11 @@ public abstract class Controls {
         /** Selects a client id. */
         public FaultBuilder clientId(String clientId) {
             return with("client_id", clientId);
+        }
+
+        /** Selects the requests that one node gets. */
+        public FaultBuilder node(int node) {
+            return with("node", node);
         }
 
         /** Ends the fault after this many requests. */
@@ -205,7 +269,7 @@ public abstract class Controls {
         return call("POST", path, body).get(0);
     }
 
-    private Optional<String> runningUrl() {
+    Optional<String> runningUrl() {
         return IntStream.range(0, urls().size())
                 .filter(at -> !silentNodes.contains(at + 1))
                 .mapToObj(urls()::get)

@@ -2,6 +2,7 @@ package ottla.junit;
 
 import java.util.HashSet;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import org.junit.jupiter.api.extension.AfterAllCallback;
 import org.junit.jupiter.api.extension.AfterEachCallback;
@@ -9,13 +10,21 @@ import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
 
-/** For {@code @RegisterExtension}: a {@link Broker} for each test, or in a static field one for the class and those nested in it. */
-public final class OttlaExtension implements BeforeAllCallback, BeforeEachCallback, AfterEachCallback, AfterAllCallback {
+/**
+ * For {@code @RegisterExtension}: a {@link Broker} for each test, or in a static field one for the class and those
+ * nested in it. A Spring context that has the broker's address keeps it running until the context closes.
+ */
+public final class OttlaExtension extends BaseExtension
+        implements BeforeAllCallback, BeforeEachCallback, AfterEachCallback, AfterAllCallback {
     private final Map<String, ?> settings;
     private final Options options;
     private Broker broker;
-    /** Classes and tests that have begun and not ended. JUnit may call `after` without `before`, so they are marked, not counted. */
-    private final Set<String> users = new HashSet<>();
+    /**
+     * Classes, tests and Spring contexts that have begun and not ended. JUnit may call `after` without `before`, so
+     * they are marked, not counted.
+     */
+    private final Set<Object> users = new HashSet<>();
+    private volatile boolean isShared;
 
     /** With the default settings. */
     public OttlaExtension() {
@@ -58,27 +67,47 @@ public final class OttlaExtension implements BeforeAllCallback, BeforeEachCallba
 
     @Override
     public void beforeAll(ExtensionContext context) {
-        beforeEach(context);
+        isShared = true;
+        acquire(context.getUniqueId());
     }
 
     @Override
-    public synchronized void beforeEach(ExtensionContext context) {
-        if (broker == null) {
-            broker = options.start(settings);
+    public void beforeEach(ExtensionContext context) {
+        acquire(context.getUniqueId());
+        // Spring caches a context beyond its class, and its listeners take 30 s to stop without their broker.
+        // A fixed port has to be free for the next class, whose broker then serves the context.
+        if (isShared && !settings.containsKey("listeners") && isSpringTest(context)) {
+            SpringContext.of(context).ifItUses(bootstrapServers(), this::acquire, this::release);
         }
-        users.add(context.getUniqueId());
     }
 
     @Override
-    public synchronized void afterEach(ExtensionContext context) {
-        if (users.remove(context.getUniqueId()) && users.isEmpty()) {
-            broker.close();
-            broker = null;
-        }
+    public void afterEach(ExtensionContext context) {
+        release(context.getUniqueId());
     }
 
     @Override
     public void afterAll(ExtensionContext context) {
-        afterEach(context);
+        release(context.getUniqueId());
+    }
+
+    @Override
+    synchronized Optional<Controls> brokerOf(ExtensionContext context) {
+        return Optional.ofNullable(broker);
+    }
+
+    /** Returns whether the user is new. */
+    private synchronized boolean acquire(Object user) {
+        if (broker == null) {
+            broker = options.start(settings);
+        }
+        return users.add(user);
+    }
+
+    private synchronized void release(Object user) {
+        if (users.remove(user) && users.isEmpty()) {
+            broker.close();
+            broker = null;
+        }
     }
 }

@@ -38,6 +38,10 @@ final class Run {
         if (options.asVersion != null) {
             words.add("--as-version=" + options.asVersion);
         }
+        options.topics.forEach(topic -> words.add("--topic=" + topic));
+        if (options.seed != null) {
+            words.add("--seed=" + options.seed);
+        }
         Path registryFile = directory(id).resolve("schema-registry");
         if (options.hasSchemaRegistry) {
             words.addAll(List.of("--schema-registry=" + registryPort, "--schema-registry-file=" + registryFile));
@@ -47,6 +51,9 @@ final class Run {
         var variables = new HashMap<>(Map.of("OTTLA_TEST_CONTROLS", "1", "OTTLA_ADMIN_FILE", adminFile.toString()));
         if (adminPort != null) {
             variables.put("OTTLA_ADMIN_LISTENER", adminPort);
+        }
+        if (Ui.isAskedFor() || options.hasUi) {
+            variables.put("OTTLA_UI", "1");
         }
         CompletableFuture<Process> spawned = new CompletableFuture<>();
         Thread parent = new Thread(() -> run(words, variables, spawned), "ottla");

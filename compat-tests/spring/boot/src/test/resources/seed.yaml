@@ -1,0 +1,3 @@
+topics:
+  - name: prices
+    records: [{key: lamp, value: seven}]
