@@ -7,7 +7,7 @@ const assert = require('assert/strict')
 const { Broker } = require('./broker')
 const { launch, Tab } = require('./browser')
 
-const FILES = ['views', 'records', 'schemas', 'controls', 'changes', 'hostile', 'access', 'use', 'sizes']
+const FILES = ['views', 'records', 'reading', 'schemas', 'controls', 'changes', 'hostile', 'access', 'use', 'sizes']
 
 async function main(pattern) {
   const cases = FILES.flatMap(file => Object.entries(require(`./${file}`))).filter(([name]) => pattern.test(name))

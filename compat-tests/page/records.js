@@ -39,7 +39,7 @@ module.exports = {
     await tab.visit(broker.url, 'topics/orders')
     await tab.field('Search').fill('needle')
     await page.keyboard.press('Enter')
-    await tab.shows('Records', ['Partition', 'Offset'], [[0, 7], [0, 9], [1, 0]])
+    await tab.shows('Records', ['Partition', 'Offset'], [[1, 0], [0, 9], [0, 7]])
     await tab.field('Search').fill('thread')
     await page.keyboard.press('Enter')
     await tab.sees('No record matches')
@@ -48,15 +48,15 @@ module.exports = {
   async 'a record is shown as JSON, text and hex, and its numbers stay as they are'({ start, tab, page }) {
     const broker = await start()
     const json = '{"id":12345678901234567890123,"2":[1.10,1e400,-0,{ }],"1":"a\\"}, \\u00e9","__proto__" : null,"1":true}'
-    const binary = Buffer.from([0, 255, 65, 10])
+    const binary = Buffer.from([0, 255, 65, 10, 0])
     await broker.topic('orders', [{ key: binary, value: json, headers: { trace: ['a', 'b'] } }, { key: '', value: null }])
     await tab.visit(broker.url, 'topics/orders?from=earliest')
-    await tab.shows('Records', ['Key', 'Value', 'Headers'], [['hex 00 ff 41 0a', json, 2], ['empty', 'null', '–']])
+    await tab.shows('Records', ['Key', 'Value', 'Headers'], [['hex 00 ff 41 0a 00', json, 2], ['empty', 'null', '–']])
     await tab.click('button', 'Offset 0 of partition 0')
     const indented = ['{', '  "id": 12345678901234567890123,', '  "2": [', '    1.10,', '    1e400,', '    -0,', '    {}', '  ],',
       '  "1": "a\\"}, \\u00e9",', '  "__proto__": null,', '  "1": true', '}']
     assert.equal(await tab.content('Value'), indented.join('\n'))
-    assert.match(await tab.content('Key'), /^000000 {2}00 ff 41 0a +\.\.A\.$/)
+    assert.match(await tab.content('Key'), /^000000 {2}00 ff 41 0a 00 +\.\.A\.\.$/)
     await tab.shows('Headers', ['Name', 'Value'], [['trace', 'a'], ['trace', 'b']])
     await page.reload()
     const value = page.getByRole('region', { name: 'Value' })

@@ -90,7 +90,7 @@ module.exports = {
     await tab.click('link', 'Requests')
     await tab.showsRow('Requests', { API: 'Produce v7', 'Client id': 'shop', Error: '–' })
     await tab.field('Errors only').check()
-    await tab.field('Search client, API or error').fill('careless')
+    await tab.field('Search requests').fill('careless')
     await tab.shows('Requests', ['Client id', 'Error'], [['careless', 'TOPIC_ALREADY_EXISTS']])
   },
 

@@ -5,6 +5,7 @@ mod clock;
 mod faults;
 mod guards;
 mod page;
+mod reading;
 mod requests;
 mod reset;
 

@@ -44,7 +44,7 @@ fn a_cursor_gives_each_record_once_and_a_search_only_those_that_have_the_text() 
         (43, 43)
     );
     assert_eq!(all(json!("earliest"), "üNÏ.2."), ["Ünï.2.0", "Ünï.2.1", "Ünï.2.2"]);
-    assert_eq!(all(json!("latest"), ""), ["Ünï.0.38", "Ünï.0.39", "Ünï.2.1", "Ünï.2.2"]);
+    assert_eq!(all(json!("latest"), ""), ["Ünï.0.36", "Ünï.0.37", "Ünï.0.38", "Ünï.0.39"]);
     assert_eq!([all(json!({ "offset": 39 }), ""), all(json!({ "time": 1039 }), "")], [["Ünï.0.39"]; 2]);
 }
 

@@ -1,4 +1,4 @@
-// Keys, values and headers as JSON, text or hex.
+// Keys, values and headers as JSON, text, numbers or hex.
 
 import { h } from "./dom.js";
 import { absent, block, line } from "./text.js";
@@ -43,9 +43,53 @@ export function isJson(text) {
 export function preview(field, max = PREVIEW_MAX) {
   if (!field) return line(null);
   if (field.decoded !== undefined) return line(field.decoded, max);
+  if (field.number) return [absent(`${field.number.type} `), field.number.digits];
   const bytes = decode(field);
   const text = asText(bytes, field.size);
   return text === null ? [absent("hex "), line(hex(bytes.subarray(0, max)), max)] : line(text, max);
+}
+
+/**
+ * The numbers that Java's serializers write with as many bytes, by the name of their type.
+ * @param {Uint8Array} bytes @returns {Record<string, string>}
+ */
+export function numbers(bytes) {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  if (bytes.length === 2) return { Short: `${view.getInt16(0)}` };
+  if (bytes.length === 4) return { Int: `${view.getInt32(0)}`, Float: shortest(view.getFloat32(0)) };
+  return bytes.length === 8 ? { Long: `${view.getBigInt64(0)}`, Double: `${view.getFloat64(0)}` } : {};
+}
+
+/** As a double, the float 0.1 is 0.10000000149011612. @param {number} float */
+function shortest(float) {
+  const rounded = Array.from({ length: 9 }, (_, at) => Number(float.toPrecision(at + 1)));
+  return `${rounded.find((it) => Math.fround(it) === float) ?? float}`;
+}
+
+/** Valid JSON without the spaces between its tokens. @param {string} json */
+export const compact = (json) => json.replace(/("[^"\\]*(?:\\.[^"\\]*)*")|\s+/g, "$1");
+
+/** The members of an object as they are written. Its end may be cut off. @param {string} json */
+export function members(json) {
+  /** @type {Map<string, string>} */
+  const found = new Map();
+  let [depth, name, begin] = [0, "", 0];
+  for (const { 0: token, 1: colon, index } of json.matchAll(JSON_TOKEN)) {
+    if (depth === 1 && (token === "," || token === "}")) {
+      found.set(name, json.slice(begin, index).trim());
+      name = "";
+    } else if (depth === 1 && colon && !name) [name, begin] = [token.slice(1, -1 - colon.length), index + token.length];
+    if (token === "{" || token === "[") depth++;
+    if (token === "}" || token === "]") depth--;
+  }
+  return name ? found.set(name, json.slice(begin).trim()) : found;
+}
+
+/** Hands a file to the browser. @param {BlobPart[]} parts @param {string} file */
+export function save(parts, file) {
+  const href = URL.createObjectURL(new Blob(parts, { type: "application/octet-stream" }));
+  h("a", { href, download: file }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 
 /** @param {Uint8Array} bytes */
@@ -68,16 +112,34 @@ export function hexDump(bytes, width) {
  * @param {string} json @param {number} max
  */
 export function indented(json, max) {
+  /** The text so far of each object and array that is open and can fold. @type {Child[][]} */
+  const open = [];
   /** @type {Child[]} */
-  const parts = [];
+  let parts = [];
   let depth = 0;
   const newLine = () => `\n${"  ".repeat(Math.min(depth, INDENT_MAX))}`;
+  const close = () => {
+    // A checkbox stays as the user left it when its part of the page is brought up to date.
+    const fold = h("input", { type: "checkbox", class: "fold", "aria-label": "Fold" });
+    const inner = h("span", {}, parts);
+    parts = open.pop() ?? [];
+    parts.push(fold, inner);
+  };
   for (const { 0: token, 1: colon, index } of json.matchAll(JSON_TOKEN)) {
     if (index >= max) break;
-    if (token === "{" || token === "[") depth++;
-    if (token === "}" || token === "]") depth--;
-    if (token === "{" || token === "[" || token === ",") parts.push(token + newLine());
-    else if (token === "}" || token === "]") parts.push(newLine() + token);
+    if (token === "{" || token === "[") {
+      parts.push(token);
+      if (++depth <= INDENT_MAX) {
+        open.push(parts);
+        parts = [];
+      }
+      parts.push(newLine());
+    } else if (token === "}" || token === "]") {
+      depth--;
+      parts.push(newLine());
+      if (depth < INDENT_MAX) close();
+      parts.push(token);
+    } else if (token === ",") parts.push(token + newLine());
     else if (/^[{[]/.test(token)) parts.push(token.replace(/\s/g, ""));
     else {
       const kind = colon ? "key" : token[0] === '"' ? "string" : "literal";
@@ -85,5 +147,6 @@ export function indented(json, max) {
       parts.push(h("span", { class: `json-${kind}` }, block(shown)), colon ? ": " : []);
     }
   }
+  while (open.length) close();
   return parts;
 }

@@ -1,12 +1,14 @@
 // The list of groups, and one group with its lag, members and offsets.
 
 import { ask, control } from "./api.js";
+import { h } from "./dom.js";
 import { act } from "./forms.js";
+import { groupsTable, lagSum } from "./lag.js";
 import { listView, paged } from "./list.js";
 import { groupActions } from "./offsets.js";
 import { lagPlot } from "./plot.js";
 import { live } from "./poll.js";
-import { line, number, sum } from "./text.js";
+import { absent, counted, digits, line, number } from "./text.js";
 import { assigned, button, empty, facts, heading, link, section, state, table, trail } from "./widgets.js";
 
 /** @param {Scope} scope */
@@ -15,12 +17,7 @@ export function groupsView(scope) {
     none: "There are no groups to show yet. One appears when a consumer joins it or commits an offset.",
     async load(page, signal) {
       const { total, groups } = await ask("groups", page, signal);
-      return [total, table("Groups", groups, (it) => it.name, [
-        { title: "Group", kind: "wide", cell: (it) => link("groups", it.name) },
-        { title: "Type", kind: "tight", cell: (it) => it.type },
-        { title: "State", kind: "tight", cell: (it) => state(it.state) },
-        { title: "Lag", kind: "number", cell: (it) => number(it.lag) },
-      ])];
+      return [total, groupsTable("Groups", groups)];
     },
   });
 }
@@ -30,16 +27,16 @@ export function groupView({ node, query, signal }, name) {
   const { element, refresh } = live(signal, async (signal) => {
     const group = await ask("group", { group: name }, signal);
     rebalanceButton.hidden = group.type === "share" || group.type === "streams";
-    const committed = group.type === "share" ? "Start offset" : "Committed";
     return [
       facts(
-        ["Lag", number(group.offsets.length ? sum(group.offsets.map((it) => it.lag)) : null)],
+        ["Lag", lagSum(group)],
         ["Members", number(group.members.length)],
         ["Type", group.type],
         ["State", state(group.state)]),
+      group.partial && h("p", { class: "notice" }, missing(group.offsets)),
       section("Lag over time", lagPlot(group.history)),
       section("Offsets", group.offsets.length
-        ? paged(query, "offsets", group.offsets, refresh, (rows) => offsets(rows, committed))
+        ? paged(query, "offsets", group.offsets, refresh, (_, slice) => offsets(group, slice))
         : empty("The group has committed no offset.")),
       section("Members", group.members.length
         ? paged(query, "members", group.members, refresh, members) : empty("The group has no members now.")),
@@ -56,25 +53,40 @@ export function groupView({ node, query, signal }, name) {
     groupActions(signal, name, refresh)), element];
 }
 
-/** @param {Group["offsets"]} rows @param {string} committed the title of that column */
-function offsets(rows, committed) {
-  return table("Offsets", rows, (it) => `${it.partition} ${it.topic}`, [
-    // The link leads to the record that the group reads next.
-    { title: "Topic", kind: "wide", cell: (it) =>
-      link("topics", it.topic, { partition: `${it.partition}`, from: "offset", at: `${it.committed}` }) },
-    { title: "Partition", kind: "number", cell: (it) => it.partition },
-    { title: committed, kind: "number", cell: (it) => number(it.committed < 0 ? null : it.committed) },
-    { title: "End offset", kind: "number", cell: (it) => number(it.end) },
-    { title: "Lag", kind: "number", cell: (it) => number(it.lag) },
-  ]);
+/** Says which partitions the sum lacks. @param {Group["offsets"]} rows */
+function missing(rows) {
+  const unknown = rows.filter((it) => it.lag === null);
+  const held = unknown.flatMap(({ start, end }) => (start === null || end === null ? [] : [end - start]));
+  const all = counted(rows.length, "partition");
+  const records = counted(held.reduce((sum, it) => sum + it, 0), "record");
+  return [
+    held.length > 0 && `The lag leaves out ${digits(held.length)} of ${all}, with ${records}, `
+      + "where the group has committed no offset. ",
+    unknown.length > held.length && `${digits(unknown.length - held.length)} of ${all} cannot be read now.`,
+  ];
 }
 
-/** @param {Group["members"]} rows */
-function members(rows) {
+/** @param {Group} group @param {Slice} slice */
+function offsets({ type, offsets, members }, slice) {
+  return table("Offsets", offsets, (it) => `${it.partition} ${it.topic}`, [
+    // The link leads to the record that the group reads next.
+    { title: "Topic", cell: (it) =>
+      link("topics", it.topic, { partition: `${it.partition}`, from: "offset", at: `${it.committed ?? 0}` }) },
+    { title: "Read by", cell: (it) => (it.member === null ? absent() : line(members[it.member].client_id, 80)) },
+    { title: "Partition", kind: "number", cell: (it) => it.partition },
+    { title: type === "share" ? "Start offset" : "Committed", kind: "number", cell: (it) => number(it.committed) },
+    { title: "End offset", kind: "number", cell: (it) => number(it.end) },
+    { title: "Lag", kind: "number", by: (it) => it.lag, cell: ({ lag, start, end }) =>
+      (lag === null && start !== null && end !== null ? absent(`up to ${digits(end - start)}`) : number(lag)) },
+  ], slice);
+}
+
+/** @param {Group["members"]} rows @param {Slice} slice */
+function members(rows, slice) {
   return table("Members", rows, (it) => it.id, [
     { title: "Client id", cell: (it) => line(it.client_id) },
     { title: "Member id", cell: (it) => line(it.id) },
     { title: "Host", kind: "tight", cell: (it) => line(it.host) },
     { title: "Assignment", cell: (it) => assigned(it.assignment) },
-  ]);
+  ], slice);
 }

@@ -1,8 +1,8 @@
-// Searching and paging. Both are kept in the address.
+// Searching, sorting and paging. All are kept in the address.
 
 import { input, toggle } from "./forms.js";
 import { live } from "./poll.js";
-import { remember, whole } from "./route.js";
+import { current, remember, whole } from "./route.js";
 import { digits, line } from "./text.js";
 import { button, empty, footer, heading } from "./widgets.js";
 
@@ -10,7 +10,7 @@ const PAGE_ROWS = 100;
 const TYPING_MS = 150;
 
 /**
- * A whole view of a list that the node searches and cuts into pages.
+ * A whole view of a list that the node searches, sorts and cuts into pages.
  * @param {Scope} scope @param {string} title
  * @param {{ none: string | ((signal: AbortSignal) => Promise<Child>), flag?: [key: string, label: string],
  *   action?: Child,
@@ -20,13 +20,15 @@ export function listView(scope, title, { none, flag, action, load }) {
   const { query } = scope;
   const { element, refresh } = live(scope.signal, async (signal) => {
     const [search, skip] = [query.get("search") ?? "", whole(query, "skip") ?? 0];
-    const [total, table] = await load({ search, skip, limit: PAGE_ROWS }, signal);
+    const sort = current().query.get("sort");
+    const [total, table] = await load({ search, sort, skip, limit: PAGE_ROWS }, signal);
     if (!total && search) return empty("Nothing matches “", line(search), "”.");
     if (!total) return typeof none === "string" ? empty(none) : none(signal);
     if (skip >= total) turn(query, "skip", lastPage(total), refresh);
     return [table, pager(total, skip, (to) => turn(query, "skip", to, refresh))];
   });
   const restart = () => turn(query, "skip", 0, refresh);
+  element.addEventListener("sorted", restart);
   return [heading(title, flag && flagToggle(query, ...flag, restart),
     searchBox(scope, `Search ${title.toLowerCase()}`, restart), action), element];
 }
@@ -35,11 +37,11 @@ export function listView(scope, title, { none, flag, action, load }) {
  * One page of rows that the node has sent all at once.
  * @template Row
  * @param {URLSearchParams} query @param {string} key @param {Row[]} rows @param {() => unknown} refresh
- * @param {(rows: Row[]) => Child} table
+ * @param {(rows: Row[], slice: Slice) => Child} table sorts all rows, and shows the slice
  */
 export function paged(query, key, rows, refresh, table) {
   const skip = Math.min(whole(query, key) ?? 0, lastPage(rows.length));
-  return [table(rows.slice(skip, skip + PAGE_ROWS)),
+  return [table(rows, [skip, skip + PAGE_ROWS]),
     rows.length > PAGE_ROWS && pager(rows.length, skip, (to) => turn(query, key, to, refresh))];
 }
 

@@ -12,7 +12,7 @@ const READINGS_MAX = 120;
 /** @param {Group["history"]} history */
 export function lagPlot(history) {
   if (history.length < 2) return empty("The plot begins when the node has measured the lag twice.");
-  const [[begin], [end, last]] = [history[0], history[history.length - 1]];
+  const [[begin], [end, last, isPartial]] = [history[0], history[history.length - 1]];
   const lags = history.map(([, lag]) => lag);
   const [lowest, highest] = [Math.min(...lags), Math.max(...lags)];
   const lagStep = roundStep(highest / LAG_STEPS_MAX);
@@ -21,12 +21,14 @@ export function lagPlot(history) {
   const timeStep = TIME_STEPS_MS.find((step) => step * (step < 60_000 ? 4 : 5) >= end - begin) ?? end - begin;
   const x = (/** @type {number} */ time) => (100 * (time - begin)) / (end - begin || 1);
   const y = (/** @type {number} */ lag) => 100 - (100 * lag) / top;
-  const points = history.map(([time, lag]) => `${x(time).toFixed(2)},${y(lag).toFixed(2)}`).join(" ");
+  const points = (/** @type {Group["history"]} */ samples) =>
+    samples.map(([time, lag]) => `${x(time).toFixed(2)},${y(lag).toFixed(2)}`).join(" ");
   const stride = Math.ceil(history.length / READINGS_MAX);
   const readings = history.filter((_, at) => at % stride === 0);
   const width = 100 / (readings.length - 1);
   const words = `Lag in records over the last ${duration(end - begin)}: `
-    + `latest ${digits(last)}, lowest ${digits(lowest)}, highest ${digits(highest)}.`;
+    + `latest ${isPartial ? "at least " : ""}${digits(last)}, lowest ${digits(lowest)}, highest ${digits(highest)}.`
+    + (history.some(([, , partial]) => partial) ? " Where the line is dashed, the sum lacks partitions." : "");
 
   return h("figure", { class: "plot card" },
     svg("svg", { role: "img", "aria-label": words },
@@ -37,13 +39,28 @@ export function lagPlot(history) {
         svg("text", { x: `${x(time)}%`, y: "100%", dy: 18, "text-anchor": "middle" },
           hour(time).slice(0, timeStep < 60_000 ? 8 : 5))),
       svg("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none" },
-        svg("polygon", { points: `0,100 ${points} 100,100` }), svg("polyline", { points })),
+        svg("polygon", { points: `0,100 ${points(history)} 100,100` }),
+        stretches(history).map(({ partial, samples }) =>
+          svg("polyline", { points: points(samples), class: partial && "partial" }))),
       // Each reading is a strip that shows its value under the pointer.
-      readings.map(([time, lag]) => svg("g", { class: "reading" },
+      readings.map(([time, lag, partial]) => svg("g", { class: "reading" },
         svg("rect", { x: `${x(time) - width / 2}%`, width: `${width}%`, height: "100%" }),
         svg("circle", { cx: `${x(time)}%`, cy: `${y(lag)}%`, r: 4 }),
-        svg("text", { x: "100%", y: -10, "text-anchor": "end" }, `${digits(lag)} at ${hour(time)}`)))),
+        svg("text", { x: "100%", y: -10, "text-anchor": "end" },
+          `${partial ? "at least " : ""}${digits(lag)} at ${hour(time)}`)))),
     h("figcaption", {}, words));
+}
+
+/** Cuts the line where it becomes partial or whole. @param {Group["history"]} history */
+function stretches(history) {
+  /** @type {{ partial: boolean, samples: Group["history"] }[]} */
+  const all = [];
+  for (const [at, sample] of history.slice(1).entries()) {
+    const partial = sample[2] || history[at][2];
+    if (all.at(-1)?.partial !== partial) all.push({ partial, samples: [history[at]] });
+    all.at(-1)?.samples.push(sample);
+  }
+  return all;
 }
 
 /** @param {number} ms */

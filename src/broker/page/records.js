@@ -1,52 +1,73 @@
 // The records of a topic: the bar that says which, and their table.
 
-import { preview } from "./bytes.js";
+import { asText, decode, members, preview } from "./bytes.js";
 import { h, patch } from "./dom.js";
+import { openExport } from "./export.js";
 import { field, input, numberInput, select, toggle } from "./forms.js";
 import { isScrolledPast, live } from "./poll.js";
 import { place, Reader } from "./reader.js";
 import { openRecord, outcome } from "./record.js";
-import { remember, whole } from "./route.js";
-import { absent, counted, digits, localTime, ranges, size, time } from "./text.js";
-import { button, empty, footer, problem, table } from "./widgets.js";
+import { current, remember, whole } from "./route.js";
+import { absent, counted, digits, line, localTime, ranges, size, time } from "./text.js";
+import { badge, button, empty, footer, problem, table } from "./widgets.js";
 
 const FOLLOW_MS = 1000;
 const BUSY_MS = 50;
+// A UUID has 36 characters, and two more as a string of JSON.
+const KEY_MAX = 38;
+const FILTER_HELP = "Fields: key, value, key.NAME, value.NAME, header.NAME, partition, offset, timestamp.\n"
+  + "Operators: =, !=, <, <=, >, >=, contains, exists. Combine them with and, or, not and parentheses.";
 
 /** It shows nothing until `topicIs` has told it that the topic exists. @param {Scope} scope @param {string} topic */
 export function recordsView(scope, topic) {
   const { query } = scope;
   /** @type {string | undefined} */
   let topicId;
-  /** The page that is shown, after those before it. @type {Reader[]} */
-  let pages = [];
-  const follows = () => position(query) === "latest" && query.get("follow") !== "0";
-  const shown = () => pages[pages.length - 1];
+  let shown = new Reader(selected(), position(query));
+  const isNewestFirst = () => position(query) === "latest";
+  const follows = () => shown.from === "latest" && query.get("follow") !== "0";
 
   /** @type {ReturnType<typeof live>} */
   const list = live(scope.signal, async (signal) => {
     if (topicId === undefined) return null;
-    const reader = shown();
+    const reader = shown;
     await reader.step(follows() ? "follow" : "stay", signal);
     reader.trim(document.activeElement?.closest("tr")?.dataset.key ?? query.get("record"));
+    const records = isNewestFirst() ? [...reader.rows].reverse() : reader.rows;
+    const turn = (/** @type {string} */ label, /** @type {"older" | "newer"} */ side) =>
+      button(label, reader.left[side] > 0 && (() => turnTo(reader.turn(side))));
     return [
       reader.unavailable.length > 0 && problem(`These partitions cannot be read now: ${ranges(reader.unavailable)}.`),
-      reader.rows.length ? rows(reader.rows, open) : empty(nothing(reader, follows())),
-      footer(summary(reader), reader.from !== "latest" && [
-        button("Previous", pages.length > 1 && (() => turnTo(pages.slice(0, -1)))),
-        button("Next", reader.more && (() => turnTo([...pages, reader.next()]))),
-      ]),
+      reader.isSearch && (reader.isFilling || reader.isPaused) && progress(reader, list.refresh),
+      records.length ? rows(records, open, list.refresh) : empty(nothing(reader, follows())),
+      footer(summary(reader, isNewestFirst()), isNewestFirst()
+        ? [button("Latest", !follows() && restart), turn("Newer", "newer"), turn("Older", "older")]
+        : [turn("Previous", "older"), turn("Next", "newer")]),
     ];
-  }, { pause: () => (shown()?.isBusy ? BUSY_MS : FOLLOW_MS), rests: () => follows() && isScrolledPast(list.element) });
+  }, {
+    pause: () => (shown.isBusy ? BUSY_MS : FOLLOW_MS),
+    rests: () => follows() && !shown.isFilling && isScrolledPast(list.element),
+  });
 
-  /** @param {Reader[]} readers */
-  function turnTo(readers) {
-    pages = readers;
+  /** @returns {Selected} */
+  function selected() {
+    const [search, filter] = ["search", "filter"].map((key) => query.get(key) || undefined);
+    return { topic, partition: whole(query, "partition"), search, filter };
+  }
+  /** @param {Reader} reader */
+  function turnTo(reader) {
+    shown = reader;
+    if (isScrolledPast(list.element)) scrollTo(0, 0);
     list.refresh();
   }
   function restart() {
-    const filter = { topic, partition: whole(query, "partition"), search: query.get("search") || undefined };
-    turnTo([new Reader(filter, position(query))]);
+    turnTo(new Reader(selected(), position(query)));
+  }
+  function exportAll() {
+    const from = position(query);
+    const words = typeof from === "string" ? "the beginning"
+      : "time" in from ? time(from.time) : `offset ${digits(whole(query, "at") ?? 0)}`;
+    openExport(selected(), from === "latest" ? "earliest" : from, words, scope.signal);
   }
   /** @param {string} record */
   function open(record) {
@@ -56,7 +77,7 @@ export function recordsView(scope, topic) {
       scope.signal.aborted || remember(query, { record: "" }));
   }
 
-  const bar = filterBar(query, follows(), restart);
+  const bar = filterBar(query, follows(), restart, exportAll);
   const element = h("div", { hidden: true }, bar.element, list.element);
   const bookmarked = query.get("record") ?? "";
   if (/^\d+-\d+$/.test(bookmarked)) queueMicrotask(() => open(bookmarked));
@@ -81,8 +102,8 @@ function position(query) {
   return from === "earliest" ? from : "latest";
 }
 
-/** @param {URLSearchParams} query @param {boolean} follows @param {() => void} changed */
-function filterBar(query, follows, changed) {
+/** @param {URLSearchParams} query @param {boolean} follows @param {() => void} changed @param {() => void} exportAll */
+function filterBar(query, follows, changed, exportAll) {
   const at = whole(query, "at");
   const partition = select([]);
   const from = select([["latest", "Latest"], ["earliest", "Earliest"], ["offset", "Offset"], ["time", "Time"]],
@@ -92,6 +113,8 @@ function filterBar(query, follows, changed) {
     value: localTime(from.value === "time" ? at ?? 0 : Date.now() - 600_000).slice(0, 19) });
   const search = input({ type: "search", placeholder: "Key, value or header", "aria-keyshortcuts": "/",
     value: query.get("search") ?? "" });
+  const filter = input({ type: "search", class: "code", placeholder: "value.status = DECLINED and value.cents > 100",
+    title: FILTER_HELP, value: query.get("filter") ?? "" });
   const follow = toggle("Follow", follows, (checked) => {
     // The rows stay as they are when following ends.
     if (!checked) return remember(query, { follow: 0 });
@@ -113,6 +136,7 @@ function filterBar(query, follows, changed) {
       from: isLatest ? "" : from.value,
       at: from.value === "offset" ? offset.value : from.value === "time" ? new Date(moment.value).getTime() || "" : "",
       search: search.value,
+      filter: filter.value.trim(),
       follow: isLatest && !follow.box.checked ? 0 : "",
     });
     changed();
@@ -120,18 +144,22 @@ function filterBar(query, follows, changed) {
   /** @param {Event} event */
   function onsubmit(event) {
     event.preventDefault();
-    // Who asks for a new text expects the whole topic to be searched, not its last few records.
-    if (from.value === "latest" && search.value && search.value !== query.get("search")) from.value = "earliest";
     apply();
   }
   partition.onchange = from.onchange = offset.onchange = moment.onchange = apply;
-  search.oninput = () => search.value || apply();
+  for (const box of [search, filter]) box.oninput = () => box.value || apply();
+  const exportButton = button("Export", () => {
+    const isApplied = search.value === (query.get("search") ?? "") && filter.value === (query.get("filter") ?? "");
+    if (!isApplied) apply();
+    exportAll();
+  });
   arrange();
 
   return {
     element: h("form", { class: "bar", role: "search", novalidate: true, onsubmit },
       field("Partition", partition), field("From", from), offsetField, momentField,
-      h("div", { class: "search" }, field("Search", search), h("button", {}, "Search")), follow.element),
+      h("div", { class: "search" }, field("Search", search), field("Filter", filter), h("button", {}, "Search")),
+      follow.element, exportButton),
     /** @param {number} count */
     offerPartitions(count) {
       if (partition.length === count + 1) return;
@@ -142,21 +170,24 @@ function filterBar(query, follows, changed) {
   };
 }
 
-/** @param {KafkaRecord[]} records @param {(place: string) => void} open */
-function rows(records, open) {
+/** @param {KafkaRecord[]} records @param {(place: string) => void} open @param {() => unknown} sorted */
+function rows(records, open, sorted) {
   const element = table("Records", records, place, [
-    { title: "Offset", kind: "number", cell: (it) =>
+    { title: "Offset", kind: "number", by: (it) => it.offset, cell: (it) =>
       h("button", { class: "link", "aria-label": `Offset ${it.offset} of partition ${it.partition}` },
         digits(it.offset)) },
     { title: "Partition", kind: "number", cell: (it) => it.partition },
-    { title: "Time", kind: "tight", cell: (it) => time(it.timestamp) },
-    { title: "Key", kind: "tight", cell: (it) => !it.marker && h("code", {}, preview(it.key, 28)) },
+    { title: "Time", kind: "tight", by: (it) => it.timestamp, cell: (it) => time(it.timestamp) },
+    { title: "Key", kind: "tight", cell: (it) => !it.marker && h("code", {}, preview(it.key, KEY_MAX)) },
     { title: "Value", kind: "wide", cell: (it) => h("div", { class: `clipped ${it.transaction ?? ""}` },
-      it.marker ? outcome(it) : [it.transaction !== "committed" && outcome(it), h("code", {}, preview(it.value))]) },
+      it.marker ? outcome(it) : [it.transaction !== "committed" && outcome(it), gist(it)]) },
     { title: "Headers", kind: "number", cell: (it) => it.header_count || absent() },
-    { title: "Size", kind: "number", cell: (it) => (it.value && !it.marker ? size(it.value.size) : absent()) },
+    { title: "Size", kind: "number", by: (it) => it.value?.size ?? null,
+      cell: (it) => (it.value && !it.marker ? size(it.value.size) : absent()) },
   ]);
   element.className = "records";
+  // The line under the table tells the order.
+  element.addEventListener("sorted", sorted);
   element.onclick = ({ target }) => {
     const row = target instanceof Element ? target.closest("tr") : null;
     // A drag that selects text ends with a click, too.
@@ -167,18 +198,51 @@ function rows(records, open) {
   return element;
 }
 
+/**
+ * The beginning of the value. That of a CloudEvent is the same in every record, so its type and data are shown instead.
+ * @param {KafkaRecord} record
+ */
+function gist({ value, headers }) {
+  const textOf = (/** @type {Bytes | null | undefined} */ it) => it && (it.decoded ?? asText(decode(it), it.size));
+  const text = textOf(value) ?? "";
+  const event = text.includes('"specversion"') && /^\s*\{/.test(text) ? members(text) : null;
+  const attribute = (/** @type {string} */ name) => event?.get(name)?.replace(/^"|"$/g, "");
+  const isStructured = event?.has("specversion") && event.has("type");
+  const type = isStructured ? attribute("type") : textOf(headers.find((it) => it.name === "ce_type")?.value);
+  const data = isStructured && (event?.get("data") ?? attribute("subject") ?? attribute("id"));
+  return [type && badge(line(type, 60), "event"), h("code", {}, data ? line(data, 200) : preview(value))];
+}
+
+/** @param {Reader} reader @param {() => unknown} refresh */
+function progress(reader, refresh) {
+  const { scanned, isPaused } = reader;
+  const all = scanned + reader.left[reader.side];
+  const toggled = () => {
+    if (isPaused) reader.resume();
+    else reader.pause();
+    refresh();
+  };
+  return h("div", { class: "progress" }, h("progress", { max: all, value: scanned, "aria-label": "Searched" }),
+    h("span", {}, `${isPaused ? "Stopped after" : "Searched"} ${digits(scanned)} of ${counted(all, "record")}`),
+    button(isPaused ? "Search on" : "Stop", toggled));
+}
+
 /** @param {Reader} reader @param {boolean} follows */
 function nothing(reader, follows) {
-  if (reader.isBusy) return "Searching…";
-  const none = reader.filter.search ? "No record matches." : "There are no records here.";
+  if (reader.isFilling) return reader.isSearch ? "Searching…" : "Loading…";
+  if (reader.isPaused) return "No record has matched so far.";
+  const isBeside = typeof reader.from === "object" && ("before" in reader.from || "cursor" in reader.from);
+  const none = reader.isSearch ? `No ${isBeside ? "further " : ""}record matches.` : "There are no records here.";
   return follows ? `${none} New ones appear as they arrive.` : none;
 }
 
-/** @param {Reader} reader */
-function summary({ rows, from, filter, scanned, isBusy, hasSkipped }) {
+/** @param {Reader} reader @param {boolean} isNewestFirst */
+function summary({ rows, isSearch, scanned, hasSkipped }, isNewestFirst) {
+  const order = current().query.has("sort-records")
+    ? "sorted within this page" : `${isNewestFirst ? "newest" : "oldest"} first`;
   return [
-    `${counted(rows.length, "record")}, ${from === "latest" ? "newest" : "oldest"} first`,
-    filter.search && `${digits(scanned)} searched${isBusy ? " so far" : ""}`,
-    hasSkipped && "some were skipped to keep up",
+    `${counted(rows.length, "record")}, ${order}`,
+    isSearch && `${digits(scanned)} searched`,
+    hasSkipped && "some were skipped to keep up, and are on the older pages",
   ].filter(Boolean).join(" · ");
 }

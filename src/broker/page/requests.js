@@ -1,11 +1,12 @@
 // The last requests that this node answered.
 
 import { ask } from "./api.js";
+import { h } from "./dom.js";
 import { toggle } from "./forms.js";
 import { flagToggle, searchBox } from "./list.js";
 import { isScrolledPast, live } from "./poll.js";
 import { absent, counted, digits, line, time } from "./text.js";
-import { badge, empty, footer, heading, table } from "./widgets.js";
+import { badge, empty, footer, heading, link, table } from "./widgets.js";
 
 const ROWS_MAX = 200;
 
@@ -21,22 +22,39 @@ export function requestsView(scope) {
     if (!requests.length) return empty(isFiltered ? "None of the last requests matches." : "There is no request yet.");
     return [
       table("Requests", requests, (it) => it.seq, [
-        { title: "Time", kind: "tight", cell: (it) => time(it.time) },
-        { title: "API", kind: "tight", cell: (it) => [it.api, " ", absent(`v${it.version}`)] },
+        { title: "Time", kind: "tight", by: (it) => it.time, cell: (it) => time(it.time) },
+        { title: "API", kind: "tight", cell: (it) => [it.api, it.version >= 0 && [" ", absent(`v${it.version}`)]] },
+        { title: "Topic or group", cell: (it) => subject(it.subject) },
         { title: "Client id", cell: (it) => line(it.client_id, 80) },
         { title: "User", cell: (it) => line(it.user, 80) },
         { title: "Address", kind: "tight", cell: (it) => it.address },
-        { title: "Error", cell: (it) => (it.errors.length || it.fault !== null
-          ? [it.errors.map((name) => badge(name, "bad")), it.fault !== null && badge(`fault ${it.fault}`, "busy")]
-          : absent()) },
-        { title: "Duration", kind: "number", cell: (it) => `${digits(it.duration_ms)} ms` },
+        { title: "Error", cell: failure },
+        { title: "Duration", kind: "number", by: (it) => it.duration_ms, cell: (it) => `${digits(it.duration_ms)} ms` },
       ]),
       footer(`${counted(requests.length, "request")} to node ${scope.node.node_id}, newest first`),
     ];
   }, { rests: () => !follow.box.checked || isScrolledPast(list.element) });
   return [
     heading("Requests", follow.element, flagToggle(query, "errors", "Errors only", list.refresh),
-      searchBox(scope, "Search client, API or error", list.refresh)),
+      searchBox(scope, "Search requests", list.refresh)),
     list.element,
   ];
+}
+
+/** @param {KafkaRequest["subject"]} names */
+function subject({ topics, groups, transactional_ids, more }) {
+  const all = [
+    ...transactional_ids.map((id) => [absent("transaction "), line(id, 80)]),
+    ...groups.map((name) => [absent("group "), link("groups", name)]),
+    ...topics.map((name) => link("topics", name)),
+    ...(more ? [absent("and more")] : []),
+  ];
+  return all.length ? h("div", { class: "names" }, all.map((it) => h("span", {}, it))) : absent();
+}
+
+/** @param {KafkaRequest} request */
+function failure({ errors, fault, closed }) {
+  if (!errors.length && fault === null && !closed) return absent();
+  return [errors.map((name) => badge(name, "bad")), fault !== null && badge(`fault ${fault}`, "busy"),
+    closed && h("div", { class: "bad" }, "Closed: ", line(closed))];
 }

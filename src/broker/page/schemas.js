@@ -27,11 +27,11 @@ export function schemasView(scope) {
     async load(page, signal) {
       const { total, subjects } = await ask("subjects", page, signal);
       return [total, table("Subjects", subjects, (it) => it.name, [
-        { title: "Subject", kind: "wide", cell: (it) => link("schemas", it.name) },
-        { title: "Type", kind: "tight", cell: (it) => it.type },
-        { title: "Compatibility", kind: "tight", cell: (it) => it.compatibility },
-        { title: "Versions", kind: "number", cell: (it) => number(it.versions.length) },
-        { title: "Latest id", kind: "number", cell: (it) => it.id },
+        { title: "Subject", field: "name", kind: "wide", cell: (it) => link("schemas", it.name) },
+        { title: "Type", field: "type", kind: "tight", cell: (it) => it.type },
+        { title: "Compatibility", field: "compatibility", kind: "tight", cell: (it) => it.compatibility },
+        { title: "Versions", field: "versions", kind: "number", cell: (it) => number(it.versions.length) },
+        { title: "Latest id", field: "id", kind: "number", cell: (it) => it.id },
       ])];
     },
   });

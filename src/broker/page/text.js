@@ -8,6 +8,7 @@ const HIDDEN_IN_BLOCKS = /((?:(?![\u200c\u200d\n\t])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}])+
 const SHORT_ESCAPES = new Map([["\n", "\\n"], ["\r", "\\r"], ["\t", "\\t"]]);
 const LINE_MAX = 300;
 const NUMBERS = new Intl.NumberFormat("en-US", { maximumFractionDigits: 1 });
+const SIZES = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
 /** @type {[string, number][]} */
 const UNITS = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000], ["s", 1000]];
 
@@ -54,8 +55,8 @@ export const sum = (parts) => parts.reduce((all, it) => (all === null || it === 
 
 /** @param {number} bytes */
 export function size(bytes) {
-  if (bytes < 1024) return `${bytes} B`;
-  return bytes < 1024 ** 2 ? `${digits(bytes / 1024)} KiB` : `${digits(bytes / 1024 ** 2)} MiB`;
+  const power = Math.min(SIZES.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  return `${power ? digits(bytes / 1024 ** power) : bytes} ${SIZES[power]}`;
 }
 
 /** @param {number} ms */

@@ -8,13 +8,13 @@ import { assigned, button, state, table } from "./widgets.js";
 
 /** @type {Column<Transaction>[]} */
 const COLUMNS = [
-  { title: "Transactional id", cell: (it) => line(it.id) },
-  { title: "State", kind: "tight", cell: (it) => state(it.state) },
-  { title: "Partitions", cell: (it) => assigned(it.partitions) },
-  { title: "Started", kind: "tight", cell: (it) => time(it.started_ms) },
-  { title: "Timeout", kind: "number", cell: (it) => duration(it.timeout_ms) },
-  { title: "Producer id", kind: "number", cell: (it) => it.producer_id },
-  { title: "Epoch", kind: "number", cell: (it) => it.producer_epoch },
+  { title: "Transactional id", field: "id", cell: (it) => line(it.id) },
+  { title: "State", field: "state", kind: "tight", cell: (it) => state(it.state) },
+  { title: "Partitions", field: "partitions", cell: (it) => assigned(it.partitions) },
+  { title: "Started", field: "started_ms", kind: "tight", cell: (it) => time(it.started_ms) },
+  { title: "Timeout", field: "timeout_ms", kind: "number", cell: (it) => duration(it.timeout_ms) },
+  { title: "Producer id", field: "producer_id", kind: "number", cell: (it) => it.producer_id },
+  { title: "Epoch", field: "producer_epoch", kind: "number", cell: (it) => it.producer_epoch },
 ];
 /** @type {Column<Transaction>} */
 const FENCE = { title: "", kind: "number", cell: (it) => button("Fence", () => act(() => fence(it.id))) };

@@ -30,17 +30,19 @@ interface DamagedReplica {
 }
 interface TopicRow {
   name: string; internal: boolean; partitions: number; replication_factor: number; under_replicated: number;
-  records: number | null;
+  records: number | null; size: number | null;
 }
 interface Partition { partition: number; leader: number; replicas: number[]; isr: number[]; start: number | null;
-  end: number | null }
-interface Topic { name: string; id: string; configs: { name: string; value: string | null }[]; partitions: Partition[] }
+  end: number | null; size: number | null }
+interface Setting { name: string; value: string | null; source: "topic" | "broker" | "default" }
+interface Topic { name: string; id: string; configs: Setting[]; partitions: Partition[] }
 /**
  * `size` is that of the whole field, of which `base64` may be the beginning. One that begins with the id of a known
  * schema has `schema_id`, and may have `decoded`, which is JSON or the beginning of it.
  */
 interface Bytes {
   size: number; base64: string; schema_id?: number; schema_context?: string; decoded?: string; decode_error?: string;
+  number?: { type: "int" | "long" | "double"; digits: string };
 }
 interface KafkaRecord {
   partition: number; offset: number; timestamp: number; key: Bytes | null; value: Bytes | null;
@@ -48,14 +50,26 @@ interface KafkaRecord {
   transaction: null | "committed" | "aborted" | "pending"; marker: null | "commit" | "abort";
 }
 type Cursor = Record<string, number>;
-type From = "earliest" | "latest" | { offset: number } | { time: number } | { cursor: Cursor };
+type From = "earliest" | "latest" | { offset: number } | { time: number } | { cursor: Cursor } | { before: Cursor };
+interface Selected { topic: string; partition?: number; search?: string; filter?: string }
+/** `older` and `newer` count the offsets beyond the edges `before` and `cursor`. */
+interface Records {
+  records: KafkaRecord[]; before: Cursor; cursor: Cursor; ends: Cursor; older: number; newer: number; scanned: number;
+  unavailable: number[];
+}
+interface ExportState {
+  from: From; until: Cursor | undefined; files: number; scanned: number; left: number; written: number;
+  undecided: number;
+}
 interface Assigned { topic: string; partitions: number[] }
-interface GroupRow { name: string; type: string; state: string; lag: number | null }
+interface GroupRow { name: string; type: string; state: string; members: number | null; lag: number | null;
+  partial: boolean }
 interface Group {
-  name: string; type: string; state: string;
+  name: string; type: string; state: string; lag: number | null; partial: boolean;
   members: { id: string; client_id: string; host: string; assignment: Assigned[] }[];
-  offsets: { topic: string; partition: number; committed: number; end: number | null; lag: number | null }[];
-  history: [time: number, lag: number][];
+  offsets: { topic: string; partition: number; committed: number | null; start: number | null; end: number | null;
+    lag: number | null; member: number | null }[];
+  history: [time: number, lag: number, partial: boolean][];
 }
 interface SubjectRow { name: string; type: string; versions: number[]; id: number; compatibility: string }
 interface Schema {
@@ -68,7 +82,8 @@ interface Transaction {
 }
 interface KafkaRequest {
   seq: number; time: number; duration_ms: number; api: string; version: number; client_id: string | null;
-  address: string; user: string | null; errors: string[]; fault: number | null;
+  address: string; user: string | null; errors: string[]; fault: number | null; closed: string | null;
+  subject: { topics: string[]; groups: string[]; transactional_ids: string[]; more: boolean };
 }
 interface Fault {
   id: number; hits: number; active: boolean; api: string;
@@ -107,7 +122,8 @@ interface Answers {
   brokers: { controller: number; brokers: Broker[]; damage: Damage | null };
   topics: { total: number; topics: TopicRow[] };
   topic: Topic;
-  records: { records: KafkaRecord[]; cursor: Cursor; more: boolean; scanned: number; unavailable: number[] };
+  consumers: { groups: GroupRow[]; complete: boolean };
+  records: Records;
   record: KafkaRecord;
   groups: { total: number; groups: GroupRow[] };
   group: Group;

@@ -12,7 +12,7 @@ const FILES: &[(&str, &str)] = embed! {
     "index.html" "api.js" "brokers.js" "bytes.js" "controls.js" "dom.js" "forms.js" "groups.js" "icon.svg" "list.js"
     "main.js" "plot.js" "poll.js" "produce.js" "reader.js" "record.js" "records.js" "requests.js" "route.js"
     "schemas.js" "style.css" "text.js" "topics.js" "transactions.js" "widgets.js"
-    "table.js"
+    "export.js" "lag.js" "table.js"
     "changes.js" "compare.js" "manage.js" "offsets.js" "pretty.js" "register.js" "settings.js" "welcome.js"
 };
 

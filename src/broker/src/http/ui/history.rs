@@ -1,8 +1,9 @@
-//! The lag of groups, now and over the last half hour. The history is by topic: a user may see only some topics.
+//! The lag of groups over the last half hour. The history is by topic: a user may see only some topics.
 
+use super::lag::{self, Lag};
 use crate::node::Node;
 use crate::server::admin_client::alive_brokers;
-use crate::server::admin_client::offsets::{self, Group, OffsetSpec, Partition};
+use crate::server::admin_client::offsets;
 use crate::time;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
@@ -18,27 +19,8 @@ const GROUPS_MAX: usize = 1000;
 const SERIES_MAX: usize = 2000;
 /// Marks a sample without a lag.
 const UNKNOWN: i64 = -1;
-
-#[derive(Debug)]
-pub struct Lag {
-    pub partition: Partition,
-    pub committed: i64,
-    pub end: Option<i64>,
-    pub lag: Option<i64>,
-}
-
-/// Returns the present lags by group name.
-pub async fn lags(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, Vec<Lag>> {
-    let positions = offsets::of_groups(node, groups).await;
-    let partitions: Vec<_> = positions.values().flatten().map(|it| it.partition.clone()).collect();
-    let ends = offsets::of_partitions(node, partitions, OffsetSpec::End).await;
-    let lag = |it: offsets::Position| {
-        let end = ends.get(&it.partition).copied();
-        let lag = it.lag.or(end.map(|end| end.saturating_sub(it.offset).max(0)));
-        Lag { partition: it.partition, committed: it.offset, end, lag }
-    };
-    positions.into_iter().map(|(group, all)| (group, all.into_iter().map(lag).collect())).collect()
-}
+/// A series keeps a partial sum as this less the sum, so that a sample needs no more than a number.
+const PARTIAL: i64 = -2;
 
 #[derive(Debug, Default)]
 pub struct History {
@@ -54,7 +36,7 @@ pub async fn sample(node: &Arc<Node>, history: &Mutex<History>) {
         if node.serves.load(Ordering::Acquire) {
             let (mut groups, is_complete) = offsets::groups(node, alive_brokers(node)).await;
             groups.truncate(GROUPS_MAX);
-            let lags = lags(node, &groups).await;
+            let lags = lag::of_groups(node, &groups).await.into_iter().map(|(name, it)| (name, it.lags)).collect();
             let mut history = history.lock();
             if is_complete.is_ok() {
                 history.series.retain(|name, _| groups.binary_search_by(|group| group.name.cmp(name)).is_ok());
@@ -83,9 +65,9 @@ impl History {
         });
         for (group, all) in lags {
             for of_topic in all.chunk_by(|a, b| a.partition.0 == b.partition.0) {
-                let Some(sum) = of_topic.iter().try_fold(0, |sum: i64, it| Some(sum.saturating_add(it.lag?))) else {
-                    continue;
-                };
+                let sum = lag::sum(of_topic);
+                let known = sum.known.unwrap_or(0);
+                let sum = if sum.is_partial { PARTIAL.saturating_sub(known) } else { known };
                 let topic = &of_topic[0].partition.0;
                 if let Some(last) = self.series.get_mut(&group).and_then(|topics| topics.get_mut(topic)?.back_mut()) {
                     *last = sum;
@@ -97,14 +79,17 @@ impl History {
         }
     }
 
-    /// Returns times and lags, oldest first, summed over the visible topics.
-    pub fn of_group(&self, group: &str, is_visible: impl Fn(&str) -> bool) -> Vec<(i64, i64)> {
+    /// Returns the time, the lag in the visible topics and whether that is partial, oldest first.
+    pub fn of_group(&self, group: &str, is_visible: impl Fn(&str) -> bool) -> Vec<(i64, i64, bool)> {
         let topics = self.series.get(group).into_iter().flatten();
         let series: Vec<_> = topics.filter(|(topic, _)| is_visible(topic)).map(|(_, values)| values).collect();
         let sample = |(at, time): (usize, &i64)| {
             let back = self.times.len() - at;
             let lags = series.iter().filter_map(|values| values.get(values.len().checked_sub(back)?).copied());
-            Some((*time, lags.filter(|lag| *lag != UNKNOWN).reduce(i64::saturating_add)?))
+            let lags = lags.filter(|lag| *lag != UNKNOWN);
+            let is_partial = lags.clone().any(|lag| lag <= PARTIAL);
+            let known = lags.map(|lag| if lag <= PARTIAL { PARTIAL - lag } else { lag });
+            Some((*time, known.reduce(i64::saturating_add)?, is_partial))
         };
         self.times.iter().enumerate().filter_map(sample).collect()
     }
@@ -117,9 +102,8 @@ mod tests {
     fn of_g(topics: &[(&str, i64)]) -> BTreeMap<String, Vec<Lag>> {
         let lag = |(topic, lag): &(&str, i64)| Lag {
             partition: ((*topic).into(), 0),
-            committed: 0,
-            end: None,
-            lag: Some(*lag),
+            lag: Some(*lag).filter(|lag| *lag != UNKNOWN),
+            ..Lag::default()
         };
         [("g".to_owned(), topics.iter().map(lag).collect())].into()
     }
@@ -130,9 +114,9 @@ mod tests {
         history.add(1, of_g(&[("a", 1)]));
         history.add(2, of_g(&[("a", 2), ("b", 10), ("b", 10)]));
         history.add(3, BTreeMap::new());
-        history.add(4, of_g(&[("b", 40)]));
-        assert_eq!(history.of_group("g", |_| true), [(1, 1), (2, 22), (4, 40)]);
-        assert_eq!(history.of_group("g", |topic| topic == "a"), [(1, 1), (2, 2)]);
+        history.add(4, of_g(&[("b", 40), ("b", UNKNOWN)]));
+        assert_eq!(history.of_group("g", |_| true), [(1, 1, false), (2, 22, false), (4, 40, true)]);
+        assert_eq!(history.of_group("g", |topic| topic == "a"), [(1, 1, false), (2, 2, false)]);
         (5..).take(SAMPLES_MAX + 1).for_each(|time| history.add(time, of_g(&[("b", 0)])));
         assert_eq!((history.of_group("g", |_| true).len(), history.series["g"].len()), (SAMPLES_MAX, 1));
     }

@@ -6,15 +6,22 @@
 //!   each query authorizes and filters by itself.
 //! - No query changes anything, except those of [`changes`].
 
+mod batches;
 mod changes;
 mod cluster;
+mod content;
+mod decoder;
 mod files;
+mod filter;
 mod groups;
 mod history;
+mod lag;
+mod members;
 mod records;
 mod rows;
 mod scan;
 mod schemas;
+mod sizes;
 mod topics;
 mod transactions;
 
@@ -55,6 +62,7 @@ impl Ui {
             "requests" => cluster::requests(node, user, body),
             "topics" => topics::list(node, user, body).await,
             "topic" => topics::describe(node, user, body).await,
+            "consumers" => groups::of_topic(node, user, body).await,
             "records" => records::list(node, user, body).await,
             "record" => records::one(node, user, body).await,
             "groups" => groups::list(node, user, body).await,

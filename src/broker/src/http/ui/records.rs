@@ -1,10 +1,13 @@
 //! The UI's queries for records: finds where to begin in each partition, and fetches until there are enough.
 //!
-//! A query keeps no state. Its cursor says where the next one goes on, so a search of any length is many short queries.
+//! A query keeps no state. Its answer has the offsets at both edges of what it has read, where the next query goes on.
+//! So a search or an export of any length is many short queries.
 
-use super::rows::ROWS_MAX;
-use super::scan::{Cursor, Scan, Truncation};
-use super::{schemas, topics};
+use super::content::{Content, Truncation};
+use super::decoder::Decoder;
+use super::filter::Filter;
+use super::scan::{Cursor, Direction, Scan};
+use super::topics;
 use crate::http::fields::invalid;
 use crate::http::{Answer, Fields, Refusal, User};
 use crate::node::Node;
@@ -22,77 +25,105 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// After this no further fetch begins.
-const TIME_MAX: Duration = Duration::from_millis(500);
-const SEARCH_BYTES_MAX: usize = 1000;
+/// After this a search begins no further fetch, once it has read from each partition. The page then shows progress.
+const SEARCH_TIME: Duration = Duration::from_millis(500);
+/// After this no query begins a further fetch.
+const TIME_MAX: Duration = Duration::from_secs(5);
+const RECORDS_MAX: i64 = 5000;
+const TEXT_BYTES_MAX: usize = 1000;
 /// The limits of one Fetch response, and of one partition in it. A first batch comes whatever its size.
 const FETCH_BYTES: i32 = 8 << 20;
 const PARTITION_BYTES: i32 = 2 << 20;
 const IN_LIST: Truncation = Truncation { field_bytes_max: 1 << 10, headers_max: 20 };
-const IN_DETAIL: Truncation = Truncation { field_bytes_max: 16 << 20, headers_max: 1000 };
-/// A search from `latest` looks at this many records before the end.
-const SEARCHED_LATEST: i64 = 10_000;
+const WHOLE: Truncation = Truncation { field_bytes_max: 16 << 20, headers_max: 1000 };
+
+/// An offset for each partition. A partition without one is new, and stands at its start.
+type Offsets = BTreeMap<i32, i64>;
 
 enum Start {
     Earliest,
     Latest,
     Offset(i64),
     Time(i64),
-    /// The next offset by partition. A partition without one is new, and is read from its start.
-    Cursor(BTreeMap<i32, i64>),
+    Cursor(Offsets, Direction),
+}
+
+fn whole(value: &Value) -> Option<i64> {
+    value.as_i64().filter(|number| *number >= 0)
+}
+
+fn parse_offsets(value: &Value) -> Option<Offsets> {
+    value.as_object()?.iter().map(|(index, offset)| index.parse::<i32>().ok().zip(whole(offset))).collect()
 }
 
 fn parse_start(value: &Value) -> Option<Start> {
-    let whole = |value: &Value| value.as_i64().filter(|number| *number >= 0);
-    let entry = |(index, offset): (&String, &Value)| index.parse::<i32>().ok().zip(whole(offset));
     match value.as_str() {
         Some("earliest") => Some(Start::Earliest),
         Some("latest") => Some(Start::Latest),
         _ => match value.as_object().filter(|it| it.len() == 1)?.iter().next()? {
             (kind, offset) if kind == "offset" => whole(offset).map(Start::Offset),
             (kind, time) if kind == "time" => whole(time).map(Start::Time),
-            (kind, all) if kind == "cursor" => {
-                all.as_object()?.iter().map(entry).collect::<Option<_>>().map(Start::Cursor)
-            }
+            (kind, all) if kind == "cursor" => parse_offsets(all).map(|all| Start::Cursor(all, Direction::Newer)),
+            (kind, all) if kind == "before" => parse_offsets(all).map(|all| Start::Cursor(all, Direction::Older)),
             _ => None,
         },
     }
 }
 
+/// Reads the search or the filter.
+fn short_text<'a>(fields: &'a Fields, name: &str) -> Answer<Option<&'a str>> {
+    let allowed = format!("a text of at most {TEXT_BYTES_MAX} bytes");
+    let text = fields.read(name, |value| value.as_str().filter(|text| text.len() <= TEXT_BYTES_MAX), &allowed)?;
+    Ok(text.filter(|text| !text.is_empty()))
+}
+
 fn parse_search(text: &str) -> Answer<Regex> {
-    let build = || RegexBuilder::new(&regex::escape(text)).case_insensitive(true).build().ok();
-    let pattern = if text.len() <= SEARCH_BYTES_MAX { build() } else { None };
-    pattern.ok_or_else(|| invalid("search", &text.into(), &format!("a text of at most {SEARCH_BYTES_MAX} bytes")))
+    let pattern = RegexBuilder::new(&regex::escape(text)).case_insensitive(true).build();
+    pattern.map_err(|_| invalid("search", &text.into(), "a shorter text"))
 }
 
 pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
-    let fields = Fields::parse(body, &["topic", "partition", "from", "search", "limit"])?;
+    let fields = Fields::parse(body, &["topic", "partition", "from", "until", "search", "filter", "limit", "whole"])?;
     let topic = topics::find(node, user, &fields, Operation::Read)?;
-    let allowed = r#""earliest", "latest", {"offset":N}, {"time":MS} or {"cursor":{…}}"#;
+    let allowed = r#""earliest", "latest", {"offset":N}, {"time":MS}, {"cursor":{…}} or {"before":{…}}"#;
     let from = fields.read("from", parse_start, allowed)?.unwrap_or(Start::Earliest);
-    let limit = fields.number("limit", 1..=ROWS_MAX)?.unwrap_or(50);
-    let search = fields.text("search")?.filter(|text| !text.is_empty()).map(parse_search).transpose()?;
+    let until = fields.read("until", parse_offsets, "an object with an offset for each partition")?;
+    let limit = fields.number("limit", 1..=RECORDS_MAX)?.unwrap_or(50) as usize;
+    let is_whole = fields.flag("whole")?;
+    let search = short_text(&fields, "search")?.map(parse_search).transpose()?;
+    let filter = short_text(&fields, "filter")?.map(Filter::parse).transpose().map_err(Refusal::bad)?;
     let indexes = indexes(&topic, fields.index("partition")?)?;
-    let mut cursors = cursors(node, &topic, &indexes, &from).await;
-    if let Start::Latest = from {
-        let share = share_of(if search.is_some() { SEARCHED_LATEST } else { limit }, &cursors);
-        cursors.values_mut().for_each(|it| it.next = it.next.max(it.end - share));
+    let begun = cursors(node, &topic, &indexes, &from, until.as_ref()).await;
+    let (known, direction) = match from {
+        Start::Cursor(offsets, direction) => (offsets, direction),
+        Start::Latest => (Offsets::new(), Direction::Older),
+        _ => (Offsets::new(), Direction::Newer),
+    };
+    let cut = if is_whole { WHOLE } else { IN_LIST };
+    let content = Content { search, filter, cut, decoder: Decoder::start(node, &topic.name) };
+    let mut scan = read(node, &topic, Scan::new(begun.clone(), direction, content, limit)).await?;
+    if scan.content.decoder.has_failed && (is_whole || !scan.content.selects_all()) {
+        return Err(Refusal::unavailable("the schema registry does not answer, so the records cannot be decoded"));
     }
-    let share = if search.is_some() { limit } else { share_of(limit, &cursors) };
-    cursors.values_mut().for_each(|it| it.wanted = share);
-    // Each partition gives at least one, so that the latest of many are not those of the first few.
-    let records_max = if search.is_some() { limit } else { 2 * ROWS_MAX };
-    let mut scan = read(node, &topic, Scan::new(cursors, search, records_max as usize, IN_LIST)).await?;
-    let records = decoded(node, &topic, &mut scan, IN_LIST.field_bytes_max).await;
+    let records = scan.finish();
+
+    let (older, newer) = if direction == Direction::Older { (&scan.cursors, &begun) } else { (&begun, &scan.cursors) };
+    let is_readable = |index: &i32| scan.cursors.get(index).is_some_and(|it| !it.has_failed);
+    let left = |edge: &BTreeMap<i32, Cursor>, direction: Direction| -> i64 {
+        edge.iter().filter(|(index, _)| is_readable(index)).map(|(_, it)| it.left(direction)).sum()
+    };
     // A partition that cannot be read now keeps its place for the next query.
-    let mut cursor = if let Start::Cursor(before) = from { before } else { BTreeMap::new() };
-    cursor.retain(|index, _| indexes.binary_search(index).is_ok());
-    cursor.extend(scan.cursors.iter().map(|(index, it)| (*index, it.next)));
-    let unavailable = indexes.iter().filter(|index| scan.cursors.get(index).is_none_or(|it| it.has_failed));
-    let unavailable: Vec<_> = unavailable.collect();
+    let offsets = |edge: &BTreeMap<i32, Cursor>| -> Offsets {
+        let at = |index: &i32| edge.get(index).map(|it| it.at).or(known.get(index).copied());
+        indexes.iter().filter_map(|index| Some((*index, at(index)?))).collect()
+    };
+    let scanned: i64 = newer.values().zip(older.values()).map(|(newer, older)| newer.at - older.at).sum();
+    let ends: Offsets = begun.iter().map(|(index, it)| (*index, it.end)).collect();
+    let unavailable: Vec<_> = indexes.iter().filter(|index| !is_readable(index)).collect();
     Ok(json!({
-        "more": scan.cursors.values().any(|it| it.next < it.end && !it.has_failed),
-        "records": records, "cursor": cursor, "scanned": scan.scanned, "unavailable": unavailable,
+        "records": records, "before": offsets(older), "cursor": offsets(newer), "ends": ends, "scanned": scanned,
+        "older": left(older, Direction::Older), "newer": left(newer, Direction::Newer),
+        "more": left(newer, Direction::Newer) > 0, "unavailable": unavailable,
     }))
 }
 
@@ -101,25 +132,14 @@ pub async fn one(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     let topic = topics::find(node, user, &fields, Operation::Read)?;
     let index = fields.required_index("partition")?;
     let offset = fields.required_number("offset", 0..=i64::MAX)?;
-    let mut cursors = cursors(node, &topic, &indexes(&topic, Some(index))?, &Start::Offset(offset)).await;
-    cursors.values_mut().for_each(|it| it.wanted = 1);
-    let mut scan = read(node, &topic, Scan::new(cursors, None, 1, IN_DETAIL)).await?;
+    let cursors = cursors(node, &topic, &indexes(&topic, Some(index))?, &Start::Offset(offset), None).await;
+    let content = Content { search: None, filter: None, cut: WHOLE, decoder: Decoder::start(node, &topic.name) };
+    let mut scan = read(node, &topic, Scan::new(cursors, Direction::Newer, content, 1)).await?;
     if scan.cursors.get(&index).is_none_or(|it| it.has_failed) {
         return Err(Refusal::unavailable(format!("{}-{index} cannot be read", topic.name)));
     }
-    let found = decoded(node, &topic, &mut scan, IN_DETAIL.field_bytes_max)
-        .await
-        .pop()
-        .filter(|record| record["offset"] == offset);
+    let found = scan.finish().pop().filter(|record| record["offset"] == offset);
     found.ok_or_else(|| Refusal::missing(format!("{}-{index} has no record at offset {offset}", topic.name)))
-}
-
-async fn decoded(node: &Arc<Node>, topic: &TopicImage, scan: &mut Scan, bytes_max: usize) -> Vec<Value> {
-    let (mut records, encoded) = scan.take_records();
-    if node.metadata.image().topic(ottla_registry::TOPIC).is_some() {
-        schemas::decode(node, &topic.name, &mut records, encoded, bytes_max).await;
-    }
-    records
 }
 
 fn indexes(topic: &TopicImage, wanted: Option<i32>) -> Answer<Vec<i32>> {
@@ -131,83 +151,72 @@ fn indexes(topic: &TopicImage, wanted: Option<i32>) -> Answer<Vec<i32>> {
 }
 
 /// Returns a cursor for each partition whose leader answers.
-async fn cursors(node: &Arc<Node>, topic: &TopicImage, indexes: &[i32], from: &Start) -> BTreeMap<i32, Cursor> {
+async fn cursors(
+    node: &Arc<Node>,
+    topic: &TopicImage,
+    indexes: &[i32],
+    from: &Start,
+    until: Option<&Offsets>,
+) -> BTreeMap<i32, Cursor> {
     let partitions: Vec<_> = indexes.iter().map(|index| (Arc::clone(&topic.name), *index)).collect();
     let at = |spec| offsets::of_partitions(node, partitions.clone(), spec);
-    let first = if let Start::Time(ms) = from { OffsetSpec::Time(*ms) } else { OffsetSpec::Start };
-    let (starts, stable, ends) = tokio::join!(at(first), at(OffsetSpec::Stable), at(OffsetSpec::End));
+    let by_time = async { if let Start::Time(ms) = from { at(OffsetSpec::Time(*ms)).await } else { BTreeMap::new() } };
+    let (starts, stable, ends, by_time) =
+        tokio::join!(at(OffsetSpec::Start), at(OffsetSpec::Stable), at(OffsetSpec::End), by_time);
     let cursors = ends.into_iter().filter_map(|(partition, end)| {
-        let start = starts.get(&partition).map(|start| if *start < 0 { end } else { *start.min(&end) })?;
-        let next = match from {
-            Start::Earliest | Start::Latest | Start::Time(_) => start,
+        let index = partition.1;
+        let start = end.min(*starts.get(&partition)?);
+        let at = match from {
+            Start::Earliest => start,
+            Start::Latest => end,
             Start::Offset(offset) => *offset,
+            Start::Time(_) => by_time.get(&partition).map(|offset| if *offset < 0 { end } else { *offset })?,
             // An offset beyond the end dates from before the topic was recreated.
-            Start::Cursor(before) => before.get(&partition.1).copied().filter(|next| *next <= end).unwrap_or(start),
+            Start::Cursor(offsets, _) => offsets.get(&index).copied().filter(|at| *at <= end).unwrap_or(start),
         };
-        let stable = *stable.get(&partition)?;
-        Some((partition.1, Cursor { next: next.clamp(start, end), stable, end, ..Cursor::default() }))
+        let end = until.map_or(end, |until| until.get(&index).map_or(start, |until| (*until).clamp(start, end)));
+        Some((index, Cursor::new(at, start, *stable.get(&partition)?, end)))
     });
     cursors.collect()
 }
 
-/// Returns the least number of records per partition that adds up to `all`, if there are as many.
-fn share_of(all: i64, cursors: &BTreeMap<i32, Cursor>) -> i64 {
-    let mut left: Vec<i64> = cursors.values().map(|it| it.end - it.next).collect();
-    left.sort_unstable();
-    let mut missing = all;
-    for (at, has) in left.iter().enumerate() {
-        let share = missing.unsigned_abs().div_ceil((left.len() - at) as u64) as i64;
-        if *has >= share {
-            return share.max(1);
-        }
-        missing -= has;
-    }
-    all
-}
-
 async fn read(node: &Arc<Node>, topic: &TopicImage, mut scan: Scan) -> Answer<Scan> {
-    let deadline = Instant::now() + TIME_MAX;
+    let time = if scan.content.selects_all() { TIME_MAX } else { SEARCH_TIME };
+    let begun = Instant::now();
     loop {
-        // Only a read of committed records tells which are aborted, and it ends at the first open transaction.
-        let mut asked = BTreeMap::<(i32, bool), Vec<FetchPartition>>::new();
-        let open: Vec<_> = scan.open().collect();
-        for (index, cursor) in &open {
-            let leader = topic.partition(*index).map_or(-1, |it| it.leader);
-            let partition = FetchPartition::default().with_partition(*index).with_fetch_offset(cursor.next);
-            let bytes = (FETCH_BYTES / open.len() as i32).clamp(1 << 10, PARTITION_BYTES);
-            let is_committed = cursor.next < cursor.stable;
-            asked.entry((leader, is_committed)).or_default().push(partition.with_partition_max_bytes(bytes));
+        let wanted = scan.wanted();
+        if wanted.is_empty() {
+            return Ok(scan);
         }
-        let requests = asked.into_iter().map(|((leader, is_committed), partitions)| {
-            let topic = FetchTopic::default().with_topic(text(&topic.name).into()).with_partitions(partitions);
-            let request = FetchRequest::default().with_max_bytes(FETCH_BYTES).with_isolation_level(is_committed.into());
-            (leader, request.with_topics(vec![topic]))
-        });
-        let requests: Vec<_> = requests.collect();
-        let indexes: Vec<_> = open.iter().map(|(index, _)| *index).collect();
-        let responses = ask_each(node, requests, 12).await.into_iter().flatten();
+        let responses = ask_each(node, requests(topic, &scan, &wanted), 12).await.into_iter().flatten();
         let fetched: Vec<_> = responses.flat_map(|it| it.responses).flat_map(|topic| topic.partitions).collect();
-        let scanning = tokio::task::spawn_blocking(move || (scan.consume(&indexes, fetched), scan));
-        let has_moved;
-        (has_moved, scan) = scanning.await.map_err(|_| Refusal::stopping())?;
-        if !has_moved || scan.open().next().is_none() || Instant::now() >= deadline {
+        let scanning = tokio::task::spawn_blocking(move || {
+            scan.consume(&wanted, fetched, time, begun + TIME_MAX);
+            scan
+        });
+        scan = scanning.await.map_err(|_| Refusal::stopping())?;
+        if Instant::now() >= begun + if scan.has_read_each() { time } else { TIME_MAX } {
             return Ok(scan);
         }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_short_partitions_lack_comes_from_the_long_ones() {
-        let share = |all, ends: &[i64]| {
-            share_of(all, &(0..).zip(ends.iter().map(|end| Cursor { end: *end, ..Cursor::default() })).collect())
-        };
-        assert_eq!(
-            [share(50, &[100, 100]), share(50, &[0, 3, 1000]), share(50, &[1, 2]), share(2, &[5; 9])],
-            [25, 47, 50, 1]
-        );
+fn requests(topic: &TopicImage, scan: &Scan, wanted: &[i32]) -> Vec<(i32, FetchRequest)> {
+    let share = (FETCH_BYTES / wanted.len() as i32).min(PARTITION_BYTES);
+    let mut asked = BTreeMap::<(i32, bool), Vec<FetchPartition>>::new();
+    for index in wanted {
+        let cursor = &scan.cursors[index];
+        let leader = topic.partition(*index).map_or(-1, |it| it.leader);
+        let partition = FetchPartition::default()
+            .with_partition(*index)
+            .with_fetch_offset(cursor.fetch_offset(scan.direction))
+            .with_partition_max_bytes(if cursor.needs_room { PARTITION_BYTES } else { share });
+        asked.entry((leader, cursor.is_decided(scan.direction))).or_default().push(partition);
     }
+    let requests = asked.into_iter().map(|((leader, is_committed), partitions)| {
+        let topic = FetchTopic::default().with_topic(text(&topic.name).into()).with_partitions(partitions);
+        let request = FetchRequest::default().with_max_bytes(FETCH_BYTES).with_isolation_level(is_committed.into());
+        (leader, request.with_topics(vec![topic]))
+    });
+    requests.collect()
 }

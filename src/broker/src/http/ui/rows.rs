@@ -1,23 +1,27 @@
-//! Searching and paging of the UI's lists, and what a user may see of them.
+//! Searching, sorting and paging of the UI's lists, and what a user may see of them.
 
 use crate::http::{Answer, Fields, User};
 use ottla_metadata::acl::{Operation, Resource};
 use serde_json::{Value, json};
+use std::cmp::Ordering;
 
 pub const ROWS_MAX: i64 = 500;
 
 pub struct Rows {
     search: String,
+    /// A field of the rows, after a minus for the descending order. Empty for the order of names.
+    sort: String,
     skip: usize,
     pub limit: usize,
 }
 
 impl Rows {
-    pub const FIELDS: [&str; 3] = ["search", "skip", "limit"];
+    pub const FIELDS: [&str; 4] = ["search", "sort", "skip", "limit"];
 
     pub fn parse(fields: &Fields) -> Answer<Rows> {
         Ok(Rows {
             search: fields.name("search")?.unwrap_or_default().to_lowercase(),
+            sort: fields.name("sort")?.unwrap_or_default().to_owned(),
             skip: fields.number("skip", 0..=i32::MAX.into())?.unwrap_or(0) as usize,
             limit: fields.number("limit", 1..=ROWS_MAX)?.unwrap_or(100) as usize,
         })
@@ -27,10 +31,32 @@ impl Rows {
         self.search.is_empty() || name.to_lowercase().contains(&self.search)
     }
 
-    pub fn page<'a, T>(&self, all: &'a [T]) -> &'a [T] {
+    /// Returns those that must be described for [`Rows::page`]: all, if their fields decide the order.
+    pub fn needed<'a, T>(&self, all: &'a [T]) -> &'a [T] {
         let rest = all.get(self.skip..).unwrap_or_default();
-        &rest[..rest.len().min(self.limit)]
+        if self.sort.is_empty() { &rest[..rest.len().min(self.limit)] } else { all }
     }
+
+    /// Returns the rows of the page. Those without the field come last in either direction.
+    pub fn page(&self, described: impl IntoIterator<Item = Value>) -> Vec<Value> {
+        let mut rows = Vec::from_iter(described);
+        if self.sort.is_empty() {
+            return rows;
+        }
+        let field = self.sort.trim_start_matches('-');
+        rows.sort_by(|a, b| match (&a[field], &b[field]) {
+            (a, b) if a.is_null() || b.is_null() => a.is_null().cmp(&b.is_null()),
+            (a, b) if self.sort.starts_with('-') => compare(b, a),
+            (a, b) => compare(a, b),
+        });
+        rows.into_iter().skip(self.skip).take(self.limit).collect()
+    }
+}
+
+/// Lists compare by their lengths.
+fn compare(a: &Value, b: &Value) -> Ordering {
+    let count = |value: &Value| value.as_i64().or(value.as_array().map(|list| list.len() as i64));
+    (count(a), a.as_str()).cmp(&(count(b), b.as_str()))
 }
 
 pub fn may_describe(user: &User, topic: &str) -> bool {

@@ -1,212 +1,346 @@
-//! Turns fetched batches into the records that the UI shows. It decompresses, so it runs on the blocking pool.
+//! Merges the partitions of a topic by time, towards newer or older records. It runs on the blocking pool.
 //!
-//! Invariant: a cursor passes a record only once the record is shown, or does not match the search.
+//! Timestamps need not rise with offsets. So a record is ranked by the latest timestamp up to it in its partition, as
+//! in Kafka's time index, and a partition's records keep their order. Kafka cannot fetch backwards, so older records
+//! are read in windows, each of which is one fetch that must reach the cursor.
+//!
+//! Invariant: a cursor passes a record only once the record is shown, or is not selected. So the pages on either side
+//! of a cursor neither skip nor repeat a record, whatever the timestamps are.
 
-use super::schemas::{Encoded, framing};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use bytes::Bytes;
+use super::batches::{Batch, DECOMPRESSED_BYTES_MAX, Readable, Stored, batches};
+use super::content::Content;
+use crate::time::Instant;
 use ottla_protocol::messages::fetch_response::PartitionData;
-use ottla_record::batch::{BatchError, BatchHeader, RECORDS_OFFSET, RecordView, legacy, records, stored_batches};
-use ottla_record::compression::{CompressionType, decompress};
-use ottla_record::control::ControlRecordType;
-use regex::bytes::Regex;
-use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
-use std::error::Error;
+use serde_json::Value;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
-/// A larger batch makes its partition unavailable to the UI.
-const DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
-/// In a list, a larger key or value is not decoded by its schema.
-const DECODED_BYTES_MAX: usize = 64 << 10;
-/// No further batch is begun once this much has been shown, or has been scanned in one round of fetches.
+/// An answer has no further record once it takes this much memory.
 const SHOWN_BYTES_MAX: usize = 4 << 20;
-const SCANNED_BYTES_MAX: usize = 64 << 20;
+/// The most partitions in one round of fetches.
+const ASKED_MAX: usize = 128;
+/// How many records of a window a search keeps. The others are left to the next window.
+const WINDOW_RECORDS_MAX: usize = 20_000;
+/// A window is widened while it has fewer bytes.
+const WINDOW_BYTES: usize = 256 << 10;
+/// The clock is read after so many records.
+const RECORDS_PER_LOOK: usize = 64;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    Newer,
+    Older,
+}
+
+impl Direction {
+    /// Turns a time, a partition or an offset into a rank. The lowest rank is met first.
+    fn rank(self, number: i64) -> i64 {
+        match self {
+            Direction::Newer => number,
+            Direction::Older => !number,
+        }
+    }
+}
 
 /// Where a query stands in one partition.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Cursor {
-    pub next: i64,
+    /// The cursor is between this offset and the one before it.
+    pub at: i64,
+    pub start: i64,
     /// The last stable offset.
     pub stable: i64,
     pub end: i64,
-    /// How many more records the partition may contribute.
-    pub wanted: i64,
     pub has_failed: bool,
+    /// The last fetch has had no room for a whole batch.
+    pub needs_room: bool,
+    /// How many offsets the next window has.
+    span: i64,
+    /// No record still to come ranks before this. `None` until a record is read.
+    frontier: Option<i64>,
+    last_found: Option<i64>,
+    /// The next selected record has no place in the answer.
+    is_done: bool,
 }
 
-/// How much of a record is shown. A field is a key, a value, or the name or value of a header.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Truncation {
-    pub field_bytes_max: usize,
-    pub headers_max: usize,
+impl Cursor {
+    pub fn new(at: i64, start: i64, stable: i64, end: i64) -> Cursor {
+        Cursor { at: at.clamp(start, end), start, stable, end, ..Cursor::default() }
+    }
+
+    /// Returns how many offsets lie beyond the cursor.
+    pub fn left(&self, direction: Direction) -> i64 {
+        match direction {
+            Direction::Newer => self.end - self.at,
+            Direction::Older => self.at - self.start,
+        }
+    }
+
+    /// Only a read of committed records tells which are aborted, and it ends at the last stable offset. So no window
+    /// has records from both sides of that.
+    pub fn fetch_offset(&self, direction: Direction) -> i64 {
+        let lowest = if self.at > self.stable { self.stable.max(self.start) } else { self.start };
+        match direction {
+            Direction::Newer => self.at,
+            Direction::Older => self.at.saturating_sub(self.span).max(lowest),
+        }
+    }
+
+    pub fn is_decided(&self, direction: Direction) -> bool {
+        self.fetch_offset(direction) < self.stable
+    }
+
+    fn reach(&mut self, rank: i64) -> i64 {
+        *self.frontier.insert(self.frontier.map_or(rank, |frontier| frontier.max(rank)))
+    }
 }
 
-#[derive(Debug, Default)]
+/// The ranks of a record's time, partition and offset.
+type Place = (i64, i64, i64);
+
+#[derive(Debug)]
+struct Found {
+    partition: i32,
+    offset: i64,
+    record: Value,
+    weight: usize,
+}
+
+#[derive(Debug)]
 pub struct Scan {
     pub cursors: BTreeMap<i32, Cursor>,
-    pub scanned: u64,
-    search: Option<Regex>,
-    records_max: usize,
-    cut: Truncation,
-    /// The records, each with its partition's latest timestamp so far. Sorting by that keeps a partition's order.
-    found: Vec<(i64, Value)>,
-    /// The keys and values in `found` that may have a schema.
-    encoded: Vec<Encoded>,
-    latest: BTreeMap<i32, i64>,
-    shown_bytes: usize,
-    scanned_bytes: usize,
+    pub direction: Direction,
+    pub content: Content,
+    limit: usize,
+    found: BTreeMap<Place, Found>,
+    weight: usize,
+    /// Once the answer is full, the place of its last record.
+    bound: Option<Place>,
 }
 
 impl Scan {
-    pub fn new(cursors: BTreeMap<i32, Cursor>, search: Option<Regex>, records_max: usize, cut: Truncation) -> Scan {
-        Scan { cursors, search, records_max, cut, ..Scan::default() }
+    pub fn new(mut cursors: BTreeMap<i32, Cursor>, direction: Direction, content: Content, limit: usize) -> Scan {
+        cursors.values_mut().for_each(|cursor| cursor.span = limit as i64);
+        Scan { cursors, direction, content, limit, found: BTreeMap::new(), weight: 0, bound: None }
     }
 
-    fn is_open(&self, cursor: &Cursor) -> bool {
-        let is_full = self.found.len() >= self.records_max || self.shown_bytes >= SHOWN_BYTES_MAX;
-        !is_full && !cursor.has_failed && cursor.wanted > 0 && cursor.next < cursor.end
+    /// Returns the partitions that may still give a record, with the ranks of their frontier and their index.
+    fn unfinished(&self) -> impl Iterator<Item = (Option<i64>, i64, i32)> {
+        let is_unfinished = |it: &Cursor| !it.has_failed && !it.is_done && it.left(self.direction) > 0;
+        let unfinished = self.cursors.iter().filter(move |(_, cursor)| is_unfinished(cursor));
+        unfinished.map(|(index, cursor)| (cursor.frontier, self.direction.rank((*index).into()), *index))
     }
 
-    /// Returns the partitions from which more records are wanted.
-    pub fn open(&self) -> impl Iterator<Item = (i32, Cursor)> {
-        self.cursors.iter().filter(|(_, cursor)| self.is_open(cursor)).map(|(index, cursor)| (*index, *cursor))
+    pub fn has_read_each(&self) -> bool {
+        self.unfinished().all(|(frontier, ..)| frontier.is_some())
     }
 
-    /// Returns the records in order, and the keys and values that may have a schema.
-    pub fn take_records(&mut self) -> (Vec<Value>, Vec<Encoded>) {
-        let mut found: Vec<_> = self.found.drain(..).enumerate().collect();
-        found.sort_by_key(|(_, (time, _))| *time);
-        let places: BTreeMap<usize, usize> =
-            found.iter().enumerate().map(|(now, (before, _))| (*before, now)).collect();
-        let encoded = self.encoded.drain(..).map(|it| Encoded { at: places[&it.at], ..it }).collect();
-        (found.into_iter().map(|(_, (_, record))| record).collect(), encoded)
+    /// Returns the partitions to fetch next, the one that is furthest behind first. A partition waits while it has a
+    /// record that is ahead of another partition.
+    pub fn wanted(&self) -> Vec<i32> {
+        let mut wanted: Vec<_> = self.unfinished().collect();
+        wanted.sort_unstable();
+        let floor = wanted.first().and_then(|(frontier, ..)| *frontier);
+        wanted.retain(|(frontier, rank, index)| {
+            let is_in_bound = self.bound.is_none_or(|bound| (*frontier, *rank) < (Some(bound.0), bound.1));
+            is_in_bound && self.cursors[index].last_found <= floor
+        });
+        wanted.into_iter().map(|(.., index)| index).take(ASKED_MAX).collect()
     }
 
-    /// Scans the responses for the partitions that were `asked` for. Returns whether a cursor has moved.
-    pub fn consume(&mut self, asked: &[i32], fetched: Vec<PartitionData>) -> bool {
-        let mut fetched: BTreeMap<_, _> = fetched.into_iter().map(|it| (it.partition_index, it)).collect();
-        let mut has_moved = false;
-        self.scanned_bytes = 0;
-        for index in asked {
-            let Some(mut cursor) = self.cursors.get(index).copied() else { continue };
-            let data = fetched.remove(index).filter(|data| data.error_code == 0);
-            let before = cursor.next;
-            cursor.has_failed = data.is_none_or(|data| self.walk(&data, &mut cursor).is_err());
-            has_moved |= cursor.next > before;
-            self.cursors.insert(*index, cursor);
+    /// Returns the records, oldest first. Those that another partition may still precede are left to the next query.
+    pub fn finish(&mut self) -> Vec<Value> {
+        let floor = self.unfinished().filter_map(|(frontier, rank, _)| Some((frontier?, rank, i64::MAX))).min();
+        while self.found.last_key_value().zip(floor).is_some_and(|((last, _), floor)| *last > floor) {
+            self.give_back_last();
         }
-        has_moved
+        let mut records: Vec<_> = std::mem::take(&mut self.found).into_values().map(|it| it.record).collect();
+        if self.direction == Direction::Older {
+            records.reverse();
+        }
+        records
     }
 
-    fn walk(&mut self, data: &PartitionData, cursor: &mut Cursor) -> Result<(), Box<dyn Error>> {
-        let bytes = data.records.clone().unwrap_or_default();
-        let is_decided = cursor.next < cursor.stable;
-        let aborted = data.aborted_transactions.iter().flatten();
-        let mut aborted: BTreeSet<_> = aborted.map(|it| (it.first_offset, it.producer_id.0)).collect();
-        let mut aborting = BTreeSet::new();
-        for batch in stored_batches(&bytes) {
-            let (header, range) = match batch {
-                Err(BatchError::Truncated { .. }) => break,
-                batch => batch?,
-            };
-            if !self.is_open(cursor) || self.scanned_bytes >= SCANNED_BYTES_MAX {
+    /// Scans the responses for the partitions that were `asked` for. Each gets an equal share of `time`, and none
+    /// begins after `deadline`.
+    pub fn consume(&mut self, asked: &[i32], fetched: Vec<PartitionData>, time: Duration, deadline: Instant) {
+        let mut fetched: BTreeMap<_, _> = fetched.into_iter().map(|it| (it.partition_index, it)).collect();
+        let share = time / asked.len().max(1) as u32;
+        let mut has_moved = false;
+        for index in asked {
+            if has_moved && Instant::now() >= deadline {
                 break;
+            } else if self.cursor(*index).is_done {
+                has_moved = true;
+                continue;
             }
-            let (header, payload) = unpack(header, bytes.slice(range))?;
-            self.scanned_bytes += payload.len();
-            while aborted.first().is_some_and(|(first_offset, _)| *first_offset <= header.last_offset()) {
-                aborting.extend(aborted.pop_first().map(|(_, producer)| producer));
-            }
-            let transaction = match (is_decided, aborting.contains(&header.producer_id)) {
-                _ if !header.is_transactional() || header.is_control() => None,
-                (false, _) => Some("pending"),
-                (true, true) => Some("aborted"),
-                (true, false) => Some("committed"),
-            };
-            for record in records(&header, &payload) {
-                let record = record?;
-                if marker_of(&header, &record) == Some("abort") {
-                    aborting.remove(&header.producer_id);
-                }
-                let offset = header.record_offset(record.offset_delta);
-                if offset < cursor.next {
+            let data = fetched.remove(index).filter(|data| data.error_code == 0);
+            let walked = data.and_then(|data| match self.direction {
+                Direction::Newer => self.walk_forward(&data, share).ok(),
+                Direction::Older => self.walk_back(&data, share).ok(),
+            });
+            let cursor = self.cursor(*index);
+            cursor.has_failed = walked.is_none();
+            cursor.needs_room |= walked == Some(false);
+            has_moved |= walked != Some(false);
+        }
+        // A response has the first batch whatever its size, so these partitions have nothing to give now.
+        if !has_moved {
+            asked.iter().for_each(|index| self.cursor(*index).has_failed = true);
+        }
+    }
+
+    fn cursor(&mut self, index: i32) -> &mut Cursor {
+        self.cursors.entry(index).or_default()
+    }
+
+    /// Returns whether the response has had a batch that reaches the cursor.
+    fn walk_forward(&mut self, data: &PartitionData, share: Duration) -> Readable<bool> {
+        let index = data.partition_index;
+        let before = *self.cursor(index);
+        let deadline = Instant::now() + share;
+        let mut count = 0_usize;
+        let mut bytes = 0;
+        for batch in batches(data, before.is_decided(Direction::Newer)) {
+            let batch = batch?;
+            for stored in batch.records(index) {
+                let stored = stored?;
+                if stored.offset < before.at {
                     continue;
-                } else if !self.is_open(cursor) {
-                    return Ok(());
+                } else if stored.offset >= before.end {
+                    break;
                 }
-                cursor.next = offset.saturating_add(1);
-                self.scanned += 1;
-                if self.matches(&header, &record) {
-                    cursor.wanted -= 1;
-                    self.show(data.partition_index, &header, &record, transaction);
+                let cursor = self.cursor(index);
+                let rank = cursor.reach(stored.timestamp);
+                cursor.at = stored.offset + 1;
+                count += 1;
+                let is_refused = self.content.selects(&stored) && !self.offer(rank, &stored);
+                if is_refused || (count.is_multiple_of(RECORDS_PER_LOOK) && Instant::now() >= deadline) {
+                    return Ok(true);
                 }
             }
             // Compaction may have taken the last records of the batch.
-            cursor.next = cursor.next.max(header.next_offset());
+            let cursor = self.cursor(index);
+            cursor.at = cursor.at.max(batch.header.next_offset().min(before.end));
+            bytes += batch.payload.len();
+            if cursor.at == before.end || bytes >= DECOMPRESSED_BYTES_MAX {
+                break;
+            }
+        }
+        Ok(self.cursor(index).at > before.at)
+    }
+
+    /// Returns whether the response has had a batch.
+    fn walk_back(&mut self, data: &PartitionData, share: Duration) -> Readable<bool> {
+        let index = data.partition_index;
+        let before = *self.cursor(index);
+        let from = before.fetch_offset(Direction::Older);
+        let mut window = Vec::new();
+        let mut bytes = 0;
+        for batch in batches(data, before.is_decided(Direction::Older)) {
+            let batch = batch?;
+            bytes += batch.payload.len();
+            let is_last = batch.header.next_offset() >= before.at || bytes >= DECOMPRESSED_BYTES_MAX;
+            window.push(batch);
+            if is_last {
+                break;
+            }
+        }
+        let Some(reached) = window.last().map(|batch| batch.header.next_offset()).filter(|next| *next > from) else {
+            return Ok(false);
+        };
+        let span = before.at - from;
+        if reached < before.at {
+            self.cursor(index).span = (reached - from).min(span / 2).max(1);
+            return Ok(true);
+        }
+        // The first batch is unpacked as a whole, so its earlier records cost nothing more.
+        let lowest = from.min(window[0].header.base_offset).max(before.start);
+        let is_light = bytes < WINDOW_BYTES || window[0].header.base_offset >= before.at;
+        self.cursor(index).span = if is_light { before.span.saturating_mul(4) } else { before.span };
+        self.take_window(index, &window, lowest, share)?;
+        Ok(true)
+    }
+
+    /// Passes the records from the cursor back to the offset `lowest`, as far as there is time and room.
+    fn take_window(&mut self, index: i32, window: &[Batch], mut lowest: i64, share: Duration) -> Readable<()> {
+        let offsets = lowest..self.cursor(index).at;
+        let kept_max = if self.content.selects_all() { self.limit } else { WINDOW_RECORDS_MAX };
+        let mut kept = VecDeque::new();
+        for stored in window.iter().flat_map(|batch| batch.records(index)) {
+            kept.extend(Some(stored?).filter(|stored| offsets.contains(&stored.offset)));
+            if kept.len() > kept_max {
+                lowest = kept.pop_front().map_or(lowest, |dropped| dropped.offset + 1);
+            }
+        }
+        let deadline = Instant::now() + share;
+        let mut selected = Vec::new();
+        let mut oldest = None;
+        for (count, stored) in (1_usize..).zip(kept.iter().rev()) {
+            oldest = Some(stored.timestamp);
+            if self.content.selects(stored) {
+                selected.push((stored.timestamp, stored));
+            }
+            if selected.len() == self.limit || (count.is_multiple_of(RECORDS_PER_LOOK) && Instant::now() >= deadline) {
+                lowest = stored.offset;
+                break;
+            }
+        }
+        let mut latest = i64::MIN;
+        for (time, _) in selected.iter_mut().rev() {
+            latest = latest.max(*time);
+            *time = latest;
+        }
+        for (time, stored) in selected {
+            let cursor = self.cursor(index);
+            let rank = cursor.reach(Direction::Older.rank(time));
+            cursor.at = stored.offset;
+            if !self.offer(rank, stored) {
+                return Ok(());
+            }
+        }
+        let cursor = self.cursor(index);
+        cursor.at = lowest;
+        if let Some(time) = oldest {
+            cursor.reach(Direction::Older.rank(time));
         }
         Ok(())
     }
 
-    fn matches(&self, header: &BatchHeader, record: &RecordView<'_>) -> bool {
-        let headers = record.headers().flat_map(|(name, value)| [Some(name), value]);
-        let mut fields = [record.key, record.value].into_iter().chain(headers).flatten();
-        self.search.as_ref().is_none_or(|search| !header.is_control() && fields.any(|field| search.is_match(field)))
-    }
-
-    fn show(&mut self, index: i32, header: &BatchHeader, record: &RecordView<'_>, transaction: Option<&str>) {
-        let Truncation { field_bytes_max: bytes_max, headers_max } = self.cut;
-        let timestamp = header.record_timestamp(record.timestamp_delta);
-        let mut cut = |bytes: &'_ [u8]| {
-            self.shown_bytes += bytes.len().min(bytes_max);
-            bytes[..bytes.len().min(bytes_max)].to_vec()
-        };
-        let headers: Vec<_> = record.headers().take(headers_max).map(|(name, value)| (cut(name), value)).collect();
-        let mut field = |bytes: Option<&[u8]>| {
-            let all = bytes.filter(|_| !header.is_control())?;
-            Some(json!({ "size": all.len(), "base64": STANDARD.encode(cut(all)) }))
-        };
-        let names = headers.iter().map(|(name, value)| (String::from_utf8_lossy(name), *value));
-        let headers: Vec<_> = names.map(|(name, value)| json!({ "name": name, "value": field(value) })).collect();
-        let shown = json!({
-            "partition": index, "offset": header.record_offset(record.offset_delta), "timestamp": timestamp,
-            "key": field(record.key), "value": field(record.value), "headers": headers,
-            "header_count": record.header_count, "producer_id": header.producer_id, "transaction": transaction,
-            "marker": marker_of(header, record),
-        });
-        let is_decodable = |bytes: &&[u8]| !header.is_control() && bytes.len() <= bytes_max.max(DECODED_BYTES_MAX);
-        let fields = [("key", "__key_schema_id", record.key), ("value", "__value_schema_id", record.value)];
-        for (field, id_header, bytes) in fields {
-            let Some(bytes) = bytes.filter(is_decodable) else { continue };
-            let id = record.headers().find(|(name, _)| *name == id_header.as_bytes()).and_then(|(_, id)| id);
-            if framing(id.unwrap_or(bytes)).is_some() {
-                let bytes = [id.unwrap_or_default(), bytes].concat();
-                self.shown_bytes += bytes.len();
-                self.encoded.push(Encoded { at: self.found.len(), field, bytes: bytes.into() });
-            }
+    /// Adds a record that its cursor has just passed. Returns whether the partition may give more.
+    fn offer(&mut self, rank: i64, stored: &Stored<'_>) -> bool {
+        let Stored { partition, offset, .. } = *stored;
+        let place = (rank, self.direction.rank(partition.into()), self.direction.rank(offset));
+        if self.bound.is_some_and(|bound| place > bound) {
+            self.stop_at(partition, offset);
+            return false;
         }
-        let latest = self.latest.entry(index).or_insert(timestamp);
-        *latest = timestamp.max(*latest);
-        self.found.push((*latest, shown));
+        let (record, weight) = self.content.show(stored);
+        self.found.insert(place, Found { partition, offset, record, weight });
+        self.weight += weight;
+        self.cursor(partition).last_found = Some(rank);
+        let is_full = self.bound.is_some() || self.found.len() >= self.limit || self.weight > SHOWN_BYTES_MAX;
+        while self.found.len() > self.limit || (self.weight > SHOWN_BYTES_MAX && self.found.len() > 1) {
+            self.give_back_last();
+        }
+        if is_full {
+            self.bound = self.found.last_key_value().map(|(place, _)| *place);
+        }
+        !self.cursor(partition).is_done
     }
-}
 
-/// Returns the header in the current format, and the decompressed records.
-fn unpack(header: BatchHeader, batch: Bytes) -> Result<(BatchHeader, Bytes), Box<dyn Error>> {
-    let batch = if header.is_legacy() { legacy::upgrade(&batch, DECOMPRESSED_BYTES_MAX)? } else { batch };
-    let header = BatchHeader::parse(&batch)?;
-    let payload = match header.compression()? {
-        _ if header.record_count == 0 => Bytes::new(),
-        CompressionType::None => batch.slice(RECORDS_OFFSET..),
-        codec => decompress(codec, &batch[RECORDS_OFFSET..], DECOMPRESSED_BYTES_MAX)?.into(),
-    };
-    Ok((header, payload))
-}
+    fn give_back_last(&mut self) {
+        if let Some((_, last)) = self.found.pop_last() {
+            self.weight -= last.weight;
+            self.stop_at(last.partition, last.offset);
+        }
+    }
 
-fn marker_of(header: &BatchHeader, record: &RecordView<'_>) -> Option<&'static str> {
-    match ControlRecordType::parse_key(record.key.filter(|_| header.is_control())?).ok()? {
-        ControlRecordType::Abort => Some("abort"),
-        ControlRecordType::Commit => Some("commit"),
-        _ => None,
+    /// Puts a cursor back, so that the next query begins with this record.
+    fn stop_at(&mut self, partition: i32, offset: i64) {
+        let at = offset + i64::from(self.direction == Direction::Older);
+        let cursor = self.cursor(partition);
+        cursor.at = at;
+        cursor.is_done = true;
     }
 }

@@ -1,9 +1,11 @@
 //! The UI's queries about topics and their partitions.
 
 use super::rows::{Rows, may_describe};
+use super::sizes;
 use crate::http::{Answer, Fields, Refusal, User};
-use crate::node::Node;
+use crate::node::{Node, configs};
 use crate::server::admin_client::offsets::{self, OffsetSpec, Partition};
+use ottla_base::config::describe::ConfigSource;
 use ottla_base::ids::{is_internal_topic, uuid_to_text};
 use ottla_metadata::TopicImage;
 use ottla_metadata::acl::{Operation, Resource};
@@ -35,10 +37,12 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     let is_wanted =
         |name: &str| (internal || !is_internal_topic(name)) && rows.matches(name) && may_describe(user, name);
     let all: Vec<_> = image.topics().filter(|topic| is_wanted(&topic.name)).collect();
-    let partitions = rows.page(&all).iter().flat_map(|topic| partitions_of(topic)).collect();
-    let [starts, ends] = starts_and_ends(node, partitions).await;
+    let needed: Vec<&TopicImage> = rows.needed(&all).iter().map(|topic| &***topic).collect();
+    let partitions = needed.iter().flat_map(|topic| partitions_of(topic)).collect();
+    let ([starts, ends], sizes) =
+        tokio::join!(starts_and_ends(node, partitions), sizes::of_leaders(node, user, &needed));
     let count = |it: &Partition| Some(ends.get(it)?.saturating_sub(*starts.get(it)?).max(0));
-    let shown = rows.page(&all).iter().map(|topic| {
+    let shown = needed.iter().map(|topic| {
         json!({
             "name": &*topic.name,
             "internal": is_internal_topic(&topic.name),
@@ -46,25 +50,34 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
             "replication_factor": topic.partition(0).map(|it| it.replicas.len() - it.adding_replicas.len()),
             "under_replicated": topic.partitions.values().filter(|it| it.isr.len() < it.replicas.len()).count(),
             "records": partitions_of(topic).iter().try_fold(0_i64, |sum, it| sum.checked_add(count(it)?)),
+            "size": partitions_of(topic).iter().try_fold(0_i64, |sum, it| sum.checked_add(*sizes.get(it)?)),
         })
     });
-    Ok(json!({ "total": all.len(), "topics": Vec::from_iter(shown) }))
+    Ok(json!({ "total": all.len(), "topics": rows.page(shown) }))
 }
 
 pub async fn describe(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     let topic = find(node, user, &Fields::parse(body, &["topic"])?, Operation::Describe)?;
-    let [starts, ends] = starts_and_ends(node, partitions_of(&topic)).await;
+    let topics = [&*topic];
+    let offsets = starts_and_ends(node, partitions_of(&topic));
+    let ([starts, ends], sizes) = tokio::join!(offsets, sizes::of_leaders(node, user, &topics));
     let partitions = topic.partitions.iter().map(|(index, it)| {
         let key = (Arc::clone(&topic.name), *index);
         json!({
             "partition": index, "leader": it.leader, "replicas": it.replicas, "isr": it.isr,
-            "start": starts.get(&key), "end": ends.get(&key),
+            "start": starts.get(&key), "end": ends.get(&key), "size": sizes.get(&key),
         })
     });
-    let image = node.metadata.image_full();
-    let configs =
-        image.topic_configs(&topic.name).filter(|_| user.may(Operation::DescribeConfigs, Resource::Topic(&topic.name)));
-    let configs = configs.into_iter().flatten().map(|(name, value)| json!({ "name": name, "value": value }));
+    let may_see = user.may(Operation::DescribeConfigs, Resource::Topic(&topic.name));
+    let configs = may_see.then(|| configs::topic(&node.config, &node.metadata.image_full(), &topic.name).ok());
+    let configs = configs.flatten().into_iter().flatten().map(|it| {
+        let source = match it.source {
+            ConfigSource::Topic => "topic",
+            ConfigSource::Default => "default",
+            _ => "broker",
+        };
+        json!({ "name": it.name, "value": it.value, "source": source })
+    });
     Ok(json!({
         "name": &*topic.name, "id": uuid_to_text(topic.id), "configs": Vec::from_iter(configs),
         "partitions": Vec::from_iter(partitions),

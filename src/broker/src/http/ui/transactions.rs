@@ -20,7 +20,7 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     all.dedup();
     let image = node.metadata.image_full();
     let mut requests = BTreeMap::<i32, DescribeTransactionsRequest>::new();
-    for id in rows.page(&all) {
+    for id in rows.needed(&all) {
         let coordinator = node.transactions.shards.leader_for(id, &image).unwrap_or(-1);
         requests.entry(coordinator).or_default().transactional_ids.push(id.clone());
     }
@@ -39,5 +39,5 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
             "partitions": visible_partitions(user, it.topics.iter().map(|of| (&**of.topic, &of.partitions[..]))),
         })
     });
-    Ok(json!({ "total": all.len(), "transactions": Vec::from_iter(shown) }))
+    Ok(json!({ "total": all.len(), "transactions": rows.page(shown) }))
 }

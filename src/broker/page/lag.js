@@ -1,0 +1,27 @@
+// How a lag is written. A sum that lacks partitions is never shown as if it were the whole.
+
+import { h } from "./dom.js";
+import { digits, number } from "./text.js";
+import { badge, link, state, table } from "./widgets.js";
+
+/** @param {{ lag: number | null, partial: boolean }} sum */
+export function lagSum({ lag, partial }) {
+  if (!partial) return number(lag);
+  return h("span", { class: "partial", title: "Some partitions have no committed offset, or cannot be read now." },
+    badge(lag === null ? "unknown" : "partial", "busy"), lag !== null && ` ≥ ${digits(lag)}`);
+}
+
+/** @param {string} label @param {GroupRow[]} groups @param {Slice} [slice] without it, the node has sorted them */
+export function groupsTable(label, groups, slice) {
+  /** @type {(Column<GroupRow> & { field: "name" | "type" | "state" | "members" | "lag" })[]} */
+  const columns = [
+    { title: "Group", field: "name", kind: "wide", cell: (it) => link("groups", it.name) },
+    { title: "Type", field: "type", kind: "tight", cell: (it) => it.type },
+    { title: "State", field: "state", kind: "tight", cell: (it) => state(it.state) },
+    { title: "Members", field: "members", kind: "number", cell: (it) => number(it.members) },
+    { title: "Lag", field: "lag", kind: "number", cell: lagSum },
+  ];
+  const sortedHere = columns.map(({ field, ...column }) =>
+    ({ ...column, by: (/** @type {GroupRow} */ it) => it[field] }));
+  return table(label, groups, (it) => it.name, slice ? sortedHere : columns, slice);
+}

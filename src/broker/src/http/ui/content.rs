@@ -1,0 +1,132 @@
+//! Decides whether a query selects a record, and writes the record for the UI. Both see the same decoded text.
+
+use super::batches::Stored;
+use super::decoder::{Decoded, Decoder, Part, number};
+use super::filter::{Filter, Source, Texts};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use regex::bytes::Regex;
+use serde_json::{Value, json};
+use std::borrow::Cow;
+
+/// In a list, a larger key or value is not decoded by its schema.
+const DECODED_BYTES_MAX: usize = 64 << 10;
+/// A filter sees this many headers of one name.
+const REPEATED_HEADERS_MAX: usize = 1000;
+/// Roughly what the JSON of a field takes in memory beside its bytes.
+const FIELD_OVERHEAD_BYTES: usize = 256;
+
+/// How much of a record is shown. A field is a key, a value, or the name or value of a header.
+#[derive(Clone, Copy, Debug)]
+pub struct Truncation {
+    pub field_bytes_max: usize,
+    pub headers_max: usize,
+}
+
+#[derive(Debug)]
+pub struct Content {
+    pub search: Option<Regex>,
+    pub filter: Option<Filter>,
+    pub cut: Truncation,
+    pub decoder: Decoder,
+}
+
+impl Content {
+    pub fn selects_all(&self) -> bool {
+        self.search.is_none() && self.filter.is_none()
+    }
+
+    pub fn selects(&mut self, stored: &Stored<'_>) -> bool {
+        if stored.batch.header.is_control() {
+            return self.selects_all();
+        }
+        let Content { search, filter, decoder, .. } = self;
+        filter.as_ref().is_none_or(|filter| filter.matches(|source| texts(decoder, stored, source)))
+            && search.as_ref().is_none_or(|search| has_text(decoder, stored, search))
+    }
+
+    /// Returns the record, and roughly the memory that it takes.
+    pub fn show(&mut self, stored: &Stored<'_>) -> (Value, usize) {
+        let Stored { batch, record, .. } = stored;
+        let Truncation { field_bytes_max: bytes_max, headers_max } = self.cut;
+        let mut weight = 0;
+        let [key, value] = [Part::Key, Part::Value].map(|part| {
+            let bytes = part.of(record).filter(|_| !batch.header.is_control())?;
+            let is_decodable = bytes.len() <= bytes_max.max(DECODED_BYTES_MAX);
+            let decoded = if is_decodable { self.decoder.decode(record, part) } else { None };
+            Some(field(bytes, b"", decoded, bytes_max, &mut weight))
+        });
+        let headers = record.headers().take(headers_max).map(|(name, value)| {
+            let shown = String::from_utf8_lossy(&name[..name.len().min(bytes_max)]);
+            weight += FIELD_OVERHEAD_BYTES + shown.len();
+            json!({ "name": shown, "value": value.map(|bytes| field(bytes, name, None, bytes_max, &mut weight)) })
+        });
+        let headers: Vec<_> = headers.collect();
+        let shown = json!({
+            "partition": stored.partition, "offset": stored.offset, "timestamp": stored.timestamp,
+            "key": key, "value": value, "headers": headers, "header_count": record.header_count,
+            "producer_id": batch.header.producer_id, "transaction": batch.transaction, "marker": batch.marker,
+        });
+        (shown, weight + FIELD_OVERHEAD_BYTES)
+    }
+}
+
+fn field(bytes: &[u8], header: &[u8], decoded: Option<Decoded>, bytes_max: usize, weight: &mut usize) -> Value {
+    let kept = &bytes[..bytes.len().min(bytes_max)];
+    *weight += FIELD_OVERHEAD_BYTES + kept.len();
+    let mut shown = json!({ "size": bytes.len(), "base64": STANDARD.encode(kept) });
+    if let Some(Decoded { id, context, text }) = decoded {
+        let (name, text) = match &text {
+            Ok(text) => ("decoded", &text[..text.floor_char_boundary(bytes_max)]),
+            Err(why) => ("decode_error", why.as_str()),
+        };
+        *weight += text.len();
+        shown[name] = text.into();
+        if !id.is_null() {
+            shown["schema_id"] = id;
+        }
+        if let Some(context) = context {
+            shown["schema_context"] = context;
+        }
+    } else if let Some((kind, digits)) = number(bytes, header) {
+        // As a number of JSON, a long would be rounded by JavaScript.
+        shown["number"] = json!({ "type": kind, "digits": digits });
+    }
+    shown
+}
+
+fn texts<'a>(decoder: &mut Decoder, stored: &Stored<'a>, source: &Source) -> Texts<'a> {
+    let record = &stored.record;
+    let mut of_part = |part: Part| {
+        let decoded = decoder.decode(record, part).and_then(|decoded| decoded.text.ok());
+        vec![decoded.map(Cow::Owned).or_else(|| part.of(record).map(|bytes| plain(bytes, b"")))]
+    };
+    match source {
+        Source::Key => of_part(Part::Key),
+        Source::Value => of_part(Part::Value),
+        Source::Header(wanted) => {
+            let named = record.headers().filter(|(name, _)| *name == wanted.as_bytes()).take(REPEATED_HEADERS_MAX);
+            named.map(|(name, value)| value.map(|bytes| plain(bytes, name))).collect()
+        }
+        Source::Partition => vec![Some(stored.partition.to_string().into())],
+        Source::Offset => vec![Some(stored.offset.to_string().into())],
+        Source::Timestamp => vec![Some(stored.timestamp.to_string().into())],
+    }
+}
+
+fn plain<'a>(bytes: &'a [u8], header: &[u8]) -> Cow<'a, str> {
+    number(bytes, header).map_or_else(|| String::from_utf8_lossy(bytes), |(_, digits)| digits.into())
+}
+
+fn has_text(decoder: &mut Decoder, stored: &Stored<'_>, search: &Regex) -> bool {
+    let record = &stored.record;
+    let has = |bytes: &[u8], header: &[u8]| {
+        search.is_match(bytes) || number(bytes, header).is_some_and(|(_, digits)| search.is_match(digits.as_bytes()))
+    };
+    let is_in_part = |part: Part| match decoder.decode(record, part).map(|decoded| decoded.text) {
+        Some(Ok(text)) => search.is_match(text.as_bytes()) || part.of(record).is_some_and(|it| search.is_match(it)),
+        _ => part.of(record).is_some_and(|bytes| has(bytes, b"")),
+    };
+    record.headers().any(|(name, value)| search.is_match(name) || value.is_some_and(|bytes| has(bytes, name)))
+        || [Part::Key, Part::Value].into_iter().any(is_in_part)
+}

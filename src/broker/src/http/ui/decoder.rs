@@ -1,0 +1,196 @@
+//! Reads the bytes of a key, a value or a header as what they stand for: a record of a schema, or a number.
+//!
+//! A decoder belongs to one query, and works on the blocking pool. A task of its own asks the registry for it.
+
+use super::schemas;
+use crate::node::Node;
+use ottla_base::ids::Uuid;
+use ottla_record::batch::RecordView;
+use ottla_registry::call::Reply;
+use ottla_registry::errors::Code;
+use ottla_registry::parsed::Parsed;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::{mpsc, oneshot};
+
+const SCHEMAS_MAX: usize = 64;
+/// Bytes that only look like an id are many, and cost little to remember.
+const UNKNOWN_MAX: usize = 10_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    Key,
+    Value,
+}
+
+impl Part {
+    pub fn of<'a>(self, record: &RecordView<'a>) -> Option<&'a [u8]> {
+        match self {
+            Part::Key => record.key,
+            Part::Value => record.value,
+        }
+    }
+}
+
+/// What a schema makes of the bytes that name it.
+#[derive(Debug)]
+pub struct Decoded {
+    /// Null if the id stands for several schemas.
+    pub id: Value,
+    pub context: Option<Value>,
+    /// JSON, or why there is none.
+    pub text: Result<String, String>,
+}
+
+#[derive(Debug)]
+struct Schema {
+    id: Value,
+    context: Option<Value>,
+    parsed: Result<Parsed, String>,
+}
+
+type Question = (String, oneshot::Sender<Option<Reply>>);
+
+#[derive(Debug)]
+pub struct Decoder {
+    topic: Arc<str>,
+    /// `None` if there is no registry, or it has failed to answer.
+    registry: Option<mpsc::Sender<Question>>,
+    /// By the registry's route. `None` is an id that it does not know.
+    known: BTreeMap<String, Option<Schema>>,
+    schema_count: usize,
+    /// The registry has not answered, so records may have stayed undecoded.
+    pub has_failed: bool,
+}
+
+impl Decoder {
+    pub fn start(node: &Arc<Node>, topic: &Arc<str>) -> Decoder {
+        let has_registry = node.metadata.image().topic(ottla_registry::TOPIC).is_some();
+        let registry = has_registry.then(|| {
+            let (registry, mut questions) = mpsc::channel::<Question>(1);
+            let node = Arc::clone(node);
+            tokio::spawn(async move {
+                while let Some((route, answer)) = questions.recv().await {
+                    _ = answer.send(schemas::ask(&node, route).await.ok());
+                }
+            });
+            registry
+        });
+        Decoder { topic: Arc::clone(topic), registry, known: BTreeMap::new(), schema_count: 0, has_failed: false }
+    }
+
+    /// Returns `None` for bytes that name no known schema, at their beginning or in a header.
+    ///
+    /// A record does not name its context. So the registry is asked for the topic's subject in any context, and refuses
+    /// if the id stands for different schemas.
+    pub fn decode(&mut self, record: &RecordView<'_>, part: Part) -> Option<Decoded> {
+        self.registry.as_ref()?;
+        let bytes = part.of(record)?;
+        let (name, id_header) = match part {
+            Part::Key => ("key", "__key_schema_id"),
+            Part::Value => ("value", "__value_schema_id"),
+        };
+        let id = record.headers().find(|(name, _)| *name == id_header.as_bytes()).and_then(|(_, id)| id);
+        let joined = id.map(|id| [id, bytes].concat());
+        let (route, payload) = framing(joined.as_deref().unwrap_or(bytes))?;
+        let route = format!("{route}?withReferenced=true&subject=:*:{}-{name}", self.topic);
+        let schema = self.schema(route)?;
+        let parsed = schema.parsed.as_ref().map_err(Clone::clone);
+        let text = parsed.and_then(|parsed| parsed.decode(payload).map_err(|why| why.0));
+        // Every long below 2^56 begins as an id does.
+        let is_long = text.is_err() && id.is_none() && bytes.len() == 8;
+        (!is_long).then(|| Decoded { id: schema.id.clone(), context: schema.context.clone(), text })
+    }
+
+    fn schema(&mut self, route: String) -> Option<&Schema> {
+        if !self.known.contains_key(&route) {
+            let Some(reply) = self.ask(&route).filter(|reply| reply.status < 500) else {
+                (self.registry, self.has_failed) = (None, true);
+                return None;
+            };
+            if self.schema_count == SCHEMAS_MAX || self.known.len() == UNKNOWN_MAX {
+                self.known.clear();
+                self.schema_count = 0;
+            }
+            let schema = schema_of(&reply);
+            self.schema_count += usize::from(schema.is_some());
+            self.known.insert(route.clone(), schema);
+        }
+        self.known.get(&route)?.as_ref()
+    }
+
+    fn ask(&self, route: &str) -> Option<Reply> {
+        let (sender, answer) = oneshot::channel();
+        self.registry.as_ref()?.blocking_send((route.to_owned(), sender)).ok()?;
+        answer.blocking_recv().ok()?
+    }
+}
+
+fn schema_of(reply: &Reply) -> Option<Schema> {
+    let answer = reply.json();
+    if answer["error_code"] == Code::Ambiguous as u32 {
+        let why = answer["message"].as_str().unwrap_or_default().to_owned();
+        return Some(Schema { id: Value::Null, context: None, parsed: Err(why) });
+    }
+    (reply.status == 200).then(|| Schema {
+        id: answer["id"].clone(),
+        context: answer.get("context").filter(|context| *context != ".").cloned(),
+        parsed: Parsed::of_answer(&answer).map_err(|why| why.0),
+    })
+}
+
+/// Splits Confluent's wire format into the registry's route for the schema, and the payload.
+fn framing(bytes: &[u8]) -> Option<(String, &[u8])> {
+    match bytes.split_first()? {
+        (0, rest) => {
+            rest.split_first_chunk().map(|(id, rest)| (format!("/schemas/ids/{}", i32::from_be_bytes(*id)), rest))
+        }
+        (1, rest) => {
+            rest.split_first_chunk().map(|(guid, rest)| (format!("/schemas/guids/{}", Uuid::from_bytes(*guid)), rest))
+        }
+        _ => None,
+    }
+}
+
+/// Returns the type and the digits of what Java's serializers of numbers write, if the bytes are no text. `header` is
+/// the name of the header that has them, or empty.
+pub fn number(bytes: &[u8], header: &[u8]) -> Option<(&'static str, String)> {
+    let is_plain = |letter: char| !letter.is_control() || "\t\n\r".contains(letter);
+    if bytes.len() > 8 || str::from_utf8(bytes).is_ok_and(|text| text.chars().all(is_plain)) {
+        return None;
+    }
+    let whole = bytes.iter().fold(0_u64, |whole, byte| (whole << 8) | u64::from(*byte));
+    let real = f64::from_bits(whole);
+    match bytes.len() {
+        4 => Some(("int", (whole as i32).to_string())),
+        // As longs, these doubles are between 4.4e18 and 4.9e18 or their negatives: no count, and no time before 2110.
+        8 if (1e-9..1e15).contains(&real.abs()) => Some(("double", format!("{real:?}"))),
+        8 => Some(("long", (whole as i64).to_string())),
+        // Spring's retry topics write a time with as few bytes as it needs.
+        6 if header.ends_with(b"timestamp") => Some(("long", whole.to_string())),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bytes_of_javas_serializers_are_numbers_and_text_is_not() {
+        let read = |bytes: &[u8], header: &str| {
+            number(bytes, header.as_bytes()).map(|(kind, digits)| format!("{kind} {digits}")).unwrap_or_default()
+        };
+        assert_eq!(read(&(-7_i32).to_be_bytes(), ""), "int -7");
+        assert_eq!(read(&0x0102_0304_i32.to_be_bytes(), ""), "int 16909060");
+        assert_eq!(read(&0_i64.to_be_bytes(), ""), "long 0");
+        assert_eq!(read(&(-1_i64).to_be_bytes(), ""), "long -1");
+        assert_eq!(read(&i64::MAX.to_be_bytes(), ""), "long 9223372036854775807");
+        assert_eq!(read(&1_700_000_000_123_456_789_i64.to_be_bytes(), ""), "long 1700000000123456789");
+        assert_eq!(read(&(-19.99_f64).to_be_bytes(), ""), "double -19.99");
+        let time = &1_700_000_000_000_i64.to_be_bytes()[2..];
+        assert_eq!([read(time, "retry_topic-backoff-timestamp"), read(time, "id")], ["long 1700000000000", ""]);
+        assert_eq!([read(b"1234", ""), read("größe\n".as_bytes(), ""), read(b"", ""), read(&[0; 9], "")], [""; 4]);
+    }
+}

@@ -1,0 +1,109 @@
+//! Follows a path into JSON text. It builds no tree, which could take thirty times the memory of a record.
+
+use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use std::fmt;
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Step {
+    Name(String),
+    Index(usize),
+}
+
+/// What a path leads to. `true` and `false` are text.
+#[derive(Clone, Copy, Debug)]
+pub enum Leaf<'a> {
+    Null,
+    Whole(i128),
+    Real(f64),
+    Text(&'a str),
+    /// An object or an array.
+    Nested,
+}
+
+/// Returns whether a leaf passes the test, or `None` if the text is no JSON. A path that has no index for an array
+/// leads into each of its elements.
+pub fn any(text: &str, path: &[Step], test: &dyn Fn(Leaf<'_>) -> bool) -> Option<bool> {
+    let mut parser = serde_json::Deserializer::from_str(text);
+    let is_found = Walk { path, test }.deserialize(&mut parser).ok()?;
+    parser.end().ok().map(|()| is_found)
+}
+
+#[derive(Clone, Copy)]
+struct Walk<'a> {
+    path: &'a [Step],
+    test: &'a dyn Fn(Leaf<'_>) -> bool,
+}
+
+impl Walk<'_> {
+    fn arrives(self, leaf: Leaf<'_>) -> bool {
+        self.path.is_empty() && (self.test)(leaf)
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for Walk<'_> {
+    type Value = bool;
+
+    fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<bool, D::Error> {
+        parser.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Walk<'_> {
+    type Value = bool;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("JSON")
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<bool, E> {
+        Ok(self.arrives(Leaf::Null))
+    }
+
+    fn visit_bool<E: Error>(self, flag: bool) -> Result<bool, E> {
+        Ok(self.arrives(Leaf::Text(if flag { "true" } else { "false" })))
+    }
+
+    fn visit_i64<E: Error>(self, number: i64) -> Result<bool, E> {
+        Ok(self.arrives(Leaf::Whole(number.into())))
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<bool, E> {
+        Ok(self.arrives(Leaf::Whole(number.into())))
+    }
+
+    fn visit_f64<E: Error>(self, number: f64) -> Result<bool, E> {
+        Ok(self.arrives(Leaf::Real(number)))
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<bool, E> {
+        Ok(self.arrives(Leaf::Text(text)))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<bool, A::Error> {
+        let mut is_found = self.arrives(Leaf::Nested);
+        let (wanted, path) = match self.path {
+            [Step::Index(index), rest @ ..] => (Some(*index), rest),
+            path => (None, path),
+        };
+        let mut index = 0;
+        while let Some(passes) = elements.next_element_seed(Walk { path, ..self })? {
+            is_found |= passes && wanted.is_none_or(|wanted| wanted == index);
+            index += 1;
+        }
+        Ok(is_found)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<bool, A::Error> {
+        let mut is_found = self.arrives(Leaf::Nested);
+        while let Some(name) = members.next_key::<String>()? {
+            if let [Step::Name(wanted), path @ ..] = self.path
+                && *wanted == name
+            {
+                is_found |= members.next_value_seed(Walk { path, ..self })?;
+            } else {
+                members.next_value::<IgnoredAny>()?;
+            }
+        }
+        Ok(is_found)
+    }
+}

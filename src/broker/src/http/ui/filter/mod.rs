@@ -1,0 +1,231 @@
+//! The filter of records by field, such as `value.status = DECLINED and value.cents > 100`. docs/ui.md has the syntax.
+//!
+//! A filter sees every part of a record as the text that the UI shows for it, and looks into that text if it is JSON.
+
+mod json;
+mod parse;
+
+use json::{Leaf, Step};
+use std::borrow::Cow;
+use std::cmp::Ordering;
+
+/// A part of a record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Source {
+    Key,
+    Value,
+    Header(String),
+    Partition,
+    Offset,
+    Timestamp,
+}
+
+/// What a record has for one source. A header may be absent or repeated, and `None` is null.
+pub type Texts<'a> = Vec<Option<Cow<'a, str>>>;
+
+#[derive(Debug)]
+pub struct Filter {
+    sources: Vec<Source>,
+    root: Expression,
+}
+
+#[derive(Debug)]
+enum Expression {
+    All(Vec<Expression>),
+    Any(Vec<Expression>),
+    Not(Box<Expression>),
+    /// `source` is an index of `Filter::sources`.
+    Condition {
+        source: usize,
+        path: Vec<Step>,
+        test: Test,
+    },
+}
+
+#[derive(Debug)]
+enum Test {
+    Exists,
+    IsNull,
+    Equals(Literal),
+    /// The field compares to the literal in one of these ways.
+    Ordered(&'static [Ordering], Literal),
+    /// The text is in lower case.
+    Contains(String),
+}
+
+#[derive(Debug)]
+struct Literal {
+    text: String,
+    number: Option<Number>,
+}
+
+/// Whole numbers are kept apart, because a double cannot tell 64-bit ids from their neighbours.
+#[derive(Clone, Copy, Debug)]
+enum Number {
+    Whole(i128),
+    Real(f64),
+}
+
+impl Filter {
+    /// The error is a sentence for the user.
+    pub fn parse(text: &str) -> Result<Filter, String> {
+        parse::filter(text)
+    }
+
+    /// Calls `read` once for each source that the filter names.
+    pub fn matches<'a>(&self, read: impl FnMut(&Source) -> Texts<'a>) -> bool {
+        let texts: Vec<_> = self.sources.iter().map(read).collect();
+        self.root.holds(&texts)
+    }
+}
+
+impl Expression {
+    fn holds(&self, texts: &[Texts<'_>]) -> bool {
+        match self {
+            Expression::All(parts) => parts.iter().all(|part| part.holds(texts)),
+            Expression::Any(parts) => parts.iter().any(|part| part.holds(texts)),
+            Expression::Not(inner) => !inner.holds(texts),
+            Expression::Condition { source, path, test } => texts[*source].iter().any(|text| match text {
+                Some(text) => test.holds_in(text, path),
+                None => path.is_empty() && test.holds(Leaf::Null),
+            }),
+        }
+    }
+}
+
+impl Test {
+    fn holds_in(&self, text: &str, path: &[Step]) -> bool {
+        let as_text = || path.is_empty() && self.holds(Leaf::Text(text));
+        match json::any(text, path, &|leaf| self.holds(leaf)) {
+            Some(true) => true,
+            // The quotes and braces of JSON have no meaningful order.
+            Some(false) if matches!(self, Test::Ordered(..)) => false,
+            Some(false) | None => as_text(),
+        }
+    }
+
+    fn holds(&self, leaf: Leaf<'_>) -> bool {
+        match (self, leaf) {
+            (Test::Exists, _) | (Test::IsNull, Leaf::Null) => true,
+            (Test::IsNull, _) | (_, Leaf::Null | Leaf::Nested) => false,
+            (Test::Equals(literal), Leaf::Text(text)) => literal.text == text,
+            (Test::Equals(literal), leaf) => literal.order_of(leaf) == Some(Ordering::Equal),
+            (Test::Ordered(orders, literal), leaf) => literal.order_of(leaf).is_some_and(|it| orders.contains(&it)),
+            (Test::Contains(part), Leaf::Text(text)) => text.to_lowercase().contains(part.as_str()),
+            (Test::Contains(part), Leaf::Whole(number)) => number.to_string().contains(part.as_str()),
+            (Test::Contains(part), Leaf::Real(number)) => number.to_string().contains(part.as_str()),
+        }
+    }
+}
+
+impl Literal {
+    fn new(text: String) -> Literal {
+        Literal { number: Number::parse(&text), text }
+    }
+
+    /// Returns how the leaf compares to this. Decimals and Protobuf's 64-bit numbers are strings in JSON.
+    fn order_of(&self, leaf: Leaf<'_>) -> Option<Ordering> {
+        let number = match leaf {
+            Leaf::Text(text) if self.number.is_none() => return Some(text.cmp(self.text.as_str())),
+            Leaf::Text(text) => Number::parse(text)?,
+            Leaf::Whole(number) => Number::Whole(number),
+            Leaf::Real(number) => Number::Real(number),
+            Leaf::Null | Leaf::Nested => return None,
+        };
+        match (number, self.number?) {
+            (Number::Whole(field), Number::Whole(literal)) => Some(field.cmp(&literal)),
+            (field, literal) => field.real().partial_cmp(&literal.real()),
+        }
+    }
+}
+
+impl Number {
+    fn parse(text: &str) -> Option<Number> {
+        // The standard library may round the last digit otherwise than the parser of the records does.
+        let real = || serde_json::from_str::<f64>(text).ok().map(Number::Real);
+        text.parse::<i128>().ok().map(Number::Whole).or_else(real)
+    }
+
+    fn real(self) -> f64 {
+        match self {
+            Number::Whole(number) => number as f64,
+            Number::Real(number) => number,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const VALUE: &str = r#"{"status":"DECLINED","cents":250,"id":9007199254740993,"price":"10.50","rate":0.1,"ok":true,
+        "note":null,"items":[{"sku":"a"},{"sku":"b c"}],"tags":["x","y"],"odd.name":{"é":1},"day":"2024-03-01"}"#;
+
+    fn matches(filter: &str) -> bool {
+        let text = |text: &'static str| vec![Some(Cow::Borrowed(text))];
+        Filter::parse(filter).unwrap().matches(|source| match source {
+            Source::Key => text("order-7"),
+            Source::Value => text(VALUE),
+            Source::Header(name) if name == "trace.id" => vec![Some("1".into()), Some("\"two\"".into())],
+            Source::Header(name) if name == "empty" => vec![None],
+            Source::Header(_) => vec![],
+            Source::Partition => text("2"),
+            Source::Offset => text("100"),
+            Source::Timestamp => text("1704067200000"),
+        })
+    }
+
+    #[test]
+    fn each_condition_tells_the_record_from_a_near_miss() {
+        for (hit, miss) in [
+            ("value.status = DECLINED and value.cents > 100", "value.status = DECLINED AND value.cents > 250"),
+            ("value.status=='DECLINED'", "value.status = declined"),
+            ("value.status contains cline", "value.status contains paid"),
+            ("value contains CENTS", "value > a"),
+            ("value.cents>=250.0", "value.cents < 99"),
+            ("value.id = 9007199254740993", "value.id = 9007199254740992"),
+            ("value.price > 9", "value.status > 9"),
+            ("value.rate = 0.1", "value.rate <= -1e3"),
+            ("value.ok = true", "value.ok = false"),
+            ("value.note = null", "value.note = \"null\""),
+            ("value.note exists and value.items exists", "value.absent exists"),
+            ("value.absent != 1", "value.cents != 250"),
+            ("value.items.sku = \"b c\"", "value.items[0].sku = “b c”"),
+            ("value.items[1].sku exists", "value.items[2] exists"),
+            ("value.tags = y", "value.tags != y"),
+            ("value.\"odd.name\".é = 1", "value.odd.name exists"),
+            ("value.day >= 2024-02-29", "value.day > 2024-03-01"),
+            ("key = order-7", "key.id = order-7"),
+            ("header.trace.id = 1 and header.\"trace.id\" = two", "header.trace exists"),
+            ("header.empty = null", "header.absent = null"),
+            ("partition = 2 or offset = 0 and key = x", "(partition = 2 or offset = 0) and key = x"),
+            ("not offset < 100", "not (offset < 100 or partition = 2)"),
+            ("timestamp = 2024-01-01T05:30:00+05:30", "timestamp > 2024-01-01T00:00:00Z"),
+        ] {
+            assert!(matches(hit), "{hit}");
+            assert!(!matches(miss), "{miss}");
+        }
+    }
+
+    #[test]
+    fn a_mistake_is_named_with_what_is_allowed() {
+        for (filter, sentence) in [
+            ("status = PAID", r#"has "status" where a field is needed: key, value"#),
+            ("value.status", "ends where an operator is needed"),
+            ("value.a ~ 1", r#"has "~" where an operator is needed"#),
+            ("value.a =", "ends where a value is needed"),
+            ("value.a = two words", r#"has "words" where and, or or the end is needed"#),
+            ("value.a = 1 && key = 2", r#"has "&&" where"#),
+            ("(key = 1", "ends where ) is needed"),
+            ("key = \"open", "ends where the closing quote is needed"),
+            ("value.a[x] = 1", "where an index"),
+            ("header = 1", "where the header's name"),
+            ("offset > many", r#"has "many" where a whole number is needed"#),
+            ("timestamp > 2024-01-01", "where milliseconds or a time with its zone"),
+            (&"(".repeat(900), "more than 20 levels"),
+        ] {
+            let why = Filter::parse(filter).unwrap_err();
+            assert!(why.contains(sentence), "{filter}: {why}");
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! Reads the text of a filter, by recursive descent: `or` binds least, then `and`, then `not`.
+
+use super::json::Step;
+use super::{Expression, Filter, Literal, Source, Test};
+use chrono::DateTime;
+use std::cmp::Ordering::{self, Equal, Greater, Less};
+
+const DEPTH_MAX: usize = 20;
+const FIELDS: &str = "key, value, key.NAME, value.NAME, header.NAME, partition, offset or timestamp";
+/// A longer operator stands before the one that it begins with.
+const ORDERS: [(&str, &[Ordering]); 4] =
+    [("<=", &[Less, Equal]), (">=", &[Greater, Equal]), ("<", &[Less]), (">", &[Greater])];
+/// Some keyboards put in the curly ones.
+const QUOTES: [(char, char); 4] = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’')];
+
+type Parsed<T> = Result<T, String>;
+
+pub(super) fn filter(text: &str) -> Parsed<Filter> {
+    let mut parser = Parser { rest: text, sources: Vec::new() };
+    let root = parser.any(0)?;
+    if !parser.rest.trim().is_empty() {
+        return Err(parser.needs("and, or or the end", "put a value with spaces in quotes"));
+    }
+    Ok(Filter { sources: parser.sources, root })
+}
+
+struct Parser<'a> {
+    rest: &'a str,
+    sources: Vec<Source>,
+}
+
+impl<'a> Parser<'a> {
+    fn any(&mut self, depth: usize) -> Parsed<Expression> {
+        let mut parts = vec![self.all(depth)?];
+        while self.keyword("or") {
+            parts.push(self.all(depth)?);
+        }
+        Ok(Expression::Any(parts))
+    }
+
+    fn all(&mut self, depth: usize) -> Parsed<Expression> {
+        let mut parts = vec![self.one(depth)?];
+        while self.keyword("and") {
+            parts.push(self.one(depth)?);
+        }
+        Ok(Expression::All(parts))
+    }
+
+    fn one(&mut self, depth: usize) -> Parsed<Expression> {
+        if depth > DEPTH_MAX {
+            Err(format!("The filter has more than {DEPTH_MAX} levels of parentheses and not."))
+        } else if self.keyword("not") {
+            Ok(Expression::Not(Box::new(self.one(depth + 1)?)))
+        } else if self.symbol("(") {
+            let inner = self.any(depth + 1)?;
+            if self.symbol(")") { Ok(inner) } else { Err(self.needs(")", "")) }
+        } else {
+            self.condition()
+        }
+    }
+
+    fn condition(&mut self) -> Parsed<Expression> {
+        let source = self.source()?;
+        let path = if matches!(source, Source::Key | Source::Value) { self.path()? } else { Vec::new() };
+        let is_negated = self.symbol("!=");
+        let test = if is_negated || self.symbol("==") || self.symbol("=") {
+            if self.keyword("null") { Test::IsNull } else { Test::Equals(self.literal(&source)?) }
+        } else if let Some((_, orders)) = ORDERS.into_iter().find(|(symbol, _)| self.symbol(symbol)) {
+            Test::Ordered(orders, self.literal(&source)?)
+        } else if self.keyword("contains") {
+            Test::Contains(self.value()?.to_lowercase())
+        } else if self.keyword("exists") {
+            Test::Exists
+        } else {
+            return Err(self.needs("an operator", "=, !=, <, <=, >, >=, contains or exists"));
+        };
+        if !self.sources.contains(&source) {
+            self.sources.push(source.clone());
+        }
+        let source = self.sources.iter().position(|known| *known == source).unwrap_or_default();
+        let condition = Expression::Condition { source, path, test };
+        Ok(if is_negated { Expression::Not(Box::new(condition)) } else { condition })
+    }
+
+    fn source(&mut self) -> Parsed<Source> {
+        if self.keyword("header") || self.keyword("headers") {
+            let name = if self.take(".") { self.text("=!<>()")? } else { None };
+            return name.map(Source::Header).ok_or_else(|| self.needs("the header's name", "header.NAME"));
+        }
+        let plain = [
+            ("key", Source::Key),
+            ("value", Source::Value),
+            ("partition", Source::Partition),
+            ("offset", Source::Offset),
+            ("timestamp", Source::Timestamp),
+        ];
+        let found = plain.into_iter().find(|(name, _)| self.keyword(name));
+        found.map(|(_, source)| source).ok_or_else(|| self.needs("a field", FIELDS))
+    }
+
+    fn path(&mut self) -> Parsed<Vec<Step>> {
+        let mut path = Vec::new();
+        loop {
+            if self.take(".") {
+                let name = self.text(".[=!<>()")?;
+                path.push(Step::Name(name.ok_or_else(|| self.needs("a name after the dot", ""))?));
+            } else if self.take("[") {
+                let index = self.rest.split_once(']').and_then(|(index, rest)| Some((index.parse().ok()?, rest)));
+                let (index, rest) = index.ok_or_else(|| self.needs("an index", "value.items[0]"))?;
+                self.rest = rest;
+                path.push(Step::Index(index));
+            } else {
+                return Ok(path);
+            }
+        }
+    }
+
+    fn literal(&mut self, source: &Source) -> Parsed<Literal> {
+        let before = self.rest;
+        let text = self.value()?;
+        let (needed, hint) = match source {
+            Source::Key | Source::Value | Source::Header(_) => return Ok(Literal::new(text)),
+            _ if text.parse::<i64>().is_ok() => return Ok(Literal::new(text)),
+            Source::Timestamp => match DateTime::parse_from_rfc3339(&text) {
+                Ok(time) => return Ok(Literal::new(time.timestamp_millis().to_string())),
+                Err(_) => ("milliseconds or a time with its zone", "2030-01-31T23:59:00Z, 2030-01-31T23:59:00+01:00"),
+            },
+            Source::Partition | Source::Offset => ("a whole number", ""),
+        };
+        self.rest = before;
+        Err(self.needs(needed, hint))
+    }
+
+    fn value(&mut self) -> Parsed<String> {
+        self.rest = self.rest.trim_start();
+        let text = if self.rest.starts_with(['=', '<', '>']) { None } else { self.text("()")? };
+        text.ok_or_else(|| self.needs("a value", "a number, a word, or a text in quotes"))
+    }
+
+    /// Reads a text in quotes, or else a word up to a space or one of `ends`.
+    fn text(&mut self, ends: &str) -> Parsed<Option<String>> {
+        let mut letters = self.rest.chars();
+        let first = letters.next();
+        let Some((_, closing)) = QUOTES.into_iter().find(|(opening, _)| Some(*opening) == first) else {
+            let word = self.word(|letter| !letter.is_whitespace() && !ends.contains(letter));
+            self.rest = &self.rest[word.len()..];
+            return Ok((!word.is_empty()).then(|| word.to_owned()));
+        };
+        let mut text = String::new();
+        while let Some(letter) = letters.next() {
+            if letter == closing {
+                self.rest = letters.as_str();
+                return Ok(Some(text));
+            }
+            let is_escape = letter == '\\' && letters.as_str().starts_with([closing, '\\']);
+            text.extend(if is_escape { letters.next() } else { Some(letter) });
+        }
+        self.rest = "";
+        Err(self.needs("the closing quote", ""))
+    }
+
+    fn word(&self, belongs: impl Fn(char) -> bool) -> &'a str {
+        &self.rest[..self.rest.find(|letter: char| !belongs(letter)).unwrap_or(self.rest.len())]
+    }
+
+    fn keyword(&mut self, keyword: &str) -> bool {
+        self.rest = self.rest.trim_start();
+        let word = self.word(|letter| letter.is_alphanumeric() || "_-".contains(letter));
+        word.eq_ignore_ascii_case(keyword) && self.take(word)
+    }
+
+    fn symbol(&mut self, symbol: &str) -> bool {
+        self.rest = self.rest.trim_start();
+        self.take(symbol)
+    }
+
+    fn take(&mut self, prefix: &str) -> bool {
+        let Some(rest) = self.rest.strip_prefix(prefix) else { return false };
+        self.rest = rest;
+        true
+    }
+
+    fn needs(&self, needed: &str, hint: &str) -> String {
+        let found = self.rest.split_whitespace().next().map_or("ends".to_owned(), |word| format!("has {word:?}"));
+        let colon = if hint.is_empty() { "" } else { ": " };
+        format!("The filter {found} where {needed} is needed{colon}{hint}.")
+    }
+}

@@ -1,0 +1,82 @@
+//! The lag of groups, in each partition that has a committed offset or is assigned to a member.
+
+use super::members::{self, Members};
+use crate::node::Node;
+use crate::server::admin_client::offsets::{self, Group, OffsetSpec, Partition};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Clone, Debug, Default)]
+pub struct Lag {
+    pub partition: Partition,
+    pub committed: Option<i64>,
+    /// Known only without a committed offset.
+    pub start: Option<i64>,
+    pub end: Option<i64>,
+    /// Unknown without a committed offset: the member may have begun at either end of the partition.
+    pub lag: Option<i64>,
+    /// The index of the member that reads the partition.
+    pub member: Option<usize>,
+}
+
+#[derive(Debug)]
+pub struct Reading {
+    pub members: Members,
+    /// Sorted by topic and partition.
+    pub lags: Vec<Lag>,
+}
+
+/// The sum of the lags that are known.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Sum {
+    pub known: Option<i64>,
+    pub is_partial: bool,
+}
+
+pub fn sum<'a>(lags: impl IntoIterator<Item = &'a Lag>) -> Sum {
+    lags.into_iter().fold(Sum::default(), |sum, it| match it.lag {
+        Some(lag) => Sum { known: Some(sum.known.unwrap_or(0).saturating_add(lag)), ..sum },
+        None => Sum { is_partial: true, ..sum },
+    })
+}
+
+/// Returns the present lags by group name. A group whose coordinator does not answer is left out.
+pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, Reading> {
+    let (mut positions, members) = tokio::join!(offsets::of_groups(node, groups), members::of_groups(node, groups));
+    let image = node.metadata.image_full();
+    let mut found = BTreeMap::new();
+    for (group, members) in members {
+        let Some(positions) = positions.remove(&group) else { continue };
+        let mut lags = BTreeMap::new();
+        for it in positions {
+            let lag =
+                Lag { partition: it.partition.clone(), committed: Some(it.offset), lag: it.lag, ..Lag::default() };
+            lags.insert(it.partition, lag);
+        }
+        for (at, member) in members.all.iter().enumerate() {
+            for (name, indexes) in &member.assignment {
+                // A classic group's leader can assign what does not exist.
+                let Some(topic) = image.topic(name) else { continue };
+                for index in indexes.iter().filter(|index| topic.partition(**index).is_some()) {
+                    let partition = (Arc::clone(name), *index);
+                    lags.entry(partition.clone()).or_insert(Lag { partition, ..Lag::default() }).member = Some(at);
+                }
+            }
+        }
+        found.insert(group, Reading { members, lags: lags.into_values().collect() });
+    }
+    let partitions = |is_wanted: fn(&Lag) -> bool| -> Vec<Partition> {
+        found.values().flat_map(|it| &it.lags).filter(|it| is_wanted(it)).map(|it| it.partition.clone()).collect()
+    };
+    let (uncommitted, all) = (partitions(|it| it.committed.is_none()), partitions(|_| true));
+    let starts = offsets::of_partitions(node, uncommitted, OffsetSpec::Start);
+    let (starts, ends) = tokio::join!(starts, offsets::of_partitions(node, all, OffsetSpec::End));
+    for it in found.values_mut().flat_map(|reading| &mut reading.lags) {
+        it.start = starts.get(&it.partition).copied().filter(|_| it.committed.is_none());
+        it.end = ends.get(&it.partition).copied();
+        // Wherever a member begins in an empty partition, it has nothing to read.
+        let position = it.committed.or(it.start.filter(|start| Some(*start) == it.end));
+        it.lag = it.lag.or(it.end.zip(position).map(|(end, position)| end.saturating_sub(position).max(0)));
+    }
+    found
+}
