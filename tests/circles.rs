@@ -25,6 +25,7 @@ const FOLDERS: &[(&str, &str)] = &[
     ("broker", "remote"),
     ("broker", "replica"),
     ("broker", "security"),
+    ("broker", "seed"),
     ("broker", "server"),
     ("broker", "server/handlers"),
     ("broker", "server/handlers/support"),

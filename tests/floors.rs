@@ -3,9 +3,10 @@
 use std::path::{Path, PathBuf};
 
 /// From the top.
-const FLOORS: [&str; 16] = [
+const FLOORS: [&str; 17] = [
     "boot",
     "http",
+    "seed",
     "server",
     "share",
     "node",

@@ -42,6 +42,7 @@ mod restart;
 mod schema_validation;
 mod scram;
 mod security;
+mod seed;
 mod share_partitions;
 mod space;
 mod startup;

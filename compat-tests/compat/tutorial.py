@@ -34,6 +34,7 @@ AFTER = {
     "docs/tutorial.md": '```console\n$ ls "$TMPDIR"\n```\n',
     "docs/controls.md": "",
     "docs/schema-registry.md": "",
+    "docs/seed.md": "",
     "docs/connecting.md": """```console
 $ ottla kafka-cluster list-endpoints --bootstrap-server host.docker.internal:19092
 …

@@ -284,6 +284,15 @@ def the_action_starts_a_schema_registry(home: Path, server: str) -> None:
 
 
 @case
+def the_action_declares_topics(home: Path, server: str) -> None:
+    (home / "seed.yaml").write_text("topics: [{name: c, records: [{value: 1}]}]")
+    with Job(home, server) as job:
+        job.uses("v1.2.3", cache.ROOT, start="true", topics="a:2\nb\n", seed=str(home / "seed.yaml"))
+        offsets = job.run('ottla kafka-get-offsets --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS"')
+        assert offsets.split() == ["a:0:0", "a:1:0", "b:0:0", "c:0:1"], offsets
+
+
+@case
 def the_action_says_why_no_broker_starts(home: Path, server: str) -> None:
     with Job(home, server) as job:
         expect_refusal(job, "start is 'yes'; allowed are true and false", "v1.2.3", start="yes")

@@ -92,11 +92,15 @@ start() {
     false) return ;;
     *) fail "start is '$INPUT_START'; allowed are true and false" ;;
   esac
-  local state setting options
+  local state setting topic options
   state=$(mktemp -d "$RUNNER_TEMP/ottla.XXXXXX")
   options=("--nodes=$INPUT_NODES" "--log=$state/log")
   [ -z "$INPUT_PORT" ] || options+=("--port=$INPUT_PORT")
   [ -z "$INPUT_SCHEMA_REGISTRY" ] || options+=("--schema-registry=$INPUT_SCHEMA_REGISTRY")
+  [ -z "$INPUT_SEED" ] || options+=("--seed=$INPUT_SEED")
+  while read -r topic; do
+    [ -z "$topic" ] || options+=("--topic=$topic")
+  done <<<"$INPUT_TOPICS"
   while read -r setting; do
     [ -z "$setting" ] || options+=("--override=$setting")
   done <<<"$INPUT_OVERRIDES"

@@ -17,10 +17,16 @@ inputs:
     description: The port of the first node. By default free ports are taken.
     default: ""
   overrides:
-    description: Settings of the broker, one `key=value` on each line. The job's KAFKA_* variables do not reach it.
+    description: Settings of the broker, one `key=value` on each line. The job's KAFKA_* variables set none.
     default: ""
   schema-registry:
     description: The port of a schema registry, or 0 for a free one. SCHEMA_REGISTRY_URL then has its URL.
+    default: ""
+  topics:
+    description: Topics to create, one `NAME[:PARTITIONS[:REPLICAS[:CLEANUP_POLICY]]]` on each line.
+    default: ""
+  seed:
+    description: The path of a file with topics, schemas and records.
     default: ""
 
 outputs:
@@ -64,5 +70,7 @@ runs:
         INPUT_START: ${{ inputs.start }}
         INPUT_NODES: ${{ inputs.nodes }}
         INPUT_PORT: ${{ inputs.port }}
+        INPUT_TOPICS: ${{ inputs.topics }}
+        INPUT_SEED: ${{ inputs.seed }}
         INPUT_OVERRIDES: ${{ inputs.overrides }}
         INPUT_SCHEMA_REGISTRY: ${{ inputs.schema-registry }}

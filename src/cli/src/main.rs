@@ -9,6 +9,7 @@
 //! valid. Under the name of one of Kafka's scripts it is that script ([`scripts`]).
 
 mod cluster;
+mod declared;
 mod for_tests;
 mod logging;
 mod recover_quorum;
@@ -19,6 +20,7 @@ mod storage_tool;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, CommandFactory, Parser, Subcommand};
+use declared::Declared;
 use for_tests::ForTests;
 use ottla_broker::boot::{Options, ephemeral};
 use ottla_broker::telemetry::lines::LINES;
@@ -40,6 +42,7 @@ Examples:
   ottla run -- make test                  one for a command, which finds it in $KAFKA_BOOTSTRAP_SERVERS
   ottla --ephemeral --port 0              one on a free port, whose data goes away when it stops
   ottla --ephemeral --ui --test-controls  one with a web page, and with faults, a clock and a reset for tests
+  ottla --topic orders:3 --seed seed.yml  one that starts with topics, schemas and records
   ottla --schema-registry 8081            one with a schema registry
   ottla cluster                           three nodes on this machine
   ottla server.properties                 with Kafka's configuration file
@@ -72,6 +75,9 @@ struct Arguments {
     /// The id and the admin listener of a node to which test controls are handed on (`ottla cluster`).
     #[arg(long = "admin-peer", hide = true, value_name = "ID@HOST:PORT", value_parser = admin_peer)]
     admin_peers: Vec<(i32, String)>,
+
+    #[command(flatten)]
+    declared: Declared,
 
     #[command(flatten)]
     for_tests: ForTests,
@@ -220,6 +226,8 @@ fn main() -> ExitCode {
                 Options {
                     admin_file: arguments.admin_file,
                     admin_peers: arguments.admin_peers,
+                    topics: arguments.declared.topics,
+                    seed: arguments.declared.seed,
                     schema_registry: arguments.registry.address(),
                     schema_registry_file: arguments.schema_registry_file,
                     ready_file: arguments.ready_file,

@@ -4,10 +4,12 @@
 //! use the broker to clean up. The command keeps standard input, output and error to itself.
 
 use crate::cluster::{self, node};
+use crate::declared::Declared;
 use crate::for_tests::ForTests;
 use crate::schema_registry::WithRegistry;
 use clap::Args;
 use ottla_broker::boot::{Options, ephemeral, explain_config};
+use ottla_broker::seed;
 use ottla_os::signal::Signal;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -38,7 +40,7 @@ Examples:
   ottla run --nodes 3 --override num.partitions=6 -- pytest
   ottla run -- sh -c 'ottla kafka-topics --bootstrap-server \"$KAFKA_BOOTSTRAP_SERVERS\" --list'
 
-The broker ignores KAFKA_* variables; the command gets them. With several nodes the command can call
+The broker ignores KAFKA_* variables but KAFKA_CREATE_TOPICS; the command gets them. With several nodes it can call
 `ottla cluster kill|pause|resume|restart NODE`. It finds an admin listener in $OTTLA_ADMIN_URL,
 and a schema registry in $SCHEMA_REGISTRY_URL.
 The exit code is the command's, or 125 if no broker started.";
@@ -61,6 +63,9 @@ pub struct RunArguments {
     /// Where the first node answers /health, /ready and /metrics; the others take the ports that follow.
     #[arg(long, value_name = "[HOST:]PORT")]
     admin_listener: Option<String>,
+
+    #[command(flatten)]
+    declared: Declared,
 
     #[command(flatten)]
     for_tests: ForTests,
@@ -226,6 +231,7 @@ impl Broker {
         };
         let of_kafka =
             std::env::vars_os().map(|(name, _)| name).filter(|it| it.as_encoded_bytes().starts_with(b"KAFKA_"));
+        let of_kafka = of_kafka.filter(|name| name != seed::TOPICS_VARIABLE && name != seed::SEPARATOR_VARIABLE);
         for name in of_kafka.chain(node::chosen_variables().map(OsString::from)) {
             command.env_remove(name);
         }
@@ -244,6 +250,7 @@ impl Broker {
             .args(["--ephemeral", "--ephemeral-id", &id, "--stop-with-parent", "--ready-file"])
             .arg(dir.join("ready"))
             .args(port.map(|port| format!("--port={port}")))
+            .args(arguments.declared.arguments())
             .args(arguments.for_tests.arguments())
             .args(arguments.overrides.iter().map(|text| format!("--override={text}")))
             .stdin(Stdio::null())

@@ -1,6 +1,6 @@
 //! The registry as a coordinator: it decides a request, writes the records, and replies once they are committed.
 
-use crate::call::Reply;
+use crate::call::{Call, Reply};
 use crate::errors::{Code, Result};
 use crate::names;
 use crate::parameters::Parameters;
@@ -102,6 +102,13 @@ impl Registry {
             }
         });
         decided.unwrap_or_else(Decision::answer)
+    }
+
+    /// Decides a call and applies its records at once, without a log. This shows what a series of calls would meet.
+    pub fn rehearse(&mut self, call: &Call) -> Reply {
+        let Decision { records, reply } = Request::of(call).map_or_else(Decision::answer, |it| self.decide(&it));
+        records.into_iter().for_each(|record| self.state.replay(record));
+        reply
     }
 
     fn route(&self, request: &Request) -> Result<Decision> {

@@ -103,18 +103,19 @@ fn meant(name: &str) -> Option<&'static str> {
 fn variables(settings: &Settings) -> Vec<Notice> {
     /// The prefix of the variables of Bitnami's image.
     const PREFIX: &str = "KAFKA_CFG_";
+    /// Variables that set no key, and that the broker reads for its declared topics.
+    const DECLARING: [&str; 2] = ["KAFKA_CREATE_TOPICS", "KAFKA_CREATE_TOPICS_SEPARATOR"];
     /// Variables of other images, with advice for each.
     const FOREIGN: &[(&str, &str)] = &[
         ("KAFKA_ADVERTISED_HOST_NAME", "set KAFKA_ADVERTISED_LISTENERS to PLAINTEXT://HOST:PORT instead"),
         ("KAFKA_ADVERTISED_PORT", "set KAFKA_ADVERTISED_LISTENERS to PLAINTEXT://HOST:PORT instead"),
         ("KAFKA_CLUSTER_ID", "the variable is CLUSTER_ID"),
-        ("KAFKA_CREATE_TOPICS", "topics come by being used, or with kafka-topics"),
         ("KAFKA_KRAFT_CLUSTER_ID", "the variable is CLUSTER_ID"),
         ("KAFKA_ZOOKEEPER_CONNECT", "there is no ZooKeeper"),
     ];
     let mut notices = Vec::new();
     let (mut of_another_image, mut others) = (Vec::new(), Vec::new());
-    for name in settings.unread_variables() {
+    for name in settings.unread_variables().filter(|name| !DECLARING.contains(name)) {
         let key = name.strip_prefix("KAFKA_").unwrap_or(name);
         if name.starts_with(PREFIX) {
             of_another_image.push(name);

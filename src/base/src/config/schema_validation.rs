@@ -102,7 +102,7 @@ pub(super) fn documentation(name: &str) -> Option<&'static str> {
     texts.into_iter().find(|(key, _)| *key == name).map(|(_, text)| text)
 }
 
-const fn key(name: &'static str, ty: Type, default: &'static str) -> ConfigDef {
+pub(super) const fn key(name: &'static str, ty: Type, default: &'static str) -> ConfigDef {
     ConfigDef {
         name,
         scope: Scope::Topic,

@@ -2,7 +2,7 @@
 //!
 //! Invariant: each table of [`generated`] is sorted by name, so look-ups are binary searches.
 
-use super::def::{ConfigDef, Scope};
+use super::def::{ConfigDef, Scope, Type};
 use super::{generated, schema_validation};
 
 /// The keys of a scope, sorted by name. For brokers: those of a file (see [`generated::BROKER_DYNAMIC_ONLY`] for the
@@ -16,11 +16,15 @@ pub fn all(scope: Scope) -> &'static [ConfigDef] {
     }
 }
 
-/// The key called `name` in `scope`: Kafka's, or one of [`schema_validation::KEYS`].
+/// A topic has this key while a broker writes the records of a seed to it. DescribeConfigs does not show it.
+pub static SEEDING: ConfigDef = schema_validation::key("ottla.seeding", Type::String, "");
+
+/// The key called `name` in `scope`: Kafka's, one of [`schema_validation::KEYS`], or [`SEEDING`].
 pub fn find(scope: Scope, name: &str) -> Option<&'static ConfigDef> {
     let table = all(scope);
     let of_kafka = table.binary_search_by(|def| def.name.cmp(name)).ok().map(|i| &table[i]);
-    of_kafka.or_else(|| schema_validation::find(name).filter(|def| def.scope == scope))
+    let other = || schema_validation::find(name).or((name == SEEDING.name).then_some(&SEEDING));
+    of_kafka.or_else(|| other().filter(|def| def.scope == scope))
 }
 
 /// The key called `name` among those that a broker only has dynamically.

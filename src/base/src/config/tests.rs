@@ -198,7 +198,6 @@ fn variables_of_other_images_and_mistyped_ones_are_told() {
     ];
     let said: Vec<String> = said("", &environment, &[]).iter().map(ToString::to_string).collect();
     let expected = [
-        "The variable KAFKA_CREATE_TOPICS is not read: topics come by being used, or with kafka-topics.",
         "The variable KAFKA_NUM_PARTITONS names no key: did you mean KAFKA_NUM_PARTITIONS?",
         "The variable KAFKA_ADVERTISED_HOST_NAME is not read: set KAFKA_ADVERTISED_LISTENERS to PLAINTEXT://HOST:PORT instead.",
         "The variable KAFKA_CLUSTER_ID is not read: the variable is CLUSTER_ID.",

@@ -1,6 +1,6 @@
 //! Starts a node, puts it together, and stops it.
 //!
-//! In reading order: [`start`] (the order of a start), `options` and `config` (what it is given), `directories`
+//! In reading order: [`start`] (the order of a start), `options`, `config` and `declared` (what it is given), `directories`
 //! and [`ephemeral`] (log directories),
 //! `binding` (ports), `wiring` (the parts of a node), `lifecycle`, [`registration`] and `assignments` (the
 //! broker at its controller), [`publisher`] (hands new metadata to every part), [`housekeeping`] (periodic work),
@@ -11,6 +11,7 @@ mod assignments;
 mod binding;
 mod check;
 mod config;
+mod declared;
 mod directories;
 pub mod ephemeral;
 mod error;
@@ -35,6 +36,7 @@ mod wiring;
 
 pub use check::{Verdict, check};
 pub use config::{configuration, explain_config};
+pub use declared::check_declared;
 pub use error::StartError;
 pub use options::Options;
 pub use ready_file::write_ready_file;

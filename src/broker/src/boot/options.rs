@@ -27,6 +27,10 @@ pub struct Options {
     pub schema_registry: Option<String>,
     /// A file that gets the schema registry's URL, before the ready file.
     pub schema_registry_file: Option<PathBuf>,
+    /// `--topic NAME[:PARTITIONS[:REPLICAS[:CLEANUP_POLICY]]]`, in the order given.
+    pub topics: Vec<String>,
+    /// A file with topics, schemas and records.
+    pub seed: Option<PathBuf>,
     pub test_controls: bool,
     pub ui: bool,
     /// With `ui`: the page may make changes, as it may with `test_controls`.

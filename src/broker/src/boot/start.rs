@@ -1,7 +1,7 @@
 //! Starts a node.
 //!
 //! The order of a start:
-//! 1. Signals are handled, and an earlier ready file is removed. The configuration is read and checked as a whole.
+//! 1. Signals are handled, and an earlier ready file is removed. The configuration and the seed are read and checked.
 //! 2. Log directories are created, locked, formatted if all are new, identified and scanned.
 //! 3. Listeners are bound, so that their ports can be advertised. Clients wait.
 //! 4. The controller opens `__cluster_metadata-0`. A sole voter wins its election at once.
@@ -9,13 +9,15 @@
 //!    topics: logs are opened and recovered, and directories without a topic become `*-stray`. A directory loses its
 //!    marker of a clean stop just before its first log is opened.
 //! 6. A heartbeat has the broker unfenced. Once its partitions have their leaders, connections are accepted.
-//! 7. `Kafka Server started` is logged, and the ready file is written.
+//! 7. Declared topics, schemas and records are created, while the requests of clients wait.
+//! 8. `Kafka Server started` is logged, and the ready file is written.
 //!
 //! Until then a signal ends the process at once, or an ephemeral node within a second. A controller that is no broker
-//! skips 5 and 6, and serves before there is a majority.
+//! skips 5 to 7, and serves before there is a majority.
 
 use super::binding::{advertise, bind};
 use super::config::{load_config, remote_store};
+use super::declared;
 use super::directories::Directories;
 use super::ephemeral;
 use super::error::{StartError, failed};
@@ -35,9 +37,11 @@ use crate::coordinator::Coordinators;
 use crate::http::{self, admin, schema_registry};
 use crate::node::Node;
 use crate::node::config::NodeConfig;
+use crate::node::declared::Declared;
 use crate::replica::blocking::SpareWorker;
 use crate::replica::watched::{Disks, WatchedStorage};
 use crate::security::Security;
+use crate::seed;
 use crate::server::listeners::{Bound, Listeners};
 use crate::telemetry::metrics::Metrics;
 use crate::time;
@@ -135,6 +139,7 @@ fn start_with(
     if let Some(release) = options.as_version {
         info!(target: "kafka.server.KafkaRaftServer", "Clients get the APIs and versions of Kafka {}", release.name);
     }
+    let declared = declared::load(&options, &config)?;
     let security = Arc::new(Security::new(&config, &options.environment).map_err(failed)?);
     let store = remote_store(&config, &options.environment).map_err(failed)?;
     let remote = store.as_ref().map(|_| remote_runtime(&options)).transpose()?;
@@ -147,7 +152,7 @@ fn start_with(
     let is_needed = options.test_controls || options.ui || options.admin_file.is_some();
     let admin = admin.or(is_needed.then_some(if options.port == Some(0) { "0" } else { admin::DEFAULT_PORT }));
     let mut admin = admin.map(admin::bind).transpose().map_err(failed)?;
-    let mut url_files = Vec::from_iter(options.admin_file.clone().zip(admin.as_ref().map(|bound| bound.url.clone())));
+    let url_files = Vec::from_iter(options.admin_file.clone().zip(admin.as_ref().map(|bound| bound.url.clone())));
     let (mut registry, default_level) = bind_registry(&options, &config)?;
     for bound in admin.iter_mut().chain(&mut registry) {
         allow_own_hosts(bound, &options, &config);
@@ -206,6 +211,9 @@ fn start_with(
     // A controller without a broker has written nothing yet, and has no logs that fill its disk.
     let reserve = (node.config.roles.broker && ephemeral.is_none()).then(|| Reserve::take(&dirs.metadata_dir));
     control.spawn(space::run(Arc::clone(node), reserve));
+    if !declared.is_empty() {
+        node.seeding.begin();
+    }
     addresses.extend(listeners.open(node, of_broker).map_err(failed)?);
     spawn_background_tasks(&wired, &registration, release_rounds, control.handle(), data.handle());
     control.spawn(watchdog::run(
@@ -215,13 +223,8 @@ fn start_with(
         wired.notices.clone(),
     ));
 
-    if let Some(bound) = registry {
-        let _entered = data.enter();
-        let url = schema_registry::open(bound, node).map_err(failed)?;
-        url_files.extend(options.schema_registry_file.map(|path| (path, url)));
-    }
-
-    Ok(RunningNode {
+    let data_handle = data.handle().clone();
+    let mut running = RunningNode {
         node: wired.node,
         bootstrap: bootstrap_server(&registration),
         addresses,
@@ -236,7 +239,32 @@ fn start_with(
         url_files,
         ephemeral,
         _locks: dirs.locks,
-    })
+    };
+    if let Err(error) = apply_declared(&running.node, declared, &data_handle) {
+        return running.stop().and(Err(error));
+    }
+    if let Some(bound) = registry {
+        let _entered = data_handle.enter();
+        let url = schema_registry::open(bound, &running.node).map_err(failed)?;
+        running.url_files.extend(options.schema_registry_file.map(|path| (path, url)));
+    }
+    Ok(running)
+}
+
+/// Creates what is declared, and then lets the waiting requests of clients go on.
+fn apply_declared(node: &Arc<Node>, declared: Declared, data: &Handle) -> Result<(), StartError> {
+    if declared.is_empty() {
+        return Ok(());
+    }
+    let is_alone = declared::is_alone(&node.config);
+    let declared = Arc::new(declared);
+    if node.controls.is_some() {
+        node.seeding.declared.get_or_init(|| Arc::clone(&declared));
+    }
+    let applying = data.spawn(seed::at_start(Arc::clone(node), declared, is_alone));
+    data.block_on(applying).map_err(failed)?.map_err(failed)?;
+    node.seeding.finish();
+    Ok(())
 }
 
 /// Lets browsers open a port under the names that the operator has listed, or that the node advertises.

@@ -271,6 +271,7 @@ impl Wiring<'_> {
             shares: crate::node::shares::Shares::new(&config, session_partitions_max),
             rng: Mutex::new(self.rng.fork()),
             metrics: Arc::clone(&self.metrics),
+            seeding: Default::default(),
             serves: AtomicBool::new(false),
             lifecycle: SharedLifecycle::new(BrokerLifecycle::new(id, lifecycle::limits(&config))),
             progress: Progress::new(Arc::clone(&self.disks)),

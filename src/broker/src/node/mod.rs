@@ -3,12 +3,13 @@
 //! In reading order: this file (the shared state), [`config`], [`configs`] (as DescribeConfigs tells them), [`lifecycle`] (the broker at its
 //! controller), [`progress`] (whether it should lead), [`shares`] (of share consumers), `topics` (those that come into
 //! being by being used), `streams_topics` (those that streams groups ask for), [`controls`] and [`as_version`] (for
-//! tests), [`schema_verdicts`] (the cache of schema validation).
+//! tests), [`schema_verdicts`] (the cache of schema validation), [`declared`] (what `--topic` and `--seed` ask for).
 
 pub mod as_version;
 pub mod config;
 pub mod configs;
 pub mod controls;
+pub mod declared;
 pub mod lifecycle;
 pub mod progress;
 pub mod schema_verdicts;
@@ -90,6 +91,7 @@ pub struct Node {
     /// The source of random ids.
     pub rng: Mutex<Rng>,
     pub metrics: Arc<Metrics>,
+    pub(crate) seeding: declared::Seeding,
     /// The start is over.
     pub(crate) serves: AtomicBool,
     /// The broker's registration, heartbeats and shutdown.

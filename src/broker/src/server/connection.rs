@@ -380,7 +380,7 @@ impl Connection<'_> {
     }
 
     fn is_tapped(&self) -> bool {
-        self.info.node.is_tapped()
+        self.info.node.is_tapped() || self.info.node.seeding.is_pending()
     }
 
     /// Queues the answer to a frame that no handler gets.

@@ -1,5 +1,6 @@
 //! Wraps a client's request on a node that [is tapped](crate::node::Node::is_tapped): the wait during a reset, faults
-//! (`faults`), and the logs of requests (`logged`). On other nodes no request comes here.
+//! (`faults`), and the logs of requests (`logged`). On other nodes requests come here only at the start,
+//! to wait for the declared topics.
 //!
 //! Invariant: requests between brokers do not wait, are not hit, and are not logged. A broker is known by its
 //! connection (`ConnectionInfo::is_of_node`), never by its client id.
@@ -24,6 +25,11 @@ pub fn start(api: &'static Api, mut context: RequestContext, body: Bytes) -> Han
     let tap = Arc::new(Tap::default());
     context.tap = Some(Arc::clone(&tap));
     Box::pin(async move {
+        if context.node().seeding.is_pending() && api.key != API_VERSIONS_KEY {
+            context.connection.unordered.fetch_add(1, Ordering::AcqRel);
+            context.node().seeding.finished().await;
+            context.connection.unordered.fetch_sub(1, Ordering::AcqRel);
+        }
         let controls = context.node().controls.as_ref();
         if let Some(controls) = controls.filter(|it| it.is_held() && api.key != API_VERSIONS_KEY) {
             // Or a Produce that comes when the wait is over would overtake this one.

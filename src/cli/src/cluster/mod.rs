@@ -10,6 +10,7 @@ pub mod node;
 mod ports;
 mod prepare;
 
+use crate::declared::Declared;
 use crate::for_tests::ForTests;
 use crate::schema_registry::{self, WithRegistry};
 use crate::{ADMIN_FILE_VARIABLE, ADMIN_LISTENER_VARIABLE};
@@ -71,6 +72,9 @@ pub struct ClusterArguments {
     /// Written, with the URLs of the nodes' admin listeners, before the ready file. Also $OTTLA_ADMIN_FILE.
     #[arg(long, value_name = "PATH")]
     admin_file: Option<PathBuf>,
+
+    #[command(flatten)]
+    declared: Declared,
 
     #[command(flatten)]
     for_tests: ForTests,
@@ -167,6 +171,7 @@ async fn carry_out(mut arguments: ClusterArguments) -> io::Result<()> {
     }
     // It is written into the nodes' properties, which are read again from elsewhere.
     arguments.dir = std::path::absolute(&arguments.dir)?;
+    prepare::check_declared(&arguments)?;
     let served = serve(&arguments).await;
     let is_of_another = served.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::ResourceBusy);
     if arguments.ephemeral && !is_of_another {

@@ -5,9 +5,24 @@ use super::node::{self, Node, chosen_variables};
 use super::ports::free_ports;
 use super::{ClusterArguments, NODES_MAX};
 use ottla_base::config::properties::escape;
+use ottla_broker::boot::{self, Options};
 use std::fmt::Write as _;
 use std::io;
 use std::path::Path;
+
+/// Finds a mistake in `--topic` or the seed before a directory is made.
+pub fn check_declared(arguments: &ClusterArguments) -> io::Result<()> {
+    let chosen = Vec::from_iter(chosen_variables());
+    let options = Options {
+        overrides: arguments.overrides.clone(),
+        environment: crate::environment().into_iter().filter(|(name, _)| !chosen.contains(name)).collect(),
+        schema_registry: arguments.registry.address(),
+        topics: arguments.declared.topics.clone(),
+        seed: arguments.declared.seed.clone(),
+        ..Options::default()
+    };
+    boot::check_declared(&options, arguments.nodes.cast_signed()).map_err(io::Error::other)
+}
 
 /// Writes the properties of nodes that are not there yet, and formats their directories.
 pub fn prepare(arguments: &ClusterArguments, http_ports: &HttpPorts) -> io::Result<Vec<Node>> {
@@ -18,7 +33,13 @@ pub fn prepare(arguments: &ClusterArguments, http_ports: &HttpPorts) -> io::Resu
         Node::new(
             id,
             dir_of(id),
-            [http_ports.arguments(id), arguments.for_tests.arguments(), overrides.clone()].concat(),
+            [
+                http_ports.arguments(id),
+                arguments.declared.arguments(),
+                arguments.for_tests.arguments(),
+                overrides.clone(),
+            ]
+            .concat(),
         )
     };
     let nodes = || (1..=arguments.nodes).map(node);

@@ -40,7 +40,10 @@ pub async fn reset(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Value
         nodes.all(Step::Forget).await?;
         match &snapshot {
             Some(snapshot) => snapshots::restore(nodes, snapshot).await,
-            None => Ok(()),
+            None => {
+                crate::seed::after_reset(&nodes.node).await.map_err(Refusal::unavailable)?;
+                nodes.catch_up().await
+            }
         }
     };
     emptied.await.and(nodes.all(Step::Release).await)?;

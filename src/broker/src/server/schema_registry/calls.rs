@@ -12,6 +12,7 @@
 //! the TLS and authentication that brokers have anyway, and the leader needs no registry port.
 
 use crate::node::Node;
+use crate::node::controls::Controls;
 use crate::time::{self, Instant};
 use ottla_base::errors::KafkaError;
 use ottla_protocol::api::PEER;
@@ -43,6 +44,22 @@ enum Attempt {
 
 /// `sender` is `None` for a call that has come to this node's own port.
 pub async fn answer(node: &Arc<Node>, call: &Call, sender: Option<Sender>) -> Reply {
+    // A broker that forwards a call has made it wait already, unless it is that broker's own.
+    let controls = node.controls.as_ref().filter(|_| sender != Some(Sender::Broker));
+    answer_when_released(node, call, sender, controls).await
+}
+
+/// Answers a call of the node itself, also while a reset holds the clients.
+pub async fn answer_at_once(node: &Arc<Node>, call: &Call) -> Reply {
+    answer_when_released(node, call, None, None).await
+}
+
+async fn answer_when_released(
+    node: &Arc<Node>,
+    call: &Call,
+    sender: Option<Sender>,
+    controls: Option<&Controls>,
+) -> Reply {
     let request = match Request::of(call) {
         Ok(request) if matches!(request.route, Route::Fixed(_) | Route::ClusterId | Route::ServerVersion) => {
             return node.schemas.empty().decide(&request).reply;
@@ -53,7 +70,7 @@ pub async fn answer(node: &Arc<Node>, call: &Call, sender: Option<Sender>) -> Re
     let begin = Instant::now();
     let mut backoff = BACKOFF_MIN;
     loop {
-        if let Some(controls) = &node.controls {
+        if let Some(controls) = controls {
             controls.released().await;
         }
         let error = match Box::pin(attempt(node, call, request.clone(), sender)).await {

@@ -136,7 +136,7 @@ add_setting() {
     local key=${1#KAFKA_}
     case $key in
         '' | VERSION | OPTS | HEAP_OPTS | JVM_PERFORMANCE_OPTS | GC_LOG_OPTS | JMX_OPTS | JMX_HOSTNAME | JMX_PORT) return ;;
-        CFG_*) return ;;
+        CFG_* | CREATE_TOPICS | CREATE_TOPICS_SEPARATOR) return ;;
         LOG4J_OPTS | LOG4J_ROOT_LOGLEVEL | LOG4J_LOGGERS | TOOLS_LOG4J_LOGLEVEL) return ;;
     esac
     key=${key,,}

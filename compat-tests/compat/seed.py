@@ -1,0 +1,141 @@
+"""Declared topics, schemas and records in whole processes: `ottla run`, resets, clusters, and a kill during the start."""
+
+import contextlib
+import http.client
+import json
+import re
+import subprocess
+import tempfile
+import traceback
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from . import cache, nodes, summary
+from .harness import OTTLA, Cluster, Process, same
+
+# The first YAML block of the page.
+EXAMPLE = (cache.ROOT / "docs/seed.md").read_text().split("```yaml\n")[1].split("```")[0]
+MANY = 'topics: [{name: many, partitions: 40, records_file: many.jsonl}]'
+
+
+@contextlib.contextmanager
+def process(home: Path, line: str) -> Iterator[Process]:
+    """Gives a process that is not started yet, and stops it at the end."""
+    made = Process(home, line.split(), {})
+    try:
+        yield made
+    finally:
+        made.stop()
+
+
+def control(broker: Process, name: str, body: dict[str, object]) -> None:
+    address = broker.file("admin").split(",")[0].removeprefix("http://")
+    with contextlib.closing(http.client.HTTPConnection(address, timeout=200)) as connection:
+        connection.request("POST", f"/control/{name}", json.dumps(body))
+        response = connection.getresponse()
+        assert response.status == 200, response.read()
+
+
+def counts(broker: Process, topic: str) -> list[int]:
+    """How many records each partition has."""
+    starts, ends = (
+        [int(line.rpartition(":")[2]) for line in broker.tool(f"kafka-get-offsets --topic {topic} --time {time}").split()]
+        for time in ("earliest", "latest")
+    )
+    return [end - start for start, end in zip(starts, ends, strict=True)]
+
+
+def write_many(home: Path, count: int) -> None:
+    (home / "seed.yaml").write_text(MANY)
+    (home / "many.jsonl").write_text("".join(f'{{"value":{number}}}\n' for number in range(count)))
+
+
+def the_example_is_there_at_the_start_and_once_after_each_reset(home: Path) -> None:
+    (home / "seed.yaml").write_text(EXAMPLE)
+    options = "--seed seed.yaml --topic empty:2 --test-controls --admin-listener 0 --admin-file admin"
+    registry = "--schema-registry 0 --schema-registry-file registry --override offsets.topic.num.partitions=1"
+    for kind in ("--port 0", "cluster"):
+        with process(home, f"{kind} --ephemeral {options} {registry}") as broker:
+            broker.start()
+            control(broker, "snapshots", {"name": "seeded"})
+            resets: list[dict[str, object]] = [{}, {"keep_topics": True}, {"snapshot": "seeded"}]
+            for reset in [None, *resets]:
+                if reset is not None:
+                    control(broker, "produce", {"topic": "orders", "value": "of a test"})
+                    control(broker, "reset", reset)
+                same([sum(counts(broker, "orders")), counts(broker, "users"), counts(broker, "empty")], [1, [2], [0, 0]])
+                url = f"--property schema.registry.url={broker.file('registry')}"
+                read = f"kafka-avro-console-consumer --topic orders --from-beginning --max-messages 1 {url}"
+                same(broker.tool(read), '{"item":"lamp","count":2}\n')
+
+
+def ottla_run_takes_the_options_and_the_variables(home: Path) -> None:
+    (home / "seed.yaml").write_text("topics: [{name: c, records: [{value: 1}]}]")
+    (home / "wrong.yaml").write_text("topics:\n- name: c\n  partitions: none")
+    ottla = nodes.ottla_binary()
+    variables = {"TMPDIR": str(home), "KAFKA_CREATE_TOPICS": "b:1:1", "OTTLA_SEED": "seed.yaml"}
+    command = ["--", "/bin/sh", "-c", '"$0" kafka-get-offsets --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS"', str(ottla)]
+
+    def run(line: str) -> subprocess.CompletedProcess[str]:
+        words = [str(ottla), "run", *line.split(), *command]
+        return subprocess.run(words, cwd=home, env=variables, capture_output=True, text=True, timeout=200, check=False)
+
+    for count in (1, 3):
+        done = run(f"--nodes {count} --topic a:2")
+        assert done.stdout.split() == ["a:0:0", "a:1:0", "b:0:0", "c:0:1"], done
+        done = run(f"--nodes {count} --seed wrong.yaml")
+        assert done.returncode == 125 and 'wrong.yaml, line 3: partitions is "none"' in done.stderr, done
+
+
+def a_kill_during_the_start_leaves_neither_doubles_nor_a_half(home: Path) -> None:
+    write_many(home, 4000)
+    with process(home, f"--port 0 --seed seed.yaml --override log.dirs={home}/data") as broker:
+        broker.launch()
+        # On a loaded machine the kill may come after the last record, and the result must be the same.
+        while not any(log.stat().st_size for log in home.glob("data/many-*/*.log")):
+            assert broker.running and broker.running.poll() is None, broker.log()
+        broker.kill()
+        for _ in range(2):
+            same(counts(broker.start(), "many"), [100] * 40)
+            broker.stop()
+
+
+def one_node_of_a_cluster_writes_the_records(home: Path) -> None:
+    write_many(home, 4000)
+    with process(home, "cluster --dir cluster --seed seed.yaml") as cluster:
+        for _ in range(2):
+            same(counts(cluster.start(), "many"), [100] * 40)
+            cluster.stop()
+        same(cluster.log().count("The declared topic many is created"), 1)
+
+
+def brokers_that_start_one_after_the_other_get_their_topics(home: Path) -> None:
+    with Cluster([OTTLA] * 2, [OTTLA], {}) as cluster:
+        for node in [*cluster.controllers, *cluster.brokers]:
+            node.variables = {"KAFKA_CREATE_TOPICS": "one:1:1,two:1:2"}
+            cluster.start(node)
+        address = cluster.brokers[1].bootstrap
+        described = Process(home, [], {}).ottla("kafka-topics", "--describe", "--bootstrap-server", address)
+        same(sorted(re.findall(r"Topic: (\w+).*ReplicationFactor: (\d)", described)), [("one", "1"), ("two", "2")])
+
+
+CASES: list[Callable[[Path], None]] = [
+    the_example_is_there_at_the_start_and_once_after_each_reset,
+    ottla_run_takes_the_options_and_the_variables,
+    a_kill_during_the_start_leaves_neither_doubles_nor_a_half,
+    one_node_of_a_cluster_writes_the_records,
+    brokers_that_start_one_after_the_other_get_their_topics,
+]
+
+
+def main() -> int:
+    report = summary.Report("seed")
+    for case in CASES:
+        with tempfile.TemporaryDirectory(prefix="seed-") as home:
+            try:
+                case(Path(home))
+                failure = ""
+            except (AssertionError, RuntimeError):
+                failure = traceback.format_exc()
+            report.check(case.__name__.replace("_", " "), not failure, failure)
+    return report.close()

@@ -1,0 +1,57 @@
+//! Reads the declared state of a start: `--topic`, `--seed` and their variables.
+
+use super::config::{configuration, is_quorum_of_one};
+use super::error::{StartError, failed};
+use super::options::Options;
+use crate::http::schema_registry::LEVEL_VARIABLE;
+use crate::node::config::NodeConfig;
+use crate::node::declared::Declared;
+use crate::seed::{self, Loaded, Sources};
+use ottla_base::clock::Clock;
+use ottla_base::config::{BrokerConfig, VOLUME_VARIABLE};
+use ottla_registry::settings::CompatibilityLevel;
+use std::path::Path;
+use tracing::warn;
+
+/// Reads and checks what is declared, and logs the warnings. A controller without a broker ignores it.
+pub(super) fn load(options: &Options, config: &NodeConfig) -> Result<Declared, StartError> {
+    if !config.roles.broker {
+        return Ok(Declared::default());
+    }
+    let Loaded { declared, warnings } = read(options, config, is_alone(config).then_some(1))?;
+    warnings.iter().for_each(|warning| warn!("{warning}"));
+    Ok(declared)
+}
+
+/// Finds a mistake before a development cluster is prepared. Mistakes in the configuration are left to its nodes.
+pub fn check_declared(options: &Options, brokers: i16) -> Result<(), StartError> {
+    configuration(options).map_or(Ok(()), |config| read(options, &config, Some(brokers)).map(drop))
+}
+
+/// Whether no other broker is expected. Brokers can join any controller, but a cluster replicates its offsets.
+pub(super) fn is_alone(config: &NodeConfig) -> bool {
+    let is_sole_controller = match &config.quorum.voters[..] {
+        [] => is_quorum_of_one(config),
+        voters => voters.len() == 1,
+    };
+    config.roles.controller && is_sole_controller && config.groups.offsets_topic_replication_factor == 1
+}
+
+fn read(options: &Options, config: &BrokerConfig, brokers: Option<i16>) -> Result<Loaded, StartError> {
+    // The image turns the other variables into a file, and starts the node by Kafka's script, which reads none.
+    let is_read = !options.ignores_variables || options.variable(VOLUME_VARIABLE).is_some();
+    let of_kafka = |name| options.variable(name).filter(|_| is_read);
+    // The start refuses a bad level itself.
+    let level = options.variable(LEVEL_VARIABLE).and_then(|text| CompatibilityLevel::parse(text).ok());
+    let sources = Sources {
+        topics: &options.topics,
+        seed: options.seed.as_deref().or(options.variable(seed::VARIABLE).map(Path::new)),
+        variable: of_kafka(seed::TOPICS_VARIABLE),
+        separators: of_kafka(seed::SEPARATOR_VARIABLE),
+        config,
+        brokers,
+        registry: options.schema_registry.as_ref().map(|_| level.unwrap_or_default()),
+        now_ms: options.clock.clone().unwrap_or_default().now().wall_ms,
+    };
+    seed::load(&sources).map_err(failed)
+}

@@ -1,0 +1,390 @@
+//! Gives the cluster what it lacks of the declared state, at a start and after a reset.
+//!
+//! Every broker of a cluster does this, and the controller lets one of them create each topic. That one writes the
+//! records, and the others wait until it has removed its [`Mark`]. A broker leads and follows meanwhile, although its
+//! clients wait, so no two brokers wait for each other.
+
+use super::failure::Failure;
+use super::register::register;
+use super::write::{Writer, is_sole_writer};
+use crate::node::Node;
+use crate::node::declared::{Declared, Topic};
+use crate::time::{self, Instant};
+use ottla_base::config::table::SEEDING;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_metadata::requests::{
+    AlterConfigOp, CreatableTopic, CreateTopics, DeleteTopics, IncrementalAlterConfigs, OpType, Request, Response,
+};
+use ottla_metadata::{ConfigResource, MetadataImage, TopicImage};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+use tracing::{error, info, warn};
+
+/// How long a start waits for other brokers.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// The same with `KAFKA_CREATE_TOPICS` alone. The next broker may be started only when this one is ready.
+const SHORT_PATIENCE: Duration = Duration::from_secs(3);
+/// How long a start waits for a broker that writes records.
+const WRITER_PATIENCE: Duration = Duration::from_secs(120);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+const BACKGROUND_INTERVAL: Duration = Duration::from_secs(5);
+const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The controller writes at most 10,000 records for one request.
+const RECORDS_PER_REQUEST: usize = 5000;
+
+/// Returns when clients may be served. The error is a sentence. If other brokers stay away, a task goes on waiting.
+pub async fn at_start(node: Arc<Node>, declared: Arc<Declared>, is_alone: bool) -> Result<(), String> {
+    let image = node.metadata.image_full();
+    let (complete, topics): (Vec<&Topic>, _) = declared.topics.iter().partition(|it| is_complete(&image, it));
+    complete.iter().for_each(|topic| log_differences(&image, topic));
+    let is_optional = declared.schemas.is_empty() && topics.iter().all(|topic| topic.is_optional);
+    let patience = if is_optional { SHORT_PATIENCE } else { PATIENCE };
+    let began = Instant::now();
+    let mut run = Run { node: &node, declared: &declared, topics, schema_ids: Vec::new() };
+    while !is_alone && alive_brokers(&node) < run.expected_brokers() && began.elapsed() < patience {
+        time::sleep(RETRY_INTERVAL).await;
+    }
+    loop {
+        match run.attempt().await {
+            Ok(()) => return Ok(()),
+            Err(Failure::Busy(_)) if began.elapsed() < WRITER_PATIENCE => {}
+            Err(Failure::Unavailable(_)) if began.elapsed() < patience => {}
+            Err(Failure::Refused(why)) if !is_optional => return Err(why),
+            Err(failure) if is_alone && !is_optional => return Err(failure.to_string()),
+            Err(failure) => {
+                warn!("The node serves without some of what is declared, and adds it when it can: {failure}");
+                tokio::spawn(in_background(Arc::clone(&node), Arc::clone(&declared)));
+                return Ok(());
+            }
+        }
+        time::sleep(RETRY_INTERVAL).await;
+    }
+}
+
+async fn in_background(node: Arc<Node>, declared: Arc<Declared>) {
+    let mut run =
+        Run { node: &node, declared: &declared, topics: Vec::from_iter(&declared.topics), schema_ids: Vec::new() };
+    loop {
+        let brokers = alive_brokers(&node);
+        match run.attempt().await {
+            Ok(()) => return,
+            Err(Failure::Refused(why)) => return error!("{why}"),
+            Err(Failure::TooFewBrokers(_)) => {
+                let mut applied = node.metadata.subscribe();
+                if applied.wait_for(|_| alive_brokers(&node) != brokers).await.is_err() {
+                    return;
+                }
+            }
+            Err(Failure::Unavailable(_) | Failure::Busy(_)) => time::sleep(BACKGROUND_INTERVAL).await,
+        }
+    }
+}
+
+/// The names of the declared topics, on a node with test controls.
+pub fn declared_topics(node: &Node) -> impl Iterator<Item = &str> {
+    let topics = node.seeding.declared.get().into_iter().flat_map(|declared| &declared.topics);
+    topics.map(|topic| topic.name.as_str()).filter(|name| *name != ottla_registry::TOPIC)
+}
+
+/// Registers the declared schemas, creates the declared topics that are missing, and writes the records of all of them.
+///
+/// One node calls this for the cluster, while clients are held and after the declared topics were emptied or deleted.
+/// Every node must have applied that. The error is a sentence.
+pub async fn after_reset(node: &Arc<Node>) -> Result<(), String> {
+    let Some(declared) = node.seeding.declared.get() else { return Ok(()) };
+    let image = node.metadata.image_full();
+    let mut run = Run { node, declared, topics: Vec::from_iter(&declared.topics), schema_ids: Vec::new() };
+    match run.attempt().await {
+        Err(Failure::TooFewBrokers(why)) if run.topics.iter().all(|topic| topic.is_optional) => warn!("{why}"),
+        attempted => attempted.map_err(|failure| failure.to_string())?,
+    }
+    let kept = declared.topics.iter().filter(|topic| !topic.records.is_empty() && is_complete(&image, topic));
+    let kept = Vec::from_iter(kept.filter_map(|topic| Some((topic, image.topic(&topic.name)?))));
+    if !kept.is_empty() {
+        let writer = run.writer().await.map_err(|failure| failure.to_string())?;
+        for (declared, topic) in kept {
+            writer.write(declared, topic).await.map_err(|failure| failure.to_string())?;
+        }
+    }
+    Ok(())
+}
+
+/// The value of the key [`SEEDING`], which a topic has until all of its records are written: who writes them.
+#[derive(Clone, Copy, Debug)]
+struct Mark {
+    broker: i32,
+    broker_epoch: i64,
+    producer_id: i64,
+}
+
+impl Mark {
+    fn of(image: &MetadataImage, topic: &str) -> Option<Mark> {
+        let mut numbers = image.topic_configs(topic)?.get(SEEDING.name)?.split(':').map(str::parse::<i64>);
+        let mut next = || numbers.next()?.ok();
+        Some(Mark { broker: next()?.try_into().ok()?, broker_epoch: next()?, producer_id: next()? })
+    }
+}
+
+impl fmt::Display for Mark {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}:{}", self.broker, self.broker_epoch, self.producer_id)
+    }
+}
+
+fn is_complete(image: &MetadataImage, topic: &Topic) -> bool {
+    image.topic(&topic.name).is_some() && Mark::of(image, &topic.name).is_none()
+}
+
+fn alive_brokers(node: &Node) -> usize {
+    node.metadata.image().alive_brokers().count()
+}
+
+fn log_differences(image: &MetadataImage, declared: &Topic) {
+    let Topic { name, place, .. } = declared;
+    let Some(topic) = image.topic(name) else { return };
+    let mut differences = Vec::new();
+    let partitions = topic.partition_count();
+    if let Some(wanted) = declared.partitions.filter(|wanted| *wanted as usize != partitions) {
+        differences.push(format!("{partitions} partitions instead of {wanted}"));
+    }
+    let replicas = topic.partition(0).map_or(0, |partition| partition.replicas.len());
+    if let Some(wanted) = declared.replicas.filter(|wanted| *wanted as usize != replicas) {
+        differences.push(format!("{replicas} replicas instead of {wanted}"));
+    }
+    for (key, wanted) in &declared.config {
+        match image.topic_configs(name).and_then(|configs| configs.get(key)) {
+            Some(value) if value == wanted => {}
+            Some(value) => differences.push(format!("{key}={value} instead of {wanted}")),
+            None => differences.push(format!("the default of {key} instead of {wanted}")),
+        }
+    }
+    if !differences.is_empty() {
+        warn!("{place}: {name} exists, and is left as it is, with {}", differences.join(", "));
+    } else if !declared.records.is_empty() {
+        info!("{place}: {name} exists, so no records are written to it");
+    }
+}
+
+/// The work of one start or reset. An attempt that has failed can be followed by another.
+struct Run<'a> {
+    node: &'a Arc<Node>,
+    declared: &'a Declared,
+    /// The topics that have not been seen complete. One that a client deletes afterwards stays deleted.
+    topics: Vec<&'a Topic>,
+    /// Empty until all schemas are registered.
+    schema_ids: Vec<i32>,
+}
+
+impl<'a> Run<'a> {
+    /// How many brokers are worth waiting for: enough for the replicas, and all that are controllers like this one, so
+    /// that the partitions are spread over them.
+    fn expected_brokers(&self) -> usize {
+        let config = &self.node.config;
+        let default = config.topics.default_replication_factor;
+        let replicas = self.topics.iter().map(|topic| topic.replicas.map_or(default, i32::from));
+        let Some(replicas) = replicas.chain(self.replicas_for_schemas()).max() else { return 0 };
+        let voters = config.quorum.voters.len().max(config.quorum.bootstrap_servers.len());
+        usize::try_from(replicas).unwrap_or(0).max(if config.roles.controller { voters } else { 0 })
+    }
+
+    /// The replicas of the registry's topic, if that is needed and missing.
+    fn replicas_for_schemas(&self) -> Option<i32> {
+        let is_missing = self.node.metadata.image().topic(ottla_registry::TOPIC).is_none();
+        let replicas = self.node.config.groups.offsets_topic_replication_factor.into();
+        (is_missing && !self.declared.schemas.is_empty()).then_some(replicas)
+    }
+
+    async fn attempt(&mut self) -> Result<(), Failure> {
+        self.discard_unfinished().await?;
+        let image = self.node.metadata.image_full();
+        self.topics.retain(|topic| !is_complete(&image, topic));
+        let missing = Vec::from_iter(self.topics.iter().copied().filter(|topic| image.topic(&topic.name).is_none()));
+        // The controller sees all topics before anything is changed, because it knows the existing ones.
+        let mut creatable = Vec::new();
+        let mut postponed = None;
+        for (topic, error) in self.create(&missing, Creation::ValidateOnly).await? {
+            match refusal(topic, &error) {
+                None => creatable.push(topic),
+                Some(Failure::Refused(why)) if topic.is_optional => {
+                    warn!("{why}");
+                    self.topics.retain(|other| other.name != topic.name);
+                }
+                Some(failure @ Failure::TooFewBrokers(_)) => postponed = Some(failure),
+                Some(failure) => return Err(failure),
+            }
+        }
+        self.register_schemas().await?;
+        self.create_and_fill(&creatable).await?;
+        let image = self.node.metadata.image_full();
+        self.topics.retain(|topic| !is_complete(&image, topic));
+        match (self.topics.iter().find(|topic| image.topic(&topic.name).is_some()), postponed, self.topics.first()) {
+            (Some(topic), ..) => Err(Failure::Busy(format!("another broker writes the records of {}", topic.name))),
+            (None, Some(failure), Some(_)) => Err(failure),
+            (None, None, Some(topic)) => Err(Failure::Unavailable(format!("{} was deleted again", topic.name))),
+            (None, _, None) => Ok(()),
+        }
+    }
+
+    async fn register_schemas(&mut self) -> Result<(), Failure> {
+        if self.schema_ids.len() == self.declared.schemas.len() {
+            return Ok(());
+        }
+        if let Some(replicas) = self.replicas_for_schemas().filter(|it| *it as usize > alive_brokers(self.node)) {
+            let why = format!("schemas need {replicas} brokers, by offsets.topic.replication.factor");
+            return Err(Failure::TooFewBrokers(why));
+        }
+        self.schema_ids = register(self.node, &self.declared.schemas).await?;
+        Ok(())
+    }
+
+    /// Deletes the topics whose writer has stopped in the middle. One that a client has written to stays as it is.
+    async fn discard_unfinished(&self) -> Result<(), Failure> {
+        let image = self.node.metadata.image_full();
+        for Topic { name, place, .. } in self.topics.iter().copied() {
+            let Some((topic, mark)) = image.topic(name).zip(Mark::of(&image, name)) else { continue };
+            let writer = image.broker(mark.broker).filter(|it| it.epoch == mark.broker_epoch && !it.fenced);
+            if writer.is_some() && mark.broker != self.node.id {
+                continue;
+            }
+            let what = format!("{place}: {name} has only some of its records");
+            match is_sole_writer(self.node, topic, mark.producer_id).await {
+                None => return Err(Failure::Unavailable(format!("{what}, and a leader of it does not answer"))),
+                Some(false) => {
+                    warn!("{what}, and is left as it is, because clients have written to it");
+                    self.unmark(&[topic]).await?;
+                }
+                Some(true) => {
+                    info!("{what}, and is created again");
+                    let request = Request::DeleteTopics(DeleteTopics { topics: vec![(None, topic.id)] });
+                    self.ask(&format!("{what}, and cannot be deleted"), request).await?;
+                    self.catch_up().await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn create_and_fill(&self, topics: &[&'a Topic]) -> Result<(), Failure> {
+        if topics.is_empty() {
+            return Ok(());
+        }
+        let has_records = topics.iter().any(|topic| !topic.records.is_empty());
+        let writer = if has_records { Some(self.writer().await?) } else { None };
+        // Kafka's controllers refuse a key that they do not know.
+        let mark = writer.filter(|_| !self.node.controller.is_kafka()).map(|writer| Mark {
+            broker: self.node.id,
+            broker_epoch: self.node.controller.broker_epoch(),
+            producer_id: writer.producer_id,
+        });
+        let results = self.create(topics, Creation::Create(mark)).await?;
+        self.catch_up().await?;
+        let image = self.node.metadata.image_full();
+        let mut filled = Vec::new();
+        for (declared, error) in results {
+            if let Some(failure) = refusal(declared, &error) {
+                return Err(failure);
+            }
+            let Some(topic) = image.topic(&declared.name).filter(|_| !error.is_failure()) else { continue };
+            if let Some(writer) = writer.filter(|_| !declared.records.is_empty()) {
+                writer.write(declared, topic).await?;
+                filled.push(topic);
+            }
+            info!("The declared topic {} is created, with {} records", declared.name, declared.records.len());
+        }
+        if mark.is_some() { self.unmark(&filled).await } else { Ok(()) }
+    }
+
+    async fn writer(&self) -> Result<Writer<'_>, Failure> {
+        let producer_id = self.node.transactions.new_producer_id().await;
+        let producer_id =
+            producer_id.map_err(|error| Failure::of("there is no producer id", &ApiError::bare(error)))?;
+        Ok(Writer { node: self.node, producer_id, schema_ids: &self.schema_ids })
+    }
+
+    /// Returns the controller's answer for each topic.
+    async fn create(&self, topics: &[&'a Topic], creation: Creation) -> Result<Vec<(&'a Topic, ApiError)>, Failure> {
+        let default = self.node.config.topics.num_partitions;
+        let size = |topic: &Topic| 2 + topic.partitions.unwrap_or(default) as usize + topic.config.len();
+        let mut answers = Vec::new();
+        let mut left = topics;
+        while !left.is_empty() {
+            let mut records = 0;
+            let fitting = left.iter().take_while(|topic| {
+                records += size(topic);
+                records <= RECORDS_PER_REQUEST
+            });
+            let (asked, rest) = left.split_at(fitting.count().max(1));
+            left = rest;
+            let topics = asked.iter().map(|topic| self.creatable(topic, creation)).collect();
+            let request = CreateTopics { topics, validate_only: matches!(creation, Creation::ValidateOnly) };
+            let response = self.ask("the declared topics cannot be created", Request::CreateTopics(request)).await?;
+            let Response::CreateTopics(results) = response else { continue };
+            for result in results {
+                answers
+                    .extend(asked.iter().find(|topic| topic.name == result.name).map(|topic| (*topic, result.error)));
+            }
+        }
+        Ok(answers)
+    }
+
+    fn creatable(&self, declared: &Topic, creation: Creation) -> CreatableTopic {
+        let mut topic = self.node.creatable_topic(&declared.name);
+        topic.replication_factor = declared.replicas.unwrap_or(topic.replication_factor);
+        topic.configs = declared.config.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
+        if !declared.records.is_empty() {
+            // The records were checked against this broker's default, and the controller may have another.
+            topic.num_partitions = self.node.config.topics.num_partitions;
+            if let Creation::Create(Some(mark)) = creation {
+                topic.configs.push((SEEDING.name.to_owned(), Some(mark.to_string())));
+            }
+        }
+        topic.num_partitions = declared.partitions.unwrap_or(topic.num_partitions);
+        topic
+    }
+
+    async fn unmark(&self, topics: &[&Arc<TopicImage>]) -> Result<(), Failure> {
+        const WHAT: &str = "the declared topics cannot be marked as complete";
+        for topics in topics.chunks(RECORDS_PER_REQUEST) {
+            let remove = AlterConfigOp { name: SEEDING.name.to_owned(), op: OpType::Delete, value: None };
+            let resources = topics.iter().map(|it| (ConfigResource::topic(&*it.name), vec![remove.clone()])).collect();
+            let request = Request::IncrementalAlterConfigs(IncrementalAlterConfigs { resources, ..Default::default() });
+            if let Response::IncrementalAlterConfigs(results) = self.ask(WHAT, request).await?
+                && let Some((_, error)) = results.iter().find(|(_, error)| error.is_failure())
+            {
+                return Err(Failure::of(WHAT, error));
+            }
+            self.catch_up().await?;
+        }
+        Ok(())
+    }
+
+    async fn ask(&self, what: &str, request: Request) -> Result<Response, Failure> {
+        let response = self.node.controller.request(request, CONTROLLER_TIMEOUT.as_millis() as i32).await;
+        response.map_err(|error| Failure::of(what, &error))
+    }
+
+    /// Waits until this node has applied all that the controller has decided. Opening many logs takes its time.
+    async fn catch_up(&self) -> Result<(), Failure> {
+        let offset = self.node.controller.last_decided(CONTROLLER_TIMEOUT).await;
+        let offset =
+            offset.map_err(|error| Failure::Unavailable(format!("the controller does not answer: {error}")))?;
+        match time::timeout(WRITER_PATIENCE, self.node.metadata.wait_applied(offset)).await {
+            Ok(true) => Ok(()),
+            _ => Err(Failure::Unavailable("this node does not get the new metadata".to_owned())),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Creation {
+    ValidateOnly,
+    /// Topics with records get the mark.
+    Create(Option<Mark>),
+}
+
+/// Returns `None` if the topic is created, by this node or by another.
+fn refusal(topic: &Topic, error: &ApiError) -> Option<Failure> {
+    let is_refused = error.is_failure() && error.error != KafkaError::TopicAlreadyExists;
+    is_refused.then(|| Failure::of(&format!("{}: {} cannot be created", topic.place, topic.name), error))
+}

@@ -1,0 +1,70 @@
+//! The calls by which a declared schema is registered, in the rehearsal and in the cluster's registry.
+
+use crate::node::declared::Schema;
+use ottla_registry::call::{Call, Reply};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::{Value, json};
+
+/// What a registry has given to a schema.
+#[derive(Clone, Debug)]
+pub struct Registered {
+    pub subject: String,
+    pub id: i32,
+    pub version: i32,
+}
+
+impl Registered {
+    /// Reads the reply to a registration or a look-up.
+    pub fn of(schema: &Schema, reply: &Reply) -> Option<Registered> {
+        let answer = reply.json();
+        let number = |field: &str| i32::try_from(answer[field].as_i64()?).ok();
+        Some(Registered { subject: schema.subject.clone(), id: number("id")?, version: number("version")? })
+    }
+
+    /// Asks for the schema with all that it refers to.
+    pub fn read(&self) -> Call {
+        Call::get(format!("/schemas/ids/{}?subject={}&withReferenced=true", self.id, encoded(&self.subject)))
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Purpose {
+    LookUp,
+    CheckCompatibility,
+    Register,
+}
+
+/// `earlier` has the schemas before this one. Returns `None` if one that it refers to is not registered.
+pub fn submit(purpose: Purpose, schema: &Schema, earlier: &[Option<Registered>]) -> Option<Call> {
+    let references = schema.references.iter().map(|(name, index)| {
+        let target = earlier.get(*index)?.as_ref()?;
+        Some(json!({ "name": name, "subject": target.subject, "version": target.version }))
+    });
+    let references = references.collect::<Option<Value>>()?;
+    let subject = encoded(&schema.subject);
+    let target = match purpose {
+        Purpose::LookUp => format!("/subjects/{subject}"),
+        Purpose::CheckCompatibility => format!("/compatibility/subjects/{subject}/versions?verbose=true"),
+        Purpose::Register => format!("/subjects/{subject}/versions"),
+    };
+    let body = json!({ "schemaType": schema.schema_type, "schema": schema.text, "references": references });
+    Some(Call { method: "POST".to_owned(), target, body: body.to_string().into() })
+}
+
+/// Returns `None` if the schema names no level.
+pub fn set_compatibility(schema: &Schema) -> Option<Call> {
+    let body = json!({ "compatibility": schema.compatibility.as_ref()? });
+    let target = format!("/config/{}", encoded(&schema.subject));
+    Some(Call { method: "PUT".to_owned(), target, body: body.to_string().into() })
+}
+
+/// The message for a reply that is an error.
+pub fn refusal(schema: &Schema, reply: &Reply) -> String {
+    let answer = reply.json();
+    let why = answer["message"].as_str().unwrap_or("the registry does not take it");
+    format!("{}: the schema of {} is refused: {why}", schema.place, schema.subject)
+}
+
+fn encoded(subject: &str) -> String {
+    utf8_percent_encode(subject, NON_ALPHANUMERIC).to_string()
+}

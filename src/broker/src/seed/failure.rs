@@ -1,0 +1,31 @@
+//! Why the declared state could not be applied.
+
+use ottla_base::errors::{ApiError, KafkaError};
+
+/// Each has a sentence.
+#[derive(Debug, thiserror::Error)]
+pub enum Failure {
+    /// Another attempt would fail too.
+    #[error("{0}")]
+    Refused(String),
+    #[error("{0}")]
+    TooFewBrokers(String),
+    /// The controller or a leader does not answer.
+    #[error("{0}")]
+    Unavailable(String),
+    /// Another node is writing a topic's records.
+    #[error("{0}")]
+    Busy(String),
+}
+
+impl Failure {
+    /// `what` begins the sentence.
+    pub fn of(what: &str, error: &ApiError) -> Failure {
+        let text = format!("{what}: {error}");
+        match error.error {
+            KafkaError::InvalidReplicationFactor => Failure::TooFewBrokers(text),
+            error if error.is_retriable() => Failure::Unavailable(text),
+            _ => Failure::Refused(text),
+        }
+    }
+}

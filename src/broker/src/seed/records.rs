@@ -1,0 +1,196 @@
+//! Reads the records of a declared topic, encodes them, and makes the checks that their Produce will meet.
+
+use super::schemas::Encoder;
+use super::text::{File, Place};
+use super::yaml::{self, Fields, Kind, Value, json_string};
+use crate::node::declared::{Payload, Record};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
+use ottla_base::config::TopicSettings;
+use ottla_base::config::topic::TimestampType;
+use ottla_record::batch::{self, BatchBuilder};
+
+/// `topic` and `offset` are ignored, so that an export can be loaded.
+const FIELDS: [&str; 9] =
+    ["key", "value", "key_base64", "value_base64", "headers", "partition", "timestamp", "topic", "offset"];
+/// The memory for the records of all topics.
+const BYTES_MAX: usize = 1 << 30;
+/// A zero and a schema's id.
+pub const PREFIX_BYTES: usize = 5;
+/// Exceeds what a batch and a record take beside the bytes of key, value and headers, and what a header takes.
+pub const OVERHEAD_BYTES: usize = 100;
+
+/// Collects the records of one topic.
+#[derive(Debug)]
+pub struct Records<'a> {
+    pub settings: &'a TopicSettings,
+    pub partitions: i32,
+    pub key_schema: Option<Encoder>,
+    pub value_schema: Option<Encoder>,
+    pub now_ms: i64,
+    /// The sum for all topics so far.
+    pub bytes: &'a mut usize,
+    pub records: Vec<Record>,
+    /// The first record that is older than the topic's retention.
+    pub expired: Option<Place>,
+}
+
+impl Records<'_> {
+    /// Reads JSON Lines, or a list in JSON or YAML.
+    pub fn add_file(&mut self, file: &File) -> Result<(), String> {
+        if ["yaml", "yml"].contains(&&*file.extension) || file.text.trim_start().starts_with('[') {
+            return yaml::parse(file)?.items("the file")?.iter().try_for_each(|record| self.add(record));
+        }
+        for (lines, line) in file.text.lines().enumerate() {
+            // Files that were joined may have a byte order mark in the middle.
+            let line = line.trim_start_matches('\u{feff}').trim_end();
+            if !line.is_empty() {
+                self.add(&yaml::parse_json(line, &file.start.lines_on(lines))?)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub fn add(&mut self, value: &Value) -> Result<(), String> {
+        let fields = value.fields("a record", &FIELDS)?;
+        if fields.given("value").is_none() && fields.given("value_base64").is_none() {
+            return Err(fields.place.says("the field value is missing; a tombstone has `value: null`"));
+        }
+        let record = Record {
+            key: payload(fields, ["key", "key_base64"], self.key_schema.as_ref())?,
+            value: payload(fields, ["value", "value_base64"], self.value_schema.as_ref())?,
+            headers: fields.get("headers").map_or(Ok(Vec::new()), headers)?,
+            partition: fields.get("partition").map(|it| it.number("partition", 0, self.partitions - 1)).transpose()?,
+            timestamp_ms: fields.get("timestamp").map(|it| self.timestamp(it)).transpose()?,
+        };
+        self.check(&record).map_err(|why| fields.place.says(why))?;
+        self.records.push(record);
+        Ok(())
+    }
+
+    fn timestamp(&mut self, value: &Value) -> Result<i64, String> {
+        let as_time = |text| chrono::DateTime::parse_from_rfc3339(text).ok().map(|time| time.timestamp_millis());
+        let ms = value.scalar().and_then(|text| text.parse::<i64>().ok().or_else(|| as_time(text)));
+        let allowed = "milliseconds since 1970, or a time with its zone, such as 2026-03-01T12:00:00Z";
+        let ms = ms.filter(|ms| *ms >= 0).ok_or_else(|| value.invalid("timestamp", allowed))?;
+        let settings = self.settings;
+        if settings.message_timestamp_type == TimestampType::LogAppendTime {
+            return Ok(ms);
+        }
+        let age_ms = self.now_ms - ms;
+        for (distance_ms, key, most) in [
+            (age_ms, "message.timestamp.before.max.ms", settings.message_timestamp_before_max_ms),
+            (-age_ms, "message.timestamp.after.max.ms", settings.message_timestamp_after_max_ms),
+        ] {
+            if distance_ms > most {
+                return Err(value.invalid("timestamp", format_args!("a time within {key}={most} from now")));
+            }
+        }
+        if settings.delete && (0..age_ms).contains(&settings.retention_ms) {
+            self.expired.get_or_insert_with(|| value.place.clone());
+        }
+        Ok(ms)
+    }
+
+    fn check(&mut self, record: &Record) -> Result<(), String> {
+        if self.settings.compact && record.key.is_none() {
+            return Err("a record of a compacted topic needs a key".to_owned());
+        }
+        if let Some(validation) = &self.settings.schema_validation {
+            for (side, strategy, payload) in
+                [("key", validation.key, &record.key), ("value", validation.value, &record.value)]
+            {
+                let has_no_id = |it: &Payload| it.schema.is_none() && it.bytes.first() != Some(&0);
+                if strategy.is_some() && record.headers.is_empty() && payload.as_ref().is_some_and(has_no_id) {
+                    return Err(format!("the topic validates the schema of each {side}, and the seed has none for it"));
+                }
+            }
+        }
+        let bytes = bytes_at_most(record);
+        let most = usize::try_from(self.settings.max_message_bytes.min(self.settings.segment_bytes)).unwrap_or(0);
+        if bytes > most && batch_bytes(record) > most {
+            let bytes = batch_bytes(record);
+            return Err(format!(
+                "the record takes {bytes} bytes, and max.message.bytes or segment.bytes allows {most}"
+            ));
+        }
+        *self.bytes += bytes;
+        if *self.bytes > BYTES_MAX {
+            return Err(format!("the records have more than {} GiB in all", BYTES_MAX >> 30));
+        }
+        Ok(())
+    }
+}
+
+/// An upper bound for the size of a batch with this record alone.
+pub fn bytes_at_most(record: &Record) -> usize {
+    let payloads = record.key.iter().chain(&record.value).map(|payload| PREFIX_BYTES + payload.bytes.len());
+    let headers =
+        record.headers.iter().map(|(key, value)| OVERHEAD_BYTES + key.len() + value.as_ref().map_or(0, Vec::len));
+    OVERHEAD_BYTES + payloads.chain(headers).sum::<usize>()
+}
+
+/// The exact size of a batch with this record alone.
+fn batch_bytes(record: &Record) -> usize {
+    let whole = |it: &Payload| [&[0; PREFIX_BYTES][..it.schema.map_or(0, |_| PREFIX_BYTES)], &it.bytes].concat();
+    let (key, value) = (record.key.as_ref().map(whole), record.value.as_ref().map(whole));
+    let headers = &Vec::from_iter(record.headers.iter().map(|(key, value)| (key.as_str(), value.as_deref())));
+    let record = batch::Record { timestamp: 0, key: key.as_deref(), value: value.as_deref(), headers };
+    BatchBuilder::new(0).append(record).uncompressed_size()
+}
+
+/// Reads a key or a value from one of its two fields.
+fn payload(
+    fields: Fields<'_>,
+    [name, as_base64]: [&str; 2],
+    schema: Option<&Encoder>,
+) -> Result<Option<Payload>, String> {
+    let bytes = match (fields.get(name), fields.get(as_base64), schema) {
+        (None, None, _) => return Ok(None),
+        (Some(_), Some(second), _) => return Err(second.place.says(format_args!("{name} is given twice"))),
+        (None, Some(value), _) => base64(value, as_base64)?,
+        (Some(value), None, None) => plain(value)?,
+        (Some(value), None, Some(schema)) => {
+            return Ok(encode(value, name, schema)?.map(|bytes| Payload { schema: Some(schema.index), bytes }));
+        }
+    };
+    Ok(Some(Payload { schema: None, bytes }))
+}
+
+/// A scalar is its text, and anything else is JSON.
+fn plain(value: &Value) -> Result<Vec<u8>, String> {
+    value.scalar().map_or_else(|| value.json().map(String::into_bytes), |text| Ok(text.into()))
+}
+
+/// A scalar may be JSON in a string, or the text of a schema that takes a string: the schema decides.
+fn encode(value: &Value, name: &str, schema: &Encoder) -> Result<Option<Vec<u8>>, String> {
+    let encoded = match &value.kind {
+        Kind::Text(text) if text.trim_start().starts_with(['{', '[']) => schema.encode(text),
+        Kind::Plain(text) => schema.encode(&value.json().unwrap_or_else(|_| json_string(text))),
+        _ => schema.encode(&value.json()?),
+    };
+    let as_string = |why: String| value.scalar().and_then(|text| schema.encode(&json_string(text)).ok()).ok_or(why);
+    let unfit = |why| value.place.says(format_args!("the {name} does not fit the schema of {}: {why}", schema.subject));
+    encoded.or_else(as_string).map_err(unfit)
+}
+
+fn base64(value: &Value, name: &str) -> Result<Vec<u8>, String> {
+    let text: String = value.text(name)?.split_whitespace().collect();
+    STANDARD_NO_PAD.decode(text.trim_end_matches('=')).map_err(|_| value.invalid(name, "base64"))
+}
+
+fn headers(value: &Value) -> Result<Vec<(String, Option<Vec<u8>>)>, String> {
+    match &value.kind {
+        Kind::List(items) => items.iter().map(header).collect(),
+        _ => {
+            let bytes = |value: &Value| (!value.is_null()).then(|| plain(value)).transpose();
+            value.entries("headers")?.iter().map(|it| Ok((it.key.to_string(), bytes(&it.value)?))).collect()
+        }
+    }
+}
+
+fn header(value: &Value) -> Result<(String, Option<Vec<u8>>), String> {
+    let fields = value.fields("a header", &["key", "value", "value_base64"])?;
+    let key = fields.required("key")?.text("key")?.to_owned();
+    Ok((key, payload(fields, ["value", "value_base64"], None)?.map(|payload| payload.bytes)))
+}

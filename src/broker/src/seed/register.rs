@@ -1,0 +1,64 @@
+//! Registers the declared schemas that the cluster's registry lacks.
+
+use super::calls::{self, Purpose, Registered};
+use super::failure::Failure;
+use crate::node::Node;
+use crate::node::declared::Schema;
+use crate::server::schema_registry::calls::answer_at_once;
+use ottla_registry::call::{Call, Reply};
+use std::sync::Arc;
+
+/// Returns the id of each schema. None is registered if one is not compatible with what the registry has.
+pub async fn register(node: &Arc<Node>, schemas: &[Schema]) -> Result<Vec<i32>, Failure> {
+    let mut registered = look_up(node, schemas).await?;
+    for (index, schema) in schemas.iter().enumerate() {
+        if registered[index].is_some() {
+            continue;
+        }
+        let register = calls::submit(Purpose::Register, schema, &registered);
+        for call in calls::set_compatibility(schema).into_iter().chain(register) {
+            let reply = ask(node, schema, &call).await?;
+            if reply.status != 200 {
+                return Err(Failure::Refused(calls::refusal(schema, &reply)));
+            }
+            registered[index] = Registered::of(schema, &reply);
+        }
+    }
+    let ids = registered.iter().map(|it| it.as_ref().map(|it| it.id)).collect::<Option<_>>();
+    ids.ok_or_else(|| Failure::Refused("the schema registry has not told a schema's id and version".to_owned()))
+}
+
+/// Finds the schemas that are registered, and checks the others against the versions of their subjects.
+async fn look_up(node: &Arc<Node>, schemas: &[Schema]) -> Result<Vec<Option<Registered>>, Failure> {
+    let mut registered = vec![None; schemas.len()];
+    if node.metadata.image().topic(ottla_registry::TOPIC).is_none() {
+        return Ok(registered);
+    }
+    for (index, schema) in schemas.iter().enumerate() {
+        let Some(call) = calls::submit(Purpose::LookUp, schema, &registered) else { continue };
+        registered[index] = Registered::of(schema, &ask(node, schema, &call).await?);
+        // A new level, or a new version in between, may make the schema fit.
+        let may_change = |at: usize| {
+            let other = &schemas[at];
+            other.subject == schema.subject && registered[at].is_none() && (at < index || other.compatibility.is_some())
+        };
+        if registered[index].is_some() || (0..=index).any(may_change) {
+            continue;
+        }
+        let Some(call) = calls::submit(Purpose::CheckCompatibility, schema, &registered) else { continue };
+        let verdict = ask(node, schema, &call).await?.json();
+        if verdict["is_compatible"] == false {
+            let Schema { place, subject, .. } = schema;
+            let why = verdict["messages"][0].as_str().unwrap_or_default();
+            return Err(Failure::Refused(format!(
+                "{place}: the schema is not compatible with the versions that {subject} has already: {why}"
+            )));
+        }
+    }
+    Ok(registered)
+}
+
+async fn ask(node: &Arc<Node>, schema: &Schema, call: &Call) -> Result<Reply, Failure> {
+    let reply = answer_at_once(node, call).await;
+    if reply.status >= 500 { Err(Failure::Unavailable(calls::refusal(schema, &reply))) } else { Ok(reply) }
+}

@@ -1,0 +1,144 @@
+//! Reads a declared topic without its records: from `--topic`, from `KAFKA_CREATE_TOPICS`, or from a seed.
+
+use super::yaml::{Fields, Kind, Value, hint};
+use crate::node::declared::Topic;
+use ottla_base::config::{BrokerConfig, Scope, TopicDefaults, TopicOverrides, TopicSettings, keys, table, topic};
+use ottla_base::ids::{CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
+use ottla_controller::topics::validate_topic_name;
+
+/// The controller writes at most 10,000 records for one request: one for the topic, each partition and each key.
+const PARTITIONS_MAX: i32 = 9_000;
+const FORM: &str = "NAME[:PARTITIONS[:REPLICAS[:CLEANUP_POLICY]]]";
+
+pub const FIELDS: [&str; 10] = [
+    "name",
+    "partitions",
+    "replicas",
+    "config",
+    "records",
+    "records_file",
+    "key_subject",
+    "value_subject",
+    "key_message",
+    "value_message",
+];
+
+/// Reads the form of `--topic`. A part that is empty has its default.
+pub fn from_option(text: &str, place: String) -> Result<Topic, String> {
+    let mut parts = text.splitn(4, ':').map(str::trim);
+    let mut next = || parts.next().filter(|part| !part.is_empty());
+    let name = next().unwrap_or_default().to_owned();
+    let count = |what: &str, part: Option<&str>, most: i32| {
+        let count = |part: &str| part.parse().ok().filter(|count| (1..=most).contains(count));
+        let invalid = |part| format!("{place}: {what} is {part:?}; allowed is 1 to {most}, in {FORM}");
+        part.map(|part| count(part).ok_or_else(|| invalid(part.to_owned()))).transpose()
+    };
+    let partitions = count("PARTITIONS", next(), PARTITIONS_MAX)?;
+    let replicas = count("REPLICAS", next(), i16::MAX.into())?.map(|count| count as i16);
+    let config = next().map_or(Ok(TopicOverrides::new()), policy).map_err(|why| format!("{place}: {why}"))?;
+    Ok(Topic { name, place, partitions, replicas, config, ..Topic::default() })
+}
+
+/// wurstmeister's image hands the policy to a shell, so compose files add `--config=KEY=VALUE` behind it.
+fn policy(text: &str) -> Result<TopicOverrides, String> {
+    let mut parts = text.split("--config").map(str::trim);
+    let policy = parts.next().filter(|policy| !policy.is_empty());
+    let mut config = TopicOverrides::from_iter(policy.map(|it| (keys::topic::CLEANUP_POLICY.into(), it.into())));
+    for part in parts {
+        let pair = part.trim_start_matches('=').split_once('=');
+        let (key, value) = pair.ok_or_else(|| format!("--config {part} is not of the form KEY=VALUE"))?;
+        config.insert(key.to_owned(), value.to_owned());
+    }
+    Ok(config)
+}
+
+/// Splits `KAFKA_CREATE_TOPICS` as a shell does whose `IFS` is `separators`.
+pub fn split_variable(text: &str, separators: Option<&str>) -> Vec<String> {
+    let separators = separators.unwrap_or(",").replace("\\n", "\n");
+    let mut entries: Vec<String> = Vec::new();
+    for entry in text.split(|letter: char| separators.contains(letter)) {
+        // A list of variables in a compose file keeps the quotes around a value.
+        let entry = entry.trim_matches(|letter: char| letter.is_whitespace() || letter == '"' || letter == '\'');
+        match entries.last_mut() {
+            _ if entry.is_empty() => {}
+            Some(last) if ["compact", "delete"].contains(&entry) && last.matches(':').count() == 3 => {
+                *last += &format!(",{entry}");
+            }
+            _ => entries.push(entry.to_owned()),
+        }
+    }
+    entries
+}
+
+pub fn from_seed(fields: Fields<'_>) -> Result<Topic, String> {
+    let name = fields.required("name")?;
+    check_name(name.text("name")?).map_err(|why| name.place.says(why))?;
+    let mut config = TopicOverrides::new();
+    for entry in fields.get("config").map_or(Ok(&[][..]), |config| config.entries("config"))? {
+        let text = config_value(&entry.key, &entry.value)?;
+        check_key(&entry.key, &text).map_err(|why| entry.place.says(why))?;
+        config.insert(entry.key.to_string(), text);
+    }
+    Ok(Topic {
+        name: name.text("name")?.to_owned(),
+        place: fields.place.to_string(),
+        partitions: fields.get("partitions").map(|it| it.number("partitions", 1, PARTITIONS_MAX)).transpose()?,
+        replicas: fields.get("replicas").map(|it| it.number("replicas", 1, i16::MAX)).transpose()?,
+        config,
+        ..Topic::default()
+    })
+}
+
+fn config_value(key: &str, value: &Value) -> Result<String, String> {
+    match &value.kind {
+        Kind::List(items) => Ok(items.iter().map(|item| item.text(key)).collect::<Result<Vec<_>, _>>()?.join(",")),
+        _ => value.text(key).map(str::to_owned),
+    }
+}
+
+/// Adds what `other` declares for the same topic. The two must not contradict each other.
+pub fn merge(topic: &mut Topic, other: Topic) -> Result<(), String> {
+    let differs = |key: &&String| topic.config.get(*key).is_some_and(|value| *value != other.config[*key]);
+    let contradicted = if topic.partitions.zip(other.partitions).is_some_and(|(a, b)| a != b) {
+        Some("partitions")
+    } else if topic.replicas.zip(other.replicas).is_some_and(|(a, b)| a != b) {
+        Some("replicas")
+    } else {
+        other.config.keys().find(differs).map(String::as_str)
+    };
+    if let Some(what) = contradicted {
+        return Err(format!("{}: {} has another value for {what} in {}", topic.place, topic.name, other.place));
+    }
+    topic.partitions = topic.partitions.or(other.partitions);
+    topic.replicas = topic.replicas.or(other.replicas);
+    topic.config.extend(other.config);
+    Ok(())
+}
+
+/// Makes the controller's checks, and returns the settings that the topic will have.
+pub fn check(declared: &Topic, config: &BrokerConfig) -> Result<TopicSettings, String> {
+    let at_place = |why: String| format!("{}: {why}", declared.place);
+    check_name(&declared.name).map_err(at_place)?;
+    declared.config.iter().try_for_each(|(key, value)| check_key(key, value)).map_err(at_place)?;
+    let defaults = TopicDefaults::of(&config.values);
+    let is_tiered = config.values.of(keys::REMOTE_LOG_STORAGE_SYSTEM_ENABLE);
+    topic::validate(&TopicOverrides::new(), &declared.config, &defaults, is_tiered)
+        .and_then(|()| TopicSettings::resolve(&declared.config, &defaults))
+        .map_err(|why| at_place(why.to_string()))
+}
+
+fn check_name(name: &str) -> Result<(), String> {
+    validate_topic_name(name).map_err(|error| error.message.unwrap_or_default())?;
+    if is_internal_topic(name) || [CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC].contains(&name) {
+        return Err(format!("{name} is an internal topic, which the broker creates itself"));
+    }
+    Ok(())
+}
+
+fn check_key(key: &str, value: &str) -> Result<(), String> {
+    if table::find(Scope::Topic, key).is_none() || key == table::SEEDING.name {
+        let hint = hint(key, table::all(Scope::Topic).iter().map(|def| def.name));
+        return Err(format!("{key:?} is no key of a topic{hint}"));
+    }
+    topic::parse_one(key, value).map(drop).map_err(|why| why.to_string())
+}

@@ -1,0 +1,154 @@
+//! Writes a declared topic's records to the leaders, as an idempotent producer: a batch that is sent again after a lost
+//! response is stored once.
+
+use super::failure::Failure;
+use super::records::bytes_at_most;
+use crate::node::Node;
+use crate::node::declared::{Payload, Record, Topic};
+use crate::server::admin_client::offsets::{self, OffsetSpec};
+use crate::server::admin_client::{ask, checked};
+use crate::time::{self, Instant};
+use bytes::Bytes;
+use ottla_base::config::{TopicDefaults, TopicOverrides, TopicSettings};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_client::producer::partitioner::partition_of_key;
+use ottla_client::text;
+use ottla_metadata::TopicImage;
+use ottla_protocol::messages::describe_producers_request::TopicRequest;
+use ottla_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use ottla_protocol::messages::{DescribeProducersRequest, ProduceRequest};
+use ottla_record::batch::{self, BatchBuilder};
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::time::Duration;
+
+const BATCH_BYTES_MAX: i32 = 512 << 10;
+/// How long one batch is sent again.
+const BATCH_TIME_MAX: Duration = Duration::from_secs(30);
+const PRODUCE_TIMEOUT_MS: i32 = 4_000;
+const RETRY_INTERVAL: Duration = Duration::from_millis(5);
+/// The first version that names a topic by its id, so that no record gets into a topic that was created again.
+const PRODUCE_VERSION: i16 = 13;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Writer<'a> {
+    pub node: &'a Arc<Node>,
+    pub producer_id: i64,
+    /// The id of each declared schema.
+    pub schema_ids: &'a [i32],
+}
+
+impl Writer<'_> {
+    pub async fn write(&self, declared: &Topic, topic: &TopicImage) -> Result<(), Failure> {
+        let what = format!("{}: the records of {} cannot be written", declared.place, declared.name);
+        let batch_bytes_max = self.batch_bytes_max(&declared.name);
+        let now_ms = self.node.data_time().wall_ms;
+        let partitions = self.by_partition(&declared.records, topic.partition_count());
+        let partitions = partitions.ok_or_else(|| Failure::Refused(format!("{what}: it has too few partitions")))?;
+        for (index, records) in (0..).zip(partitions) {
+            let mut written = 0;
+            while written < records.len() {
+                let builder = self.batch(&records[written..], written as i32, batch_bytes_max, now_ms);
+                written += builder.count() as usize;
+                let batch = builder.build().map_err(|error| Failure::Refused(format!("{what}: {error}")))?;
+                self.send(topic, index, batch).await.map_err(|error| Failure::of(&what, &error))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn batch_bytes_max(&self, topic: &str) -> usize {
+        let image = self.node.metadata.image();
+        let overrides = image.topic_configs(topic).into_iter().flatten();
+        let overrides = TopicOverrides::from_iter(overrides.map(|(key, value)| (key.clone(), value.clone())));
+        let settings = TopicSettings::resolve(&overrides, &TopicDefaults::of(&self.node.config.values));
+        let most = settings.map_or(BATCH_BYTES_MAX, |it| it.max_message_bytes.min(it.segment_bytes));
+        usize::try_from(most.min(BATCH_BYTES_MAX)).unwrap_or(0)
+    }
+
+    /// Returns `None` if a record names a partition that the topic lacks.
+    fn by_partition<'r>(&self, records: &'r [Record], count: usize) -> Option<Vec<Vec<&'r Record>>> {
+        let mut partitions = vec![Vec::new(); count];
+        let mut in_turn = (0..count).cycle();
+        for record in records {
+            let index = match (record.partition, &record.key) {
+                (Some(index), _) => usize::try_from(index).ok()?,
+                (None, Some(key)) => partition_of_key(&self.bytes(key), count.max(1)),
+                (None, None) => in_turn.next()?,
+            };
+            partitions.get_mut(index)?.push(record);
+        }
+        Some(partitions)
+    }
+
+    fn bytes<'p>(&self, payload: &'p Payload) -> Cow<'p, [u8]> {
+        match payload.schema.and_then(|index| self.schema_ids.get(index)) {
+            Some(id) => [&[0][..], &id.to_be_bytes(), &payload.bytes].concat().into(),
+            None => Cow::Borrowed(&payload.bytes),
+        }
+    }
+
+    /// Takes as many of the records as fit, and one at least.
+    fn batch(&self, records: &[&Record], sequence: i32, bytes_max: usize, now_ms: i64) -> BatchBuilder {
+        let mut builder = BatchBuilder::new(0);
+        builder.producer(self.producer_id, 0, sequence);
+        for record in records {
+            if !builder.is_empty() && builder.uncompressed_size() + bytes_at_most(record) > bytes_max {
+                break;
+            }
+            let key = record.key.as_ref().map(|key| self.bytes(key));
+            let value = record.value.as_ref().map(|value| self.bytes(value));
+            let headers = &Vec::from_iter(record.headers.iter().map(|(key, value)| (key.as_str(), value.as_deref())));
+            let timestamp = record.timestamp_ms.unwrap_or(now_ms);
+            builder.append(batch::Record { timestamp, key: key.as_deref(), value: value.as_deref(), headers });
+        }
+        builder
+    }
+
+    async fn send(&self, topic: &TopicImage, index: i32, batch: Bytes) -> Result<(), ApiError> {
+        let partition = PartitionProduceData::default().with_index(index).with_records(Some(batch));
+        let data = TopicProduceData::default().with_topic_id(topic.id).with_partition_data(vec![partition]);
+        let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(PRODUCE_TIMEOUT_MS);
+        let request = request.with_topic_data(vec![data]);
+        let deadline = Instant::now() + BATCH_TIME_MAX;
+        loop {
+            let leader =
+                self.node.metadata.image().topic_by_id(topic.id).and_then(|it| Some(it.partition(index)?.leader));
+            let leader = leader.ok_or(ApiError::bare(KafkaError::UnknownTopicId))?;
+            match self.produce(leader, &request).await {
+                Err(failed) if failed.error.is_retriable() && Instant::now() < deadline => {
+                    time::sleep(RETRY_INTERVAL).await;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    async fn produce(&self, leader: i32, request: &ProduceRequest) -> Result<(), ApiError> {
+        let response = ask(self.node, leader, request, PRODUCE_VERSION).await.map_err(ApiError::bare)?;
+        let answer = response.responses.iter().flat_map(|topic| &topic.partition_responses).next();
+        let answer = answer.ok_or(ApiError::bare(KafkaError::UnknownServerError))?;
+        let of_record = answer.record_errors.iter().find_map(|it| it.batch_index_error_message.as_ref());
+        let message = of_record.or(answer.error_message.as_ref()).map(ToString::to_string);
+        checked(answer.error_code).map_err(|error| ApiError { error, message })
+    }
+}
+
+/// Whether this producer has written every record of the topic. Returns `None` if a leader does not answer.
+pub async fn is_sole_writer(node: &Arc<Node>, topic: &TopicImage, producer_id: i64) -> Option<bool> {
+    let partitions = Vec::from_iter(topic.partitions.keys().map(|index| (Arc::clone(&topic.name), *index)));
+    let ends = offsets::of_partitions(node, partitions.clone(), OffsetSpec::End).await;
+    for partition in partitions {
+        let end = *ends.get(&partition)?;
+        let asked =
+            TopicRequest::default().with_name(text(&topic.name).into()).with_partition_indexes(vec![partition.1]);
+        let request = DescribeProducersRequest::default().with_topics(vec![asked]);
+        let response = ask(node, topic.partition(partition.1)?.leader, &request, 0).await.ok()?;
+        let answer = response.topics.first()?.partitions.first().filter(|it| it.error_code == 0)?;
+        let own = answer.active_producers.iter().find(|it| it.producer_id.0 == producer_id);
+        if own.map_or(0, |it| i64::from(it.last_sequence) + 1) < end {
+            return Some(false);
+        }
+    }
+    Some(true)
+}

@@ -1,0 +1,416 @@
+//! Parses YAML or JSON into values that know their lines.
+//!
+//! A scalar keeps its spelling, and gets a type only where it is used. So `no` and `010` stay text as a key or a name,
+//! and `1.50` stays `1.50` in a record's JSON.
+
+use super::text::{File, Place};
+use saphyr_parser::{Event, Parser, ScalarStyle, StrInput, Tag};
+use serde::de::IgnoredAny;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::rc::Rc;
+use std::str::FromStr;
+
+/// This leaves a record's value 100 levels.
+const DEPTH_MAX: usize = 105;
+/// What the aliases of one file may stand for, counting [`VALUE_BYTES`] and the text of each value.
+const ALIAS_BYTES_MAX: usize = 256 << 20;
+const VALUE_BYTES: usize = 64;
+const SHOWN_CHARS_MAX: usize = 60;
+
+#[derive(Clone, Debug)]
+pub struct Value {
+    pub place: Place,
+    pub kind: Kind,
+}
+
+#[derive(Clone, Debug)]
+pub enum Kind {
+    /// A scalar without quotes, which may be a number, a boolean or null.
+    Plain(Rc<str>),
+    Text(Rc<str>),
+    List(Rc<[Value]>),
+    /// No key comes twice.
+    Map(Rc<[Entry]>),
+}
+
+#[derive(Clone, Debug)]
+pub struct Entry {
+    pub key: Rc<str>,
+    pub place: Place,
+    pub value: Value,
+}
+
+/// Parses a whole file. One that is named `.json` must be JSON.
+pub fn parse(file: &File) -> Result<Value, String> {
+    let is_like_json = file.text.trim_start().starts_with(['{', '[']);
+    if is_like_json && (file.extension == "json" || serde_json::from_str::<IgnoredAny>(&file.text).is_ok()) {
+        parse_json(&file.text, &file.start)
+    } else {
+        parse_yaml(&file.text, &file.start)
+    }
+}
+
+pub fn parse_json(text: &str, start: &Place) -> Result<Value, String> {
+    if let Err(error) = serde_json::from_str::<IgnoredAny>(text) {
+        let said = error.to_string();
+        let why = said.rsplit_once(" at line ").map_or(&*said, |(why, _)| why);
+        let place = start.lines_on(error.line().saturating_sub(1));
+        return Err(place.says(format_args!("this is not JSON: {why}, in column {}", error.column())));
+    }
+    parse_yaml(&json_as_yaml(text), start)
+}
+
+/// JSON is YAML, except for tabs between tokens, and for characters that are escaped as two UTF-16 units.
+fn json_as_yaml(json: &str) -> Cow<'_, str> {
+    if !json.contains('\t') && !json.contains("\\u") {
+        return json.into();
+    }
+    let pair = |text: &str| {
+        let unit = |at: usize| u16::from_str_radix(text.get(at..at + 6)?.strip_prefix("\\u")?, 16).ok();
+        char::decode_utf16([unit(0)?, unit(6)?]).next()?.ok().filter(|letter| letter.len_utf16() == 2)
+    };
+    let mut yaml = String::with_capacity(json.len());
+    let mut rest = json;
+    while let Some(at) = rest.find('\\') {
+        yaml.push_str(&rest[..at]);
+        rest = &rest[at..];
+        if let Some(letter) = pair(rest) {
+            yaml.push(letter);
+            rest = &rest[12..];
+        } else {
+            // In valid JSON a backslash is followed by an ASCII character.
+            yaml.push_str(&rest[..2]);
+            rest = &rest[2..];
+        }
+    }
+    yaml.push_str(rest);
+    yaml.replace('\t', " ").into()
+}
+
+fn parse_yaml(text: &str, start: &Place) -> Result<Value, String> {
+    let parser = Parser::new_from_str(text);
+    let mut reader = Reader { text, parser, start, anchors: BTreeMap::new(), alias_bytes: 0 };
+    let mut root = Value { place: start.clone(), kind: Kind::Plain("".into()) };
+    loop {
+        match reader.next()? {
+            (Event::StreamEnd, _) => return Ok(root),
+            (Event::StreamStart | Event::DocumentStart(_) | Event::DocumentEnd, _) => {}
+            (event, place) => match reader.value(event, place, 0)? {
+                value if value.is_null() => {}
+                value if root.is_null() => root = value,
+                value => return Err(value.place.says("a second document begins here, and only one is allowed")),
+            },
+        }
+    }
+}
+
+struct Reader<'a> {
+    text: &'a str,
+    parser: Parser<'a, StrInput<'a>>,
+    start: &'a Place,
+    anchors: BTreeMap<usize, Value>,
+    alias_bytes: usize,
+}
+
+impl<'a> Reader<'a> {
+    fn next(&mut self) -> Result<(Event<'a>, Place), String> {
+        match self.parser.next_event() {
+            Some(Ok((event, span))) => Ok((event, self.start.lines_on(span.start.line().saturating_sub(1)))),
+            Some(Err(error)) => {
+                let lines = error.marker().line().saturating_sub(1);
+                let line = self.text.lines().nth(lines).unwrap_or_default();
+                let has_tab = line.trim_start_matches(' ').starts_with('\t');
+                let why = if has_tab { "it is indented with a tab, and needs spaces" } else { error.info() };
+                Err(self.start.lines_on(lines).says(format_args!("this is not YAML: {why}")))
+            }
+            None => Ok((Event::StreamEnd, self.start.clone())),
+        }
+    }
+
+    /// Reads the value that begins with `event`.
+    fn value(&mut self, event: Event<'a>, place: Place, depth: usize) -> Result<Value, String> {
+        check_depth(depth, &place)?;
+        let (anchor, kind) = match event {
+            Event::Alias(anchor) => {
+                let value = self.anchors.get(&anchor).cloned();
+                let value = value.ok_or_else(|| place.says("an alias cannot stand within its own anchor"))?;
+                self.count_alias(&value, &place, depth)?;
+                return Ok(value);
+            }
+            Event::Scalar(text, style, anchor, tag) => {
+                check_tag(tag.as_deref(), "str", &place)?;
+                let is_plain = style == ScalarStyle::Plain && tag.is_none();
+                (anchor, if is_plain { Kind::Plain(text.into()) } else { Kind::Text(text.into()) })
+            }
+            Event::SequenceStart(anchor, tag) => {
+                check_tag(tag.as_deref(), "seq", &place)?;
+                (anchor, Kind::List(self.items(depth + 1)?.into()))
+            }
+            Event::MappingStart(anchor, tag) => {
+                check_tag(tag.as_deref(), "map", &place)?;
+                (anchor, Kind::Map(self.entries(depth + 1)?.into()))
+            }
+            _ => return Err(place.says("a value is missing")),
+        };
+        let value = Value { place, kind };
+        if anchor != 0 {
+            self.anchors.insert(anchor, value.clone());
+        }
+        Ok(value)
+    }
+
+    fn items(&mut self, depth: usize) -> Result<Vec<Value>, String> {
+        let mut items = Vec::new();
+        loop {
+            match self.next()? {
+                (Event::SequenceEnd, _) => return Ok(items),
+                (event, place) => items.push(self.value(event, place, depth)?),
+            }
+        }
+    }
+
+    fn entries(&mut self, depth: usize) -> Result<Vec<Entry>, String> {
+        let mut entries = Vec::new();
+        let mut keys = BTreeSet::new();
+        let mut merged = None;
+        loop {
+            let (event, place) = self.next()?;
+            if event == Event::MappingEnd {
+                break;
+            }
+            let name = self.value(event, place.clone(), depth)?;
+            let (Kind::Plain(key) | Kind::Text(key)) = &name.kind else {
+                return Err(place.says("a key must be text; a value that begins with {{ needs quotes"));
+            };
+            let (event, value_place) = self.next()?;
+            let mut value = self.value(event, value_place, depth)?;
+            let is_plain = matches!(name.kind, Kind::Plain(_));
+            if matches!(&value.kind, Kind::Plain(text) if text.is_empty()) {
+                // The parser puts an empty value at the next token, which may be lines further down.
+                value.place = place.clone();
+                if is_plain && key.contains(':') {
+                    return Err(place.says(format_args!("{} needs a space after its colon", name.shown())));
+                }
+            }
+            if !keys.insert(Rc::clone(key)) {
+                return Err(place.says(format_args!("the key {} comes twice", name.shown())));
+            } else if is_plain && &**key == "<<" {
+                merged = Some((entries.len(), value));
+            } else {
+                entries.push(Entry { key: Rc::clone(key), place, value });
+            }
+        }
+        if let Some((at, value)) = merged {
+            let sources =
+                if let Kind::List(sources) = &value.kind { &sources[..] } else { std::slice::from_ref(&value) };
+            let mut added = Vec::new();
+            for source in sources {
+                added.extend(source.entries("<<")?.iter().filter(|it| keys.insert(Rc::clone(&it.key))).cloned());
+            }
+            entries.splice(at..at, added);
+        }
+        Ok(entries)
+    }
+
+    /// An alias shares its value, but whoever reads the seed walks through it each time.
+    fn count_alias(&mut self, value: &Value, alias: &Place, depth: usize) -> Result<(), String> {
+        check_depth(depth, alias)?;
+        self.alias_bytes += VALUE_BYTES + value.scalar().map_or(0, str::len);
+        if self.alias_bytes > ALIAS_BYTES_MAX {
+            return Err(alias.says(format_args!("the aliases stand for more than {} MiB", ALIAS_BYTES_MAX >> 20)));
+        }
+        match &value.kind {
+            Kind::Plain(_) | Kind::Text(_) => Ok(()),
+            Kind::List(items) => items.iter().try_for_each(|item| self.count_alias(item, alias, depth + 1)),
+            Kind::Map(entries) => entries.iter().try_for_each(|entry| {
+                self.alias_bytes += entry.key.len();
+                self.count_alias(&entry.value, alias, depth + 1)
+            }),
+        }
+    }
+}
+
+fn check_depth(depth: usize, place: &Place) -> Result<(), String> {
+    if depth > DEPTH_MAX { Err(place.says("values are nested more than 100 levels deep")) } else { Ok(()) }
+}
+
+fn check_tag(tag: Option<&Tag>, allowed: &str, place: &Place) -> Result<(), String> {
+    match tag.filter(|tag| !tag.is_yaml_core_schema() || tag.suffix != allowed) {
+        Some(tag) => Err(place.says(format_args!(
+            "the tag {:?} is not supported; text that begins with ! needs quotes, and bytes go into value_base64",
+            tag.suffix
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// `name` is what a message calls the value.
+impl Value {
+    pub fn is_null(&self) -> bool {
+        matches!(&self.kind, Kind::Plain(text) if matches!(&**text, "" | "~" | "null" | "Null" | "NULL"))
+    }
+
+    /// The text as it is written, unless this is a list or a mapping.
+    pub fn scalar(&self) -> Option<&str> {
+        match &self.kind {
+            Kind::Plain(text) | Kind::Text(text) => Some(text),
+            Kind::List(_) | Kind::Map(_) => None,
+        }
+    }
+
+    pub fn text(&self, name: &str) -> Result<&str, String> {
+        self.scalar().filter(|_| !self.is_null()).ok_or_else(|| self.invalid(name, "text"))
+    }
+
+    pub fn number<T: FromStr + PartialOrd + Display>(&self, name: &str, least: T, most: T) -> Result<T, String> {
+        let number = self.scalar().and_then(|text| text.parse().ok()).filter(|it| (&least..=&most).contains(&it));
+        number.ok_or_else(|| self.invalid(name, format_args!("a whole number from {least} to {most}")))
+    }
+
+    pub fn items(&self, name: &str) -> Result<&[Value], String> {
+        match &self.kind {
+            Kind::List(items) => Ok(items),
+            _ if self.is_null() => Ok(&[]),
+            _ => Err(self.invalid(name, "a list")),
+        }
+    }
+
+    pub fn entries(&self, name: &str) -> Result<&[Entry], String> {
+        match &self.kind {
+            Kind::Map(entries) => Ok(entries),
+            _ if self.is_null() => Ok(&[]),
+            _ => Err(self.invalid(name, "a mapping of names to values")),
+        }
+    }
+
+    /// Reads a mapping whose keys are among `allowed`.
+    pub fn fields(&self, name: &str, allowed: &[&str]) -> Result<Fields<'_>, String> {
+        let Kind::Map(entries) = &self.kind else {
+            return Err(self.invalid(name, format_args!("a mapping with the fields {}", allowed.join(", "))));
+        };
+        match entries.iter().find(|entry| !allowed.contains(&&*entry.key)) {
+            Some(entry) => Err(entry.place.says(format_args!(
+                "the field {} is not known{}; {name} may have {}",
+                shown(&entry.key),
+                hint(&entry.key, allowed.iter().copied()),
+                allowed.join(", ")
+            ))),
+            None => Ok(Fields { place: &self.place, entries }),
+        }
+    }
+
+    pub fn invalid(&self, name: &str, allowed: impl Display) -> String {
+        self.place.says(format_args!("{name} is {}; allowed is {allowed}", self.shown()))
+    }
+
+    fn shown(&self) -> String {
+        match &self.kind {
+            Kind::Plain(text) if text.is_empty() => "empty".to_owned(),
+            Kind::Plain(text) | Kind::Text(text) => shown(text),
+            Kind::List(_) => "a list".to_owned(),
+            Kind::Map(_) => "a mapping".to_owned(),
+        }
+    }
+
+    /// Compact JSON, with the keys in their order and the numbers as they are written.
+    pub fn json(&self) -> Result<String, String> {
+        let mut json = String::new();
+        self.write_json(&mut json)?;
+        Ok(json)
+    }
+
+    fn write_json(&self, out: &mut String) -> Result<(), String> {
+        match &self.kind {
+            _ if self.is_null() => out.push_str("null"),
+            Kind::Plain(text) if matches!(&**text, "true" | "True" | "TRUE") => out.push_str("true"),
+            Kind::Plain(text) if matches!(&**text, "false" | "False" | "FALSE") => out.push_str("false"),
+            Kind::Plain(text) if is_number(text) => {
+                if serde_json::from_str::<IgnoredAny>(text).is_err() {
+                    let advice = "put it in quotes if it is text, or write the number as in JSON";
+                    return Err(self.place.says(format_args!("JSON has no number {text}: {advice}")));
+                }
+                out.push_str(text);
+            }
+            Kind::Plain(text) | Kind::Text(text) => out.push_str(&json_string(text)),
+            Kind::List(items) => {
+                out.push('[');
+                for (at, item) in items.iter().enumerate() {
+                    out.push_str(if at == 0 { "" } else { "," });
+                    item.write_json(out)?;
+                }
+                out.push(']');
+            }
+            Kind::Map(entries) => {
+                out.push('{');
+                for (at, entry) in entries.iter().enumerate() {
+                    out.push_str(if at == 0 { "" } else { "," });
+                    out.push_str(&json_string(&entry.key));
+                    out.push(':');
+                    entry.value.write_json(out)?;
+                }
+                out.push('}');
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether YAML takes this for a number.
+fn is_number(text: &str) -> bool {
+    let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let has_radix = |prefix, radix| {
+        unsigned.strip_prefix(prefix).is_some_and(|it| !it.is_empty() && it.chars().all(|digit| digit.is_digit(radix)))
+    };
+    unsigned.starts_with(|first: char| first.is_ascii_digit() || first == '.')
+        && (unsigned.parse::<f64>().is_ok()
+            || has_radix("0x", 16)
+            || has_radix("0o", 8)
+            || [".inf", ".nan"].iter().any(|word| unsigned.eq_ignore_ascii_case(word)))
+}
+
+pub fn json_string(text: &str) -> String {
+    serde_json::to_string(text).unwrap_or_default()
+}
+
+fn shown(text: &str) -> String {
+    match text.char_indices().nth(SHOWN_CHARS_MAX) {
+        Some((end, _)) => format!("{:?}…", &text[..end]),
+        None => format!("{text:?}"),
+    }
+}
+
+/// ` (did you mean …?)`, or nothing if no name is near.
+pub fn hint<'a>(typed: &str, known: impl Iterator<Item = &'a str>) -> String {
+    let typed: String = typed.to_lowercase().chars().take(SHOWN_CHARS_MAX).collect();
+    let nearest = known.map(|name| (strsim::osa_distance(&typed, name), name)).min();
+    let near = nearest.filter(|(distance, name)| *distance <= 1 + name.len() / 4);
+    near.map(|(_, name)| format!(" (did you mean {name}?)")).unwrap_or_default()
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Fields<'a> {
+    pub place: &'a Place,
+    entries: &'a [Entry],
+}
+
+impl<'a> Fields<'a> {
+    /// The field, even if it is null.
+    pub fn given(&self, name: &str) -> Option<&'a Value> {
+        self.entries.iter().find(|entry| &*entry.key == name).map(|entry| &entry.value)
+    }
+
+    /// The field, unless it is null.
+    pub fn get(&self, name: &str) -> Option<&'a Value> {
+        self.given(name).filter(|value| !value.is_null())
+    }
+
+    pub fn required(&self, name: &str) -> Result<&'a Value, String> {
+        self.given(name).ok_or_else(|| self.place.says(format_args!("the field {name} is missing")))
+    }
+
+    pub fn items(&self, name: &str) -> Result<&'a [Value], String> {
+        self.get(name).map_or(Ok(&[][..]), |value| value.items(name))
+    }
+}

@@ -1,0 +1,23 @@
+//! The options that declare topics, schemas and records, which a node, `ottla cluster` and `ottla run` share.
+
+use clap::Args;
+use std::path::PathBuf;
+
+#[derive(Clone, Debug, Default, Args)]
+pub struct Declared {
+    /// Creates this topic before clients are served, and after a reset. Repeatable. Also $KAFKA_CREATE_TOPICS.
+    #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS[:CLEANUP_POLICY]]]")]
+    pub topics: Vec<String>,
+
+    /// Does the same for the topics, schemas and records of a YAML or JSON file. Also $OTTLA_SEED.
+    #[arg(long, value_name = "FILE")]
+    pub seed: Option<PathBuf>,
+}
+
+impl Declared {
+    /// For a process that this one starts in the same directory. It has the variables too.
+    pub fn arguments(&self) -> Vec<String> {
+        let topics = self.topics.iter().map(|topic| format!("--topic={topic}"));
+        topics.chain(self.seed.iter().map(|path| format!("--seed={}", path.display()))).collect()
+    }
+}

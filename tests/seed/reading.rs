@@ -1,0 +1,210 @@
+//! What a seed, `--topic` and `KAFKA_CREATE_TOPICS` mean, and what their mistakes say.
+
+use super::ORDER;
+use ottla_broker::boot::{Options, configuration};
+use ottla_broker::node::declared::{Payload, Record};
+use ottla_broker::seed::{self, Loaded, Sources};
+
+/// The first file is the seed. Messages lose the directory.
+fn load(files: &[(&str, &[u8])], change: impl FnOnce(&mut Sources<'_>)) -> Result<Loaded, String> {
+    let dir = tempfile::tempdir().unwrap();
+    files.iter().for_each(|(name, bytes)| std::fs::write(dir.path().join(name), bytes).unwrap());
+    let path = files.first().map(|(name, _)| dir.path().join(name));
+    let config = configuration(&Options::default()).unwrap();
+    let mut sources = Sources {
+        topics: &[],
+        seed: path.as_deref(),
+        variable: None,
+        separators: None,
+        config: &config,
+        brokers: Some(1),
+        registry: Some(Default::default()),
+        now_ms: 1_800_000_000_000,
+    };
+    change(&mut sources);
+    seed::load(&sources).map_err(|why| why.replace(&format!("{}/", dir.path().display()), ""))
+}
+
+fn records(files: &[(&str, &[u8])]) -> Vec<Record> {
+    load(files, |_| ()).unwrap().declared.topics.remove(0).records
+}
+
+fn payload(bytes: &[u8]) -> Option<Payload> {
+    Some(Payload { schema: None, bytes: bytes.to_vec() })
+}
+
+#[test]
+fn a_value_is_what_its_writer_sees() {
+    for (written, expected) in [
+        ("no", "no"),
+        ("010", "010"),
+        ("1e3", "1e3"),
+        ("''", ""),
+        ("'null'", "null"),
+        ("'{ \"a\": 1 }'", "{ \"a\": 1 }"),
+        ("|\n        one\n        two", "one\ntwo\n"),
+        ("{z: 1.50, a: 1e3, n: 12345678901234567890123}", r#"{"z":1.50,"a":1e3,"n":12345678901234567890123}"#),
+        ("[no, on, '1', 2026-03-01, 1.2.3, True, ~, -0]", r#"["no","on","1","2026-03-01","1.2.3",true,null,-0]"#),
+        ("[&a {x: 1, y: 2}, {<<: *a, y: 3}]", r#"[{"x":1,"y":2},{"x":1,"y":3}]"#),
+        ("{text: \"é\\t\\\"\"}", r#"{"text":"é\t\""}"#),
+    ] {
+        let seed = format!("topics:\n- name: t\n  records:\n    - value: {written}\n");
+        assert_eq!(records(&[("s.yaml", seed.as_bytes())])[0].value, payload(expected.as_bytes()), "{written}");
+    }
+}
+
+#[test]
+fn a_seed_is_the_same_however_it_is_saved() {
+    let yaml = "topics:\n- name: t\n  records:\n  - key: é😀\n    value: |\n      a\n      b\n  - {value: null}\n";
+    let json = "{\n\t\"topics\":\t[{\"name\":\"t\",\"records\":[\n\t\t{\"key\":\"\\u00e9\\ud83d\\ude00\",\
+                \"value\":\"a\\nb\\n\"},{\"value\":null}]}]\n}";
+    let lines = "{\"key\": \"é😀\", \"value\": \"a\\nb\\n\", \"offset\": 7}\n\n{\"value\": null}";
+    let expected =
+        [Record { key: payload("é😀".as_bytes()), value: payload(b"a\nb\n"), ..Record::default() }, Record::default()];
+    let utf16 = |text: &str, unit: fn(u16) -> [u8; 2]| Vec::from_iter(text.encode_utf16().flat_map(unit));
+    for (name, text) in [("s.yaml", yaml), ("s.json", json), ("seed", json), ("r.jsonl", lines)] {
+        let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        for bytes in [
+            text.into(),
+            windows.clone().into_bytes(),
+            text.replace('\n', "\r").into_bytes(),
+            format!("\n{text}\x1a").into_bytes(),
+            utf16(&windows, u16::to_le_bytes),
+            utf16(&windows, u16::to_be_bytes),
+            utf16(text, u16::to_le_bytes),
+        ] {
+            let files = [("s.yml", &b"topics: [{name: t, records_file: r.jsonl}]"[..]), (name, &bytes[..])];
+            assert_eq!(records(&files[usize::from(name != "r.jsonl")..]), expected, "{name}: {bytes:?}");
+        }
+    }
+}
+
+#[test]
+fn a_record_has_bytes_headers_a_partition_and_a_time() {
+    let seed = "topics:\n- name: t\n  partitions: 2\n  records:\n  - {key_base64: /w==, value_base64: AAE, partition: 1, \
+                timestamp: 1970-01-01T01:00:01+01:00, headers: [{key: h, value: 1}, {key: h}, {key: b, value_base64: /w==}]}";
+    let loaded = load(&[("s.yaml", seed.as_bytes())], |_| ()).unwrap();
+    let headers = vec![("h".into(), Some(b"1".to_vec())), ("h".into(), None), ("b".into(), Some(vec![0xff]))];
+    let expected = Record {
+        key: payload(&[0xff]),
+        value: payload(&[0, 1]),
+        headers,
+        partition: Some(1),
+        timestamp_ms: Some(1000),
+    };
+    assert_eq!(loaded.declared.topics[0].records, [expected]);
+    assert!(loaded.warnings[0].contains("line 5: the record is older than the retention of t"), "{loaded:?}");
+}
+
+#[test]
+fn records_are_encoded_by_schemas_with_references() {
+    let seed = "schemas:
+- {subject: money, file: money.proto}
+- {subject: t-value, file: pay.proto, references: [{name: money.proto, subject: money}]}
+- {subject: t-key, schema: '\"string\"'}
+- {subject: shared, type: json, schema: {type: object, required: [a]}}
+topics:
+- {name: t, value_message: Pay, records: [{key: 010, value: {sum: {cents: 5}}}, {key: 7, value: null}]}
+- {name: u, value_subject: shared, records: [{value: '{\"a\": 1}'}]}";
+    let money = b"syntax = \"proto3\"; message Money { int32 cents = 1; }";
+    let pay = b"syntax = \"proto3\"; import \"money.proto\"; message Other {} message Pay { Money sum = 1; }";
+    let loaded = load(&[("s.yaml", seed.as_bytes()), ("money.proto", money), ("pay.proto", pay)], |_| ()).unwrap();
+    let all = loaded.declared.topics.into_iter().flat_map(|topic| topic.records);
+    let encoded = |schema, bytes: &[u8]| Some(Payload { schema: Some(schema), bytes: bytes.to_vec() });
+    let expected = [
+        (encoded(2, b"\x06010"), encoded(1, &[2, 2, 0x0a, 2, 8, 5])),
+        (encoded(2, b"\x027"), None),
+        (None, encoded(3, b"{\"a\":1}")),
+    ];
+    assert_eq!(Vec::from_iter(all.map(|record| (record.key, record.value))), expected);
+}
+
+#[test]
+fn a_mistake_names_its_line() {
+    let in_topic = |text: &str| format!("topics:\n- name: t\n  {text}\n");
+    let in_record = |text: &str| in_topic(&format!("records:\n  - {text}"));
+    let with_schema = |text: String| format!("{text}schemas:\n- subject: t-value\n  schema: {ORDER}\n");
+    let doubled = |level: i32| format!("a{level}: &a{level} [*a{0}, *a{0}]", level - 1);
+    let bomb = format!("{{a0: &a0 {}, {}}}", "x".repeat(100_000), Vec::from_iter((1..20).map(doubled)).join(", "));
+    for (seed, line, expected) in [
+        (in_topic("partitons: 3"), 3, "did you mean partitions?"),
+        (in_topic("partitions: 0"), 3, "partitions is \"0\"; allowed is a whole number from 1 to 9000"),
+        (in_topic("partitions: 1e3"), 3, "a whole number"),
+        (in_topic("replicas: 2"), 2, "more replicas than there are brokers"),
+        (in_topic("name: u"), 3, "the key \"name\" comes twice"),
+        (in_topic("config: {retention.msec: 1}"), 3, "did you mean retention.ms?"),
+        (in_topic("config: {preallocate: no}"), 3, "Invalid value no for configuration preallocate"),
+        (in_topic("config: {ottla.seeding: x}"), 3, "is no key of a topic"),
+        (in_topic("records_file: none.jsonl"), 3, "none.jsonl cannot be read"),
+        (in_topic("value_subject: other"), 3, "no schema for the subject \"other\""),
+        (in_topic("config: {cleanup.policy: compact}\n  records: [{value: a}]"), 4, "needs a key"),
+        (in_topic("config: {max.message.bytes: 70}\n  records: [{value: abc}]"), 4, "the record takes 71 bytes"),
+        ("topics:\n- name: a b\n".to_owned(), 2, "Topic name is invalid"),
+        ("topics:\n- name: __consumer_offsets\n".to_owned(), 2, "internal topic"),
+        ("topics:\n- name: a\n- name: a\n".to_owned(), 3, "a is declared already, in s.yaml, line 2"),
+        ("topics:\n- name: a.b\n- name: a_b\n".to_owned(), 3, "collides"),
+        ("topics:\n\t- name: a\n".to_owned(), 2, "indented with a tab"),
+        ("topics: []\n---\ntopics: []\n".to_owned(), 3, "a second document"),
+        ("topics: []\n\0topics: []\n".to_owned(), 2, "a control character"),
+        (in_record("key: a"), 4, "a tombstone has `value: null`"),
+        (in_record("value: {zip: 010}"), 4, "JSON has no number 010"),
+        (in_record("value: {id:1}"), 4, "needs a space after its colon"),
+        (in_record("value: !important"), 4, "needs quotes"),
+        (in_record("{value: a, partition: 1}"), 4, "from 0 to 0"),
+        (in_record("{value: a, timestamp: 2026-03-01}"), 4, "a time with its zone"),
+        (in_record("{value: a, timestamp: 1800000000000000}"), 4, "message.timestamp.after.max.ms"),
+        (in_record("value_base64: '#'"), 4, "allowed is base64"),
+        (in_record(&format!("value: {}{}", "[".repeat(120), "]".repeat(120))), 4, "nested more than 100 levels"),
+        (in_record(&format!("value: {bomb}")), 4, "the aliases stand for more than 256 MiB"),
+        (with_schema(in_record("value: {item: lamp, count: many}")), 4, "does not fit the schema of t-value"),
+        (with_schema(String::new()) + "- {subject: t-value, schema: '\"int\"'}", 4, "incompatible"),
+        ("schemas:\n- {subject: s, schema: {type: recrod}}".to_owned(), 2, "Invalid schema"),
+        ("schemas:\n- {subject: s, schema: x, references: [{name: a, subject: b}]}".to_owned(), 2, "further up"),
+    ] {
+        let said = load(&[("s.yaml", seed.as_bytes())], |_| ()).map(drop).unwrap_err();
+        assert!(said.starts_with(&format!("s.yaml, line {line}: ")) && said.contains(expected), "{expected}: {said}");
+    }
+    let said = |files: &[(&str, &[u8])]| load(files, |sources| sources.registry = None).map(drop).unwrap_err();
+    assert!(
+        said(&[("s.yaml", with_schema(String::new()).as_bytes())]).contains("line 2: schemas need the schema registry")
+    );
+    assert!(said(&[("s.yaml", b"topics:\r\n- name: caf\xe9")]).contains("line 2: this is neither UTF-8 nor UTF-16"));
+    assert!(said(&[("s.json", b"{\"topics\":\n[1 2]}")]).starts_with("s.json, line 2: this is not JSON"));
+    let lines =
+        [("s.yaml", &b"topics: [{name: t, records_file: r}]"[..]), ("r", &b"{\"value\":1}\n\n{\"vaule\":1}"[..])];
+    assert!(said(&lines).starts_with("r, line 3: the field \"vaule\" is not known (did you mean value?)"));
+}
+
+fn described(loaded: &Loaded) -> Vec<String> {
+    let topics = loaded.declared.topics.iter();
+    topics.map(|it| format!("{} {:?} {:?} {:?}", it.name, it.partitions, it.replicas, it.config)).collect()
+}
+
+#[test]
+fn the_variable_is_read_as_in_wurstmeisters_image_and_refuses_nothing() {
+    let expected = ["a Some(3) Some(1) {}", "b Some(1) Some(1) {\"cleanup.policy\": \"compact,delete\"}"];
+    for (variable, separators, warnings) in [
+        ("a:3:1,b:1:1:compact,delete", None, 0),
+        ("\"a:3:1, b:1:1:compact,delete,\"", None, 0),
+        ("a:3:1\nb:1:1:compact,delete\n", Some("$'\n'"), 0),
+        ("a:3:1;b:1:1: --config=cleanup.policy=compact,delete;a:5:1", Some(";"), 0),
+        ("a:3:3,no name:1:1,c:x:1,d:1:1:never,b:1:1:compact,delete", None, 4),
+    ] {
+        let loaded = load(&[], |it| (it.variable, it.separators) = (Some(variable), separators)).unwrap();
+        assert_eq!(described(&loaded), expected, "{variable}");
+        assert_eq!(loaded.warnings.len(), warnings, "{loaded:?}");
+    }
+}
+
+#[test]
+fn the_option_and_the_seed_complete_each_other() {
+    let with = |topics: &[&str]| {
+        let topics = Vec::from_iter(topics.iter().map(|text| (*text).to_owned())).leak();
+        let seed = b"topics: [{name: a, replicas: 1, config: {cleanup.policy: [delete]}}]";
+        load(&[("s.yaml", seed)], |it| (it.topics, it.variable) = (topics, Some("a:9:1"))).map(|it| described(&it))
+    };
+    let expected = ["a Some(3) Some(1) {\"cleanup.policy\": \"delete\"}", "b None None {}"];
+    assert_eq!(with(&["b", "a:3", "b"]).unwrap(), expected);
+    assert!(with(&["a:::compact"]).unwrap_err().contains("another value for cleanup.policy in --topic a:::compact"));
+    assert!(with(&["b:many"]).unwrap_err().starts_with("--topic b:many: PARTITIONS is \"many\""));
+}
