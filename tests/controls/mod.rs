@@ -8,6 +8,7 @@ mod page;
 mod reading;
 mod requests;
 mod reset;
+mod running_clients;
 
 use crate::admin_listener::send;
 use crate::fixture::*;

@@ -41,11 +41,7 @@ fn a_snapshot_brings_back_offsets_gaps_and_aborted_transactions() {
         produce(&mut client, "cut", batch(&["later"]));
         create(&mut client, "later", 1, &[]);
         node.control("reset", json!({ "snapshot": "s" }));
-        assert!(
-            before.iter().zip(state()).all(|(before, after)| before.0 != after.0 && before.1 == after.1),
-            "{:?}",
-            state()
-        );
+        assert_eq!(state(), before);
         assert_eq!(fetch_offsets(&mut client, "g", "cut", None), [(0, 2, "note".to_owned(), 0)]);
         assert_eq!(produce(&mut client, "emptied", batch(&["d"])).base_offset, 3);
     }
@@ -150,18 +146,4 @@ fn settings_return_to_those_of_the_start_or_of_the_snapshot() {
         node.log_in("carol", "2000000");
         assert_eq!(node.send("POST", "/api/node", "").0, 401);
     }
-}
-
-#[test]
-fn clients_that_a_reset_has_forgotten_are_told_what_makes_them_begin_anew() {
-    use crate::consumer_groups::{beat, joining, standing};
-    let node = Controlled::with(&[]);
-    let (mut producer, mut client) = (Producer::first(&node.broker), node.broker.connect());
-    find_coordinator(&mut client, "g");
-    assert_eq!(client.call(&beat("g", "m", 1), 1).error_code, 69);
-    let (epoch, _) = standing(&mut client, &joining("g", "m"));
-    node.control("reset", json!({}));
-    create(&mut client, "t", 1, &[]);
-    find_coordinator(&mut client, "g");
-    assert_eq!((client.call(&beat("g", "m", epoch), 1).error_code, producer.write()), (25, 49));
 }

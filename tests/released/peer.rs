@@ -17,6 +17,7 @@ use ottla_controller::wire::{
     Answer, Greeting, OwnFields, Question, QuorumDescription, QuorumLeader, QuorumReplica, VoterRequest,
 };
 use ottla_metadata::acl::{Acl, Operation, PatternType, Permission, ResourceType};
+use ottla_metadata::notes::{Note, NoteKind};
 use ottla_metadata::requests::*;
 use ottla_metadata::{ConfigResource, Endpoint, VersionRange};
 use ottla_protocol::audit::Side;
@@ -186,6 +187,7 @@ fn requests_about_security() -> Vec<(&'static str, Request)> {
         renewers: vec![text("User:eve")],
         lifetime_ms_max: 1,
     };
+    let note = Note { kind: NoteKind::Topic, name: text("topic"), text: Some(text("2 1")) };
     let change =
         |change| Request::ChangeToken(ChangeToken { change, principal: text("User:ann"), hmac: hmac(), period_ms: 1 });
     vec![
@@ -195,6 +197,7 @@ fn requests_about_security() -> Vec<(&'static str, Request)> {
         ("CreateToken", Request::CreateToken(token)),
         ("ChangeToken/Renew", change(TokenChange::Renew)),
         ("ChangeToken/Expire", change(TokenChange::Expire)),
+        ("Reset", Request::Reset(Reset { deleted_topics: vec![TOPIC_ID], notes: vec![note] })),
     ]
 }
 

@@ -13,6 +13,7 @@ use crate::placement::UsableBroker;
 use crate::raft::voters::VoterSet;
 use crate::reassignment;
 use crate::requests::{Request, Response};
+use crate::reset;
 use crate::scram;
 use crate::tokens::{self, Tokens};
 use crate::topics;
@@ -277,6 +278,7 @@ impl Controller {
             Request::DeleteAcls(r) => acls::delete(&ctx, r),
             Request::CreateToken(r) => tokens::create(&ctx, r, now, rng),
             Request::ChangeToken(r) => self.tokens.change(&ctx, r, now),
+            Request::Reset(r) => Ok(reset::reset(&ctx, r)),
         }
     }
 

@@ -4,7 +4,8 @@
 //! [`topics`], [`configs`], [`features`], [`scram`], `acls`, [`tokens`], [`cluster`] (registration, heartbeats),
 //! [`heartbeats`] (sessions), [`elections`] (leader and ISR changes), [`partition_change`] (one partition's change
 //! record), `log_reports` and [`best_log`] (damaged and lost logs), `handovers` (leaders that their followers do not
-//! reach), [`reassignment`], [`placement`], [`activation`] (what a new leader writes first), [`voters`] (quorum
+//! reach), [`reassignment`], [`placement`], `reset` (of the test controls),
+//! [`activation`] (what a new leader writes first), [`voters`] (quorum
 //! changes), [`mod@core`] (all of it for one node, with its quorum), [`snapshot_job`] (what it leaves to another
 //! thread), [`wire`] (requests and responses between nodes). [`mod@raft`] is the quorum, and [`storage_tool`] formats
 //! directories.
@@ -38,6 +39,7 @@ pub mod partition_change;
 pub mod placement;
 pub mod raft;
 pub mod reassignment;
+mod reset;
 pub mod scram;
 pub mod snapshot_job;
 pub mod storage_tool;

@@ -5,11 +5,13 @@ use crate::configs::{NewResource, alter_resource, clear_elr_records_as_needed};
 use crate::decide::{Context, Decision};
 use crate::placement::{self, default_dir};
 use crate::requests::*;
+use crate::reset;
 use ottla_base::config::keys;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, Uuid, ZERO_UUID, random_uuid};
 use ottla_base::java;
 use ottla_base::rng::Rng;
+use ottla_metadata::notes::NoteKind;
 use ottla_metadata::partition::PartitionRegistration;
 use ottla_metadata::{ConfigResource, LeaderRecoveryState, TopicImage, VersionedRecord};
 use ottla_record::generated::metadata::{MetadataRecord, RemoveTopicRecord, TopicRecord};
@@ -157,8 +159,9 @@ fn create_topic(
     } else {
         assigned_partitions(ctx, topic)?
     };
+    let mut former_id = ctx.image.former_topic(&topic.name).and_then(|former| former.id);
     let topic_id = loop {
-        let id = random_uuid(rng);
+        let id = former_id.take().unwrap_or_else(|| random_uuid(rng));
         if ctx.image.topic_by_id(id).is_none() {
             break id;
         }
@@ -215,7 +218,7 @@ fn placed_partitions(
         if isr.is_empty() {
             return Err(unable("All brokers are currently fenced or in controlled shutdown.".to_owned()));
         }
-        partitions.insert(index, new_partition(ctx, replicas, isr));
+        partitions.insert(index, new_partition(ctx, &topic.name, replicas, isr));
     }
     Ok(partitions)
 }
@@ -244,7 +247,7 @@ fn assigned_partitions(
         if isr.is_empty() {
             return bad_assignment(all_fenced(*index));
         }
-        partitions.insert(*index, new_partition(ctx, brokers.clone(), isr));
+        partitions.insert(*index, new_partition(ctx, &topic.name, brokers.clone(), isr));
     }
     if partitions.keys().copied().ne(0..i32::try_from(partitions.len()).unwrap_or(i32::MAX)) {
         return bad_assignment("partitions should be a consecutive 0-based integer sequence".to_owned());
@@ -298,7 +301,7 @@ pub(crate) fn validate_manual_assignment(
 }
 
 /// Precondition: `isr` is not empty.
-fn new_partition(ctx: &Context<'_>, replicas: Vec<i32>, isr: Vec<i32>) -> PartitionRegistration {
+fn new_partition(ctx: &Context<'_>, topic: &str, replicas: Vec<i32>, isr: Vec<i32>) -> PartitionRegistration {
     PartitionRegistration {
         directories: replicas.iter().map(|r| default_dir(ctx.image, *r)).collect(),
         leader: isr[0],
@@ -309,7 +312,7 @@ fn new_partition(ctx: &Context<'_>, replicas: Vec<i32>, isr: Vec<i32>) -> Partit
         elr: Vec::new(),
         last_known_elr: Vec::new(),
         leader_recovery_state: LeaderRecoveryState::Recovered,
-        leader_epoch: 0,
+        leader_epoch: ctx.image.former_topic(topic).map_or(0, |former| former.next_leader_epoch),
         partition_epoch: 0,
     }
 }
@@ -369,6 +372,8 @@ pub(crate) fn delete_topics(ctx: &Context<'_>, request: &DeleteTopics) -> Result
     let mut records = Vec::with_capacity(to_delete.len());
     for (id, topic) in to_delete {
         records.push(VersionedRecord::new(MetadataRecord::RemoveTopic(RemoveTopicRecord { topic_id: id }), 0));
+        // After a client's deletion, the next topic of this name is a new one, as in Kafka.
+        records.extend(reset::removal(ctx.image, NoteKind::Topic, &topic.name));
         respond(Some(&topic.name), id, ApiError::NONE);
     }
     Ok(Decision::atomic(records, Response::DeleteTopics(results)))
@@ -475,7 +480,7 @@ fn add_partitions(
             );
             return Err(ApiError::new(KafkaError::InvalidReplicationFactor, text));
         }
-        records.push(new_partition(ctx, replicas, isr).to_record(topic.id, index, ctx.version, elr));
+        records.push(new_partition(ctx, &topic.name, replicas, isr).to_record(topic.id, index, ctx.version, elr));
     }
     Ok(records)
 }

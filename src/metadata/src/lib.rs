@@ -4,7 +4,7 @@
 //! [`features`] (feature names and what a metadata.version allows), [`apply`] (the one replay), [`changes`] (what an
 //! application touched), [`loader`] (batches and metadata transactions → published images), [`snapshot`] (state →
 //! records). [`acl`] and [`quota`] decide by what the image holds. [`requests`] and [`log_report`] are what brokers and
-//! controllers tell each other about it.
+//! controllers tell each other about it. [`notes`] are what a reset of the test controls leaves in it.
 //!
 //! Run by: the controller thread mutates its own images; all other code reads an `Arc<MetadataImage>` that was
 //! published, from any thread.
@@ -23,6 +23,7 @@ pub mod features;
 pub mod image;
 pub mod loader;
 pub mod log_report;
+pub mod notes;
 pub mod partition;
 pub mod quota;
 pub mod registration;

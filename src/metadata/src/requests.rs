@@ -2,6 +2,7 @@
 //! variants are part of the protocol between releases, and a new field needs a default.
 
 use crate::acl::{Acl, Filter};
+use crate::notes::Note;
 use crate::{ConfigResource, Endpoint, VersionRange};
 use bytes::Bytes;
 use ottla_base::errors::{ApiError, KafkaError};
@@ -68,6 +69,15 @@ pub enum Request {
     CreateToken(CreateToken),
     /// RenewDelegationToken (39) and ExpireDelegationToken (40).
     ChangeToken(ChangeToken),
+    /// A reset of the test controls.
+    Reset(Reset),
+}
+
+/// Writes the notes, and then deletes those of the topics that exist.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Reset {
+    pub deleted_topics: Vec<Uuid>,
+    pub notes: Vec<Note>,
 }
 
 /// An answer, of the kind that its request asks for.

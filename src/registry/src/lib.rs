@@ -4,7 +4,8 @@
 //! A [`call::Call`] is parsed into a [`request::Request`]. [`machine`] passes it to a handler in `reads`, `register`,
 //! `compatibility`, `deletion` or `configuration`, which reads the `state` and returns [`records`] and a reply.
 //! `search` finds a schema by id, GUID or version, and `lookup` by its text. [`parsed`] leads to the three schema
-//! languages. [`validation`] serves a broker that checks the schema ids of records.
+//! languages. [`validation`] serves a broker that checks the schema ids of records. `retired` has the schemas
+//! that a reset of the test controls has removed.
 //!
 //! Invariants
 //! - The state changes only when a record is replayed. Handlers return records.
@@ -27,6 +28,7 @@ mod reads;
 pub mod records;
 mod register;
 pub mod request;
+mod retired;
 mod search;
 pub mod settings;
 mod state;

@@ -8,13 +8,16 @@ use crate::records::{Record, Stored};
 use crate::request::{Aspect, Request, Route};
 use crate::settings::CompatibilityLevel;
 use crate::state::State;
-use crate::{TOPIC, compatibility, configuration, deletion, reads, register, search};
+use crate::{TOPIC, compatibility, configuration, deletion, reads, register, retired, search};
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::entries::Entries;
 use ottla_coordinator::runtime::{Cx, Replay, ReplayEnv, RequestToken, STEPS_LARGE, StateMachine, WriteFailure};
+use ottla_metadata::MetadataImage;
+use ottla_metadata::notes::Note;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::sync::Arc;
 
 /// The memory limit for schemas and settings. Beyond it, only deletions are accepted.
 const BYTES_MAX: usize = 1 << 30;
@@ -56,6 +59,17 @@ impl Registry {
         let mut state = State::default();
         state.default_level = config.default_level;
         Registry { config, state, unreadable: None, high_watermark: 0, uncommitted_ids: BTreeMap::new() }
+    }
+
+    /// Lets the registry know the schemas that resets of the test controls have removed.
+    pub fn with_metadata(mut self, image: Arc<MetadataImage>) -> Registry {
+        self.state.metadata = image;
+        self
+    }
+
+    /// Returns the notes by which every id keeps its meaning after a reset.
+    pub fn notes(&self) -> Vec<Note> {
+        retired::notes(&self.state)
     }
 
     /// Whether the request asks for a schema whose id is committed, so that later records do not change the answer.
@@ -101,7 +115,11 @@ impl Registry {
                 None => Ok(decision),
             }
         });
-        decided.unwrap_or_else(Decision::answer)
+        decided.unwrap_or_else(|error| {
+            let is_missing = matches!(error.code, Code::SchemaNotFound | Code::SubjectNotFound | Code::VersionNotFound);
+            let retired = is_missing.then(|| retired::read(&self.state.metadata, request)).flatten();
+            Decision::answer(retired.unwrap_or_else(|| error.into()))
+        })
     }
 
     /// Decides a call and applies its records at once, without a log. This shows what a series of calls would meet.

@@ -10,6 +10,7 @@ use crate::parsed::{Parsed, invalid};
 use crate::reads::version_json;
 use crate::records::{Record, Stored};
 use crate::request::{Request, Version};
+use crate::retired;
 use crate::search;
 use crate::settings::IMPORT;
 use crate::state::State;
@@ -263,8 +264,10 @@ fn assign_id(state: &State, SubmittedSchema { content, id, .. }: &SubmittedSchem
     let Some(id) = *id else {
         let mut in_context = state.of_guid(content.guid()).filter(|(_, it)| it.content.context == content.context);
         let same = in_context.find(|(_, it)| *it.content == *content).map(|(_, it)| it.id);
+        let highest = state.context(&content.context).highest_id;
         return same
-            .or(state.context(&content.context).highest_id.checked_add(1))
+            .or_else(|| retired::id_of(state, content))
+            .or(highest.max(retired::highest_id(&state.metadata, &content.context)).checked_add(1))
             .ok_or_else(|| Code::Store.says(format!("No id is left: {} is given", i32::MAX)));
     };
     match state.of_id(&content.context, id).find(|(_, it)| *it.content != *content) {

@@ -9,6 +9,7 @@ use crate::records::{Record, Stored};
 use crate::request::Version;
 use crate::settings::CompatibilityLevel;
 use ottla_base::ids::Uuid;
+use ottla_metadata::MetadataImage;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -32,6 +33,8 @@ pub struct State {
     pub modes: BTreeMap<Option<String>, String>,
     pub bytes: usize,
     pub default_level: CompatibilityLevel,
+    /// Has the retired schemas. They change only in a reset, which also ends this state.
+    pub metadata: Arc<MetadataImage>,
 }
 
 #[derive(Debug, Default)]

@@ -209,8 +209,11 @@ impl GroupCoordinators {
 
     /// Topics were deleted: their committed offsets go, in the background, for there may be many.
     pub fn topics_deleted(self: &Arc<Self>, topics: Vec<DeletedTopic>) {
-        let this = Arc::clone(self);
-        self.host.runtime.spawn_blocking(move || this.tell_all(|| GroupRequest::TopicsDeleted(topics.clone())));
+        // Otherwise the news could reach coordinators that are created after a reset.
+        if self.host.metadata.latest().topic(CONSUMER_OFFSETS_TOPIC).is_some() {
+            let this = Arc::clone(self);
+            self.host.runtime.spawn_blocking(move || this.tell_all(|| GroupRequest::TopicsDeleted(topics.clone())));
+        }
     }
 }
 

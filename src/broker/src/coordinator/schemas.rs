@@ -11,6 +11,7 @@ use ottla_base::errors::KafkaError;
 use ottla_base::rng::Rng;
 use ottla_coordinator::runtime::Shard;
 use ottla_metadata::MetadataImage;
+use ottla_metadata::notes::Note;
 use ottla_record::compression::Compression;
 use ottla_registry::call::Reply;
 use ottla_registry::machine::{Registry, RegistryConfig};
@@ -54,8 +55,8 @@ impl Kind for SchemaKind {
         index == 0 && self.is_wanted.load(Ordering::Relaxed)
     }
 
-    fn machine(&self, _: i32, _: &Arc<MetadataImage>) -> Registry {
-        Registry::new(self.config.clone())
+    fn machine(&self, _: i32, image: &Arc<MetadataImage>) -> Registry {
+        Registry::new(self.config.clone()).with_metadata(Arc::clone(image))
     }
 
     fn call(&self, _: i32, call: Infallible) {
@@ -81,7 +82,17 @@ impl Schemas {
 
     /// The registry while there is no topic.
     pub fn empty(&self) -> Registry {
-        Registry::new(self.kind.config.clone())
+        self.kind.machine(0, &self.host.metadata.latest())
+    }
+
+    /// Returns the notes by which the ids in `replica` keep their meaning after a reset. `None` if it cannot be read.
+    pub async fn notes(self: &Arc<Self>, replica: Arc<Replica>) -> Option<Vec<Note>> {
+        let this = Arc::clone(self);
+        let reading = tokio::task::spawn_blocking(move || {
+            let loaded = this.replay_log(&replica, replica.view().leader_epoch, || true).ok()??;
+            Some(loaded.into_shard().state().notes())
+        });
+        reading.await.ok()?
     }
 
     /// Answers from this node's replica, leader or not, if the request is for a schema whose id is committed there.

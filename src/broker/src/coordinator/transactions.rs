@@ -26,6 +26,7 @@ use ottla_coordinator::runtime::STEPS_LARGE;
 use ottla_coordinator::transaction::api::{Call, Operation, TopicPartition, TransactionRequest, TransactionResponse};
 use ottla_coordinator::transaction::{Transaction, TransactionConfig, TransactionCoordinator, TransactionState};
 use ottla_metadata::MetadataImage;
+use ottla_metadata::notes::Note;
 use ottla_protocol::messages::WriteTxnMarkersRequest;
 use ottla_record::compression::Compression;
 use std::collections::BTreeMap;
@@ -195,6 +196,16 @@ impl Transactions {
             },
         );
         Ok(self.shards.host.runtime.block_on(listing)?.into_iter().flatten().collect())
+    }
+
+    /// Returns the notes by which the producers of this node's shards go on after a reset.
+    pub async fn notes(&self) -> Result<Vec<Note>, KafkaError> {
+        let reading = self.shards.read_all(
+            (),
+            |coordinator, ()| coordinator.transactions().take(STEPS_LARGE).count(),
+            |coordinator, ()| coordinator.notes(),
+        );
+        Ok(reading.await?.concat())
     }
 
     /// Counts the transactional ids of this node's shards. Blocks, so it must not run on a data worker.

@@ -4,6 +4,7 @@
 //! Invariant: a fault hits no more requests than it was set for, however many connections race for it.
 
 use crate::telemetry::failed_requests::{Digest, Failure};
+use super::consumers::Consumers;
 use crate::time::{self, Instant};
 use arc_swap::ArcSwap;
 use ottla_base::errors::KafkaError;
@@ -29,6 +30,7 @@ pub struct Controls {
     refused: Mutex<BTreeMap<(String, i32, i64), (i16, i32)>>,
     /// The metadata when the node began to serve. A reset restores its settings.
     pub first_image: OnceLock<Arc<MetadataImage>>,
+    pub consumers: Consumers,
     /// Client requests wait until this time.
     held_until: watch::Sender<Option<Instant>>,
 }

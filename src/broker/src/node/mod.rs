@@ -2,12 +2,14 @@
 //!
 //! In reading order: this file (the shared state), [`config`], [`configs`] (as DescribeConfigs tells them), [`lifecycle`] (the broker at its
 //! controller), [`progress`] (whether it should lead), [`shares`] (of share consumers), `topics` (those that come into
-//! being by being used), `streams_topics` (those that streams groups ask for), [`controls`] and [`as_version`] (for
-//! tests), [`schema_verdicts`] (the cache of schema validation), [`declared`] (what `--topic` and `--seed` ask for).
+//! being by being used), `streams_topics` (those that streams groups ask for), [`controls`], [`consumers`] and
+//! [`as_version`] (for tests), [`schema_verdicts`] (the cache of schema validation), [`declared`] (what `--topic` and
+//! `--seed` ask for).
 
 pub mod as_version;
 pub mod config;
 pub mod configs;
+pub mod consumers;
 pub mod controls;
 pub mod declared;
 pub mod lifecycle;

@@ -347,6 +347,18 @@ impl RequestContext {
         }
     }
 
+    /// Tells the test controls that a member has got an answer from its coordinator.
+    pub fn on_member_answered(&self, group_id: &str, member_id: &str) {
+        if let Some(controls) = &self.node().controls {
+            controls.consumers.on_answered(group_id, member_id, &self.connection.activity);
+        }
+    }
+
+    /// Whether a reset keeps records from this client until all members of groups know of it.
+    pub fn is_fetch_paused(&self) -> bool {
+        self.tap.as_ref().and(self.node().controls.as_ref()).is_some_and(|controls| controls.consumers.is_paused())
+    }
+
     /// Whether a fault is set that may hit this request.
     pub fn may_be_hit(&self) -> bool {
         let Some(controls) = self.tap.as_ref().and(self.node().controls.as_ref()) else { return false };

@@ -1,7 +1,7 @@
 //! The transaction coordinator of one partition of `__transaction_state`.
 //!
 //! Modules in reading order: [`api`], `config`, [`records`] (one transactional id), `rules` (what an operation makes of
-//! it), `markers`, this file (what waits for what). Run by [`super::runtime::Shard`].
+//! it), `markers`, `notes` (for resets), this file (what waits for what). Run by [`super::runtime::Shard`].
 //!
 //! Invariants
 //! - Decisions see the end of the log. An answer leaves when the record that it depends on is committed.
@@ -13,6 +13,7 @@
 pub mod api;
 mod config;
 mod markers;
+mod notes;
 pub mod records;
 mod rules;
 #[cfg(test)]
@@ -31,6 +32,7 @@ use super::runtime::{Cx, Replay, ReplayEnv, RequestToken, StateMachine, WriteFai
 use ottla_base::errors::KafkaError;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::features::TRANSACTION_VERSION;
+use ottla_metadata::notes::Note;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -133,6 +135,11 @@ impl TransactionCoordinator {
         self.ids.iter().map(|(id, known)| (id, &known.transaction))
     }
 
+    /// Returns the notes by which producers go on after a reset of the test controls.
+    pub fn notes(&self) -> Vec<Note> {
+        self.transactions().map(|(id, transaction)| notes::note_of(id, transaction)).collect()
+    }
+
     fn level(&self) -> i16 {
         self.image.feature_level(TRANSACTION_VERSION)
     }
@@ -157,8 +164,10 @@ impl TransactionCoordinator {
             );
             return cx.reply(token, Err(KafkaError::CoordinatorNotAvailable));
         }
+        let is_unknown = !self.ids.contains_key(id);
+        let resumed = is_unknown.then(|| notes::resumed(&self.image, id, &asked.operation)).flatten();
         let (known, mut rules) = self.known_and_rules(id, cx);
-        match rules.decide(known, &asked.operation) {
+        match rules.decide(known.or(resumed.as_ref()), &asked.operation) {
             Err(error) => self.answer(token, id, Err(error), cx),
             Ok(Step::Answer(answer)) => self.answer(token, id, Ok(answer), cx),
             Ok(Step::Write(next, answer)) => {

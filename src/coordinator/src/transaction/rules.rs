@@ -227,7 +227,7 @@ fn check_producer(known: &Transaction, producer: Producer) -> Result<(), KafkaEr
 }
 
 /// Returns the producer id and epoch that follow a prepared transaction.
-fn producer_after(prepared: &Transaction) -> Producer {
+pub(super) fn producer_after(prepared: &Transaction) -> Producer {
     match prepared.next_producer_id {
         NO_PRODUCER_ID => prepared.producer,
         id => Producer { id, epoch: 0 },

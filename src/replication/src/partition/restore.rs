@@ -6,6 +6,10 @@ use ottla_base::clock::Now;
 use ottla_record::batch::{PARTITION_LEADER_EPOCH_OFFSET, stored_batches};
 use ottla_storage::log::{AppendError, LogError};
 
+/// Restored batches are older than the leader's epoch. So to a consumer that has read beyond them, the log was truncated
+/// at their end (KIP-320).
+const RESTORED_EPOCH: i32 = 0;
+
 impl<P, F: FetchWait> Partition<P, F> {
     /// Moves the start of the log to `offset`. Returns false unless this replica leads and its log is empty.
     pub fn begin_restore(&mut self, offset: i64, now: Now) -> Result<bool, LogError> {
@@ -20,7 +24,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         Ok(is_empty)
     }
 
-    /// Appends whole batches, stamped with this leader's epoch.
+    /// Appends whole batches, and moves the start of this leader's epoch behind them.
     pub fn restore(&mut self, batches: &[u8], now: Now) -> Result<(), AppendFailure> {
         let Role::Leader(leader) = &self.role else { return Err(AppendFailure::NotLeader) };
         let epoch = leader.epoch;
@@ -29,10 +33,13 @@ impl<P, F: FetchWait> Partition<P, F> {
             let (header, range) = batch.map_err(|error| AppendError::Corrupt(error.to_string()))?;
             if !header.is_legacy() {
                 let at = range.start + PARTITION_LEADER_EPOCH_OFFSET;
-                stamped[at..at + size_of::<i32>()].copy_from_slice(&epoch.to_be_bytes());
+                stamped[at..at + size_of::<i32>()].copy_from_slice(&RESTORED_EPOCH.to_be_bytes());
             }
         }
-        self.log.append_as_follower(&stamped.freeze(), epoch, now)?;
+        self.log.assign_epoch_start_offset(RESTORED_EPOCH, self.log.log_start_offset()).map_err(AppendError::from)?;
+        let appended = self.log.append_as_follower(&stamped.freeze(), epoch, now);
+        self.log.assign_epoch_start_offset(epoch, self.log.log_end_offset()).map_err(AppendError::from)?;
+        appended?;
         self.wake(ReadBound::LogEndOffset, u64::MAX);
         // No append waits at a log that has had none.
         self.advance_high_watermark(now);

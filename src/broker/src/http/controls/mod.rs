@@ -169,6 +169,7 @@ impl TestControls {
                 let replicas = node.replicas.all().into_iter().filter(|replica| !is_internal_topic(&replica.topic));
                 replicas.for_each(|replica| replica.with_partition(|it, _| it.log_mut().forget_producers_beyond(0)));
             }
+            Step::Reset(step) => return reset::run_locally(node, state, step).await,
             Step::Snapshot(step) => return snapshots::run_locally(node, &self.snapshots, step).await,
         }
         Ok(Value::Null)

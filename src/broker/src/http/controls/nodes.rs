@@ -47,7 +47,21 @@ pub enum Step {
     CatchUp { offset: i64 },
     Forget,
     ForgetProducers,
+    Reset(ResetStep),
     Snapshot(SnapshotStep),
+}
+
+/// `Answered`, `Pause`, `TakeFetched` and `Resume` are the methods of [`crate::node::consumers::Consumers`]. An offset
+/// comes with its topic and partition.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum ResetStep {
+    Answered,
+    Pause,
+    NoteCoordinators,
+    StartAt { offsets: Vec<(String, i32, i64)> },
+    Commit { group: String, offsets: Vec<(String, i32, i64)> },
+    TakeFetched,
+    Resume,
 }
 
 /// `Stage` copies the node's state. `Keep` names the staged copy, or drops it if there is no name. `Partitions` lists
@@ -102,6 +116,11 @@ impl Nodes {
     /// The ids of all nodes, in their order.
     pub fn ids(&self) -> BTreeSet<i32> {
         self.peers.keys().copied().chain([self.node.id]).collect()
+    }
+
+    /// Whether the node `id` has answered every step so far.
+    pub fn has_answered(&self, id: i32) -> bool {
+        self.is_known(id) && !self.unreached.contains(&id)
     }
 
     /// Refuses `what` in a cluster with brokers whose admin listeners are not known.

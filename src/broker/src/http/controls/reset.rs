@@ -1,52 +1,55 @@
-//! `/control/reset`: deletes every topic, the coordinators' too, and recreates those of a snapshot. With tiered storage
-//! `__remote_log_metadata` stays, because it drives the deletion of the other topics' remote segments.
+//! `/control/reset`: deletes every topic, the coordinators' too, and recreates those that are kept, declared or in a
+//! snapshot. With tiered storage `__remote_log_metadata` stays, because it drives the deletion of the other topics'
+//! remote segments.
 //!
-//! Everything goes through the controller, and no file is put back. So nothing that a client has seen goes backwards: a
-//! recreated topic has a new id, and no producer id is given twice. To clients it looks like any deletion of a topic.
+//! Everything goes through the controller, and no file is put back. Running clients go on with what they have cached:
+//!
+//! | a client caches | after a reset | where |
+//! |---|---|---|
+//! | topic ids, leader epochs | the next topic of a name has the same id, and higher epochs | [`deletion`] |
+//! | partition counts | kept, also by a topic that is created on first use | [`kept`], `node/topics.rs` |
+//! | membership, positions, fetched records | members are told, and have new positions | [`members`] |
+//! | positions without a group | the log goes on at its end, or was truncated under a higher epoch | [`kept`] |
+//! | producer ids and sequences | no id is given twice, and a log takes any first sequence | |
+//! | transactional ids and epochs | they come back with the next transaction | [`deletion`] |
+//! | schema ids | each keeps its schema | [`deletion`] |
 //!
 //! Invariant: client requests wait meanwhile, so none creates a topic or writes a record in between.
 
-use super::nodes::{Nodes, Step};
+mod deletion;
+mod kept;
+mod members;
+
+use self::kept::KeptTopics;
+use self::members::RunningGroups;
+use super::nodes::{Nodes, ResetStep, Step};
 use super::settings;
-use super::snapshots::{self, LocalSnapshots};
-use super::support::{ask_controller, refused};
+use super::snapshots::{self, LocalSnapshots, Snapshot};
 use crate::http::{Answer, Fields, Refusal};
 use crate::node::Node;
-use ottla_base::errors::KafkaError;
-use ottla_base::ids::REMOTE_LOG_METADATA_TOPIC;
-use ottla_metadata::TopicImage;
-use ottla_metadata::requests::{DeleteTopics, Request, Response};
+use crate::node::controls::Controls;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use std::time::Duration;
 
-/// The controller writes at most 10,000 records for one request.
-const TOPICS_PER_REQUEST: usize = 2000;
-/// A request that began before the reset may still create a topic.
-const ROUNDS_MAX: usize = 10;
+/// Fetches go on after this time, in case the node that runs the reset has died.
+const PAUSE_TIME_MAX: Duration = Duration::from_secs(60);
 
 pub async fn reset(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Value) -> Answer {
-    let fields = Fields::parse(body, &["snapshot"])?;
+    let fields = Fields::parse(body, &["snapshot", "keep_topics"])?;
+    let keeps_topics = fields.flag("keep_topics")?;
     nodes.check_known("a reset")?;
     let snapshot = match fields.name("snapshot")? {
         Some(name) => Some(snapshots::find(nodes, local, name).await?),
         None => None,
     };
-    let emptied = async {
-        nodes.all(Step::Hold).await?;
-        nodes.catch_up().await?;
-        delete_topics(&nodes.node).await?;
-        nodes.catch_up().await?;
-        nodes.all(Step::Forget).await?;
-        match &snapshot {
-            Some(snapshot) => snapshots::restore(nodes, snapshot).await,
-            None => {
-                crate::seed::after_reset(&nodes.node).await.map_err(Refusal::unavailable)?;
-                nodes.catch_up().await
-            }
-        }
-    };
-    emptied.await.and(nodes.all(Step::Release).await)?;
+    let replaced = Box::pin(replace_topics(nodes, snapshot.as_ref(), keeps_topics)).await;
+    if replaced.is_err() {
+        let _ = nodes.all(Step::Reset(ResetStep::Resume)).await;
+    }
+    let released = nodes.all(Step::Release).await;
+    Box::pin(replaced?.wait(nodes)).await.and(released)?;
     // Settings come last: restoring them may remove the user whose password the other nodes check.
     let first_image = nodes.node.controls.as_ref().and_then(|state| state.first_image.get());
     if let Some(wanted) = snapshot.as_ref().map(|it| &it.image).or(first_image)
@@ -61,23 +64,36 @@ pub async fn reset(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Value
     Ok(json!({}))
 }
 
-async fn delete_topics(node: &Node) -> Answer<()> {
-    const WHAT: &str = "topics cannot be deleted";
-    for _ in 0..ROUNDS_MAX {
-        let is_deleted = |topic: &&Arc<TopicImage>| node.remote.is_none() || &*topic.name != REMOTE_LOG_METADATA_TOPIC;
-        let all: Vec<_> = node.metadata.latest().topics().filter(is_deleted).map(|topic| (None, topic.id)).collect();
-        if all.is_empty() {
-            return Ok(());
-        }
-        for topics in all.chunks(TOPICS_PER_REQUEST) {
-            let request = Request::DeleteTopics(DeleteTopics { topics: topics.to_vec() });
-            if let Response::DeleteTopics(results) = ask_controller(node, WHAT, request).await?
-                && let Some(failed) =
-                    results.iter().find(|it| it.error.is_failure() && it.error.error != KafkaError::UnknownTopicId)
-            {
-                return Err(refused(WHAT, &failed.error));
-            }
+/// Holds clients, and does all that they must not see half done.
+async fn replace_topics(nodes: &mut Nodes, snapshot: Option<&Snapshot>, keeps_topics: bool) -> Answer<RunningGroups> {
+    nodes.all(Step::Hold).await?;
+    nodes.catch_up().await?;
+    let mut groups = RunningGroups::pause(nodes).await?;
+    let kept = if keeps_topics { KeptTopics::read(&nodes.node, snapshot).await } else { KeptTopics::default() };
+    deletion::delete_all(nodes).await?;
+    nodes.all(Step::Forget).await?;
+    groups.create_coordinators(nodes).await?;
+    kept.create(nodes).await?;
+    match snapshot {
+        Some(snapshot) => snapshots::restore(nodes, snapshot).await?,
+        None => {
+            crate::seed::after_reset(&nodes.node).await.map_err(Refusal::unavailable)?;
+            nodes.catch_up().await?;
         }
     }
-    Err(Refusal::unavailable(format!("{WHAT}: something makes new ones all the time")))
+    groups.commit_starts(nodes).await?;
+    Ok(groups)
+}
+
+pub async fn run_locally(node: &Arc<Node>, state: &Controls, step: ResetStep) -> Answer {
+    match step {
+        ResetStep::Answered => return Ok(json!(state.consumers.answered())),
+        ResetStep::Pause => state.consumers.pause(PAUSE_TIME_MAX),
+        ResetStep::NoteCoordinators => deletion::note_coordinators_locally(node).await?,
+        ResetStep::StartAt { offsets } => kept::start_locally(node, offsets).await?,
+        ResetStep::Commit { group, offsets } => members::commit_locally(node, &group, &offsets).await?,
+        ResetStep::TakeFetched => return Ok(json!(state.consumers.take_fetched())),
+        ResetStep::Resume => state.consumers.resume(),
+    }
+    Ok(Value::Null)
 }

@@ -5,6 +5,7 @@ use crate::http::Answer;
 use crate::node::Node;
 use ottla_base::errors::ApiError;
 use ottla_metadata::acl::Acl;
+use ottla_metadata::notes::NoteKind;
 use ottla_metadata::requests::{
     AlterClientQuotas, AlterConfigOp, AlterUserScramCredentials, ClientQuotaAlteration, IncrementalAlterConfigs,
     OpType, Request, Response, ScramUpsertion,
@@ -50,8 +51,8 @@ fn differences<O: Ord + Clone, V: PartialEq + Clone>(
 
 fn configs(present: &MetadataImage, wanted: &MetadataImage) -> Vec<Request> {
     let values = [present, wanted].map(|image| {
-        let resources =
-            image.config_resources().filter(|(resource, _)| resource.resource_type != ConfigResource::TOPIC);
+        let is_setting = |it: &ConfigResource| it.resource_type != ConfigResource::TOPIC && NoteKind::of(it).is_none();
+        let resources = image.config_resources().filter(|(resource, _)| is_setting(resource));
         resources.flat_map(|(resource, all)| all.iter().map(move |(key, value)| ((resource, key), value))).collect()
     });
     let op = |(name, value): (String, Option<String>)| AlterConfigOp {

@@ -89,6 +89,7 @@ async fn ask(
         .await
     {
         Ok(GroupResponse::ConsumerHeartbeat(answer)) => {
+            context.on_member_answered(group_id, &request.member_id);
             answer.map_err(|it| context.for_member(request.member_epoch, it))
         }
         Ok(_) => Err(ApiError::bare(KafkaError::UnknownServerError)),

@@ -5,6 +5,7 @@
 //! - Waits up to `max_wait_ms` for `min_bytes`; an error in any partition is answered at once.
 //! - Only partitions that have records or have changed are read ([`ottla_replication::fetch_session`]).
 //! - Records are empty, never null.
+//! - While a reset of the test controls waits for the members of groups, clients get no records, and soon ask again.
 //! - Records in remote storage are waited for up to `remote.fetch.max.wait.ms`, unless other partitions have enough. What has not come by
 //!   then is answered empty, without an error. A follower is told OFFSET_MOVED_TO_TIERED_STORAGE.
 //! - Records that this process has not written are checked before they are first served. At a lost offset a follower gets
@@ -67,6 +68,8 @@ const READ_COMMITTED: i8 = 1;
 const SETTLED_AMONG_REPLICAS_MS: u64 = 250;
 /// The same limit for other consumers, so that the meters of an idle topic go on counting their fetches.
 const SETTLED_MS: u64 = 5_000;
+/// The longest wait during a reset. KafkaJS sends heartbeats only between its fetches.
+const PAUSED_WAIT_MAX: Duration = Duration::from_millis(50);
 
 fn handle(context: RequestContext, mut body: Bytes) -> HandlerFuture {
     match FetchRequest::decode(&mut body, context.version()) {
@@ -89,6 +92,8 @@ struct Params {
     min_bytes: i64,
     max_bytes: i32,
     bound: ReadBound,
+    /// The request has come during a reset, so its offsets may be from before.
+    is_paused: bool,
 }
 
 /// The partitions of a fetch. Their handles are weak: a session must not keep the files of a deleted topic open.
@@ -101,12 +106,15 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     // Not more than the quota allows in all windows: the answer would never be within it.
     let quota_bytes = if replica_id >= 0 { f64::MAX } else { node.quotas.fetch.max_in_window(context.client()) };
     let max_bytes = request.max_bytes.min(node.config.fetch_max_bytes).min(quota_bytes as i32);
+    let is_paused = replica_id < 0 && context.is_fetch_paused();
+    let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let params = Params {
         version,
         replica_id,
         rack: request.rack_id.to_string(),
         replica_epoch: if version >= 15 { request.replica_state.replica_epoch } else { -1 },
-        max_wait: Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)),
+        max_wait: if is_paused { max_wait.min(PAUSED_WAIT_MAX) } else { max_wait },
+        is_paused,
         min_bytes: i64::from(request.min_bytes.min(max_bytes)),
         max_bytes,
         bound: match (replica_id, request.isolation_level) {
@@ -126,6 +134,9 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     };
     if let Some(error) = opened.error() {
         return encoded(&context, Response { error: error.code(), ..Response::default() });
+    }
+    if is_paused {
+        report_paused(&context, &opened);
     }
     let mut reads = Reads::default();
     reads.pass(&context, &params, &mut opened);
@@ -150,6 +161,15 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
         Box::pin(wait_for_store(&context, &params, &mut opened, &mut reads)).await;
     }
     respond(&context, &params, &opened, reads)
+}
+
+/// Tells a reset in which partitions the consumer has a position.
+fn report_paused(context: &RequestContext, opened: &Opened) {
+    let Some(controls) = &context.node().controls else { return };
+    for FetchPartition { topic, partition, .. } in opened.partitions.iter().map(|wanted| &wanted.partition) {
+        let topic = topic.as_deref().unwrap_or_default();
+        controls.consumers.on_paused_fetch(context.client_id(), topic, *partition, context.connection.number);
+    }
 }
 
 fn moment(node: &Node, image: &MetadataImage) -> Moment {
@@ -220,7 +240,7 @@ fn session_request(
             bound: params.bound,
             settled_ms: match is_among_replicas {
                 // A fault meets only partitions that are read.
-                _ if context.may_be_hit() => 0,
+                _ if context.may_be_hit() || params.is_paused => 0,
                 true => SETTLED_AMONG_REPLICAS_MS,
                 false => SETTLED_MS,
             },

@@ -71,6 +71,9 @@ async fn ask(context: &RequestContext, request: &ShareGroupHeartbeatRequest) -> 
         topic_names: names.map(|names| names.iter().map(|name| name.to_string()).collect()),
     };
     let answer = share_groups::ask(context.node(), &request.group_id, Operation::Heartbeat(heartbeat)).await;
+    if !answer.as_ref().is_err_and(|failure| failure.error.is_retriable()) {
+        context.on_member_answered(&request.group_id, &request.member_id);
+    }
     match answer.map_err(|failure| context.for_member(request.member_epoch, failure))? {
         OperationResult::Heartbeat(heartbeat_result) => Ok(heartbeat_result),
         _ => Err(ApiError::bare(KafkaError::UnknownServerError)),

@@ -62,6 +62,7 @@ async fn handle(context: RequestContext, request: StreamsGroupHeartbeatRequest) 
 async fn ask(context: &RequestContext, heartbeat: Heartbeat) -> Result<Box<HeartbeatResult>, ApiError> {
     let node = context.node();
     let group_id = heartbeat.group_id.clone();
+    let member_id = heartbeat.member_id.clone();
     let epoch = heartbeat.member_epoch;
     if !node.groups.has_streams_protocol() {
         return Err(ApiError::bare(KafkaError::UnsupportedVersion));
@@ -73,7 +74,10 @@ async fn ask(context: &RequestContext, heartbeat: Heartbeat) -> Result<Box<Heart
     }
     let request = GroupRequest::StreamsHeartbeat(context.group_context(), Box::new(heartbeat));
     match node.groups.request(&group_id, request).await.map_err(ApiError::bare)? {
-        GroupResponse::StreamsHeartbeat(answer) => answer.map_err(|failure| context.for_member(epoch, failure)),
+        GroupResponse::StreamsHeartbeat(answer) => {
+            context.on_member_answered(&group_id, &member_id);
+            answer.map_err(|failure| context.for_member(epoch, failure))
+        }
         _ => Err(ApiError::bare(KafkaError::UnknownServerError)),
     }
 }

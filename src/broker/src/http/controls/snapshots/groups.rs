@@ -82,7 +82,7 @@ impl GroupCopy {
         let partition = |it: &Position| OffsetCommitRequestPartition {
             partition_index: it.partition.1,
             committed_offset: it.offset,
-            // The new topic's epochs begin again.
+            // The restored batches have another epoch.
             committed_leader_epoch: -1,
             committed_metadata: Some(text(&it.metadata)),
         };

@@ -70,7 +70,7 @@ fn describe(name: &str, copy: &NodeCopy) -> Value {
     json!({ "name": name, "topics": topics(&copy.image).count(), "groups": copy.groups.len(), "bytes": copy.bytes })
 }
 
-fn topics(image: &MetadataImage) -> impl Iterator<Item = &Arc<TopicImage>> {
+pub fn topics(image: &MetadataImage) -> impl Iterator<Item = &Arc<TopicImage>> {
     image.topics().filter(|topic| !is_internal_topic(&topic.name) && &*topic.name != REMOTE_LOG_METADATA_TOPIC)
 }
 
@@ -169,7 +169,7 @@ pub async fn find(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, name: &str) 
 }
 
 /// Puts the node that holds a partition's copy first among the replicas, so that it becomes the leader.
-fn creatable(topic: &TopicImage, image: &MetadataImage, holders: &BTreeMap<(String, i32), i32>) -> CreatableTopic {
+pub fn creatable(topic: &TopicImage, image: &MetadataImage, holders: &BTreeMap<(String, i32), i32>) -> CreatableTopic {
     // A reassigning partition has extra replicas, but a new topic needs the same number in every partition.
     let count = topic.partitions.values().map(|it| it.replicas.len() - it.adding_replicas.len()).min().unwrap_or(1);
     let assignments = topic.partitions.iter().map(|(index, state)| {
@@ -186,7 +186,16 @@ fn creatable(topic: &TopicImage, image: &MetadataImage, holders: &BTreeMap<(Stri
 
 /// Recreates and fills the snapshot's topics. The cluster must have no topics.
 pub async fn restore(nodes: &mut Nodes, snapshot: &Snapshot) -> Answer<()> {
-    let mut left = snapshot.topics.iter().peekable();
+    create_topics(nodes, &snapshot.topics).await?;
+    nodes.all(Step::Snapshot(SnapshotStep::Fill { name: snapshot.name.clone() })).await?;
+    nodes.all(Step::ForgetProducers).await?;
+    nodes.check_reached(RESTORE)?;
+    nodes.catch_up().await
+}
+
+/// Creates the topics, and waits until every node has them.
+pub async fn create_topics(nodes: &mut Nodes, topics: &[CreatableTopic]) -> Answer<()> {
+    let mut left = topics.iter().peekable();
     while left.peek().is_some() {
         let mut topics = Vec::new();
         let mut records = 0;
@@ -197,15 +206,11 @@ pub async fn restore(nodes: &mut Nodes, snapshot: &Snapshot) -> Answer<()> {
         }
         let request = Request::CreateTopics(CreateTopics { topics, validate_only: false });
         if let Response::CreateTopics(results) =
-            ask_controller(&nodes.node, "the snapshot's topics cannot be made", request).await?
+            ask_controller(&nodes.node, "topics cannot be made again", request).await?
             && let Some(failed) = results.iter().find(|it| it.error.is_failure())
         {
-            return Err(refused(&format!("the snapshot's topic {} cannot be made", failed.name), &failed.error));
+            return Err(refused(&format!("the topic {} cannot be made again", failed.name), &failed.error));
         }
     }
-    nodes.catch_up().await?;
-    nodes.all(Step::Snapshot(SnapshotStep::Fill { name: snapshot.name.clone() })).await?;
-    nodes.all(Step::ForgetProducers).await?;
-    nodes.check_reached(RESTORE)?;
     nodes.catch_up().await
 }

@@ -68,6 +68,18 @@ impl Read {
     fn failed(response: Partition) -> Read {
         Read { response, replica: None, found: Found::Other }
     }
+
+    /// Has no records, and no error that would make the consumer choose another offset.
+    fn paused(replica: Arc<Replica>) -> Read {
+        let view = replica.view();
+        let response = Partition {
+            high_watermark: view.log.high_watermark,
+            last_stable_offset: view.log.last_stable_offset,
+            log_start_offset: view.log.log_start_offset,
+            ..Partition::unread(replica.index, 0)
+        };
+        Read { response, replica: Some(replica), found: Found::Other }
+    }
 }
 
 /// The limits that the partitions read so far have left to the next one.
@@ -93,6 +105,7 @@ impl Reads {
         let mut unknown_partitions = Vec::new();
         let mut allowance = Allowance { bytes: params.max_bytes, min_one_message: true, is_read_again: false };
         let mut authorizer = TopicAuthorizer::of(context, params);
+        let is_paused = params.is_paused || params.replica_id < 0 && context.is_fetch_paused();
         self.order.retain(|&at| {
             if self.all[at].as_ref().is_some_and(|read| read.found == Found::Settled) {
                 allowance.bytes = allowance.bytes.max(0);
@@ -115,6 +128,7 @@ impl Reads {
             let read = replica
                 .and_then(|replica| match self.failed_checks.remove(&at) {
                     Some(error) => Err(counted(&replica, unreadable(context, params, &replica, &error))),
+                    None if is_paused => Ok(Read::paused(replica)),
                     None => read_watched(context, params, replica, wanted, &opened.watch, allowance),
                 })
                 .unwrap_or_else(|error| {

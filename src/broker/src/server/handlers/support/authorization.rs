@@ -22,7 +22,20 @@ pub async fn as_member(
     request: GroupRequest,
 ) -> Result<GroupResponse, KafkaError> {
     context.authorize(Operation::Read, Resource::Group(group_id))?;
-    context.node().groups.request(group_id, request).await
+    let member_ids = if context.node().controls.is_some() { member_ids(&request) } else { Vec::new() };
+    let response = context.node().groups.request(group_id, request).await?;
+    member_ids.iter().for_each(|member_id| context.on_member_answered(group_id, member_id));
+    Ok(response)
+}
+
+fn member_ids(request: &GroupRequest) -> Vec<String> {
+    match request {
+        GroupRequest::JoinGroup(_, join) => vec![join.member_id.clone()],
+        GroupRequest::SyncGroup(sync) => vec![sync.member_id.clone()],
+        GroupRequest::Heartbeat(heartbeat) => vec![heartbeat.member_id.clone()],
+        GroupRequest::LeaveGroup(leave) => leave.members.iter().map(|member| member.member_id.clone()).collect(),
+        _ => Vec::new(),
+    }
 }
 
 /// The resource on which permissions to a configuration are checked.

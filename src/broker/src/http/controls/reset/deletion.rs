@@ -1,0 +1,103 @@
+//! Deletes all topics, and notes what running clients have cached of them and of the coordinators' state
+//! ([`ottla_metadata::notes`]).
+//!
+//! Invariant: a topic's id is given again only after every broker has removed the logs that had it.
+
+use crate::http::controls::nodes::{Nodes, ResetStep, Step};
+use crate::http::controls::support::{ask_controller, retry};
+use crate::http::{Answer, Refusal};
+use crate::node::Node;
+use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, Uuid, is_internal_topic};
+use ottla_metadata::TopicImage;
+use ottla_metadata::notes::{FormerTopic, Note, NoteKind};
+use ottla_metadata::requests::{Request, Reset};
+use std::sync::Arc;
+
+const WHAT: &str = "topics cannot be deleted";
+/// With these limits, the records of one request fit into one batch of the controller.
+const ITEMS_PER_REQUEST: usize = 2000;
+const BYTES_PER_REQUEST: usize = 3 << 20;
+/// A request that began before the reset may still create a topic.
+const ROUNDS_MAX: usize = 10;
+/// A broker takes a step of one for a leadership without a break, and would keep the state of share partitions.
+const LEADER_EPOCH_STEP: i32 = 2;
+
+pub async fn delete_all(nodes: &mut Nodes) -> Answer<()> {
+    nodes.all(Step::Reset(ResetStep::NoteCoordinators)).await?;
+    let deleted = delete_topics(&nodes.node).await?;
+    nodes.catch_up().await?;
+    let node = &nodes.node;
+    let is_everywhere = node.metadata.image_full().brokers().all(|broker| nodes.has_answered(broker.id));
+    // Remote segments are deleted later, by their topic's id.
+    if is_everywhere && node.remote.is_none() {
+        let of_clients = deleted.iter().filter(|topic| !is_internal_topic(&topic.name));
+        store(node, of_clients.map(|topic| note_of(topic, Some(topic.id))).collect()).await?;
+    }
+    Ok(())
+}
+
+async fn delete_topics(node: &Node) -> Answer<Vec<Arc<TopicImage>>> {
+    let mut deleted = Vec::new();
+    for _ in 0..ROUNDS_MAX {
+        let is_deleted = |topic: &&Arc<TopicImage>| node.remote.is_none() || &*topic.name != REMOTE_LOG_METADATA_TOPIC;
+        let mut all: Vec<_> = node.metadata.latest().topics().filter(is_deleted).cloned().collect();
+        if all.is_empty() {
+            return Ok(deleted);
+        }
+        // Coordinators go first. They clean up after a deleted topic in the background, and by its id.
+        all.sort_by_key(|topic| !is_internal_topic(&topic.name));
+        for topics in all.chunks(ITEMS_PER_REQUEST) {
+            let deleted_topics = topics.iter().map(|topic| topic.id).collect();
+            let notes = topics.iter().map(|topic| note_of(topic, None)).collect();
+            ask_controller(node, WHAT, Request::Reset(Reset { deleted_topics, notes })).await?;
+        }
+        deleted.retain(|earlier: &Arc<TopicImage>| all.iter().all(|topic| topic.name != earlier.name));
+        deleted.extend(all);
+    }
+    Err(Refusal::unavailable(format!("{WHAT}: something makes new ones all the time")))
+}
+
+fn note_of(topic: &TopicImage, id: Option<Uuid>) -> Note {
+    let highest_epoch = topic.partitions.values().map(|partition| partition.leader_epoch).max().unwrap_or(0);
+    let former = FormerTopic {
+        next_leader_epoch: highest_epoch.saturating_add(LEADER_EPOCH_STEP),
+        partition_count: topic.partition_count() as i32,
+        id,
+    };
+    Note { kind: NoteKind::Topic, name: topic.name.to_string(), text: Some(former.to_string()) }
+}
+
+/// Notes the transactional ids and the schemas that this node coordinates. A damaged log must not prevent a reset.
+pub async fn note_coordinators_locally(node: &Arc<Node>) -> Answer<()> {
+    let mut notes = retry(|| node.transactions.notes()).await.unwrap_or_else(|error| {
+        tracing::warn!("Transactional producers cannot go on after this reset: {}", error.name());
+        Vec::new()
+    });
+    if let Some(replica) = node.find_replica(ottla_registry::TOPIC, 0).ok().filter(|replica| replica.is_leader()) {
+        match node.schemas.notes(replica).await {
+            Some(schemas) => notes.extend(schemas),
+            None => tracing::warn!("Schema ids may be given again after this reset: the schemas cannot be read"),
+        }
+    }
+    store(node, notes).await
+}
+
+/// Writes the notes that differ from the stored ones.
+async fn store(node: &Node, notes: Vec<Note>) -> Answer<()> {
+    let image = node.metadata.image_full();
+    let size = |note: &Note| note.name.len() + note.text.as_ref().map_or(0, String::len);
+    let is_new = |note: &Note| image.note(note.kind, &note.name) != note.text;
+    let mut left = notes.into_iter().filter(|note| size(note) <= BYTES_PER_REQUEST && is_new(note)).peekable();
+    while left.peek().is_some() {
+        let mut notes = Vec::new();
+        let mut bytes = 0;
+        while let Some(note) =
+            left.next_if(|next| notes.len() < ITEMS_PER_REQUEST && bytes + size(next) <= BYTES_PER_REQUEST)
+        {
+            bytes += size(&note);
+            notes.push(note);
+        }
+        ask_controller(node, WHAT, Request::Reset(Reset { deleted_topics: Vec::new(), notes })).await?;
+    }
+    Ok(())
+}

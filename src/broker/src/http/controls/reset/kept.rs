@@ -1,0 +1,70 @@
+//! `keep_topics`: the topics are deleted like all others, and created again with their settings. Each partition then
+//! starts at its former end, so that to a client its records were deleted as by DeleteRecords.
+
+use crate::http::controls::nodes::{Nodes, ResetStep, Step};
+use crate::http::controls::snapshots::{self, Snapshot};
+use crate::http::controls::support::{TIMEOUT, wait_until};
+use crate::http::{Answer, Refusal};
+use crate::node::Node;
+use crate::server::admin_client::offsets::{self, OffsetSpec};
+use crate::time::Instant;
+use ottla_metadata::requests::CreatableTopic;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Debug, Default)]
+pub struct KeptTopics {
+    topics: Vec<CreatableTopic>,
+    /// The topic, index and end offset of each partition that has had records.
+    ends: Vec<(String, i32, i64)>,
+}
+
+impl KeptTopics {
+    /// Reads the topics that `snapshot` does not bring back. `_schemas` is the registry's state, and is not kept.
+    pub async fn read(node: &Arc<Node>, snapshot: Option<&Snapshot>) -> KeptTopics {
+        let image = node.metadata.image_full();
+        let is_kept = |name: &str| name != ottla_registry::TOPIC && snapshot.is_none_or(|it| it.image.topic(name).is_none());
+        let kept = Vec::from_iter(snapshots::topics(&image).filter(|topic| is_kept(&topic.name)));
+        let topics = kept.iter().map(|topic| snapshots::creatable(topic, &image, &BTreeMap::new())).collect();
+        let mut partitions = Vec::new();
+        for topic in kept {
+            partitions.extend(topic.partitions.keys().map(|index| (Arc::clone(&topic.name), *index)));
+        }
+        let ends = offsets::of_partitions(node, partitions, OffsetSpec::End).await.into_iter();
+        let ends = ends.filter(|(_, end)| *end > 0).map(|((topic, index), end)| (topic.to_string(), index, end));
+        KeptTopics { topics, ends: ends.collect() }
+    }
+
+    pub async fn create(self, nodes: &mut Nodes) -> Answer<()> {
+        if self.topics.is_empty() {
+            return Ok(());
+        }
+        snapshots::create_topics(nodes, &self.topics).await?;
+        nodes.all(Step::Reset(ResetStep::StartAt { offsets: self.ends })).await.map(drop)
+    }
+}
+
+/// Moves the start of the empty partitions that this node leads.
+pub async fn start_locally(node: &Node, offsets: Vec<(String, i32, i64)>) -> Answer<()> {
+    let mut led = Vec::new();
+    for (topic, index, offset) in offsets {
+        led.extend(node.find_replica(&topic, index).ok().filter(|it| it.is_leader()).map(|it| (it, offset)));
+    }
+    let starting = move || {
+        for (replica, offset) in &led {
+            replica.with_partition(|it, now| it.begin_restore(*offset, now)).map_err(|error| {
+                Refusal::unavailable(format!("{}-{} cannot go on at {offset}: {error}", replica.topic, replica.index))
+            })?;
+        }
+        Answer::Ok(led)
+    };
+    let led = tokio::task::spawn_blocking(starting).await.map_err(|_| Refusal::stopping())??;
+    let deadline = Instant::now() + TIMEOUT;
+    // Followers must start there too, or the next leader would begin at 0.
+    for (replica, offset) in led {
+        if !wait_until(deadline, || replica.with_partition(|it, _| it.low_watermark()) >= offset).await {
+            return Err(Refusal::unavailable(format!("followers do not copy {}-{}", replica.topic, replica.index)));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,391 @@
+//! Takes the running members of groups through a reset, so that they get each new record once.
+//!
+//! A member fetches from its old position until a heartbeat tells it that its group is gone. So fetches come back empty
+//! until every member was told. It then joins again and looks for a position, which `auto.offset.reset=latest` would
+//! take behind the first new records. So its group gets an offset in each partition that is empty, where both policies
+//! agree. For any other partition the reset waits until the member fetches it.
+
+use crate::http::controls::nodes::{Nodes, ResetStep, Step};
+use crate::http::controls::snapshots;
+use crate::http::controls::support::{refused, retry};
+use crate::http::{Answer, Refusal};
+use crate::node::Node;
+use crate::node::consumers::Fetched;
+use crate::server::admin_client::offsets::{self, Group, OffsetSpec, Partition};
+use crate::server::admin_client::{alive_brokers, ask};
+use crate::time::{self, Instant};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, ZERO_UUID};
+use ottla_client::text;
+use ottla_coordinator::group::api::{
+    DEFAULT_RETENTION_TIME_MS, OffsetCommitPartition, OffsetCommitRequest, OffsetCommitTopic,
+};
+use ottla_coordinator::group::{GroupRequest, GroupResponse, Requester};
+use ottla_metadata::requests::CreatableTopic;
+use ottla_protocol::messages::{
+    ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest, StreamsGroupDescribeRequest,
+};
+use ottla_record::generated::consumer_protocol::ConsumerProtocolAssignment;
+use serde::de::DeserializeOwned;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a member may take to send a heartbeat. The default intervals are three and five seconds.
+const HEARTBEAT_TIME_MAX: Duration = Duration::from_secs(7);
+/// How long a group that has its offsets is given to join again. A consumer that nobody polls never does.
+const COURTESY_TIME: Duration = Duration::from_secs(1);
+/// How long other groups are given to join again, and later to fetch.
+const REACTION_TIME_MAX: Duration = Duration::from_secs(5);
+/// How long their rebalance may take: two heartbeats.
+const REBALANCE_TIME_MAX: Duration = Duration::from_secs(12);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The offsets of one request must fit into one batch of the coordinator.
+const OFFSETS_PER_REQUEST: usize = 500;
+
+#[derive(Debug)]
+struct Member {
+    id: String,
+    client_id: String,
+    partitions: Vec<Partition>,
+}
+
+/// A group that had connected members when the reset began.
+#[derive(Debug)]
+struct RunningGroup {
+    group: Group,
+    member_ids: Vec<String>,
+    /// All partitions of the topics that it read.
+    partitions: Vec<Partition>,
+    /// Whether its members have to choose a position in some partition.
+    lacks_offsets: bool,
+}
+
+impl RunningGroup {
+    fn patience(&self, without_offsets: Duration) -> Duration {
+        if self.lacks_offsets { without_offsets } else { COURTESY_TIME }
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct RunningGroups {
+    groups: Vec<RunningGroup>,
+    /// With its present leaders: a member that must look for a new coordinator loses a heartbeat interval.
+    offsets_topic: Option<CreatableTopic>,
+}
+
+impl RunningGroups {
+    /// Finds the groups, and pauses fetches if there are any. Clients must be held.
+    pub async fn pause(nodes: &mut Nodes) -> Answer<RunningGroups> {
+        let node = Arc::clone(&nodes.node);
+        let image = node.metadata.image_full();
+        let Some(offsets_topic) = image.topic(CONSUMER_OFFSETS_TOPIC) else { return Ok(RunningGroups::default()) };
+        let mut is_connected = BTreeMap::new();
+        for (member, is_open) in gather::<((String, String), bool)>(nodes, ResetStep::Answered).await? {
+            *is_connected.entry(member).or_insert(false) |= is_open;
+        }
+        let mut groups = Vec::new();
+        for group in list(nodes).await.into_iter().filter(|group| group.state != "Empty") {
+            let mut members = members(&node, &group).await;
+            // A member that no node has answered yet may be on its way back after a restart.
+            members.retain(|it| is_connected.get(&(group.name.clone(), it.id.clone())) != Some(&false));
+            // A group has no assignment while it rebalances, or while its topic is missing.
+            let mut read = with_offsets(&node, &group).await;
+            read.extend(members.iter().flat_map(|member| member.partitions.iter().cloned()));
+            let names = BTreeSet::from_iter(read.iter().map(|(name, _)| Arc::clone(name)));
+            for topic in names.iter().filter_map(|name| image.topic(name)) {
+                read.extend(topic.partitions.keys().map(|index| (Arc::clone(&topic.name), *index)));
+            }
+            let member_ids = members.into_iter().map(|member| member.id).collect();
+            let lacks_offsets = read.is_empty() && group.state != "Stable";
+            groups.push(RunningGroup { group, member_ids, partitions: Vec::from_iter(read), lacks_offsets });
+        }
+        groups.retain(|group| !group.member_ids.is_empty());
+        if groups.is_empty() {
+            return Ok(RunningGroups::default());
+        }
+        nodes.all(Step::Reset(ResetStep::Pause)).await?;
+        let leaders = offsets_topic.partitions.iter();
+        let leaders = leaders.map(|(index, it)| ((CONSUMER_OFFSETS_TOPIC.to_owned(), *index), it.leader)).collect();
+        Ok(RunningGroups { groups, offsets_topic: Some(snapshots::creatable(offsets_topic, &image, &leaders)) })
+    }
+
+    pub async fn create_coordinators(&self, nodes: &mut Nodes) -> Answer<()> {
+        match &self.offsets_topic {
+            Some(topic) => snapshots::create_topics(nodes, std::slice::from_ref(topic)).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Commits the start of each empty partition in which a group has no offset. A missing topic will start at 0.
+    pub async fn commit_starts(&mut self, nodes: &mut Nodes) -> Answer<()> {
+        if self.groups.is_empty() {
+            return Ok(());
+        }
+        let node = Arc::clone(&nodes.node);
+        let image = node.metadata.image_full();
+        let all = Vec::from_iter(self.groups.iter().flat_map(|group| group.partitions.iter().cloned()));
+        let starts = offsets::of_partitions(&node, all.clone(), OffsetSpec::Start).await;
+        let ends = offsets::of_partitions(&node, all, OffsetSpec::End).await;
+        for running in &mut self.groups {
+            let Some(coordinator) = node.groups.leader_for(&running.group.name, &image) else { continue };
+            running.group.coordinator = coordinator;
+            let committed = with_offsets(&node, &running.group).await;
+            let mut offsets = Vec::new();
+            for partition @ (topic, index) in running.partitions.iter().filter(|it| !committed.contains(*it)) {
+                let exists = image.topic(topic).is_some_and(|it| it.partition(*index).is_some());
+                let start = starts.get(partition).filter(|start| ends.get(partition) == Some(*start));
+                match if exists { start.copied() } else { Some(0) } {
+                    Some(start) if !running.group.is_share() => offsets.push((topic.to_string(), *index, start)),
+                    _ => running.lacks_offsets |= exists,
+                }
+            }
+            for offsets in offsets.chunks(OFFSETS_PER_REQUEST) {
+                let step = ResetStep::Commit { group: running.group.name.clone(), offsets: offsets.to_vec() };
+                nodes.one(coordinator, Step::Reset(step)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until the members have their new positions. Then ends the pause. Clients must be released.
+    pub async fn wait(mut self, nodes: &mut Nodes) -> Answer<()> {
+        if self.groups.is_empty() {
+            return Ok(());
+        }
+        let waited = self.wait_while_paused(nodes).await;
+        waited.and(nodes.all(Step::Reset(ResetStep::Resume)).await).map(drop)
+    }
+
+    async fn wait_while_paused(&mut self, nodes: &mut Nodes) -> Answer<()> {
+        self.wait_until_told(nodes).await?;
+        let is_back = |running: &RunningGroup, now: &Present| now.members.len() >= running.member_ids.len();
+        self.wait_for(nodes, REACTION_TIME_MAX, is_back).await;
+        let is_settled = |_: &RunningGroup, now: &Present| now.members.is_empty() || now.is_stable;
+        let present = self.wait_for(nodes, REBALANCE_TIME_MAX, is_settled).await;
+        self.wait_until_positioned(nodes, &present).await
+    }
+
+    /// Members that stay silent are not waited for any further.
+    async fn wait_until_told(&mut self, nodes: &mut Nodes) -> Answer<()> {
+        let deadline = Instant::now() + HEARTBEAT_TIME_MAX;
+        loop {
+            let answered = gather::<((String, String), bool)>(nodes, ResetStep::Answered).await?;
+            let told = BTreeSet::from_iter(answered.into_iter().map(|(member, _)| member));
+            let present = self.present(nodes).await;
+            let is_late = Instant::now() >= deadline;
+            let mut is_done = true;
+            for (RunningGroup { group, member_ids, .. }, now) in self.groups.iter_mut().zip(present) {
+                let is_told = |id: &String| told.contains(&(group.name.clone(), id.clone()));
+                // A member that has learnt it from a refused commit comes back under a new id.
+                if now.members.len() >= member_ids.len() || member_ids.iter().all(is_told) {
+                    continue;
+                }
+                is_done = false;
+                if is_late {
+                    tracing::warn!(
+                        "A member of the group {:?} has sent no heartbeat in the {} s after a reset. If it still runs, \
+                         it may skip or repeat records: lower its heartbeat.interval.ms",
+                        group.name,
+                        HEARTBEAT_TIME_MAX.as_secs()
+                    );
+                    member_ids.retain(is_told);
+                }
+            }
+            if is_done || is_late {
+                return Ok(());
+            }
+            time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Waits until each group fulfils `condition` or has used up its time, and returns the groups as they are then.
+    async fn wait_for(
+        &self,
+        nodes: &Nodes,
+        limit: Duration,
+        condition: impl Fn(&RunningGroup, &Present) -> bool,
+    ) -> Vec<Present> {
+        let begin = Instant::now();
+        loop {
+            let present = self.present(nodes).await;
+            let is_over = |running: &RunningGroup| Instant::now() >= begin + running.patience(limit);
+            if self.groups.iter().zip(&present).all(|(running, now)| condition(running, now) || is_over(running)) {
+                return present;
+            }
+            time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// A fetch names no member, so connections are counted by client id. A share group's position is its offset.
+    async fn wait_until_positioned(&self, nodes: &mut Nodes, present: &[Present]) -> Answer<()> {
+        if !self.groups.iter().any(|running| running.lacks_offsets) {
+            return Ok(());
+        }
+        let mut readers = BTreeMap::<(String, String, i32), usize>::new();
+        let mut shared = Vec::new();
+        for (running, now) in self.groups.iter().zip(present).filter(|(_, now)| now.is_stable) {
+            for Member { client_id, partitions, .. } in &now.members {
+                if running.group.is_share() {
+                    shared.push((&running.group, partitions));
+                    continue;
+                }
+                for (topic, index) in partitions {
+                    *readers.entry((client_id.clone(), topic.to_string(), *index)).or_default() += 1;
+                }
+            }
+        }
+        // These may be from before the rebalance.
+        gather::<Fetched>(nodes, ResetStep::TakeFetched).await?;
+        let mut seen = BTreeSet::new();
+        let deadline = Instant::now() + REACTION_TIME_MAX;
+        while (readers.values().any(|missing| *missing > 0) || !shared.is_empty()) && Instant::now() < deadline {
+            time::sleep(POLL_INTERVAL).await;
+            for fetched in gather::<Fetched>(nodes, ResetStep::TakeFetched).await? {
+                let (client_id, topic, index, _) = fetched.clone();
+                if let Some(missing) = readers.get_mut(&(client_id, topic, index)).filter(|_| seen.insert(fetched)) {
+                    *missing = missing.saturating_sub(1);
+                }
+            }
+            while let Some(&(group, partitions)) = shared.last() {
+                let started = with_offsets(&nodes.node, group).await;
+                if !partitions.iter().all(|partition| started.contains(partition)) {
+                    break;
+                }
+                shared.pop();
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the present state of each group.
+    async fn present(&self, nodes: &Nodes) -> Vec<Present> {
+        let listed = list(nodes).await;
+        let mut all = Vec::new();
+        for running in &self.groups {
+            all.push(match listed.iter().find(|it| it.name == running.group.name && it.state != "Empty") {
+                Some(group) => {
+                    let is_stable = group.state == "Stable";
+                    Present { is_stable, members: members(&nodes.node, group).await }
+                }
+                None => Present::default(),
+            });
+        }
+        all
+    }
+}
+
+#[derive(Debug, Default)]
+struct Present {
+    is_stable: bool,
+    members: Vec<Member>,
+}
+
+/// Runs a step that returns a list, and joins the lists of all nodes.
+async fn gather<T: DeserializeOwned>(nodes: &mut Nodes, step: ResetStep) -> Answer<Vec<T>> {
+    let mut all = Vec::new();
+    for (id, list) in nodes.all(Step::Reset(step)).await? {
+        let list = serde_json::from_value::<Vec<T>>(list);
+        all.extend(list.map_err(|why| Refusal::unavailable(format!("node {id} answers with nonsense: {why}")))?);
+    }
+    Ok(all)
+}
+
+/// Lists the groups of the nodes that answer, once their coordinators are loaded.
+async fn list(nodes: &Nodes) -> Vec<Group> {
+    let mut brokers = alive_brokers(&nodes.node);
+    brokers.retain(|id| nodes.has_answered(*id));
+    let listing = || async {
+        match offsets::groups(&nodes.node, brokers.clone()).await {
+            (_, Err(error @ KafkaError::CoordinatorLoadInProgress)) => Err(error),
+            (groups, _) => Ok(groups),
+        }
+    };
+    retry(listing).await.unwrap_or_default()
+}
+
+async fn with_offsets(node: &Arc<Node>, group: &Group) -> BTreeSet<Partition> {
+    let positions = offsets::of_groups(node, std::slice::from_ref(group)).await;
+    positions.into_values().flatten().map(|position| position.partition).collect()
+}
+
+/// Returns no members if the coordinator does not answer. Those of a streams group are listed without partitions,
+/// because Kafka Streams starts at the earliest offset.
+async fn members(node: &Arc<Node>, group: &Group) -> Vec<Member> {
+    fn member<'a>(id: &str, client_id: &str, topics: impl Iterator<Item = (&'a str, &'a [i32])>) -> Member {
+        let partitions = topics.flat_map(|(name, all)| all.iter().map(move |index| (Arc::from(name), *index)));
+        Member { id: id.to_owned(), client_id: client_id.to_owned(), partitions: partitions.collect() }
+    }
+    let at = group.coordinator;
+    let id = text(&group.name);
+    // The responses of consumer and share groups have the same fields, and different types.
+    macro_rules! assigned_by_coordinator {
+        ($request:ident) => {{
+            let response = ask(node, at, &$request::default().with_group_ids(vec![id.into()]), 1).await;
+            let members = response.iter().flat_map(|it| &it.groups).flat_map(|group| &group.members).map(|it| {
+                let topics = it.assignment.topic_partitions.iter().map(|of| (&**of.topic_name, &of.partitions[..]));
+                member(&it.member_id, &it.client_id, topics)
+            });
+            members.collect()
+        }};
+    }
+    match &*group.kind {
+        "consumer" => assigned_by_coordinator!(ConsumerGroupDescribeRequest),
+        "share" => assigned_by_coordinator!(ShareGroupDescribeRequest),
+        "streams" => {
+            let request = StreamsGroupDescribeRequest { group_ids: vec![id], ..Default::default() };
+            let response = ask(node, at, &request, 0).await;
+            let members = response.iter().flat_map(|it| &it.groups).flat_map(|group| &group.members);
+            members.map(|it| member(&it.member_id, &it.client_id, std::iter::empty())).collect()
+        }
+        _ => {
+            let response = ask(node, at, &DescribeGroupsRequest::default().with_groups(vec![id.into()]), 5).await;
+            let mut members = Vec::new();
+            for group in response.iter().flat_map(|it| &it.groups) {
+                for it in &group.members {
+                    // Connect and others have assignments of their own.
+                    let bytes = Some(&it.member_assignment).filter(|_| &*group.protocol_type == "consumer");
+                    let assignment = bytes.and_then(|bytes| ConsumerProtocolAssignment::decode_versioned(bytes).ok());
+                    let assigned = assignment.iter().flat_map(|all| &all.assigned_partitions);
+                    members.push(member(&it.member_id, &it.client_id, assigned.map(|of| (&*of.topic, &of.partitions[..]))));
+                }
+            }
+            members
+        }
+    }
+}
+
+/// Commits at the coordinator itself, because OffsetCommit refuses a topic that does not exist yet.
+pub async fn commit_locally(node: &Node, group: &str, offsets: &[(String, i32, i64)]) -> Answer<()> {
+    let partition = |(_, partition, offset): &(String, i32, i64)| OffsetCommitPartition {
+        partition: *partition,
+        offset: *offset,
+        leader_epoch: -1,
+        metadata: None,
+    };
+    let topics = offsets.chunk_by(|a, b| a.0 == b.0).map(|chunk| OffsetCommitTopic {
+        name: chunk[0].0.clone(),
+        topic_id: ZERO_UUID,
+        partitions: chunk.iter().map(partition).collect(),
+    });
+    let request = OffsetCommitRequest {
+        group_id: group.to_owned(),
+        generation_id: -1,
+        member_id: String::new(),
+        group_instance_id: None,
+        retention_time_ms: DEFAULT_RETENTION_TIME_MS,
+        topics: topics.collect(),
+    };
+    let sender = Requester { api_version: 8, client_id: String::new(), client_host: String::new() };
+    let commit = || async {
+        match node.groups.request(group, GroupRequest::OffsetCommit(sender.clone(), request.clone())).await? {
+            GroupResponse::OffsetCommit(done) => {
+                let mut errors = done.topics.iter().flat_map(|topic| &topic.partitions).map(|(_, error)| *error);
+                errors.find(|error| !error.is_none()).map_or(Ok(()), Err)
+            }
+            _ => Err(KafkaError::UnknownServerError),
+        }
+    };
+    let what = format!("the offsets of the group {group:?} cannot be set");
+    retry(commit).await.map_err(|error| refused(&what, &ApiError::bare(error)))
+}

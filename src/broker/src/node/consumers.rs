@@ -1,0 +1,68 @@
+//! What a reset of the test controls needs to know about running consumers: which members are connected, and what they
+//! fetch. Handlers write it, and `http/controls/reset/members.rs` reads it.
+
+use crate::limits::connection_limits::Activity;
+use crate::time::Instant;
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+/// Bounds each list. A reset waits out its time limit for what is left out.
+const ENTRIES_MAX: usize = 20_000;
+const NAMES_BYTES_MAX: usize = 1000;
+
+/// A client id, a topic, a partition, and the number of the connection.
+pub type Fetched = (String, String, i32, usize);
+
+#[derive(Debug, Default)]
+pub struct Consumers {
+    /// The connection on which a coordinator last answered each member, by group and member id.
+    answered: Mutex<BTreeMap<(String, String), Weak<Activity>>>,
+    paused_until: Mutex<Option<Instant>>,
+    fetched: Mutex<BTreeSet<Fetched>>,
+}
+
+impl Consumers {
+    pub fn on_answered(&self, group: &str, member_id: &str, connection: &Arc<Activity>) {
+        let mut answered = self.answered.lock();
+        if answered.len() >= ENTRIES_MAX {
+            answered.clear();
+        }
+        if group.len() + member_id.len() <= NAMES_BYTES_MAX {
+            answered.insert((group.to_owned(), member_id.to_owned()), Arc::downgrade(connection));
+        }
+    }
+
+    /// Returns the members that were answered since the last pause began, each with whether it is still connected.
+    pub fn answered(&self) -> Vec<((String, String), bool)> {
+        self.answered.lock().iter().map(|(member, connection)| (member.clone(), connection.strong_count() > 0)).collect()
+    }
+
+    /// Makes clients' fetches come back empty, for at most `limit` in case the pause is never ended.
+    pub fn pause(&self, limit: Duration) {
+        self.answered.lock().clear();
+        *self.paused_until.lock() = Some(Instant::now() + limit);
+    }
+
+    pub fn resume(&self) {
+        *self.paused_until.lock() = None;
+        self.fetched.lock().clear();
+    }
+
+    pub fn is_paused(&self) -> bool {
+        self.paused_until.lock().is_some_and(|until| Instant::now() < until)
+    }
+
+    pub fn on_paused_fetch(&self, client_id: &str, topic: &str, index: i32, connection: usize) {
+        let mut fetched = self.fetched.lock();
+        if fetched.len() < ENTRIES_MAX && client_id.len() + topic.len() <= NAMES_BYTES_MAX {
+            fetched.insert((client_id.to_owned(), topic.to_owned(), index, connection));
+        }
+    }
+
+    /// Returns what was fetched in this pause since the last call.
+    pub fn take_fetched(&self) -> BTreeSet<Fetched> {
+        std::mem::take(&mut self.fetched.lock())
+    }
+}

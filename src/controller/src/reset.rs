@@ -1,0 +1,64 @@
+//! The controller's part of a reset of the test controls: it deletes topics, and stores [`ottla_metadata::notes`].
+//!
+//! `delete.topic.enable` does not apply, because it is a rule for clients.
+
+use crate::configs::config_record;
+use crate::decide::{Context, Decision};
+use crate::requests::{Reset, Response};
+use ottla_metadata::notes::{Note, NoteKind, OFFSET_KEY};
+use ottla_metadata::{ConfigResource, Configs, MetadataImage, VersionedRecord};
+use ottla_record::generated::metadata::{MetadataRecord, RemoveTopicRecord};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Of each kind, the newest notes within these limits are kept.
+const NOTES_MAX: usize = 10_000;
+const NOTES_BYTES_MAX: usize = 16 << 20;
+/// A string in a record has at most 32,767 bytes.
+const PART_BYTES_MAX: usize = 32_000;
+
+pub(crate) fn reset(ctx: &Context<'_>, request: &Reset) -> Decision {
+    let mut records = Vec::new();
+    for kind in NoteKind::ALL.into_iter().filter(|kind| request.notes.iter().any(|note| note.kind == *kind)) {
+        records.extend(oldest(ctx.image, kind).into_iter().flat_map(|name| removal(ctx.image, kind, name)));
+    }
+    for Note { kind, name, text } in &request.notes {
+        records.extend(removal(ctx.image, *kind, name));
+        records.extend(text.iter().flat_map(|text| writing(&kind.resource(name), text, ctx.next_offset)));
+    }
+    let mut seen = BTreeSet::new();
+    let deleted = request.deleted_topics.iter().filter(|id| ctx.image.topic_by_id(**id).is_some() && seen.insert(**id));
+    let removed = deleted.map(|id| MetadataRecord::RemoveTopic(RemoveTopicRecord { topic_id: *id }));
+    records.extend(removed.map(|record| VersionedRecord::new(record, 0)));
+    Decision::of(records, Response::Done)
+}
+
+/// Returns the records that remove a note, if there is one.
+pub(crate) fn removal(image: &MetadataImage, kind: NoteKind, name: &str) -> Vec<VersionedRecord> {
+    let resource = kind.resource(name);
+    let keys = image.configs(&resource).into_iter().flat_map(Configs::keys);
+    keys.map(|key| config_record(&resource, key.clone(), None)).collect()
+}
+
+fn writing(resource: &ConfigResource, mut text: &str, offset: i64) -> Vec<VersionedRecord> {
+    let mut keys = BTreeMap::from([(OFFSET_KEY.to_owned(), offset.to_string())]);
+    while !text.is_empty() {
+        let (part, rest) = text.split_at(text.floor_char_boundary(PART_BYTES_MAX));
+        keys.insert(format!("{:05}", keys.len()), part.to_owned());
+        text = rest;
+    }
+    keys.into_iter().map(|(key, value)| config_record(resource, key, Some(value))).collect()
+}
+
+/// Returns the names of the notes that are beyond the limits.
+fn oldest(image: &MetadataImage, kind: NoteKind) -> Vec<&str> {
+    let mut notes = Vec::from_iter(image.notes(kind));
+    notes.sort_by_cached_key(|(_, keys)| Reverse(keys.get(OFFSET_KEY).and_then(|offset| offset.parse::<i64>().ok())));
+    let mut bytes = 0;
+    let fitting = notes.iter().take(NOTES_MAX).take_while(|(name, keys)| {
+        bytes += name.len() + keys.values().map(String::len).sum::<usize>();
+        bytes <= NOTES_BYTES_MAX
+    });
+    let kept = fitting.count();
+    notes.into_iter().skip(kept).map(|(name, _)| name).collect()
+}

@@ -1,0 +1,87 @@
+//! Notes about what a reset of the test controls has removed, and running clients may still have cached.
+//!
+//! A note is stored as the configuration of a resource type that Kafka does not have. So it is replicated and survives
+//! a restart, and no client can read or write it. A cluster that was never reset has no notes.
+
+use crate::image::{ConfigResource, Configs, MetadataImage};
+use ottla_base::ids::Uuid;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// The key of the metadata offset at which a note was written. The other keys hold the parts of its text, in order.
+pub const OFFSET_KEY: &str = "offset";
+
+/// What a note is about. The number is its resource type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum NoteKind {
+    /// A [`FormerTopic`], by its name.
+    Topic = 120,
+    /// The producer of a transactional id.
+    TransactionalId = 121,
+    /// A schema with its id.
+    Schema = 122,
+    /// The highest schema id of a context.
+    HighestSchemaId = 123,
+}
+
+impl NoteKind {
+    pub const ALL: [NoteKind; 4] =
+        [NoteKind::Topic, NoteKind::TransactionalId, NoteKind::Schema, NoteKind::HighestSchemaId];
+
+    pub fn resource(self, name: &str) -> ConfigResource {
+        ConfigResource::new(self as i8, name)
+    }
+
+    pub fn of(resource: &ConfigResource) -> Option<NoteKind> {
+        NoteKind::ALL.into_iter().find(|kind| *kind as i8 == resource.resource_type)
+    }
+}
+
+/// A note to write. One without a text removes the note of its name.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Note {
+    pub kind: NoteKind,
+    pub name: String,
+    pub text: Option<String>,
+}
+
+/// What the next topic of a name takes over from the one that a reset has deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FormerTopic {
+    /// The leader epoch at which new partitions begin.
+    pub next_leader_epoch: i32,
+    pub partition_count: i32,
+    /// Set only once every broker has removed its logs of the topic, or it would take them for the new topic's.
+    pub id: Option<Uuid>,
+}
+
+impl fmt::Display for FormerTopic {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.next_leader_epoch, self.partition_count)?;
+        self.id.map_or(Ok(()), |id| write!(f, " {id}"))
+    }
+}
+
+impl MetadataImage {
+    pub fn note(&self, kind: NoteKind, name: &str) -> Option<String> {
+        let parts = self.configs(&kind.resource(name))?.iter().filter(|(key, _)| *key != OFFSET_KEY);
+        Some(parts.map(|(_, part)| part.as_str()).collect())
+    }
+
+    /// Returns the names of all notes of a kind, each with its stored keys.
+    pub fn notes(&self, kind: NoteKind) -> impl Iterator<Item = (&str, &Configs)> {
+        let from = self.configs.range(kind.resource("")..);
+        from.take_while(move |(resource, _)| resource.resource_type == kind as i8)
+            .map(|(resource, keys)| (resource.name.as_str(), keys))
+    }
+
+    pub fn former_topic(&self, name: &str) -> Option<FormerTopic> {
+        let text = self.note(NoteKind::Topic, name)?;
+        let mut words = text.split(' ');
+        Some(FormerTopic {
+            next_leader_epoch: words.next()?.parse().ok()?,
+            partition_count: words.next()?.parse().ok()?,
+            id: words.next().and_then(|id| id.parse().ok()),
+        })
+    }
+}

@@ -1,0 +1,195 @@
+//! What running clients have cached stays true through a reset. Stock clients are in the suite `resets`.
+
+use super::*;
+use crate::client::Client;
+use crate::consumer_groups::{beat, joining, standing};
+use crate::groups::fetch_offsets;
+use crate::transactions::Producer;
+use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
+use kafka_protocol::messages::*;
+use ottla_base::ids::Uuid;
+
+const UNKNOWN_MEMBER_ID: i16 = 25;
+const INVALID_PRODUCER_ID_MAPPING: i16 = 49;
+const GROUP_ID_NOT_FOUND: i16 = 69;
+
+/// The topic's id and the leader epoch of each partition. A missing topic is created.
+fn identity(client: &mut Client, topic: &str) -> (Uuid, Vec<i32>) {
+    let topic = metadata_request::MetadataRequestTopic::default().with_name(Some(name(topic)));
+    let request = MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(true);
+    wait_for("the topic", || client.call(&request, 12).topics[0].error_code == 0);
+    let topic = client.call(&request, 12).topics.remove(0);
+    (topic.topic_id, topic.partitions.iter().map(|partition| partition.leader_epoch).collect())
+}
+
+/// Where a consumer that has read partition 0 in `epoch` has to go on at the latest.
+fn end_of_epoch(client: &mut Client, topic: &str, epoch: i32) -> i64 {
+    let partition = OffsetForLeaderPartition::default().with_current_leader_epoch(-1).with_leader_epoch(epoch);
+    let topic = OffsetForLeaderTopic::default().with_topic(name(topic)).with_partitions(vec![partition]);
+    client.call(&OffsetForLeaderEpochRequest::default().with_topics(vec![topic]), 4).topics[0].partitions[0].end_offset
+}
+
+#[test]
+fn the_next_topic_of_a_name_has_its_id_its_partitions_and_higher_epochs() {
+    let node = Controlled::with(&[]);
+    let mut client = node.broker.connect();
+    let id = create(&mut client, "t", 3, &[]);
+    produce(&mut client, "t", batch(&["old"]));
+    node.control("reset", json!({}));
+    node.control("reset", json!({}));
+    assert_eq!(node.ask("topics", json!({ "internal": true }))["total"], 0);
+    assert_eq!(identity(&mut client, "t"), (id, vec![2; 3]));
+    assert_eq!(produce(&mut client, "t", batch(&["new"])).base_offset, 0);
+    assert_eq!(end_of_epoch(&mut client, "t", 0), 0);
+    node.control("reset", json!({}));
+
+    let Controlled { broker, dir, .. } = node;
+    broker.stop();
+    let broker = Broker::on(dir.path(), &[]);
+    let mut client = broker.connect();
+    create(&mut client, "t", 1, &[]);
+    assert_eq!(identity(&mut client, "t"), (id, vec![4]));
+    assert_eq!(end_offset(&mut client, "t"), 0);
+    // A client's deletion makes a new topic, as in Kafka.
+    delete(&mut client, "t");
+    assert_ne!(create(&mut client, "t", 1, &[]), id);
+    assert_eq!(identity(&mut client, "t").1, [0]);
+}
+
+#[test]
+fn kept_topics_are_empty_and_go_on_at_their_ends() {
+    let node = Controlled::with(&["delete.topic.enable=false"]);
+    let (mut producer, mut client) = (Producer::first(&node.broker), node.broker.connect());
+    let id = create(&mut client, "compacted", 2, &[("cleanup.policy", "compact")]);
+    let _ = ["a", "b"].map(|key| produce(&mut client, "compacted", keyed(key, key)));
+    assert_eq!(producer.write(), 0);
+    node.control("reset", json!({ "keep_topics": true }));
+    assert_eq!(identity(&mut client, "compacted"), (id, vec![2; 2]));
+    let offsets = list_offsets(&mut client, "compacted", &[(0, -2), (1, -1)]);
+    assert_eq!([offsets[0].offset, offsets[1].offset, end_of_epoch(&mut client, "compacted", 0)], [2, 0, 2]);
+    assert_ne!(produce(&mut client, "compacted", batch(&["it is still compacted, and needs keys"])).error_code, 0);
+    assert_eq!(produce(&mut client, "compacted", keyed("c", "c")).base_offset, 2);
+    assert_eq!(fetch(&mut client, "t", 1).last_stable_offset, 1);
+    assert_eq!(node.refusal("/control/reset", json!({ "keep_topics": "yes" })).0, 400);
+    node.control("reset", json!({}));
+    assert_eq!(node.ask("topics", json!({}))["total"], 0);
+}
+
+#[test]
+fn a_restore_is_a_truncation_under_a_higher_epoch_and_can_keep_other_topics() {
+    let node = Controlled::with(&[]);
+    let mut client = node.broker.connect();
+    let id = create(&mut client, "t", 1, &[]);
+    produce(&mut client, "t", batch(&["a", "b"]));
+    node.control("snapshots", json!({ "name": "s" }));
+    create(&mut client, "later", 1, &[]);
+    for round in 1..=2 {
+        let _ = ["t", "later"].map(|topic| produce(&mut client, topic, batch(&["c"])));
+        node.control("reset", json!({ "snapshot": "s", "keep_topics": true }));
+        assert_eq!(identity(&mut client, "t"), (id, vec![2 * round]));
+        assert_eq!(produce(&mut client, "t", batch(&["d"])).base_offset, 2);
+        assert_eq!(end_of_epoch(&mut client, "t", 2 * round - 2), 2);
+        assert_eq!(list_offsets(&mut client, "later", &[(0, -2)])[0].offset, i64::from(round));
+    }
+}
+
+#[test]
+fn a_transactional_producer_goes_on_unless_its_transaction_was_open() {
+    let node = Controlled::with(&[crate::transactions::PATIENT]);
+    let mut producer = Producer::first(&node.broker);
+    for _ in 0..2 {
+        assert_eq!([producer.write(), producer.end(true)], [0; 2]);
+        node.control("reset", json!({ "keep_topics": true }));
+        node.control("reset", json!({ "keep_topics": true }));
+    }
+    assert_eq!(producer.write(), 0);
+    node.control("reset", json!({ "keep_topics": true }));
+    assert_eq!([producer.write(), producer.end(true)], [INVALID_PRODUCER_ID_MAPPING; 2]);
+}
+
+#[test]
+fn a_member_gets_no_record_until_it_is_told_and_its_group_gets_offsets() {
+    let node = Controlled::with(&[]);
+    let mut client = node.broker.connect();
+    create(&mut client, "t", 2, &[]);
+    produce(&mut client, "t", batch(&["old"]));
+    find_coordinator(&mut client, "g");
+    assert_eq!(client.call(&beat("g", "m", 1), 1).error_code, GROUP_ID_NOT_FOUND);
+    let (epoch, partitions) = standing(&mut client, &joining("g", "m"));
+    assert_eq!(partitions, Some(vec![0, 1]));
+    std::thread::scope(|scope| {
+        let reset = scope.spawn(|| node.control("reset", json!({ "keep_topics": true })));
+        let mut reader = node.broker.connect();
+        wait_for("the new topic", || identity(&mut reader, "t").1 == [2, 2]);
+        assert_eq!(produce(&mut reader, "t", batch(&["new"])).base_offset, 1);
+        let records = read(&mut reader, "t", 1);
+        // On a very slow machine the reset has given the member up by now.
+        assert!(records.is_empty() || reset.is_finished() || !is_paused(&node), "{records:?}");
+        assert_eq!(client.call(&beat("g", "m", epoch), 1).error_code, UNKNOWN_MEMBER_ID);
+        standing(&mut client, &joining("g", "m"));
+    });
+    assert_eq!(fetch_offsets(&mut client, "g", "t", None), [(0, 1, String::new(), 0), (1, 0, String::new(), 0)]);
+    assert_eq!(read(&mut client, "t", 1), [(1, "new".to_owned())]);
+}
+
+fn is_paused(node: &Controlled) -> bool {
+    node.broker.node().unwrap().node().controls.as_ref().unwrap().consumers.is_paused()
+}
+
+#[test]
+fn a_member_whose_connection_is_closed_leaves_no_group() {
+    let node = Controlled::with(&[]);
+    let mut client = node.broker.connect();
+    create(&mut client, "t", 1, &[]);
+    find_coordinator(&mut client, "g");
+    standing(&mut client, &joining("g", "m"));
+    drop(client);
+    let consumers = &node.broker.node().unwrap().node().controls.as_ref().unwrap().consumers;
+    wait_for("the connection's end", || consumers.answered().iter().all(|(_, is_connected)| !is_connected));
+    node.control("reset", json!({}));
+    assert_eq!(node.ask("topics", json!({ "internal": true }))["total"], 0);
+}
+
+#[test]
+fn a_schema_id_keeps_its_meaning() {
+    let files = tempfile::tempdir().unwrap();
+    let file = files.path().join("registry");
+    let node = Controlled::of(&[], |it| {
+        (it.schema_registry, it.schema_registry_file) = (Some("0".into()), Some(file.clone()))
+    });
+    let address = std::fs::read_to_string(&file).unwrap().trim().strip_prefix("http://").unwrap().parse().unwrap();
+    let call = |method: &str, path: &str, body: &str| {
+        let head = format!(
+            "Host: localhost\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: {}",
+            body.len()
+        );
+        let answer = send(address, &format!("{method} {path} HTTP/1.1\r\n{head}\r\n\r\n{body}"));
+        serde_json::from_str::<Value>(answer.split_once("\r\n\r\n").unwrap().1).unwrap()
+    };
+    let record = |name: &str, kind: &str| {
+        // The text is longer than one string of the metadata log.
+        let field = json!({ "name": "f", "type": kind, "doc": "é".repeat(20_000) });
+        json!({ "type": "record", "name": name, "fields": [field] }).to_string()
+    };
+    let register = |name: &str, kind: &str, references: Value| {
+        let body = json!({ "schema": record(name, kind), "references": references }).to_string();
+        call("POST", &format!("/subjects/{name}/versions"), &body)["id"].clone()
+    };
+    let to_item = json!([{ "name": "Item", "subject": "Item", "version": 1 }]);
+    assert_eq!(register("Seed", "int", json!([])), 1);
+    node.control("snapshots", json!({ "name": "s" }));
+    assert_eq!([register("Item", "int", json!([])), register("Order", "Item", to_item.clone())], [2, 3]);
+    let before =
+        ["/schemas/ids/3?subject=Order", "/subjects/Item/versions/1"].map(|path| (path, call("GET", path, "")));
+    for (body, subjects, next_id) in [(json!({ "snapshot": "s" }), json!(["Seed"]), 4), (json!({}), json!([]), 5)] {
+        node.control("reset", body);
+        assert_eq!(call("GET", "/subjects", ""), subjects);
+        assert!(before.iter().all(|(path, answer)| call("GET", path, "") == *answer));
+        assert_eq!(call("GET", "/subjects/Order/versions/1", "")["error_code"], 40401);
+        assert_eq!(register(&format!("Refund{next_id}"), "int", json!([])), next_id);
+    }
+    // The same text with another schema behind its reference is another schema.
+    assert_eq!([register("Item", "long", json!([])), register("Order", "Item", to_item.clone())], [6, 7]);
+    node.control("reset", json!({}));
+    assert_eq!([register("Item", "int", json!([])), register("Order", "Item", to_item)], [2, 3]);
+}
