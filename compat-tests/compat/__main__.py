@@ -72,6 +72,9 @@ def main():
     controlled = suites.add_parser("controls", help="stock clients of three languages see each effect of the test controls")
     controlled.add_argument("--client", action="append", choices=["java", "librdkafka", "franz-go"], help="default: all")
     controlled.add_argument("--only", default="", help="a regular expression that names of cases match; default: all")
+    resetting = suites.add_parser("resets", help="running producers and listeners of four libraries go on through resets")
+    resetting.add_argument("--client", action="append", choices=["java", "librdkafka", "franz-go", "kafkajs"], help="default: all")
+    resetting.add_argument("--only", default="", help="a regular expression that names of cases match; default: all")
     schemas = suites.add_parser("schema-registry", help="the schema registry by plain HTTP and with Confluent's client for Python")
     schemas.add_argument("--only", default="", help="a regular expression that names of cases, or `figures`, match; default: all")
     serializers = suites.add_parser("schema-clients", help="six clients of the schema registry read what each of them wrote")
@@ -261,6 +264,9 @@ def main():
     if args.suite == "controls":
         from . import controls
         return controls.main(args.client, args.only)
+    if args.suite == "resets":
+        from . import resets
+        return resets.main(args.client, args.only)
     if args.suite == "schema-registry":
         from . import schema_registry
         return schema_registry.main(args.only)

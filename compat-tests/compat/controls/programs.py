@@ -59,10 +59,10 @@ class Program:
 
 
 @contextlib.contextmanager
-def running(library: str) -> Iterator[Program]:
+def running(library: str, commands: dict[str, Callable[[], first_use.Command]] = COMMANDS) -> Iterator[Program]:
     # In a session of its own: Linux shares a busy processor by sessions, and each node of a cluster has one.
     process = subprocess.Popen(
-        COMMANDS[library](), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, start_new_session=True
+        commands[library](), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, start_new_session=True
     )
     try:
         yield Program(library, process)

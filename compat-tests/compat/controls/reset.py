@@ -1,7 +1,7 @@
 """Reset and snapshots, on one node.
 
-Cases with the variant `deletion` delete the topic instead. They show that what a connected client does is its reaction
-to a topic that is made again, and not to the reset.
+Cases with the variant `deletion` delete the topic instead, for comparison. The suite `resets` has clients that poll
+without a pause.
 """
 
 import base64
@@ -60,9 +60,9 @@ def wipe(stage: Stage, way: str) -> None:
         stage.broker.tool("kafka-topics --delete --topic orders")
 
 
-def go_on(stage: Stage, client: Client) -> None:
-    """franz-go refuses a topic that was made again, until it is told to forget the former one."""
-    if stage.library == "franz-go":
+def go_on(stage: Stage, client: Client, way: str) -> None:
+    """franz-go refuses a topic that a client has made again, until it is told to forget the former one."""
+    if stage.library == "franz-go" and way == "deletion":
         if isinstance(client, Producer):
             [refusal] = client.write("orders", "refused")
             if refusal == "UNKNOWN_TOPIC_OR_PARTITION":
@@ -81,7 +81,7 @@ def a_producer_goes_on(stage: Stage, producer: Producer, way: str) -> None:
         same(stage.values("orders", values[-1]), values)
         wipe(stage, way)
         stage.create("orders")
-        go_on(stage, producer)
+        go_on(stage, producer, way)
 
 
 @case(*WAYS)
@@ -103,7 +103,7 @@ def a_connected_producer_creates_its_topic_again(stage: Stage, way: str) -> None
     producer = stage.producer()
     same(producer.write("orders", "old"), [0])
     wipe(stage, way)
-    go_on(stage, producer)
+    go_on(stage, producer, way)
     same(producer.write("orders", "new"), [0])
 
 
@@ -117,16 +117,13 @@ def an_open_transaction_cannot_be_committed(stage: Stage) -> None:
     a_successor_commits_alone(stage, "orders")
 
 
-@case("reset", "expiry")
-def a_transactional_producer_is_told_that_its_id_is_gone(stage: Stage, way: str) -> None:
+@case()
+def a_transactional_producer_is_told_that_its_id_has_expired(stage: Stage) -> None:
     stage.create("orders", retention_ms=-1)
     producer = open_transaction(stage, "orders")
     producer.ask("commit")
     stage.read("orders", "pending", "read_committed")
-    if way == "reset":
-        stage.broker.post("reset")
-    else:
-        stage.broker.advance(8 * DAY)
+    stage.broker.advance(8 * DAY)
     stage.create("other")
     producer.ask("begin")
     producer.write("other", "refused")
@@ -143,10 +140,10 @@ def a_consumer_without_a_group_starts_over_if_its_position_is_beyond_the_end(sta
     wipe(stage, way)
     stage.create("orders")
     stage.producer().write("orders", "new")
-    if stage.library == "franz-go":
+    if stage.library == "franz-go" and way == "deletion":
         consumer.poll_until(lambda: "UNKNOWN_TOPIC_ID" in consumer.errors)
         # To forget a topic is to forget which partitions were assigned, so it reads all of them from now on.
-        go_on(stage, consumer)
+        go_on(stage, consumer, way)
     same(consumer.values_to("new"), ["new"])
 
 
@@ -160,7 +157,6 @@ def a_connected_member_joins_again_and_reads_from_the_start(stage: Stage, protoc
     consumer.ask("commit")
     stage.broker.post("reset")
     stage.create("orders")
-    go_on(stage, consumer)
     consumer.events_to("assigned 0")
     stage.producer().write("orders", "a", "b", "c")
     same(consumer.values_to("c"), ["a", "b", "c"])
@@ -176,7 +172,6 @@ def a_connected_share_consumer_joins_again(stage: Stage) -> None:
     stage.broker.post("reset")
     stage.broker.tool("kafka-configs --alter --group workers --add-config share.auto.offset.reset=earliest")
     stage.create("orders")
-    go_on(stage, consumer)
     stage.producer().write("orders", "new")
     same(consumer.values_to("new"), ["new"])
 
@@ -248,7 +243,6 @@ def a_connected_producer_writes_behind_a_snapshot(stage: Stage, kind: str) -> No
         same([producer.write("orders", value)[0] for value in values], [1, 2])
         same(stage.values("orders", values[-1]), ["seed", *values])
         stage.broker.post("reset", snapshot="seeded")
-        go_on(stage, producer)
 
 
 @case(settings=creating_topics)
@@ -266,8 +260,6 @@ def resets_amid_writes_restore_the_snapshot(stage: Stage, _: str = "") -> None:
         while not is_done.is_set():
             [outcome] = producer.write("orders", "traffic")
             outcomes.append(outcome)
-            if outcome == "UNKNOWN_TOPIC_ID" and stage.library == "franz-go":
-                producer.ask("purge", topic="orders")
 
     with ThreadPoolExecutor(1) as thread:
         writing = thread.submit(write)
@@ -302,7 +294,6 @@ def a_connected_member_returns_to_the_offsets_of_a_snapshot(stage: Stage, protoc
         consumer.ask("commit")
         stage.broker.post("reset", snapshot="seeded")
         same(stage.admin.committed("billing", "orders"), 1)
-        go_on(stage, consumer)
         consumer.events_to("assigned 0")
 
 

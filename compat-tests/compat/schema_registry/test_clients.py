@@ -3,6 +3,8 @@
 import io
 
 from confluent_kafka.schema_registry import Schema, SchemaReference, SchemaRegistryClient, SchemaRegistryError
+from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
+from confluent_kafka.serialization import MessageField, SerializationContext
 
 from .. import summary
 from ..harness import same
@@ -14,6 +16,24 @@ def test_serializers_write_and_read_each_type(stage):
     report = summary.Report("python", io.StringIO())
     languages.exchange(stage.node("--ephemeral"), ["confluent-python"], report)
     assert report.close() == 0, report.out.getvalue()
+
+
+def test_a_serializer_goes_on_after_a_reset(stage):
+    node = stage.controlled()
+
+    def client():
+        return SchemaRegistryClient({"url": node.registry.url})
+
+    client().register_schema("customers", Schema(avro("Customer", name="string")["schema"], "AVRO"))
+    order = Schema(avro(customer="Customer")["schema"], "AVRO", [SchemaReference("Customer", "customers", 1)])
+    serializer, value = AvroSerializer(client(), order), {"customer": {"name": "Zoë"}}
+    context = SerializationContext("orders", MessageField.VALUE)
+    node.control("snapshots", name="seeded")
+    serializer(value, context)
+    for number, body in enumerate([{"snapshot": "seeded"}, {"keep_topics": True}, {}]):
+        node.control("reset", **body)
+        node.registry.register("refunds-value", avro(f"Refund{number}", account="string"))
+        same(AvroDeserializer(client())(serializer(value, context), context), value)
 
 
 def test_the_other_calls(stage):

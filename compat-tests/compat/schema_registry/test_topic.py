@@ -114,11 +114,11 @@ def test_a_reset_empties_the_registry_and_a_snapshot_has_it(stage):
     node.control("reset")
     same(node.registry.get("/subjects"), [])
     has(node.registry.get("/config"), compatibilityLevel="BACKWARD")
-    same([node.registry.register("t", body) for body in (B, C)], [1, 2])
+    same([node.registry.register("t", body) for body in (B, C)], [2, 3])
     node.control("reset", snapshot="seeded")
     same(node.registry.get("/subjects"), ["s"])
     has(node.registry.get("/schemas/ids/1"), **A)
-    same(node.registry.register("s", C), 2)
+    same(node.registry.register("s", C), 3)
 
 
 def test_a_topic_that_would_lose_schemas_is_not_written(stage):

@@ -36,7 +36,11 @@ impl Consumers {
 
     /// Returns the members that were answered since the last pause began, each with whether it is still connected.
     pub fn answered(&self) -> Vec<((String, String), bool)> {
-        self.answered.lock().iter().map(|(member, connection)| (member.clone(), connection.strong_count() > 0)).collect()
+        self.answered
+            .lock()
+            .iter()
+            .map(|(member, connection)| (member.clone(), connection.strong_count() > 0))
+            .collect()
     }
 
     /// Makes clients' fetches come back empty, for at most `limit` in case the pause is never ended.

@@ -3,8 +3,8 @@
 //!
 //! Invariant: a fault hits no more requests than it was set for, however many connections race for it.
 
-use crate::telemetry::failed_requests::{Digest, Failure};
 use super::consumers::Consumers;
+use crate::telemetry::failed_requests::{Digest, Failure};
 use crate::time::{self, Instant};
 use arc_swap::ArcSwap;
 use ottla_base::errors::KafkaError;

@@ -23,7 +23,8 @@ impl KeptTopics {
     /// Reads the topics that `snapshot` does not bring back. `_schemas` is the registry's state, and is not kept.
     pub async fn read(node: &Arc<Node>, snapshot: Option<&Snapshot>) -> KeptTopics {
         let image = node.metadata.image_full();
-        let is_kept = |name: &str| name != ottla_registry::TOPIC && snapshot.is_none_or(|it| it.image.topic(name).is_none());
+        let is_kept =
+            |name: &str| name != ottla_registry::TOPIC && snapshot.is_none_or(|it| it.image.topic(name).is_none());
         let kept = Vec::from_iter(snapshots::topics(&image).filter(|topic| is_kept(&topic.name)));
         let topics = kept.iter().map(|topic| snapshots::creatable(topic, &image, &BTreeMap::new())).collect();
         let mut partitions = Vec::new();

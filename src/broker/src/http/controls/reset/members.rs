@@ -347,7 +347,11 @@ async fn members(node: &Arc<Node>, group: &Group) -> Vec<Member> {
                     let bytes = Some(&it.member_assignment).filter(|_| &*group.protocol_type == "consumer");
                     let assignment = bytes.and_then(|bytes| ConsumerProtocolAssignment::decode_versioned(bytes).ok());
                     let assigned = assignment.iter().flat_map(|all| &all.assigned_partitions);
-                    members.push(member(&it.member_id, &it.client_id, assigned.map(|of| (&*of.topic, &of.partitions[..]))));
+                    members.push(member(
+                        &it.member_id,
+                        &it.client_id,
+                        assigned.map(|of| (&*of.topic, &of.partitions[..])),
+                    ));
                 }
             }
             members
