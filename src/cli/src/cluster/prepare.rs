@@ -99,7 +99,7 @@ pub fn prepare(arguments: &ClusterArguments, http_ports: &HttpPorts) -> io::Resu
 fn properties(id: u16, port: u16, controller: u16, controllers: &[u16], dir: &Path, overrides: &[String]) -> String {
     let replicas = controllers.len().min(3);
     let bootstrap: Vec<String> = controllers.iter().map(|port| format!("localhost:{port}")).collect();
-    let mut out = format!(
+    let defaults = format!(
         "process.roles=broker,controller\n\
          node.id={id}\n\
          listeners=PLAINTEXT://localhost:{port},CONTROLLER://localhost:{controller}\n\
@@ -119,9 +119,13 @@ fn properties(id: u16, port: u16, controller: u16, controllers: &[u16], dir: &Pa
         escape(&dir.join("data").to_string_lossy()),
         min_isr = replicas.div_ceil(2),
     );
-    for text in overrides {
+    // A key that is in the file twice would get a warning at each start.
+    let is_overridden = |line: &str| overrides.iter().any(|text| text.split('=').next() == line.split('=').next());
+    let kept = defaults.lines().filter(|line| !is_overridden(line));
+    let mut out = String::new();
+    for line in kept.chain(overrides.iter().map(String::as_str)) {
         // Writing to a String cannot fail.
-        let _ = writeln!(out, "{text}");
+        let _ = writeln!(out, "{line}");
     }
     out
 }
