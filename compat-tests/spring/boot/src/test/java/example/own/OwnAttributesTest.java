@@ -24,11 +24,13 @@ class OwnAttributesTest {
     EmbeddedOttlaBroker kafka;
 
     @Test
-    void everyBrokerHasAReplica() throws Exception {
-        var topics = kafka.doWithAdminFunction(admin -> admin.describeTopics(List.of("orders")).allTopicNames()).get();
+    void everyBrokerHasAReplica() {
+        var topics = kafka.doWithAdminFunction(admin -> admin.describeTopics(List.of("orders")).allTopicNames()
+                .toCompletionStage().toCompletableFuture().join());
         assertThat(topics.get("orders").partitions()).hasSize(2)
                 .allSatisfy(partition -> assertThat(partition.replicas()).hasSize(3));
         assertThat(kafka.getBrokersAsString()).isEqualTo(kafka.cluster().bootstrapServers());
+        assertThat(kafka.cluster().log(1)).doesNotContain("again further down");
         assertThatThrownBy(kafka::broker).hasMessageContaining("call cluster()");
     }
 

@@ -47,6 +47,12 @@ class ResetsTest {
     static class Listeners {
         final Queue<String> classic = new ConcurrentLinkedQueue<>();
         final Queue<String> consumer = new ConcurrentLinkedQueue<>();
+        final Queue<String> latest = new ConcurrentLinkedQueue<>();
+
+        @KafkaListener(topics = "payments", groupId = "latest", properties = "auto.offset.reset=latest")
+        void fromTheEnd(String payment) {
+            latest.add(payment);
+        }
 
         @KafkaListener(topics = "payments", groupId = "classic", concurrency = "2")
         void inClassicProtocol(String payment) {
@@ -65,6 +71,8 @@ class ResetsTest {
                 () -> kafka.restoreKeepingTopics("paid"), kafka::reset);
         List<Long> millis = new ArrayList<>();
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", kafka.getBrokersAsString()))) {
+            // Spring commits the position of this listener when it gets its partitions.
+            awaitCommitOfTheEnd(admin, "latest", "start");
             sendAndReceive(admin, "start");
             kafka.snapshot("paid");
             for (int round = 0; round < RESETS; round++) {
@@ -79,23 +87,27 @@ class ResetsTest {
                 + millis.get(RESETS - 1) + " ms at most");
     }
 
-    /** A group that has committed the end of the log reads nothing again, so no duplicate can come later. */
     private void sendAndReceive(Admin admin, String round) throws Exception {
         for (int at = 0; at < 2 * PARTITIONS; at++) {
             String value = round + ", record " + at;
             template.send("payments", at % PARTITIONS, "key", value).get();
             sent.add(value);
         }
+        var received = Map.of("classic", listeners.classic, "consumer", listeners.consumer, "latest", listeners.latest);
+        for (String group : received.keySet()) {
+            awaitCommitOfTheEnd(admin, group, round);
+            assertThat(received.get(group)).as(round + ": " + group).containsExactlyInAnyOrderElementsOf(sent);
+        }
+    }
+
+    /** A group that has committed the end of the log reads nothing again, so no duplicate can come later. */
+    private static void awaitCommitOfTheEnd(Admin admin, String group, String round) throws Exception {
         var partitions = IntStream.range(0, PARTITIONS).boxed()
                 .collect(Collectors.toMap(at -> new TopicPartition("payments", at), at -> OffsetSpec.latest()));
         var ends = admin.listOffsets(partitions).all().get();
-        for (String group : List.of("classic", "consumer")) {
-            PATIENTLY.alias(round + ": " + group + " commits the end").ignoreExceptions().until(() -> {
-                var committed = admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata().get();
-                return ends.keySet().stream().allMatch(each -> committed.get(each).offset() == ends.get(each).offset());
-            });
-        }
-        assertThat(listeners.classic).as(round + ": classic").containsExactlyInAnyOrderElementsOf(sent);
-        assertThat(listeners.consumer).as(round + ": consumer").containsExactlyInAnyOrderElementsOf(sent);
+        PATIENTLY.alias(round + ": " + group + " commits the end").ignoreExceptions().until(() -> {
+            var committed = admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata().get();
+            return ends.keySet().stream().allMatch(each -> committed.get(each).offset() == ends.get(each).offset());
+        });
     }
 }
