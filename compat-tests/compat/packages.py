@@ -21,7 +21,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from unittest import mock
 
-from . import cache, first_use, fixtures, holders, network, nodes, packages_dotnet, packages_rust, process, shipped, summary
+from . import cache, failed_tests, first_use, fixtures, holders, network, nodes, packages_dotnet, packages_rust, process, shipped, summary
 
 PROJECTS = cache.COMPAT / "packages"
 NOT_INHERITED = ("OTTLA_", "KAFKA_", "PYTHONPATH", "CARGO_TARGET_DIR", "NODES", "AS_VERSION", "SCHEMA_REGISTRY")
@@ -111,6 +111,14 @@ class Project:
             with self.case(promise.__name__.replace("_", " ")):
                 promise(self.holder(*command))
 
+    def shows_failed_tests(self, runners: dict[str, str]) -> None:
+        """The tests that fail on purpose come last, because the page's command would run them too."""
+        directory = shutil.copytree(PROJECTS / "failing" / self.name, self.directory / "failing", dirs_exist_ok=True)
+        for name, script in runners.items():
+            for promise in failed_tests.CASES:
+                with self.case(f"{name}: {promise.__name__.replace('_', ' ')}"):
+                    promise(failed_tests.Runner(script, directory, self.env))
+
 
 def install_command(words: str) -> str:
     """The one block of docs/install.md that has these words."""
@@ -155,7 +163,7 @@ def python(project: Project) -> None:
     project.env.update(PATH=f"{project.directory}/.venv/bin:{project.env['PATH']}", PIP_CONSTRAINT="constraints.txt")
     project.build_foreign()
     fixtures.write_recipes(project.directory)
-    project.follow_page(says="= 28 passed in")
+    project.follow_page(says="= 42 passed in")
     for header, _, platform in FOREIGN.values():
         with project.case(f"pip chooses the wheel for {platform}"):
             project.shell('pip install --no-index --find-links "$DIST" --platform "$1" --only-binary :all: --target "$2" ottla',
@@ -167,12 +175,14 @@ def python(project: Project) -> None:
         with project.holder("python", project.directory / "holder.py").serving() as (_, bootstrap):
             shipped.pass_file_of_records(bootstrap)
     project.keeps_promises("python", project.directory / "holder.py")
+    project.shell("pip install pytest-xdist==3.9.0 execnet==2.1.2", tries=3)
+    project.shows_failed_tests({"pytest": "pytest", "xdist": "pytest -n 1"})
 
 
 def node(project: Project) -> None:
     project.env.update(npm_config_audit="false", npm_config_update_notifier="false")
     project.build_foreign()
-    project.follow_page(says=r"pass 19\b")
+    project.follow_page(says=r"pass 26\b")
     project.shell("node_modules/.bin/ottla --version", says=r"^ottla \d")
     with project.case("its command passes signals and the exit code on"):
         project.shell("node_modules/.bin/ottla run -- sh -c 'exit 7'", code=7)
@@ -182,6 +192,10 @@ def node(project: Project) -> None:
         project.shell("node_modules/.bin/tsc --noEmit --strict --allowJs --checkJs --skipLibCheck --module node16 --lib es2022"
                       " node_modules/ottla/*.js holder.js *.test.mjs")
     project.keeps_promises("node", project.directory / "holder.js")
+    # In a project of their own, which the installs for other platforms leave alone.
+    project.shell("mkdir failing; cd failing; echo {} > package.json; npm install jest@29.7.0 vitest@3.2.7 vite@6", tries=3)
+    project.shows_failed_tests({"node:test": "node --test of-node.js", "Jest": "node_modules/.bin/jest of-jest",
+                                "Vitest": "node_modules/.bin/vitest run of-vitest"})
     node_on_other_platforms(project)
 
 
@@ -232,7 +246,7 @@ def java(project: Project) -> None:
 def go(project: Project) -> None:
     project.env.update(CGO_ENABLED="0", GOTOOLCHAIN="local")
     project.put_on_path(nodes.ottla_binary())
-    project.follow_page(says=r"(?s)(\n--- PASS.*?){17}")
+    project.follow_page(says=r"(?s)(\n--- PASS.*?){21}")
     with project.case("gofmt and go vet find nothing"):
         project.shell('"$(go env GOROOT)/bin/gofmt" -l . && go vet ottla/ottlatest ./holder', says=r"\A\Z")
     with project.case("it compiles for macOS"):
@@ -242,6 +256,7 @@ def go(project: Project) -> None:
     with project.case("it says where it looks for the binary"):
         said = project.holder(project.directory / "hold").refusal(PATH=str(project.directory))
         assert "ottla cannot be run (OTTLA_BIN names the binary, or else it is on the PATH)" in said, said
+    project.shows_failed_tests({"go test": "go test -count=1 ."})
 
 
 def why_no_debian() -> str | None:

@@ -29,8 +29,9 @@ import ottla.junit.OttlaExtension;
 /** The recipes of docs/recipes.md, with JUnit 5 and Kafka's Java client. Here all tests share one broker. */
 @Timeout(120)
 class RecipesTest {
+    // Retention deletes whole segments. By default both records of that test would share one, and both would stay.
     @RegisterExtension
-    static final OttlaExtension KAFKA = new OttlaExtension();
+    static final OttlaExtension KAFKA = new OttlaExtension(Map.of("log.roll.hours", 24));
 
     @BeforeEach
     void beginEmpty() {
@@ -87,10 +88,10 @@ class RecipesTest {
     void retention() throws Exception {
         send("old", true);
         KAFKA.broker().advance(Duration.ofDays(6));
-        assertEquals(List.of("old"), stored());
+        send("new", true);
+        assertEquals(List.of("old", "new"), stored());
 
         KAFKA.broker().advance(Duration.ofDays(2));
-        send("new", true);
         assertEquals(List.of("new"), stored());
     }
 

@@ -1,11 +1,13 @@
 // The recipes of docs/recipes.md, with node:test and KafkaJS.
 import assert from "node:assert/strict";
 import { EventEmitter, on } from "node:events";
-import { after, before, beforeEach, describe, test } from "node:test";
+import { after, afterEach, before, beforeEach, describe, test } from "node:test";
 import kafkajs from "kafkajs";
-import { start } from "ottla";
+import { reportFailures, start } from "ottla";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
+
+reportFailures(afterEach);
 
 /** @typedef {import("ottla").Broker} Broker */
 
@@ -51,14 +53,16 @@ test("rebalance listener", async (t) => {
 });
 
 test("retention", async (t) => {
-  const broker = await start();
+  // Kafka deletes whole segments. By default both records would share one, and the new one would keep the old.
+  const broker = await start({ "log.roll.hours": 24 });
   t.after(broker.stop);
   await send(broker, "old");
   await broker.advance(6 * DAY_MS);
-  assert.equal(await countStored(broker), 1);
+  await send(broker, "new");
+  assert.equal(await countStored(broker), 2);
 
   await broker.advance(2 * DAY_MS);
-  assert.equal(await countStored(broker), 0);
+  assert.equal(await countStored(broker), 1);
 });
 
 describe("a shared broker", () => {

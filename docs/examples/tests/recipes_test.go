@@ -58,13 +58,14 @@ func TestRebalanceListener(t *testing.T) {
 
 func TestRetention(t *testing.T) {
 	const day = 24 * time.Hour
-	broker := ottlatest.Start(t, nil)
+	// Kafka deletes whole segments. By default both records would share one, and the new one would keep the old.
+	broker := ottlatest.Start(t, ottlatest.Settings{"log.roll.hours": "24"})
 	send(t, broker, "old")
 	must(t, broker.Advance(6*day))
-	expectStored(t, broker, "old")
+	send(t, broker, "new")
+	expectStored(t, broker, "old", "new")
 
 	must(t, broker.Advance(2*day))
-	send(t, broker, "new")
 	expectStored(t, broker, "new")
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -17,12 +18,15 @@ type Cluster struct {
 	// SchemaRegistryURL has the URL of each node, joined by commas. It is empty without Options.SchemaRegistry.
 	SchemaRegistryURL string
 	*Controls
+	*reporter
 
-	directory string
-	process   *process
+	directory      string
+	process        *process
+	warningsAtStop atomic.Pointer[[]string]
 }
 
 // StartCluster returns an empty cluster that serves until the test ends. If it cannot, the test fails with the reason.
+// A test that fails logs the cluster's report.
 func StartCluster(t testing.TB, nodes int, settings Settings) *Cluster {
 	t.Helper()
 	return Options{}.StartCluster(t, nodes, settings)
@@ -36,6 +40,7 @@ func (o Options) StartCluster(t testing.TB, nodes int, settings Settings) *Clust
 		t.Fatal(err)
 	}
 	t.Cleanup(cluster.Stop)
+	cluster.ReportOnFailure(t)
 	return cluster
 }
 
@@ -52,13 +57,15 @@ func (o Options) NewCluster(nodes int, settings Settings) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Cluster{
+	c := &Cluster{
 		BootstrapServers:  process.address,
 		SchemaRegistryURL: process.registryURL,
 		Controls:          newControls(process.adminURLs),
 		directory:         id.directory(),
 		process:           process,
-	}, nil
+	}
+	c.reporter = &reporter{address: process.address, controls: c.Controls, warnings: c.warningsOfNodes}
+	return c, nil
 }
 
 // AdminURLs returns http://host:port of each node's admin listener.
@@ -89,10 +96,28 @@ func (c *Cluster) Stop() {
 	for _, line := range strings.SplitAfter(log, "\n") {
 		warnOfUnknownKey(line)
 	}
+	c.beforeStop()
+	warnings := c.warningsOfNodes()
+	c.warningsAtStop.Store(&warnings)
 	for at := range c.urls {
 		c.setSilent(at+1, true)
 	}
 	c.process.stop()
+}
+
+func (c *Cluster) warningsOfNodes() (lines []string) {
+	if kept := c.warningsAtStop.Load(); kept != nil {
+		return *kept
+	}
+	for at := range strings.Split(c.BootstrapServers, ",") {
+		log, _ := c.Log(at + 1) // a node without a log has no warnings
+		for _, line := range warningsIn(log) {
+			lines = append(lines, strings.Replace(line, "] ", fmt.Sprintf("] node %d ", at+1), 1))
+		}
+	}
+	timeOf := func(line string) string { return line[:strings.Index(line, "]")] }
+	slices.SortStableFunc(lines, func(one, other string) int { return strings.Compare(timeOf(one), timeOf(other)) })
+	return lines
 }
 
 func (c *Cluster) ask(action string, node int) error {

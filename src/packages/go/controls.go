@@ -40,6 +40,7 @@ type FaultSpec struct {
 	Group           string `json:"group,omitempty"`
 	TransactionalID string `json:"transactional_id,omitempty"`
 	ClientID        string `json:"client_id,omitempty"`
+	Node            int    `json:"node,omitempty"`
 
 	// Set one effect: an Error by Kafka's name, a Delay of the response, Disconnect before the work is done, or
 	// LoseReply after it.
@@ -126,14 +127,23 @@ func (c *Controls) Advance(by time.Duration) error {
 	return c.post("clock", fields{"advance_ms": milliseconds(by)})
 }
 
-// Reset deletes all topics, groups, transactions and faults, and sets the clock back. Snapshots stay.
+// Reset deletes all topics, groups, transactions and faults, and sets the clock back. Snapshots stay, and what
+// Options.Topics and Options.Seed declare comes back.
 func (c *Controls) Reset() error { return c.post("reset", fields{}) }
 
-// Snapshot keeps topics, records and committed offsets in memory for Restore. A restart forgets them.
+// ResetKeepingTopics is Reset, but empties the topics instead of deleting them.
+func (c *Controls) ResetKeepingTopics() error { return c.post("reset", fields{"keep_topics": true}) }
+
+// Snapshot keeps topics, records and committed offsets for Restore, also through a restart.
 func (c *Controls) Snapshot(name string) error { return c.post("snapshots", fields{"name": name}) }
 
 // Restore resets, and then brings back what a snapshot has.
 func (c *Controls) Restore(name string) error { return c.post("reset", fields{"snapshot": name}) }
+
+// RestoreKeepingTopics is Restore, but empties the topics instead of deleting them.
+func (c *Controls) RestoreKeepingTopics(name string) error {
+	return c.post("reset", fields{"snapshot": name, "keep_topics": true})
+}
 
 // MoveLeader makes a node, or AnyNode, the leader of a partition, and returns the new leader.
 func (c *Cluster) MoveLeader(topic string, partition int32, to int) (int, error) {
@@ -222,6 +232,17 @@ func (c *Controls) setSilent(node int, isSilent bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.isSilent[node] = isSilent
+}
+
+func (c *Controls) allRun() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, isSilent := range c.isSilent {
+		if isSilent {
+			return false
+		}
+	}
+	return true
 }
 
 // runningURL needs the lock.

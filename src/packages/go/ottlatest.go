@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -25,6 +26,12 @@ type Options struct {
 	AsVersion string
 	// SchemaRegistry makes the broker serve a schema registry, at SchemaRegistryURL.
 	SchemaRegistry bool
+	// Topics are the topics to begin with, separated by spaces, such as "orders payments:3".
+	Topics string
+	// Seed is the path of a file with the topics, schemas and records to begin with.
+	Seed string
+	// UI makes the broker serve the web UI on its admin listener.
+	UI bool
 }
 
 // flags are no variables, so that an older binary refuses them.
@@ -34,6 +41,15 @@ func (o Options) flags(id id, registryPort string) (flags []string) {
 	}
 	if o.SchemaRegistry {
 		flags = append(flags, "--schema-registry="+registryPort, "--schema-registry-file="+id.registryFile())
+	}
+	for _, topic := range strings.Fields(o.Topics) {
+		flags = append(flags, "--topic="+topic)
+	}
+	if o.Seed != "" {
+		flags = append(flags, "--seed="+o.Seed)
+	}
+	if o.UI {
+		flags = append(flags, "--ui")
 	}
 	return flags
 }
@@ -47,6 +63,7 @@ type Broker struct {
 	// SchemaRegistryURL is empty without Options.SchemaRegistry.
 	SchemaRegistryURL string
 	*Controls
+	*reporter
 
 	id       id
 	options  Options
@@ -60,6 +77,7 @@ type Broker struct {
 }
 
 // Start returns an empty broker that serves until the test ends. If it cannot, the test fails with the reason.
+// A test that fails logs the broker's report.
 func Start(t testing.TB, settings Settings) *Broker {
 	t.Helper()
 	return Options{}.Start(t, settings)
@@ -73,6 +91,7 @@ func (o Options) Start(t testing.TB, settings Settings) *Broker {
 		t.Fatal(err)
 	}
 	t.Cleanup(broker.Stop)
+	broker.ReportOnFailure(t)
 	return broker
 }
 
@@ -81,6 +100,10 @@ func New(settings Settings) (*Broker, error) { return Options{}.New(settings) }
 
 // New is the function New with these options.
 func (o Options) New(settings Settings) (*Broker, error) {
+	// A restart may find another working directory.
+	if seed, err := filepath.Abs(o.Seed); o.Seed != "" && err == nil {
+		o.Seed = seed
+	}
 	b := &Broker{id: newID(), options: o, settings: Settings{"listeners": "PLAINTEXT://127.0.0.1:0"}}
 	maps.Copy(b.settings, settings)
 	process, err := serve(b.id, b.settings, &b.log, "0", o.flags(b.id, "0")...)
@@ -89,6 +112,8 @@ func (o Options) New(settings Settings) (*Broker, error) {
 	}
 	b.process, b.BootstrapServers, b.SchemaRegistryURL = process, process.address, process.registryURL
 	b.Controls, b.AdminURL = newControls(process.adminURLs), strings.Join(process.adminURLs, "")
+	warnings := func() []string { return warningsIn(b.Log()) }
+	b.reporter = &reporter{address: process.address, controls: b.Controls, warnings: warnings}
 	return b, nil
 }
 
@@ -133,6 +158,7 @@ func (b *Broker) Stop() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.process != nil {
+		b.beforeStop()
 		b.setSilent(1, true)
 		b.process.stop()
 		b.process = nil

@@ -55,6 +55,12 @@ type process struct {
 
 // serve runs the binary, and returns when it serves. A cluster gets no adminPort: it chooses its own.
 func serve(id id, settings Settings, log *output, adminPort string, words ...string) (*process, error) {
+	ui := os.Getenv("OTTLA_UI")
+	if duration, err := holdDuration(); err != nil {
+		return nil, err
+	} else if duration > 0 {
+		ui = "1"
+	}
 	readyFile := id.directory() + ".ready"
 	words = append(words, "--ephemeral", "--ephemeral-id="+string(id), "--stop-with-parent", "--ready-file="+readyFile)
 	for key, value := range settings {
@@ -63,7 +69,7 @@ func serve(id id, settings Settings, log *output, adminPort string, words ...str
 	p := &process{cmd: command(binary(), words...), ended: make(chan struct{})}
 	// Variables, not flags, so that an older binary starts too.
 	adminFile := filepath.Join(id.directory(), "admin")
-	p.cmd.Env = append(p.cmd.Env, "OTTLA_TEST_CONTROLS=1", "OTTLA_ADMIN_FILE="+adminFile)
+	p.cmd.Env = append(p.cmd.Env, "OTTLA_TEST_CONTROLS=1", "OTTLA_ADMIN_FILE="+adminFile, "OTTLA_UI="+ui)
 	if adminPort != "" {
 		p.cmd.Env = append(p.cmd.Env, "OTTLA_ADMIN_LISTENER="+adminPort)
 	}

@@ -4,6 +4,7 @@
 const { once } = require("node:events");
 const { Agent, request } = require("node:http");
 const { json } = require("node:stream/consumers");
+const { keepsTopics } = require("./options");
 
 const PATIENCE_MS = 120_000;
 
@@ -20,6 +21,7 @@ function connect(urls, runs) {
    */
   const faults = new Map();
   const runningUrl = () => urls.find((_, at) => runs(at + 1));
+  const allRun = () => urls.every((_, at) => runs(at + 1));
 
   /** @type {(method: string, path: string, fields?: object) => Promise<any>} */
   async function call(method, path, fields) {
@@ -67,17 +69,24 @@ function connect(urls, runs) {
     rebalance: async (group) => void (await call("POST", "rebalance", { group })),
     fence: async (transactionalId) => void (await call("POST", "fence", { transactionalId })),
     advance: async (advanceMs) => void (await call("POST", "clock", { advanceMs })),
-    reset: async () => void (await call("POST", "reset", {})),
+    // With the default, the function declares no parameter, which Jest would take for a callback.
+    reset: async (options = {}) => void (await call("POST", "reset", { keepTopics: keepsTopics(options) })),
     snapshot: async (name) => void (await call("POST", "snapshots", { name })),
     // A missing name must be refused, and not be a plain reset.
-    restore: async (name) => void (await call("POST", "reset", { snapshot: name ?? "" })),
+    restore: async (name, options = {}) =>
+      void (await call("POST", "reset", { snapshot: name ?? "", keepTopics: keepsTopics(options) })),
   };
   /** @type {Pick<import("./index").Cluster, "moveLeader" | "moveCoordinator">} */
   const moves = {
     moveLeader: async (topic, partition, to) => (await call("POST", "leader", { topic, partition, to })).to,
     moveCoordinator: async (of, to) => (await call("POST", "coordinator", { ...of, to })).to,
   };
-  return { controls, moves };
+  async function failedRequests() {
+    /** @type {{failed: {text: string}[]}} */
+    const { failed } = await call("GET", "requests");
+    return failed.map((each) => each.text);
+  }
+  return { controls, moves, runningUrl, allRun, failedRequests };
 }
 
 /** @type {(url: string, options: object, body?: string) => Promise<{status: number, answer: any}>} */

@@ -8,15 +8,27 @@ export interface Options {
   readonly asVersion?: string;
   /** Whether to serve a schema registry, at `schemaRegistryUrl`. */
   readonly schemaRegistry?: boolean;
+  /** The topics to begin with, such as `["orders", "payments:3"]` or `{ payments: 3 }`. */
+  readonly topics?: readonly string[] | Readonly<Record<string, number>>;
+  /** The path or URL of a file with the topics, schemas and records to begin with. */
+  readonly seed?: string | { readonly href: string };
+  /** Whether to serve the web UI on the admin listener. */
+  readonly ui?: boolean;
 }
 
-/** A request must match all of `topic` to `clientId`. Give one effect: `error`, `delayMs`, `disconnect` or `loseReply`. */
+export interface ResetOptions {
+  /** Empties the topics instead of deleting them. */
+  readonly keepTopics?: boolean;
+}
+
+/** A request must match all of `topic` to `node`. Give one effect: `error`, `delayMs`, `disconnect` or `loseReply`. */
 export interface FaultOptions {
   readonly topic?: string;
   readonly partition?: number;
   readonly group?: string;
   readonly transactionalId?: string;
   readonly clientId?: string;
+  readonly node?: number;
   /** The work is not done, and gets an error such as "NOT_ENOUGH_REPLICAS". */
   readonly error?: string;
   /** The work is done at once, and the response comes later. */
@@ -53,11 +65,16 @@ export interface Controls {
   fence(transactionalId: string): Promise<void>;
   /** Moves the broker's clock forward. What became due, such as retention, has happened when this resolves. */
   advance(ms: number): Promise<void>;
-  /** Deletes all topics, groups, transactions and faults, and sets the clock back. Snapshots stay. */
+  /**
+   * Deletes all topics, groups, transactions and faults, and sets the clock back.
+   * Snapshots stay, and what `topics` and `seed` declare comes back.
+   */
+  reset(options: ResetOptions): Promise<void>;
   reset(): Promise<void>;
-  /** Keeps topics, records and committed offsets in memory for `restore`. A restart forgets them. */
+  /** Keeps topics, records and committed offsets for `restore`, also through a restart. */
   snapshot(name: string): Promise<void>;
   /** Resets, and then brings back what a snapshot has. */
+  restore(name: string, options: ResetOptions): Promise<void>;
   restore(name: string): Promise<void>;
 }
 
@@ -70,6 +87,8 @@ export interface Broker extends Controls, AsyncDisposable {
   readonly schemaRegistryUrl: string;
   /** What the broker has logged so far, also before restarts. */
   log(): string;
+  /** The last warnings and failed requests, as a failed test shows them. Call it before `stop`. */
+  report(): Promise<string>;
   /** Ends the broker as a crash does. Its data stay for `restart`. */
   kill(): Promise<void>;
   /**
@@ -91,6 +110,8 @@ export interface Cluster extends Controls, AsyncDisposable {
   readonly schemaRegistryUrl: string;
   /** What a node has logged so far. `stop` removes it. */
   log(node: number): string;
+  /** The last warnings and failed requests of all nodes, as a failed test shows them. Call it before `stop`. */
+  report(): Promise<string>;
   /** Ends a node as a crash does. */
   kill(node: number): Promise<void>;
   /** Freezes a node: its connections stay open, and it answers nothing. */
@@ -115,6 +136,12 @@ export function start(settings?: Settings, options?: Options): Promise<Broker>;
 
 /** As `start`, for a cluster: by default of three nodes. */
 export function startCluster(nodes?: number, settings?: Settings, options?: Options): Promise<Cluster>;
+
+/**
+ * Makes each failed test show the reports of its brokers and, with $OTTLA_UI_ON_FAILURE, keep their web UI open.
+ * Call it at the top of a test file or in a setup file, with the `afterEach` of node:test, Jest or Vitest.
+ */
+export function reportFailures(afterEach: (hook: () => Promise<void>, timeout?: any) => unknown): void;
 
 /** $OTTLA_BIN, or the binary of this package. */
 export function binary(): string;

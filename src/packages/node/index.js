@@ -10,6 +10,8 @@ const { join } = require("node:path");
 const { setTimeout, clearTimeout } = require("node:timers");
 const { promisify } = require("node:util");
 const { connect } = require("./controls");
+const { holdSeconds, reportFailures, warningsIn, watch } = require("./failure");
+const { flagsOf } = require("./options");
 const { packed } = require("./packed");
 
 const PATIENCE_MS = 60_000;
@@ -26,8 +28,9 @@ function binary() {
 /** @type {typeof import("./index").start} */
 async function start(settings = {}, options = {}) {
   const { id, directory } = newDirectory();
+  const flags = flagsOf(settings, options);
   const all = { listeners: "PLAINTEXT://127.0.0.1:0", ...settings };
-  let running = await serve(versionFlags(options), id, all, options.schemaRegistry ? "0" : "", "0");
+  let running = await serve(flags, id, all, options.schemaRegistry ? "0" : "", "0");
   const { schemaRegistryUrl } = running;
   const adminUrl = running.adminUrls[0] ?? "";
   const bootstrapServers = running.address;
@@ -37,6 +40,9 @@ async function start(settings = {}, options = {}) {
   let isRunning = true;
   /** @type {Awaited<ReturnType<typeof run>> | undefined} */
   let janitor;
+  const log = () => earlierLog + running.log();
+  const admin = connect(running.adminUrls, () => isRunning);
+  const { report, beforeStop } = watch(bootstrapServers, admin, () => warningsIn(log()));
 
   async function kill() {
     if (isStopped) throw new Error("the broker is stopped, and its data are removed");
@@ -50,7 +56,7 @@ async function start(settings = {}, options = {}) {
     await kill();
     const adminPort = adminUrl.split(":").at(-1) || "0";
     const registryPort = schemaRegistryUrl.split(":").at(-1) ?? "";
-    const words = [...versionFlags(options), ...port];
+    const words = [...flags, ...port];
     const next = await serve(words, id, all, registryPort, adminPort).catch(async (error) => {
       await stop();
       throw error;
@@ -65,6 +71,7 @@ async function start(settings = {}, options = {}) {
   async function stop() {
     if (isStopped) return;
     isStopped = true;
+    await beforeStop();
     isRunning = false;
     await running.end("SIGTERM");
     janitor?.child.stdin.end();
@@ -79,11 +86,12 @@ async function start(settings = {}, options = {}) {
     return done;
   };
   return {
-    ...connect(running.adminUrls, () => isRunning).controls,
+    ...admin.controls,
     bootstrapServers,
     adminUrl,
     schemaRegistryUrl,
-    log: () => earlierLog + running.log(),
+    log,
+    report,
     kill: queued(kill),
     restart: queued(restart),
     stop: queued(stop),
@@ -94,33 +102,38 @@ async function start(settings = {}, options = {}) {
 /** @type {typeof import("./index").startCluster} */
 async function startCluster(nodes = 3, settings = {}, options = {}) {
   const { id, directory } = newDirectory();
-  const words = ["cluster", `--nodes=${nodes}`, ...versionFlags(options)];
+  const words = ["cluster", `--nodes=${nodes}`, ...flagsOf(settings, options)];
   const registryPort = options.schemaRegistry ? "0" : "";
   const { address, adminUrls, schemaRegistryUrl, end } = await serve(words, id, settings, registryPort);
   const runningNodes = new Set(adminUrls.map((_, at) => at + 1));
-  const { controls, moves } = connect([...adminUrls], (node) => runningNodes.has(node));
+  const admin = connect([...adminUrls], (node) => runningNodes.has(node));
   const log = (/** @type {number} */ node) => readFileSync(join(directory, `node-${node}`, "log"), "utf8");
   const ask = (/** @type {string} */ action) => async (/** @type {number} */ node) => {
     await promisify(execFile)(binary(), ["cluster", action, `${node}`, `--dir=${directory}`], { env: environment() });
     if (action === "kill" || action === "pause") runningNodes.delete(Number(node));
     else runningNodes.add(Number(node));
   };
+  const hasLog = (/** @type {number} */ node) => existsSync(join(directory, `node-${node}`, "log"));
+  /** @type {string[] | undefined} */
+  let warningsAtStop;
+  function warnings() {
+    const logged = address.split(",").map((_, at) => at + 1).filter(hasLog);
+    const lines = logged.flatMap((node) => warningsIn(log(node)).map((line) => line.replace("] ", `] node ${node} `)));
+    // Each line begins with its time.
+    return lines.sort((one, other) => one.split("]")[0].localeCompare(other.split("]")[0]));
+  }
+  const { report, beforeStop } = watch(address, admin, () => warningsAtStop ?? warnings());
   async function stop() {
-    if (existsSync(join(directory, "node-1", "log"))) warnOfUnknownKeys(log(1));
+    if (hasLog(1)) warnOfUnknownKeys(log(1));
+    warningsAtStop ??= warnings();
+    await beforeStop();
     runningNodes.clear();
     await end("SIGTERM");
   }
   const actions = { kill: ask("kill"), pause: ask("pause"), resume: ask("resume"), restart: ask("restart") };
   const addresses = { bootstrapServers: address, adminUrls, schemaRegistryUrl };
-  return { ...addresses, log, ...actions, ...controls, ...moves, stop, [Symbol.asyncDispose]: stop };
-}
-
-/**
- * A flag, not a variable, so that an older binary refuses it.
- * @param {import("./index").Options} options
- */
-function versionFlags({ asVersion }) {
-  return asVersion === undefined ? [] : [`--as-version=${asVersion}`];
+  const { controls, moves } = admin;
+  return { ...addresses, log, report, ...actions, ...controls, ...moves, stop, [Symbol.asyncDispose]: stop };
 }
 
 /** An --ephemeral-id and its directory. It is short, because a cluster has a socket there, whose path has a limit. */
@@ -140,7 +153,12 @@ function newDirectory() {
 async function serve(words, id, settings, registryPort, adminListener) {
   const adminFile = join(tmpdir(), `ottla-${id}`, "admin");
   // Variables, not flags, so that an older binary starts too.
-  const variables = { OTTLA_TEST_CONTROLS: "1", OTTLA_ADMIN_FILE: adminFile, OTTLA_ADMIN_LISTENER: adminListener };
+  const variables = {
+    OTTLA_TEST_CONTROLS: "1",
+    OTTLA_ADMIN_FILE: adminFile,
+    OTTLA_ADMIN_LISTENER: adminListener,
+    OTTLA_UI: holdSeconds() ? "1" : process.env.OTTLA_UI,
+  };
   const readyFile = join(tmpdir(), `ottla-${id}.ready`);
   const flags = ["--ephemeral", `--ephemeral-id=${id}`, "--stop-with-parent", `--ready-file=${readyFile}`];
   const registryFile = join(tmpdir(), `ottla-${id}`, "schema-registry");
@@ -207,4 +225,4 @@ function warnOfUnknownKeys(log) {
   for (const line of log.split("\n").filter((line) => UNKNOWN_KEY.test(line))) process.emitWarning(`ottla: ${line}`);
 }
 
-module.exports = { binary, start, startCluster };
+module.exports = { binary, reportFailures, start, startCluster };

@@ -10,12 +10,13 @@ import tempfile
 import threading
 import time
 import warnings
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from concurrent.futures import Future
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from pathlib import Path
 
 from ._controls import ControlError, Controls, Fault
+from ._failure import Server, hold_seconds, warnings_in
 
 __all__ = ["Broker", "Cluster", "ControlError", "Controls", "Fault", "StartError", "binary"]
 
@@ -35,11 +36,13 @@ def binary() -> str:
     return os.environ.get("OTTLA_BIN") or str(Path(__file__).with_name("ottla"))
 
 
-class Broker(Controls, AbstractContextManager["Broker"]):
+class Broker(Server, AbstractContextManager["Broker"]):
     """An empty broker on a free port. It serves when the constructor returns, and ends with this process at the latest.
 
     `settings` has keys of Kafka's server.properties. `as_version`, such as "3.6", keeps to that Kafka's API versions.
     With `schema_registry` it serves a schema registry at `schema_registry_url`, which is otherwise empty.
+    It begins with `topics`, such as ["orders", "payments:3"] or {"payments": 3}, and with what the file `seed` declares.
+    With `ui` it serves the web UI at `admin_url`.
     """
 
     bootstrap_servers: str
@@ -47,13 +50,13 @@ class Broker(Controls, AbstractContextManager["Broker"]):
     schema_registry_url: str
 
     def __init__(self, settings: Mapping[str, str | float | bool] | None = None, *, as_version: str | None = None,
-                 schema_registry: bool = False) -> None:
-        self._flags = _version_flags(as_version)
+                 schema_registry: bool = False, topics: Iterable[str] | Mapping[str, int] | None = None,
+                 seed: str | os.PathLike[str] | None = None, ui: bool = False) -> None:
+        self._flags = _flags(as_version, topics, seed, ui)
         self._id, self._directory = _new_directory()
         self._settings = {"listeners": "PLAINTEXT://127.0.0.1:0", **(settings or {})}
         self._lines: list[str] = []
         self._lock = threading.RLock()
-        self._is_stopped = False
         self._janitor: subprocess.Popen[bytes] | None = None
         self._process = _Process(self._flags, self._id, self._settings, self._lines, admin_listener="0",
                                  registry_port="0" if schema_registry else "")
@@ -104,6 +107,7 @@ class Broker(Controls, AbstractContextManager["Broker"]):
         with self._lock:
             if self._is_stopped:
                 return
+            self._before_stop()
             self._silent_nodes.add(1)
             self._process.stop()
             if self._janitor:
@@ -111,11 +115,17 @@ class Broker(Controls, AbstractContextManager["Broker"]):
             self._is_stopped = True
         _warn_of_unknown_keys(self.log())
 
-    def __exit__(self, *_: object) -> None:
-        self.stop()
+    def __exit__(self, *raised: object) -> None:
+        try:
+            self._before_exit(*raised[1:2])
+        finally:
+            self.stop()
+
+    def _warnings(self) -> list[str]:
+        return warnings_in(self.log())
 
 
-class Cluster(Controls, AbstractContextManager["Cluster"]):
+class Cluster(Server, AbstractContextManager["Cluster"]):
     """An empty cluster with the nodes 1, 2, …, each of them broker and controller. It starts and ends as a `Broker` does."""
 
     bootstrap_servers: str
@@ -124,10 +134,13 @@ class Cluster(Controls, AbstractContextManager["Cluster"]):
     schema_registry_url: str
 
     def __init__(self, nodes: int = 3, settings: Mapping[str, str | float | bool] | None = None, *,
-                 as_version: str | None = None, schema_registry: bool = False) -> None:
+                 as_version: str | None = None, schema_registry: bool = False,
+                 topics: Iterable[str] | Mapping[str, int] | None = None, seed: str | os.PathLike[str] | None = None,
+                 ui: bool = False) -> None:
         identity, self._directory = _new_directory()
-        self._process = _Process(["cluster", f"--nodes={nodes}", *_version_flags(as_version)], identity, settings or {}, [],
-                                 registry_port="0" if schema_registry else "")
+        self._process = _Process(["cluster", f"--nodes={nodes}", *_flags(as_version, topics, seed, ui)], identity,
+                                 settings or {}, [], registry_port="0" if schema_registry else "")
+        self._warnings_at_stop: list[str] = []
         self.bootstrap_servers = self._process.address
         self.admin_urls = list(self._process.admin_urls)
         self.schema_registry_url = self._process.registry_url
@@ -164,12 +177,28 @@ class Cluster(Controls, AbstractContextManager["Cluster"]):
     def stop(self) -> None:
         """Ends all nodes and removes their data. A second call does nothing."""
         log = self.log(1) if (self._directory / "node-1" / "log").exists() else ""
+        self._before_stop()
+        self._warnings_at_stop = self._warnings()
+        self._is_stopped = True
         self._silent_nodes.update(range(1, len(self._urls) + 1))
         self._process.stop()
         _warn_of_unknown_keys(log)
 
-    def __exit__(self, *_: object) -> None:
-        self.stop()
+    def __exit__(self, *raised: object) -> None:
+        try:
+            self._before_exit(*raised[1:2])
+        finally:
+            self.stop()
+
+    def _warnings(self) -> list[str]:
+        if self._is_stopped:
+            return self._warnings_at_stop
+        lines = []
+        for node in range(1, self.bootstrap_servers.count(",") + 2):
+            with suppress(OSError):
+                lines += [line.replace("] ", f"] node {node} ", 1) for line in warnings_in(self.log(node))]
+        # Each line begins with its time.
+        return sorted(lines, key=lambda line: line.partition("]")[0])
 
     def _ask(self, action: str, node: int) -> None:
         done = subprocess.run([binary(), "cluster", action, str(node), f"--dir={self._directory}"], stdin=subprocess.DEVNULL,
@@ -190,6 +219,7 @@ class _Process:
         admin_file = Path(tempfile.gettempdir(), f"ottla-{identity}", "admin")
         # Variables, not flags, so that an older binary starts too. A cluster chooses its admin ports itself.
         self._env = {**_environment(), "OTTLA_TEST_CONTROLS": "1", "OTTLA_ADMIN_FILE": str(admin_file)}
+        self._env["OTTLA_UI"] = "1" if hold_seconds() else os.environ.get("OTTLA_UI", "")
         if admin_listener:
             self._env["OTTLA_ADMIN_LISTENER"] = admin_listener
         ready_file = Path(tempfile.gettempdir(), f"ottla-{identity}.ready")
@@ -258,9 +288,18 @@ def _new_directory() -> tuple[str, Path]:
     return identity, Path(tempfile.gettempdir(), f"ottla-{identity}")
 
 
-def _version_flags(as_version: str | None) -> list[str]:
-    """A flag, not a variable, so that an older binary refuses it."""
-    return [] if as_version is None else [f"--as-version={as_version}"]
+def _flags(as_version: str | None, topics: Iterable[str] | Mapping[str, int] | None, seed: str | os.PathLike[str] | None,
+           ui: bool) -> list[str]:
+    """Flags, not variables, so that an older binary refuses them."""
+    if isinstance(topics, Mapping):
+        topics = [f"{name}:{partitions}" for name, partitions in topics.items()]
+    flags = [f"--topic={topic}" for topic in ([topics] if isinstance(topics, str) else topics or [])]
+    if as_version is not None:
+        flags.append(f"--as-version={as_version}")
+    if seed is not None:
+        # A restart may find another working directory.
+        flags.append(f"--seed={Path(seed).absolute()}")
+    return [*flags, "--ui"] if ui else flags
 
 
 def _environment() -> dict[str, str]:

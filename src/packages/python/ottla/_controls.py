@@ -39,6 +39,7 @@ class Controls:
         group: str | None = None,
         transactional_id: str | None = None,
         client_id: str | None = None,
+        node: int | None = None,
         error: str | None = None,
         delay: timedelta | None = None,
         disconnect: bool = False,
@@ -46,7 +47,7 @@ class Controls:
         times: int | None = None,
         duration: timedelta | None = None,
     ) -> Fault:
-        """Makes requests of an API, such as "Produce", fail if they match all of `topic` to `client_id`.
+        """Makes requests of an API, such as "Produce", fail if they match all of `topic` to `node`.
 
         Give one effect: an `error` by Kafka's name, a `delay` of the response, `disconnect` before the work is done,
         or `lose_reply` after it. The fault ends after `times` requests, after `duration`, or when it is removed.
@@ -59,6 +60,7 @@ class Controls:
             group=group,
             transactional_id=transactional_id,
             client_id=client_id,
+            node=node,
             error=error,
             delay_ms=None if delay is None else _milliseconds("delay", delay),
             disconnect=disconnect or None,
@@ -85,17 +87,21 @@ class Controls:
         """Moves the broker's clock forward. What became due, such as retention, has happened when this returns."""
         self._post("clock", advance_ms=_milliseconds("by", by))
 
-    def reset(self) -> None:
-        """Deletes all topics, groups, transactions and faults, and sets the clock back. Snapshots stay."""
-        self._post("reset")
+    def reset(self, *, keep_topics: bool = False) -> None:
+        """Deletes all topics, groups, transactions and faults, and sets the clock back.
+
+        Snapshots stay, and what `topics` and `seed` declare comes back. With `keep_topics`, topics are only emptied.
+        """
+        self._post("reset", keep_topics=keep_topics or None)
 
     def snapshot(self, name: str) -> None:
-        """Keeps topics, records and committed offsets in memory for `restore`. A restart forgets them."""
+        """Keeps topics, records and committed offsets for `restore`, also through a restart."""
         self._post("snapshots", name=name)
 
-    def restore(self, name: str) -> None:
+    def restore(self, name: str, *, keep_topics: bool = False) -> None:
         """Resets, and then brings back what a snapshot has."""
-        self._post("reset", snapshot=name or "")  # None must be refused, and not be a plain reset
+        # A name of None must be refused, and not be a plain reset.
+        self._post("reset", snapshot=name or "", keep_topics=keep_topics or None)
 
     def _running_url(self) -> str | None:
         return next((url for node, url in enumerate(self._urls, 1) if node not in self._silent_nodes), None)

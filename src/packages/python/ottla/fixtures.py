@@ -1,10 +1,13 @@
 """The pytest plugin."""
 
-from collections.abc import Iterator
+import os
+from collections.abc import Generator, Iterator
+from typing import Any
 
 import pytest
 
 from . import Broker, Cluster
+from ._failure import WATCH, hold, hold_seconds
 
 
 @pytest.fixture
@@ -26,18 +29,74 @@ def ottla_schema_registry() -> bool:
 
 
 @pytest.fixture
+def ottla_topics() -> list[str] | dict[str, int]:
+    """The topics that `ottla_broker` and `ottla_cluster` begin with, such as ["orders", "payments:3"]."""
+    return []
+
+
+@pytest.fixture
+def ottla_seed() -> str | os.PathLike[str] | None:
+    """The file with the topics, schemas and records that `ottla_broker` and `ottla_cluster` begin with."""
+    return None
+
+
+@pytest.fixture
+def ottla_ui() -> bool:
+    """Whether `ottla_broker` and `ottla_cluster` serve the web UI on their admin listeners."""
+    return False
+
+
+@pytest.fixture
 def ottla_broker(
-    ottla_settings: dict[str, str], ottla_as_version: str | None, ottla_schema_registry: bool
+    ottla_settings: dict[str, str], ottla_as_version: str | None, ottla_schema_registry: bool,
+    ottla_topics: list[str] | dict[str, int], ottla_seed: str | os.PathLike[str] | None, ottla_ui: bool,
 ) -> Iterator[Broker]:
     """An empty Kafka broker for this test, at `ottla_broker.bootstrap_servers`."""
-    with Broker(ottla_settings, as_version=ottla_as_version, schema_registry=ottla_schema_registry) as broker:
+    with Broker(ottla_settings, as_version=ottla_as_version, schema_registry=ottla_schema_registry,
+                topics=ottla_topics, seed=ottla_seed, ui=ottla_ui) as broker:
         yield broker
 
 
 @pytest.fixture
 def ottla_cluster(
-    ottla_settings: dict[str, str], ottla_as_version: str | None, ottla_schema_registry: bool
+    ottla_settings: dict[str, str], ottla_as_version: str | None, ottla_schema_registry: bool,
+    ottla_topics: list[str] | dict[str, int], ottla_seed: str | os.PathLike[str] | None, ottla_ui: bool,
 ) -> Iterator[Cluster]:
     """An empty Kafka cluster of three nodes for this test, at `ottla_cluster.bootstrap_servers`."""
-    with Cluster(3, ottla_settings, as_version=ottla_as_version, schema_registry=ottla_schema_registry) as cluster:
+    with Cluster(3, ottla_settings, as_version=ottla_as_version, schema_registry=ottla_schema_registry,
+                 topics=ottla_topics, seed=ottla_seed, ui=ottla_ui) as cluster:
         yield cluster
+
+
+def pytest_configure() -> None:
+    WATCH.is_under_pytest = True
+    try:
+        if hold_seconds():
+            # Standard error is not captured at this moment.
+            WATCH.stderr = os.dup(2)
+    except ValueError as error:
+        raise pytest.UsageError(str(error)) from None
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup() -> None:
+    WATCH.servers[:] = [server for server in WATCH.servers if not server._is_stopped]
+    WATCH.is_in_test = True
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_teardown() -> None:
+    WATCH.is_in_test = False
+
+
+# As the outermost wrapper, it sees the outcome after xfail has had its say.
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_runtest_makereport(item: pytest.Item, call: Any) -> Generator[None, Any, None]:
+    """Adds a section for each broker that runs, or that the failed test has stopped."""
+    report = (yield).get_result()
+    if report.failed:
+        servers = list(WATCH.servers)
+        report.sections += [(f"ottla at {server.bootstrap_servers}", server.report()) for server in servers]
+        hold(servers, f"{item.nodeid} failed" + (f": {call.excinfo.exconly()}" if call.excinfo else ""))
+    if WATCH.is_interrupted:
+        item.session.shouldstop = "Ctrl-C"

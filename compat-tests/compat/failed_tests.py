@@ -1,0 +1,114 @@
+"""What a failed test shows under each test runner, with the tests of compat-tests/packages/failing.
+
+Each test there has a Produce of the client `client-NAME` refused, on a broker with the unknown key `nonsense`. The test
+`passes` passes. The others fail: with a broker of their `own`, one that they have `stopped`, a `cluster`, and one that
+is `shared`.
+"""
+
+import contextlib
+import fcntl
+import os
+import re
+import select
+import signal
+import subprocess
+import tempfile
+import termios
+import urllib.request
+from dataclasses import dataclass
+from pathlib import Path
+
+PATIENCE_SECONDS = 600
+FAILING = ["own", "stopped", "cluster", "shared"]
+# The test that has stopped its broker has no web UI to show.
+HOLDS = len(FAILING) - 1
+
+
+@dataclass
+class Runner:
+    """A shell command that runs the failing tests."""
+
+    script: str
+    directory: Path
+    env: dict[str, str]
+
+    def output(self, ui_on_failure: str) -> str:
+        """In a session of its own, the command has no terminal."""
+        done = subprocess.run(
+            ["bash", "-ec", self.script],
+            cwd=self.directory,
+            env=self.env | {"OTTLA_UI_ON_FAILURE": ui_on_failure, "NO_COLOR": "1"},
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=PATIENCE_SECONDS,
+            start_new_session=True,
+        )
+        assert done.returncode != 0, done.stdout
+        return done.stdout
+
+
+def a_failed_test_shows_warnings_and_failed_requests(runner: Runner) -> None:
+    said = runner.output("")
+    check_reports(said)
+    assert "web UI" not in said, said
+
+
+def without_a_terminal_the_web_ui_stays_for_its_time(runner: Runner) -> None:
+    said = runner.output("1s")
+    assert len(re.findall(r"the web UI stays at http://\S+ for 1 s", said)) == HOLDS, said
+
+
+def a_bad_time_is_refused(runner: Runner) -> None:
+    said = runner.output("soon")
+    assert re.search("OTTLA_UI_ON_FAILURE is .soon.: allowed are", said), said
+
+
+def the_web_ui_stays_until_enter(runner: Runner) -> None:
+    keyboard, terminal = os.openpty()
+    with open(keyboard, "r+b", buffering=0) as user, open(terminal, "rb"), tempfile.TemporaryFile("w+") as output:
+        process = subprocess.Popen(
+            ["bash", "-ec", runner.script],
+            cwd=runner.directory,
+            env=runner.env | {"OTTLA_UI_ON_FAILURE": "1", "NO_COLOR": "1"},
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            start_new_session=True,
+            preexec_fn=lambda: fcntl.ioctl(terminal, termios.TIOCSCTTY, 0),
+        )
+        try:
+            for _ in range(HOLDS):
+                shown = b""
+                while not (found := re.search(rb"the web UI stays at (\S+) until Enter", shown)):
+                    assert select.select([user], [], [], PATIENCE_SECONDS / 2)[0], f"the terminal shows {shown!r}"
+                    shown += user.read(4096)
+                opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+                with opener.open(found[1].decode(), timeout=PATIENCE_SECONDS) as page:
+                    assert b"<html" in page.read()
+                user.write(b"\n")
+            assert process.wait(PATIENCE_SECONDS / 2) != 0
+        finally:
+            if process.poll() is None:
+                with contextlib.suppress(ProcessLookupError):
+                    os.killpg(process.pid, signal.SIGKILL)
+                process.wait()
+        output.seek(0)
+        check_reports(output.read())
+
+
+def check_reports(said: str) -> None:
+    refused = [line for line in said.splitlines() if "TOPIC_AUTHORIZATION_FAILED" in line]
+    assert {name for line in refused for name in re.findall(r"client-(\w+)", line)} == set(FAILING), said
+    assert said.count("Failed requests:") == len(FAILING), said
+    assert len(re.findall(r"Warnings and errors:\n.* WARN .*nonsense", said)) == len(FAILING), said
+    assert "] node 1 WARN" in said and "The test controls are on" not in said, said
+
+
+CASES = [
+    a_failed_test_shows_warnings_and_failed_requests,
+    without_a_terminal_the_web_ui_stays_for_its_time,
+    a_bad_time_is_refused,
+    the_web_ui_stays_until_enter,
+]

@@ -1,0 +1,1 @@
+require("./failing")({ afterAll, afterEach, beforeAll, describe, test });

@@ -1,0 +1,4 @@
+import * as vitest from "vitest";
+import declare from "./failing.js";
+
+declare(vitest);

@@ -1,0 +1,162 @@
+package ottlatest
+
+import (
+	"bufio"
+	"cmp"
+	"fmt"
+	"os"
+	"os/signal"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+const (
+	warningsMax = 20
+	holdDefault = 10 * time.Minute
+	// A wait for the user ends this long before go test's -timeout, whose panic would hide the failure.
+	deadlineMargin = 10 * time.Second
+)
+
+var (
+	warningPattern = regexp.MustCompile(`(?m)^\[[^\]\n]*\] (?:WARN|ERROR) .*`)
+	holdPattern    = regexp.MustCompile(`^[0-9]{1,6}[smh]$`)
+	// After Ctrl-C, no failed test waits any more.
+	isInterrupted atomic.Bool
+)
+
+// reporter is what a failed test shows of a Broker or Cluster.
+type reporter struct {
+	address  string
+	controls *Controls
+	warnings func() []string
+
+	watchers       atomic.Int32 // the tests that may still ask for a report
+	requestsAtStop atomic.Pointer[[]string]
+}
+
+// Report returns the last warnings and failed requests, as a failed test shows them. Call it before Stop.
+func (r *reporter) Report() string {
+	var parts []string
+	if requests := r.failedRequests(); len(requests) > 0 {
+		parts = append(parts, "Failed requests:\n  "+strings.Join(requests, "\n  "))
+	}
+	if warnings := r.warnings(); len(warnings) > 0 {
+		parts = append(parts, "Warnings and errors:\n  "+strings.Join(warnings[max(len(warnings)-warningsMax, 0):], "\n  "))
+	}
+	return cmp.Or(strings.Join(parts, "\n"), "No warnings and no failed requests.")
+}
+
+// ReportOnFailure logs the report at the end of a test that has failed, and with $OTTLA_UI_ON_FAILURE waits while the
+// user looks at the web UI. Start and StartCluster do it for their test; call it in tests that share a broker.
+func (r *reporter) ReportOnFailure(t testing.TB) {
+	t.Helper()
+	r.watchers.Add(1)
+	t.Cleanup(func() {
+		t.Helper()
+		defer r.watchers.Add(-1)
+		if t.Failed() {
+			t.Logf("ottla at %s\n%s", r.address, r.Report())
+			r.hold(t)
+		}
+	})
+}
+
+// beforeStop keeps the failed requests for a test that stops its broker itself, as with defer.
+func (r *reporter) beforeStop() {
+	// A paused node would delay the answer by seconds, also for a test that passes.
+	if r.watchers.Load() > 0 && r.controls.allRun() {
+		requests := r.failedRequests()
+		r.requestsAtStop.Store(&requests)
+	}
+}
+
+func (r *reporter) failedRequests() (lines []string) {
+	if kept := r.requestsAtStop.Load(); kept != nil {
+		return *kept
+	}
+	var answer struct{ Failed []struct{ Text string } }
+	if err := r.controls.call("GET", "requests", nil, &answer); err != nil {
+		return []string{"unknown: " + err.Error()}
+	}
+	for _, request := range answer.Failed {
+		lines = append(lines, request.Text)
+	}
+	return lines
+}
+
+// hold shows where the web UI is, and waits for Enter, Ctrl-C or the time.
+func (r *reporter) hold(t testing.TB) {
+	r.controls.mu.Lock()
+	url := r.controls.runningURL()
+	r.controls.mu.Unlock()
+	duration, _ := holdDuration() // a bad value has refused the start
+	if test, isTest := t.(*testing.T); isTest {
+		if deadline, hasOne := test.Deadline(); hasOne {
+			duration = min(duration, time.Until(deadline)-deadlineMargin)
+		}
+	}
+	if url == "" || duration <= 0 || isInterrupted.Load() {
+		return
+	}
+	interrupts := make(chan os.Signal, 1)
+	signal.Notify(interrupts, os.Interrupt)
+	defer signal.Stop(interrupts)
+	screen, enters := terminal()
+	until := "for"
+	if enters != nil {
+		until = "until Enter, for at most"
+	}
+	fmt.Fprintf(screen, "\nottla: %s failed\nottla: the web UI stays at %s/ %s %.0f s\n", t.Name(), url, until,
+		duration.Seconds())
+	select {
+	case <-enters:
+	case <-interrupts:
+		isInterrupted.Store(true)
+	case <-time.After(duration):
+	}
+}
+
+// terminal is where the user sees a line at once: go test keeps a package's output until its end. Without a terminal
+// it is standard error, and the channel is nil. One goroutine reads for all tests, because a read cannot be cancelled.
+var terminal = sync.OnceValues(func() (*os.File, chan struct{}) {
+	file, err := os.OpenFile("/dev/tty", os.O_RDWR, 0)
+	if err != nil {
+		return os.Stderr, nil
+	}
+	enters := make(chan struct{})
+	go func() {
+		for lines := bufio.NewScanner(file); lines.Scan(); {
+			enters <- struct{}{}
+		}
+	}()
+	return file, enters
+})
+
+// holdDuration returns for how long a failed test keeps its broker running.
+func holdDuration() (time.Duration, error) {
+	value := os.Getenv("OTTLA_UI_ON_FAILURE")
+	word := strings.ToLower(strings.TrimSpace(value))
+	switch word {
+	case "", "0", "false", "no", "off":
+		return 0, nil
+	case "1", "true", "yes", "on":
+		return holdDefault, nil
+	}
+	if !holdPattern.MatchString(word) {
+		return 0, fmt.Errorf("OTTLA_UI_ON_FAILURE is %q: allowed are 1, 0, and a time such as 30s or 5m", value)
+	}
+	return time.ParseDuration(word)
+}
+
+func warningsIn(log string) (lines []string) {
+	for _, line := range warningPattern.FindAllString(log, -1) {
+		if !strings.Contains(line, "] WARN The test controls are on") {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}

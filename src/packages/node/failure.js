@@ -1,0 +1,159 @@
+// What a failed test shows of its brokers: a report and, with $OTTLA_UI_ON_FAILURE, the web UI.
+"use strict";
+
+const { openSync, writeSync } = require("node:fs");
+// Not the global ones, which tests replace with fake timers.
+const { setTimeout, clearTimeout } = require("node:timers");
+const { ReadStream } = require("node:tty");
+
+const WARNINGS_MAX = 20;
+const WARNING = /^\[[^\]\n]*\] (?:WARN|ERROR) (?!The test controls are on).*/gm;
+const HOLD_SECONDS = 600;
+// What the hook may take besides the time for the web UI.
+const REPORT_MS = 180_000;
+
+/**
+ * @typedef {object} Server
+ * @property {string} address
+ * @property {() => string | undefined} runningUrl
+ * @property {() => Promise<string>} report
+ * @property {boolean} isNew Whether it was started since the last test ended.
+ * @property {boolean} isStopped
+ */
+
+/**
+ * The brokers and clusters that run, and those that the current test has started and stopped.
+ * @type {Set<Server>}
+ */
+const servers = new Set();
+let hasHook = false;
+
+/**
+ * Makes a broker or cluster known to the hook of `reportFailures`.
+ * @param {string} address
+ * @param {ReturnType<typeof import("./controls").connect>} admin
+ * @param {() => string[]} warnings
+ */
+function watch(address, { runningUrl, allRun, failedRequests }, warnings) {
+  const askRequests = () => failedRequests().catch((error) => [`unknown: ${error.message}`]);
+  /** @type {string[] | undefined} */
+  let requestsAtStop;
+
+  async function report() {
+    const parts = {
+      "Failed requests:": requestsAtStop ?? (await askRequests()),
+      "Warnings and errors:": warnings().slice(-WARNINGS_MAX),
+    };
+    const filled = Object.entries(parts).filter(([, lines]) => lines.length > 0);
+    const text = filled.map(([title, lines]) => [title, ...lines].join("\n  ")).join("\n");
+    return text || "No warnings and no failed requests.";
+  }
+
+  async function beforeStop() {
+    if (server.isStopped) return;
+    server.isStopped = true;
+    // With `await using` or `finally`, a test stops its broker before the runner hears of the failure.
+    if (!hasHook || !server.isNew) servers.delete(server);
+    // A paused node would delay the answer by seconds, also for a test that passes.
+    else if (allRun()) requestsAtStop = await askRequests();
+  }
+
+  const server = { address, runningUrl, report, isNew: true, isStopped: false };
+  servers.add(server);
+  return { report, beforeStop };
+}
+
+/** @type {typeof import("./index").reportFailures} */
+function reportFailures(afterEach) {
+  hasHook = true;
+  // It declares no parameter: Jest would wait for it to be called, and Vitest would look for fixtures in it.
+  async function hook() {
+    const context = arguments[0];
+    const current = [...servers];
+    for (const server of current) {
+      server.isNew = false;
+      if (server.isStopped) servers.delete(server);
+    }
+    const failure = failureOf(context);
+    if (failure === undefined) return;
+    for (const server of current) {
+      const text = `ottla at ${server.address}\n${await server.report()}`;
+      if (typeof context?.diagnostic === "function") text.split("\n").forEach((line) => context.diagnostic(line));
+      else console.error(text);
+    }
+    await hold(current.flatMap((server) => server.runningUrl() ?? []), failure);
+  }
+  // Jest and Vitest take a timeout here. node:test has none, and ignores a number.
+  afterEach(hook, holdSeconds() * 1000 + REPORT_MS);
+}
+
+/**
+ * The name and the error of the test that has just ended, if it failed.
+ * @param {any} context What the runner passes to its hooks.
+ * @returns {string | undefined}
+ */
+function failureOf(context) {
+  const said = (/** @type {string} */ name, /** @type {any} */ error) => `${name} failed: ${error?.message ?? error}`;
+  if (typeof context?.diagnostic === "function") {
+    // A subtest has had its own report.
+    const hasFailed = context.error && context.error.failureType !== "subtestsFailed";
+    return hasFailed ? said(context.name, context.error) : undefined;
+  }
+  if (context?.task) {
+    const { name, result, fails } = context.task;
+    return result?.state === "fail" && !fails ? said(name, result.errors?.[0]) : undefined;
+  }
+  // Jest tells its hooks nothing, but keeps its state in a global.
+  const key = Object.getOwnPropertySymbols(globalThis).find((symbol) => symbol.description === "JEST_STATE_SYMBOL");
+  const test = key && Reflect.get(globalThis, key).currentlyRunningTest;
+  return test?.errors?.length ? said(test.name, test.errors.flat()[0]) : undefined;
+}
+
+/** @param {string} log */
+function warningsIn(log) {
+  return [...(log.match(WARNING) ?? [])];
+}
+
+/** For how long a failed test keeps its brokers running. */
+function holdSeconds() {
+  const value = process.env.OTTLA_UI_ON_FAILURE ?? "";
+  const word = value.trim().toLowerCase();
+  if (["", "0", "false", "no", "off"].includes(word)) return 0;
+  if (["1", "true", "yes", "on"].includes(word)) return HOLD_SECONDS;
+  const given = /^(\d{1,6})([smh])$/.exec(word);
+  if (given) return Number(given[1]) * 60 ** "smh".indexOf(given[2]);
+  throw new Error(`OTTLA_UI_ON_FAILURE is "${value}": allowed are 1, 0, and a time such as 30s or 5m`);
+}
+
+/**
+ * With $OTTLA_UI_ON_FAILURE, shows where the web UIs are, and waits for Enter or the time. Ctrl-C ends the runner.
+ * @param {string[]} urls
+ * @param {string} failure
+ */
+async function hold(urls, failure) {
+  const seconds = holdSeconds();
+  if (seconds === 0 || urls.length === 0) return;
+  // Runners keep a test's output until it has ended.
+  const terminal = openTerminal();
+  const until = terminal === undefined ? `for ${seconds} s` : `until Enter, for at most ${seconds} s`;
+  const addresses = urls.map((url) => `ottla: the web UI stays at ${url}/ ${until}\n`);
+  writeSync(terminal ?? 2, `\nottla: ${failure}\n${addresses.join("")}`);
+  const keys = terminal === undefined ? undefined : new ReadStream(terminal);
+  let timer;
+  await new Promise((resolve) => {
+    timer = setTimeout(resolve, seconds * 1000);
+    keys?.once("data", resolve).once("error", resolve);
+  });
+  clearTimeout(timer);
+  keys?.destroy();
+}
+
+function openTerminal() {
+  try {
+    return openSync("/dev/tty", "r+");
+  } catch {
+    return undefined;
+  }
+}
+
+module.exports = { holdSeconds, reportFailures, warningsIn, watch };
