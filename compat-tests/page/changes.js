@@ -68,6 +68,7 @@ module.exports = {
     assert.deepEqual(resources[0].configEntries.map(it => it.configValue).sort(), ['86400000', 'delete'])
     await empty()
     await tab.sees('The topic is emptied.')
+    await tab.shows('Records', 'Value', [])
     assert.deepEqual((await admin.fetchTopicOffsets('orders')).map(it => it.high - it.low), [0, 0, 0])
 
     await tab.click('button', 'Delete')
@@ -156,7 +157,7 @@ module.exports = {
       { schemaType: 'PROTOBUF', schema: 'syntax = "proto3"; message A { string a = 1; } message B { int32 b = 1; }' })
     const headers = { text: 'a=b', binary: Buffer.from([0, 255]), lines: 'one\r\ntwo' }
     // The value is a B, with a field that the schema lacks.
-    await broker.topic('payments', [{ key: Buffer.from([0, 1]), value: Buffer.from('000000000202020801' + '1001', 'hex'), headers }])
+    await broker.topic('payments', [{ key: Buffer.from([0, 1]), value: Buffer.from('0000000002020208011001', 'hex'), headers }])
     const { records } = await broker.member('check', 'payments')
     const produced = async (offset, value) => {
       await tab.click('button', 'Produce')
@@ -219,7 +220,7 @@ module.exports = {
         return response.json()
       })
       const { id } = await call('topic', { topic: 'orders' })
-      await broker.commit('billing', 'orders', 0)
+      await broker.commit('billing', 'orders', at)
       for (const partition of [0, 1, 2]) assert.equal((await call('write/produce', { topic: 'orders', partition, value: 'v' })).offset, at)
       const { offsets } = await call('write/preview_offsets', { group: 'billing', to: 'latest' })
       await call('write/reset_offsets', { group: 'billing', topics: [{ topic: 'orders', id, offsets: offsets.map(it => [it.partition, it.offset]) }] })

@@ -92,6 +92,12 @@ export function wide(element) {
   return element;
 }
 
+/** Gives a form two columns of one width. @param {HTMLFormElement} element */
+export function even(element) {
+  element.classList.add("even");
+  return element;
+}
+
 /** @param {Child[]} text */
 export const note = (...text) => h("p", { class: "note whole" }, text);
 

@@ -1,7 +1,7 @@
 // Creates, configures, empties and deletes topics. Each form changes the topic that it shows, by its id.
 
 import { ask, Failure, write } from "./api.js";
-import { actions, destroying, later, note, question, toned, typed, warning, wide } from "./changes.js";
+import { actions, destroying, even, later, note, question, toned, typed, warning, wide } from "./changes.js";
 import { h } from "./dom.js";
 import { announce, field, form, input, numberInput, numberOf, select } from "./forms.js";
 import { openProducer } from "./produce.js";
@@ -36,14 +36,17 @@ export function openCreator() {
     const submit = async () => {
       const topic = name.value.trim();
       const config = Object.fromEntries(editor.changes());
-      await write("create_topic", { topic, partitions: numberOf(partitions), replicas: numberOf(replicas), config });
+      const body = { topic, partitions: numberOf(partitions), replicas: numberOf(replicas), config };
+      await write("create_topic", body).catch((error) => {
+        // The permission may be for some names only, so the button is there for everybody.
+        if (error.status === 403) error.message += " You need the permission CREATE on this name, or on the cluster.";
+        throw error;
+      });
       announce(["The topic ", line(topic), " is created."], address("topics", topic));
       return null;
     };
-    const element = form("Create", submit, wide(field("Name", name)), field("Partitions", partitions),
-      field("Replicas", replicas), wide(h("h3", {}, "Configuration")), editor.element);
-    element.classList.add("even");
-    return element;
+    return even(form("Create", submit, wide(field("Name", name)), field("Partitions", partitions),
+      field("Replicas", replicas), wide(h("h3", {}, "Configuration")), editor.element));
   }));
 }
 
@@ -106,6 +109,8 @@ function askToEmpty(name, load, changed) {
       const partition = which.value === "" ? undefined : Number(which.value);
       await write("empty_topic", { topic: name, id: topic.id, partition }).finally(changed);
       close();
+      // A new view, because the list of records keeps the rows that it has.
+      dispatchEvent(new HashChangeEvent("hashchange"));
       announce(partition === undefined ? "The topic is emptied." : `Partition ${partition} is emptied.`);
       return null;
     };

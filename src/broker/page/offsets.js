@@ -1,7 +1,7 @@
 // Resets a group's offsets after a preview, and deletes a group.
 
 import { ask, write } from "./api.js";
-import { actions, destroying, later, note, question, warning } from "./changes.js";
+import { actions, destroying, even, later, note, question, warning } from "./changes.js";
 import { h } from "./dom.js";
 import { announce, field, form, input, numberInput, numberOf, select } from "./forms.js";
 import { address } from "./route.js";
@@ -63,10 +63,9 @@ function openReset(name, load, changed) {
       Object.values(fields),
       h("datalist", { id: "group-topics" },
         [...new Set(group.offsets.map((it) => it.topic))].map((value) => h("option", { value }))));
-    choice.classList.add("even");
     choice.oninput = arrange;
     arrange();
-    return [choice, preview];
+    return [even(choice), preview];
   }));
 }
 

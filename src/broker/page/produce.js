@@ -2,7 +2,7 @@
 
 import { Failure, write } from "./api.js";
 import { asText, decode, preview } from "./bytes.js";
-import { actions, later, warning, wide } from "./changes.js";
+import { actions, even, later, warning, wide } from "./changes.js";
 import { h, patch } from "./dom.js";
 import { field, form, input, numberInput, numberOf, select, toggle } from "./forms.js";
 import { pretty } from "./pretty.js";
@@ -49,8 +49,8 @@ export function openProducer(topic, written, like) {
       written();
       return `Written to partition ${answer.partition} at offset ${digits(answer.offset)}.`;
     };
-    return form("Produce", submit, key.element, value.element, tombstone.element, headers.element,
-      field("Partition", partition));
+    return even(form("Produce", submit, key.element, value.element, tombstone.element, headers.element,
+      field("Partition", partition)));
   }));
 }
 
