@@ -196,13 +196,16 @@ module.exports = {
   async 'the reset button asks first, and a read-only page says how to go on'({ start, tab, page }) {
     const broker = await start()
     const { admin } = await broker.topic('orders')
-    await tab.visit(broker.url, 'controls')
-    await tab.click('button', 'Reset the cluster')
-    await tab.field('Type “reset”').fill('reset')
-    assert.deepEqual(await admin.listTopics(), ['orders'])
-    await tab.click('button', 'Delete everything')
-    await tab.sees('The cluster is reset.')
-    assert.deepEqual(await admin.listTopics(), [])
+    for (const kept of [['orders'], []]) {
+      await tab.visit(broker.url, 'controls')
+      await tab.click('button', 'Reset the cluster')
+      await tab.field('Keep the topics, without their records').setChecked(kept.length > 0)
+      await tab.field('Type “reset”').fill('reset')
+      assert.deepEqual(await admin.listTopics(), ['orders'])
+      await tab.click('button', 'Delete everything')
+      await tab.sees('The cluster is reset.')
+      assert.deepEqual(await admin.listTopics(), kept)
+    }
 
     await tab.visit((await start([])).url, 'topics')
     await tab.sees('--ui-write')

@@ -235,3 +235,29 @@ fn the_users_permissions_decide_at_the_node_that_acts() {
     }
     assert_eq!(end_offset(&mut admin, "theirs"), 0);
 }
+
+#[test]
+fn only_a_broker_passes_a_users_request_on_and_only_one_of_the_page() {
+    use kafka_protocol::messages::{ApiKey, EnvelopeRequest};
+    use kafka_protocol::protocol::Encodable;
+    use ottla_base::errors::KafkaError;
+    let broker = Broker::with(SETTINGS);
+    let error_for = |user: &str, api: ApiKey| {
+        // In version 0, both APIs take one empty array.
+        let inner = crate::client::frame(api as i16, 0, 0, &[0; 4]).slice(4..);
+        let envelope = EnvelopeRequest::default()
+            .with_request_data(inner)
+            .with_request_principal(Some(b"\0\0\x05User\x06admin\0\0".to_vec().into()))
+            .with_client_host_address(vec![127, 0, 0, 1].into());
+        let mut body = bytes::BytesMut::from(&[0x53][..]);
+        envelope.encode(&mut body, 0).unwrap();
+        let mut client = connect_at(broker.address, user);
+        client.send_body(ottla_protocol::api::PEER, 0, &body);
+        let frame = client.receive_frame().unwrap();
+        // The error code precedes the empty tagged fields.
+        i16::from_be_bytes([frame[frame.len() - 3], frame[frame.len() - 2]])
+    };
+    assert_eq!(error_for("admin", ApiKey::DeleteGroups), 0);
+    assert_eq!(error_for("alice", ApiKey::DeleteGroups), KafkaError::ClusterAuthorizationFailed.code());
+    assert_eq!(error_for("admin", ApiKey::DescribeGroups), KafkaError::InvalidRequest.code());
+}
