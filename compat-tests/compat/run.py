@@ -4,11 +4,14 @@ import contextlib
 import os
 import pty
 import re
+import select
 import signal
 import subprocess
 import tempfile
 import traceback
 from collections.abc import Iterator
+from http import HTTPStatus
+from http.client import HTTPConnection
 from pathlib import Path
 
 from . import cache, nodes, summary
@@ -79,7 +82,8 @@ class Job:
 
 def the_command_has_a_broker_and_its_own_input_output_and_exit_code(job: Job) -> None:
     done = job.shell(f"echo in | ottla run -- sh -c 'cat; {TOPICS} --create --topic t; echo err >&2; exit 7'")
-    assert (done.returncode, done.stdout, done.stderr) == (7, "in\nCreated topic t.\n", "err\n"), done
+    # A broker on a slow machine may have warnings, which follow.
+    assert (done.returncode, done.stdout, done.stderr[:4]) == (7, "in\nCreated topic t.\n", "err\n"), done
     assert job.shell("ottla run -- sh -c 'kill -KILL $$'").returncode == 128 + signal.SIGKILL
     assert job.shell("ottla run printf '[%s]' --nodes 'a b' ''").stdout == "[--nodes][a b][]"
 
@@ -92,6 +96,52 @@ def variables_of_the_job_reach_the_command_and_not_the_broker(job: Job) -> None:
         assert re.search(rf"PartitionCount: 2\sReplicationFactor: {count}.*\nnone\n$", done.stdout, re.DOTALL), done
 
 
+def spring_boot_and_quarkus_find_the_broker_and_the_registry(job: Job) -> None:
+    own = {"SPRING_KAFKA_BOOTSTRAPSERVERS": "shared:9092", "SPRING_KAFKA_CONSUMER_BOOTSTRAP_SERVERS": "other:9092"}
+    done = job.shell("ottla run --schema-registry 0 -- env", **own)
+    seen = dict(line.split("=", 1) for line in done.stdout.splitlines())
+    for name, like in {
+        "SPRING_KAFKA_BOOTSTRAP_SERVERS": "KAFKA_BOOTSTRAP_SERVERS",
+        "SPRING_KAFKA_BOOTSTRAPSERVERS": "KAFKA_BOOTSTRAP_SERVERS",
+        "SPRING_KAFKA_PROPERTIES_SCHEMA_REGISTRY_URL": "SCHEMA_REGISTRY_URL",
+        "MP_MESSAGING_CONNECTOR_SMALLRYE_KAFKA_SCHEMA_REGISTRY_URL": "SCHEMA_REGISTRY_URL",
+    }.items():
+        assert seen.get(name) == seen[like], (name, done)
+    assert seen["SPRING_KAFKA_CONSUMER_BOOTSTRAP_SERVERS"] == "other:9092", done
+    assert re.findall(r"^ottla: (\w+)", done.stderr, re.MULTILINE) == list(own), done
+    assert "REGISTRY" not in job.shell("ottla run -- env").stdout
+
+
+def a_failed_command_is_followed_by_warnings_and_failed_requests(job: Job) -> None:
+    fails = f"{TOPICS} --create --topic t --replication-factor 9"
+    for count in (1, 2):
+        done = job.shell(f"ottla run --nodes {count} --override num.partitons=3 -- sh -c '{fails}'")
+        shown = r"warnings:.* WARN [^\n]*num\.partitons.*requests:.*CreateTopics failed with INVALID_REPLICATION_FACTOR"
+        assert done.returncode == 1 and re.search(shown, done.stderr, re.DOTALL), done
+    assert "ottla: " not in job.shell(f"ottla run -- sh -c '{fails}; true'").stderr
+
+
+def the_page_stays_open_after_a_failure_until_enter_or_its_time(job: Job) -> None:
+    keyboard, terminal = pty.openpty()
+    script = "echo $OTTLA_ADMIN_URL > url; exit 3"
+    with job.started("run", "--ui-on-failure", "--", "sh", "-c", script, terminal=terminal) as process:
+        shown = b""
+        while b"the web UI stays at" not in shown:
+            assert select.select([keyboard], [], [], PATIENCE)[0], shown
+            shown += os.read(keyboard, 4096)
+        address = (job.path / "url").read_text().strip().removeprefix("http://")
+        with contextlib.closing(HTTPConnection(address, timeout=PATIENCE)) as connection:
+            connection.request("GET", "/")
+            assert connection.getresponse().status == HTTPStatus.OK
+        os.write(keyboard, b"\n")
+        assert process.wait(PATIENCE) == 3
+    os.close(keyboard)
+    os.close(terminal)
+    done = job.shell("ottla run -- false", OTTLA_UI_ON_FAILURE="0s")
+    assert (done.returncode, "the web UI stays at" in done.stderr) == (1, True), done
+    assert job.shell("ottla run --ui-on-failure -- true").returncode == 0
+
+
 def what_goes_wrong_is_said_and_has_an_exit_code_of_its_own(job: Job) -> None:
     (job.path / "text").touch()
     for arguments, code, said in [
@@ -102,6 +152,7 @@ def what_goes_wrong_is_said_and_has_an_exit_code_of_its_own(job: Job) -> None:
         ("-- no-such-command", 127, "no-such-command cannot be run"),
         ("--override num.partitons=3 -- true", 0, "did you mean num.partitions?"),
         ("--nodes 0 -- touch ran", 2, "1..=9"),
+        ("--ui-on-failure=soon -- touch ran", 125, "a time such as 30s or 5m"),
     ]:
         done = job.shell(f"ottla run {arguments}")
         assert (done.returncode, said in done.stderr, (job.path / "ran").exists()) == (code, True, False), done
@@ -220,6 +271,9 @@ def main() -> int:
     for case in (
         the_command_has_a_broker_and_its_own_input_output_and_exit_code,
         variables_of_the_job_reach_the_command_and_not_the_broker,
+        spring_boot_and_quarkus_find_the_broker_and_the_registry,
+        a_failed_command_is_followed_by_warnings_and_failed_requests,
+        the_page_stays_open_after_a_failure_until_enter_or_its_time,
         what_goes_wrong_is_said_and_has_an_exit_code_of_its_own,
         share_groups_work_with_fewer_than_three_nodes,
         a_cluster_stays_in_a_directory_whose_name_is_not_ascii,

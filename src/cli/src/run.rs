@@ -3,6 +3,12 @@
 //! The broker is a process of its own, in a process group of its own: Ctrl-C reaches the command alone, which can still
 //! use the broker to clean up. The command keeps standard input, output and error to itself.
 
+mod report;
+mod ui_on_failure;
+mod variables;
+
+use self::report::Findings;
+use self::ui_on_failure::UiOnFailure;
 use crate::cluster::{self, node};
 use crate::declared::Declared;
 use crate::for_tests::ForTests;
@@ -14,18 +20,17 @@ use ottla_os::signal::Signal;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{self, IsTerminal};
+use std::io::{self, IsTerminal, Seek, Write};
 use std::path::PathBuf;
 use std::process::{ExitCode, ExitStatus, Stdio};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::process::{Child, Command};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-const BOOTSTRAP_VARIABLE: &str = "KAFKA_BOOTSTRAP_SERVERS";
 const ADMIN_URL_VARIABLE: &str = "OTTLA_ADMIN_URL";
-const REGISTRY_URL_VARIABLE: &str = "SCHEMA_REGISTRY_URL";
 /// The exit codes of `env` and `timeout`, which commands seldom have themselves.
 const NO_BROKER: u8 = 125;
 const NOT_EXECUTABLE: u8 = 126;
@@ -33,6 +38,8 @@ const NOT_FOUND: u8 = 127;
 const READY_POLL: Duration = Duration::from_millis(1);
 /// Until a broker that is asked to stop is killed. A cluster gives its nodes less.
 const STOP_TIME_MAX: Duration = Duration::from_secs(60);
+/// How long the last lines of a stopped broker are waited for. The reader of `--log` may have stopped reading.
+const LAST_LINES_TIME_MAX: Duration = Duration::from_secs(5);
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -42,7 +49,8 @@ Examples:
 
 The broker ignores KAFKA_* variables but KAFKA_CREATE_TOPICS; the command gets them. With several nodes it can call
 `ottla cluster kill|pause|resume|restart NODE`. It finds an admin listener in $OTTLA_ADMIN_URL,
-and a schema registry in $SCHEMA_REGISTRY_URL.
+and a schema registry in $SCHEMA_REGISTRY_URL. The variables of Spring Boot and Quarkus are set too.
+If the command fails, the broker's warnings and its last failed requests are shown.
 The exit code is the command's, or 125 if no broker started.";
 
 #[derive(Debug, Args)]
@@ -72,6 +80,9 @@ pub struct RunArguments {
 
     #[command(flatten)]
     registry: WithRegistry,
+
+    #[command(flatten)]
+    ui_on_failure: UiOnFailure,
 
     /// Keeps the broker's log in this file. Those of several nodes are added when the command has ended.
     #[arg(long, value_name = "FILE")]
@@ -116,20 +127,21 @@ async fn run_command(
 ) -> io::Result<u8> {
     let (program, rest) = arguments.command.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let mut command = Command::new(program);
-    command.args(rest).env(BOOTSTRAP_VARIABLE, bootstrap);
+    command.args(rest).envs(variables::BROKER.set_to(bootstrap));
     if broker.nodes > 1 {
         command.env(cluster::DIR_VARIABLE, &broker.dir);
     }
     // The first node takes the controls for all.
     let admin = std::fs::read_to_string(broker.dir.join("admin")).unwrap_or_default();
-    if let Some(url) = admin.trim().split(',').next().filter(|url| !url.is_empty()) {
+    let admin_url = admin.trim().split(',').next().filter(|url| !url.is_empty());
+    if let Some(url) = admin_url {
         command.env(ADMIN_URL_VARIABLE, url);
         if arguments.for_tests.chosen().is_ok_and(|chosen| chosen.ui) {
             eprintln!("ottla: the page is at {url}/");
         }
     }
     if let Ok(urls) = std::fs::read_to_string(broker.dir.join("schema-registry")) {
-        command.env(REGISTRY_URL_VARIABLE, urls.trim());
+        command.envs(variables::REGISTRY.set_to(urls.trim()));
     }
     let mut child = match command.spawn() {
         Ok(child) => child,
@@ -140,7 +152,8 @@ async fn run_command(
     };
     let at_terminal = io::stdin().is_terminal() || io::stdout().is_terminal() || io::stderr().is_terminal();
     let mut broker_runs = true;
-    loop {
+    let mut is_interrupted = false;
+    let code = loop {
         tokio::select! {
             biased;
             reason = broker.ended(), if broker_runs => {
@@ -149,8 +162,9 @@ async fn run_command(
                     eprintln!("ottla: the broker has ended before the command: {reason}");
                 }
             }
-            status = child.wait() => return status.map(exit_code),
+            status = child.wait() => break exit_code(status?),
             Some(signal) = signals.recv() => {
+                is_interrupted = true;
                 // A terminal sends its keys' signals to the command too, and a second Ctrl-C often skips the clean-up.
                 let has_it = at_terminal && [Signal::INT, Signal::QUIT].contains(&signal);
                 if let Some(id) = child.id().filter(|_| !has_it) {
@@ -158,6 +172,25 @@ async fn run_command(
                 }
             }
         }
+    };
+    if code != 0 {
+        broker.note_failure();
+        if let Some((time, url)) = broker.ui_time.zip(admin_url).filter(|_| broker_runs && !is_interrupted) {
+            keep_page_open(broker, url, time, signals).await;
+        }
+    }
+    Ok(code)
+}
+
+async fn keep_page_open(broker: &mut Broker, url: &str, time: Duration, signals: &mut mpsc::Receiver<Signal>) {
+    broker.report_failure();
+    let until = format!("until Enter or Ctrl-C, for at most {} s", time.as_secs());
+    let _ = writeln!(io::stderr(), "ottla: the command has failed; the web UI stays at {url}/ {until}");
+    tokio::select! {
+        () = ui_on_failure::enter() => {}
+        () = tokio::time::sleep(time) => {}
+        _ = signals.recv() => {}
+        _ = broker.ended() => {}
     }
 }
 
@@ -212,6 +245,32 @@ struct Broker {
     node_logs: BTreeMap<u16, File>,
     /// What the process writes to standard error, until that is taken.
     errors: Option<JoinHandle<String>>,
+    /// What the process has written to standard output, which is a single node's log.
+    output: Arc<Mutex<Findings>>,
+    output_end: oneshot::Receiver<()>,
+    /// When the command has failed, until that is reported.
+    failed_at: Option<String>,
+    /// The time of `--ui-on-failure`.
+    ui_time: Option<Duration>,
+}
+
+fn lock(findings: &Mutex<Findings>) -> MutexGuard<'_, Findings> {
+    findings.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Reads the process's standard output on a thread, and copies it to `log`. The receiver wakes at its end.
+fn follow(pipe: io::PipeReader, mut log: Option<File>) -> io::Result<(Arc<Mutex<Findings>>, oneshot::Receiver<()>)> {
+    let findings = Arc::<Mutex<Findings>>::default();
+    let own = Arc::clone(&findings);
+    let (ended, end) = oneshot::channel();
+    std::thread::Builder::new().spawn(move || {
+        report::read_lines(pipe, |line| {
+            lock(&own).note(line);
+            log.iter_mut().for_each(|log| drop(log.write_all(line)));
+        });
+        let _ = ended.send(());
+    })?;
+    Ok((findings, end))
 }
 
 impl Broker {
@@ -236,7 +295,10 @@ impl Broker {
             command.env_remove(name);
         }
         let chosen = arguments.for_tests.chosen().map_err(io::Error::other)?;
-        let admin_listener = arguments.admin_listener.as_deref().or(chosen.needs_admin_listener().then_some("0"));
+        let ui_time = arguments.ui_on_failure.time().map_err(io::Error::other)?;
+        let needs_admin_listener = chosen.needs_admin_listener() || ui_time.is_some();
+        let admin_listener = arguments.admin_listener.as_deref().or(needs_admin_listener.then_some("0"));
+        command.args((ui_time.is_some() && !chosen.ui).then_some("--ui"));
         if let Some(address) = admin_listener {
             command.arg(format!("--admin-listener={address}")).arg("--admin-file").arg(dir.join("admin"));
         }
@@ -246,6 +308,8 @@ impl Broker {
                 .arg("--schema-registry-file")
                 .arg(dir.join("schema-registry"));
         }
+        let (reader, writer) = io::pipe()?;
+        let (output, output_end) = follow(reader, log.as_ref().map(File::try_clone).transpose()?)?;
         let mut child = command
             .args(["--ephemeral", "--ephemeral-id", &id, "--stop-with-parent", "--ready-file"])
             .arg(dir.join("ready"))
@@ -254,7 +318,8 @@ impl Broker {
             .args(arguments.for_tests.arguments())
             .args(arguments.overrides.iter().map(|text| format!("--override={text}")))
             .stdin(Stdio::null())
-            .stdout(log.as_ref().map(File::try_clone).transpose()?.map_or_else(Stdio::null, Stdio::from))
+            .env(report::LOG_VARIABLE, report::log_levels())
+            .stdout(writer)
             .stderr(Stdio::piped())
             .process_group(0)
             .spawn()?;
@@ -265,7 +330,19 @@ impl Broker {
                 String::from_utf8_lossy(&text).into_owned()
             })
         });
-        Ok(Broker { child, nodes: arguments.nodes, dir, log, node_logs: BTreeMap::new(), errors })
+        let node_logs = BTreeMap::new();
+        Ok(Broker {
+            child,
+            nodes: arguments.nodes,
+            dir,
+            log,
+            node_logs,
+            errors,
+            output,
+            output_end,
+            failed_at: None,
+            ui_time,
+        })
     }
 
     /// Waits until it serves. The broker gives up by itself if it cannot.
@@ -285,9 +362,9 @@ impl Broker {
         }
     }
 
-    /// Those that are there by now. A single node has none: it writes to `log` itself.
+    /// Those that are there by now. A single node has none: it writes to standard output.
     fn open_node_logs(&mut self) {
-        if self.log.is_none() {
+        if self.nodes == 1 {
             return;
         }
         for id in 1..=self.nodes {
@@ -311,10 +388,30 @@ impl Broker {
         })
     }
 
+    fn note_failure(&mut self) {
+        self.failed_at = Some(report::now());
+        lock(&self.output).until.clone_from(&self.failed_at);
+    }
+
+    /// Shows what the logs say up to the command's failure, once.
+    fn report_failure(&mut self) {
+        let Some(until) = self.failed_at.take() else { return };
+        let of_node = |(id, file): (&u16, &mut File)| {
+            let mut findings = Findings::of_node(*id);
+            findings.until = Some(until.clone());
+            let _ = file.rewind();
+            report::read_lines(file, |line| findings.note(line));
+            findings
+        };
+        let of_nodes: Vec<_> = self.node_logs.iter_mut().map(of_node).collect();
+        let text = report::report(&Vec::from_iter(of_nodes.iter().chain([&*lock(&self.output)])));
+        let _ = io::stderr().write_all(text.as_bytes());
+    }
+
     async fn stop(mut self) {
         if let Some(log) = &mut self.log {
             for of_node in self.node_logs.values_mut() {
-                let _ = io::copy(of_node, log);
+                let _ = of_node.rewind().and_then(|()| io::copy(of_node, log));
             }
         }
         if let Some(id) = self.child.id() {
@@ -325,5 +422,8 @@ impl Broker {
         }
         // A broker that was killed has left it.
         let _ = std::fs::remove_dir_all(&self.dir);
+        // Only a broker that has stopped has written all its lines.
+        let _ = tokio::time::timeout(LAST_LINES_TIME_MAX, &mut self.output_end).await;
+        self.report_failure();
     }
 }

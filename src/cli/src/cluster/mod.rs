@@ -54,7 +54,7 @@ pub struct ClusterArguments {
     ephemeral_id: Option<String>,
 
     /// Stops when the process that started it ends, however that ends.
-    #[arg(long, hide = true)]
+    #[arg(long)]
     stop_with_parent: bool,
 
     /// Port of the first node; the others follow. Without it, free ones are taken.

@@ -1,0 +1,127 @@
+//! What `ottla run` shows after a failed command: the brokers' last warnings and failed requests.
+//!
+//! Both come from their logs. So they need no admin listener and no login, and a node that was killed is in them too.
+
+use ottla_broker::telemetry::failed_requests::{Digest, KIND_END, LOGGER, Repeated};
+use std::collections::VecDeque;
+use std::fmt::Write as _;
+use std::io::{BufRead, BufReader, Read};
+
+pub const LOG_VARIABLE: &str = "OTTLA_LOG";
+const WARNINGS_MAX: usize = 20;
+/// Every start with `--test-controls` logs this, so it explains nothing.
+const STANDING_WARNING: &str = "The test controls are on";
+
+/// Returns the value of [`LOG_VARIABLE`] with which the brokers log failed requests. The user's entries win.
+pub fn log_levels() -> String {
+    format!("{LOGGER}=debug,{}", std::env::var(LOG_VARIABLE).unwrap_or_default())
+}
+
+/// Returns the present time as the log writes it. Such texts sort by time.
+pub fn now() -> String {
+    ottla_base::clock::local(chrono::Utc::now()).format("%Y-%m-%d %H:%M:%S,%3f").to_string()
+}
+
+/// Calls `each` with every line of a log, with its line break.
+pub fn read_lines(log: impl Read, mut each: impl FnMut(&[u8])) {
+    let mut log = BufReader::new(log);
+    let mut line = Vec::new();
+    while log.read_until(b'\n', &mut line).is_ok_and(|count| count > 0) {
+        each(&line);
+        line.clear();
+    }
+}
+
+/// What is kept of one log.
+#[derive(Debug, Default)]
+pub struct Findings {
+    /// Precedes each text: the node, if there are several.
+    prefix: String,
+    /// Later lines are left out. They tell of the stop, and not of the command.
+    pub until: Option<String>,
+    /// Each with its time.
+    warnings: VecDeque<(String, String)>,
+    failed: Digest<String, String>,
+}
+
+impl Findings {
+    pub fn of_node(id: u16) -> Findings {
+        Findings { prefix: format!("node {id}: "), ..Findings::default() }
+    }
+
+    pub fn note(&mut self, line: &[u8]) {
+        let line = String::from_utf8_lossy(line);
+        let Some((time, text)) = line.trim_end().strip_prefix('[').and_then(|rest| rest.split_once("] ")) else {
+            return;
+        };
+        if self.until.as_deref().is_some_and(|until| time > until) {
+            return;
+        }
+        let is_warning = text.starts_with("WARN ") || text.starts_with("ERROR ");
+        let failure = || text.strip_prefix("DEBUG ")?.strip_suffix(')')?.strip_suffix(LOGGER)?.strip_suffix(" (");
+        if is_warning && !text.contains(STANDING_WARNING) {
+            if self.warnings.len() == WARNINGS_MAX {
+                self.warnings.pop_front();
+            }
+            self.warnings.push_back((time.to_owned(), format!("{}{text}", self.prefix)));
+        } else if let Some(failure) = failure() {
+            let kind = failure.split_once(KIND_END).map_or(failure, |(kind, _)| kind).to_owned();
+            self.failed.add(Repeated {
+                kind,
+                what: format!("{}{failure}", self.prefix),
+                count: 1,
+                last: time.to_owned(),
+            });
+        }
+    }
+}
+
+/// Returns the lines to print. There are none if the brokers have nothing to say.
+pub fn report(logs: &[&Findings]) -> String {
+    let mut warnings: Vec<_> = logs.iter().flat_map(|log| &log.warnings).collect();
+    warnings.sort_by(|a, b| a.0.cmp(&b.0));
+    let failed = Digest::merged(logs.iter().flat_map(|log| log.failed.all()).cloned().collect());
+    let mut out = String::new();
+    if !warnings.is_empty() {
+        out.push_str("ottla: the broker's last warnings:\n");
+    }
+    // Writing to a String cannot fail.
+    for (time, text) in &warnings[warnings.len().saturating_sub(WARNINGS_MAX)..] {
+        let _ = writeln!(out, "  [{time}] {text}");
+    }
+    if !failed.all().is_empty() {
+        out.push_str("ottla: the last failed requests:\n");
+    }
+    for entry in failed.all() {
+        let _ = writeln!(out, "  [{}] {}{}", entry.last, entry.what, entry.times());
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_logs_of_nodes_are_merged_by_time_up_to_the_end_of_the_command() {
+        let failure = "DEBUG Produce failed with INVALID_RECORD: topic \"t\" (kafka.request.logger)";
+        let first =
+            format!("[1] WARN The test controls are on (a)\n[2] {failure}\n[4] ERROR late (a)\n[5] {failure}\n");
+        let second =
+            "[1] INFO fine (a)\n[2] DEBUG other (a)\nno line of ours\n[3] WARN early (a)\n[7] WARN stops (a)\n";
+        let logs = [(1, &*first), (2, second)].map(|(id, log)| {
+            let mut findings = Findings { until: Some("6".into()), ..Findings::of_node(id) };
+            read_lines(log.as_bytes(), |line| findings.note(line));
+            findings
+        });
+        let wanted = [
+            "ottla: the broker's last warnings:",
+            "  [3] node 2: WARN early (a)",
+            "  [4] node 1: ERROR late (a)",
+            "ottla: the last failed requests:",
+            "  [5] node 1: Produce failed with INVALID_RECORD: topic \"t\" (2 times)",
+        ];
+        assert_eq!(Vec::from_iter(report(&logs.each_ref()).lines()), wanted);
+        assert_eq!(report(&[&Findings::default()]), "");
+    }
+}

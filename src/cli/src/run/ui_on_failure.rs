@@ -1,0 +1,50 @@
+//! `--ui-on-failure`: how long the broker stays after a failed command, and the key that ends that.
+
+use clap::Args;
+use std::io;
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+const VARIABLE: &str = "OTTLA_UI_ON_FAILURE";
+const DEFAULT_TIME: Duration = Duration::from_secs(600);
+
+#[derive(Debug, Args)]
+pub struct UiOnFailure {
+    /// Serves the web page, and keeps it open after a failed command: until Enter or Ctrl-C, at most for TIME (30s, 5m;
+    /// by default 10m). Also $OTTLA_UI_ON_FAILURE.
+    #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    ui_on_failure: Option<String>,
+}
+
+impl UiOnFailure {
+    /// Returns `None` if the option is off. The error is a sentence.
+    pub fn time(&self) -> Result<Option<Duration>, String> {
+        let variable = || std::env::var_os(VARIABLE).unwrap_or_default().to_string_lossy().into_owned();
+        let text = self.ui_on_failure.clone().unwrap_or_else(variable);
+        let time = |unit: char, seconds: u64| {
+            let count: u32 = text.trim().strip_suffix(unit)?.parse().ok()?;
+            Some(Duration::from_secs(u64::from(count) * seconds))
+        };
+        match &*text.trim().to_lowercase() {
+            "" | "0" | "false" | "no" | "off" => Ok(None),
+            "1" | "true" | "yes" | "on" => Ok(Some(DEFAULT_TIME)),
+            _ => time('s', 1).or_else(|| time('m', 60)).map(Some).ok_or_else(|| {
+                format!("--ui-on-failure ({VARIABLE}) is {text:?}: allowed are 1, 0, and a time such as 30s or 5m")
+            }),
+        }
+    }
+}
+
+/// Returns at the next line of standard input. Its end is no such line, since a CI job has no input.
+pub async fn enter() {
+    let (sender, pressed) = oneshot::channel();
+    // A read cannot be cancelled, and the runtime would wait for a thread of its own.
+    std::thread::spawn(move || {
+        if io::stdin().read_line(&mut String::new()).is_ok_and(|count| count > 0) {
+            let _ = sender.send(());
+        }
+    });
+    if pressed.await.is_err() {
+        std::future::pending::<()>().await;
+    }
+}

@@ -1,0 +1,68 @@
+//! The variables by which a command, and the frameworks in it, find the broker and the schema registry.
+//!
+//! A value that the user's shell has set names another broker, perhaps a shared one. It is replaced, because a test must
+//! not write there.
+
+use std::ffi::OsString;
+
+/// The variables that hold one address.
+pub struct Names {
+    /// Ottla's own, and Quarkus' for the broker. It is replaced silently.
+    own: &'static str,
+    frameworks: &'static [&'static str],
+    /// Other spellings, which would win. They are replaced only if they are set.
+    aliases: &'static [&'static str],
+    /// These win for one kind of client. They may be meant for a second cluster, so they stay.
+    narrower: &'static [&'static str],
+}
+
+pub const BROKER: Names = Names {
+    own: "KAFKA_BOOTSTRAP_SERVERS",
+    frameworks: &["SPRING_KAFKA_BOOTSTRAP_SERVERS"],
+    aliases: &["SPRING_KAFKA_BOOTSTRAPSERVERS"],
+    narrower: &[
+        "SPRING_KAFKA_ADMIN_PROPERTIES_BOOTSTRAP_SERVERS",
+        "SPRING_KAFKA_CONSUMER_BOOTSTRAP_SERVERS",
+        "SPRING_KAFKA_PRODUCER_BOOTSTRAP_SERVERS",
+        "SPRING_KAFKA_STREAMS_BOOTSTRAP_SERVERS",
+        "MP_MESSAGING_CONNECTOR_SMALLRYE_KAFKA_BOOTSTRAP_SERVERS",
+        "QUARKUS_KAFKA_STREAMS_BOOTSTRAP_SERVERS",
+    ],
+};
+
+/// Both frameworks hand `schema.registry.url` to Confluent's serializers.
+pub const REGISTRY: Names = Names {
+    own: "SCHEMA_REGISTRY_URL",
+    frameworks: &[
+        "SPRING_KAFKA_PROPERTIES_SCHEMA_REGISTRY_URL",
+        "MP_MESSAGING_CONNECTOR_SMALLRYE_KAFKA_SCHEMA_REGISTRY_URL",
+    ],
+    aliases: &[],
+    narrower: &[
+        "SPRING_KAFKA_CONSUMER_PROPERTIES_SCHEMA_REGISTRY_URL",
+        "SPRING_KAFKA_PRODUCER_PROPERTIES_SCHEMA_REGISTRY_URL",
+        "SPRING_KAFKA_STREAMS_PROPERTIES_SCHEMA_REGISTRY_URL",
+    ],
+};
+
+impl Names {
+    /// Returns the variables to set, and says which of the user's are replaced or stay. Values are not shown: a URL may
+    /// hold a password.
+    pub fn set_to<'a>(&self, address: &'a str) -> Vec<(&'static str, &'a str)> {
+        let set_aliases = self.aliases.iter().filter(|name| inherited(name).is_some());
+        let names: Vec<_> = self.frameworks.iter().chain(set_aliases).copied().collect();
+        // An outer `ottla run` gives all of them one value.
+        let outer = inherited(self.own);
+        for name in names.iter().filter(|name| inherited(name).is_some_and(|value| Some(value) != outer)) {
+            eprintln!("ottla: {name} was set, and is {address} for the command");
+        }
+        for name in self.narrower.iter().filter(|name| inherited(name).is_some()) {
+            eprintln!("ottla: {name} is set and stays, so those clients do not use {address}");
+        }
+        names.into_iter().chain([self.own]).map(|name| (name, address)).collect()
+    }
+}
+
+fn inherited(name: &str) -> Option<OsString> {
+    std::env::var_os(name).filter(|value| !value.is_empty())
+}
