@@ -8,6 +8,7 @@ mod page;
 mod reading;
 mod requests;
 mod reset;
+mod restart;
 mod running_clients;
 
 use crate::admin_listener::send;
@@ -35,7 +36,10 @@ impl Controlled {
     }
 
     fn of(settings: &[&str], change: impl FnOnce(&mut Options)) -> Controlled {
-        let dir = tempfile::tempdir().unwrap();
+        Controlled::in_dir(tempfile::tempdir().unwrap(), settings, change)
+    }
+
+    fn in_dir(dir: tempfile::TempDir, settings: &[&str], change: impl FnOnce(&mut Options)) -> Controlled {
         let (file, mut options) = (dir.path().join("admin"), Broker::options(dir.path(), settings));
         (options.admin_listener, options.admin_file) = (Some("0".into()), Some(file.clone()));
         (options.test_controls, options.ui) = (true, true);

@@ -179,6 +179,41 @@ def a_killed_node_is_passed_over_and_returns_without_the_old_records(stage: Stag
     node_3_serves_only_what_is_new(stage)
 
 
+@case(nodes=3, settings=quick_fencing)
+def a_snapshot_survives_a_crash_and_parts_of_two_are_never_mixed(stage: Stage) -> None:
+    broker = stage.broker
+    stage.create("orders", partitions=3)
+    stage.producer().send(*to_each("orders", "seed"))
+    broker.post("snapshots", name="mixed")
+    [part] = broker.home.glob("ottla-cluster-*/node-3/data/ottla-snapshot-mixed.bin")
+    older = part.read_bytes()
+    broker.post("snapshots", name="mixed")
+    broker.post("snapshots", name="seeded")
+    stage.producer().send(*to_each("orders", "later"))
+    broker.cluster("kill", 3)
+    part.write_bytes(older)
+    broker.cluster("restart", 3)
+
+    def refusal() -> str:
+        return str(broker.http("POST", "reset", {"snapshot": "mixed"}))
+
+    # The other nodes skip it until they hear that it is unfenced.
+    until("the refusal is", lambda: "nodes 1 and 3 were taken at different times" in refusal(), refusal)
+    broker.post("reset", 3, snapshot="seeded")
+    same(stage.producer().send(*to_each("orders", "new")), [1, 1, 1])
+
+
+@case(nodes=3)
+def a_fault_hits_only_its_node_and_any_node_lists_the_failure(stage: Stage) -> None:
+    stage.create("orders", partitions=3)
+    led_by = leaders(stage, "orders")
+    stage.broker.fault("Produce", error="INVALID_RECORD", node=2)
+    sent = stage.producer(idempotent=False).send(*to_each("orders", "first"))
+    same(sent, ["INVALID_RECORD" if leader == 2 else 0 for leader in led_by])
+    failed = stage.broker.call("GET", "requests", node=3)["failed"]
+    same({each["node"] for each in failed if each["error"] == "INVALID_RECORD"}, {2})
+
+
 def node_3_serves_only_what_is_new(stage: Stage) -> None:
     broker = stage.broker
     move = {"topic": "kept", "partition": 0, "to": 3}

@@ -115,6 +115,11 @@ pub fn create_executable(path: &Path) -> io::Result<File> {
     File::options().write(true).create_new(true).mode(0o777).open(path)
 }
 
+/// Makes a file that only its owner may read and write. It must not exist.
+pub fn create_private(path: &Path) -> io::Result<File> {
+    File::options().write(true).create_new(true).mode(0o600).open(path)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

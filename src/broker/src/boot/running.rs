@@ -93,9 +93,7 @@ impl RunningNode {
 
     /// Announces that the node serves: `/ready`, the lines that harnesses wait for, and the ready file.
     pub(super) fn announce(&self) -> Result<(), StartError> {
-        if let Some(controls) = &self.node.controls {
-            controls.first_image.get_or_init(|| self.node.metadata.image_full());
-        }
+        crate::http::note_first_settings(&self.node);
         self.node.serves.store(true, Ordering::Release);
         let id = self.node.id;
         if self.node.config.roles.broker {

@@ -28,7 +28,7 @@ pub struct Controls {
     pub has_forgotten_clients: AtomicBool,
     /// The epoch and sequence of a batch that a fault has refused, by topic, partition and producer, until its retry.
     refused: Mutex<BTreeMap<(String, i32, i64), (i16, i32)>>,
-    /// The metadata when the node began to serve. A reset restores its settings.
+    /// The metadata when the node first began to serve with the controls. A reset restores its settings.
     pub first_image: OnceLock<Arc<MetadataImage>>,
     pub consumers: Consumers,
     /// Client requests wait until this time.

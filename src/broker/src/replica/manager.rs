@@ -200,6 +200,10 @@ impl ReplicaManager {
         self.replicas.read().values().cloned().collect()
     }
 
+    pub fn storage(&self) -> &dyn Storage {
+        &*self.storage
+    }
+
     pub fn directories(&self) -> &Directories {
         &self.directories
     }

@@ -11,12 +11,14 @@
 mod clients;
 mod clock;
 mod faults;
+mod first_start;
 mod leaders;
 mod nodes;
 mod requests;
 mod reset;
 mod settings;
 mod snapshots;
+mod state_file;
 mod support;
 
 use self::nodes::{LocalNode, Nodes, Step};
@@ -38,6 +40,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 pub use faults::{api_names, error_names};
+pub use first_start::note_first_settings;
 
 /// The most controls that run or wait at once.
 const CALLS_MAX: usize = 48;

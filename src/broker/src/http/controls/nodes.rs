@@ -64,16 +64,26 @@ pub enum ResetStep {
     Resume,
 }
 
-/// `Stage` copies the node's state. `Keep` names the staged copy, or drops it if there is no name. `Partitions` lists
-/// what a copy holds, and `Fill` writes it into the recreated topics.
+/// `Stage` copies the node's state, and `Write` stores that copy. `Keep` names it, or drops it if there is no name.
+/// `Partitions` lists what a copy holds, and `Fill` writes it into the recreated topics.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum SnapshotStep {
-    Stage { name: String },
+    Stage { name: String, generation: Generation },
+    Write,
     Keep { name: Option<String> },
     List,
     Partitions { name: String },
     Fill { name: String },
     Remove { name: String },
+}
+
+/// Tells the parts of one snapshot from those of an earlier one with its name. It is stored in their files.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Generation {
+    /// A random number.
+    pub id: u64,
+    /// The nodes that have a part.
+    pub nodes: BTreeSet<i32>,
 }
 
 impl Step {

@@ -2,6 +2,7 @@
 
 use super::groups::GroupCopy;
 use crate::errors;
+use crate::http::controls::nodes::Generation;
 use crate::http::controls::support::{TIMEOUT, wait_until};
 use crate::http::{Answer, Refusal};
 use crate::node::Node;
@@ -22,19 +23,20 @@ const SETTLING_TIME_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub struct NodeCopy {
+    pub generation: Generation,
     pub image: Arc<MetadataImage>,
-    logs: Vec<LogCopy>,
+    pub logs: Vec<LogCopy>,
     pub groups: Vec<GroupCopy>,
     pub bytes: u64,
 }
 
 #[derive(Debug)]
-struct LogCopy {
-    topic: Arc<str>,
-    index: i32,
-    offsets: Range<i64>,
+pub struct LogCopy {
+    pub topic: Arc<str>,
+    pub index: i32,
+    pub offsets: Range<i64>,
     /// Each chunk holds whole batches. The first batch may begin below the log start offset.
-    chunks: Vec<Bytes>,
+    pub chunks: Vec<Bytes>,
 }
 
 impl NodeCopy {
@@ -43,7 +45,7 @@ impl NodeCopy {
     }
 
     /// Copies the logs that this node leads and the groups that it coordinates, once their writes have settled.
-    pub async fn read(node: &Arc<Node>, bytes_max: u64) -> Answer<NodeCopy> {
+    pub async fn read(node: &Arc<Node>, generation: Generation, bytes_max: u64) -> Answer<NodeCopy> {
         let image = node.metadata.image_full();
         let mut led = node.replicas.all();
         led.retain(|replica| replica.is_leader() && !is_internal_topic(&replica.topic));
@@ -75,7 +77,7 @@ impl NodeCopy {
         let reading =
             move || views.iter().map(|(replica, view)| LogCopy::read(replica, &view.log)).collect::<Answer<_>>();
         let logs = tokio::task::spawn_blocking(reading).await.map_err(|_| Refusal::stopping())??;
-        Ok(NodeCopy { image, logs, groups, bytes })
+        Ok(NodeCopy { generation, image, logs, groups, bytes })
     }
 
     /// Writes the copy back. The topics must exist and be empty.

@@ -24,10 +24,10 @@ const OFFSETS_PER_REQUEST: usize = 100;
 
 #[derive(Debug)]
 pub struct GroupCopy {
-    name: String,
-    committed: Vec<Position>,
+    pub name: String,
+    pub committed: Vec<Position>,
     /// A start offset would not do: the coordinator's lies before records that the group is done with.
-    shared: Vec<(Partition, ShareState)>,
+    pub shared: Vec<(Partition, ShareState)>,
 }
 
 impl GroupCopy {

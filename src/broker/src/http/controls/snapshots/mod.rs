@@ -1,73 +1,83 @@
 //! `/control/snapshots`: named states that a reset can restore.
 //!
-//! Each node keeps in memory the metadata, the logs that it leads, and the offsets of the groups that it coordinates. A
+//! Each node keeps ([`store`]) the metadata, the logs that it leads, and the offsets of the groups that it coordinates. A
 //! restore recreates the topics with those nodes as leaders, and followers replicate the records as usual.
 //!
-//! Invariant: a snapshot replaces one of the same name only once every node has its part.
+//! Invariants
+//! - A snapshot replaces one of the same name only once every node has written its part.
+//! - A node that dies just then keeps the older part. Parts of two [`Generation`]s are never restored together.
 
 mod copy;
 mod groups;
+mod store;
 
 use self::copy::NodeCopy;
-use super::nodes::{Nodes, SnapshotStep, Step};
+use super::nodes::{Generation, Nodes, SnapshotStep, Step};
 use super::support::{ask_controller, refused};
-use crate::http::fields::invalid;
 use crate::http::{Answer, Fields, Refusal};
 use crate::node::Node;
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
 use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_metadata::{MetadataImage, TopicImage};
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+pub use store::LocalSnapshots;
+
 const SNAPSHOTS_MAX: usize = 100;
 /// The memory of all snapshots on one node.
 const BYTES_MAX: u64 = 1 << 30;
-const NAME_LENGTH_MAX: usize = 64;
 const RESTORE: &str = "a return to a snapshot";
 /// The controller writes at most 10,000 records for one request: one for each topic, partition and key.
 const RECORDS_PER_REQUEST: usize = 5000;
 
-/// This node's parts of all snapshots.
-#[derive(Debug, Default)]
-pub struct LocalSnapshots {
-    named: BTreeMap<String, Arc<NodeCopy>>,
-    /// A new copy, which gets its name once all nodes have made theirs.
-    staged: Option<Arc<NodeCopy>>,
-}
-
 pub async fn run_locally(node: &Arc<Node>, local: &Mutex<LocalSnapshots>, step: SnapshotStep) -> Answer {
+    store::load(node, local).await?;
     let named = |name: &str| local.lock().named.get(name).cloned();
     match step {
-        SnapshotStep::Stage { name } => {
+        SnapshotStep::Stage { name, generation } => {
             let other_sizes: Vec<u64> =
                 local.lock().named.iter().filter(|(other, _)| **other != name).map(|(_, it)| it.bytes).collect();
             if other_sizes.len() >= SNAPSHOTS_MAX {
                 return Err(Refusal::conflict(format!("there are {SNAPSHOTS_MAX} snapshots, and no more are allowed")));
             }
-            let copy = Arc::new(NodeCopy::read(node, BYTES_MAX.saturating_sub(other_sizes.iter().sum())).await?);
+            let bytes_left = BYTES_MAX.saturating_sub(other_sizes.iter().sum());
+            let copy = Arc::new(NodeCopy::read(node, generation, bytes_left).await?);
             local.lock().staged = Some(Arc::clone(&copy));
             Ok(copy.partitions().count().into())
         }
-        SnapshotStep::Keep { name } => {
-            let mut local = local.lock();
-            let staged = local.staged.take();
-            local.named.extend(name.zip(staged));
-            Ok(Value::Null)
+        SnapshotStep::Write => store::write_staged(node, local).await.map(Value::from),
+        SnapshotStep::Keep { name } => store::keep(node, local, name).await.map(Value::from),
+        SnapshotStep::List => {
+            let local = local.lock();
+            let whole = local.named.iter().map(|(name, copy)| (name, Ok(Part::of(copy))));
+            Ok(json!(BTreeMap::from_iter(whole.chain(local.damaged.iter().map(|(name, why)| (name, Err(why)))))))
         }
-        SnapshotStep::List => Ok(local.lock().named.iter().map(|(name, copy)| describe(name, copy)).collect()),
         SnapshotStep::Partitions { name } => {
             Ok(named(&name).map_or(Value::Null, |copy| copy.partitions().map(|it| json!(it)).collect()))
         }
         SnapshotStep::Fill { name } => named(&name).ok_or_else(|| missing(&name))?.restore(node).await.map(Value::from),
-        SnapshotStep::Remove { name } => Ok(local.lock().named.remove(&name).is_some().into()),
+        SnapshotStep::Remove { name } => store::remove(node, local, &name).await.map(Value::from),
     }
 }
 
-fn describe(name: &str, copy: &NodeCopy) -> Value {
-    json!({ "name": name, "topics": topics(&copy.image).count(), "groups": copy.groups.len(), "bytes": copy.bytes })
+/// One node's part of a snapshot, as it is listed.
+#[derive(Debug, Serialize, Deserialize)]
+struct Part {
+    generation: Generation,
+    topics: usize,
+    groups: usize,
+    bytes: u64,
+}
+
+impl Part {
+    fn of(copy: &NodeCopy) -> Part {
+        let generation = copy.generation.clone();
+        Part { generation, topics: topics(&copy.image).count(), groups: copy.groups.len(), bytes: copy.bytes }
+    }
 }
 
 pub fn topics(image: &MetadataImage) -> impl Iterator<Item = &Arc<TopicImage>> {
@@ -75,27 +85,21 @@ pub fn topics(image: &MetadataImage) -> impl Iterator<Item = &Arc<TopicImage>> {
 }
 
 fn missing(name: &str) -> Refusal {
-    Refusal::missing(format!(
-        "there is no snapshot {name:?}; GET /control/snapshots lists them, and a restart forgets them"
-    ))
+    Refusal::missing(format!("there is no snapshot {name:?}; GET /control/snapshots lists them"))
 }
 
 pub async fn create(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Value) -> Answer {
     const WHAT: &str = "a snapshot";
     let name = Fields::parse(body, &["name"])?.required_name("name")?.to_owned();
-    let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
-    // Clients would resolve `.` and `..` in the path of a DELETE.
-    if !is_plain || name.len() > NAME_LENGTH_MAX || name.trim_matches('.').is_empty() {
-        let allowed = format!("1 to {NAME_LENGTH_MAX} of A-Z a-z 0-9 . _ -, and not dots alone");
-        return Err(invalid("name", &name.into(), &allowed));
-    }
+    store::check_name(&name)?;
     nodes.check_known(WHAT)?;
     nodes.catch_up().await?;
     nodes.check_reached(WHAT)?;
+    let generation = Generation { id: nodes.node.rng.lock().next_u64(), nodes: nodes.ids() };
     let staging = async {
         // Clients wait, or they could commit an offset beyond the records that were copied.
         nodes.all(Step::Hold).await?;
-        let counts = nodes.all(Step::Snapshot(SnapshotStep::Stage { name: name.clone() })).await?;
+        let counts = nodes.all(Step::Snapshot(SnapshotStep::Stage { name: name.clone(), generation })).await?;
         nodes.check_reached(WHAT)?;
         let copied: u64 = counts.iter().filter_map(|(_, count)| count.as_u64()).sum();
         let image = local.lock().staged.as_ref().map(|copy| Arc::clone(&copy.image));
@@ -104,29 +108,62 @@ pub async fn create(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Valu
         }
         Ok(())
     };
-    let staged = staging.await;
+    let mut staged = staging.await;
     let released = nodes.all(Step::Release).await;
+    if staged.is_ok() {
+        staged = nodes.all(Step::Snapshot(SnapshotStep::Write)).await.and_then(|_| nodes.check_reached(WHAT));
+    }
     let kept = nodes.all(Step::Snapshot(SnapshotStep::Keep { name: staged.is_ok().then(|| name.clone()) })).await;
     staged.and(released).and(kept)?;
+    nodes.check_reached(WHAT)?;
     tracing::info!("The snapshot {name} is taken");
     describe_all(nodes).await?.remove(&name).ok_or_else(|| missing(&name))
 }
 
-/// Describes the snapshots by name, with the groups and bytes of all nodes summed.
+/// The parts of one snapshot by node. An error is a sentence about a file that cannot be read.
+type Parts = BTreeMap<i32, Result<Part, String>>;
+
+/// Describes the snapshots by name, with the groups and bytes of all nodes summed. One that cannot be restored has the
+/// reason in `error`.
 async fn describe_all(nodes: &mut Nodes) -> Answer<BTreeMap<String, Value>> {
-    let mut all = BTreeMap::<String, Value>::new();
-    for (_, parts) in nodes.all(Step::Snapshot(SnapshotStep::List)).await? {
-        for part in parts.as_array().into_iter().flatten() {
-            let add = |sum: &mut Value| {
-                for key in ["groups", "bytes"] {
-                    sum[key] = [&sum[key], &part[key]].into_iter().filter_map(Value::as_u64).sum::<u64>().into();
-                }
-            };
-            let name = part["name"].as_str().unwrap_or_default().to_owned();
-            all.entry(name).and_modify(add).or_insert_with(|| part.clone());
+    let mut all = BTreeMap::<String, Parts>::new();
+    for (id, parts) in nodes.all(Step::Snapshot(SnapshotStep::List)).await? {
+        let parts: BTreeMap<String, Result<Part, String>> = serde_json::from_value(parts).unwrap_or_default();
+        parts.into_iter().for_each(|(name, part)| _ = all.entry(name).or_default().insert(id, part));
+    }
+    let describe = |(name, parts): (String, Parts)| {
+        let whole = || parts.values().flatten();
+        let mut shown = json!({
+            "name": name,
+            "topics": whole().next().map_or(0, |part| part.topics),
+            "groups": whole().map(|part| part.groups).sum::<usize>(),
+            "bytes": whole().map(|part| part.bytes).sum::<u64>(),
+        });
+        if let Err(why) = check_parts(nodes, &parts) {
+            shown["error"] =
+                format!("the snapshot {name:?} cannot be restored: {why}. Take it again, or delete it").into();
+        }
+        (name, shown)
+    };
+    Ok(all.into_iter().map(describe).collect())
+}
+
+/// Checks that each node that answers has a whole part, and that all parts were taken together.
+fn check_parts(nodes: &Nodes, parts: &Parts) -> Result<(), String> {
+    let ids = nodes.ids();
+    let mut first: Option<(i32, &Generation)> = None;
+    for id in ids.difference(&nodes.unreached) {
+        let part = parts.get(id).ok_or_else(|| format!("node {id} has no part of it"))?;
+        let generation = &part.as_ref().map_err(String::clone)?.generation;
+        let (first_id, first_generation) = *first.get_or_insert((*id, generation));
+        if generation != first_generation {
+            return Err(format!("the parts of nodes {first_id} and {id} were taken at different times"));
+        }
+        if let Some(absent) = generation.nodes.difference(&ids).next() {
+            return Err(format!("a part is on node {absent}, which was not started"));
         }
     }
-    Ok(all)
+    Ok(())
 }
 
 pub async fn list(nodes: &mut Nodes) -> Answer {
@@ -148,13 +185,16 @@ pub struct Snapshot {
 
 /// Checks that the snapshot can be restored. A reset calls this before it deletes anything.
 pub async fn find(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, name: &str) -> Answer<Snapshot> {
+    if let Some(why) = describe_all(nodes).await?.get(name).and_then(|it| it["error"].as_str()) {
+        return Err(Refusal::conflict(why));
+    }
     let parts = nodes.all(Step::Snapshot(SnapshotStep::Partitions { name: name.to_owned() })).await?;
     let own = local.lock().named.get(name).map(|copy| Arc::clone(&copy.image));
     if parts.iter().all(|(_, part)| part.is_null()) {
         return Err(missing(name));
     }
     nodes.check_reached(RESTORE)?;
-    let lost = |id: i32| Refusal::missing(format!("node {id} has lost its part of the snapshot {name:?} by a restart"));
+    let lost = |id: i32| Refusal::missing(format!("node {id} has no part of the snapshot {name:?}"));
     let image = own.ok_or_else(|| lost(nodes.node.id))?;
     let mut holders = BTreeMap::new();
     for (id, part) in parts {

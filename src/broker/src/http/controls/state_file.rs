@@ -1,0 +1,128 @@
+//! A file in which the test controls keep state for the next start: the metadata, and further sections of bytes.
+//!
+//! It is a plain file in the metadata directory, because Kafka ignores those and refuses a directory that it does not
+//! know. It has [`MAGIC`], each section after its length in eight bytes, and the CRC-32C of all that. The first section
+//! names the node, and the second has the metadata records. These functions block on the disk.
+//!
+//! Invariants
+//! - A file is read whole or not at all. It gets its name only when it is complete.
+//! - Only its owner can read it: the metadata has the keys of SCRAM users, and passwords of the dynamic configuration.
+//! - It never takes the space that the node keeps free for itself.
+
+use crate::node::Node;
+use bytes::{Buf, BufMut, Bytes};
+use ottla_base::storage::OpenMode;
+use ottla_metadata::{Changes, MetadataImage};
+use ottla_record::generated::metadata::MetadataRecord;
+use ottla_storage::log_dirs::space::resume_bytes;
+use std::io;
+use std::path::{Path, PathBuf};
+
+const MAGIC: &[u8] = b"ottla-controls-1\n";
+const LENGTH_BYTES: usize = size_of::<u64>();
+const CRC_BYTES: usize = size_of::<u32>();
+
+pub fn path(node: &Node, name: &str) -> PathBuf {
+    node.replicas.directories().metadata_dir().join(name)
+}
+
+fn owner(node: &Node) -> String {
+    format!("node {} of the cluster {}", node.id, node.cluster_id)
+}
+
+/// Writes a file that [`publish`] is to name. After an error there is none.
+pub fn write(node: &Node, staged: &Path, image: &MetadataImage, sections: &[&[u8]]) -> io::Result<()> {
+    let storage = node.replicas.storage();
+    let owner = owner(node);
+    let records = encode(image)?;
+    let sections = [&[owner.as_bytes(), &records[..]][..], sections].concat();
+    // A process that was killed may have left one.
+    let _ = storage.remove_file(staged);
+    check_space(node, sections.iter().map(|section| (LENGTH_BYTES + section.len()) as u64).sum())?;
+    ottla_os::file::create_private(staged)?;
+    let written = storage.open(staged, OpenMode::ReadWrite).and_then(|file| {
+        let mut position = 0;
+        let mut crc = 0;
+        let mut append = |bytes: &[u8]| {
+            file.write_all_at(bytes, position)?;
+            position += bytes.len() as u64;
+            crc = crc32c::crc32c_append(crc, bytes);
+            io::Result::Ok(())
+        };
+        append(MAGIC)?;
+        for section in sections {
+            append(&(section.len() as u64).to_be_bytes())?;
+            append(section)?;
+        }
+        file.write_all_at(&crc.to_be_bytes(), position)?;
+        file.sync()
+    });
+    written.inspect_err(|_| drop(storage.remove_file(staged)))
+}
+
+fn check_space(node: &Node, bytes: u64) -> io::Result<()> {
+    // A volume that cannot be measured shows that it is full when a write fails.
+    let Ok(space) = node.replicas.storage().space(node.replicas.directories().metadata_dir()) else { return Ok(()) };
+    let left = space.usable_bytes.saturating_sub(resume_bytes(space));
+    if bytes <= left {
+        return Ok(());
+    }
+    Err(io::Error::new(io::ErrorKind::StorageFull, format!("it takes {bytes} bytes, and the disk can spare {left}")))
+}
+
+/// Puts a written file in the place of `path`. After an error, what was there still is.
+pub fn publish(node: &Node, staged: &Path, path: &Path) -> io::Result<()> {
+    let storage = node.replicas.storage();
+    storage.rename(staged, path)?;
+    if let Err(error) = storage.sync_dir(node.replicas.directories().metadata_dir()) {
+        tracing::warn!("{} may not survive a power failure: {error}", path.display());
+    }
+    Ok(())
+}
+
+/// Returns what [`write`] was given.
+pub fn read(node: &Node, path: &Path) -> io::Result<(MetadataImage, Vec<Bytes>)> {
+    let bytes = Bytes::from(node.replicas.storage().read(path)?);
+    let is_whole = |(body, crc): &(&[u8], &[u8; CRC_BYTES])| crc32c::crc32c(body) == u32::from_be_bytes(**crc);
+    let (body, _) = bytes.split_last_chunk().filter(is_whole).ok_or_else(|| damaged("it is torn or damaged"))?;
+    let body = body.strip_prefix(MAGIC).ok_or_else(|| damaged("it has the format of another release"))?;
+    let mut sections = split(bytes.slice(MAGIC.len()..MAGIC.len() + body.len()))?.into_iter();
+    if sections.next().is_none_or(|named| named != owner(node).as_bytes()) {
+        return Err(damaged(format!("it was not written by {}", owner(node))));
+    }
+    Ok((decode(sections.next().unwrap_or_default())?, sections.collect()))
+}
+
+pub fn damaged(why: impl ToString) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why.to_string())
+}
+
+fn split(mut bytes: Bytes) -> io::Result<Vec<Bytes>> {
+    let mut sections = Vec::new();
+    while bytes.has_remaining() {
+        let length = bytes.try_get_u64().ok().and_then(|length| usize::try_from(length).ok());
+        let length = length.filter(|length| *length <= bytes.len()).ok_or_else(|| damaged("a length is wrong"))?;
+        sections.push(bytes.split_to(length));
+    }
+    Ok(sections)
+}
+
+fn encode(image: &MetadataImage) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    for versioned in image.to_records() {
+        let frame = versioned.record.encode_frame(versioned.version).map_err(damaged)?;
+        bytes.put_u64(frame.len() as u64);
+        bytes.put_slice(&frame);
+    }
+    Ok(bytes)
+}
+
+fn decode(bytes: Bytes) -> io::Result<MetadataImage> {
+    let mut image = MetadataImage::empty();
+    let mut changes = Changes::default();
+    for frame in split(bytes)? {
+        let (record, _) = MetadataRecord::decode_frame(&frame).map_err(damaged)?;
+        image.apply(&record, 0, &mut changes).map_err(damaged)?;
+    }
+    Ok(image)
+}
