@@ -125,10 +125,12 @@ fn a_user_sees_and_does_what_the_acls_allow() {
     node.log_in("alice", "alice");
     assert_eq!(each(&node.ask("topics", json!({ "internal": true }))["topics"], "name"), json!(["listed", "mine"]));
     assert_eq!(node.ask("topic", json!({ "topic": "mine" }))["configs"], json!([]));
+    assert_eq!(each(&node.ask("topics", json!({}))["topics"], "size"), json!([null, null]));
+    assert_eq!(each(&node.ask("consumers", json!({ "topic": "mine" }))["groups"], "name"), json!(["g"]));
     assert_eq!(each(&node.ask("records", json!({ "topic": "mine" }))["records"], "offset"), json!([0]));
     assert_eq!(
         node.ask("groups", json!({}))["groups"],
-        json!([{ "name": "g", "type": "classic", "state": "Empty", "lag": 2 }])
+        json!([{ "name": "g", "type": "classic", "state": "Empty", "members": 0, "lag": 2, "partial": false }])
     );
     assert_eq!(each(&node.ask("group", json!({ "group": "g" }))["offsets"], "topic"), json!(["listed", "mine"]));
     assert_eq!(node.ask("brokers", json!({}))["brokers"][0]["endpoints"], json!([]));
@@ -139,6 +141,7 @@ fn a_user_sees_and_does_what_the_acls_allow() {
         ("/api/topic", json!({ "topic": "theirs" })),
         ("/api/topic", json!({ "topic": "absent" })),
         ("/api/group", json!({ "group": "hidden" })),
+        ("/api/consumers", json!({ "topic": "theirs" })),
         ("/api/requests", json!({})),
         ("/control/reset", json!({})),
         ("/control/step", json!({})),

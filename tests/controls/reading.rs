@@ -173,7 +173,7 @@ fn a_lag_has_every_assigned_partition_and_says_when_it_is_partial() {
 
 #[test]
 fn topics_have_sizes_and_all_their_settings_and_are_sorted_across_pages() {
-    let node = Controlled::with(&["log.retention.hours=2"]);
+    let node = Controlled::with(&["log.retention.ms=7200000"]);
     let mut client = node.broker.connect();
     let batches = [("a", batch(&["v"])), ("b", batch(&["v"; 30])), ("c", batch(&["v"; 5]))];
     for (topic, records) in &batches {
