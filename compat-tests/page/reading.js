@@ -3,6 +3,7 @@
 
 const assert = require('assert/strict')
 const fs = require('fs')
+const path = require('path')
 
 const range = (from, to) => Array.from({ length: to - from }, (_, at) => from + at)
 const FOREVER = [{ name: 'retention.ms', value: '-1' }]
@@ -83,7 +84,7 @@ module.exports = {
     const event = { specversion: '1.0', id: key, source: '/shop', type: 'order.paid', data: { id: 7, items: [{ sku: 'tea' }] } }
     await broker.topic('events', [{ key, value: JSON.stringify(event) }, { key, value: '{"id":8}', headers: { ce_type: 'order.sent' } }])
     await tab.visit(broker.url, 'topics/events?from=earliest')
-    await tab.shows('Records', ['Key', 'Value'], [[key, 'order.paid{"id":7,"items":[{"sku":"tea"}]}'], [key, 'order.sent{"id":8}']])
+    await tab.shows('Records', ['Key', 'Value'], [[key, 'order.paiddata {"id":7,"items":[{"sku":"tea"}]}'], [key, 'order.sent{"id":8}']])
     await tab.click('button', 'Offset 0 of partition 0')
     await tab.field('Fold').nth(2).check()
     const text = await page.locator('dialog pre.json').innerText()
@@ -107,7 +108,7 @@ module.exports = {
     await tab.sees('The filter has "status" where a field is needed')
   },
 
-  async 'an export has every selected record, and what users wrote stays text'({ start, tab }) {
+  async 'an export has every selected record, a seed loads it, and what users wrote stays text'({ start, tab }) {
     const broker = await start()
     const timestamp = `${Date.UTC(2024, 0, 1)}`
     const odd = [
@@ -127,13 +128,19 @@ module.exports = {
     assert.match(lines[1], /"value":\{"id":12345678901234567890,"a":"b c"\}/)
 
     await submit(tab, 'Filter', 'offset < 4')
-    const exact = (await exported(tab, 'JSON Lines, exact bytes')).text.trimEnd().split('\n').map(line => JSON.parse(line))
+    const { file, text } = await exported(tab, 'JSON Lines, exact bytes')
+    const exact = text.trimEnd().split('\n').map(line => JSON.parse(line))
     assert.deepEqual(exact, [
       { key: '=1+1', value: odd[0].value, headers: [{ key: 'h', value: '@a' }, { key: 'h', value_base64: '/w==' }] },
       { key_base64: odd[1].key.toString('base64'), value: odd[1].value },
       { key: "'a", value_base64: '+wD/' },
       { key: '', value: null },
     ].map((it, offset) => ({ topic: 'notes', partition: 0, offset, timestamp: Number(timestamp), headers: [], ...it })))
+    const seed = path.join(broker.directory, 'seed.json')
+    fs.copyFileSync(file, path.join(broker.directory, 'notes.jsonl'))
+    fs.writeFileSync(seed, JSON.stringify({ topics: [{ name: 'notes', config: { 'retention.ms': -1 }, records_file: 'notes.jsonl' }] }))
+    await tab.visit((await start(['--seed', seed])).url, 'topics/notes')
+    assert.equal((await exported(tab, 'JSON Lines, exact bytes')).text, text)
     assert.equal((await exported(tab, 'CSV')).text, [
       '\ufeffpartition,offset,timestamp,key,value,headers,key_format,value_format',
       '0,0,2024-01-01T00:00:00.000Z,"\'=1+1","say ""hi"",\r\nbye","[{""key"":""h"",""value"":""@a""},{""key"":""h"",""value_base64"":""/w==""}]",text,text',

@@ -206,11 +206,13 @@ function gist({ value, headers }) {
   const textOf = (/** @type {Bytes | null | undefined} */ it) => it && (it.decoded ?? asText(decode(it), it.size));
   const text = textOf(value) ?? "";
   const event = text.includes('"specversion"') && /^\s*\{/.test(text) ? members(text) : null;
-  const attribute = (/** @type {string} */ name) => event?.get(name)?.replace(/^"|"$/g, "");
   const isStructured = event?.has("specversion") && event.has("type");
-  const type = isStructured ? attribute("type") : textOf(headers.find((it) => it.name === "ce_type")?.value);
-  const data = isStructured && (event?.get("data") ?? attribute("subject") ?? attribute("id"));
-  return [type && badge(line(type, 60), "event"), h("code", {}, data ? line(data, 200) : preview(value))];
+  const type = isStructured ? event?.get("type")?.replace(/^"|"$/g, "")
+    : textOf(headers.find((it) => it.name === "ce_type")?.value);
+  // The member is named, because a filter needs it: value.data.id.
+  const name = isStructured && ["data", "subject", "id"].find((it) => event?.has(it));
+  return [type && badge(line(type, 60), "event"),
+    h("code", {}, name ? [absent(`${name} `), line(event?.get(name) ?? "", 200)] : preview(value))];
 }
 
 /** @param {Reader} reader @param {() => unknown} refresh */
