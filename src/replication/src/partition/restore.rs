@@ -39,6 +39,10 @@ impl<P, F: FetchWait> Partition<P, F> {
         self.log.assign_epoch_start_offset(RESTORED_EPOCH, self.log.log_start_offset()).map_err(AppendError::from)?;
         let appended = self.log.append_as_follower(&stamped.freeze(), epoch, now);
         self.log.assign_epoch_start_offset(epoch, self.log.log_end_offset()).map_err(AppendError::from)?;
+        if let Role::Leader(leader) = &mut self.role {
+            // A share group's restored state is cut off at this offset, as one that an earlier leader has written.
+            leader.start_offset = self.log.log_end_offset();
+        }
         appended?;
         self.wake(ReadBound::LogEndOffset, u64::MAX);
         // No append waits at a log that has had none.
