@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"os/signal"
 	"regexp"
 	"strings"
 	"sync"
@@ -24,8 +23,6 @@ const (
 var (
 	warningPattern = regexp.MustCompile(`(?m)^\[[^\]\n]*\] (?:WARN|ERROR) .*`)
 	holdPattern    = regexp.MustCompile(`^[0-9]{1,6}[smh]$`)
-	// After Ctrl-C, no failed test waits any more.
-	isInterrupted atomic.Bool
 )
 
 // reporter is what a failed test shows of a Broker or Cluster.
@@ -88,7 +85,7 @@ func (r *reporter) failedRequests() (lines []string) {
 	return lines
 }
 
-// hold shows where the web UI is, and waits for Enter, Ctrl-C or the time.
+// hold shows where the web UI is, and waits for Enter or the time. Ctrl-C ends go test.
 func (r *reporter) hold(t testing.TB) {
 	r.controls.mu.Lock()
 	url := r.controls.runningURL()
@@ -99,12 +96,9 @@ func (r *reporter) hold(t testing.TB) {
 			duration = min(duration, time.Until(deadline)-deadlineMargin)
 		}
 	}
-	if url == "" || duration <= 0 || isInterrupted.Load() {
+	if url == "" || duration <= 0 {
 		return
 	}
-	interrupts := make(chan os.Signal, 1)
-	signal.Notify(interrupts, os.Interrupt)
-	defer signal.Stop(interrupts)
 	screen, enters := terminal()
 	until := "for"
 	if enters != nil {
@@ -114,8 +108,6 @@ func (r *reporter) hold(t testing.TB) {
 		duration.Seconds())
 	select {
 	case <-enters:
-	case <-interrupts:
-		isInterrupted.Store(true)
 	case <-time.After(duration):
 	}
 }
