@@ -15,7 +15,7 @@ from .harness import OTTLA, Cluster, Process, same
 
 # The first YAML block of the page.
 EXAMPLE = (cache.ROOT / "docs/seed.md").read_text().split("```yaml\n")[1].split("```")[0]
-MANY = 'topics: [{name: many, partitions: 40, records_file: many.jsonl}]'
+MANY = "topics: [{name: many, partitions: 40, records_file: many.jsonl}]"
 
 
 @contextlib.contextmanager
@@ -109,11 +109,17 @@ def one_node_of_a_cluster_writes_the_records(home: Path) -> None:
         same(cluster.log().count("The declared topic many is created"), 1)
 
 
-def brokers_that_start_one_after_the_other_get_their_topics(home: Path) -> None:
-    with Cluster([OTTLA] * 2, [OTTLA], {}) as cluster:
-        for node in [*cluster.controllers, *cluster.brokers]:
+class StaggeredCluster(Cluster):
+    """Starts each node when the one before it serves, as `depends_on` does in a compose file."""
+
+    def launch(self) -> None:
+        for node in [*self.controllers, *self.brokers]:
             node.variables = {"KAFKA_CREATE_TOPICS": "one:1:1,two:1:2"}
-            cluster.start(node)
+            self.start(node)
+
+
+def brokers_that_start_one_after_the_other_get_their_topics(home: Path) -> None:
+    with StaggeredCluster([OTTLA] * 2, [OTTLA], {}) as cluster:
         address = cluster.brokers[1].bootstrap
         described = Process(home, [], {}).ottla("kafka-topics", "--describe", "--bootstrap-server", address)
         same(sorted(re.findall(r"Topic: (\w+).*ReplicationFactor: (\d)", described)), [("one", "1"), ("two", "2")])

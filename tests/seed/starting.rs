@@ -79,7 +79,7 @@ fn a_topic_that_was_left_half_written_is_made_again_unless_a_client_has_written_
     broker.stop();
     let seed =
         "topics: [{name: half, records: &all [{value: a}, {value: b}, {value: c}]}, {name: used, records: *all}]";
-    let broker = Broker::of(options(dir.path(), seed, &[]));
+    let broker = Broker::of(options(dir.path(), seed, &["delete.topic.enable=false"]));
     let mut client = broker.connect();
     assert_eq!(texts(&mut client, "half"), ["a", "b", "c"]);
     assert_eq!(texts(&mut client, "used"), used);

@@ -223,6 +223,8 @@ fn start_with(
         wired.notices.clone(),
     ));
 
+    // A stop waits for the publisher, which ends only when no sender of notices is left.
+    drop(wired.notices);
     let data_handle = data.handle().clone();
     let mut running = RunningNode {
         node: wired.node,

@@ -13,7 +13,7 @@ use crate::time::{self, Instant};
 use ottla_base::config::table::SEEDING;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_metadata::requests::{
-    AlterConfigOp, CreatableTopic, CreateTopics, DeleteTopics, IncrementalAlterConfigs, OpType, Request, Response,
+    AlterConfigOp, CreatableTopic, CreateTopics, IncrementalAlterConfigs, OpType, Request, Reset, Response,
 };
 use ottla_metadata::{ConfigResource, MetadataImage, TopicImage};
 use std::fmt;
@@ -79,12 +79,6 @@ async fn in_background(node: Arc<Node>, declared: Arc<Declared>) {
             Err(Failure::Unavailable(_) | Failure::Busy(_)) => time::sleep(BACKGROUND_INTERVAL).await,
         }
     }
-}
-
-/// The names of the declared topics, on a node with test controls.
-pub fn declared_topics(node: &Node) -> impl Iterator<Item = &str> {
-    let topics = node.seeding.declared.get().into_iter().flat_map(|declared| &declared.topics);
-    topics.map(|topic| topic.name.as_str()).filter(|name| *name != ottla_registry::TOPIC)
 }
 
 /// Registers the declared schemas, creates the declared topics that are missing, and writes the records of all of them.
@@ -256,7 +250,8 @@ impl<'a> Run<'a> {
                 }
                 Some(true) => {
                     info!("{what}, and is created again");
-                    let request = Request::DeleteTopics(DeleteTopics { topics: vec![(None, topic.id)] });
+                    // Unlike DeleteTopics, this works with `delete.topic.enable=false`.
+                    let request = Request::Reset(Reset { deleted_topics: vec![topic.id], notes: Vec::new() });
                     self.ask(&format!("{what}, and cannot be deleted"), request).await?;
                     self.catch_up().await?;
                 }

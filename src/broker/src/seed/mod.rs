@@ -20,5 +20,5 @@ mod topics;
 mod write;
 mod yaml;
 
-pub use apply::{after_reset, at_start, declared_topics};
+pub use apply::{after_reset, at_start};
 pub use load::{Loaded, SEPARATOR_VARIABLE, Sources, TOPICS_VARIABLE, VARIABLE, load};
