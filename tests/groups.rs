@@ -43,7 +43,7 @@ fn sync_request(
         .with_assignments(assignments.iter().map(assignment).collect())
 }
 
-fn heartbeat(client: &mut Client, group_id: &str, member: &str, generation: i32) -> i16 {
+pub fn heartbeat(client: &mut Client, group_id: &str, member: &str, generation: i32) -> i16 {
     let request = HeartbeatRequest::default()
         .with_group_id(group(group_id))
         .with_member_id(s(member))

@@ -3,13 +3,14 @@
 use super::*;
 use crate::client::Client;
 use crate::consumer_groups::{beat, joining, standing};
-use crate::groups::fetch_offsets;
+use crate::groups::{commit, commit_request, fetch_offsets, heartbeat, stable};
 use crate::transactions::Producer;
 use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use kafka_protocol::messages::*;
 use ottla_base::ids::Uuid;
 
 const UNKNOWN_MEMBER_ID: i16 = 25;
+const REBALANCE_IN_PROGRESS: i16 = 27;
 const INVALID_PRODUCER_ID_MAPPING: i16 = 49;
 const GROUP_ID_NOT_FOUND: i16 = 69;
 
@@ -134,6 +135,24 @@ fn a_member_gets_no_record_until_it_is_told_and_its_group_gets_offsets() {
 
 fn is_paused(node: &Controlled) -> bool {
     node.broker.node().unwrap().node().controls.as_ref().unwrap().consumers.is_paused()
+}
+
+#[test]
+fn a_classic_group_rebalances_when_its_topic_is_back() {
+    let node = Controlled::with(&[]);
+    let mut client = node.broker.connect();
+    create(&mut client, "t", 1, &[]);
+    let (old, generation) = stable(&mut client, "g");
+    assert_eq!(commit(&mut client, &commit_request("g", "t", &old, generation, &[(0, 5)]), 8), [(0, 0)]);
+    let (member, generation) = std::thread::scope(|scope| {
+        scope.spawn(|| node.control("reset", json!({})));
+        wait_for("the reset", || heartbeat(&mut client, "g", &old, generation) == UNKNOWN_MEMBER_ID);
+        stable(&mut client, "g")
+    });
+    assert_eq!(heartbeat(&mut client, "g", &member, generation), 0);
+    create(&mut client, "t", 1, &[]);
+    wait_for("a rebalance", || heartbeat(&mut client, "g", &member, generation) == REBALANCE_IN_PROGRESS);
+    assert_eq!(fetch_offsets(&mut client, "g", "t", None), [(0, 0, String::new(), 0)]);
 }
 
 #[test]

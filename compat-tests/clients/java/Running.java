@@ -97,7 +97,7 @@ public class Running {
                 consumer.subscribe(List.of(topic));
                 while (isOpen) consumer.poll(Duration.ofMillis(100)).forEach(record -> received.add(record.value()));
             } catch (RuntimeException error) {
-                received.add(error.toString());
+                received.add(error + " " + Arrays.toString(error.getStackTrace()));
             }
             consumer.close(CloseOptions.timeout(Duration.ZERO));
         }

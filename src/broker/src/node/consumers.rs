@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use tokio::task::JoinSet;
 
 /// Bounds each list. A reset waits out its time limit for what is left out.
 const ENTRIES_MAX: usize = 20_000;
@@ -21,6 +22,8 @@ pub struct Consumers {
     answered: Mutex<BTreeMap<(String, String), Weak<Activity>>>,
     paused_until: Mutex<Option<Instant>>,
     fetched: Mutex<BTreeSet<Fetched>>,
+    /// The tasks that look after members until the next pause.
+    pub tasks: Mutex<JoinSet<()>>,
 }
 
 impl Consumers {
@@ -46,6 +49,7 @@ impl Consumers {
     /// Makes clients' fetches come back empty, for at most `limit` in case the pause is never ended.
     pub fn pause(&self, limit: Duration) {
         self.answered.lock().clear();
+        *self.tasks.lock() = JoinSet::new();
         *self.paused_until.lock() = Some(Instant::now() + limit);
     }
 

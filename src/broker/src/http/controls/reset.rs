@@ -16,9 +16,11 @@
 //!
 //! Invariant: client requests wait meanwhile, so none creates a topic or writes a record in between.
 
+mod assignments;
 mod deletion;
 mod kept;
 mod members;
+mod starts;
 
 use self::kept::KeptTopics;
 use self::members::RunningGroups;
@@ -91,7 +93,7 @@ pub async fn run_locally(node: &Arc<Node>, state: &Controls, step: ResetStep) ->
         ResetStep::Pause => state.consumers.pause(PAUSE_TIME_MAX),
         ResetStep::NoteCoordinators => deletion::note_coordinators_locally(node).await?,
         ResetStep::StartAt { offsets } => kept::start_locally(node, offsets).await?,
-        ResetStep::Commit { group, offsets } => members::commit_locally(node, &group, &offsets).await?,
+        ResetStep::Commit { group, offsets } => starts::set_locally(node, state, group, &offsets).await?,
         ResetStep::TakeFetched => return Ok(json!(state.consumers.take_fetched())),
         ResetStep::Resume => state.consumers.resume(),
     }

@@ -5,27 +5,19 @@
 //! take behind the first new records. So its group gets an offset in each partition that is empty, where both policies
 //! agree. For any other partition the reset waits until the member fetches it.
 
+use super::assignments::{Member, members};
 use crate::http::controls::nodes::{Nodes, ResetStep, Step};
 use crate::http::controls::snapshots;
-use crate::http::controls::support::{refused, retry};
+use crate::http::controls::support::retry;
 use crate::http::{Answer, Refusal};
 use crate::node::Node;
 use crate::node::consumers::Fetched;
 use crate::server::admin_client::offsets::{self, Group, OffsetSpec, Partition};
-use crate::server::admin_client::{alive_brokers, ask};
+use crate::server::admin_client::alive_brokers;
 use crate::time::{self, Instant};
-use ottla_base::errors::{ApiError, KafkaError};
-use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, ZERO_UUID};
-use ottla_client::text;
-use ottla_coordinator::group::api::{
-    DEFAULT_RETENTION_TIME_MS, OffsetCommitPartition, OffsetCommitRequest, OffsetCommitTopic,
-};
-use ottla_coordinator::group::{GroupRequest, GroupResponse, Requester};
+use ottla_base::errors::KafkaError;
+use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_metadata::requests::CreatableTopic;
-use ottla_protocol::messages::{
-    ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest, StreamsGroupDescribeRequest,
-};
-use ottla_record::generated::consumer_protocol::ConsumerProtocolAssignment;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -42,13 +34,6 @@ const REBALANCE_TIME_MAX: Duration = Duration::from_secs(12);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The offsets of one request must fit into one batch of the coordinator.
 const OFFSETS_PER_REQUEST: usize = 500;
-
-#[derive(Debug)]
-struct Member {
-    id: String,
-    client_id: String,
-    partitions: Vec<Partition>,
-}
 
 /// A group that had connected members when the reset began.
 #[derive(Debug)]
@@ -307,89 +292,4 @@ async fn list(nodes: &Nodes) -> Vec<Group> {
 async fn with_offsets(node: &Arc<Node>, group: &Group) -> BTreeSet<Partition> {
     let positions = offsets::of_groups(node, std::slice::from_ref(group)).await;
     positions.into_values().flatten().map(|position| position.partition).collect()
-}
-
-/// Returns no members if the coordinator does not answer. Those of a streams group are listed without partitions,
-/// because Kafka Streams starts at the earliest offset.
-async fn members(node: &Arc<Node>, group: &Group) -> Vec<Member> {
-    fn member<'a>(id: &str, client_id: &str, topics: impl Iterator<Item = (&'a str, &'a [i32])>) -> Member {
-        let partitions = topics.flat_map(|(name, all)| all.iter().map(move |index| (Arc::from(name), *index)));
-        Member { id: id.to_owned(), client_id: client_id.to_owned(), partitions: partitions.collect() }
-    }
-    let at = group.coordinator;
-    let id = text(&group.name);
-    // The responses of consumer and share groups have the same fields, and different types.
-    macro_rules! assigned_by_coordinator {
-        ($request:ident) => {{
-            let response = ask(node, at, &$request::default().with_group_ids(vec![id.into()]), 1).await;
-            let members = response.iter().flat_map(|it| &it.groups).flat_map(|group| &group.members).map(|it| {
-                let topics = it.assignment.topic_partitions.iter().map(|of| (&**of.topic_name, &of.partitions[..]));
-                member(&it.member_id, &it.client_id, topics)
-            });
-            members.collect()
-        }};
-    }
-    match &*group.kind {
-        "consumer" => assigned_by_coordinator!(ConsumerGroupDescribeRequest),
-        "share" => assigned_by_coordinator!(ShareGroupDescribeRequest),
-        "streams" => {
-            let request = StreamsGroupDescribeRequest { group_ids: vec![id], ..Default::default() };
-            let response = ask(node, at, &request, 0).await;
-            let members = response.iter().flat_map(|it| &it.groups).flat_map(|group| &group.members);
-            members.map(|it| member(&it.member_id, &it.client_id, std::iter::empty())).collect()
-        }
-        _ => {
-            let response = ask(node, at, &DescribeGroupsRequest::default().with_groups(vec![id.into()]), 5).await;
-            let mut members = Vec::new();
-            for group in response.iter().flat_map(|it| &it.groups) {
-                for it in &group.members {
-                    // Connect and others have assignments of their own.
-                    let bytes = Some(&it.member_assignment).filter(|_| &*group.protocol_type == "consumer");
-                    let assignment = bytes.and_then(|bytes| ConsumerProtocolAssignment::decode_versioned(bytes).ok());
-                    let assigned = assignment.iter().flat_map(|all| &all.assigned_partitions);
-                    members.push(member(
-                        &it.member_id,
-                        &it.client_id,
-                        assigned.map(|of| (&*of.topic, &of.partitions[..])),
-                    ));
-                }
-            }
-            members
-        }
-    }
-}
-
-/// Commits at the coordinator itself, because OffsetCommit refuses a topic that does not exist yet.
-pub async fn commit_locally(node: &Node, group: &str, offsets: &[(String, i32, i64)]) -> Answer<()> {
-    let partition = |(_, partition, offset): &(String, i32, i64)| OffsetCommitPartition {
-        partition: *partition,
-        offset: *offset,
-        leader_epoch: -1,
-        metadata: None,
-    };
-    let topics = offsets.chunk_by(|a, b| a.0 == b.0).map(|chunk| OffsetCommitTopic {
-        name: chunk[0].0.clone(),
-        topic_id: ZERO_UUID,
-        partitions: chunk.iter().map(partition).collect(),
-    });
-    let request = OffsetCommitRequest {
-        group_id: group.to_owned(),
-        generation_id: -1,
-        member_id: String::new(),
-        group_instance_id: None,
-        retention_time_ms: DEFAULT_RETENTION_TIME_MS,
-        topics: topics.collect(),
-    };
-    let sender = Requester { api_version: 8, client_id: String::new(), client_host: String::new() };
-    let commit = || async {
-        match node.groups.request(group, GroupRequest::OffsetCommit(sender.clone(), request.clone())).await? {
-            GroupResponse::OffsetCommit(done) => {
-                let mut errors = done.topics.iter().flat_map(|topic| &topic.partitions).map(|(_, error)| *error);
-                errors.find(|error| !error.is_none()).map_or(Ok(()), Err)
-            }
-            _ => Err(KafkaError::UnknownServerError),
-        }
-    };
-    let what = format!("the offsets of the group {group:?} cannot be set");
-    retry(commit).await.map_err(|error| refused(&what, &ApiError::bare(error)))
 }

@@ -1,0 +1,90 @@
+//! A coordinator's part in giving a running group its start: the offsets, and a rebalance when a missing topic is back.
+
+use super::assignments::members;
+use crate::http::Answer;
+use crate::http::controls::support::{refused, retry};
+use crate::node::Node;
+use crate::node::controls::Controls;
+use crate::server::admin_client::offsets::Group;
+use crate::time;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::ids::ZERO_UUID;
+use ottla_coordinator::group::api::{
+    DEFAULT_RETENTION_TIME_MS, OffsetCommitPartition, OffsetCommitRequest, OffsetCommitTopic,
+};
+use ottla_coordinator::group::{GroupRequest, GroupResponse, Requester};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+pub async fn set_locally(node: &Arc<Node>, state: &Controls, group: String, offsets: &[(String, i32, i64)]) -> Answer<()> {
+    commit(node, &group, offsets).await?;
+    let mut missing = BTreeSet::from_iter(offsets.iter().map(|(topic, ..)| topic.clone()));
+    missing.retain(|topic| node.metadata.image().topic(topic).is_none());
+    if !missing.is_empty() {
+        state.consumers.tasks.lock().spawn(rebalance_for(Arc::clone(node), group, missing));
+    }
+    Ok(())
+}
+
+/// Commits at the coordinator itself, because OffsetCommit refuses a topic that does not exist yet.
+async fn commit(node: &Node, group: &str, offsets: &[(String, i32, i64)]) -> Answer<()> {
+    let partition = |(_, partition, offset): &(String, i32, i64)| OffsetCommitPartition {
+        partition: *partition,
+        offset: *offset,
+        leader_epoch: -1,
+        metadata: None,
+    };
+    let topics = offsets.chunk_by(|a, b| a.0 == b.0).map(|chunk| OffsetCommitTopic {
+        name: chunk[0].0.clone(),
+        topic_id: ZERO_UUID,
+        partitions: chunk.iter().map(partition).collect(),
+    });
+    let request = OffsetCommitRequest {
+        group_id: group.to_owned(),
+        generation_id: -1,
+        member_id: String::new(),
+        group_instance_id: None,
+        retention_time_ms: DEFAULT_RETENTION_TIME_MS,
+        topics: topics.collect(),
+    };
+    let sender = Requester { api_version: 8, client_id: String::new(), client_host: String::new() };
+    let attempt = || async {
+        match node.groups.request(group, GroupRequest::OffsetCommit(sender.clone(), request.clone())).await? {
+            GroupResponse::OffsetCommit(done) => {
+                let mut errors = done.topics.iter().flat_map(|topic| &topic.partitions).map(|(_, error)| *error);
+                errors.find(|error| !error.is_none()).map_or(Ok(()), Err)
+            }
+            _ => Err(KafkaError::UnknownServerError),
+        }
+    };
+    let what = format!("the offsets of the group {group:?} cannot be set");
+    retry(attempt).await.map_err(|error| refused(&what, &ApiError::bare(error)))
+}
+
+/// Makes a classic group rebalance if it lacks one of the `missing` topics when that is created. Its leader has to
+/// notice a new topic by itself, which takes librdkafka five minutes.
+async fn rebalance_for(node: Arc<Node>, name: String, mut missing: BTreeSet<String>) {
+    let group = Group { name, kind: "classic".to_owned(), state: String::new(), coordinator: node.id };
+    let exists = |topic: &String| node.metadata.image().topic(topic).is_some();
+    let mut applied = node.metadata.subscribe();
+    while !missing.is_empty() && applied.wait_for(|_| missing.iter().any(exists)).await.is_ok() {
+        let created = Vec::from_iter(missing.extract_if(.., exists));
+        // The leader of a rebalance that is under way may have looked too early.
+        while is_rebalancing(&node, &group.name).await {
+            time::sleep(POLL_INTERVAL).await;
+        }
+        let members = members(&node, &group).await;
+        let is_assigned = |topic: &String| members.iter().flat_map(|it| &it.partitions).any(|it| *it.0 == **topic);
+        if !members.is_empty() && !created.iter().all(is_assigned) {
+            // A group that has lost its members meanwhile needs none.
+            let _ = node.groups.request(&group.name, GroupRequest::Rebalance(group.name.clone())).await;
+        }
+    }
+}
+
+async fn is_rebalancing(node: &Node, group: &str) -> bool {
+    node.groups.describe(group, 5).await.is_ok_and(|described| described.group_state.ends_with("Rebalance"))
+}
