@@ -32,7 +32,11 @@ fn a_snapshot_brings_back_offsets_gaps_and_aborted_transactions() {
         ["t", "compacted", "cut", "emptied"].map(|topic| {
             let mut described = node.ask("topic", json!({ "topic": topic }));
             // Records below the start offset take room until their segment goes, and a snapshot leaves them out.
-            described["partitions"].as_array_mut().unwrap().iter_mut().for_each(|partition| _ = partition["size"].take());
+            described["partitions"]
+                .as_array_mut()
+                .unwrap()
+                .iter_mut()
+                .for_each(|partition| _ = partition["size"].take());
             (described["id"].take(), [described, node.ask("records", json!({ "topic": topic }))])
         })
     };

@@ -134,7 +134,7 @@ fn a_member_gets_no_record_until_it_is_told_and_its_group_gets_offsets() {
 }
 
 fn is_paused(node: &Controlled) -> bool {
-    node.broker.node().unwrap().node().controls.as_ref().unwrap().consumers.is_paused()
+    node.broker.node().unwrap().node().controls.as_ref().unwrap().consumers.paused().is_some()
 }
 
 #[test]

@@ -5,7 +5,7 @@
 use crate::configs::config_record;
 use crate::decide::{Context, Decision};
 use crate::requests::{Reset, Response};
-use ottla_metadata::notes::{Note, NoteKind, OFFSET_KEY};
+use ottla_metadata::notes::{FormerTopic, Note, NoteKind, OFFSET_KEY};
 use ottla_metadata::{ConfigResource, Configs, MetadataImage, VersionedRecord};
 use ottla_record::generated::metadata::{MetadataRecord, RemoveTopicRecord};
 use std::cmp::Reverse;
@@ -31,6 +31,24 @@ pub(crate) fn reset(ctx: &Context<'_>, request: &Reset) -> Decision {
     let removed = deleted.map(|id| MetadataRecord::RemoveTopic(RemoveTopicRecord { topic_id: *id }));
     records.extend(removed.map(|record| VersionedRecord::new(record, 0)));
     Decision::of(records, Response::Done)
+}
+
+/// Puts each partition's former leader first, if it may lead. At a new leader, KafkaJS joins its group once for each
+/// broker, and may repeat records.
+pub(crate) fn with_former_leaders(
+    ctx: &Context<'_>,
+    mut placed: Vec<Vec<i32>>,
+    former: Option<&FormerTopic>,
+) -> Vec<Vec<i32>> {
+    let may_lead = |id: i32| ctx.image.broker(id).is_some_and(|it| it.is_active() && it.has_uncordoned_dirs());
+    let leaders = former.into_iter().flat_map(|former| &former.leaders);
+    for (replicas, leader) in placed.iter_mut().zip(leaders).filter(|(_, leader)| may_lead(**leader)) {
+        let count = replicas.len();
+        replicas.retain(|id| id != leader);
+        replicas.insert(0, *leader);
+        replicas.truncate(count);
+    }
+    placed
 }
 
 /// Returns the records that remove a note, if there is one.

@@ -11,7 +11,7 @@ use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, Uuid, ZERO_UUID, random_uuid};
 use ottla_base::java;
 use ottla_base::rng::Rng;
-use ottla_metadata::notes::NoteKind;
+use ottla_metadata::notes::{FormerTopic, NoteKind};
 use ottla_metadata::partition::PartitionRegistration;
 use ottla_metadata::{ConfigResource, LeaderRecoveryState, TopicImage, VersionedRecord};
 use ottla_record::generated::metadata::{MetadataRecord, RemoveTopicRecord, TopicRecord};
@@ -212,13 +212,14 @@ fn placed_partitions(
     };
     let placed = placement::place(&ctx.usable_brokers(), num_partitions, replication_factor, rng)
         .map_err(|e| unable(e.message.unwrap_or_default()))?;
+    let former = ctx.image.former_topic(&topic.name);
     let mut partitions = BTreeMap::new();
-    for (index, replicas) in (0..).zip(placed) {
+    for (index, replicas) in (0..).zip(reset::with_former_leaders(ctx, placed, former.as_ref())) {
         let isr = ctx.active_of(&replicas);
         if isr.is_empty() {
             return Err(unable("All brokers are currently fenced or in controlled shutdown.".to_owned()));
         }
-        partitions.insert(index, new_partition(ctx, &topic.name, replicas, isr));
+        partitions.insert(index, new_partition(ctx, former.as_ref(), replicas, isr));
     }
     Ok(partitions)
 }
@@ -237,6 +238,7 @@ fn assigned_partitions(
     let bad_assignment = |text: String| Err(ApiError::new(KafkaError::InvalidReplicaAssignment, text));
     let mut partitions = BTreeMap::new();
     let mut replication_factor = None;
+    let former = ctx.image.former_topic(&topic.name);
     for (index, brokers) in &topic.assignments {
         if partitions.contains_key(index) {
             return bad_assignment(format!("Found multiple manual partition assignments for partition {index}"));
@@ -247,7 +249,7 @@ fn assigned_partitions(
         if isr.is_empty() {
             return bad_assignment(all_fenced(*index));
         }
-        partitions.insert(*index, new_partition(ctx, &topic.name, brokers.clone(), isr));
+        partitions.insert(*index, new_partition(ctx, former.as_ref(), brokers.clone(), isr));
     }
     if partitions.keys().copied().ne(0..i32::try_from(partitions.len()).unwrap_or(i32::MAX)) {
         return bad_assignment("partitions should be a consecutive 0-based integer sequence".to_owned());
@@ -301,7 +303,12 @@ pub(crate) fn validate_manual_assignment(
 }
 
 /// Precondition: `isr` is not empty.
-fn new_partition(ctx: &Context<'_>, topic: &str, replicas: Vec<i32>, isr: Vec<i32>) -> PartitionRegistration {
+fn new_partition(
+    ctx: &Context<'_>,
+    former: Option<&FormerTopic>,
+    replicas: Vec<i32>,
+    isr: Vec<i32>,
+) -> PartitionRegistration {
     PartitionRegistration {
         directories: replicas.iter().map(|r| default_dir(ctx.image, *r)).collect(),
         leader: isr[0],
@@ -312,7 +319,7 @@ fn new_partition(ctx: &Context<'_>, topic: &str, replicas: Vec<i32>, isr: Vec<i3
         elr: Vec::new(),
         last_known_elr: Vec::new(),
         leader_recovery_state: LeaderRecoveryState::Recovered,
-        leader_epoch: ctx.image.former_topic(topic).map_or(0, |former| former.next_leader_epoch),
+        leader_epoch: former.map_or(0, |former| former.next_leader_epoch),
         partition_epoch: 0,
     }
 }
@@ -470,6 +477,7 @@ fn add_partitions(
         }
     };
     let elr = ctx.image.is_elr_enabled();
+    let former = ctx.image.former_topic(&topic.name);
     let mut records = Vec::with_capacity(placed.len());
     for (index, replicas) in (existing..).zip(placed) {
         let isr = ctx.active_of(&replicas);
@@ -480,7 +488,7 @@ fn add_partitions(
             );
             return Err(ApiError::new(KafkaError::InvalidReplicationFactor, text));
         }
-        records.push(new_partition(ctx, &topic.name, replicas, isr).to_record(topic.id, index, ctx.version, elr));
+        records.push(new_partition(ctx, former.as_ref(), replicas, isr).to_record(topic.id, index, ctx.version, elr));
     }
     Ok(records)
 }

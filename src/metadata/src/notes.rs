@@ -46,18 +46,20 @@ pub struct Note {
 }
 
 /// What the next topic of a name takes over from the one that a reset has deleted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FormerTopic {
     /// The leader epoch at which new partitions begin.
     pub next_leader_epoch: i32,
-    pub partition_count: i32,
+    /// The leader of each partition.
+    pub leaders: Vec<i32>,
     /// Set only once every broker has removed its logs of the topic, or it would take them for the new topic's.
     pub id: Option<Uuid>,
 }
 
 impl fmt::Display for FormerTopic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.next_leader_epoch, self.partition_count)?;
+        let leaders = Vec::from_iter(self.leaders.iter().map(i32::to_string));
+        write!(f, "{} {}", self.next_leader_epoch, leaders.join(","))?;
         self.id.map_or(Ok(()), |id| write!(f, " {id}"))
     }
 }
@@ -80,7 +82,7 @@ impl MetadataImage {
         let mut words = text.split(' ');
         Some(FormerTopic {
             next_leader_epoch: words.next()?.parse().ok()?,
-            partition_count: words.next()?.parse().ok()?,
+            leaders: words.next()?.split(',').map(|id| id.parse().ok()).collect::<Option<_>>()?,
             id: words.next().and_then(|id| id.parse().ok()),
         })
     }

@@ -16,11 +16,21 @@ const NAMES_BYTES_MAX: usize = 1000;
 /// A client id, a topic, a partition, and the number of the connection.
 pub type Fetched = (String, String, i32, usize);
 
+/// The two stages in which clients' fetches get no records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pause {
+    /// A partition that is missing or led elsewhere is no error. Members are to learn of the reset from their
+    /// coordinator: after failed fetches KafkaJS joins once for each broker, and leaves members that never sync.
+    HidingErrors,
+    ShowingErrors,
+}
+
 #[derive(Debug, Default)]
 pub struct Consumers {
     /// The connection on which a coordinator last answered each member, by group and member id.
     answered: Mutex<BTreeMap<(String, String), Weak<Activity>>>,
-    paused_until: Mutex<Option<Instant>>,
+    /// The pause, and when it ends at the latest.
+    pause: Mutex<Option<(Pause, Instant)>>,
     fetched: Mutex<BTreeSet<Fetched>>,
     /// The tasks that look after members until the next pause.
     pub tasks: Mutex<JoinSet<()>>,
@@ -50,16 +60,22 @@ impl Consumers {
     pub fn pause(&self, limit: Duration) {
         self.answered.lock().clear();
         *self.tasks.lock() = JoinSet::new();
-        *self.paused_until.lock() = Some(Instant::now() + limit);
+        *self.pause.lock() = Some((Pause::HidingErrors, Instant::now() + limit));
     }
 
-    pub fn resume(&self) {
-        *self.paused_until.lock() = None;
+    pub fn show_errors(&self) {
+        self.pause.lock().iter_mut().for_each(|(stage, _)| *stage = Pause::ShowingErrors);
         self.fetched.lock().clear();
     }
 
-    pub fn is_paused(&self) -> bool {
-        self.paused_until.lock().is_some_and(|until| Instant::now() < until)
+    pub fn resume(&self) {
+        *self.pause.lock() = None;
+        self.fetched.lock().clear();
+    }
+
+    pub fn paused(&self) -> Option<Pause> {
+        let pause = *self.pause.lock();
+        pause.filter(|(_, until)| Instant::now() < *until).map(|(stage, _)| stage)
     }
 
     pub fn on_paused_fetch(&self, client_id: &str, topic: &str, index: i32, connection: usize) {

@@ -99,7 +99,7 @@ impl Node {
         let set = |key, value| if self.config.settings.get(key).is_some() { value } else { -1 };
         let partitions = set(keys::NUM_PARTITIONS.name, self.config.topics.num_partitions);
         // A producer that has lived through a reset still writes to all partitions that the topic had.
-        let former = self.metadata.image().former_topic(name).map(|former| former.partition_count);
+        let former = self.metadata.image().former_topic(name).map(|former| former.leaders.len() as i32);
         let partitions = former.filter(|count| *count > self.config.topics.num_partitions).unwrap_or(partitions);
         let replicas = set(keys::DEFAULT_REPLICATION_FACTOR.name, self.config.topics.default_replication_factor);
         CreatableTopic::new(name, partitions, i16::try_from(replicas).unwrap_or(i16::MAX))

@@ -13,6 +13,7 @@ use crate::limits::quotas::Client;
 use crate::limits::unauthenticated::Unauthenticated;
 use crate::node::Node;
 use crate::node::as_version::{self, Release};
+use crate::node::consumers::Pause;
 use crate::replica::replica::{ProduceToken, Replica};
 use crate::security::authorization::{Audit, Caller};
 use crate::security::listeners::Guard;
@@ -354,9 +355,9 @@ impl RequestContext {
         }
     }
 
-    /// Whether a reset keeps records from this client until all members of groups know of it.
-    pub fn is_fetch_paused(&self) -> bool {
-        self.tap.as_ref().and(self.node().controls.as_ref()).is_some_and(|controls| controls.consumers.is_paused())
+    /// Set while a reset keeps records from this client, until all members of groups know of it.
+    pub fn fetch_pause(&self) -> Option<Pause> {
+        self.tap.as_ref().and(self.node().controls.as_ref())?.consumers.paused()
     }
 
     /// Whether a fault is set that may hit this request.

@@ -51,8 +51,8 @@ pub enum Step {
     Snapshot(SnapshotStep),
 }
 
-/// `Answered`, `Pause`, `TakeFetched` and `Resume` are the methods of [`crate::node::consumers::Consumers`]. An offset
-/// comes with its topic and partition.
+/// `Answered`, `Pause`, `ShowErrors`, `TakeFetched` and `Resume` are methods of
+/// [`crate::node::consumers::Consumers`]. An offset comes with its topic and partition.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum ResetStep {
     Answered,
@@ -60,6 +60,7 @@ pub enum ResetStep {
     NoteCoordinators,
     StartAt { offsets: Vec<(String, i32, i64)> },
     Commit { group: String, offsets: Vec<(String, i32, i64)> },
+    ShowErrors,
     TakeFetched,
     Resume,
 }

@@ -6,7 +6,7 @@
 //!
 //! | a client caches | after a reset | where |
 //! |---|---|---|
-//! | topic ids, leader epochs | the next topic of a name has the same id, and higher epochs | [`deletion`] |
+//! | topic ids, leaders, epochs | the next topic of a name has the same id and leaders, and higher epochs | [`deletion`] |
 //! | partition counts | kept, also by a topic that is created on first use | [`kept`], `node/topics.rs` |
 //! | membership, positions, fetched records | members are told, and have new positions | [`members`] |
 //! | positions without a group | the log goes on at its end, or was truncated under a higher epoch | [`kept`] |
@@ -94,6 +94,7 @@ pub async fn run_locally(node: &Arc<Node>, state: &Controls, step: ResetStep) ->
         ResetStep::NoteCoordinators => deletion::note_coordinators_locally(node).await?,
         ResetStep::StartAt { offsets } => kept::start_locally(node, offsets).await?,
         ResetStep::Commit { group, offsets } => starts::set_locally(node, state, group, &offsets).await?,
+        ResetStep::ShowErrors => state.consumers.show_errors(),
         ResetStep::TakeFetched => return Ok(json!(state.consumers.take_fetched())),
         ResetStep::Resume => state.consumers.resume(),
     }

@@ -29,6 +29,7 @@ mod wait;
 
 use super::permissions;
 use crate::node::Node;
+use crate::node::consumers::Pause;
 use crate::replica::Replica;
 use crate::server::context::{Api, FETCH_KEY, Forwarding, RequestContext};
 use crate::server::reply::{HandlerFuture, Reply};
@@ -92,8 +93,8 @@ struct Params {
     min_bytes: i64,
     max_bytes: i32,
     bound: ReadBound,
-    /// The request has come during a reset, so its offsets may be from before.
-    is_paused: bool,
+    /// Set if the request has come during a reset, so that its offsets may be from before.
+    pause: Option<Pause>,
 }
 
 /// The partitions of a fetch. Their handles are weak: a session must not keep the files of a deleted topic open.
@@ -106,15 +107,15 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     // Not more than the quota allows in all windows: the answer would never be within it.
     let quota_bytes = if replica_id >= 0 { f64::MAX } else { node.quotas.fetch.max_in_window(context.client()) };
     let max_bytes = request.max_bytes.min(node.config.fetch_max_bytes).min(quota_bytes as i32);
-    let is_paused = replica_id < 0 && context.is_fetch_paused();
+    let pause = context.fetch_pause().filter(|_| replica_id < 0);
     let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let params = Params {
         version,
         replica_id,
         rack: request.rack_id.to_string(),
         replica_epoch: if version >= 15 { request.replica_state.replica_epoch } else { -1 },
-        max_wait: if is_paused { max_wait.min(PAUSED_WAIT_MAX) } else { max_wait },
-        is_paused,
+        max_wait: if pause.is_some() { max_wait.min(PAUSED_WAIT_MAX) } else { max_wait },
+        pause,
         min_bytes: i64::from(request.min_bytes.min(max_bytes)),
         max_bytes,
         bound: match (replica_id, request.isolation_level) {
@@ -135,7 +136,7 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     if let Some(error) = opened.error() {
         return encoded(&context, Response { error: error.code(), ..Response::default() });
     }
-    if is_paused {
+    if pause == Some(Pause::ShowingErrors) {
         report_paused(&context, &opened);
     }
     let mut reads = Reads::default();
@@ -163,12 +164,14 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     respond(&context, &params, &opened, reads)
 }
 
-/// Tells a reset in which partitions the consumer has a position.
+/// Tells a reset in which partitions the consumer has a position, and knows the leader.
 fn report_paused(context: &RequestContext, opened: &Opened) {
     let Some(controls) = &context.node().controls else { return };
     for FetchPartition { topic, partition, .. } in opened.partitions.iter().map(|wanted| &wanted.partition) {
         let topic = topic.as_deref().unwrap_or_default();
-        controls.consumers.on_paused_fetch(context.client_id(), topic, *partition, context.connection.number);
+        if context.node().find_replica(topic, *partition).is_ok_and(|replica| replica.is_leader()) {
+            controls.consumers.on_paused_fetch(context.client_id(), topic, *partition, context.connection.number);
+        }
     }
 }
 
@@ -240,7 +243,7 @@ fn session_request(
             bound: params.bound,
             settled_ms: match is_among_replicas {
                 // A fault meets only partitions that are read.
-                _ if context.may_be_hit() || params.is_paused => 0,
+                _ if context.may_be_hit() || params.pause.is_some() => 0,
                 true => SETTLED_AMONG_REPLICAS_MS,
                 false => SETTLED_MS,
             },

@@ -61,7 +61,7 @@ fn note_of(topic: &TopicImage, id: Option<Uuid>) -> Note {
     let highest_epoch = topic.partitions.values().map(|partition| partition.leader_epoch).max().unwrap_or(0);
     let former = FormerTopic {
         next_leader_epoch: highest_epoch.saturating_add(LEADER_EPOCH_STEP),
-        partition_count: topic.partition_count() as i32,
+        leaders: topic.partitions.values().map(|partition| partition.leader).collect(),
         id,
     };
     Note { kind: NoteKind::Topic, name: topic.name.to_string(), text: Some(former.to_string()) }

@@ -9,7 +9,7 @@ use crate::node::Node;
 use crate::server::admin_client::offsets::{self, OffsetSpec};
 use crate::time::Instant;
 use ottla_metadata::requests::CreatableTopic;
-use std::collections::BTreeMap;
+use ottla_metadata::{MetadataImage, TopicImage};
 use std::sync::Arc;
 
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ impl KeptTopics {
         let is_kept =
             |name: &str| name != ottla_registry::TOPIC && snapshot.is_none_or(|it| it.image.topic(name).is_none());
         let kept = Vec::from_iter(snapshots::topics(&image).filter(|topic| is_kept(&topic.name)));
-        let topics = kept.iter().map(|topic| snapshots::creatable(topic, &image, &BTreeMap::new())).collect();
+        let topics = kept.iter().map(|topic| with_same_leaders(topic, &image)).collect();
         let mut partitions = Vec::new();
         for topic in kept {
             partitions.extend(topic.partitions.keys().map(|index| (Arc::clone(&topic.name), *index)));
@@ -43,6 +43,12 @@ impl KeptTopics {
         snapshots::create_topics(nodes, &self.topics).await?;
         nodes.all(Step::Reset(ResetStep::StartAt { offsets: self.ends })).await.map(drop)
     }
+}
+
+/// Returns the request that creates `topic` again where it is now.
+pub fn with_same_leaders(topic: &TopicImage, image: &MetadataImage) -> CreatableTopic {
+    let leaders = topic.partitions.iter().map(|(index, it)| ((topic.name.to_string(), *index), it.leader));
+    snapshots::creatable(topic, image, &leaders.collect())
 }
 
 /// Moves the start of the empty partitions that this node leads.

@@ -6,17 +6,19 @@
 //! agree. For any other partition the reset waits until the member fetches it.
 
 use super::assignments::{Member, members};
+use super::kept::with_same_leaders;
 use crate::http::controls::nodes::{Nodes, ResetStep, Step};
 use crate::http::controls::snapshots;
 use crate::http::controls::support::retry;
 use crate::http::{Answer, Refusal};
 use crate::node::Node;
 use crate::node::consumers::Fetched;
-use crate::server::admin_client::offsets::{self, Group, OffsetSpec, Partition};
 use crate::server::admin_client::alive_brokers;
+use crate::server::admin_client::offsets::{self, Group, OffsetSpec, Partition};
 use crate::time::{self, Instant};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
+use ottla_metadata::MetadataImage;
 use ottla_metadata::requests::CreatableTopic;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,8 +29,8 @@ use std::time::Duration;
 const HEARTBEAT_TIME_MAX: Duration = Duration::from_secs(7);
 /// How long a group that has its offsets is given to join again. A consumer that nobody polls never does.
 const COURTESY_TIME: Duration = Duration::from_secs(1);
-/// How long other groups are given to join again, and later to fetch.
-const REACTION_TIME_MAX: Duration = Duration::from_secs(5);
+/// How long other groups are given to join again, and later to fetch. KafkaJS may sleep for five seconds first.
+const REACTION_TIME_MAX: Duration = Duration::from_secs(7);
 /// How long their rebalance may take: two heartbeats.
 const REBALANCE_TIME_MAX: Duration = Duration::from_secs(12);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -42,13 +44,13 @@ struct RunningGroup {
     member_ids: Vec<String>,
     /// All partitions of the topics that it read.
     partitions: Vec<Partition>,
-    /// Whether its members have to choose a position in some partition.
-    lacks_offsets: bool,
+    /// Its members have to choose a position or find a new leader, so the reset waits for their fetches.
+    must_fetch: bool,
 }
 
 impl RunningGroup {
-    fn patience(&self, without_offsets: Duration) -> Duration {
-        if self.lacks_offsets { without_offsets } else { COURTESY_TIME }
+    fn patience(&self, if_must_fetch: Duration) -> Duration {
+        if self.must_fetch { if_must_fetch } else { COURTESY_TIME }
     }
 }
 
@@ -57,6 +59,7 @@ pub struct RunningGroups {
     groups: Vec<RunningGroup>,
     /// With its present leaders: a member that must look for a new coordinator loses a heartbeat interval.
     offsets_topic: Option<CreatableTopic>,
+    before: Arc<MetadataImage>,
 }
 
 impl RunningGroups {
@@ -82,17 +85,16 @@ impl RunningGroups {
                 read.extend(topic.partitions.keys().map(|index| (Arc::clone(&topic.name), *index)));
             }
             let member_ids = members.into_iter().map(|member| member.id).collect();
-            let lacks_offsets = read.is_empty() && group.state != "Stable";
-            groups.push(RunningGroup { group, member_ids, partitions: Vec::from_iter(read), lacks_offsets });
+            let must_fetch = read.is_empty() && group.state != "Stable";
+            groups.push(RunningGroup { group, member_ids, partitions: Vec::from_iter(read), must_fetch });
         }
         groups.retain(|group| !group.member_ids.is_empty());
         if groups.is_empty() {
             return Ok(RunningGroups::default());
         }
         nodes.all(Step::Reset(ResetStep::Pause)).await?;
-        let leaders = offsets_topic.partitions.iter();
-        let leaders = leaders.map(|(index, it)| ((CONSUMER_OFFSETS_TOPIC.to_owned(), *index), it.leader)).collect();
-        Ok(RunningGroups { groups, offsets_topic: Some(snapshots::creatable(offsets_topic, &image, &leaders)) })
+        let offsets_topic = Some(with_same_leaders(offsets_topic, &image));
+        Ok(RunningGroups { groups, offsets_topic, before: image })
     }
 
     pub async fn create_coordinators(&self, nodes: &mut Nodes) -> Answer<()> {
@@ -115,6 +117,11 @@ impl RunningGroups {
         for running in &mut self.groups {
             let Some(coordinator) = node.groups.leader_for(&running.group.name, &image) else { continue };
             running.group.coordinator = coordinator;
+            let has_moved = |(topic, index): &Partition| {
+                let leader = |image: &MetadataImage| Some(image.topic(topic)?.partition(*index)?.leader);
+                leader(&self.before).zip(leader(&image)).is_some_and(|(before, now)| before != now)
+            };
+            running.must_fetch |= running.partitions.iter().any(has_moved);
             let committed = with_offsets(&node, &running.group).await;
             let mut offsets = Vec::new();
             for partition @ (topic, index) in running.partitions.iter().filter(|it| !committed.contains(*it)) {
@@ -122,7 +129,7 @@ impl RunningGroups {
                 let start = starts.get(partition).filter(|start| ends.get(partition) == Some(*start));
                 match if exists { start.copied() } else { Some(0) } {
                     Some(start) if !running.group.is_share() => offsets.push((topic.to_string(), *index, start)),
-                    _ => running.lacks_offsets |= exists,
+                    _ => running.must_fetch |= exists,
                 }
             }
             for offsets in offsets.chunks(OFFSETS_PER_REQUEST) {
@@ -148,7 +155,12 @@ impl RunningGroups {
         self.wait_for(nodes, REACTION_TIME_MAX, is_back).await;
         let is_settled = |_: &RunningGroup, now: &Present| now.members.is_empty() || now.is_stable;
         let present = self.wait_for(nodes, REBALANCE_TIME_MAX, is_settled).await;
-        self.wait_until_positioned(nodes, &present).await
+        if self.groups.iter().any(|running| running.must_fetch) {
+            self.wait_until_positioned(nodes, &present).await?;
+            // KafkaJS joins again when it finds a new leader.
+            self.wait_for(nodes, REBALANCE_TIME_MAX, is_settled).await;
+        }
+        Ok(())
     }
 
     /// Members that stay silent are not waited for any further.
@@ -204,9 +216,6 @@ impl RunningGroups {
 
     /// A fetch names no member, so connections are counted by client id. A share group's position is its offset.
     async fn wait_until_positioned(&self, nodes: &mut Nodes, present: &[Present]) -> Answer<()> {
-        if !self.groups.iter().any(|running| running.lacks_offsets) {
-            return Ok(());
-        }
         let mut readers = BTreeMap::<(String, String, i32), usize>::new();
         let mut shared = Vec::new();
         for (running, now) in self.groups.iter().zip(present).filter(|(_, now)| now.is_stable) {
@@ -220,8 +229,7 @@ impl RunningGroups {
                 }
             }
         }
-        // These may be from before the rebalance.
-        gather::<Fetched>(nodes, ResetStep::TakeFetched).await?;
+        nodes.all(Step::Reset(ResetStep::ShowErrors)).await?;
         let mut seen = BTreeSet::new();
         let deadline = Instant::now() + REACTION_TIME_MAX;
         while (readers.values().any(|missing| *missing > 0) || !shared.is_empty()) && Instant::now() < deadline {

@@ -19,7 +19,12 @@ use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-pub async fn set_locally(node: &Arc<Node>, state: &Controls, group: String, offsets: &[(String, i32, i64)]) -> Answer<()> {
+pub async fn set_locally(
+    node: &Arc<Node>,
+    state: &Controls,
+    group: String,
+    offsets: &[(String, i32, i64)],
+) -> Answer<()> {
     commit(node, &group, offsets).await?;
     let mut missing = BTreeSet::from_iter(offsets.iter().map(|(topic, ..)| topic.clone()));
     missing.retain(|topic| node.metadata.image().topic(topic).is_none());

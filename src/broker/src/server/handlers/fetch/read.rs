@@ -6,6 +6,7 @@
 use super::encode::Partition;
 use super::{Opened, Params, served};
 use crate::errors;
+use crate::node::consumers::Pause;
 use crate::remote::Source;
 use crate::replica::Replica;
 use crate::server::context::RequestContext;
@@ -70,15 +71,14 @@ impl Read {
     }
 
     /// Has no records, and no error that would make the consumer choose another offset.
-    fn paused(replica: Arc<Replica>) -> Read {
-        let view = replica.view();
-        let response = Partition {
-            high_watermark: view.log.high_watermark,
-            last_stable_offset: view.log.last_stable_offset,
-            log_start_offset: view.log.log_start_offset,
-            ..Partition::unread(replica.index, 0)
-        };
-        Read { response, replica: Some(replica), found: Found::Other }
+    fn paused(index: i32, leader: Option<&Arc<Replica>>) -> Read {
+        let mut response = Partition::unread(index, 0);
+        if let Some(view) = leader.map(|replica| replica.view()) {
+            response.high_watermark = view.log.high_watermark;
+            response.last_stable_offset = view.log.last_stable_offset;
+            response.log_start_offset = view.log.log_start_offset;
+        }
+        Read { response, replica: None, found: Found::Other }
     }
 }
 
@@ -105,7 +105,7 @@ impl Reads {
         let mut unknown_partitions = Vec::new();
         let mut allowance = Allowance { bytes: params.max_bytes, min_one_message: true, is_read_again: false };
         let mut authorizer = TopicAuthorizer::of(context, params);
-        let is_paused = params.is_paused || params.replica_id < 0 && context.is_fetch_paused();
+        let pause = params.pause.or_else(|| context.fetch_pause().filter(|_| params.replica_id < 0));
         self.order.retain(|&at| {
             if self.all[at].as_ref().is_some_and(|read| read.found == Found::Settled) {
                 allowance.bytes = allowance.bytes.max(0);
@@ -113,7 +113,13 @@ impl Reads {
             }
             allowance.is_read_again = self.all[at].as_ref().is_some_and(|read| read.response.size() > 0);
             let wanted = &mut opened.partitions[at];
-            let replica = authorizer.check(&wanted.partition).and_then(|()| replica_of(context, wanted));
+            let allowed = authorizer.check(&wanted.partition);
+            let replica = allowed.and_then(|()| replica_of(context, wanted));
+            let leader = replica.as_ref().ok().filter(|replica| pause.is_some() && replica.is_leader());
+            if leader.is_some() || pause == Some(Pause::HidingErrors) && allowed.is_ok() {
+                self.all[at] = Some(Read::paused(wanted.partition.partition, leader));
+                return true;
+            }
             if let Err(
                 error @ (KafkaError::UnknownTopicId
                 | KafkaError::UnknownTopicOrPartition
@@ -128,7 +134,7 @@ impl Reads {
             let read = replica
                 .and_then(|replica| match self.failed_checks.remove(&at) {
                     Some(error) => Err(counted(&replica, unreadable(context, params, &replica, &error))),
-                    None if is_paused => Ok(Read::paused(replica)),
+                    None if pause.is_some() => Err(KafkaError::NotLeaderOrFollower),
                     None => read_watched(context, params, replica, wanted, &opened.watch, allowance),
                 })
                 .unwrap_or_else(|error| {
