@@ -47,7 +47,7 @@ impl Controlled {
         let mut answer = (0, String::new());
         wait_for(route, || {
             answer = self.send("POST", &format!("/api/write/{route}"), &body.to_string());
-            answer.0 != 503
+            !matches!(answer.0, 503 | 504)
         });
         answer
     }
@@ -260,4 +260,14 @@ fn only_a_broker_passes_a_users_request_on_and_only_one_of_the_page() {
     assert_eq!(error_for("admin", ApiKey::DeleteGroups), 0);
     assert_eq!(error_for("alice", ApiKey::DeleteGroups), KafkaError::ClusterAuthorizationFailed.code());
     assert_eq!(error_for("admin", ApiKey::DescribeGroups), KafkaError::InvalidRequest.code());
+
+    let grant = |user, operation| acl(Permission::Allow, user, operation, ResourceType::Cluster, "kafka-cluster");
+    let acls = vec![
+        grant("alice", Operation::ClusterAction),
+        grant("bob", Operation::ClusterAction),
+        grant("bob", Operation::Alter),
+    ];
+    connect_at(broker.address, "admin").call(&CreateAclsRequest::default().with_creations(acls), 3);
+    wait_for("the ACLs to hold", || error_for("bob", ApiKey::DeleteGroups) == 0);
+    assert_eq!(error_for("alice", ApiKey::DeleteGroups), KafkaError::ClusterAuthorizationFailed.code());
 }

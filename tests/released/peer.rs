@@ -7,7 +7,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 use ottla_base::errors::ApiError;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::Uuid;
+use ottla_broker::controller::envelope;
 use ottla_broker::controller::peers::FromPeer;
+use ottla_broker::server::handlers::delegated;
 use ottla_controller::raft::checkpoint::SnapshotId;
 use ottla_controller::raft::snapshot;
 use ottla_controller::raft::voters::Voter;
@@ -16,7 +18,7 @@ use ottla_controller::voters::{AddVoter, RemoveVoter};
 use ottla_controller::wire::{
     Answer, Greeting, OwnFields, Question, QuorumDescription, QuorumLeader, QuorumReplica, VoterRequest,
 };
-use ottla_metadata::acl::{Acl, Operation, PatternType, Permission, ResourceType};
+use ottla_metadata::acl::{Acl, Operation, PatternType, Permission, Principal, ResourceType};
 use ottla_metadata::notes::{Note, NoteKind};
 use ottla_metadata::requests::*;
 use ottla_metadata::{ConfigResource, Endpoint, VersionRange};
@@ -360,6 +362,18 @@ fn schema_reply() -> Reply {
     Reply { status: 404, body: Bytes::from("{}") }
 }
 
+/// A user's DeleteGroups, as the web UI's node passes it on.
+fn delegated_request() -> Bytes {
+    let sender = envelope::Sender {
+        principal: Principal::user("ann"),
+        address: [127, 0, 0, 1].into(),
+        has_delegation_token: false,
+        client_id: Some("ottla-ui".into()),
+    };
+    let body = envelope::Body { api_key: 42, version: 2, bytes: Bytes::from_static(b"\x02\x02g\0") };
+    delegated::encode(&sender, &body).unwrap()
+}
+
 fn bytes_of(write: impl FnOnce(&mut BytesMut)) -> Bytes {
     let mut out = BytesMut::new();
     write(&mut out);
@@ -389,6 +403,7 @@ fn written() -> BTreeMap<String, Bytes> {
     all.extend(raft_messages().into_iter().map(raft));
     all.extend(own_fields().map(|(name, fields)| (text(name), tagged_heartbeat(&fields))));
     all.extend(schema_calls().map(|(name, (sender, call))| (name, call.encode(sender).into())));
+    all.insert(text("delegated/DeleteGroups"), delegated_request());
     all.insert(text("schemas/reply"), bytes_of(|to| schema_reply().encode(to)));
     all
 }

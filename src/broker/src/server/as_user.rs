@@ -1,7 +1,7 @@
 //! Sends a Kafka request to any broker in the name of a user who has logged in over HTTP.
 //!
 //! Invariant: the handler that does the work authorizes that user's principal and address, as it does a client's. The
-//! node's own permissions decide nothing, except that another broker believes only a node with CLUSTER_ACTION.
+//! node's own permissions decide nothing, except whether another broker believes it (see [`delegated`]).
 //!
 //! Deliberately absent: the faults of the test controls, which are meant for the application under test.
 
@@ -14,8 +14,8 @@ use crate::limits::connection_limits::Activity;
 use crate::node::Node;
 use crate::security::authorization::Caller;
 use crate::security::listeners::Guard;
-use bytes::{BufMut, Bytes, BytesMut};
-use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
+use bytes::{Bytes, BytesMut};
+use kafka_protocol::protocol::{Decodable, Request, StrBytes};
 use ottla_base::config::SecurityProtocol;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_protocol::api::PEER;
@@ -66,14 +66,12 @@ async fn ask_here(node: &Arc<Node>, sender: Sender, Body { api_key, version, byt
 
 async fn ask_there(node: &Node, broker: i32, sender: &Sender, body: &Body) -> Result<Bytes, ApiError> {
     let malformed = || ApiError::bare(KafkaError::UnknownServerError);
-    let mut call = BytesMut::new();
-    call.put_u8(delegated::TAG);
-    envelope::wrap(sender, body).map_err(|_| malformed())?.encode(&mut call, 0).map_err(|_| malformed())?;
+    let call = delegated::encode(sender, body).ok_or_else(malformed)?;
     let mut answer = node.admin_brokers.call(broker, PEER, &call, RESPONSE_BYTES_MAX).await.map_err(|error| {
         let why = match error {
             KafkaError::BrokerNotAvailable if broker < 0 => "There is no leader now.".to_owned(),
             KafkaError::BrokerNotAvailable => format!("Broker {broker} cannot be reached."),
-            _ => format!("Broker {broker} has not answered, and may have done it. Or its release has no --ui-write."),
+            _ => format!("Broker {broker} has not answered. A release without --ui-write never does."),
         };
         ApiError::new(error, why)
     })?;
@@ -82,6 +80,10 @@ async fn ask_there(node: &Node, broker: i32, sender: &Sender, body: &Body) -> Re
         KafkaError::None => {
             envelope::unwrap(body, &response.response_data.unwrap_or_default()).map_err(|_| malformed())
         }
-        error => Err(ApiError::new(error, format!("Broker {broker} takes no user's request from node {}.", node.id))),
+        error @ KafkaError::ClusterAuthorizationFailed => {
+            let needed = "whose own user needs CLUSTER_ACTION and ALTER on the cluster";
+            Err(ApiError::new(error, format!("Broker {broker} takes no changes from node {}, {needed}.", node.id)))
+        }
+        error => Err(ApiError::bare(error)),
     }
 }

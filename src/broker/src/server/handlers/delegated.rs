@@ -3,15 +3,18 @@
 //!
 //! Behaviour
 //! - The body is [`TAG`] and an Envelope, and the answer an Envelope's. Kafka serves Envelopes on controllers only.
-//! - The broker needs CLUSTER_ACTION. The inner request is authorized by the principal and the address of the client.
+//! - The inner request is authorized by the principal and the address of the client.
+//! - The broker needs CLUSTER_ACTION and ALTER on the cluster. With ALTER it could grant itself any client's
+//!   permissions. CLUSTER_ACTION alone lets nobody act for another user on a listener of Kafka's brokers.
 //! - Only the APIs of [`KEYS`] are served.
 
 use super::envelope;
+use crate::controller::envelope::{Body, Sender, wrap};
 use crate::server::context::{ENVELOPE_KEY, RequestContext};
 use crate::server::dispatch::memory_to_handle;
 use crate::server::reply::Reply;
-use bytes::Bytes;
-use kafka_protocol::protocol::Decodable;
+use bytes::{Bytes, BytesMut};
+use kafka_protocol::protocol::{Decodable, Encodable};
 use ottla_base::errors::KafkaError;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::{ApiKey, EnvelopeRequest, EnvelopeResponse};
@@ -28,6 +31,13 @@ const KEYS: [i16; 5] = [
     ApiKey::AlterShareGroupOffsets as i16,
 ];
 
+/// Returns the message that passes `body` on in the name of `sender`.
+pub fn encode(sender: &Sender, body: &Body) -> Option<Bytes> {
+    let mut message = BytesMut::from(&[TAG][..]);
+    wrap(sender, body).ok()?.encode(&mut message, 0).ok()?;
+    Some(message.freeze())
+}
+
 /// `body` is what follows the tag.
 pub(super) async fn handle(context: RequestContext, body: Bytes) -> Reply {
     let response = EnvelopeResponse::default();
@@ -39,6 +49,7 @@ pub(super) async fn handle(context: RequestContext, body: Bytes) -> Reply {
 
 async fn answer(context: &RequestContext, body: Bytes) -> Result<Bytes, KafkaError> {
     context.authorize(Operation::ClusterAction, Resource::Cluster)?;
+    context.authorize(Operation::Alter, Resource::Cluster)?;
     if *context.connection.listener != *context.node().config.inter_broker_listener {
         return Err(KafkaError::ClusterAuthorizationFailed);
     }

@@ -25,7 +25,7 @@ pub mod controller_registration;
 pub mod create_acls;
 pub mod create_partitions;
 pub mod create_topics;
-pub(crate) mod delegated;
+pub mod delegated;
 pub mod delegation_tokens;
 pub mod delete_acls;
 pub mod delete_groups;

@@ -24,7 +24,7 @@ pub static API: Api = Api {
     min: 0,
     max: 0,
     advertised_min: 0,
-    rights: permissions!(ClusterAction Cluster, Read Topic, Write Topic),
+    rights: permissions!(ClusterAction Cluster, Alter Cluster, Read Topic, Write Topic),
     forwarding: Forwarding::Never,
     handle,
 };
