@@ -109,7 +109,10 @@ impl<'a> Reader<'a> {
         self.spend(branches.len())?;
         let bare = branches.iter().enumerate().filter_map(|(index, id)| Some((rank(&types[*id], json)?, index, json)));
         let mut attempts = Vec::from_iter(bare);
-        attempts.sort_by_key(|(rank, ..)| *rank);
+        // Avro gives a default to the first branch that it fits.
+        if !self.is_in_default {
+            attempts.sort_by_key(|(rank, ..)| *rank);
+        }
         if let Json::Object(members) = json
             && let Some((name, inner)) = members.first().filter(|_| members.len() == 1)
             && let Some(index) = branches.iter().position(|id| types[*id].full_name() == name)
@@ -145,6 +148,17 @@ impl<'a> Reader<'a> {
                 self.spend(bytes.len() / BYTES_PER_STEP)?;
                 self.encoder.scalar(this, &Json::String(bytes.into_iter().map(char::from).collect()))
             }
+            (Kind::Primitive(Primitive::String), Some(logical @ LogicalType::Uuid), Json::String(text))
+                if !self.is_in_default && logical.bytes_of(text, None, &this.properties).is_none() =>
+            {
+                Err(unfit(json, logical))
+            }
+            (Kind::Primitive(Primitive::Float), _, Json::Number(text)) if text.parse().is_ok_and(f32::is_infinite) => {
+                Err(format!("{} is too large for a float", brief(json)))
+            }
+            (Kind::Primitive(Primitive::Double), _, Json::Number(text)) if text.parse().is_ok_and(f64::is_infinite) => {
+                Err(format!("{} is too large for a double", brief(json)))
+            }
             _ => self.encoder.scalar(this, json),
         }
     }
@@ -159,7 +173,7 @@ impl<'a> Reader<'a> {
             return Ok(bytes);
         }
         // A decimal beyond 128 bits is shown as its bytes. A mistyped one is not taken for those.
-        let is_typed = text.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic());
+        let is_typed = text.chars().all(|letter| !letter.is_control() || letter.is_whitespace());
         bytes(json)
             .ok()
             .filter(|all| !is_typed && logical.bytes_text(all).is_none())
@@ -274,6 +288,15 @@ mod tests {
     }
 
     #[test]
+    fn a_default_goes_to_the_first_branch_that_it_fits() {
+        for (field, bytes) in
+            [(r#"["double","long"],"default":0"#, &[0; 9][..]), (r#"["bytes","string"],"default":"a""#, b"\0\x02a")]
+        {
+            assert_eq!(with_field(field).encode_readable("{}").unwrap().unwrap(), bytes, "{field}");
+        }
+    }
+
+    #[test]
     fn what_would_be_lost_is_refused_with_its_field() {
         for (kind, value, said) in [
             (INNER, r#"{"m":1}"#, "in the field 'f': 'I' has no field 'm'"),
@@ -282,7 +305,11 @@ mod tests {
             (DECIMAL, r#""1.234""#, "at most 2 places"),
             (DECIMAL, r#""1234""#, "is no decimal"),
             (DECIMAL, r#""one""#, "is no decimal"),
+            (DECIMAL, r#""1 234 567 890 123,50\u00a0\n""#, "is no decimal"),
             (MILLIS, r#""2030-01-31T00:00:00.0001Z""#, "is no time"),
+            (r#"{"type":"string","logicalType":"uuid"}"#, r#""0011""#, "is no UUID"),
+            (r#""float""#, "1e40", "too large for a float"),
+            (r#""double""#, "-1e400", "too large for a double"),
         ] {
             let why = there_and_back(kind, value).unwrap_err();
             assert!(why.contains(said), "{why}");
