@@ -2,6 +2,8 @@
 'use strict'
 
 const assert = require('assert/strict')
+const fs = require('fs')
+const path = require('path')
 const { eventually } = require('./broker')
 
 const WRITABLE = ['--ui-write']
@@ -56,6 +58,16 @@ module.exports = {
     await empty()
     await refuses(page, 'only compacted')
     await tab.click('button', 'Cancel')
+    for (const key of ['remote.storage.enable', 'delete.retention.ms', 'min.compaction.lag.ms']) {
+      await tab.click('button', 'Configure')
+      await tab.click('button', '+ another key')
+      await page.keyboard.type(key)
+      await inDialog(page, `Value of ${key}`).fill('0')
+      await tab.click('button', 'Save')
+      await tab.sees(`${key}: default → 0`)
+      await tab.click('button', 'Cancel')
+      await tab.click('button', 'Close')
+    }
     await tab.click('button', 'Configure')
     await tab.click('button', 'Remove cleanup.policy')
     await tab.click('button', '+ retention.ms')
@@ -207,6 +219,19 @@ module.exports = {
       assert.deepEqual(await admin.listTopics(), kept)
     }
 
+    await broker.topic('seeded', [{ value: 'kept' }])
+    await fetch(`${broker.url}/control/snapshots`, { method: 'POST', body: JSON.stringify({ name: 'first' }) })
+    await (await broker.topic('later')).admin.deleteTopics({ topics: ['seeded'] })
+    await tab.visit(broker.url, 'controls')
+    await tab.click('button', 'Reset the cluster')
+    await tab.field('Then restore a snapshot').selectOption('first')
+    await tab.field('Type “reset”').fill('reset')
+    await tab.click('button', 'Delete everything')
+    await tab.sees('The snapshot first is restored.')
+    assert.deepEqual(await admin.listTopics(), ['seeded'])
+    await tab.visit(broker.url, 'topics/seeded')
+    await tab.shows('Records', 'Value', ['kept'])
+
     await tab.visit((await start([])).url, 'topics')
     await tab.sees('--ui-write')
     assert.equal(await page.getByRole('button', { name: /Create/ }).count(), 0)
@@ -233,6 +258,23 @@ module.exports = {
       await call('write/delete_group', { group: 'billing' })
       assert.deepEqual((await admin.listGroups()).groups, [])
       await call('write/delete_topic', { topic: 'brief', ...await call('write/create_topic', { topic: 'brief', replicas: 3 }) })
+    }
+  },
+
+  async 'a change that times out is not said to have failed, and is logged'({ start }) {
+    const broker = await start(['cluster', ...WRITABLE], ['broker.session.timeout.ms=600000', 'replica.lag.time.max.ms=600000'])
+    const { admin } = await broker.topic('orders', [{ value: 'first' }], { replicaAssignment: [{ partition: 0, replicas: [1, 2] }], numPartitions: -1 })
+    await admin.disconnect()
+    broker.command('cluster', 'pause', '2')
+    try {
+      await eventually(async () => {
+        const response = await fetch(`${broker.url}/api/write/produce`, { method: 'POST', body: '{"topic":"orders"}' })
+        assert.match(await response.text(), /not confirmed, but may have been made/)
+      })
+      const log = path.join(broker.env.OTTLA_CLUSTER_DIR, 'node-1', 'log')
+      await eventually(() => assert.match(fs.readFileSync(log, 'utf8'), /has used the page to try produce on orders/))
+    } finally {
+      broker.command('cluster', 'resume', '2')
     }
   },
 }

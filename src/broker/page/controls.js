@@ -129,12 +129,13 @@ function resetCard(node, changed) {
         { snapshot: snapshot.value || undefined, keep_topics: keep.box.checked || undefined });
       close();
       changed();
-      announce("The cluster is reset.");
+      announce(snapshot.value ? ["The snapshot ", line(snapshot.value), " is restored."] : "The cluster is reset.");
       return null;
     };
     return destroying("Delete everything", submit,
       note("All topics, records, groups, transactions, schemas and faults of the cluster ",
-        h("code", {}, line(node.cluster_id)), " are deleted for good."),
+        h("code", {}, line(node.cluster_id)), " are deleted for good. Dynamic configuration, ACLs, quotas and SCRAM ",
+        "users return to those of the start, or of the snapshot."),
       keep.element, snapshots.length > 0 && wide(field("Then restore a snapshot", snapshot)),
       typed("Type “reset”", "reset"));
   });

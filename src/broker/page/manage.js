@@ -11,7 +11,8 @@ import { absent, counted, line, number, sum } from "./text.js";
 import { drawer, facts } from "./widgets.js";
 
 /** Another value of these may let the broker delete records. */
-const DELETING_KEYS = /^(retention\.|cleanup\.policy|remote\.log\.delete\.on\.disable)/;
+const DELETING_KEYS =
+  /retention\.|^cleanup\.policy|^min\.compaction\.lag|^remote\.(storage\.enable|log\.delete\.on\.disable)/;
 
 /** @param {Scope} scope */
 export const createButton = ({ node }) => node.writes && toned("Create a topic", openCreator, "primary");

@@ -10,7 +10,7 @@ mod schemas;
 mod topics;
 mod writer;
 
-use self::writer::Writer;
+use self::writer::{IN_DOUBT, Writer};
 use crate::http::{Answer, Refusal, User};
 use crate::node::Node;
 use serde_json::Value;
@@ -18,6 +18,15 @@ use std::sync::Arc;
 
 pub async fn answer(node: &Arc<Node>, user: &User, route: &str, body: Value) -> Answer {
     let writer = &Writer::admit(node, user).await?;
+    let name = ["topic", "group", "subject"].iter().find_map(|field| body[field].as_str()).map(str::to_owned);
+    let answer = run(writer, route, body).await;
+    if let Some(refusal) = answer.as_ref().err().filter(|refusal| refusal.status == IN_DOUBT) {
+        writer.log(&format!("try {route} on {}: {}", name.unwrap_or_default(), refusal.text));
+    }
+    answer
+}
+
+async fn run(writer: &Writer<'_>, route: &str, body: Value) -> Answer {
     match route {
         "may" => forms::permissions(writer, body),
         "settings" => forms::settings(writer, body),

@@ -1,6 +1,6 @@
 //! Creates, configures, empties and deletes topics. A change to one that exists names it by its id too.
 
-use super::writer::{TIMEOUT_MS, Writer, checked, topic_id, unanswered};
+use super::writer::{IN_DOUBT, TIMEOUT_MS, Writer, checked, topic_id, unanswered};
 use crate::http::{Answer, Fields, Refusal};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::uuid_to_text;
@@ -106,6 +106,7 @@ pub async fn empty(writer: &Writer<'_>, body: Value) -> Answer {
         for result in delete_records(writer, &topic.name, leader, &indexes).await {
             match result {
                 Ok(()) => emptied += 1,
+                Err(refusal) if refusal.status == IN_DOUBT => failure = Some(refusal),
                 Err(refusal) => failure = failure.or(Some(refusal)),
             }
         }
@@ -139,9 +140,9 @@ async fn delete_records(writer: &Writer<'_>, name: &str, leader: i32, indexes: &
                 checked("No record is deleted", it.error_code, Some(&text(ONLY_COMPACTED)))
             }
             Some(KafkaError::RequestTimedOut) => {
-                let what =
-                    format!("Partition {} is emptied at its leader, but not at all replicas", it.partition_index);
-                checked(&what, it.error_code, None)
+                let index = it.partition_index;
+                let text = format!("Partition {index} is emptied at its leader, but not at all replicas.");
+                Err(Refusal::new(IN_DOUBT, text))
             }
             _ => checked(&what(it.partition_index), it.error_code, None),
         }

@@ -18,6 +18,8 @@ use std::sync::Arc;
 
 /// How long a request may wait for the controller or for followers.
 pub const TIMEOUT_MS: i32 = 10_000;
+/// The status of a change that has failed, but may have taken effect.
+pub const IN_DOUBT: StatusCode = StatusCode::GATEWAY_TIMEOUT;
 
 pub struct Writer<'a> {
     pub node: &'a Arc<Node>,
@@ -60,7 +62,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Logs a change that has been made.
+    /// Logs a change that has been made, or may have been.
     pub fn log(&self, change: &str) {
         let caller = self.user.caller();
         let user = caller.principal.to_string();
@@ -84,9 +86,11 @@ pub fn refused(what: &str, ApiError { error, message }: &ApiError) -> Refusal {
     use KafkaError::*;
     let status = match error {
         TopicAuthorizationFailed | GroupAuthorizationFailed | ClusterAuthorizationFailed => StatusCode::FORBIDDEN,
+        RequestTimedOut | NetworkException | NotEnoughReplicasAfterAppend => IN_DOUBT,
         error if error.is_retriable() => StatusCode::SERVICE_UNAVAILABLE,
         _ => StatusCode::CONFLICT,
     };
+    let what = if status == IN_DOUBT { "The change is not confirmed, but may have been made" } else { what };
     let why = message.as_deref().filter(|it| !it.is_empty()).unwrap_or(error.default_message());
     Refusal::new(status, format!("{what}. {why} ({})", error.name()))
 }
