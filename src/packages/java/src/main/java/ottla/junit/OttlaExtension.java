@@ -68,12 +68,12 @@ public final class OttlaExtension extends BaseExtension
     @Override
     public void beforeAll(ExtensionContext context) {
         isShared = true;
-        acquire(context.getUniqueId());
+        begin(context);
     }
 
     @Override
     public void beforeEach(ExtensionContext context) {
-        acquire(context.getUniqueId());
+        begin(context);
         // Spring caches a context beyond its class, and its listeners take 30 s to stop without their broker.
         // A fixed port has to be free for the next class, whose broker then serves the context.
         if (isShared && !settings.containsKey("listeners") && isSpringTest(context)) {
@@ -96,11 +96,15 @@ public final class OttlaExtension extends BaseExtension
         return Optional.ofNullable(broker);
     }
 
-    /** Returns whether the user is new. */
-    private synchronized boolean acquire(Object user) {
+    private synchronized void begin(ExtensionContext context) {
         if (broker == null) {
             broker = options.start(settings);
         }
+        acquire(context.getUniqueId());
+    }
+
+    /** Returns whether the user is new. */
+    private synchronized boolean acquire(Object user) {
         return users.add(user);
     }
 
