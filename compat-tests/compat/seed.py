@@ -1,4 +1,4 @@
-"""Declared topics, schemas and records in whole processes: `ottla run`, resets, clusters, and a kill during the start."""
+"""Declared topics, schemas and records in whole processes: `ottla run`, resets, clusters, and a killed start."""
 
 import contextlib
 import http.client
@@ -39,7 +39,10 @@ def control(broker: Process, name: str, body: dict[str, object]) -> None:
 def counts(broker: Process, topic: str) -> list[int]:
     """How many records each partition has."""
     starts, ends = (
-        [int(line.rpartition(":")[2]) for line in broker.tool(f"kafka-get-offsets --topic {topic} --time {time}").split()]
+        [
+            int(line.rpartition(":")[2])
+            for line in broker.tool(f"kafka-get-offsets --topic {topic} --time {time}").split()
+        ]
         for time in ("earliest", "latest")
     )
     return [end - start for start, end in zip(starts, ends, strict=True)]
@@ -63,7 +66,9 @@ def the_example_is_there_at_the_start_and_once_after_each_reset(home: Path) -> N
                 if reset is not None:
                     control(broker, "produce", {"topic": "orders", "value": "of a test"})
                     control(broker, "reset", reset)
-                same([sum(counts(broker, "orders")), counts(broker, "users"), counts(broker, "empty")], [1, [2], [0, 0]])
+                same(
+                    [sum(counts(broker, "orders")), counts(broker, "users"), counts(broker, "empty")], [1, [2], [0, 0]]
+                )
                 url = f"--property schema.registry.url={broker.file('registry')}"
                 read = f"kafka-avro-console-consumer --topic orders --from-beginning --max-messages 1 {url}"
                 same(broker.tool(read), '{"item":"lamp","count":2}\n')
@@ -74,7 +79,13 @@ def ottla_run_takes_the_options_and_the_variables(home: Path) -> None:
     (home / "wrong.yaml").write_text("topics:\n- name: c\n  partitions: none")
     ottla = nodes.ottla_binary()
     variables = {"TMPDIR": str(home), "KAFKA_CREATE_TOPICS": "b:1:1", "OTTLA_SEED": "seed.yaml"}
-    command = ["--", "/bin/sh", "-c", '"$0" kafka-get-offsets --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS"', str(ottla)]
+    command = [
+        "--",
+        "/bin/sh",
+        "-c",
+        '"$0" kafka-get-offsets --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS"',
+        str(ottla),
+    ]
 
     def run(line: str) -> subprocess.CompletedProcess[str]:
         words = [str(ottla), "run", *line.split(), *command]
