@@ -2,7 +2,7 @@
 
 use super::batches::Stored;
 use super::decoder::{Decoded, Decoder, Part, number};
-use super::filter::{Filter, Source, Texts};
+use super::filter::{Filter, Source, Texts, has_escaped};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use regex::bytes::Regex;
@@ -120,11 +120,13 @@ fn plain<'a>(bytes: &'a [u8], header: &[u8]) -> Cow<'a, str> {
 
 fn has_text(decoder: &mut Decoder, stored: &Stored<'_>, search: &Regex) -> bool {
     let record = &stored.record;
+    // Python, for one, writes every letter beyond ASCII as an escape.
+    let is_in = |bytes: &[u8]| search.is_match(bytes) || has_escaped(bytes, |text| search.is_match(text.as_bytes()));
     let has = |bytes: &[u8], header: &[u8]| {
-        search.is_match(bytes) || number(bytes, header).is_some_and(|(_, digits)| search.is_match(digits.as_bytes()))
+        is_in(bytes) || number(bytes, header).is_some_and(|(_, digits)| search.is_match(digits.as_bytes()))
     };
     let is_in_part = |part: Part| match decoder.decode(record, part).map(|decoded| decoded.text) {
-        Some(Ok(text)) => search.is_match(text.as_bytes()) || part.of(record).is_some_and(|it| search.is_match(it)),
+        Some(Ok(text)) => is_in(text.as_bytes()) || part.of(record).is_some_and(|it| search.is_match(it)),
         _ => part.of(record).is_some_and(|bytes| has(bytes, b"")),
     };
     record.headers().any(|(name, value)| search.is_match(name) || value.is_some_and(|bytes| has(bytes, name)))

@@ -21,16 +21,17 @@ pub enum Leaf<'a> {
 }
 
 /// Returns whether a leaf passes the test, or `None` if the text is no JSON. A path that has no index for an array
-/// leads into each of its elements.
-pub fn any(text: &str, path: &[Step], test: &dyn Fn(Leaf<'_>) -> bool) -> Option<bool> {
+/// leads into each of its elements. With `descends`, every member at any depth behind the path is tested too.
+pub fn any(text: &str, path: &[Step], descends: bool, test: &dyn Fn(Leaf<'_>) -> bool) -> Option<bool> {
     let mut parser = serde_json::Deserializer::from_str(text);
-    let is_found = Walk { path, test }.deserialize(&mut parser).ok()?;
+    let is_found = Walk { path, descends, test }.deserialize(&mut parser).ok()?;
     parser.end().ok().map(|()| is_found)
 }
 
 #[derive(Clone, Copy)]
 struct Walk<'a> {
     path: &'a [Step],
+    descends: bool,
     test: &'a dyn Fn(Leaf<'_>) -> bool,
 }
 
@@ -100,6 +101,8 @@ impl<'de> Visitor<'de> for Walk<'_> {
                 && *wanted == name
             {
                 is_found |= members.next_value_seed(Walk { path, ..self })?;
+            } else if self.descends && self.path.is_empty() {
+                is_found |= members.next_value_seed(self)?;
             } else {
                 members.next_value::<IgnoredAny>()?;
             }

@@ -9,6 +9,9 @@ use json::{Leaf, Step};
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
+/// The parser of JSON may round a number with more digits.
+const EXACT_DIGITS_MAX: usize = 18;
+
 /// A part of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
@@ -57,6 +60,8 @@ enum Test {
 struct Literal {
     text: String,
     number: Option<Number>,
+    /// False for `007` and `+4930123`: such a text names something, and equals no number.
+    is_json_number: bool,
 }
 
 /// Whole numbers are kept apart, because a double cannot tell 64-bit ids from their neighbours.
@@ -79,6 +84,12 @@ impl Filter {
     }
 }
 
+/// Returns whether the bytes are JSON with escapes, and one of its strings passes the test once these are resolved.
+pub fn has_escaped(bytes: &[u8], test: impl Fn(&str) -> bool) -> bool {
+    let passes = |leaf: Leaf<'_>| matches!(leaf, Leaf::Text(text) if test(text));
+    bytes.contains(&b'\\') && str::from_utf8(bytes).is_ok_and(|text| json::any(text, &[], true, &passes) == Some(true))
+}
+
 impl Expression {
     fn holds(&self, texts: &[Texts<'_>]) -> bool {
         match self {
@@ -96,7 +107,12 @@ impl Expression {
 impl Test {
     fn holds_in(&self, text: &str, path: &[Step]) -> bool {
         let as_text = || path.is_empty() && self.holds(Leaf::Text(text));
-        match json::any(text, path, &|leaf| self.holds(leaf)) {
+        let is_long_id = text.len() > EXACT_DIGITS_MAX && text.bytes().all(|byte| byte.is_ascii_digit());
+        // The text `null` is no tombstone.
+        if is_long_id || (path.is_empty() && matches!(self, Test::IsNull)) {
+            return as_text();
+        }
+        match json::any(text, path, matches!(self, Test::Contains(_)), &|leaf| self.holds(leaf)) {
             Some(true) => true,
             // The quotes and braces of JSON have no meaningful order.
             Some(false) if matches!(self, Test::Ordered(..)) => false,
@@ -109,7 +125,7 @@ impl Test {
             (Test::Exists, _) | (Test::IsNull, Leaf::Null) => true,
             (Test::IsNull, _) | (_, Leaf::Null | Leaf::Nested) => false,
             (Test::Equals(literal), Leaf::Text(text)) => literal.text == text,
-            (Test::Equals(literal), leaf) => literal.order_of(leaf) == Some(Ordering::Equal),
+            (Test::Equals(literal), leaf) => literal.is_json_number && literal.order_of(leaf) == Some(Ordering::Equal),
             (Test::Ordered(orders, literal), leaf) => literal.order_of(leaf).is_some_and(|it| orders.contains(&it)),
             (Test::Contains(part), Leaf::Text(text)) => text.to_lowercase().contains(part.as_str()),
             (Test::Contains(part), Leaf::Whole(number)) => number.to_string().contains(part.as_str()),
@@ -120,7 +136,7 @@ impl Test {
 
 impl Literal {
     fn new(text: String) -> Literal {
-        Literal { number: Number::parse(&text), text }
+        Literal { number: Number::parse(&text), is_json_number: serde_json::from_str::<f64>(&text).is_ok(), text }
     }
 
     /// Returns how the leaf compares to this. Decimals and Protobuf's 64-bit numbers are strings in JSON.
@@ -182,6 +198,7 @@ mod tests {
             ("value.status=='DECLINED'", "value.status = declined"),
             ("value.status contains cline", "value.status contains paid"),
             ("value contains CENTS", "value > a"),
+            ("value.items contains \"B C\"", "value.items[0] contains b"),
             ("value.cents>=250.0", "value.cents < 99"),
             ("value.id = 9007199254740993", "value.id = 9007199254740992"),
             ("value.price > 9", "value.status > 9"),
@@ -199,11 +216,29 @@ mod tests {
             ("header.trace.id = 1 and header.\"trace.id\" = two", "header.trace exists"),
             ("header.empty = null", "header.absent = null"),
             ("partition = 2 or offset = 0 and key = x", "(partition = 2 or offset = 0) and key = x"),
-            ("not offset < 100", "not (offset < 100 or partition = 2)"),
+            ("not offset < 100 and partition = 02", "not (offset < 100 or partition = 2)"),
             ("timestamp = 2024-01-01T05:30:00+05:30", "timestamp > 2024-01-01T00:00:00Z"),
         ] {
             assert!(matches(hit), "{hit}");
             assert!(!matches(miss), "{miss}");
+        }
+    }
+
+    #[test]
+    fn a_key_is_told_from_one_that_json_would_take_for_the_same() {
+        for (filter, hit, miss) in [
+            ("key exists", Some(""), None),
+            ("key = null", None, Some("null")),
+            ("key = null", None, Some("[1,null]")),
+            ("key = 007", Some("007"), Some("7")),
+            ("key = +4930123", Some("+4930123"), Some("4930123")),
+            ("key = 89014103211118510720", Some("89014103211118510720"), Some("89014103211118510721")),
+            ("key > 89014103211118510720", Some("89014103211118510721"), Some("89014103211118510720")),
+            ("key contains müller", Some(r#"{"a":{"name":"M\u00fcller"}}"#), Some(r#"{"a":{"name":"Muller"}}"#)),
+        ] {
+            let matches =
+                |key: Option<&'static str>| Filter::parse(filter).unwrap().matches(|_| vec![key.map(Cow::Borrowed)]);
+            assert!(matches(hit) && !matches(miss), "{filter}");
         }
     }
 

@@ -62,7 +62,7 @@ impl<'a> Parser<'a> {
     fn condition(&mut self) -> Parsed<Expression> {
         let source = self.source()?;
         let path = if matches!(source, Source::Key | Source::Value) { self.path()? } else { Vec::new() };
-        let is_negated = self.symbol("!=");
+        let mut is_negated = self.symbol("!=");
         let test = if is_negated || self.symbol("==") || self.symbol("=") {
             if self.keyword("null") { Test::IsNull } else { Test::Equals(self.literal(&source)?) }
         } else if let Some((_, orders)) = ORDERS.into_iter().find(|(symbol, _)| self.symbol(symbol)) {
@@ -70,7 +70,9 @@ impl<'a> Parser<'a> {
         } else if self.keyword("contains") {
             Test::Contains(self.value()?.to_lowercase())
         } else if self.keyword("exists") {
-            Test::Exists
+            // Every record has a place for a key and a value, so they exist unless they are null.
+            is_negated = path.is_empty() && matches!(source, Source::Key | Source::Value);
+            if is_negated { Test::IsNull } else { Test::Exists }
         } else {
             return Err(self.needs("an operator", "=, !=, <, <=, >, >=, contains or exists"));
         };
@@ -118,14 +120,14 @@ impl<'a> Parser<'a> {
     fn literal(&mut self, source: &Source) -> Parsed<Literal> {
         let before = self.rest;
         let text = self.value()?;
-        let (needed, hint) = match source {
-            Source::Key | Source::Value | Source::Header(_) => return Ok(Literal::new(text)),
-            _ if text.parse::<i64>().is_ok() => return Ok(Literal::new(text)),
-            Source::Timestamp => match DateTime::parse_from_rfc3339(&text) {
+        let (needed, hint) = match (source, text.parse::<i64>()) {
+            (Source::Key | Source::Value | Source::Header(_), _) => return Ok(Literal::new(text)),
+            (_, Ok(whole)) => return Ok(Literal::new(whole.to_string())),
+            (Source::Timestamp, _) => match DateTime::parse_from_rfc3339(&text) {
                 Ok(time) => return Ok(Literal::new(time.timestamp_millis().to_string())),
                 Err(_) => ("milliseconds or a time with its zone", "2030-01-31T23:59:00Z, 2030-01-31T23:59:00+01:00"),
             },
-            Source::Partition | Source::Offset => ("a whole number", ""),
+            (Source::Partition | Source::Offset, _) => ("a whole number", ""),
         };
         self.rest = before;
         Err(self.needs(needed, hint))
