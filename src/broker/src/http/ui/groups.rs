@@ -2,6 +2,7 @@
 
 use super::history::History;
 use super::lag::{self, Lag, Reading};
+use super::members::Member;
 use super::rows::{Rows, may_describe, visible_partitions};
 use super::topics;
 use crate::http::{Answer, Fields, Refusal, User};
@@ -12,11 +13,18 @@ use ottla_base::errors::KafkaError;
 use ottla_metadata::acl::{Operation, Resource};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
+/// Returns `None` if Kafka would not describe the group to this user.
+fn visible_members<'a>(user: &User, reading: &'a Reading) -> Option<&'a [Member]> {
+    reading.members.guarded.iter().all(|topic| may_describe(user, topic)).then_some(&reading.members.all[..])
+}
+
+/// A partition without an offset is known only from the members.
 fn visible<'a>(user: &'a User, reading: Option<&'a Reading>) -> impl Iterator<Item = &'a Lag> {
-    reading.into_iter().flat_map(|it| &it.lags).filter(|it| may_describe(user, &it.partition.0))
+    let sees_members = reading.and_then(|it| visible_members(user, it)).is_some();
+    let lags = reading.into_iter().flat_map(|it| &it.lags);
+    lags.filter(move |it| (sees_members || it.committed.is_some()) && may_describe(user, &it.partition.0))
 }
 
 /// Lists the groups that the user may describe, and says whether every broker has answered.
@@ -41,7 +49,8 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     let readings = lag::of_groups(node, rows.needed(&all)).await;
     let described = rows.needed(&all).iter().map(|group| {
         let reading = readings.get(&group.name);
-        row(group, &Vec::from_iter(visible(user, reading)), reading.map(|it| it.members.all.len()))
+        let members = reading.and_then(|it| visible_members(user, it));
+        row(group, &Vec::from_iter(visible(user, reading)), members.map(<[Member]>::len))
     });
     Ok(json!({ "total": all.len(), "groups": rows.page(described) }))
 }
@@ -52,9 +61,11 @@ pub async fn of_topic(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     let (all, is_listed) = describable(node, user).await;
     let readings = lag::of_groups(node, &all).await;
     let shown = all.iter().filter_map(|group| {
-        let lags: Vec<_> = readings.get(&group.name)?.lags.iter().filter(|it| it.partition.0 == topic.name).collect();
-        let members: BTreeSet<_> = lags.iter().filter_map(|it| it.member).collect();
-        (!lags.is_empty()).then(|| row(group, &lags, Some(members.len())))
+        let reading = readings.get(&group.name)?;
+        let lags: Vec<_> = visible(user, Some(reading)).filter(|it| it.partition.0 == topic.name).collect();
+        // The members of a share group may all have the same partition.
+        let members = visible_members(user, reading).map(|all| all.iter().filter(|it| it.reads(&topic.name)).count());
+        (!lags.is_empty()).then(|| row(group, &lags, members))
     });
     Ok(json!({ "groups": Vec::from_iter(shown), "complete": is_listed && readings.len() == all.len() }))
 }
@@ -72,10 +83,8 @@ pub async fn describe(node: &Arc<Node>, user: &User, body: Value, history: &Mute
     let group = all.into_iter().find(|group| group.name == name).ok_or_else(missing)?;
     let readings = lag::of_groups(node, std::slice::from_ref(&group)).await;
     let reading = readings.get(&name).ok_or_else(|| unanswered(KafkaError::CoordinatorNotAvailable))?;
-    if !reading.members.guarded.iter().all(|topic| may_describe(user, topic)) {
-        return Err(Refusal::forbidden("the group reads a topic that this user may not describe"));
-    }
-    let members = reading.members.all.iter().map(|it| {
+    let hidden = || Refusal::forbidden("the group reads a topic that this user may not describe");
+    let members = visible_members(user, reading).ok_or_else(hidden)?.iter().map(|it| {
         let assignment = visible_partitions(user, it.assignment.iter().map(|(topic, all)| (&**topic, &all[..])));
         json!({ "id": it.id, "client_id": it.client_id, "host": it.host, "assignment": assignment })
     });

@@ -19,6 +19,12 @@ pub struct Member {
     pub assignment: Vec<(Arc<str>, Vec<i32>)>,
 }
 
+impl Member {
+    pub fn reads(&self, topic: &str) -> bool {
+        self.assignment.iter().any(|(name, partitions)| &**name == topic && !partitions.is_empty())
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct Members {
     pub all: Vec<Member>,
@@ -62,6 +68,7 @@ pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, M
     assigned_by_coordinator!(share);
 
     let answers = ask_each(node, streams, 0).await.into_iter().flatten();
+    let image = node.metadata.image_full();
     for group in answers.flat_map(|answer| answer.groups).filter(|group| group.error_code == 0) {
         let subtopologies = group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
         let all = group.members.iter().map(|it| {
@@ -72,10 +79,20 @@ pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, M
                 });
                 read.map(|topic| (&**topic, &tasks.partitions[..]))
             });
-            member([&it.member_id, &it.client_id, &it.client_host], topics)
+            let mut member = member([&it.member_id, &it.client_id, &it.client_host], topics);
+            // A subtopology has as many tasks as the largest of its topics has partitions.
+            member.assignment.retain_mut(|(name, indexes)| {
+                indexes.retain(|index| image.topic(name).is_some_and(|topic| topic.partition(*index).is_some()));
+                !indexes.is_empty()
+            });
+            member
         });
         let all = all.collect();
-        let guarded = subtopologies.flat_map(|sub| &sub.source_topics).map(|topic| Arc::from(&**topic)).collect();
+        let used = subtopologies.flat_map(|sub| {
+            let internal = sub.repartition_source_topics.iter().chain(&sub.state_changelog_topics);
+            sub.source_topics.iter().chain(&sub.repartition_sink_topics).chain(internal.map(|topic| &topic.name))
+        });
+        let guarded = used.map(|topic| Arc::from(&**topic)).collect();
         found.insert(group.group_id.to_string(), Members { all, guarded });
     }
 
