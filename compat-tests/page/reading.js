@@ -151,6 +151,39 @@ module.exports = {
     ].join('\r\n'))
   },
 
+  async 'a seed loads the export of JSON that strict readers refuse'({ start, tab }) {
+    const broker = await start()
+    const odd = ['{"a":1,"\\u0061":2}', '["cut \\ud83d"]', `${'['.repeat(200)}${']'.repeat(200)}`]
+    await broker.topic('odd', [...odd, '{"a":{"a":"\\ud83d\\ude00"},"b":[{"a":1}]}'].map(value => ({ value })))
+    await tab.visit(broker.url, 'topics/odd')
+    const values = text => text.trimEnd().split('\n').map(line => JSON.parse(line).value)
+    const wanted = [...odd, { a: { a: '😀' }, b: [{ a: 1 }] }]
+    const { file, text } = await exported(tab, 'JSON Lines')
+    assert.deepEqual(values(text), wanted)
+    const seed = path.join(broker.directory, 'seed.json')
+    fs.writeFileSync(seed, JSON.stringify({ topics: [{ name: 'odd', records_file: file }] }))
+    await tab.visit((await start(['--seed', seed])).url, 'topics/odd')
+    assert.deepEqual(values((await exported(tab, 'JSON Lines')).text), wanted)
+  },
+
+  async 'a search that follows keeps naming a partition whose older records it cannot read, and reads them later'({ start, tab, page }) {
+    const broker = await start()
+    const { send } = await broker.topic('events', [{ value: 'hit 0' }])
+    // This is the node's answer while the store of a tiered topic is away.
+    const away = { records: [], before: { 0: 1 }, cursor: { 0: 1 }, older: 0, newer: 0, scanned: 0, unavailable: [0] }
+    let isAway = true
+    await page.route('**/api/records', route =>
+      (isAway && !route.request().postDataJSON().from.cursor ? route.fulfill({ json: away }) : route.continue()))
+    await tab.visit(broker.url, 'topics/events?search=hit')
+    await tab.sees('These partitions cannot be read now: 0.')
+    await send([{ value: 'hit 1' }])
+    await tab.shows('Records', 'Value', ['hit 1'])
+    await tab.sees('These partitions cannot be read now: 0.')
+    isAway = false
+    await tab.shows('Records', 'Value', ['hit 1', 'hit 0'])
+    assert.equal(await page.locator('.problem').count(), 0)
+  },
+
   async 'columns sort, a bookmark keeps the order, and a topic has its retention and defaults'({ start, tab, page }) {
     const broker = await start()
     await broker.topic('a', range(0, 9).map(() => ({ value: 'x' })))

@@ -149,5 +149,7 @@ module.exports = {
     await tab.visit(broker.url, 'topics/spread?from=earliest')
     await tab.sees('These partitions cannot be read now: 1.')
     await tab.shows('Records', 'Value', ['in 0', 'in 2'])
+    broker.command('cluster', 'restart', '2')
+    await tab.shows('Records', 'Value', ['in 0', 'in 1', 'in 2'])
   },
 }

@@ -4,7 +4,13 @@ use super::*;
 use crate::client::Client;
 use crate::consumer_groups::{beat, joining, standing};
 use crate::groups::{commit, commit_request};
+use crate::security::{SETTINGS, acl, connect_at};
 use crate::transactions::Producer;
+use kafka_protocol::messages::{CreateAclsRequest, ShareGroupHeartbeatRequest};
+use ottla_metadata::acl::{Operation, Permission, ResourceType};
+use ottla_protocol::generated::StreamsGroupHeartbeatRequest;
+use ottla_protocol::generated::streams_group_heartbeat_request::{Subtopology, TopicInfo, Topology};
+use std::time::{Duration, Instant};
 
 /// A partition and an offset.
 type Place = (i64, i64);
@@ -106,6 +112,46 @@ fn older_pages_get_past_records_that_fill_a_fetch() {
 }
 
 #[test]
+fn a_page_waits_for_a_store_that_is_slower_than_a_fetch() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = format!("rsm.config.storage.url=file://{}/store", dir.path().display());
+    let settings = [
+        &*store,
+        "remote.fetch.max.wait.ms=1",
+        "remote.log.manager.task.interval.ms=20",
+        "log.retention.check.interval.ms=20",
+        "log.initial.task.delay.ms=0",
+        "rlmm.config.remote.log.metadata.topic.num.partitions=2",
+    ];
+    let node = Controlled::in_dir(dir, &settings, |_| ());
+    let mut client = node.broker.connect();
+    let tiered = [("remote.storage.enable", "true"), ("internal.segment.bytes", "100"), ("local.retention.ms", "1")];
+    create(&mut client, "t", 1, &[&tiered[..], &[("retention.ms", "-1")]].concat());
+    (0..6).for_each(|time| write(&mut client, 0, [1000 + time]));
+    let earliest_local = list_offsets_request("t", &[(0, -4)]);
+    wait_for("the local segments are gone", || client.call(&earliest_local, 9).topics[0].partitions[0].offset == 6);
+    let wanted: Vec<_> = (0..6).map(|offset| (0, offset)).collect();
+    for from in ["latest", "earliest"] {
+        wait_for("the whole page", || {
+            let begun = Instant::now();
+            let page = node.ask("records", json!({ "topic": "t", "from": from }));
+            // On a loaded machine the query may use up its patience.
+            assert!(places(&page) == wanted || begun.elapsed() >= Duration::from_secs(3), "{page}");
+            places(&page) == wanted
+        });
+    }
+}
+
+#[test]
+fn a_search_finds_letters_that_json_has_as_escapes() {
+    let node = Controlled::with(&[]);
+    let mut client = node.broker.connect();
+    create(&mut client, "t", 1, &[]);
+    produce(&mut client, "t", batch(&[r#"{"to":{"name":"M\u00fcller"}}"#, r#"{"to":"M\u00f6ller"}"#, "Müller"]));
+    assert_eq!(paged(&node, "latest", json!({ "search": "MÜLLER" })), [(0, 0), (0, 2)]);
+}
+
+#[test]
 fn a_filter_selects_in_the_order_of_time_from_either_end_and_a_mistake_is_refused() {
     let node = Controlled::with(&[]);
     let mut client = node.broker.connect();
@@ -169,6 +215,75 @@ fn a_lag_has_every_assigned_partition_and_says_when_it_is_partial() {
     assert_eq!(commit(&mut client, &commit_request("g", "t", "m", epoch, &[(1, 1)]), 9), [(1, 0)]);
     assert_eq!(json!(sums()), json!([[15, false], [15, false], [15, false]]));
     assert_eq!(node.ask("consumers", json!({ "topic": "unread" }))["groups"], json!([]));
+}
+
+#[test]
+fn a_topic_counts_each_member_of_a_share_group() {
+    let node = Controlled::with(&[]);
+    let mut client = node.broker.connect();
+    create(&mut client, "t", 1, &[]);
+    find_coordinator(&mut client, "g");
+    let join = ShareGroupHeartbeatRequest::default().with_group_id(group("g"));
+    let join = join.with_subscribed_topic_names(Some(vec![name("t")]));
+    let mut members = [join.clone().with_member_id(s("a")), join.with_member_id(s("b"))];
+    wait_for("both members in the one partition", || {
+        for member in &mut members {
+            member.member_epoch = client.call(&*member, 1).member_epoch;
+        }
+        node.ask("consumers", json!({ "topic": "t" }))["groups"][0]["members"] == 2
+    });
+}
+
+#[test]
+fn a_streams_group_has_a_lag_and_hides_its_members_from_who_may_not_describe_its_changelog() {
+    let mut node = Controlled::with(&[SETTINGS, &["group.streams.initial.rebalance.delay.ms=0"]].concat());
+    let mut admin = connect_at(node.broker.address, "admin");
+    create(&mut admin, "t", 2, &[]);
+    create(&mut admin, "g-changelog", 2, &[]);
+    create(&mut admin, "u", 1, &[]);
+    (0..2).for_each(|partition| write(&mut admin, partition, [now_ms(); 10]));
+    find_coordinator(&mut admin, "g");
+    assert_eq!(commit(&mut admin, &commit_request("g", "t", "", -1, &[(0, 4)]), 9), [(0, 0)]);
+    let part = Subtopology {
+        subtopology_id: s("0"),
+        source_topics: vec![s("t"), s("u")],
+        state_changelog_topics: vec![TopicInfo { name: s("g-changelog"), ..Default::default() }],
+        ..Default::default()
+    };
+    let mut heartbeat = StreamsGroupHeartbeatRequest {
+        group_id: s("g"),
+        member_id: s("m"),
+        rebalance_timeout_ms: 600_000,
+        topology: Some(Topology { epoch: 0, subtopologies: vec![part] }),
+        active_tasks: Some(Vec::new()),
+        standby_tasks: Some(Vec::new()),
+        warmup_tasks: Some(Vec::new()),
+        ..Default::default()
+    };
+    node.log_in("admin", "admin");
+    wait_for("the tasks", || {
+        let response = admin.call(&heartbeat, 0);
+        assert_eq!(response.error_code, 0, "{response:?}");
+        (heartbeat.member_epoch, heartbeat.topology) = (response.member_epoch, None);
+        each(&node.ask("group", json!({ "group": "g" }))["offsets"], "lag") == json!([6, null, 0])
+    });
+    let assignment = &node.ask("group", json!({ "group": "g" }))["members"][0]["assignment"];
+    assert_eq!(each(assignment, "partitions"), json!([[0, 1], [0]]));
+    let rows = |node: &Controlled| {
+        let answers = [node.ask("groups", json!({})), node.ask("consumers", json!({ "topic": "t" }))];
+        json!(answers.map(|it| ["type", "members", "lag", "partial"].map(|field| it["groups"][0][field].clone())))
+    };
+    assert_eq!(rows(&node), json!([["streams", 1, 6, true], ["streams", 1, 6, true]]));
+
+    let allow = |kind, name| acl(Permission::Allow, "alice", Operation::Describe, kind, name);
+    let acls = vec![allow(ResourceType::Topic, "t"), allow(ResourceType::Topic, "u"), allow(ResourceType::Group, "g")];
+    admin.call(&CreateAclsRequest::default().with_creations(acls), 3);
+    node.log_in("alice", "alice");
+    wait_for("the ACLs", || {
+        node.send("POST", "/api/consumers", r#"{"topic":"t"}"#).0 == 200 && node.ask("groups", json!({}))["total"] == 1
+    });
+    assert_eq!(rows(&node), json!([["streams", null, 6, false], ["streams", null, 6, false]]));
+    assert_eq!(node.refusal("/api/group", json!({ "group": "g" })).0, 403);
 }
 
 #[test]

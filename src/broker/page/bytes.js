@@ -7,6 +7,7 @@ const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"(\s*:)?|\{\s*\}|\[\s*\]|[{}[\],]|[^\
 // Without a limit, the indentation of deeply nested JSON would grow with the square of its size.
 const INDENT_MAX = 24;
 const PREVIEW_MAX = 200;
+const STRICT_DEPTH_MAX = 100;
 
 /** @param {Bytes} field */
 export function decode(field) {
@@ -68,6 +69,28 @@ function shortest(float) {
 
 /** Valid JSON without the spaces between its tokens. @param {string} json */
 export const compact = (json) => json.replace(/("[^"\\]*(?:\\.[^"\\]*)*")|\s+/g, "$1");
+
+/**
+ * Whether valid JSON is free of what a seed and other strict readers refuse: a name that comes twice in an object, half
+ * a surrogate pair, and more than 100 levels.
+ * @param {string} json
+ */
+export function isStrict(json) {
+  /** The names so far of each open object or array. @type {Set<string>[]} */
+  const open = [];
+  for (const { 0: token, 1: colon } of json.matchAll(JSON_TOKEN)) {
+    if (token === "{" || token === "[") open.push(new Set());
+    else if (token === "}" || token === "]") open.pop();
+    else if (token[0] === '"' && (colon || token.includes("\\u"))) {
+      const text = JSON.parse(colon ? token.slice(0, -colon.length) : token);
+      const names = open[open.length - 1];
+      if (/\p{Cs}/u.test(text) || (colon && names.has(text))) return false;
+      if (colon) names.add(text);
+    }
+    if (open.length > STRICT_DEPTH_MAX) return false;
+  }
+  return true;
+}
 
 /** The members of an object as they are written. Its end may be cut off. @param {string} json */
 export function members(json) {

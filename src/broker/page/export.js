@@ -1,7 +1,7 @@
 // Saves the records that a search or a filter selects, as JSON Lines or CSV.
 
 import { ask, Failure } from "./api.js";
-import { asText, compact, decode, isJson, save } from "./bytes.js";
+import { asText, compact, decode, isJson, isStrict, save } from "./bytes.js";
 import { h, patch } from "./dom.js";
 import { field, select } from "./forms.js";
 import { counted, digits, line } from "./text.js";
@@ -148,7 +148,7 @@ function exact(name, bytes) {
 /** The same with JSON as it is written, so that its numbers stay. @param {string} name @param {Bytes | null} bytes */
 function readable(name, bytes) {
   const text = bytes && (bytes.decoded ?? asText(decode(bytes), bytes.size));
-  const isNested = text && (bytes?.decoded !== undefined || /^\s*[{[]/.test(text)) && isJson(text);
+  const isNested = text && (bytes?.decoded !== undefined || /^\s*[{[]/.test(text)) && isJson(text) && isStrict(text);
   return isNested ? `"${name}":${compact(text)}` : exact(name, bytes);
 }
 

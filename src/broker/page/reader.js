@@ -21,8 +21,8 @@ export class Reader {
   edges = null;
   /** How many offsets lie beyond each edge. */
   left = { older: 0, newer: 0 };
-  /** @type {number[]} */
-  unavailable = [];
+  /** The partitions that the last call on each side could not read. @type {Record<"older" | "newer", number[]>} */
+  failed = { older: [], newer: [] };
   scanned = 0;
   /** Whether the next step should come at once. */
   isBusy = false;
@@ -32,13 +32,21 @@ export class Reader {
   /** A row that is shown beyond the older edge. @type {string | null} */
   #spared = null;
 
-  /** @param {Selected} selected @param {From} from */
-  constructor(selected, from) {
+  /**
+   * @param {Selected} selected @param {From} from
+   * @param {number[]} [unplaced] partitions that had no leader for an earlier page, so that `from` lacks their offsets
+   */
+  constructor(selected, from, unplaced = []) {
+    this.unplaced = unplaced;
     this.selected = selected;
     this.from = from;
     this.isSearch = Boolean(selected.search || selected.filter);
     /** The side on which the page is filled. @type {"older" | "newer"} */
     this.side = from === "latest" || (typeof from === "object" && "before" in from) ? "older" : "newer";
+  }
+
+  get unavailable() {
+    return [...this.failed.older, ...this.failed.newer];
   }
 
   get #isShort() {
@@ -66,6 +74,9 @@ export class Reader {
   async step(mode, signal) {
     await this.#settlePending(signal);
     this.isBusy = false;
+    if (!this.#isShort && this.failed[this.side].length && this.rows.length < PAGE_ROWS) {
+      await this.#read(this.side, PAGE_ROWS - this.rows.length, signal);
+    }
     if (this.isFilling) {
       const scanned = await this.#read(this.side, PAGE_ROWS - this.rows.length, signal);
       this.isBusy = scanned > 0 && this.isFilling;
@@ -87,7 +98,14 @@ export class Reader {
     const answer = await ask("records", { ...this.selected, from: this.#beyond(side), limit }, signal);
     if (signal.aborted) return 0;
     const { records, before, cursor, older, newer } = answer;
+    // A partition that had no leader at first has no place between the edges, so the page is read anew.
+    if (edges && this.unavailable.some((it) => it in cursor && !(it in edges.cursor))) {
+      this.edges = null;
+      this.scanned = 0;
+      return 0;
+    }
     if (!edges) {
+      this.failed = { older: [], newer: [] };
       this.rows = records;
       this.edges = { before, cursor };
       this.left = { older, newer };
@@ -100,7 +118,7 @@ export class Reader {
       edges.cursor = cursor;
       this.left.newer = newer;
     }
-    this.unavailable = answer.unavailable;
+    this.failed[side] = answer.unavailable;
     this.scanned += answer.scanned;
     return answer.scanned;
   }
@@ -113,7 +131,8 @@ export class Reader {
 
   /** The page beside this one. @param {"older" | "newer"} side */
   turn(side) {
-    return new Reader(this.selected, this.#beyond(side));
+    const unplaced = this.unavailable.filter((it) => !(it in (this.edges?.cursor ?? {})));
+    return new Reader(this.selected, this.#beyond(side), [...new Set([...this.unplaced, ...unplaced])]);
   }
 
   /**

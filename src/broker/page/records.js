@@ -35,9 +35,12 @@ export function recordsView(scope, topic) {
     reader.trim(document.activeElement?.closest("tr")?.dataset.key ?? query.get("record"));
     const records = isNewestFirst() ? [...reader.rows].reverse() : reader.rows;
     const turn = (/** @type {string} */ label, /** @type {"older" | "newer"} */ side) =>
-      button(label, reader.left[side] > 0 && (() => turnTo(reader.turn(side))));
+      button(label, reader.left[side] + reader.failed[side].length > 0 && (() => turnTo(reader.turn(side))));
+    const missed = reader.unplaced.filter((it) => !reader.unavailable.includes(it));
     return [
       reader.unavailable.length > 0 && problem(`These partitions cannot be read now: ${ranges(reader.unavailable)}.`),
+      missed.length > 0 && problem(`These partitions could not be read for an earlier page: ${ranges(missed)}. `
+        + "Load the page again to have their records in place."),
       reader.isSearch && (reader.isFilling || reader.isPaused) && progress(reader, list.refresh),
       records.length ? rows(records, open, list.refresh) : empty(nothing(reader, follows())),
       footer(summary(reader, isNewestFirst()), isNewestFirst()

@@ -13,7 +13,7 @@ use crate::http::{Answer, Fields, Refusal, User};
 use crate::node::Node;
 use crate::server::admin_client::ask_each;
 use crate::server::admin_client::offsets::{self, OffsetSpec};
-use crate::time::Instant;
+use crate::time::{self, Instant};
 use ottla_client::text;
 use ottla_metadata::TopicImage;
 use ottla_metadata::acl::Operation;
@@ -29,6 +29,9 @@ use std::time::Duration;
 const SEARCH_TIME: Duration = Duration::from_millis(500);
 /// After this no query begins a further fetch.
 const TIME_MAX: Duration = Duration::from_secs(5);
+/// A fetch has no records while they are loaded from remote storage. It is repeated for so long, with this pause.
+const EMPTY_TIME_MAX: Duration = Duration::from_secs(3);
+const EMPTY_PAUSE: Duration = Duration::from_millis(20);
 const RECORDS_MAX: i64 = 5000;
 const TEXT_BYTES_MAX: usize = 1000;
 /// The limits of one Fetch response, and of one partition in it. A first batch comes whatever its size.
@@ -183,6 +186,7 @@ async fn cursors(
 async fn read(node: &Arc<Node>, topic: &TopicImage, mut scan: Scan) -> Answer<Scan> {
     let time = if scan.content.selects_all() { TIME_MAX } else { SEARCH_TIME };
     let begun = Instant::now();
+    let mut moved = begun;
     loop {
         let wanted = scan.wanted();
         if wanted.is_empty() {
@@ -191,10 +195,18 @@ async fn read(node: &Arc<Node>, topic: &TopicImage, mut scan: Scan) -> Answer<Sc
         let responses = ask_each(node, requests(topic, &scan, &wanted), 12).await.into_iter().flatten();
         let fetched: Vec<_> = responses.flat_map(|it| it.responses).flat_map(|topic| topic.partitions).collect();
         let scanning = tokio::task::spawn_blocking(move || {
-            scan.consume(&wanted, fetched, time, begun + TIME_MAX);
-            scan
+            let has_moved = scan.consume(&wanted, fetched, time, begun + TIME_MAX);
+            (scan, wanted, has_moved)
         });
-        scan = scanning.await.map_err(|_| Refusal::stopping())?;
+        let (scanned, wanted, has_moved) = scanning.await.map_err(|_| Refusal::stopping())?;
+        scan = scanned;
+        if has_moved {
+            moved = Instant::now();
+        } else if Instant::now() >= moved + EMPTY_TIME_MAX {
+            scan.give_up(&wanted);
+        } else {
+            time::sleep(EMPTY_PAUSE).await;
+        }
         if Instant::now() >= begun + if scan.has_read_each() { time } else { TIME_MAX } {
             return Ok(scan);
         }

@@ -162,8 +162,8 @@ impl Scan {
     }
 
     /// Scans the responses for the partitions that were `asked` for. Each gets an equal share of `time`, and none
-    /// begins after `deadline`.
-    pub fn consume(&mut self, asked: &[i32], fetched: Vec<PartitionData>, time: Duration, deadline: Instant) {
+    /// begins after `deadline`. Returns false if each has come without records and without an error.
+    pub fn consume(&mut self, asked: &[i32], fetched: Vec<PartitionData>, time: Duration, deadline: Instant) -> bool {
         let mut fetched: BTreeMap<_, _> = fetched.into_iter().map(|it| (it.partition_index, it)).collect();
         let share = time / asked.len().max(1) as u32;
         let mut has_moved = false;
@@ -184,10 +184,11 @@ impl Scan {
             cursor.needs_room |= walked == Some(false);
             has_moved |= walked != Some(false);
         }
-        // A response has the first batch whatever its size, so these partitions have nothing to give now.
-        if !has_moved {
-            asked.iter().for_each(|index| self.cursor(*index).has_failed = true);
-        }
+        has_moved
+    }
+
+    pub fn give_up(&mut self, indexes: &[i32]) {
+        indexes.iter().for_each(|index| self.cursor(*index).has_failed = true);
     }
 
     fn cursor(&mut self, index: i32) -> &mut Cursor {
