@@ -27,7 +27,8 @@ import ottla.junit.Options;
 class OptionsTest {
     @Test
     void declaredStateIsBackAfterAReset(@TempDir Path directory) throws Exception {
-        Path seed = Files.writeString(directory.resolve("a seed.yaml"), "topics: [{name: prices, records: [{value: a}]}]");
+        String yaml = "topics: [{name: prices, records: [{value: a}]}]";
+        Path seed = Files.writeString(directory.resolve("a seed.yaml"), yaml);
         try (Broker broker = new Options().withTopics("orders:3").withSeed(seed).start(Map.of());
                 Admin admin = Admin.create(Map.of("bootstrap.servers", broker.bootstrapServers()))) {
             broker.snapshot("declared");
