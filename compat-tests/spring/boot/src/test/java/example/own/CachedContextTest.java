@@ -51,12 +51,18 @@ class CachedContextTest {
 
     @Nested
     @Order(2)
+    @SpringBootTest(properties = "shop.context=another")
+    @DirtiesContext
+    class WithAnotherContext extends Each {}
+
+    @Nested
+    @Order(3)
     @DirtiesContext
     class Second extends Each {}
 
     @AfterAll
-    static void oneBrokerServedBothAndHasEnded() {
-        assertThat(BROKERS.get(1)).isSameAs(BROKERS.get(0));
-        assertThat(BROKERS.get(0).log()).contains("shut down completed");
+    static void eachContextHadItsOwnBrokerWhichHasEnded() {
+        assertThat(BROKERS.get(2)).isSameAs(BROKERS.get(0)).isNotSameAs(BROKERS.get(1));
+        assertThat(BROKERS).allSatisfy(broker -> assertThat(broker.log()).contains("shut down completed"));
     }
 }

@@ -4,6 +4,7 @@ import java.util.HashSet;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import org.junit.jupiter.api.extension.AfterAllCallback;
 import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
@@ -12,7 +13,8 @@ import org.junit.jupiter.api.extension.ExtensionContext;
 
 /**
  * For {@code @RegisterExtension}: a {@link Broker} for each test, or in a static field one for the class and those
- * nested in it. A Spring context that has the broker's address keeps it running until the context closes.
+ * nested in it. A Spring context that has the broker's address keeps it running until the context closes, and a later
+ * class with that context gets the same broker.
  */
 public final class OttlaExtension extends BaseExtension
         implements BeforeAllCallback, BeforeEachCallback, AfterEachCallback, AfterAllCallback {
@@ -20,10 +22,11 @@ public final class OttlaExtension extends BaseExtension
     private final Options options;
     private Broker broker;
     /**
-     * Classes, tests and Spring contexts that have begun and not ended. JUnit may call `after` without `before`, so
-     * they are marked, not counted.
+     * Classes and tests that have begun and not ended. JUnit may call `after` without `before`, so they are marked,
+     * not counted.
      */
-    private final Set<Object> users = new HashSet<>();
+    private final Set<String> users = new HashSet<>();
+    private final Map<Object, Broker> brokersOfSpringContexts = new ConcurrentHashMap<>();
     private volatile boolean isShared;
 
     /** With the default settings. */
@@ -68,16 +71,17 @@ public final class OttlaExtension extends BaseExtension
     @Override
     public void beforeAll(ExtensionContext context) {
         isShared = true;
-        begin(context);
+        boolean mayHaveBroker = !brokersOfSpringContexts.isEmpty() && isSpringTest(context);
+        begin(context, mayHaveBroker ? SpringContext.cachedFor(context) : Optional.empty());
     }
 
     @Override
     public void beforeEach(ExtensionContext context) {
-        begin(context);
+        begin(context, Optional.empty());
         // Spring caches a context beyond its class, and its listeners take 30 s to stop without their broker.
         // A fixed port has to be free for the next class, whose broker then serves the context.
         if (isShared && !settings.containsKey("listeners") && isSpringTest(context)) {
-            SpringContext.of(context).ifItUses(bootstrapServers(), this::acquire, this::release);
+            SpringContext.of(context).ifItUses(bootstrapServers(), this::keepFor, this::releaseSpringContext);
         }
     }
 
@@ -96,21 +100,36 @@ public final class OttlaExtension extends BaseExtension
         return Optional.ofNullable(broker);
     }
 
-    private synchronized void begin(ExtensionContext context) {
-        if (broker == null) {
-            broker = options.start(settings);
+    /** A class with another context gets a new broker, without the records and listeners of the classes before it. */
+    private synchronized void begin(ExtensionContext context, Optional<Object> springContext) {
+        if (users.isEmpty()) {
+            broker = springContext.map(brokersOfSpringContexts::get).orElseGet(() -> options.start(settings));
         }
-        acquire(context.getUniqueId());
+        users.add(context.getUniqueId());
     }
 
-    /** Returns whether the user is new. */
-    private synchronized boolean acquire(Object user) {
-        return users.add(user);
+    private synchronized void release(String user) {
+        if (users.remove(user)) {
+            closeIfUnused(broker);
+        }
     }
 
-    private synchronized void release(Object user) {
-        if (users.remove(user) && users.isEmpty()) {
-            broker.close();
+    /** Returns whether the context is new. */
+    private synchronized boolean keepFor(Object springContext) {
+        return brokersOfSpringContexts.putIfAbsent(springContext, broker) == null;
+    }
+
+    private synchronized void releaseSpringContext(Object springContext) {
+        closeIfUnused(brokersOfSpringContexts.remove(springContext));
+    }
+
+    private void closeIfUnused(Broker released) {
+        boolean isCurrent = released == broker;
+        if (brokersOfSpringContexts.containsValue(released) || isCurrent && !users.isEmpty()) {
+            return;
+        }
+        released.close();
+        if (isCurrent) {
             broker = null;
         }
     }

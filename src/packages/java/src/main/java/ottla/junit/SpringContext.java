@@ -10,6 +10,7 @@ import org.springframework.beans.factory.DisposableBean;
 import org.springframework.beans.factory.support.DefaultSingletonBeanRegistry;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.core.env.EnumerablePropertySource;
+import org.springframework.test.context.TestContextManager;
 import org.springframework.test.context.junit.jupiter.SpringExtension;
 
 /** The application context of a test. This class needs Spring, but not spring-kafka. */
@@ -25,6 +26,12 @@ final class SpringContext {
 
     static SpringContext of(ExtensionContext test) {
         return new SpringContext((ConfigurableApplicationContext) SpringExtension.getApplicationContext(test));
+    }
+
+    /** The context of a test class, if an earlier class has left it in Spring's cache. This loads none. */
+    static Optional<Object> cachedFor(ExtensionContext test) {
+        boolean isCached = new TestContextManager(test.getRequiredTestClass()).getTestContext().hasApplicationContext();
+        return isCached ? Optional.of(of(test).context) : Optional.empty();
     }
 
     /** If a property has this address, and `acquire` takes the context as new, `release` gets it when it closes. */
