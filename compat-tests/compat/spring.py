@@ -22,7 +22,7 @@ TESTS = Path("src/test/java/example")
 QUICK = "-DargLine=-XX:TieredStopAtLevel=1"
 SECONDS_MAX = 3600
 TESTS_OF_BOTH = 10
-TESTS_OF_OTTLA = 11
+TESTS_OF_OTTLA = 14
 
 
 def blocks_of(page: str) -> dict[str, str]:

@@ -15,6 +15,7 @@ import ottla.junit.EmbeddedOttla;
 
 @EmbeddedOttla(value = 1, topics = {"early", "late"}, brokerProperties = {
         "listeners=EXTERNAL://localhost:0,CONTROLLER://localhost:0",
+        "controller.listener.names=CONTROLLER", "process.roles=broker,controller",
         "listener.security.protocol.map=EXTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT"})
 class WithoutContextTest {
     private final EmbeddedKafkaBroker broker;

@@ -36,6 +36,8 @@ public final class EmbeddedOttlaBroker extends Controls implements EmbeddedKafka
     static final String BOOTSTRAP_SERVERS = "spring.kafka.bootstrap-servers";
     private static final Duration ASSIGNMENT_PATIENCE = Duration.ofSeconds(60);
     private static final Duration ASSIGNMENT_POLL = Duration.ofMillis(10);
+    /** The embedded brokers of this JVM that have started and not ended. */
+    private static final Set<EmbeddedOttlaBroker> LIVE = ConcurrentHashMap.newKeySet();
 
     private final Options options;
     private final int count;
@@ -118,17 +120,19 @@ public final class EmbeddedOttlaBroker extends Controls implements EmbeddedKafka
         if (running != null) {
             return;
         }
-        Options all = options.withPort(firstPort).withTopics(declaredTopics.stream()
+        Options all = options.withPort(portToUse()).withTopics(declaredTopics.stream()
                 .map(topic -> topic + ":" + partitions + ":" + count)
                 .toArray(String[]::new));
         Map<String, String> settings = EmbeddedOttlaSettings.of(count, partitions, properties);
         running = count == 1 ? all.start(settings) : all.startCluster(count, settings);
+        LIVE.add(this);
         addressProperties().forEach(System::setProperty);
     }
 
     /** Ends the brokers and removes their data. */
     @Override
     public void destroy() {
+        LIVE.remove(this);
         if (running instanceof Broker) {
             broker().close();
         } else if (running instanceof Cluster) {
@@ -314,6 +318,25 @@ public final class EmbeddedOttlaBroker extends Controls implements EmbeddedKafka
         return Stream.of(brokerListProperty, SPRING_EMBEDDED_KAFKA_BROKERS)
                 .distinct()
                 .collect(Collectors.toMap(name -> name, name -> getBrokersAsString()));
+    }
+
+    /**
+     * In Spring, {@code listeners} win over ports. spring-kafka 4 ignores ports, so its tests may name the same ones in
+     * several contexts that are cached at once.
+     */
+    private int portToUse() {
+        if (firstPort == 0 || properties.containsKey("listeners")) {
+            return 0;
+        }
+        boolean isTaken = LIVE.stream()
+                .flatMap(other -> Arrays.stream(other.getBrokersAsString().split(",")))
+                .mapToInt(address -> Integer.parseInt(address.substring(address.lastIndexOf(':') + 1)))
+                .anyMatch(port -> port >= firstPort && port < firstPort + count);
+        if (isTaken) {
+            System.err.println("ottla: ports begins with " + firstPort + ", but the broker of another context has one"
+                    + " of them, so this one takes free ports. @DirtiesContext on the earlier class releases them");
+        }
+        return isTaken ? 0 : firstPort;
     }
 
     private Controls started() {
