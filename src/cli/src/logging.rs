@@ -39,8 +39,24 @@ where
         write!(out, "[{}] {level} ", ottla_base::clock::local(chrono::Utc::now()).format("%Y-%m-%d %H:%M:%S,%3f"))?;
         let mut fields = Fields { message: String::new(), rest: String::new() };
         event.record(&mut fields);
-        writeln!(out, "{}{} ({})", fields.message, fields.rest, loggers::logger_of(event.metadata().target()))
+        write_message(&mut out, &(fields.message + &fields.rest))?;
+        writeln!(out, " ({})", loggers::logger_of(event.metadata().target()))
     }
+}
+
+/// A message may hold a client's names, and may have several lines. None of them may pass for an event of its own, or
+/// steer the terminal on which a failed test shows it.
+fn write_message(out: &mut impl fmt::Write, message: &str) -> fmt::Result {
+    let mut letters = message.chars().peekable();
+    while let Some(letter) = letters.next() {
+        match letter {
+            '\n' if letters.peek() == Some(&'[') => out.write_str("\n\t")?,
+            '\n' | '\t' => out.write_char(letter)?,
+            _ if letter.is_control() => write!(out, "{}", letter.escape_default())?,
+            _ => out.write_char(letter)?,
+        }
+    }
+    Ok(())
 }
 
 /// The message first, other fields behind it as ` key=value`.
@@ -133,6 +149,13 @@ mod tests {
         fn flush(&mut self) -> std::io::Result<()> {
             Ok(())
         }
+    }
+
+    #[test]
+    fn a_name_in_a_message_begins_no_event_and_steers_no_terminal() {
+        let mut written = String::new();
+        write_message(&mut written, "group ü\n[1] ERROR x\r\u{1b}[2J\n\tkey = 1").unwrap();
+        assert_eq!(written, "group ü\n\t[1] ERROR x\\r\\u{1b}[2J\n\tkey = 1");
     }
 
     #[test]
