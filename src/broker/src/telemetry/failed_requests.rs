@@ -1,20 +1,21 @@
 //! The requests that have failed, as a failed test shows them: in `GET /control/requests`, and as lines of the logger
 //! [`LOGGER`], which `ottla run` reads.
 
+use super::loggers;
 use super::request_log::Names;
 use ottla_base::errors::KafkaError;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// Logs each failed request at DEBUG.
-pub const LOGGER: &str = "kafka.request.logger";
+pub const LOGGER: &str = loggers::REQUESTS;
 /// Ends the part of a failure's text that says what kind of failure it is.
 pub const KIND_END: &str = ": ";
 
 /// Whether failed requests are logged.
 #[inline]
 pub fn are_logged() -> bool {
-    tracing::enabled!(target: LOGGER, tracing::Level::DEBUG)
+    loggers::PROCESS.logs_requests()
 }
 
 /// Whether the error is a step of the protocol, which healthy clients get too.

@@ -13,10 +13,13 @@ use parking_lot::RwLock;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tracing::level_filters::LevelFilter;
 
 /// Kafka's name of the logger above all others.
 pub const ROOT: &str = "root";
+/// Logs each failed request at DEBUG.
+pub const REQUESTS: &str = "kafka.request.logger";
 
 /// `LogLevelConfig.VALID_LOG_LEVELS` and `OFF`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,7 +111,7 @@ const LOGGERS: &[(&str, &str)] = &[
     // Kafka's own log4j2.yaml declares these, and so runbooks set their levels.
     ("kafka", ""),
     ("kafka.authorizer.logger", ""),
-    ("kafka.request.logger", ""),
+    (REQUESTS, ""),
     ("org.apache.kafka", ""),
     ("org.apache.kafka.controller", ""),
     ("org.apache.kafka.storage.internals.log.LogCleaner", "ottla_broker::replica::cleaner"),
@@ -156,6 +159,8 @@ pub static PROCESS: LazyLock<Loggers> = LazyLock::new(Loggers::new);
 #[derive(Debug)]
 pub struct Loggers {
     state: RwLock<State>,
+    /// Follows the level of [`REQUESTS`]. Every request asks for it, and must not search a table under a lock.
+    logs_requests: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -191,7 +196,18 @@ impl State {
 
 impl Loggers {
     fn new() -> Loggers {
-        Loggers { state: RwLock::new(State { root: Level::Info, own: BTreeMap::new(), met: BTreeSet::new() }) }
+        let state = State { root: Level::Info, own: BTreeMap::new(), met: BTreeSet::new() };
+        Loggers { state: RwLock::new(state), logs_requests: AtomicBool::new(false) }
+    }
+
+    /// Whether [`REQUESTS`] logs at DEBUG.
+    #[inline]
+    pub fn logs_requests(&self) -> bool {
+        self.logs_requests.load(Ordering::Relaxed)
+    }
+
+    fn note_levels(&self, state: &State) {
+        self.logs_requests.store(state.level(REQUESTS).filter() >= LevelFilter::DEBUG, Ordering::Relaxed);
     }
 
     /// Takes over `level` and `target=level` entries, separated by commas: `OTTLA_LOG`. False if some were not understood;
@@ -213,6 +229,7 @@ impl Loggers {
                 },
             }
         }
+        self.note_levels(&state);
         understood
     }
 
@@ -280,6 +297,7 @@ impl Loggers {
                 }
             }
         }
+        self.note_levels(&state);
         drop(state);
         // What was decided about each place that logs is decided anew.
         tracing::callsite::rebuild_interest_cache();
@@ -353,6 +371,16 @@ mod tests {
         assert_eq!(loggers.list()["kafka.server.ReplicaManager"], Level::Debug);
         assert_eq!(loggers.max_level(), LevelFilter::TRACE);
         assert!(!loggers.configure("loud"));
+    }
+
+    #[test]
+    fn requests_are_logged_while_their_logger_or_its_ancestor_is_at_debug() {
+        let loggers = Loggers::new();
+        assert!(!loggers.logs_requests());
+        loggers.configure("kafka=trace");
+        assert!(loggers.logs_requests());
+        loggers.alter(&[(REQUESTS, 0, Some("INFO"))], false).unwrap();
+        assert!(!loggers.logs_requests());
     }
 
     #[test]
