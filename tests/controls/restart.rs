@@ -13,7 +13,12 @@ const KEY: &str = "log.retention.ms";
 fn after_crash(node: &Controlled, change: impl FnOnce(&std::path::Path)) -> Controlled {
     let dir = crashed_copy(node.dir.path());
     change(&data(dir.path(), ""));
-    Controlled::in_dir(dir, &[], |_| ())
+    Controlled::in_dir(dir, &[], as_in_a_cluster)
+}
+
+/// `ottla cluster` names each node to itself too. A node never calls its own address.
+fn as_in_a_cluster(options: &mut Options) {
+    options.admin_peers = vec![(1, "127.0.0.1:0".into())];
 }
 
 fn set(node: &Controlled, value: &str) {
@@ -34,7 +39,7 @@ fn snapshots(node: &Controlled) -> Value {
 
 #[test]
 fn snapshots_and_the_first_settings_survive_a_crash() {
-    let node = Controlled::with(&[]);
+    let node = Controlled::of(&[], as_in_a_cluster);
     let mut client = node.broker.connect();
     create(&mut client, "t", 1, &[]);
     produce(&mut client, "t", batch(&["kept"]));
@@ -64,13 +69,12 @@ fn snapshots_and_the_first_settings_survive_a_crash() {
 }
 
 #[test]
-fn a_reset_keeps_what_was_set_before_a_start_without_the_controls() {
+fn a_reset_keeps_what_was_set_before_the_start_of_a_node_of_its_own() {
     let node = Controlled::with(&[]);
     set(&node, "1000000");
-    let without = Controlled::in_dir(crashed_copy(node.dir.path()), &[], |options| options.test_controls = false);
-    let with = after_crash(&without, |_| ());
-    with.control("reset", json!({}));
-    assert_eq!(setting(&with).as_deref(), Some("1000000"));
+    let restarted = Controlled::in_dir(crashed_copy(node.dir.path()), &[], |_| ());
+    restarted.control("reset", json!({}));
+    assert_eq!(setting(&restarted).as_deref(), Some("1000000"));
 }
 
 #[test]

@@ -49,6 +49,8 @@ pub struct RunningNode {
     pub(super) url_files: Vec<(PathBuf, String)>,
     /// The directory of an ephemeral node, removed at the stop.
     pub(super) ephemeral: Option<PathBuf>,
+    /// It is a node of `ottla cluster` with the test controls.
+    pub(super) has_admin_peers: bool,
     /// The locks of the log directories, held until the last file is closed.
     pub(super) _locks: Vec<DirLock>,
 }
@@ -93,7 +95,7 @@ impl RunningNode {
 
     /// Announces that the node serves: `/ready`, the lines that harnesses wait for, and the ready file.
     pub(super) fn announce(&self) -> Result<(), StartError> {
-        crate::http::note_first_settings(&self.node);
+        crate::http::note_first_settings(&self.node, self.ephemeral.is_some() || self.has_admin_peers);
         self.node.serves.store(true, Ordering::Release);
         let id = self.node.id;
         if self.node.config.roles.broker {

@@ -237,6 +237,7 @@ fn start_with(
         listeners,
         metadata_source: wired.metadata_source,
         publisher: Some(wired.publisher),
+        has_admin_peers: !options.admin_peers.is_empty(),
         ready_file: options.ready_file,
         url_files,
         ephemeral,

@@ -34,5 +34,5 @@ use fields::Fields;
 use login::User;
 
 pub use binding::{Bound, bind};
-pub use controls::note_first_settings;
+pub use controls::{FIRST_SETTINGS_FILE, note_first_settings};
 pub use message::{Answer, Refusal, Response, for_browser, json, read_body, read_json, text, with_slot};

@@ -254,6 +254,7 @@ async fn start(nodes: &[Mutex<Node>], arguments: &ClusterArguments, http_ports: 
     for node in nodes {
         let mut node = node.lock().await;
         node.released().await;
+        node.forget_first_settings();
         node.start()?;
     }
     let addresses = addresses(nodes).await?;

@@ -2,6 +2,7 @@
 
 use ottla_base::config::layers::environment_key;
 use ottla_base::storage::lock::{DirLock, LockError};
+use ottla_broker::http::FIRST_SETTINGS_FILE;
 use ottla_broker::http::schema_registry::VARIABLE;
 use ottla_os::signal::Signal;
 use std::io;
@@ -74,6 +75,11 @@ impl Node {
         while held() && tokio::time::Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
+    }
+
+    /// Makes a reset return to the settings of the cluster's present start, and not to those of an earlier one.
+    pub fn forget_first_settings(&self) {
+        let _ = std::fs::remove_file(self.dir.join("data").join(FIRST_SETTINGS_FILE));
     }
 
     pub fn runs(&mut self) -> bool {

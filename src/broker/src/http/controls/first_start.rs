@@ -1,5 +1,8 @@
-//! The settings to which a reset returns: those of the first start with `--test-controls`. A node that a test restarts
-//! must not take that test's settings for them, so they are kept in a file.
+//! The settings to which a reset returns: those of the start. A node that a test restarts must not take that test's
+//! settings for them, so it keeps those of its first start in a file.
+//!
+//! For other nodes every start counts. Their directories last, and a reset must neither delete the users and ACLs that
+//! were added since some earlier start, nor bring back a password that was changed.
 
 use super::state_file;
 use crate::node::Node;
@@ -7,20 +10,19 @@ use ottla_metadata::MetadataImage;
 use std::io;
 use std::sync::Arc;
 
-const FILE_NAME: &str = "ottla-first-settings";
+/// In the metadata directory.
+pub const FIRST_SETTINGS_FILE: &str = "ottla-first-settings";
 const STAGED_NAME: &str = "ottla-first-settings.staged";
 
 /// Runs before the node serves, and blocks on the disk. No failure stops the start.
-pub fn note_first_settings(node: &Node) {
-    match &node.controls {
-        Some(controls) if node.config.roles.broker => _ = controls.first_image.get_or_init(|| first_image(node)),
-        // What is set while the controls are off is no test's, and a later reset must keep it.
-        _ => _ = std::fs::remove_file(state_file::path(node, FILE_NAME)),
-    }
+pub fn note_first_settings(node: &Node, is_restarted_by_tests: bool) {
+    let Some(controls) = &node.controls else { return };
+    let is_kept = is_restarted_by_tests && node.config.roles.broker;
+    controls.first_image.get_or_init(|| if is_kept { first_image(node) } else { node.metadata.image_full() });
 }
 
 fn first_image(node: &Node) -> Arc<MetadataImage> {
-    let path = state_file::path(node, FILE_NAME);
+    let path = state_file::path(node, FIRST_SETTINGS_FILE);
     match state_file::read(node, &path) {
         Ok((image, _)) => return Arc::new(image),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}

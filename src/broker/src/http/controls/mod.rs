@@ -40,7 +40,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 pub use faults::{api_names, error_names};
-pub use first_start::note_first_settings;
+pub use first_start::{FIRST_SETTINGS_FILE, note_first_settings};
 
 /// The most controls that run or wait at once.
 const CALLS_MAX: usize = 48;
