@@ -112,6 +112,14 @@ def spring_boot_and_quarkus_find_the_broker_and_the_registry(job: Job) -> None:
     assert "REGISTRY" not in job.shell("ottla run -- env").stdout
 
 
+def a_way_of_the_user_to_a_listener_of_their_own_stays(job: Job) -> None:
+    run = "ottla run --override listeners=PLAINTEXT://127.0.0.1:0 -- printenv SPRING_KAFKA_BOOTSTRAP_SERVERS"
+    done = job.shell(run, SPRING_KAFKA_BOOTSTRAP_SERVERS="proxy:9092")
+    assert (done.stdout, "is set and stays" in done.stderr) == ("proxy:9092\n", True), done
+    outer, inner = job.shell(f"ottla run -- sh -c 'echo $KAFKA_BOOTSTRAP_SERVERS; {run}'").stdout.split()
+    assert outer != inner
+
+
 def a_failed_command_is_followed_by_warnings_and_failed_requests(job: Job) -> None:
     fails = f"{TOPICS} --create --topic t --replication-factor 9"
     for count in (1, 2):
@@ -139,7 +147,7 @@ def the_page_stays_open_after_a_failure_until_enter_or_its_time(job: Job) -> Non
     os.close(terminal)
     done = job.shell("ottla run -- false", OTTLA_UI_ON_FAILURE="0s")
     assert (done.returncode, "the web UI stays at" in done.stderr) == (1, True), done
-    assert job.shell("ottla run --ui-on-failure -- true").returncode == 0
+    assert job.shell("ottla run --ui-on-failure=1h -- true").returncode == 0
 
 
 def what_goes_wrong_is_said_and_has_an_exit_code_of_its_own(job: Job) -> None:
@@ -272,6 +280,7 @@ def main() -> int:
         the_command_has_a_broker_and_its_own_input_output_and_exit_code,
         variables_of_the_job_reach_the_command_and_not_the_broker,
         spring_boot_and_quarkus_find_the_broker_and_the_registry,
+        a_way_of_the_user_to_a_listener_of_their_own_stays,
         a_failed_command_is_followed_by_warnings_and_failed_requests,
         the_page_stays_open_after_a_failure_until_enter_or_its_time,
         what_goes_wrong_is_said_and_has_an_exit_code_of_its_own,

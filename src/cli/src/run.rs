@@ -93,6 +93,18 @@ pub struct RunArguments {
     command: Vec<OsString>,
 }
 
+impl RunArguments {
+    fn chooses_broker_port(&self) -> bool {
+        let sets_listeners =
+            self.overrides.iter().any(|text| text.split('=').next().map(str::trim) == Some("listeners"));
+        self.port.is_some_and(|port| port != 0) || sets_listeners
+    }
+
+    fn chooses_registry_port(&self) -> bool {
+        self.registry.address().is_some_and(|address| address.rsplit(':').next() != Some("0"))
+    }
+}
+
 pub fn run(arguments: &RunArguments) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     ExitCode::from(runtime.and_then(|runtime| runtime.block_on(with_broker(arguments))).unwrap_or_else(|error| {
@@ -127,7 +139,7 @@ async fn run_command(
 ) -> io::Result<u8> {
     let (program, rest) = arguments.command.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let mut command = Command::new(program);
-    command.args(rest).envs(variables::BROKER.set_to(bootstrap));
+    command.args(rest).envs(variables::BROKER.set_to(bootstrap, arguments.chooses_broker_port()));
     if broker.nodes > 1 {
         command.env(cluster::DIR_VARIABLE, &broker.dir);
     }
@@ -141,7 +153,7 @@ async fn run_command(
         }
     }
     if let Ok(urls) = std::fs::read_to_string(broker.dir.join("schema-registry")) {
-        command.envs(variables::REGISTRY.set_to(urls.trim()));
+        command.envs(variables::REGISTRY.set_to(urls.trim(), arguments.chooses_registry_port()));
     }
     let mut child = match command.spawn() {
         Ok(child) => child,

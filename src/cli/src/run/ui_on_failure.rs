@@ -28,7 +28,7 @@ impl UiOnFailure {
         match &*text.trim().to_lowercase() {
             "" | "0" | "false" | "no" | "off" => Ok(None),
             "1" | "true" | "yes" | "on" => Ok(Some(DEFAULT_TIME)),
-            _ => time('s', 1).or_else(|| time('m', 60)).map(Some).ok_or_else(|| {
+            _ => time('s', 1).or_else(|| time('m', 60)).or_else(|| time('h', 3600)).map(Some).ok_or_else(|| {
                 format!("--ui-on-failure ({VARIABLE}) is {text:?}: allowed are 1, 0, and a time such as 30s or 5m")
             }),
         }

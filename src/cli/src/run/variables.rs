@@ -1,7 +1,8 @@
 //! The variables by which a command, and the frameworks in it, find the broker and the schema registry.
 //!
-//! A value that the user's shell has set names another broker, perhaps a shared one. It is replaced, because a test must
-//! not write there.
+//! Where the port is a free one, a value that the user's shell has set names another broker, perhaps a shared one. It is
+//! replaced, because a test must not write there. Where the user has chosen a port, the value may be a way to this
+//! broker, such as a proxy, a second listener or the host's name in a container. Then it stays.
 
 use std::ffi::OsString;
 
@@ -48,14 +49,20 @@ pub const REGISTRY: Names = Names {
 impl Names {
     /// Returns the variables to set, and says which of the user's are replaced or stay. Values are not shown: a URL may
     /// hold a password.
-    pub fn set_to<'a>(&self, address: &'a str) -> Vec<(&'static str, &'a str)> {
+    pub fn set_to<'a>(&self, address: &'a str, is_port_chosen: bool) -> Vec<(&'static str, &'a str)> {
         let set_aliases = self.aliases.iter().filter(|name| inherited(name).is_some());
-        let names: Vec<_> = self.frameworks.iter().chain(set_aliases).copied().collect();
+        let mut names: Vec<_> = self.frameworks.iter().chain(set_aliases).copied().collect();
         // An outer `ottla run` gives all of them one value.
         let outer = inherited(self.own);
-        for name in names.iter().filter(|name| inherited(name).is_some_and(|value| Some(value) != outer)) {
-            eprintln!("ottla: {name} was set, and is {address} for the command");
+        let is_users = |name: &str| inherited(name).is_some_and(|value| value != address && Some(value) != outer);
+        for name in names.iter().filter(|name| is_users(name)) {
+            if is_port_chosen {
+                eprintln!("ottla: {name} is set and stays; without it, it would be {address}");
+            } else {
+                eprintln!("ottla: {name} was set, and is {address} for the command");
+            }
         }
+        names.retain(|name| !(is_port_chosen && is_users(name)));
         for name in self.narrower.iter().filter(|name| inherited(name).is_some()) {
             eprintln!("ottla: {name} is set and stays, so those clients do not use {address}");
         }
