@@ -85,6 +85,8 @@ test("reset and stop serve as hooks, which get a context or are asked for their 
   await send(broker, "orders");
   await t.test("after the reset", async () => assert.deepEqual(await counts(broker), {}));
   assert.deepEqual([broker.reset.length, broker.stop.length], [0, 0]);
+  // Vitest and Playwright read the parameters from the source.
+  assert.match(`${broker.reset}`, /^[^(]*\(\)/);
 });
 
 test("a reset and a restore can keep topics, and a snapshot survives a restart", async (t) => {

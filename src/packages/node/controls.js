@@ -69,8 +69,10 @@ function connect(urls, runs) {
     rebalance: async (group) => void (await call("POST", "rebalance", { group })),
     fence: async (transactionalId) => void (await call("POST", "fence", { transactionalId })),
     advance: async (advanceMs) => void (await call("POST", "clock", { advanceMs })),
-    // With the default, the function declares no parameter, which Jest would take for a callback.
-    reset: async (options = {}) => void (await call("POST", "reset", { keepTopics: keepsTopics(options) })),
+    // It declares no parameter: as a hook, Jest would take that for a callback, and Vitest and Playwright for fixtures.
+    async reset() {
+      await call("POST", "reset", { keepTopics: keepsTopics(arguments[0]) });
+    },
     snapshot: async (name) => void (await call("POST", "snapshots", { name })),
     // A missing name must be refused, and not be a plain reset.
     restore: async (name, options = {}) =>
