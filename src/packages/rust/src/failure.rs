@@ -65,7 +65,7 @@ pub(crate) fn report(controls: &Controls, bootstrap_servers: &str, log: &str) ->
 
 fn is_warning(line: &str) -> bool {
     let level = line.split_once("] ").and_then(|(_time, rest)| rest.split(' ').next());
-    matches!(level, Some("WARN" | "ERROR")) && !line.contains(STANDING_WARNING)
+    line.starts_with('[') && matches!(level, Some("WARN" | "ERROR")) && !line.contains(STANDING_WARNING)
 }
 
 fn section(what: &str, bootstrap_servers: &str, lines: &[&str]) -> String {
@@ -110,8 +110,9 @@ fn switch(value: &str) -> Option<bool> {
 }
 
 fn time(value: &str) -> Option<Duration> {
+    let units = [('s', 1), ('m', 60), ('h', 3600)];
     let (count, unit_seconds) =
-        value.strip_suffix('m').map(|count| (count, 60)).or(value.strip_suffix('s').zip(Some(1)))?;
+        units.into_iter().find_map(|(unit, seconds)| value.strip_suffix(unit).zip(Some(seconds)))?;
     Some(Duration::from_secs(u64::from(count.parse::<u32>().ok()?) * unit_seconds))
 }
 

@@ -37,7 +37,9 @@ impl Options {
 
     /// Names a YAML or JSON file with topics, schemas and records. They are there at the start and after a reset.
     pub fn seed(mut self, file: impl Into<PathBuf>) -> Options {
-        self.seed = Some(file.into());
+        let file = file.into();
+        // A restart may find another working directory.
+        self.seed = Some(std::path::absolute(&file).unwrap_or(file));
         self
     }
 
