@@ -114,10 +114,34 @@ def a_kill_during_the_start_leaves_neither_doubles_nor_a_half(home: Path) -> Non
 def one_node_of_a_cluster_writes_the_records(home: Path) -> None:
     write_many(home, 4000)
     with process(home, "cluster --dir cluster --seed seed.yaml") as cluster:
+        creations = []
         for _ in range(2):
             same(counts(cluster.start(), "many"), [100] * 40)
             cluster.stop()
-        same(cluster.log().count("The declared topic many is created"), 1)
+            creations.append(cluster.log().count("The declared topic many is created"))
+        # A writer that is too slow is replaced, so the first start may create the topic more than once.
+        assert 0 < creations[0] == creations[1], creations
+
+
+def a_record_that_only_the_leader_has_keeps_a_half_written_topic(home: Path) -> None:
+    (home / "seed.yaml").write_text("topics: [{name: t, replicas: 1, records: [{value: a}, {value: b}]}]")
+    with Cluster([OTTLA] * 3, [OTTLA], {}) as cluster:
+        leader, follower, seeding = cluster.brokers
+
+        def tool(line: str, text: str = "") -> str:
+            words = [str(nodes.ottla_binary()), *line.split(), "--bootstrap-server", leader.bootstrap, "--topic", "t"]
+            done = subprocess.run(words, env={}, input=text, capture_output=True, text=True, timeout=200, check=False)
+            return done.stdout + done.stderr
+
+        settings = "--config min.insync.replicas=2 --config ottla.seeding=9:0:999999"
+        same(tool(f"kafka-topics --create --replica-assignment 1:2 {settings}"), "Created topic t.\n")
+        follower.stop()
+        seeding.stop()
+        tool("kafka-console-producer --request-required-acks 1", "mine\n")
+        seeding.variables = {"OTTLA_SEED": str(home / "seed.yaml")}
+        cluster.start(seeding)
+        cluster.start(follower)
+        same(tool("kafka-console-consumer --partition 0 --offset 0 --max-messages 1").split()[0], "mine")
 
 
 class StaggeredCluster(Cluster):
@@ -132,8 +156,13 @@ class StaggeredCluster(Cluster):
 def brokers_that_start_one_after_the_other_get_their_topics(home: Path) -> None:
     with StaggeredCluster([OTTLA] * 2, [OTTLA], {}) as cluster:
         address = cluster.brokers[1].bootstrap
-        described = Process(home, [], {}).ottla("kafka-topics", "--describe", "--bootstrap-server", address)
-        same(sorted(re.findall(r"Topic: (\w+).*ReplicationFactor: (\d)", described)), [("one", "1"), ("two", "2")])
+
+        def replicas() -> list[tuple[str, str]]:
+            described = Process(home, [], {}).ottla("kafka-topics", "--describe", "--bootstrap-server", address)
+            return sorted(re.findall(r"Topic: (\w+).*ReplicationFactor: (\d)", described))
+
+        # The variable delays a start by three seconds at most, so on a slow machine the topics come after it.
+        cluster.wait("both topics", lambda: replicas() == [("one", "1"), ("two", "2")], replicas)
 
 
 CASES: list[Callable[[Path], None]] = [
@@ -141,6 +170,7 @@ CASES: list[Callable[[Path], None]] = [
     ottla_run_takes_the_options_and_the_variables,
     a_kill_during_the_start_leaves_neither_doubles_nor_a_half,
     one_node_of_a_cluster_writes_the_records,
+    a_record_that_only_the_leader_has_keeps_a_half_written_topic,
     brokers_that_start_one_after_the_other_get_their_topics,
 ]
 

@@ -75,7 +75,10 @@ fn a_topic_that_was_left_half_written_is_made_again_unless_a_client_has_written_
         assert_eq!(produce(&mut client, topic, sequenced(producer, 0, 0, 1)).error_code, 0);
     }
     produce(&mut client, "used", batch(&["mine"]));
-    let used = texts(&mut client, "used");
+    let (half, used) = (texts(&mut client, "half"), texts(&mut client, "used"));
+    broker.stop();
+    let broker = start(dir.path(), "topics: [{name: half}]");
+    assert_eq!(texts(&mut broker.connect(), "half"), half, "a start that declares no records deletes none");
     broker.stop();
     let seed =
         "topics: [{name: half, records: &all [{value: a}, {value: b}, {value: c}]}, {name: used, records: *all}]";
@@ -99,11 +102,13 @@ fn a_mistake_changes_nothing() {
     let schemas = "schemas:\n- {subject: new, schema: '\"int\"'}\n";
     let said = refusal(&format!("{fine}{schemas}- {{subject: a.b-value, schema: '\"int\"'}}"));
     assert!(said.contains("line 5: the schema is not compatible with the versions that a.b-value has"), "{said}");
+    let said = refusal(&format!("{fine}{schemas}- {{subject: a.b-value, schema: '\"int\"', compatibility: FULL}}"));
+    assert!(said.contains("line 5: the schema of a.b-value is refused"), "{said}");
     let said = refusal(&format!("{fine}- name: a_b\n{schemas}"));
     assert!(said.contains("line 3: a_b cannot be created") && said.contains("collides"), "{said}");
     let broker = start(dir.path(), &seed);
     let mut client = broker.connect();
     assert_eq!(topics(&mut client), [("_schemas".into(), 1), ("a.b".into(), 1)]);
-    assert!(!texts(&mut client, "_schemas").iter().any(|record| record.contains("\"new\"")));
+    assert!(!texts(&mut client, "_schemas").iter().any(|record| record.contains("\"new\"") || record.contains("FULL")));
     assert_eq!(texts(&mut client, "a.b"), ["\0\0\0\0\x01\x02x\x04"]);
 }

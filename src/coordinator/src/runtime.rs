@@ -325,6 +325,11 @@ impl<S: StateMachine> Shard<S> {
         &mut self.state
     }
 
+    /// Ends the shard, and gives its machine to a caller that works on a copy.
+    pub fn into_state(self) -> S {
+        self.state
+    }
+
     /// The broken invariant that has stopped this shard, if any. Requests that wait in it are never answered.
     pub fn breach(&self) -> Option<&str> {
         self.breach.as_deref()

@@ -87,10 +87,19 @@ impl Schemas {
 
     /// Returns the notes by which the ids in `replica` keep their meaning after a reset. `None` if it cannot be read.
     pub async fn notes(self: &Arc<Self>, replica: Arc<Replica>) -> Option<Vec<Note>> {
+        self.with_copy(replica, |registry| registry.notes()).await
+    }
+
+    /// Gives `work` a registry of its own, with what `replica` has. `None` if that cannot be read.
+    pub async fn with_copy<T: Send + 'static>(
+        self: &Arc<Self>,
+        replica: Arc<Replica>,
+        work: impl FnOnce(Registry) -> T + Send + 'static,
+    ) -> Option<T> {
         let this = Arc::clone(self);
         let reading = tokio::task::spawn_blocking(move || {
             let loaded = this.replay_log(&replica, replica.view().leader_epoch, || true).ok()??;
-            Some(loaded.into_shard().state().notes())
+            Some(work(loaded.into_shard().into_state()))
         });
         reading.await.ok()?
     }

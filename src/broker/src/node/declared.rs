@@ -80,7 +80,7 @@ pub struct Payload {
     pub bytes: Vec<u8>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Schema {
     pub subject: String,
     pub place: String,

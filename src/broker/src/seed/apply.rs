@@ -105,7 +105,7 @@ pub async fn after_reset(node: &Arc<Node>) -> Result<(), String> {
 }
 
 /// The value of the key [`SEEDING`], which a topic has until all of its records are written: who writes them.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Mark {
     broker: i32,
     broker_epoch: i64,
@@ -126,8 +126,9 @@ impl fmt::Display for Mark {
     }
 }
 
+/// A node that declares no records for a topic does not wait for another's, and never deletes them.
 fn is_complete(image: &MetadataImage, topic: &Topic) -> bool {
-    image.topic(&topic.name).is_some() && Mark::of(image, &topic.name).is_none()
+    image.topic(&topic.name).is_some() && (topic.records.is_empty() || Mark::of(image, &topic.name).is_none())
 }
 
 fn alive_brokers(node: &Node) -> usize {
@@ -235,7 +236,7 @@ impl<'a> Run<'a> {
     /// Deletes the topics whose writer has stopped in the middle. One that a client has written to stays as it is.
     async fn discard_unfinished(&self) -> Result<(), Failure> {
         let image = self.node.metadata.image_full();
-        for Topic { name, place, .. } in self.topics.iter().copied() {
+        for Topic { name, place, .. } in self.topics.iter().copied().filter(|topic| !is_complete(&image, topic)) {
             let Some((topic, mark)) = image.topic(name).zip(Mark::of(&image, name)) else { continue };
             let writer = image.broker(mark.broker).filter(|it| it.epoch == mark.broker_epoch && !it.fenced);
             if writer.is_some() && mark.broker != self.node.id {
@@ -245,7 +246,7 @@ impl<'a> Run<'a> {
             match is_sole_writer(self.node, topic, mark.producer_id).await {
                 None => return Err(Failure::Unavailable(format!("{what}, and a leader of it does not answer"))),
                 Some(false) => {
-                    warn!("{what}, and is left as it is, because clients have written to it");
+                    warn!("{what}, and is left as it is, because clients may have written to it");
                     self.unmark(&[topic]).await?;
                 }
                 Some(true) => {
@@ -282,6 +283,10 @@ impl<'a> Run<'a> {
             }
             let Some(topic) = image.topic(&declared.name).filter(|_| !error.is_failure()) else { continue };
             if let Some(writer) = writer.filter(|_| !declared.records.is_empty()) {
+                // While this node was cut off, another may have created the topic again and filled it.
+                if Mark::of(&image, &declared.name) != mark {
+                    continue;
+                }
                 writer.write(declared, topic).await?;
                 filled.push(topic);
             }

@@ -2,6 +2,7 @@
 
 use crate::node::declared::Schema;
 use ottla_registry::call::{Call, Reply};
+use ottla_registry::machine::Registry;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
@@ -56,6 +57,23 @@ pub fn set_compatibility(schema: &Schema) -> Option<Call> {
     let body = json!({ "compatibility": schema.compatibility.as_ref()? });
     let target = format!("/config/{}", encoded(&schema.subject));
     Some(Call { method: "PUT".to_owned(), target, body: body.to_string().into() })
+}
+
+/// Sets the level and registers the schema in a registry without a log. The error is the reply that refuses it.
+pub fn rehearse(
+    registry: &mut Registry,
+    schema: &Schema,
+    earlier: &[Option<Registered>],
+) -> Result<Option<Registered>, Reply> {
+    let mut registered = None;
+    for call in set_compatibility(schema).into_iter().chain(submit(Purpose::Register, schema, earlier)) {
+        let reply = registry.rehearse(&call);
+        if reply.status != 200 {
+            return Err(reply);
+        }
+        registered = Registered::of(schema, &reply);
+    }
+    Ok(registered)
 }
 
 /// The message for a reply that is an error.

@@ -8,9 +8,12 @@ use crate::server::schema_registry::calls::answer_at_once;
 use ottla_registry::call::{Call, Reply};
 use std::sync::Arc;
 
-/// Returns the id of each schema. None is registered if one is not compatible with what the registry has.
+/// Returns the id of each schema. None is registered if the checks before find that the registry refuses one.
 pub async fn register(node: &Arc<Node>, schemas: &[Schema]) -> Result<Vec<i32>, Failure> {
     let mut registered = look_up(node, schemas).await?;
+    if registered.iter().any(Option::is_none) {
+        rehearse(node, schemas, registered.clone()).await.map_err(Failure::Refused)?;
+    }
     for (index, schema) in schemas.iter().enumerate() {
         if registered[index].is_some() {
             continue;
@@ -56,6 +59,24 @@ async fn look_up(node: &Arc<Node>, schemas: &[Schema]) -> Result<Vec<Option<Regi
         }
     }
     Ok(registered)
+}
+
+/// Makes all calls on a copy of the registry. This also finds what depends on an earlier call, such as a new level or a
+/// new reference. Only the leader does it, because a follower's log may be behind.
+async fn rehearse(node: &Node, schemas: &[Schema], mut registered: Vec<Option<Registered>>) -> Result<(), String> {
+    let replica = node.find_replica(ottla_registry::TOPIC, 0).ok().filter(|replica| replica.is_leader());
+    let Some(replica) = replica else { return Ok(()) };
+    let schemas = schemas.to_vec();
+    let rehearsing = node.schemas.with_copy(replica, move |mut registry| {
+        for (index, schema) in schemas.iter().enumerate() {
+            if registered[index].is_none() {
+                let rehearsed = calls::rehearse(&mut registry, schema, &registered);
+                registered[index] = rehearsed.map_err(|reply| calls::refusal(schema, &reply))?;
+            }
+        }
+        Ok(())
+    });
+    rehearsing.await.unwrap_or(Ok(()))
 }
 
 async fn ask(node: &Arc<Node>, schema: &Schema, call: &Call) -> Result<Reply, Failure> {

@@ -1,7 +1,7 @@
 //! Reads the schemas of a seed, and rehearses their registration in a registry of its own. So the rules are the
 //! registry's, and nothing is written before all of them are met.
 
-use super::calls::{self, Purpose, Registered};
+use super::calls::{self, Registered};
 use super::text;
 use super::yaml::{Fields, Value, hint};
 use crate::node::declared::Schema;
@@ -62,17 +62,11 @@ impl Schemas {
         let compatibility = fields.get("compatibility").map(level).transpose()?;
         let place = fields.place.to_string();
         let schema = Schema { subject, place, schema_type: schema_type.to_owned(), text, references, compatibility };
-        let mut registered = None;
-        let register = calls::submit(Purpose::Register, &schema, &self.registered);
-        for call in calls::set_compatibility(&schema).into_iter().chain(register) {
-            let reply = self.registry.rehearse(&call);
-            if reply.status != 200 {
-                let guess = format!(" (without the field type, it is taken for {schema_type})");
-                let is_guessed = fields.get("type").is_none() && reply.status == 422;
-                return Err(calls::refusal(&schema, &reply) + if is_guessed { &guess } else { "" });
-            }
-            registered = Registered::of(&schema, &reply);
-        }
+        let registered = calls::rehearse(&mut self.registry, &schema, &self.registered).map_err(|reply| {
+            let guess = format!(" (without the field type, it is taken for {schema_type})");
+            let is_guessed = fields.get("type").is_none() && reply.status == 422;
+            calls::refusal(&schema, &reply) + if is_guessed { &guess } else { "" }
+        })?;
         self.registered.push(registered);
         self.declared.push(schema);
         Ok(())

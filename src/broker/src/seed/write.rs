@@ -137,16 +137,20 @@ impl Writer<'_> {
 /// Whether this producer has written every record of the topic. Returns `None` if a leader does not answer.
 pub async fn is_sole_writer(node: &Arc<Node>, topic: &TopicImage, producer_id: i64) -> Option<bool> {
     let partitions = Vec::from_iter(topic.partitions.keys().map(|index| (Arc::clone(&topic.name), *index)));
-    let ends = offsets::of_partitions(node, partitions.clone(), OffsetSpec::End).await;
-    for partition in partitions {
-        let end = *ends.get(&partition)?;
+    let mut written = Vec::new();
+    for partition in &partitions {
         let asked =
             TopicRequest::default().with_name(text(&topic.name).into()).with_partition_indexes(vec![partition.1]);
         let request = DescribeProducersRequest::default().with_topics(vec![asked]);
         let response = ask(node, topic.partition(partition.1)?.leader, &request, 0).await.ok()?;
         let answer = response.topics.first()?.partitions.first().filter(|it| it.error_code == 0)?;
         let own = answer.active_producers.iter().find(|it| it.producer_id.0 == producer_id);
-        if own.map_or(0, |it| i64::from(it.last_sequence) + 1) < end {
+        written.push(own.map_or(0, |it| i64::from(it.last_sequence) + 1));
+    }
+    // The ends are read last, so that they count a record that has come meanwhile.
+    let ends = offsets::of_partitions(node, partitions.clone(), OffsetSpec::LogEnd).await;
+    for (partition, written) in partitions.iter().zip(written) {
+        if written < *ends.get(partition)? {
             return Some(false);
         }
     }

@@ -23,6 +23,8 @@ pub enum OffsetSpec {
     Stable,
     /// The high watermark.
     End,
+    /// The end of the leader's log, with the records that its followers lack.
+    LogEnd,
     /// The first record of this time or a later one; −1 if there is none.
     Time(i64),
 }
@@ -35,7 +37,7 @@ pub async fn of_partitions(
 ) -> BTreeMap<Partition, i64> {
     let timestamp = match spec {
         OffsetSpec::Start => -2,
-        OffsetSpec::Stable | OffsetSpec::End => -1,
+        OffsetSpec::Stable | OffsetSpec::End | OffsetSpec::LogEnd => -1,
         OffsetSpec::Time(ms) => ms,
     };
     let image = node.metadata.image_full();
@@ -50,7 +52,9 @@ pub async fn of_partitions(
         }
     }
     let isolation_level = (spec == OffsetSpec::Stable).into();
-    let request = |topics| ListOffsetsRequest { replica_id: -1, isolation_level, topics, ..Default::default() };
+    // A leader tells the end of its log only to a broker.
+    let replica_id = if spec == OffsetSpec::LogEnd { node.id } else { -1 };
+    let request = |topics| ListOffsetsRequest { replica_id, isolation_level, topics, ..Default::default() };
     let requests: Vec<_> = by_leader.into_iter().map(|(leader, topics)| (leader, request(topics))).collect();
     let mut found = BTreeMap::new();
     for topic in ask_each(node, requests, 7).await.into_iter().flatten().flat_map(|answer| answer.topics) {
