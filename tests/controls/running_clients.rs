@@ -8,6 +8,7 @@ use crate::transactions::Producer;
 use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use kafka_protocol::messages::*;
 use ottla_base::ids::Uuid;
+use ottla_metadata::requests::{Request, Reset};
 
 const UNKNOWN_MEMBER_ID: i16 = 25;
 const REBALANCE_IN_PROGRESS: i16 = 27;
@@ -55,6 +56,36 @@ fn the_next_topic_of_a_name_has_its_id_its_partitions_and_higher_epochs() {
     delete(&mut client, "t");
     assert_ne!(create(&mut client, "t", 1, &[]), id);
     assert_eq!(identity(&mut client, "t").1, [0]);
+}
+
+#[test]
+fn an_id_is_not_given_again_if_a_log_may_still_have_it() {
+    let node = Controlled::with(&[]);
+    let mut client = node.broker.connect();
+    let first = create(&mut client, "t", 1, &[]);
+    wait_for("the log", || end_offset(&mut client, "t") == 0);
+    // The broker cannot rename this log, as if its disk were away.
+    std::fs::rename(node.dir.path().join("data/t-0"), node.dir.path().join("away")).unwrap();
+    node.control("reset", json!({}));
+    let second = create(&mut client, "t", 1, &[]);
+    assert_ne!(second, first);
+    node.control("reset", json!({}));
+    assert_eq!(create(&mut client, "t", 1, &[]), second);
+
+    // This is how a declared topic is deleted when the broker that wrote its records has died.
+    let request = Request::Reset(Reset { deleted_topics: vec![second], notes: Vec::new() });
+    let deletion = node.broker.node().unwrap().node().controller.request_and_apply(request, 120_000);
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(deletion).unwrap();
+    assert_ne!(create(&mut client, "t", 1, &[]), second);
+}
+
+#[test]
+fn the_topic_of_the_registry_gets_a_new_id() {
+    let node = Controlled::with(&[]);
+    let mut client = node.broker.connect();
+    let id = create(&mut client, "_schemas", 1, &[("cleanup.policy", "compact")]);
+    node.control("reset", json!({}));
+    assert_ne!(create(&mut client, "_schemas", 1, &[("cleanup.policy", "compact")]), id);
 }
 
 #[test]

@@ -156,6 +156,17 @@ def quick_fencing() -> dict[str, object]:
 
 
 @case(nodes=3, settings=quick_fencing)
+def topics_are_kept_although_their_only_replica_is_down(stage: Stage) -> None:
+    broker = stage.broker
+    broker.tool("kafka-topics --create --topic orders --replica-assignment 1,2,3")
+    same(stage.producer(idempotent=False).send(*to_each("orders", "old")), [0, 0, 0])
+    broker.cluster("kill", 3)
+    same(broker.post("reset", keep_topics=True)["unreached"], [3])
+    # Only node 3 knows where its partition ended.
+    same(stage.producer(idempotent=False).send(*to_each("orders", "new")), [1, 1, 0])
+
+
+@case(nodes=3, settings=quick_fencing)
 def a_killed_node_is_passed_over_and_returns_without_the_old_records(stage: Stage) -> None:
     broker = stage.broker
     stage.create("orders", partitions=3, retention_ms=HOUR)

@@ -22,6 +22,12 @@ pub(crate) fn reset(ctx: &Context<'_>, request: &Reset) -> Decision {
     for kind in NoteKind::ALL.into_iter().filter(|kind| request.notes.iter().any(|note| note.kind == *kind)) {
         records.extend(oldest(ctx.image, kind).into_iter().flat_map(|name| removal(ctx.image, kind, name)));
     }
+    // A topic that is deleted without a new note must not get its id back: a broker that is down may keep its logs.
+    let noted = BTreeSet::from_iter(request.notes.iter().filter(|it| it.kind == NoteKind::Topic).map(|it| &*it.name));
+    let topics = request.deleted_topics.iter().filter_map(|id| ctx.image.topic_by_id(*id));
+    for topic in topics.filter(|topic| !noted.contains(&*topic.name)) {
+        records.extend(removal(ctx.image, NoteKind::Topic, &topic.name));
+    }
     for Note { kind, name, text } in &request.notes {
         records.extend(removal(ctx.image, *kind, name));
         records.extend(text.iter().flat_map(|text| writing(&kind.resource(name), text, ctx.next_offset)));

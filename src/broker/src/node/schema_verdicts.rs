@@ -37,7 +37,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// Whether a topic accepts a schema for its keys or its values.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Question {
-    /// The topic id of `_schemas`. After a reset, the same schema ids stand for other schemas.
+    /// The topic id of `_schemas`. A new topic is a new registry, for which earlier verdicts do not count.
     pub registry: Option<Uuid>,
     pub topic: Arc<str>,
     pub validation: Arc<SchemaValidation>,

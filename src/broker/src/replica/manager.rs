@@ -96,6 +96,8 @@ pub struct ReplicaManager {
     found: Mutex<BTreeMap<(String, i32), KnownLog>>,
     /// The first image has been applied: what comes now and has no directory is new.
     settled: AtomicBool,
+    /// See [`ReplicaManager::take_has_left_logs`].
+    has_left_logs: AtomicBool,
     replicas: RwLock<LocalReplicas>,
     failed: RwLock<HashMap<Key, FailedLog>>,
     /// Wakes the retry of logs that failed for lack of memory or file descriptors.
@@ -163,6 +165,7 @@ impl ReplicaManager {
             rng: Mutex::new(parts.rng),
             found: Mutex::new(found.logs),
             settled: AtomicBool::new(false),
+            has_left_logs: AtomicBool::new(false),
             replicas: RwLock::default(),
             failed: RwLock::default(),
             transient_failure: Notify::new(),

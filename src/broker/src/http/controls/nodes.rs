@@ -58,6 +58,7 @@ pub enum ResetStep {
     Answered,
     Pause,
     NoteCoordinators,
+    TakeHasLeftLogs,
     StartAt { offsets: Vec<(String, i32, i64)> },
     Commit { group: String, offsets: Vec<(String, i32, i64)> },
     ShowErrors,

@@ -27,9 +27,11 @@ use self::members::RunningGroups;
 use super::nodes::{Nodes, ResetStep, Step};
 use super::settings;
 use super::snapshots::{self, LocalSnapshots, Snapshot};
+use super::support::{TIMEOUT, wait_until};
 use crate::http::{Answer, Fields, Refusal};
 use crate::node::Node;
 use crate::node::controls::Controls;
+use crate::time::Instant;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -69,6 +71,9 @@ pub async fn reset(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Value
 /// Holds clients, and does all that they must not see half done.
 async fn replace_topics(nodes: &mut Nodes, snapshot: Option<&Snapshot>, keeps_topics: bool) -> Answer<RunningGroups> {
     nodes.all(Step::Hold).await?;
+    // A node that has just died still leads partitions and coordinates groups, until the controller fences it.
+    let is_fenced = |id: &i32| nodes.node.metadata.image().broker(*id).is_none_or(|broker| broker.fenced);
+    wait_until(Instant::now() + TIMEOUT, || nodes.unreached.iter().all(is_fenced)).await;
     nodes.catch_up().await?;
     let mut groups = RunningGroups::pause(nodes).await?;
     let kept = if keeps_topics { KeptTopics::read(&nodes.node, snapshot).await } else { KeptTopics::default() };
@@ -92,6 +97,7 @@ pub async fn run_locally(node: &Arc<Node>, state: &Controls, step: ResetStep) ->
         ResetStep::Answered => return Ok(json!(state.consumers.answered())),
         ResetStep::Pause => state.consumers.pause(PAUSE_TIME_MAX),
         ResetStep::NoteCoordinators => deletion::note_coordinators_locally(node).await?,
+        ResetStep::TakeHasLeftLogs => return Ok(json!(node.replicas.take_has_left_logs())),
         ResetStep::StartAt { offsets } => kept::start_locally(node, offsets).await?,
         ResetStep::Commit { group, offsets } => starts::set_locally(node, state, group, &offsets).await?,
         ResetStep::ShowErrors => state.consumers.show_errors(),

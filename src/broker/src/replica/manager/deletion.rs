@@ -24,6 +24,12 @@ impl ReplicaManager {
         self.effects.hurry_removals(Some(self.directories.path(directory)));
     }
 
+    /// Whether the log of a deleted replica has stayed in place since the last call, as in a directory that is offline.
+    /// A later topic with the same id would take it for its own.
+    pub fn take_has_left_logs(&self) -> bool {
+        self.has_left_logs.swap(false, Ordering::Relaxed)
+    }
+
     /// Takes replicas out of service for good. Their logs are removed after a delay, or kept as strays. Checkpoints are
     /// written and synced once for each log directory, however many replicas go.
     pub(super) fn delete(&self, deletes: &[(Uuid, Arc<str>, i32)], kind: DirKind) {
@@ -39,6 +45,7 @@ impl ReplicaManager {
                 ),
                 Ok(to_remove) => renamed.push(to_remove),
                 Err(error) => {
+                    self.has_left_logs.store(true, Ordering::Relaxed);
                     tracing::error!(%topic, partition = index, %error, "the log of a deleted topic cannot be renamed");
                 }
             }

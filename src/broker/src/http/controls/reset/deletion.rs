@@ -26,11 +26,14 @@ pub async fn delete_all(nodes: &mut Nodes) -> Answer<()> {
     nodes.all(Step::Reset(ResetStep::NoteCoordinators)).await?;
     let deleted = delete_topics(&nodes.node).await?;
     nodes.catch_up().await?;
+    let left_logs = nodes.all(Step::Reset(ResetStep::TakeHasLeftLogs)).await?;
     let node = &nodes.node;
-    let is_everywhere = node.metadata.image_full().brokers().all(|broker| nodes.has_answered(broker.id));
+    let is_everywhere = left_logs.iter().all(|(_, has_left_logs)| *has_left_logs == false)
+        && node.metadata.image_full().brokers().all(|broker| nodes.has_answered(broker.id));
     // Remote segments are deleted later, by their topic's id.
     if is_everywhere && node.remote.is_none() {
-        let of_clients = deleted.iter().filter(|topic| !is_internal_topic(&topic.name));
+        // Schema validation tells the registry from the one before a reset by its topic's id.
+        let of_clients = deleted.iter().filter(|it| !is_internal_topic(&it.name) && &*it.name != ottla_registry::TOPIC);
         store(node, of_clients.map(|topic| note_of(topic, Some(topic.id))).collect()).await?;
     }
     Ok(())

@@ -45,10 +45,18 @@ impl KeptTopics {
     }
 }
 
-/// Returns the request that creates `topic` again where it is now.
+/// Returns the request that creates `topic` again where it is now. A partition whose replicas are all down gets a
+/// broker that runs, because the controller would refuse the whole topic.
 pub fn with_same_leaders(topic: &TopicImage, image: &MetadataImage) -> CreatableTopic {
     let leaders = topic.partitions.iter().map(|(index, it)| ((topic.name.to_string(), *index), it.leader));
-    snapshots::creatable(topic, image, &leaders.collect())
+    let mut creatable = snapshots::creatable(topic, image, &leaders.collect());
+    let active = Vec::from_iter(image.brokers().filter(|broker| broker.is_active()).map(|broker| broker.id));
+    let all = creatable.assignments.iter_mut().map(|(_, replicas)| replicas);
+    let offline = all.filter(|replicas| !replicas.iter().any(|id| active.contains(id)));
+    for (first, id) in offline.filter_map(|replicas| replicas.first_mut()).zip(active.iter().cycle()) {
+        *first = *id;
+    }
+    creatable
 }
 
 /// Moves the start of the empty partitions that this node leads.
