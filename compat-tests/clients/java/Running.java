@@ -95,11 +95,20 @@ public class Running {
             var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
             try {
                 consumer.subscribe(List.of(topic));
-                while (isOpen) consumer.poll(Duration.ofMillis(100)).forEach(record -> received.add(record.value()));
+                while (isOpen) poll(consumer);
             } catch (RuntimeException error) {
                 received.add(error + " " + Arrays.toString(error.getStackTrace()));
             }
             consumer.close(CloseOptions.timeout(Duration.ZERO));
+        }
+
+        void poll(KafkaConsumer<String, String> consumer) {
+            try {
+                consumer.poll(Duration.ofMillis(100)).forEach(record -> received.add(record.value()));
+            } catch (IllegalStateException error) {
+                // With group.protocol=consumer, the client's other thread may take a partition away amid a poll.
+                if (!error.getMessage().startsWith("No current assignment")) throw error;
+            }
         }
     }
 }
