@@ -133,8 +133,9 @@ impl Node {
         }
     }
 
-    /// Runs for the write of a transactional producer. After a reset it may have no coordinator, and would not ask for
-    /// one: it would try for ever, where the coordinator tells it that its id is gone.
+    /// Runs for the requests of a transactional producer. After a reset it may have no coordinator, and would try for
+    /// ever without asking for one. Or this node may not know yet that it coordinates, and KafkaJS writes records twice
+    /// when it retries.
     pub async fn revive_transactions(&self) {
         if self.has_forgotten_clients() {
             let _ = Box::pin(self.ensure_internal_topic(TRANSACTION_STATE_TOPIC)).await;

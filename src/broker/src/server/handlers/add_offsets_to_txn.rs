@@ -22,6 +22,7 @@ async fn handle(context: RequestContext, request: AddOffsetsToTxnRequest) -> Add
     if let Err(error) = allowed.and_then(|()| context.authorize(acl::Operation::Read, Resource::Group(group))) {
         return AddOffsetsToTxnResponse::default().with_error_code(error.code());
     }
+    node.revive_transactions().await;
     let configured = || coordinator_partition(group, node.config.groups.offsets_topic_num_partitions);
     let operation = Operation::AddPartitions {
         producer: Producer { id: request.producer_id.0, epoch: request.producer_epoch },

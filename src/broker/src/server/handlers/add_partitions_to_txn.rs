@@ -77,6 +77,7 @@ async fn begin(context: &RequestContext, transaction: &AddPartitionsToTxnTransac
             version: if is_of_client { 0 } else { EPOCH_BUMP_VERSION },
         },
     };
+    context.node().revive_transactions().await;
     let is_patient = is_of_client || context.client_id() == VERIFIER_CLIENT_ID;
     Ok(context.node().transactions.submit(&transaction.transactional_id, operation, is_patient).await)
 }
