@@ -36,6 +36,11 @@ function connect(urls, runs) {
     return answer;
   }
 
+  // It declares no parameter: as a hook, Jest would take that for a callback, and Vitest and Playwright for fixtures.
+  async function reset() {
+    await call("POST", "reset", { keepTopics: keepsTopics(arguments[0]) });
+  }
+
   /** @type {import("./index").Controls["fault"]} */
   async function fault(api, options) {
     const { id } = await call("POST", "faults", { ...options, api });
@@ -69,10 +74,7 @@ function connect(urls, runs) {
     rebalance: async (group) => void (await call("POST", "rebalance", { group })),
     fence: async (transactionalId) => void (await call("POST", "fence", { transactionalId })),
     advance: async (advanceMs) => void (await call("POST", "clock", { advanceMs })),
-    // It declares no parameter: as a hook, Jest would take that for a callback, and Vitest and Playwright for fixtures.
-    async reset() {
-      await call("POST", "reset", { keepTopics: keepsTopics(arguments[0]) });
-    },
+    reset,
     snapshot: async (name) => void (await call("POST", "snapshots", { name })),
     // A missing name must be refused, and not be a plain reset.
     restore: async (name, options = {}) =>
