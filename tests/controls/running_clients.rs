@@ -168,11 +168,23 @@ fn is_paused(node: &Controlled) -> bool {
     node.broker.node().unwrap().node().controls.as_ref().unwrap().consumers.paused().is_some()
 }
 
+/// The topic id, the offset and the error that OffsetFetch answers for partition 0.
+fn offset_by_id(client: &mut Client, group_id: &str, topic_id: Uuid) -> (Uuid, i64, i16) {
+    use ottla_protocol::generated::offset_fetch_request::{
+        OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
+    };
+    let topic = OffsetFetchRequestTopics { topic_id, partition_indexes: vec![0], ..Default::default() };
+    let group = OffsetFetchRequestGroup { group_id: s(group_id), topics: Some(vec![topic]), ..Default::default() };
+    let response = client.call(&OffsetFetchRequest { groups: vec![group], ..Default::default() }, 10);
+    let topic = &response.groups[0].topics[0];
+    (topic.topic_id, topic.partitions[0].committed_offset, topic.partitions[0].error_code)
+}
+
 #[test]
 fn a_classic_group_rebalances_when_its_topic_is_back() {
     let node = Controlled::with(&[]);
     let mut client = node.broker.connect();
-    create(&mut client, "t", 1, &[]);
+    let topic_id = create(&mut client, "t", 1, &[]);
     let (old, generation) = stable(&mut client, "g");
     assert_eq!(commit(&mut client, &commit_request("g", "t", &old, generation, &[(0, 5)]), 8), [(0, 0)]);
     let (member, generation) = std::thread::scope(|scope| {
@@ -181,6 +193,7 @@ fn a_classic_group_rebalances_when_its_topic_is_back() {
         stable(&mut client, "g")
     });
     assert_eq!(heartbeat(&mut client, "g", &member, generation), 0);
+    assert_eq!(offset_by_id(&mut client, "g", topic_id), (topic_id, 0, 0));
     create(&mut client, "t", 1, &[]);
     wait_for("a rebalance", || heartbeat(&mut client, "g", &member, generation) == REBALANCE_IN_PROGRESS);
     assert_eq!(fetch_offsets(&mut client, "g", "t", None), [(0, 0, String::new(), 0)]);

@@ -6,6 +6,7 @@
 use crate::image::{ConfigResource, Configs, MetadataImage};
 use ottla_base::ids::Uuid;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// The key of the metadata offset at which a note was written. The other keys hold the parts of its text, in order.
@@ -75,6 +76,12 @@ impl MetadataImage {
         let from = self.configs.range(kind.resource("")..);
         from.take_while(move |(resource, _)| resource.resource_type == kind as i8)
             .map(|(resource, keys)| (resource.name.as_str(), keys))
+    }
+
+    /// Returns the names of the topics that will have their former ids again.
+    pub fn former_topic_names(&self) -> BTreeMap<Uuid, String> {
+        let with_id = |name: &str| Some((self.former_topic(name)?.id?, name.to_owned()));
+        self.notes(NoteKind::Topic).filter_map(|(name, _)| with_id(name)).collect()
     }
 
     pub fn former_topic(&self, name: &str) -> Option<FormerTopic> {

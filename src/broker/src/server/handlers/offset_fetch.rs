@@ -4,6 +4,7 @@
 //! - A group without committed offsets is answered with offset −1 and no error, never with "unknown".
 //! - What was committed for an earlier topic of the same name is none, also for who asks by name (Kafka gives it then, if the
 //!   coordinator was away when that topic was deleted).
+//! - The id of a topic that a reset of the test controls has removed is known. franz-go would give its partitions up.
 //! Versions
 //! - 1: one group. 2: null topics mean all; group-level error. 5: leader epochs. 7: require_stable. 8: several groups.
 //!   9: member id and epoch. 10: topic ids (UNKNOWN_TOPIC_ID).
@@ -11,7 +12,7 @@
 use super::{RequestContext, ResponseBudget, typed_api};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::KafkaError;
-use ottla_base::ids::ZERO_UUID;
+use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_coordinator::group::api::{self, FetchedTopic, GroupRequest, GroupResponse, INVALID_OFFSET};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
@@ -19,6 +20,8 @@ use ottla_protocol::messages::offset_fetch_response::{
     OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
+use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 typed_api!("OffsetFetch", 1..=10, OffsetFetchRequest, handle; Describe Group, Describe Topic);
 
@@ -27,6 +30,7 @@ async fn handle(context: RequestContext, request: OffsetFetchRequest) -> OffsetF
     let mut response = OffsetFetchResponse::default();
     if version >= 8 {
         let mut budget = ResponseBudget::new(&context);
+        let former_names = OnceLock::new();
         for group in &request.groups {
             if !budget.is_left().await {
                 response.groups.push(OffsetFetchResponseGroup {
@@ -36,7 +40,7 @@ async fn handle(context: RequestContext, request: OffsetFetchRequest) -> OffsetF
                 });
                 continue;
             }
-            let fetched = fetch_group(&context, group, request.require_stable).await;
+            let fetched = fetch_group(&context, group, request.require_stable, &former_names).await;
             for topic in &fetched.topics {
                 let texts: usize = topic.partitions.iter().filter_map(|p| p.metadata.as_ref()).map(|m| m.len()).sum();
                 budget.use_up(128 + topic.name.len() + 128 * topic.partitions.len() + texts);
@@ -171,6 +175,7 @@ async fn fetch_group(
     context: &RequestContext,
     group: &OffsetFetchRequestGroup,
     require_stable: bool,
+    former_names: &OnceLock<BTreeMap<Uuid, String>>,
 ) -> OffsetFetchResponseGroup {
     let version = context.version();
     let image = context.node().metadata.image();
@@ -183,10 +188,9 @@ async fn fetch_group(
                 if version < 10 {
                     return Some(topic_of_name(context, &t.name, partitions));
                 }
-                match image.topic_by_id(t.topic_id) {
-                    Some(found) => {
-                        Some(api::OffsetFetchTopic { name: found.name.to_string(), topic_id: t.topic_id, partitions })
-                    }
+                let former_name = || former_names.get_or_init(|| image.former_topic_names()).get(&t.topic_id).cloned();
+                match image.topic_by_id(t.topic_id).map(|found| found.name.to_string()).or_else(former_name) {
+                    Some(name) => Some(api::OffsetFetchTopic { name, topic_id: t.topic_id, partitions }),
                     None => {
                         unknown.push((t.topic_id, partitions));
                         None
@@ -212,7 +216,8 @@ async fn fetch_group(
     }
     for topic in fetched.topics {
         // When all topics were asked for, the coordinator knows names only.
-        let id = if version >= 10 { image.topic_id(&topic.name) } else { None };
+        let asked_id = group.topics.is_some().then_some(topic.topic_id);
+        let id = if version >= 10 { asked_id.or_else(|| image.topic_id(&topic.name)) } else { None };
         if version >= 10 && id.is_none() {
             continue;
         }
