@@ -119,8 +119,8 @@ def one_node_of_a_cluster_writes_the_records(home: Path) -> None:
             same(counts(cluster.start(), "many"), [100] * 40)
             cluster.stop()
             creations.append(cluster.log().count("The declared topic many is created"))
-        # A writer that is too slow is replaced, so the first start may create the topic more than once.
-        assert 0 < creations[0] == creations[1], creations
+        # A writer that is too slow is overtaken, and then does not log the topic as its own.
+        assert creations[0] == creations[1] <= 1, creations
 
 
 def a_record_that_only_the_leader_has_keeps_a_half_written_topic(home: Path) -> None:

@@ -65,7 +65,7 @@ fn records_go_to_javas_partitions_in_batches_that_fit() {
 }
 
 #[test]
-fn a_topic_that_was_left_half_written_is_made_again_unless_a_client_has_written_to_it() {
+fn a_topic_that_was_left_half_written_is_completed_unless_a_client_has_written_to_it() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::of(Broker::options(dir.path(), &[]));
     let mut client = broker.connect();
@@ -78,13 +78,13 @@ fn a_topic_that_was_left_half_written_is_made_again_unless_a_client_has_written_
     let (half, used) = (texts(&mut client, "half"), texts(&mut client, "used"));
     broker.stop();
     let broker = start(dir.path(), "topics: [{name: half}]");
-    assert_eq!(texts(&mut broker.connect(), "half"), half, "a start that declares no records deletes none");
+    assert_eq!(texts(&mut broker.connect(), "half"), half, "a start that declares no records writes none");
     broker.stop();
     let seed =
         "topics: [{name: half, records: &all [{value: a}, {value: b}, {value: c}]}, {name: used, records: *all}]";
-    let broker = Broker::of(options(dir.path(), seed, &["delete.topic.enable=false"]));
+    let broker = start(dir.path(), seed);
     let mut client = broker.connect();
-    assert_eq!(texts(&mut client, "half"), ["a", "b", "c"]);
+    assert_eq!(texts(&mut client, "half"), [half[0].as_str(), "b", "c"]);
     assert_eq!(texts(&mut client, "used"), used);
 }
 

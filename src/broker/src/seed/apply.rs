@@ -6,14 +6,14 @@
 
 use super::failure::Failure;
 use super::register::register;
-use super::write::{Writer, is_sole_writer};
+use super::write::{Progress, Writer, progress};
 use crate::node::Node;
 use crate::node::declared::{Declared, Topic};
 use crate::time::{self, Instant};
 use ottla_base::config::table::SEEDING;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_metadata::requests::{
-    AlterConfigOp, CreatableTopic, CreateTopics, IncrementalAlterConfigs, OpType, Request, Reset, Response,
+    AlterConfigOp, CreatableTopic, CreateTopics, IncrementalAlterConfigs, OpType, Request, Response,
 };
 use ottla_metadata::{ConfigResource, MetadataImage, TopicImage};
 use std::fmt;
@@ -126,7 +126,7 @@ impl fmt::Display for Mark {
     }
 }
 
-/// A node that declares no records for a topic does not wait for another's, and never deletes them.
+/// A node that declares no records for a topic does not wait for another's.
 fn is_complete(image: &MetadataImage, topic: &Topic) -> bool {
     image.topic(&topic.name).is_some() && (topic.records.is_empty() || Mark::of(image, &topic.name).is_none())
 }
@@ -191,7 +191,6 @@ impl<'a> Run<'a> {
     }
 
     async fn attempt(&mut self) -> Result<(), Failure> {
-        self.discard_unfinished().await?;
         let image = self.node.metadata.image_full();
         self.topics.retain(|topic| !is_complete(&image, topic));
         let missing = Vec::from_iter(self.topics.iter().copied().filter(|topic| image.topic(&topic.name).is_none()));
@@ -210,6 +209,7 @@ impl<'a> Run<'a> {
             }
         }
         self.register_schemas().await?;
+        self.finish_unfinished().await?;
         self.create_and_fill(&creatable).await?;
         let image = self.node.metadata.image_full();
         self.topics.retain(|topic| !is_complete(&image, topic));
@@ -233,30 +233,31 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Deletes the topics whose writer has stopped in the middle. One that a client has written to stays as it is.
-    async fn discard_unfinished(&self) -> Result<(), Failure> {
+    /// Writes the rest of the topics whose writer has stopped in the middle, with that writer's producer id. So two nodes
+    /// that do this at once store each record once. A topic that a client has written to stays as it is.
+    async fn finish_unfinished(&self) -> Result<(), Failure> {
         let image = self.node.metadata.image_full();
-        for Topic { name, place, .. } in self.topics.iter().copied().filter(|topic| !is_complete(&image, topic)) {
+        for declared in self.topics.iter().copied().filter(|topic| !is_complete(&image, topic)) {
+            let Topic { name, place, .. } = declared;
             let Some((topic, mark)) = image.topic(name).zip(Mark::of(&image, name)) else { continue };
             let writer = image.broker(mark.broker).filter(|it| it.epoch == mark.broker_epoch && !it.fenced);
             if writer.is_some() && mark.broker != self.node.id {
                 continue;
             }
             let what = format!("{place}: {name} has only some of its records");
-            match is_sole_writer(self.node, topic, mark.producer_id).await {
+            match progress(self.node, topic, mark.producer_id).await {
                 None => return Err(Failure::Unavailable(format!("{what}, and a leader of it does not answer"))),
-                Some(false) => {
+                Some(Progress::Unknown) => {
                     warn!("{what}, and is left as it is, because clients may have written to it");
-                    self.unmark(&[topic]).await?;
                 }
-                Some(true) => {
-                    info!("{what}, and is created again");
-                    // Unlike DeleteTopics, this works with `delete.topic.enable=false`.
-                    let request = Request::Reset(Reset { deleted_topics: vec![topic.id], notes: Vec::new() });
-                    self.ask(&format!("{what}, and cannot be deleted"), request).await?;
-                    self.catch_up().await?;
+                Some(Progress::Written(counts)) => {
+                    info!("{what}, and gets the others");
+                    let writer =
+                        Writer { node: self.node, producer_id: mark.producer_id, schema_ids: &self.schema_ids };
+                    writer.write_after(declared, topic, &counts).await?;
                 }
             }
+            self.unmark(&[topic]).await?;
         }
         Ok(())
     }
@@ -283,7 +284,7 @@ impl<'a> Run<'a> {
             }
             let Some(topic) = image.topic(&declared.name).filter(|_| !error.is_failure()) else { continue };
             if let Some(writer) = writer.filter(|_| !declared.records.is_empty()) {
-                // While this node was cut off, another may have created the topic again and filled it.
+                // While this node was cut off, another may have filled the topic.
                 if Mark::of(&image, &declared.name) != mark {
                     continue;
                 }

@@ -24,6 +24,7 @@ impl Failure {
         let text = format!("{what}: {error}");
         match error.error {
             KafkaError::InvalidReplicationFactor => Failure::TooFewBrokers(text),
+            KafkaError::OutOfOrderSequenceNumber | KafkaError::DuplicateSequenceNumber => Failure::Busy(text),
             error if error.is_retriable() => Failure::Unavailable(text),
             _ => Failure::Refused(text),
         }

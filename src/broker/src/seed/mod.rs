@@ -4,9 +4,9 @@
 //! `schemas`, `topics` and `records` read its parts. `apply` creates what the cluster lacks, by `register` and `write`.
 //!
 //! Invariants
-//! - A start changes no topic that exists. Records are written by the node that has created their topic.
+//! - A start deletes nothing, and changes no complete topic. Records are written by the node that has created their topic.
 //! - A topic whose records are incomplete says so in its configuration, from the metadata record that creates it on.
-//!   It is deleted and created again only if its writer is gone, and nobody else has written to it.
+//!   If its writer is gone and nobody else has written to it, the next start writes the rest.
 
 mod apply;
 mod calls;

@@ -40,13 +40,18 @@ pub struct Writer<'a> {
 
 impl Writer<'_> {
     pub async fn write(&self, declared: &Topic, topic: &TopicImage) -> Result<(), Failure> {
+        self.write_after(declared, topic, &[]).await
+    }
+
+    /// `counts` says for each partition how many of its records are there already.
+    pub async fn write_after(&self, declared: &Topic, topic: &TopicImage, counts: &[usize]) -> Result<(), Failure> {
         let what = format!("{}: the records of {} cannot be written", declared.place, declared.name);
         let batch_bytes_max = self.batch_bytes_max(&declared.name);
         let now_ms = self.node.data_time().wall_ms;
         let partitions = self.by_partition(&declared.records, topic.partition_count());
         let partitions = partitions.ok_or_else(|| Failure::Refused(format!("{what}: it has too few partitions")))?;
-        for (index, records) in (0..).zip(partitions) {
-            let mut written = 0;
+        for (index, records) in (0_i32..).zip(partitions) {
+            let mut written = counts.get(index as usize).copied().unwrap_or(0);
             while written < records.len() {
                 let builder = self.batch(&records[written..], written as i32, batch_bytes_max, now_ms);
                 written += builder.count() as usize;
@@ -134,9 +139,20 @@ impl Writer<'_> {
     }
 }
 
-/// Whether this producer has written every record of the topic. Returns `None` if a leader does not answer.
-pub async fn is_sole_writer(node: &Arc<Node>, topic: &TopicImage, producer_id: i64) -> Option<bool> {
+/// How far a producer has come with a topic.
+#[derive(Debug)]
+pub enum Progress {
+    /// The producer's records in each partition. The topic has no others.
+    Written(Vec<usize>),
+    /// The topic has other records, or a leader has forgotten the producer.
+    Unknown,
+}
+
+/// Returns `None` if a leader does not answer.
+pub async fn progress(node: &Arc<Node>, topic: &TopicImage, producer_id: i64) -> Option<Progress> {
     let partitions = Vec::from_iter(topic.partitions.keys().map(|index| (Arc::clone(&topic.name), *index)));
+    // The ends are read first, so that what another node writes as this producer meanwhile is not taken for a client's.
+    let ends = offsets::of_partitions(node, partitions.clone(), OffsetSpec::LogEnd).await;
     let mut written = Vec::new();
     for partition in &partitions {
         let asked =
@@ -147,12 +163,10 @@ pub async fn is_sole_writer(node: &Arc<Node>, topic: &TopicImage, producer_id: i
         let own = answer.active_producers.iter().find(|it| it.producer_id.0 == producer_id);
         written.push(own.map_or(0, |it| i64::from(it.last_sequence) + 1));
     }
-    // The ends are read last, so that they count a record that has come meanwhile.
-    let ends = offsets::of_partitions(node, partitions.clone(), OffsetSpec::LogEnd).await;
-    for (partition, written) in partitions.iter().zip(written) {
-        if written < *ends.get(partition)? {
-            return Some(false);
+    for (partition, written) in partitions.iter().zip(&written) {
+        if written < ends.get(partition)? {
+            return Some(Progress::Unknown);
         }
     }
-    Some(true)
+    Some(Progress::Written(written.into_iter().map(|count| count as usize).collect()))
 }
