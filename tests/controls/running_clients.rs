@@ -72,7 +72,7 @@ fn an_id_is_not_given_again_if_a_log_may_still_have_it() {
     node.control("reset", json!({}));
     assert_eq!(create(&mut client, "t", 1, &[]), second);
 
-    // This is how a declared topic is deleted when the broker that wrote its records has died.
+    // A deletion without a note says nothing about the logs.
     let request = Request::Reset(Reset { deleted_topics: vec![second], notes: Vec::new() });
     let deletion = node.broker.node().unwrap().node().controller.request_and_apply(request, 120_000);
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(deletion).unwrap();

@@ -254,7 +254,13 @@ impl<'a> Run<'a> {
                     info!("{what}, and gets the others");
                     let writer =
                         Writer { node: self.node, producer_id: mark.producer_id, schema_ids: &self.schema_ids };
-                    writer.write_after(declared, topic, &counts).await?;
+                    let written = writer.write_after(declared, topic, &counts).await;
+                    // The seed may be mended already, while the topic still has what refuses the record.
+                    if let Err(Failure::Refused(why)) = &written {
+                        let advice = "It keeps its first settings: for others, start without the seed and delete it";
+                        return Err(Failure::Refused(format!("{why} ({name} is from an earlier start. {advice})")));
+                    }
+                    written?;
                 }
             }
             self.unmark(&[topic]).await?;
