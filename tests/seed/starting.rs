@@ -70,8 +70,8 @@ fn a_topic_that_was_left_half_written_is_completed_unless_a_client_has_written_t
     let broker = Broker::of(Broker::options(dir.path(), &[]));
     let mut client = broker.connect();
     let (producer, _) = producer_id(&mut client);
-    for topic in ["half", "used"] {
-        create(&mut client, topic, 1, &[("ottla.seeding", &format!("1:0:{producer}"))]);
+    for (topic, checksum) in [("half", ""), ("used", ""), ("changed", ":7")] {
+        create(&mut client, topic, 1, &[("ottla.seeding", &format!("1:0:{producer}{checksum}"))]);
         assert_eq!(produce(&mut client, topic, sequenced(producer, 0, 0, 1)).error_code, 0);
     }
     produce(&mut client, "used", batch(&["mine"]));
@@ -80,12 +80,13 @@ fn a_topic_that_was_left_half_written_is_completed_unless_a_client_has_written_t
     let broker = start(dir.path(), "topics: [{name: half}]");
     assert_eq!(texts(&mut broker.connect(), "half"), half, "a start that declares no records writes none");
     broker.stop();
-    let seed =
-        "topics: [{name: half, records: &all [{value: a}, {value: b}, {value: c}]}, {name: used, records: *all}]";
+    let seed = "topics: [{name: half, records: &all [{value: a}, {value: b}, {value: c}]}, \
+                {name: used, records: *all}, {name: changed, records: *all}]";
     let broker = start(dir.path(), seed);
     let mut client = broker.connect();
     assert_eq!(texts(&mut client, "half"), [half[0].as_str(), "b", "c"]);
     assert_eq!(texts(&mut client, "used"), used);
+    assert_eq!(texts(&mut client, "changed").len(), 1);
 }
 
 #[test]

@@ -110,20 +110,38 @@ struct Mark {
     broker: i32,
     broker_epoch: i64,
     producer_id: i64,
+    /// The [`checksum`] of the declaration that is being written.
+    checksum: Option<i64>,
 }
 
 impl Mark {
     fn of(image: &MetadataImage, topic: &str) -> Option<Mark> {
         let mut numbers = image.topic_configs(topic)?.get(SEEDING.name)?.split(':').map(str::parse::<i64>);
         let mut next = || numbers.next()?.ok();
-        Some(Mark { broker: next()?.try_into().ok()?, broker_epoch: next()?, producer_id: next()? })
+        Some(Mark { broker: next()?.try_into().ok()?, broker_epoch: next()?, producer_id: next()?, checksum: next() })
     }
 }
 
 impl fmt::Display for Mark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}:{}", self.broker, self.broker_epoch, self.producer_id)
+        write!(f, "{}:{}:{}", self.broker, self.broker_epoch, self.producer_id)?;
+        self.checksum.map_or(Ok(()), |checksum| write!(f, ":{checksum}"))
     }
+}
+
+/// Covers what decides which record stands where, so that a topic is not completed from another version of the seed.
+fn checksum(topic: &Topic) -> i64 {
+    let settings = format!("{:?} {:?}", topic.partitions, Vec::from_iter(&topic.config));
+    let mut sum = crc32c::crc32c(settings.as_bytes());
+    for record in &topic.records {
+        sum = crc32c::crc32c_append(sum, &record.partition.unwrap_or(-1).to_be_bytes());
+        for payload in [&record.key, &record.value] {
+            let length = payload.as_ref().map_or(-1, |it| it.bytes.len() as i64);
+            sum = crc32c::crc32c_append(sum, &length.to_be_bytes());
+            sum = crc32c::crc32c_append(sum, payload.as_ref().map_or(&[], |it| &it.bytes));
+        }
+    }
+    sum.into()
 }
 
 /// A node that declares no records for a topic does not wait for another's.
@@ -245,6 +263,11 @@ impl<'a> Run<'a> {
                 continue;
             }
             let what = format!("{place}: {name} has only some of its records");
+            if mark.checksum.is_some_and(|first| first != checksum(declared)) {
+                warn!("{what}, and is left as it is, because the seed has changed since. Delete it, and start again");
+                self.unmark(&[topic]).await?;
+                continue;
+            }
             match progress(self.node, topic, mark.producer_id).await {
                 None => return Err(Failure::Unavailable(format!("{what}, and a leader of it does not answer"))),
                 Some(Progress::Unknown) => {
@@ -254,13 +277,7 @@ impl<'a> Run<'a> {
                     info!("{what}, and gets the others");
                     let writer =
                         Writer { node: self.node, producer_id: mark.producer_id, schema_ids: &self.schema_ids };
-                    let written = writer.write_after(declared, topic, &counts).await;
-                    // The seed may be mended already, while the topic still has what refuses the record.
-                    if let Err(Failure::Refused(why)) = &written {
-                        let advice = "It keeps its first settings: for others, start without the seed and delete it";
-                        return Err(Failure::Refused(format!("{why} ({name} is from an earlier start. {advice})")));
-                    }
-                    written?;
+                    writer.write_after(declared, topic, &counts).await?;
                 }
             }
             self.unmark(&[topic]).await?;
@@ -279,6 +296,7 @@ impl<'a> Run<'a> {
             broker: self.node.id,
             broker_epoch: self.node.controller.broker_epoch(),
             producer_id: writer.producer_id,
+            checksum: None,
         });
         let results = self.create(topics, Creation::Create(mark)).await?;
         self.catch_up().await?;
@@ -291,7 +309,7 @@ impl<'a> Run<'a> {
             let Some(topic) = image.topic(&declared.name).filter(|_| !error.is_failure()) else { continue };
             if let Some(writer) = writer.filter(|_| !declared.records.is_empty()) {
                 // While this node was cut off, another may have filled the topic.
-                if Mark::of(&image, &declared.name) != mark {
+                if Mark::of(&image, &declared.name).map(|it| it.producer_id) != mark.map(|it| it.producer_id) {
                     continue;
                 }
                 writer.write(declared, topic).await?;
@@ -343,6 +361,7 @@ impl<'a> Run<'a> {
             // The records were checked against this broker's default, and the controller may have another.
             topic.num_partitions = self.node.config.topics.num_partitions;
             if let Creation::Create(Some(mark)) = creation {
+                let mark = Mark { checksum: Some(checksum(declared)), ..mark };
                 topic.configs.push((SEEDING.name.to_owned(), Some(mark.to_string())));
             }
         }
