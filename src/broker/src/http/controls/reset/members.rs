@@ -230,13 +230,16 @@ impl RunningGroups {
             }
         }
         nodes.all(Step::Reset(ResetStep::ShowErrors)).await?;
-        let mut seen = BTreeSet::new();
+        let mut times_seen = BTreeMap::<Fetched, u32>::new();
         let deadline = Instant::now() + REACTION_TIME_MAX;
         while (readers.values().any(|missing| *missing > 0) || !shared.is_empty()) && Instant::now() < deadline {
             time::sleep(POLL_INTERVAL).await;
             for fetched in gather::<Fetched>(nodes, ResetStep::TakeFetched).await? {
                 let (client_id, topic, index, _) = fetched.clone();
-                if let Some(missing) = readers.get_mut(&(client_id, topic, index)).filter(|_| seen.insert(fetched)) {
+                let times = times_seen.entry(fetched).or_default();
+                *times += 1;
+                // A single fetch may be the last one of the partition's former owner.
+                if let Some(missing) = readers.get_mut(&(client_id, topic, index)).filter(|_| *times == 2) {
                     *missing = missing.saturating_sub(1);
                 }
             }
