@@ -168,6 +168,23 @@ fn is_paused(node: &Controlled) -> bool {
     node.broker.node().unwrap().node().controls.as_ref().unwrap().consumers.paused().is_some()
 }
 
+#[test]
+fn a_former_member_may_ask_for_offsets_while_a_reset_waits() {
+    use ottla_protocol::generated::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
+    let node = Controlled::with(&[]);
+    let mut client = node.broker.connect();
+    create(&mut client, "t", 1, &[]);
+    find_coordinator(&mut client, "g");
+    standing(&mut client, &joining("g", "m"));
+    let member_id = Some(s("former"));
+    let group = OffsetFetchRequestGroup { group_id: s("g"), member_id, member_epoch: 5, ..Default::default() };
+    let request = OffsetFetchRequest { groups: vec![group], ..Default::default() };
+    assert_eq!(client.call(&request, 9).groups[0].error_code, UNKNOWN_MEMBER_ID);
+    let consumers = &node.broker.node().unwrap().node().controls.as_ref().unwrap().consumers;
+    consumers.pause(std::time::Duration::from_secs(3600));
+    assert_eq!(client.call(&request, 9).groups[0].error_code, 0);
+}
+
 /// The topic id, the offset and the error that OffsetFetch answers for partition 0.
 fn offset_by_id(client: &mut Client, group_id: &str, topic_id: Uuid) -> (Uuid, i64, i16) {
     use ottla_protocol::generated::offset_fetch_request::{

@@ -5,6 +5,7 @@
 //! - What was committed for an earlier topic of the same name is none, also for who asks by name (Kafka gives it then, if the
 //!   coordinator was away when that topic was deleted).
 //! - The id of a topic that a reset of the test controls has removed is known. franz-go would give its partitions up.
+//! - While such a reset waits for members, their ids are not checked. Java's `poll` would throw UNKNOWN_MEMBER_ID.
 //! Versions
 //! - 1: one group. 2: null topics mean all; group-level error. 5: leader epochs. 7: require_stable. 8: several groups.
 //!   9: member id and epoch. 10: topic ids (UNKNOWN_TOPIC_ID).
@@ -199,10 +200,11 @@ async fn fetch_group(
             })
             .collect()
     });
+    let checks_member = version >= 9 && context.fetch_pause().is_none();
     let asked = api::OffsetFetchRequest {
         group_id: group.group_id.to_string(),
-        member_id: group.member_id.as_ref().filter(|_| version >= 9).map(|id| id.to_string()),
-        member_epoch: if version >= 9 { group.member_epoch } else { -1 },
+        member_id: group.member_id.as_ref().filter(|_| checks_member).map(|id| id.to_string()),
+        member_epoch: if checks_member { group.member_epoch } else { -1 },
         topics,
     };
     let fetched = fetch(context, asked, require_stable).await;
