@@ -78,7 +78,7 @@ def ottla_run_takes_the_options_and_the_variables(home: Path) -> None:
     (home / "seed.yaml").write_text("topics: [{name: c, records: [{value: 1}]}]")
     (home / "wrong.yaml").write_text("topics:\n- name: c\n  partitions: none")
     ottla = nodes.ottla_binary()
-    variables = {"TMPDIR": str(home), "KAFKA_CREATE_TOPICS": "b:1:1", "OTTLA_SEED": "seed.yaml"}
+    variables = {"TMPDIR": str(home), "KAFKA_CREATE_TOPICS": "b:1:1", "OTTLA_SEED_FILE": "seed.yaml"}
     command = [
         "--",
         "/bin/sh",
@@ -138,7 +138,7 @@ def a_record_that_only_the_leader_has_keeps_a_half_written_topic(home: Path) -> 
         follower.stop()
         seeding.stop()
         tool("kafka-console-producer --request-required-acks 1", "mine\n")
-        seeding.variables = {"OTTLA_SEED": str(home / "seed.yaml")}
+        seeding.variables = {"OTTLA_SEED_FILE": str(home / "seed.yaml")}
         cluster.start(seeding)
         cluster.start(follower)
         same(tool("kafka-console-consumer --partition 0 --offset 0 --max-messages 1").split()[0], "mine")

@@ -9,7 +9,7 @@ pub struct Declared {
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS[:CLEANUP_POLICY]]]")]
     pub topics: Vec<String>,
 
-    /// Does the same for the topics, schemas and records of a YAML or JSON file. Also $OTTLA_SEED.
+    /// Does the same for the topics, schemas and records of a YAML or JSON file. Also $OTTLA_SEED_FILE.
     #[arg(long, value_name = "FILE")]
     pub seed: Option<PathBuf>,
 }

@@ -10,7 +10,7 @@ use ottla_registry::settings::CompatibilityLevel;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-pub const VARIABLE: &str = "OTTLA_SEED";
+pub const VARIABLE: &str = "OTTLA_SEED_FILE";
 pub const TOPICS_VARIABLE: &str = "KAFKA_CREATE_TOPICS";
 pub const SEPARATOR_VARIABLE: &str = "KAFKA_CREATE_TOPICS_SEPARATOR";
 
