@@ -7,7 +7,7 @@ import traceback
 from collections.abc import Callable
 
 from .. import summary
-from . import bitnami, compose, contract, engine, harnesses, older_files, schema_registry, startup, system
+from . import bitnami, compose, contract, declared, engine, harnesses, older_files, schema_registry, startup, system
 
 
 def run_cases(only: str) -> int:
@@ -15,6 +15,7 @@ def run_cases(only: str) -> int:
     cases: dict[str, Callable[[], None] | None] = {
         **{f"contract {case.__name__}": case for case in contract.CASES},
         **{f"system {case.__name__}": case for case in system.CASES},
+        **{f"declared {case.__name__}": case for case in declared.CASES},
         **{f"older-files {case.__name__}": case for case in older_files.CASES},
         **{f"bitnami {case.__name__}": case for case in bitnami.CASES},
         **{f"schema-registry {case.__name__}": case for case in schema_registry.CASES},
