@@ -6,7 +6,7 @@
 //! - The inner request is authorized by the principal and the address of the client.
 //! - The broker needs CLUSTER_ACTION and ALTER on the cluster. With ALTER it could grant itself any client's
 //!   permissions. CLUSTER_ACTION alone lets nobody act for another user on a listener of Kafka's brokers.
-//! - Only the APIs of [`KEYS`] are served.
+//! - Only the APIs of `KEYS` are served.
 
 use super::envelope;
 use crate::controller::envelope::{Body, Sender, wrap};
