@@ -374,7 +374,7 @@ impl Broker {
         }
     }
 
-    /// Those that are there by now. A single node has none: it writes to standard output.
+    /// Opens the log files that exist by now. A single node has none, because it writes to standard output.
     fn open_node_logs(&mut self) {
         if self.nodes == 1 {
             return;

@@ -11,7 +11,7 @@ use ottla_record::generated::metadata::{MetadataRecord, RemoveTopicRecord};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Of each kind, the newest notes within these limits are kept.
+/// The controller keeps the newest notes of each kind, up to this number and size.
 const NOTES_MAX: usize = 10_000;
 const NOTES_BYTES_MAX: usize = 16 << 20;
 /// A string in a record has at most 32,767 bytes.

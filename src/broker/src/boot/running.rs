@@ -49,7 +49,7 @@ pub struct RunningNode {
     pub(super) url_files: Vec<(PathBuf, String)>,
     /// The directory of an ephemeral node, removed at the stop.
     pub(super) ephemeral: Option<PathBuf>,
-    /// It is a node of `ottla cluster` with the test controls.
+    /// Whether this node belongs to `ottla cluster` and has the test controls.
     pub(super) has_admin_peers: bool,
     /// The locks of the log directories, held until the last file is closed.
     pub(super) _locks: Vec<DirLock>,

@@ -10,7 +10,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 /// The nodes 1, 2, …, each of them broker and controller, with the methods of [`Controls`].
-/// They end when this is dropped, and with this process at the latest.
+/// The nodes end when the cluster is dropped, and with this process at the latest.
 #[derive(Debug)]
 #[must_use = "the cluster ends when it is dropped"]
 pub struct Cluster {

@@ -1,4 +1,4 @@
-//! What a failed test shows. The ignored tests here fail on purpose, as children of the others.
+//! What a failed test shows. The ignored tests here run as children of the others.
 
 use crate::{has_ui, send, wait_until};
 use ottla_test::{Broker, Controls, Options};
@@ -18,21 +18,21 @@ fn fail_after_a_failed_request(controls: &Controls, servers: &str) {
 }
 
 #[tokio::test]
-#[ignore]
+#[ignore = "fails on purpose; another test runs it as a child"]
 async fn own_broker() {
     let broker = options().start().unwrap();
     fail_after_a_failed_request(&broker, broker.bootstrap_servers());
 }
 
 #[test]
-#[ignore]
+#[ignore = "fails on purpose; another test runs it as a child"]
 fn own_cluster() {
     let cluster = options().start_cluster(1).unwrap();
     fail_after_a_failed_request(&cluster, cluster.bootstrap_servers());
 }
 
 #[test]
-#[ignore]
+#[ignore = "fails on purpose; another test runs it as a child"]
 fn shared_broker() {
     static KAFKA: LazyLock<Broker> = LazyLock::new(|| options().start().unwrap());
     let _report = KAFKA.report_on_panic();
@@ -40,7 +40,7 @@ fn shared_broker() {
 }
 
 #[test]
-#[ignore]
+#[ignore = "fails on purpose; another test runs it as a child"]
 fn killed_broker() {
     let broker = options().start().unwrap();
     broker.kill().unwrap();
@@ -48,7 +48,7 @@ fn killed_broker() {
 }
 
 #[test]
-#[ignore]
+#[ignore = "needs OTTLA_UI; another test runs it as a child"]
 fn passes_with_the_ui() {
     assert!(has_ui(Broker::start().unwrap().admin_url()));
 }
