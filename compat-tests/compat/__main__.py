@@ -6,7 +6,7 @@ import signal
 import sys
 from pathlib import Path
 
-from . import cache, workspace
+from . import bench_flags, cache, workspace
 
 
 def main():
@@ -152,30 +152,8 @@ def main():
     spring = suites.add_parser("spring", help="Spring Boot and Quarkus, as docs/spring.md says")
     spring.add_argument("--only", action="append", default=[], help="boot, boot-3, embedded-kafka, times or quarkus; default: all")
     spring.add_argument("--rounds", type=int, default=1, help="how often `times` runs the class with each annotation")
-    bench = suites.add_parser("bench", help="latency and CPU of streams beside Apache Kafka's, into docs/performance.md")
-    bench.add_argument("--rounds", "--pairs", dest="pairs", type=int, default=5, metavar="ROUNDS", help="turns of each broker")
-    bench.add_argument("--stream", action="append", default=[], choices=[*"12345", "cluster", "silent", "silent-10", "silent-2000"],
-                       help="this stream alone, without the document; default: all")
-    bench.add_argument("--seconds", type=float, default=2.0, help="how long a round of a stream is")
-    bench.add_argument("--only-ottla", action="store_true", help="streams without Apache Kafka, and without the document")
-    bench.add_argument("--perf", type=Path, metavar="FILE", help="`perf record` of Ottla in a stream's rounds; FILE.STREAM for several")
-    bench.add_argument("--resources", action="store_true", help="memory, idle CPU, joining a group and compaction, then --costs")
-    bench.add_argument("--scale", type=float, default=1.0, help="multiplies the record counts; of streams the rates, times and partitions")
-    bench.add_argument("--no-document", action="store_true", help="write neither a page of docs/ nor the figures of README.md")
-    bench.add_argument("--against", metavar="BINARY", help="another build, to compare with instead of Apache Kafka")
-    bench.add_argument("--only", choices=["gaps", "first_ack", "many", "warm"], help="with --cluster: this step alone, without the document")
-    bench.add_argument("--cluster", action="store_true", help="three nodes each, into docs/dev/benchmarks-cluster.md")
-    bench.add_argument("--costs", action="store_true", help="what records cost at full speed, beside the limit: a section of docs/dev/benchmarks.md")
-    bench.add_argument("--first-read", action="store_true", help="the first read of old data after a start, beside the second; writes no page")
-    bench.add_argument("--start", action="store_true", help="process start to first record, idle memory and size, into docs/dev/benchmarks-start.md")
-    bench.add_argument("--transactions", action="store_true", help="transactions, into their section of docs/dev/benchmarks.md")
-    bench.add_argument("--shares", action="store_true", help="share consumers, into docs/dev/benchmarks-shares.md")
-    bench.add_argument("--tiered", action="store_true", help="tiered storage, into docs/dev/benchmarks-tiered.md")
-    bench.add_argument("--slow-store", action="store_true", help="reading old data from an S3 that takes 75 ms a request; writes no page")
-    bench.add_argument("--groups", action="store_true", help="consumer groups of the new protocol, into docs/dev/benchmarks-groups.md")
-    bench.add_argument("--security", action="store_true", help="TLS, logins and ACLs, into docs/dev/benchmarks-security.md")
-    bench.add_argument("--runs", type=int, default=100, help="with --start: starts for each client")
-    bench.add_argument("--kafka-runs", type=int, help="with --start: fewer of them for Apache Kafka")
+    bench = suites.add_parser("bench", help="rates, latency and CPU beside Apache Kafka's, into docs/performance.md")
+    bench_flags.add(bench)
     restart = suite("restart", "a directory with many partitions after kill -9: start, memory, idle CPU")
     restart.add_argument("--partitions", type=int, default=10_000)
     restart.add_argument("--gigabytes", type=float, default=10)
@@ -183,17 +161,8 @@ def main():
     fetch = suites.add_parser("fetch", help="fetch and build what the suites need")
     fetch.add_argument("--only", action="append", choices=["java", "python", "go", "node", "rust"], help="of this language; default: all")
     args = parser.parse_args()
-    if args.suite == "bench" and args.against and (args.start or args.groups or args.shares or args.security or args.tiered or args.slow_store):
-        bench.error("--against goes alone, or with --resources, --costs, --cluster, --first-read or --transactions")
     if args.suite == "bench":
-        is_other = args.resources or args.costs or args.cluster or args.transactions or args.start or args.groups or args.shares or args.security
-        if (is_other or args.tiered or args.slow_store or args.first_read) and (args.stream or args.only_ottla or args.perf):
-            bench.error("--stream, --only-ottla and --perf go only with the streams")
-        if args.only_ottla and args.against:
-            bench.error("--only-ottla does not go with --against")
-        for flag, value in (("--rounds", args.pairs), ("--seconds", args.seconds), ("--scale", args.scale)):
-            if not value > 0:
-                bench.error(f"{flag} {value} must be more than 0")
+        bench_flags.settle(bench, args)
         # The figures of a debug build say nothing about the product.
         os.environ["OTTLA_BIN"] = os.environ.get("OTTLA_BIN") or str(workspace.newest_binary(only_optimised=True))
 
@@ -378,40 +347,8 @@ def main():
     if args.suite == "spring":
         from . import spring
         return spring.main(args.only, args.rounds)
-    if args.suite == "bench" and args.first_read:
-        from . import bench_first_read
-        return bench_first_read.main(args.pairs, args.scale, args.against)
-    if args.suite == "bench" and args.start:
-        from . import bench_start
-        return bench_start.main(args.runs, args.runs if args.kafka_runs is None else args.kafka_runs, not args.no_document)
-    if args.suite == "bench" and args.transactions:
-        from . import bench_transactions
-        return bench_transactions.main(args.pairs, args.scale, not args.no_document, args.against)
-    if args.suite == "bench" and args.groups:
-        from . import bench_groups
-        return bench_groups.main(args.pairs, args.scale, not args.no_document)
-    if args.suite == "bench" and args.shares:
-        from . import bench_shares
-        return bench_shares.main(args.pairs, args.scale, not args.no_document)
-    if args.suite == "bench" and args.tiered:
-        from . import bench_tiered
-        return bench_tiered.main(args.pairs, args.scale, not args.no_document)
-    if args.suite == "bench" and args.slow_store:
-        from . import bench_slow_store
-        return bench_slow_store.main(args.pairs, args.scale)
-    if args.suite == "bench" and args.security:
-        from . import bench_security
-        return bench_security.main(args.pairs, args.scale, not args.no_document)
     if args.suite == "bench":
-        from . import bench, bench_cluster, bench_costs
-        if args.cluster:
-            return bench_cluster.main(args.pairs, args.scale, not args.no_document, args.only, args.against)
-        if not (args.costs or args.resources):
-            from . import bench_streams
-            options = bench_streams.Options(args.stream, args.pairs, args.seconds, args.scale, args.against, args.only_ottla, args.perf)
-            return bench_streams.main(options, not args.no_document)
-        parts = [bench_costs.main] if args.costs else [bench.main, bench_costs.main]
-        return max(part(args.pairs, args.scale, not args.no_document, args.against) for part in parts)
+        return bench_flags.run(args)
     if args.suite == "restart":
         from . import restart
         return restart.main(args.target, args.partitions, args.gigabytes, args.cold)

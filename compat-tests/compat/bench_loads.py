@@ -1,11 +1,10 @@
-"""Many clients from one thread: they repeat one Produce, walk a log and throw its records away, or only connect."""
+"""Many clients from one thread: they repeat one Produce, or walk a log and throw its records away."""
 
 import contextlib
 import functools
 import selectors
 import socket
 import struct
-import time
 from collections.abc import Generator, Iterable, Iterator
 
 from . import process
@@ -123,23 +122,3 @@ def consume(socks: list[socket.socket], topic_id: bytes, end: int) -> None:
             offset = int.from_bytes(answer[last:last + 8]) + int.from_bytes(answer[last + 23:last + 27]) + 1
 
     run((sock, consumer()) for sock in socks)
-
-
-def longest_wait_seconds(address: str, count: int) -> float:
-    """Opens connections without waiting for any: how long the slowest takes to its first answer."""
-    host, port = address.rsplit(":", 1)
-    waits: list[float] = []
-
-    def newcomer(begin: float) -> Client:
-        yield frame(18, 0, b"")
-        waits.append(time.monotonic() - begin)
-
-    with contextlib.ExitStack() as held:
-        clients = []
-        for _ in range(count):
-            sock = held.enter_context(socket.socket())
-            sock.setblocking(False)
-            clients.append((sock, newcomer(time.monotonic())))
-            sock.connect_ex((host, int(port)))
-        run(clients)
-    return max(waits)

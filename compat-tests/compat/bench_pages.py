@@ -1,18 +1,20 @@
-"""Puts measured figures where users read them: the one table of docs/performance.md, and the highlights of README.md.
+"""Puts figures where users read them: the table and the chart of docs/performance.md, and README's highlights.
 
-The start and the streams are measured by separate runs. Each replaces its own rows and sentences, and leaves the rest.
+The start and the other cases have separate runs. Each replaces its own rows and sentences, and leaves the rest.
 """
 
 import re
 from pathlib import Path
 
 from . import cache
+from .bench_chart import Chart
 
 README, PAGE = cache.ROOT / "README.md", cache.ROOT / "docs" / "performance.md"
-# The start's rows come first. The first row of the streams is the first one that begins with a digit.
-START_ROWS = r"(?<=--:\|\n)(?:\| \D.*\n)+"
-STREAM_ROWS = r"(?m)^\| \d.*\n(?:\|.*\n)*"
-# The case, the figure with its unit, Ottla's value and Kafka's.
+CHART = cache.ROOT / "docs" / "performance.svg"
+# The start's rows come first, and end with that of the binary.
+START_ROWS = r"(?<=--:\|\n)(?:\|.*\n)*?\| binary .*\n"
+CASE_ROWS = r"(?m)^\| binary .*\n(?P<place>(?:\|.*\n)*)"
+# The cells of a row: case, figure with its unit, Ottla, Kafka, their ratio, floor.
 Row = list[str]
 # Ottla's value and Kafka's.
 Pair = tuple[float, float]
@@ -32,10 +34,17 @@ def write_start(rows: list[Row], circumstances: str, ready_ms: Pair, memory_mib:
     )
 
 
-def write_streams(rows: list[Row], circumstances: str, cpu_ratios: list[float]) -> None:
-    """`cpu_ratios` are Ottla's CPU time divided by Kafka's, for each steady stream through one node."""
-    replace(PAGE, {STREAM_ROWS: lines(rows), r"(?<=measured the streams: ).*": circumstances})
-    replace(README, {r"\d+ to \d+(?= % of Kafka's CPU)": f"{min(cpu_ratios) * 100:.0f} to {max(cpu_ratios) * 100:.0f}"})
+def write_cases(rows: list[Row], circumstances: str, highlights: str, chart: Chart) -> None:
+    replace(
+        PAGE,
+        {
+            CASE_ROWS: lines(rows),
+            r"(?<=measured the other cases: ).*": circumstances,
+            r"(?<=!\[).*(?=\]\(performance\.svg\))": chart.description(),
+        },
+    )
+    CHART.write_text(chart.svg())
+    replace(README, {r"(?m)^(?:- \*\*Writes .*\n)?- \*\*Needs .*\n": highlights})
 
 
 def lines(rows: list[Row]) -> str:
@@ -43,12 +52,16 @@ def lines(rows: list[Row]) -> str:
 
 
 def replace(page: Path, texts: dict[str, str]) -> None:
-    """Each key is a regular expression that has to match one place. Otherwise the page stays as it is."""
+    """Each key is a regular expression that has to match once. Otherwise the page stays as it is.
+
+    The text replaces the match, or only its group `place`.
+    """
     written = page.read_text()
     for pattern, text in texts.items():
         places = list(re.finditer(pattern, written))
         if len(places) != 1:
             raise SystemExit(f"{page.name} has {len(places)} places that match {pattern!r}; one is needed for: {text}")
-        written = written[: places[0].start()] + text + written[places[0].end() :]
+        start, end = places[0].span(places[0].lastgroup or 0)
+        written = written[:start] + text + written[end:]
     page.write_text(written)
     print(f"wrote figures of {page.name}")

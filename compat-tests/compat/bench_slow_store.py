@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from .bench_tiered import MIB, SETTINGS, await_uploads
-from .bench_transactions import Client, java_client
+from .bench_tiered_client import Client, java_client
 from .harness import OTTLA, Node
 from .tiered import stores
 
@@ -42,7 +42,7 @@ LOADS = [
 
 
 def main(rounds: int, scale: float) -> int:
-    with java_client("Tiers") as client:
+    with java_client() as client:
         for load in LOADS:
             measure(client, load, rounds, scale)
     return 0

@@ -13,6 +13,8 @@ from dataclasses import dataclass
 from . import bench, bench_pages, cache, first_use, nodes, process
 
 TOOLS = "Ottla's console tools"
+EPHEMERAL = "Ottla, ephemeral"
+LIBRARIES = ("Java", "librdkafka")
 WARMING_RUNS = 10
 # Uses the broker at an address, and returns the moment at which it had the record.
 Client = Callable[[str], float]
@@ -22,6 +24,7 @@ INTRODUCTION = """\
 
 Written by `scripts/bench --start`: the time from the start of a broker's process until a consumer in a new group has the first record.
 Each run has a new broker and one client, which begins when the broker says that it is ready. There is no container.
+[Performance](../performance.md) has the figures of Java and librdkafka with a usual node and with Kafka, and the size of the binary.
 
 - Both brokers have the same `server.properties`, with `group.initial.rebalance.delay.ms=0` and 50 partitions of `__consumer_offsets`.
 - Ottla formats its directory within the time. *Ephemeral* is `--ephemeral`, as the [packages](../tests.md) start it: it does not
@@ -46,7 +49,7 @@ class Ephemeral(nodes.Ottla):
 
 
 BROKERS: dict[str, Callable[[], nodes.Ottla | nodes.Kafka]] = {
-    "Ottla": nodes.Ottla, "Ottla, ephemeral": Ephemeral, "Kafka": lambda: nodes.Kafka(flags=nodes.START_SCRIPT_FLAGS)}
+    "Ottla": nodes.Ottla, EPHEMERAL: Ephemeral, "Kafka": lambda: nodes.Kafka(flags=nodes.START_SCRIPT_FLAGS)}
 
 
 def main(runs: int, kafka_runs: int, document: bool) -> int:
@@ -58,14 +61,14 @@ def main(runs: int, kafka_runs: int, document: bool) -> int:
     idle, binary_mb = process.idle_memory(), nodes.ottla_binary().stat().st_size / 1e6
     alone = [("process start → first acknowledged record, median", first_ack_ms, "ms"),
              ("resident memory, idle after one record", idle.resident_mib, "MiB"),
-             ("its anonymous part; the rest is pages of the binary, which nodes share", idle.anonymous_mib, "MiB"), ("size of the binary", binary_mb, "MB")]
+             ("its anonymous part; the rest is pages of the binary, which nodes share", idle.anonymous_mib, "MiB")]
     circumstances = f"{bench.machine()}; {(time.monotonic() - begin) / 60:.0f} min; load of the machine before the run {load:.1f}."
-    page = render(table, circumstances)
-    page += "\n## Ottla without a configuration file\n\n| figure | Ottla |\n|---|---|\n"
-    page += "".join(f"| {name} | {bench.number(value)} {unit} |\n" for name, value, unit in alone)
-    print(page)
+    figures_alone = "\n## Ottla without a configuration file\n\n| figure | Ottla |\n|---|---|\n"
+    figures_alone += "".join(f"| {name} | {bench.number(value)} {unit} |\n" for name, value, unit in alone)
+    print(render(table, circumstances) + figures_alone + f"\nThe binary has {bench.number(binary_mb)} MB.")
     if document:
-        (cache.ROOT / "docs" / "dev" / "benchmarks-start.md").write_text(page)
+        others = {(client, broker): runs for (client, broker), runs in table.items() if client not in LIBRARIES or broker == EPHEMERAL}
+        (cache.ROOT / "docs" / "dev" / "benchmarks-start.md").write_text(render(others, circumstances) + figures_alone)
         if kafka_runs:
             publish(table, binary_mb, circumstances)
     return 0
@@ -77,10 +80,13 @@ def publish(table: dict[tuple[str, str], list[Run]], binary_mb: float, circumsta
         return ours, kafkas
 
     ready, memory = medians("Java", lambda run: run.ready_ms), medians("Java", lambda run: run.resident_mib)
-    rows = [["start", "until ready, ms", *map(bench.number, ready)]]
-    rows += [["", f"until a new group has a record, {client}, ms", *map(bench.number, medians(client, lambda run: run.record_ms))]
-             for client in ("Java", "librdkafka")]
-    rows += [["", "resident memory then, MiB", *map(bench.number, memory)], ["binary", "size, MB", bench.number(binary_mb), ""]]
+    def cells(pair: bench_pages.Pair) -> list[str]:
+        return [*map(bench.number, pair), f"{pair[0] / pair[1]:.2g}", ""]
+
+    rows = [["start", "until ready, ms", *cells(ready)]]
+    rows += [["", f"until a new group has a record, {client}, ms", *cells(medians(client, lambda run: run.record_ms))]
+             for client in LIBRARIES]
+    rows += [["", "resident memory then, MiB", *cells(memory)], ["binary", "size, MB", bench.number(binary_mb), "", "", ""]]
     runs = f"{len(table['Java', 'Ottla'])} starts of Ottla and {len(table['Java', 'Kafka'])} of Kafka for each client"
     bench_pages.write_start(rows, f"{runs}; {circumstances}", ready, memory, binary_mb)
 

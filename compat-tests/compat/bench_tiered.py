@@ -11,7 +11,7 @@ from pathlib import Path
 
 from . import bench, cache, nodes
 from .bench import Figure
-from .bench_transactions import Client, java_client
+from .bench_tiered_client import Client, java_client
 from .tiered import stores
 from .tiered.stage import metadata_topic
 from .waiting import Patience
@@ -69,7 +69,7 @@ def measure(pairs: int, scale: float, begin: float) -> Table:
     tables = {name: figures() for name in (OTTLA, AIVEN, LOCAL)}
     bench.touch_memory(int(bench.TOUCHED_BYTES * scale))
     with contextlib.ExitStack() as stack:
-        client = stack.enter_context(java_client("Tiers"))
+        client = stack.enter_context(java_client())
         brokers = {name: broker(stack, name) for name in tables}
         for name, node in brokers.items():
             print(f"{name} warms up", flush=True)

@@ -1,0 +1,180 @@
+"""The brokers that scripts/bench compares, and the JVM that loads them (`bench/Clients.java`)."""
+
+import contextlib
+import itertools
+import os
+import shutil
+import signal
+import subprocess
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from . import cache, nodes, waiting
+from .secured import stores
+
+# A young generation that holds the garbage of a stream's round keeps the clients' pauses out of p99.
+CLIENT_FLAGS = ["-Xms1500m", "-Xmx1500m", "-Xmn1200m", "-XX:+UseSerialGC", "-XX:+AlwaysPreTouch"]
+CLASSES = ["Clients", "Target", "Bulk", "Commits", "Crowd", "Shares", "Steady", "Transactions"]
+# These shorten the waits between rounds: for the files of a deleted topic to go, and for a share group's assignment.
+SHORT_WAITS = {
+    "log.segment.delete.delay.ms": "100",
+    "log.initial.task.delay.ms": "100",
+    "group.share.heartbeat.interval.ms": "1000",
+    "group.share.min.heartbeat.interval.ms": "1000",
+}
+# The keys and values of `bench/Target.java`.
+Target = Mapping[str, object]
+
+
+@dataclass(frozen=True)
+class Setup:
+    """Cases with the same setup share their brokers."""
+
+    nodes: int = 1
+    # Whether the node also has a listener with TLS, and SHORT_WAITS.
+    is_for_bulk: bool = False
+
+
+class Clients:
+    def __init__(self, process: subprocess.Popen[str]) -> None:
+        self.process = process
+        self.names = itertools.count()
+
+    def ask(self, *words: object) -> list[str]:
+        assert self.process.stdin and self.process.stdout
+        print(*words, sep="\t", file=self.process.stdin, flush=True)
+        answer: str = self.process.stdout.readline()
+        if not answer:
+            raise SystemExit(f"the clients failed in `{' '.join(map(str, words))}`")
+        return answer.rstrip("\n").split("\t")
+
+
+@dataclass
+class Broker:
+    """One node or a cluster."""
+
+    name: str
+    is_kafka: bool
+    members: list[nodes.Node]
+    clients: Clients
+    # The settings of a client.
+    plain: Target
+    tls: Target = field(default_factory=dict)
+    has_had_a_stream: bool = False
+    perf: subprocess.Popen[bytes] | None = None
+
+    def create(self, partitions: int, **more: object) -> Target:
+        name = f"topic-{next(self.clients.names)}"
+        topic = {**self.plain, "topic": name, "partitions": partitions, "replicas": len(self.members), **more}
+        self.clients.ask("create", *pairs(topic))
+        return topic
+
+    @contextlib.contextmanager
+    def topic(self, partitions: int, **more: object) -> Iterator[Target]:
+        """A topic that leaves no work behind for whoever is measured next."""
+        topic = self.create(partitions, **more)
+        yield topic
+        self.clients.ask("delete", *pairs(topic))
+        waiting.until(f"{self.name} deletes a topic", lambda: not self.folders(topic))
+        os.sync()
+
+    def folders(self, topic: Target) -> list[Path]:
+        return [folder for member in self.members for folder in member.data.glob(f"{topic['topic']}-*")]
+
+    def segments(self, topic: Target) -> list[Path]:
+        return [file for folder in self.folders(topic) for file in folder.glob("*.log")]
+
+    @contextlib.contextmanager
+    def load(self, java_class: str, target: Target) -> Iterator["Load"]:
+        load = Load(self, next(self.clients.names))
+        self.clients.ask("open", load.name, java_class, *pairs(target))
+        yield load
+        self.clients.ask("close", load.name)
+
+    def cpu_seconds(self) -> float:
+        return sum(nodes.cpu_seconds(member.pid) for member in self.members)
+
+    @contextlib.contextmanager
+    def profiled(self, file: str) -> Iterator[None]:
+        """The profile has only the time that `Load.counted` counts."""
+        if not shutil.which("perf"):
+            raise SystemExit("--perf needs the program perf (Debian's package linux-perf)")
+        pids = ",".join(str(member.pid) for member in self.members)
+        command = ["perf", "record", "--quiet", "-g", "--delay=-1", "--control=fd:0,1", "-o", file, "-p", pids]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as self.perf:
+            try:
+                yield
+            finally:
+                self.perf.send_signal(signal.SIGINT)
+                self.perf.wait()
+        self.perf = None
+        print(f"  wrote {file}", flush=True)
+
+    def tell_perf(self, command: bytes) -> None:
+        if self.perf:
+            assert self.perf.stdin and self.perf.stdout
+            with contextlib.suppress(BrokenPipeError):
+                self.perf.stdin.write(command + b"\n")
+            if b"ack" not in self.perf.stdout.readline():
+                raise SystemExit(f"`perf record` ended early, with exit code {self.perf.wait()}")
+
+
+@dataclass(frozen=True)
+class Load:
+    broker: Broker
+    name: int
+
+    def ask(self, *words: object) -> list[str]:
+        return self.broker.clients.ask("ask", self.name, *words)
+
+    def counted(self, *words: object) -> list[float]:
+        """The CPU seconds that the broker took meanwhile, followed by the answer."""
+        self.broker.tell_perf(b"enable")
+        before = self.broker.cpu_seconds()
+        answer = self.ask(*words)
+        cpu = self.broker.cpu_seconds() - before
+        self.broker.tell_perf(b"disable")
+        return [cpu, *map(float, answer)]
+
+
+def pairs(target: Target) -> list[str]:
+    return [f"{key}={value}" for key, value in target.items()]
+
+
+@contextlib.contextmanager
+def started_clients() -> Iterator[Clients]:
+    classes = cache.java_classes("bench-clients", [cache.COMPAT / "bench" / f"{name}.java" for name in CLASSES])
+    quiet = "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"
+    command = ["java", *CLIENT_FLAGS, quiet, "-cp", cache.classpath(classes), "Clients"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            yield Clients(process)
+        finally:
+            process.kill()
+
+
+@contextlib.contextmanager
+def started(name: str, binary: Path | None, setup: Setup, clients: Clients) -> Iterator[Broker]:
+    """Without a binary it is Apache Kafka."""
+    kind, options = ("ottla", {"binary": binary}) if binary else ("kafka", {"flags": nodes.START_SCRIPT_FLAGS})
+    running = nodes.Cluster(kind, setup.nodes, **options) if setup.nodes > 1 else nodes.node(kind, **options)
+    members = running.nodes if isinstance(running, nodes.Cluster) else [running]
+    tls = prepare_for_bulk(members[0]) if setup.is_for_bulk else {}
+    with running:
+        try:
+            yield Broker(name, not binary, members, clients, {"bootstrap.servers": running.bootstrap}, tls)
+        finally:
+            # A clean stop would sync thousands of partitions that nobody reads again.
+            for member in members:
+                member.kill()
+
+
+def prepare_for_bulk(node: nodes.Node) -> Target:
+    """Returns the settings of a client with TLS. Protocol and cipher are left to the defaults of both ends."""
+    plain, tls, controller = (f"127.0.0.1:{port}" for port in nodes.free_ports(3))
+    node.settings |= SHORT_WAITS | stores.usual().of_broker()
+    node.settings["listeners"] = f"PLAINTEXT://{plain},SSL://{tls},CONTROLLER://{controller}"
+    node.settings["listener.security.protocol.map"] = "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT"
+    vars(node).update(bootstrap=plain, controller=controller, properties=node.write_properties(plain, controller))
+    return {"bootstrap.servers": tls, "security.protocol": "SSL", **stores.usual().of_client()}

@@ -1,0 +1,48 @@
+"""The chart of docs/performance.md: a bar for each case, with Ottla's CPU time as a share of Kafka's."""
+
+from dataclasses import dataclass
+from html import escape
+
+TITLE = "Ottla's CPU time as a share of Kafka's, for the same work"
+WIDTH, MARGIN, TOP, LINE, BAR = 860, 16, 66, 24, 16
+# Where the bars begin, and the room that the longest one has.
+LEFT, SPAN = 430, 370
+INK, OTTLA_COLOUR, KAFKA_COLOUR = "#1f2328", "#0969da", "#d8dee4"
+
+
+@dataclass(frozen=True)
+class Chart:
+    # By the title of the case.
+    shares: dict[str, float]
+
+    def description(self) -> str:
+        least, most = min(self.shares.values()), max(self.shares.values())
+        return f"Bar chart of {TITLE}: from {percent(least)} to {percent(most)}. The table below has each case."
+
+    def svg(self) -> str:
+        """The chart has its own background, so that it can be read on a light page and on a dark one."""
+        height = TOP + LINE * len(self.shares) + MARGIN // 2
+        kafka = SPAN / max(1, *self.shares.values())
+        parts = [
+            f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}" viewBox="0 0 {WIDTH} {height}"'
+            f' role="img" font-family="Helvetica, Arial, sans-serif" font-size="13" fill="{INK}">',
+            f"<title>{escape(self.description(), quote=False)}</title>",
+            f'<rect width="{WIDTH}" height="{height}" rx="8" fill="#fff"/>',
+            f'<text x="{MARGIN}" y="28" font-size="16" font-weight="bold">{TITLE}</text>',
+            f'<text x="{LEFT}" y="{TOP - 8}" fill="{OTTLA_COLOUR}" font-weight="bold">Ottla</text>',
+            f'<text x="{LEFT + kafka:.0f}" y="{TOP - 8}" text-anchor="end">Kafka: 100 %</text>',
+        ]
+        for at, (title, share) in enumerate(self.shares.items()):
+            top = TOP + LINE * at
+            baseline = top + BAR - 3
+            parts += [
+                f'<text x="{LEFT - 10}" y="{baseline}" text-anchor="end">{escape(title)}</text>',
+                f'<rect x="{LEFT}" y="{top}" width="{kafka:.1f}" height="{BAR}" fill="{KAFKA_COLOUR}"/>',
+                f'<rect x="{LEFT}" y="{top}" width="{kafka * share:.1f}" height="{BAR}" fill="{OTTLA_COLOUR}"/>',
+                f'<text x="{LEFT + kafka * share + 6:.0f}" y="{baseline}">{percent(share)}</text>',
+            ]
+        return "\n".join([*parts, "</svg>", ""])
+
+
+def percent(share: float) -> str:
+    return f"{share * 100:.0f} %"

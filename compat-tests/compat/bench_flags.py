@@ -1,0 +1,98 @@
+"""The command line of scripts/bench. Every suite loads this module, so it imports a benchmark only to run it."""
+
+import argparse
+from pathlib import Path
+
+FULL_SPEED = ["write", "write-tls", "read", "read-tls", "commits", "transactions", "shares"]
+KEYS = [*FULL_SPEED, "clients", "replay", *"12345", "cluster", "silent", "silent-10", "silent-2000"]
+# Each of these flags stands for some cases of the table.
+SHORTHANDS = {
+    "costs": FULL_SPEED,
+    "security": ["write-tls", "read-tls"],
+    "transactions": ["transactions"],
+    "groups": ["commits"],
+    "shares": ["shares"],
+    "cluster": ["cluster"],
+}
+OTHER_BENCHMARKS = {
+    "start": "process start to first record, idle memory and size",
+    "tiered": "tiered storage, into docs/dev/benchmarks-tiered.md",
+    "slow-store": "reading old data from an S3 that takes 75 ms a request; writes no page",
+    "first-read": "the first read of old data after a start, beside the second; writes no page",
+    "resources": "the same as --start; with --against the same as --costs",
+}
+
+
+def add(parser: argparse.ArgumentParser) -> None:
+    flag = parser.add_argument
+    flag("--stream", action="append", default=[], choices=KEYS, help="this case alone, without the pages; default: all")
+    flag("--rounds", "--pairs", type=int, default=5, help="turns of each broker")
+    flag("--seconds", type=float, default=2.0, help="how long a round of a stream is; other rounds grow with it")
+    flag("--scale", type=float, default=1.0, help="multiplies sizes, rates, times, clients and partitions")
+    flag("--against", metavar="BINARY", help="another build, to compare with instead of Apache Kafka")
+    flag("--only-ottla", action="store_true", help="without Apache Kafka, and without the pages")
+    flag("--perf", type=Path, metavar="FILE", help="`perf record` of Ottla in a case's rounds; FILE.CASE for several")
+    flag("--no-document", action="store_true", help="write neither a page of docs/ nor the figures of README.md")
+    for name, what in OTHER_BENCHMARKS.items():
+        flag(f"--{name}", action="store_true", help=what)
+    flag("--runs", type=int, default=100, help="with --start: starts for each client")
+    flag("--kafka-runs", type=int, help="with --start: fewer of them for Apache Kafka")
+    for name, keys in SHORTHANDS.items():
+        flag(f"--{name}", action="store_true", help=f"the same as {as_flags(keys)}")
+    flag("--only", choices=["gaps", "first_ack", "many", "warm"], help="is accepted, and has no effect")
+
+
+def as_flags(keys: list[str]) -> str:
+    return " ".join(f"--stream {key}" for key in keys)
+
+
+def settle(parser: argparse.ArgumentParser, args: argparse.Namespace) -> None:
+    """Replaces the flags that stand for others, and refuses those that do not go together."""
+    for flag, value in (("--rounds", args.rounds), ("--seconds", args.seconds), ("--scale", args.scale)):
+        if not value > 0:
+            parser.error(f"{flag} {value} must be more than 0")
+    if args.resources and args.against:
+        print("--resources with --against measures the same as --costs")
+        args.costs = True
+    elif args.resources:
+        args.start, args.runs = True, max(1, int(args.runs * args.scale))
+        args.kafka_runs = min(args.rounds, args.runs) if args.kafka_runs is None else args.kafka_runs
+        args.no_document |= args.scale != 1
+        print(f"--resources measures the same as --start --runs {args.runs} --kafka-runs {args.kafka_runs}")
+    is_alone = args.start or args.tiered or args.slow_store
+    if is_alone and args.against:
+        parser.error("--against does not go with --start, --tiered or --slow-store")
+    if (is_alone or args.first_read) and (args.stream or args.only_ottla or args.perf):
+        parser.error("--stream, --only-ottla and --perf do not go with --start, --tiered, --slow-store or --first-read")
+    if args.only_ottla and args.against:
+        parser.error("--only-ottla does not go with --against")
+    for name, keys in SHORTHANDS.items():
+        if getattr(args, name):
+            print(f"--{name} measures the same as {as_flags(keys)}")
+            args.stream = [*args.stream, *keys]
+    if args.only:
+        print(f"--only {args.only} has no effect")
+
+
+def run(args: argparse.Namespace) -> int:
+    document = not args.no_document
+    if args.first_read:
+        from . import bench_first_read
+
+        return bench_first_read.main(args.rounds, args.scale, args.against)
+    if args.start:
+        from . import bench_start
+
+        return bench_start.main(args.runs, args.runs if args.kafka_runs is None else args.kafka_runs, document)
+    if args.tiered:
+        from . import bench_tiered
+
+        return bench_tiered.main(args.rounds, args.scale, document)
+    if args.slow_store:
+        from . import bench_slow_store
+
+        return bench_slow_store.main(args.rounds, args.scale)
+    from . import bench_rounds, bench_table
+
+    options = bench_rounds.Options(args.rounds, args.seconds, args.scale, args.against, args.only_ottla, args.perf)
+    return bench_table.main(args.stream, options, document)

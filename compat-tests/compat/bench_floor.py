@@ -1,0 +1,76 @@
+"""The floor of a write and of a read: the CPU time of `bench/floor.c`, which only moves the bytes."""
+
+import contextlib
+import os
+import socket
+import subprocess
+import tempfile
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from . import bench_memory, cache
+from .bench_rounds import CPU, Round
+
+BATCH_BYTES = 256 * 1024
+# The default socket buffers of a broker, of Java's producer and of Java's consumer.
+BROKER_BUFFER, PRODUCER_BUFFER, CONSUMER_BUFFER = 102_400, 131_072, 65_536
+
+
+def write(size: int) -> Round:
+    with scratch_file() as file, bench_memory.touched(size):
+        return moved("receive", file, size, send)
+
+
+def read(size: int) -> Round:
+    with scratch_file() as file:
+        moved("receive", file, size, send)
+        return moved("send", file, size, receive)
+
+
+def send(sock: socket.socket, size: int) -> None:
+    batch = memoryview(os.urandom(BATCH_BYTES))
+    for at in range(0, size, BATCH_BYTES):
+        sock.sendall(batch[: size - at])
+
+
+def receive(sock: socket.socket, size: int) -> None:
+    buffer = bytearray(BATCH_BYTES)
+    while count := sock.recv_into(buffer):
+        size -= count
+    assert size == 0, f"{size} bytes did not arrive"
+
+
+def moved(verb: str, file: Path, size: int, client: Callable[[socket.socket, int], None]) -> Round:
+    command = [program(), verb, file]
+    with socket.create_server(("127.0.0.1", 0)) as listener, socket.socket() as sock:
+        tune(listener, BROKER_BUFFER, BROKER_BUFFER)
+        tune(sock, PRODUCER_BUFFER, CONSUMER_BUFFER)
+        sock.connect(listener.getsockname())
+        with listener.accept()[0] as accepted:
+            floor = subprocess.Popen(list(map(str, command)), stdin=accepted.fileno(), stdout=subprocess.PIPE)
+        client(sock, size)
+    count, cpu = floor.communicate()[0].split()
+    assert int(count) == size, f"the floor has moved {int(count)} bytes of {size}"
+    return Round({CPU: float(cpu) / (size / 1e9)})
+
+
+def tune(sock: socket.socket, send_buffer: int, receive_buffer: int) -> None:
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, send_buffer)
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
+
+
+@contextlib.contextmanager
+def scratch_file() -> Iterator[Path]:
+    with tempfile.TemporaryDirectory(prefix="ottla-bench-") as folder:
+        yield Path(folder) / "floor"
+    os.sync()
+
+
+def program() -> Path:
+    source = cache.COMPAT / "bench" / "floor.c"
+
+    def compile_to(folder: Path) -> None:
+        cache.command(["cc", "-O2", "-Wall", "-Wextra", "-Werror", "-o", folder / "floor", source])
+
+    return cache.ensure("bench-floor", [source], compile_to) / "floor"

@@ -1,0 +1,149 @@
+"""The cases in which one client goes as fast as the broker lets it."""
+
+import contextlib
+import os
+from collections.abc import Iterator
+from functools import partial
+
+from . import bench_floor, bench_memory
+from .bench_brokers import Broker, Load, Setup, Target
+from .bench_rounds import CPU, RATE, Case, Options, Round, Turn, warm_up
+
+SETUP = Setup(is_for_bulk=True)
+PARTITIONS, RECORD_BYTES, SMALL_RECORD_BYTES = 6, 4000, 100
+BULK = {"bytes": RECORD_BYTES, "batch.size": bench_floor.BATCH_BYTES}
+# The records of a round, for each of its `--seconds`. A round's bytes stay below the kernel's limit of dirty pages.
+RECORDS, SHARED_RECORDS = 100_000, 150_000
+# Seconds of each load before its first round. Ottla needs none: its share is for the clients.
+WARM_KAFKA, WARM_CLIENTS = 10.0, 3.0
+# One producer waits so much in Kafka that it would hardly warm it up.
+WARMING_PRODUCERS = 16
+
+
+def cases() -> list[Case]:
+    def bulk(key: str, title: str, goal: float) -> Case:
+        is_write, is_tls = key.startswith("write"), key.endswith("tls")
+        prepared = partial(writes if is_write else reads, is_tls=is_tls)
+        floor = None if is_tls else write_floor if is_write else read_floor
+        return Case(key, title, SETUP, {RATE: "MB/s", CPU: "s/GB"}, {CPU: goal}, prepared, floor)
+
+    def units(each: str) -> dict[str, str]:
+        return {RATE: f"{each}s/s", CPU: f"µs/{each}"}
+
+    return [
+        bulk("write", "write at full speed", 0.4),
+        bulk("write-tls", "write at full speed, TLS", 0.5),
+        bulk("read", "read at full speed", 0.4),
+        bulk("read-tls", "read at full speed, TLS", 0.3),
+        Case("shares", "read by a share group", SETUP, units("record"), {}, shares),
+        Case("commits", "offset commits, one after another", SETUP, units("commit"), {CPU: 0.18}, commits),
+        Case("transactions", "transactions, one after another", SETUP, units("transaction"), {CPU: 0.06}, transactions),
+    ]
+
+
+def records(options: Options) -> int:
+    return max(100, int(RECORDS * options.round_seconds))
+
+
+def warm_seconds(broker: Broker, options: Options) -> float:
+    return (WARM_KAFKA if broker.is_kafka else WARM_CLIENTS) * options.scale
+
+
+def write_floor(options: Options) -> Round:
+    return bench_floor.write(records(options) * RECORD_BYTES)
+
+
+def read_floor(options: Options) -> Round:
+    return bench_floor.read(records(options) * RECORD_BYTES)
+
+
+@contextlib.contextmanager
+def writes(broker: Broker, options: Options, is_tls: bool) -> Iterator[Turn]:
+    count = records(options)
+
+    @contextlib.contextmanager
+    def new_topic() -> Iterator[Load]:
+        with broker.topic(PARTITIONS) as topic, broker.load("Bulk", bulk_target(broker, topic, is_tls)) as load:
+            yield load
+
+    def warm() -> None:
+        with new_topic() as load:
+            load.ask("write", count)
+
+    def turn() -> Round:
+        with new_topic() as load:
+            # The producer connects, gets its id and fills its pool of buffers.
+            load.ask("write", count // 20)
+            with bench_memory.touched(count * RECORD_BYTES):
+                return bulk_round(load, count, "write", count)
+
+    warm_up(warm, warm_seconds(broker, options))
+    yield turn
+
+
+@contextlib.contextmanager
+def reads(broker: Broker, options: Options, is_tls: bool) -> Iterator[Turn]:
+    count = records(options)
+    with broker.topic(PARTITIONS) as topic, broker.load("Bulk", bulk_target(broker, topic, is_tls)) as load:
+
+        def turn() -> Round:
+            into_page_cache(broker, topic)
+            return bulk_round(load, count, "read")
+
+        load.ask("write", count)
+        os.sync()
+        warm_up(lambda: load.ask("read"), warm_seconds(broker, options))
+        yield turn
+
+
+def bulk_target(broker: Broker, topic: Target, is_tls: bool) -> Target:
+    return {**topic, **BULK, **(broker.tls if is_tls else {})}
+
+
+def bulk_round(load: Load, count: int, *words: object) -> Round:
+    cpu, seconds = load.counted(*words)
+    size = count * RECORD_BYTES
+    return Round({RATE: size / 1e6 / seconds, CPU: cpu / (size / 1e9)}, cipher=" and ".join(load.ask("cipher")))
+
+
+def into_page_cache(broker: Broker, topic: Target) -> None:
+    """A machine may drop pages that nobody has used during the other broker's turn."""
+    with open(os.devnull, "wb") as nowhere:
+        for segment in broker.segments(topic):
+            with segment.open("rb") as file:
+                os.sendfile(nowhere.fileno(), file.fileno(), 0, segment.stat().st_size)
+
+
+@contextlib.contextmanager
+def shares(broker: Broker, options: Options) -> Iterator[Turn]:
+    count = max(100, int(SHARED_RECORDS * options.round_seconds))
+    with broker.topic(PARTITIONS, bytes=SMALL_RECORD_BYTES) as topic, broker.load("Shares", topic) as load:
+
+        def turn() -> Round:
+            load.ask("write", count)
+            cpu, seconds = load.counted("take")
+            return each_of(cpu, count, seconds)
+
+        # The first turn waits for the assignment.
+        turn()
+        warm_up(turn, warm_seconds(broker, options))
+        yield turn
+
+
+@contextlib.contextmanager
+def commits(broker: Broker, options: Options) -> Iterator[Turn]:
+    with broker.topic(PARTITIONS) as topic, broker.load("Commits", topic) as load:
+        load.ask("run", warm_seconds(broker, options))
+        yield lambda: each_of(*load.counted("run", options.round_seconds / 2))
+
+
+@contextlib.contextmanager
+def transactions(broker: Broker, options: Options) -> Iterator[Turn]:
+    with broker.topic(PARTITIONS, bytes=SMALL_RECORD_BYTES) as topic, broker.load("Transactions", topic) as load:
+        load.ask("run", warm_seconds(broker, options), WARMING_PRODUCERS)
+        load.ask("run", options.round_seconds / 2, 1)
+        yield lambda: each_of(*load.counted("run", options.round_seconds / 2, 1))
+
+
+def each_of(cpu: float, count: float, seconds: float) -> Round:
+    return Round({RATE: count / seconds, CPU: cpu / count * 1e6})

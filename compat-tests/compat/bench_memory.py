@@ -1,0 +1,64 @@
+"""Memory for the page cache that costs each broker the same.
+
+A virtual machine may hand free memory to its host within seconds. Its next use then costs more than all that a broker
+does for a write.
+"""
+
+import contextlib
+import mmap
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+
+from . import bench
+
+HUGE_PAGE = 2 * 2**20
+# Memory that is free before the writer asks for it.
+HEAD_START = 32 * HUGE_PAGE
+
+
+@contextlib.contextmanager
+def touched(size: int) -> Iterator[None]:
+    """Touches memory for a write of this size, and sets it free only as fast as the page cache grows."""
+    is_over = threading.Event()
+
+    def set_free(memory: mmap.mmap) -> None:
+        # The pages at the end lie side by side, so what they merge with when they are free was touched too.
+        cached, held = cached_bytes(), float(len(memory) - HEAD_START)
+        while held > 0:
+            memory.madvise(mmap.MADV_DONTNEED, int(held) // HUGE_PAGE * HUGE_PAGE)
+            if is_over.wait(0.02):
+                return
+            before, cached = cached, cached_bytes()
+            held -= 1.25 * max(0, cached - before) + HUGE_PAGE / 8
+
+    with mmap.mmap(-1, size * 3 // 2 + 2 * HEAD_START, mmap.MAP_PRIVATE) as memory:
+        touch(memory, mmap.MADV_HUGEPAGE)
+        touch_small_pieces(size)
+        thread = threading.Thread(target=set_free, args=(memory,))
+        thread.start()
+        try:
+            yield
+        finally:
+            is_over.set()
+            thread.join()
+
+
+def touch_small_pieces(size_max: int) -> None:
+    """The kernel first uses the free memory that is in pieces below a huge page."""
+    zones = [line.split()[4:] for line in Path("/proc/buddyinfo").read_text().splitlines()]
+    pieces = [(int(count), mmap.PAGESIZE << order) for zone in zones for order, count in enumerate(zone)]
+    size = sum(count * piece for count, piece in pieces if piece < HUGE_PAGE)
+    with mmap.mmap(-1, min(size, size_max) + HUGE_PAGE, mmap.MAP_PRIVATE) as memory:
+        touch(memory, mmap.MADV_NOHUGEPAGE)
+
+
+def touch(memory: mmap.mmap, advice: int) -> None:
+    # A kernel without huge pages refuses the advice.
+    with contextlib.suppress(OSError):
+        memory.madvise(advice)
+    memory[:: mmap.PAGESIZE] = bytes(-(-len(memory) // mmap.PAGESIZE))
+
+
+def cached_bytes() -> int:
+    return int(Path("/proc/meminfo").read_text().partition("\nCached:")[2].split()[0]) * bench.KIB
