@@ -433,14 +433,20 @@ pub fn end_offset(client: &mut Client, topic: &str) -> i64 {
     list_offsets(client, topic, &[(0, -1)])[0].offset
 }
 
-/// Waits until the coordinator of `group_id` serves; Kafka says "not yet" while the offsets topic is made.
+/// Waits until the coordinator of `group_id` serves. Kafka says "not yet" while the offsets topic is made, and so does
+/// Ottla if that takes seconds.
 pub fn find_coordinator(client: &mut Client, group_id: &str) {
+    const COORDINATOR_NOT_AVAILABLE: i16 = 15;
     let request = FindCoordinatorRequest::default().with_key(s(group_id));
+    let mut code = 0;
+    wait_for("a coordinator", || {
+        code = client.call(&request, 3).error_code;
+        code != COORDINATOR_NOT_AVAILABLE
+    });
+    assert_eq!(code, 0);
     if std::env::var_os("OTTLA_ORACLE").is_none() {
-        assert_eq!(client.call(&request, 3).error_code, 0);
         return;
     }
-    wait_for("a coordinator", || client.call(&request, 3).error_code == 0);
     let probe = DescribeGroupsRequest::default().with_groups(vec![group(group_id)]);
     wait_for("a coordinator's state", || client.call(&probe, 5).groups[0].error_code == 0);
 }

@@ -24,6 +24,7 @@ use ottla_record::batch::BatchBuilder;
 use std::collections::BTreeSet;
 use std::io::{ErrorKind, Read};
 use std::net::{TcpListener, TcpStream};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
@@ -318,11 +319,16 @@ fn a_follower_is_never_told_of_a_log_start_beyond_the_records_that_it_gets() {
     follower.fetch(&topic, &[(0, 0, RECORDS)]);
     let topic_id = node.node().metadata.image().topic(&topic).unwrap().id;
     let replica = node.node().replicas.get(topic_id, 0).unwrap();
-    let mut answers = 0;
+    let answers = AtomicUsize::new(0);
     std::thread::scope(|scope| {
         // The log has an owner nearly all the time, and each moves its start.
         let deleting = scope.spawn(|| {
             for start in (0..=RECORDS).step_by(3) {
+                // On a busy machine the deletions could be over before the first fetch.
+                if start % 60 == 0 {
+                    let before = answers.load(Ordering::Relaxed);
+                    wait_for("an answer with records", || answers.load(Ordering::Relaxed) > before);
+                }
                 replica.with_partition(|partition, _| {
                     std::thread::sleep(std::time::Duration::from_millis(1));
                     partition.log_mut().increment_log_start_offset(start).unwrap();
@@ -335,12 +341,11 @@ fn a_follower_is_never_told_of_a_log_start_beyond_the_records_that_it_gets() {
             request.topics[0].partitions[0].partition_max_bytes = 1;
             let answer = follower.client.call(&request, 12).responses.remove(0).partitions.remove(0);
             if let Some((last, _)) = values(&answer.records.unwrap_or_default()).last() {
-                answers += 1;
+                answers.fetch_add(1, Ordering::Relaxed);
                 assert!(answer.log_start_offset <= last + 1, "{} for a record at {last}", answer.log_start_offset);
             }
         }
     });
-    assert!(answers > 0);
 }
 
 #[test]

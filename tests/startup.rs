@@ -1,6 +1,7 @@
 //! Starting: settings and where they come from, what is refused and how, listeners, the ready file.
 
 use crate::client::Client;
+use crate::clock::{advance_until_heard, with_clock};
 use crate::fixture::*;
 use kafka_protocol::messages::*;
 use ottla_base::clock::Now;
@@ -12,9 +13,11 @@ use ottla_controller::raft::format::write_bootstrap;
 use ottla_metadata::VersionedRecord;
 use ottla_record::generated::metadata::{AccessControlEntryRecord, MetadataRecord};
 use ottla_storage::log_dirs::meta_properties::MetaProperties;
+use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 /// Why a node with these settings does not start.
 fn refused(dir: &Path, settings: &[&str]) -> String {
@@ -314,18 +317,23 @@ fn an_empty_directory_is_formatted_as_kafka_formats_it() {
 
 #[test]
 fn connections_are_limited_by_address_and_reaped_when_idle() {
-    let broker = Broker::with(&["max.connections.per.ip=2", "connections.max.idle.ms=300"]);
-    let mut first = broker.connect();
-    let mut second = broker.connect();
-    first.call(&ApiVersionsRequest::default(), 0);
-    second.call(&ApiVersionsRequest::default(), 0);
-    assert!(broker.connect().is_closed(), "the third");
-    assert!(first.is_closed(), "idle for too long");
-    assert!(second.is_closed());
-    wait_for("room", || {
-        let mut client = broker.connect();
-        client.send_body(18, 0, &[]);
-        !client.is_closed()
+    with_clock(&["max.connections.per.ip=2", "connections.max.idle.ms=7200000"], |broker, clock| {
+        let mut open = [broker.connect(), broker.connect()];
+        open.iter_mut().for_each(|client| _ = client.call(&ApiVersionsRequest::default(), 0));
+        let end = broker.connect().receive_frame().unwrap_err();
+        assert_ne!(end.kind(), ErrorKind::WouldBlock, "the third is left open");
+        // The default time-out of ten minutes would close them now.
+        clock.advance(Duration::from_secs(3600));
+        open.iter_mut().for_each(|client| _ = client.call(&ApiVersionsRequest::default(), 0));
+        for client in &mut open {
+            advance_until_heard(clock, client);
+            assert!(client.is_closed(), "idle for too long");
+        }
+        wait_for("room", || {
+            let mut client = broker.connect();
+            client.send_body(18, 0, &[]);
+            !client.is_closed()
+        });
     });
 }
 

@@ -71,6 +71,17 @@ impl Producer {
         self.client.call(&request, 12).responses[0].partition_responses[0].error_code
     }
 
+    /// Sends the record again while its leader finds no coordinator, which a producer is told as NOT_ENOUGH_REPLICAS.
+    pub fn write_with_retries(&mut self) -> i16 {
+        const NOT_ENOUGH_REPLICAS: i16 = 19;
+        let (request, mut code) = (self.record(), 0);
+        wait_for("a coordinator", || {
+            code = self.client.call(&request, 12).responses[0].partition_responses[0].error_code;
+            code != NOT_ENOUGH_REPLICAS
+        });
+        code
+    }
+
     pub fn end(&mut self, committed: bool) -> i16 {
         let request = EndTxnRequest::default().with_transactional_id(id()).with_committed(committed);
         let told = self.client.call(&request.with_producer_id(ProducerId(self.id)).with_producer_epoch(self.epoch), 5);

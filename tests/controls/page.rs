@@ -1,7 +1,7 @@
 //! The records that the page is given. The page itself is in the suite `page`.
 
 use super::*;
-use crate::transactions::Producer;
+use crate::transactions::{PATIENT, Producer};
 use ottla_record::compression::Compression;
 
 fn text_of(field: &Value) -> String {
@@ -20,13 +20,19 @@ fn a_cursor_gives_each_record_once_and_a_search_only_those_that_have_the_text() 
                 (first..count.min(first + 7))
                     .for_each(|n| _ = b.append_kv(1000 + n, None, Some(format!("Ünï.{index}.{n}").as_bytes())));
             });
-            produce_to(&mut client, "t", index, records);
+            assert_eq!(produce_to(&mut client, "t", index, records).error_code, 0);
         }
     }
     let all = |mut from: Value, search: &str| {
         let mut found = Vec::new();
         loop {
-            let page = node.ask("records", json!({ "topic": "t", "from": from, "limit": 4, "search": search }));
+            let query = json!({ "topic": "t", "from": from, "limit": 4, "search": search });
+            let mut page = Value::Null;
+            // A page leaves out the partitions that answer too late, and `more` does not count them.
+            wait_for("a page of all partitions", || {
+                page = node.ask("records", query.clone());
+                page["unavailable"] == json!([])
+            });
             found.extend(page["records"].as_array().unwrap().iter().map(|it| text_of(&it["value"])));
             if page["more"] == false {
                 found.sort();
@@ -70,7 +76,7 @@ fn a_large_record_is_cut_in_a_list_and_whole_by_itself() {
 
 #[test]
 fn a_record_is_marked_by_its_transaction_wherever_reading_begins() {
-    let node = Controlled::with(&[]);
+    let node = Controlled::with(&[PATIENT]);
     let mut producer = Producer::first(&node.broker);
     assert_eq!(
         [

@@ -5,7 +5,7 @@ use crate::client::Client;
 use crate::consumer_groups::{beat, joining, standing};
 use crate::groups::{commit, commit_request};
 use crate::security::{SETTINGS, acl, connect_at};
-use crate::transactions::Producer;
+use crate::transactions::{PATIENT, Producer};
 use kafka_protocol::messages::{CreateAclsRequest, ShareGroupHeartbeatRequest};
 use ottla_metadata::acl::{Operation, Permission, ResourceType};
 use ottla_protocol::generated::StreamsGroupHeartbeatRequest;
@@ -63,7 +63,7 @@ fn the_latest_records_are_those_of_the_latest_times_even_behind_a_late_one() {
 
 #[test]
 fn pages_have_each_record_once_with_times_out_of_order_gaps_and_transactions() {
-    let node = Controlled::with(&[]);
+    let node = Controlled::with(&[PATIENT]);
     let mut client = node.broker.connect();
     create(&mut client, "t", 3, &[("cleanup.policy", "compact"), ("segment.ms", "86400000")]);
     let mut wanted = Vec::new();

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::groups::{commit, commit_request, fetch_offsets};
-use crate::transactions::Producer;
+use crate::transactions::{PATIENT, Producer};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::*;
 use ottla_base::scram::ScramMechanism;
@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 #[test]
 fn a_snapshot_brings_back_offsets_gaps_and_aborted_transactions() {
-    let node = Controlled::with(&["log.segment.delete.delay.ms=3600000"]);
+    let node = Controlled::with(&[PATIENT, "log.segment.delete.delay.ms=3600000"]);
     let (mut producer, mut client) = (Producer::first(&node.broker), node.broker.connect());
     assert_eq!([producer.write(), producer.end(false), producer.write()], [0; 3]);
     assert!(node.refusal("/control/snapshots", json!({ "name": "s" })).1.contains("a transaction is open, as in t-0"));
