@@ -17,8 +17,13 @@ from . import cache, frameworks, nodes, summary, tools
 TABLE = cache.COMPAT / "scenarios.toml"
 CLIENTS = cache.COMPAT / "clients"
 JAVA_TRANSACTIONS = CLIENTS / "java" / "Transactions.java"
-# Members of consumer groups hear of a change with their next heartbeat, whose interval the broker sets.
-SETTINGS = {"group.consumer.heartbeat.interval.ms": "200", "group.consumer.min.heartbeat.interval.ms": "200"}
+SETTINGS = {
+    # Members of consumer groups hear of a change with their next heartbeat, whose interval the broker sets.
+    "group.consumer.heartbeat.interval.ms": "200",
+    "group.consumer.min.heartbeat.interval.ms": "200",
+    # Scenarios write records with old timestamps, which a check of retention would delete before they are read.
+    "log.initial.task.delay.ms": "86400000",
+}
 virtual_environment = cache.virtual_environment
 
 

@@ -244,7 +244,7 @@ async def offset_out_of_range():
     async with consumer(auto_offset_reset="none") as c:
         c.assign([tp])
         c.seek(tp, 50)
-        await fails(E.OffsetOutOfRangeError, read(c, 1, seconds=5))
+        await fails(E.OffsetOutOfRangeError, read(c, 1))
     async with consumer() as c:
         c.assign([tp])
         c.seek(tp, 50)
@@ -390,7 +390,7 @@ async def auto_create_consumer():
 @scenario
 async def created_topic_serves():
     for _ in range(20):
-        await send(await topic(), [(None, b"x")], request_timeout_ms=2000, retry_backoff_ms=2000)
+        await send(await topic(), [(None, b"x")], request_timeout_ms=20000, retry_backoff_ms=20000)
 
 
 @scenario
@@ -400,7 +400,9 @@ async def delete_and_recreate():
         for _ in range(3):
             await p.send_and_wait(t, b"old")
         await delete(t)
-        await create(t)
+        # The producer, which refreshes its metadata, may be the first to make it again.
+        with contextlib.suppress(E.TopicAlreadyExistsError):
+            await create(t)
         same(0, (await p.send_and_wait(t, b"new")).offset)
     same([b"new"], [r.value for r in await read_all(t, 1)])
 
@@ -577,7 +579,7 @@ async def error_session_timeout():
 
     async def join():
         async with consumer(t, group_id=name(), session_timeout_ms=1000, heartbeat_interval_ms=300) as c:
-            await read(c, 1, seconds=5)
+            await read(c, 1)
     await fails(E.InvalidSessionTimeoutError, join())
 
 

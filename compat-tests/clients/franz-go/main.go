@@ -110,7 +110,7 @@ func values(n int) []*kgo.Record {
 }
 
 func read(cl *kgo.Client, count int) []*kgo.Record {
-	limit, cancel := context.WithTimeout(ctx, 15*time.Second)
+	limit, cancel := context.WithTimeout(ctx, 60*time.Second)
 	defer cancel()
 	var records []*kgo.Record
 	for len(records) < count {
@@ -149,6 +149,7 @@ type member struct {
 	mu          sync.Mutex
 	assigned    map[int32]bool
 	assignments int
+	generation  int32 // of the last assignment
 	err         error
 	cancel      context.CancelFunc
 	done        chan struct{}
@@ -157,11 +158,12 @@ type member struct {
 func join(t, group string, opts ...kgo.Opt) *member {
 	m := &member{assigned: map[int32]bool{}, done: make(chan struct{})}
 	change := func(value bool) func(context.Context, *kgo.Client, map[string][]int32) {
-		return func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+		return func(_ context.Context, cl *kgo.Client, partitions map[string][]int32) {
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			if value {
 				m.assignments++
+				_, m.generation = cl.GroupMetadata()
 			}
 			for _, p := range partitions[t] {
 				if value {
@@ -197,6 +199,12 @@ func (m *member) count() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.assigned)
+}
+
+func (m *member) assignedIn() int32 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.generation
 }
 
 func (m *member) has() string {

@@ -305,8 +305,12 @@ func register() {
 		t, group := topic(4), name()
 		first := join(t, group, kgo.InstanceID("a"), kgo.SessionTimeout(20*time.Second))
 		defer first.close()
+		// The first member must lead: a leader that comes back asks for a rebalance if it would assign otherwise.
+		until("all partitions", func() bool { return first.count() == 4 })
 		second := join(t, group, kgo.InstanceID("b"), kgo.SessionTimeout(20*time.Second))
 		until("two and two", func() bool { return first.count() == 2 && second.count() == 2 })
+		// The first member has had two since it revoked the others, and is still told of the rebalance after that.
+		until("one generation", func() bool { return first.assignedIn() == second.assignedIn() })
 		had, before := second.has(), first.assignments
 		second.close()
 		back := join(t, group, kgo.InstanceID("b"), kgo.SessionTimeout(20*time.Second))

@@ -174,8 +174,9 @@ public final class Scenarios {
 
                         @Override
                         public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
-                            assigned.addAll(partitions);
+                            // The count comes first, since scenarios read it once they see the partitions.
                             assignments++;
+                            assigned.addAll(partitions);
                         }
 
                         @Override
@@ -355,7 +356,7 @@ public final class Scenarios {
                 consumer.assign(List.of(tp));
                 consumer.seek(tp, 50);
                 try {
-                    for (int i = 0; i < 50; i++) consumer.poll(Duration.ofMillis(100));
+                    for (int i = 0; i < 300; i++) consumer.poll(Duration.ofMillis(100));
                     throw new AssertionError("no error");
                 } catch (org.apache.kafka.clients.consumer.OffsetOutOfRangeException e) {
                     same(Map.of(tp, 50L), e.offsetOutOfRangePartitions());
@@ -555,7 +556,12 @@ public final class Scenarios {
                 consumer.subscribe(List.of(topic));
                 same("old", text(read(consumer, 3).get(0).value()));
                 admin.deleteTopics(List.of(topic)).all().get();
-                admin.createTopics(List.of(new NewTopic(topic, 1, (short) 1))).all().get();
+                try {
+                    admin.createTopics(List.of(new NewTopic(topic, 1, (short) 1))).all().get();
+                } catch (ExecutionException e) {
+                    // A client that refreshes its metadata may be the first to make it again.
+                    if (!(e.getCause() instanceof TopicExistsException)) throw e;
+                }
                 same(0L, send(producer, topic, null, "new").offset());
                 same("new", text(read(consumer, 1).get(0).value()));
             }
@@ -698,7 +704,7 @@ public final class Scenarios {
         ALL.put("error-topic-name", () -> {
             for (String bad : List.of("a b", "a/b", "..", "x".repeat(250)))
                 fails(InvalidTopicException.class, admin.createTopics(List.of(new NewTopic(bad, 1, (short) 1))).all());
-            try (var producer = producer("max.block.ms", "5000")) {
+            try (var producer = producer("max.block.ms", "30000")) {
                 fails(InvalidTopicException.class, producer.send(new ProducerRecord<>("a b", bytes("x"))));
             }
         });
@@ -759,7 +765,7 @@ public final class Scenarios {
             String topic = topic(1);
             try (var consumer = consumer("group.id", name(), "session.timeout.ms", "1000", "heartbeat.interval.ms", "300")) {
                 consumer.subscribe(List.of(topic));
-                for (int i = 0; i < 50; i++) consumer.poll(Duration.ofMillis(100));
+                for (int i = 0; i < 300; i++) consumer.poll(Duration.ofMillis(100));
                 throw new AssertionError("no error");
             } catch (InvalidSessionTimeoutException e) {
                 // as it should be

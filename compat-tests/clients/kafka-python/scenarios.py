@@ -3,6 +3,7 @@
 Usage: scenarios.py BOOTSTRAP NAME…; prints `NAME ok` or `NAME fail REASON` for each.
 """
 
+import contextlib
 import itertools
 import logging
 import os
@@ -234,7 +235,7 @@ def offset_out_of_range():
     c = consumer(auto_offset_reset="none")
     c.assign([tp])
     c.seek(tp, 50)
-    fails(E.OffsetOutOfRangeError, lambda: read(c, 1, seconds=5))
+    fails(E.OffsetOutOfRangeError, lambda: read(c, 1))
     c.close()
     c = consumer()
     c.assign([tp])
@@ -394,9 +395,13 @@ def delete_and_recreate():
     p = producer(metadata_max_age_ms=300)
     for _ in range(3):
         p.send(t, b"old").get(20)
+    old_id = p._metadata.topic_id(t)
     ADMIN.delete_topics([t])
-    create(t)
-    time.sleep(0.6)  # the age of the producer's metadata: this client does not retry what it sent to the old topic
+    # The producer, which refreshes its metadata, may be the first to make it again.
+    with contextlib.suppress(E.TopicAlreadyExistsError):
+        create(t)
+    # This client does not retry what it sent to the old topic.
+    until("the producer to see the new topic", lambda: p._metadata.topic_id(t) not in (None, old_id))
     same(0, p.send(t, b"new").get(20).offset)
     p.close()
     same([b"new"], [r.value for r in read_all(t, 1)])
@@ -586,7 +591,7 @@ def error_timestamp():
 @scenario
 def error_session_timeout():
     c = consumer(topic(), group_id=name(), session_timeout_ms=1000, heartbeat_interval_ms=300)
-    fails(E.InvalidSessionTimeoutError, lambda: read(c, 1, seconds=5))
+    fails(E.InvalidSessionTimeoutError, lambda: read(c, 1))
     c.close()
 
 

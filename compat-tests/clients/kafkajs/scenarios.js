@@ -12,7 +12,9 @@ process.env.KAFKAJS_NO_PARTITIONER_WARNING = '1'
 process.removeAllListeners('warning') // Node's, of the library's timers
 
 const [bootstrap, ...wanted] = process.argv.slice(2)
-const kafka = (more = {}) => new Kafka({ clientId: 'someone', brokers: [bootstrap], logLevel: logLevel.NOTHING, ...more })
+// By default a broker has one second to answer ApiVersions, and some scenarios allow no retry.
+const kafka = (more = {}) =>
+  new Kafka({ clientId: 'someone', brokers: [bootstrap], logLevel: logLevel.NOTHING, connectionTimeout: 30_000, ...more })
 const admin = kafka().admin()
 const scenarios = {}
 let counter = 0

@@ -185,7 +185,10 @@ def large_record():
 @scenario
 def acks():
     t = name()
-    for level in ("0", "1", "all"):
+    send(t, [b"0"] * 10, *settings(acks=0))
+    # Without an acknowledgement kcat may end before the broker has read its request.
+    until("the first records", lambda: len(read_all(t, "%s")) >= 10)
+    for level in ("1", "all"):
         send(t, [level.encode()] * 10, *settings(acks=level))
     same(["0"] * 10 + ["1"] * 10 + ["all"] * 10, read_all(t, "%s"))
 

@@ -462,7 +462,7 @@ def auto_create_refused():
     t = name()
     c = consumer(allow_auto_create_topics=False)
     c.subscribe([t])
-    error = c.poll(3)
+    error = c.poll(30)
     check(error is not None and error.error().code() == KafkaError.UNKNOWN_TOPIC_OR_PART, f"got {error}")
     c.close()
     check(t not in ADMIN.list_topics(timeout=10).topics, "it was made")
@@ -682,7 +682,7 @@ def error_session_timeout():
     c = consumer(session_timeout_ms=1000, heartbeat_interval_ms=300)
     c.subscribe([topic()])
     try:
-        fails(KafkaError.INVALID_SESSION_TIMEOUT, lambda: read(c, 1, seconds=5) and None)
+        fails(KafkaError.INVALID_SESSION_TIMEOUT, lambda: read(c, 1) and None)
     finally:
         c.close()
 

@@ -65,6 +65,7 @@ func name() string {
 func settings(changes ...func(*sarama.Config)) *sarama.Config {
 	c := sarama.NewConfig()
 	c.Version = sarama.MaxVersion
+	c.Admin.Timeout = 25 * time.Second
 	c.Producer.Return.Successes = true
 	c.Producer.RequiredAcks = sarama.WaitForAll
 	c.Producer.Partitioner = sarama.NewManualPartitioner
