@@ -176,7 +176,9 @@ def killed_leader(program: Path, target: str, report: summary.Report) -> None:
     with nodes.Cluster(target) as cluster:
         console = Console(program, ",".join(node.bootstrap for node in cluster.nodes))
         console.run("kafka-topics --create --topic moved --replica-assignment 2:1:3 --config min.insync.replicas=2")
-        console.run("kafka-share-groups --reset-offsets --group moved --topic moved --to-earliest --execute")
+        # A broker that does not know the topic yet refuses, and the group would then begin at the end.
+        reset = "kafka-share-groups --reset-offsets --group moved --topic moved --to-earliest --execute"
+        wait_until("the share group begins at 0", lambda: re.search(r"moved +moved +0 +0\b", console.run(reset)))
         with console.started(f"kafka-console-consumer --topic moved --partition 0 --offset 0 --max-messages {count}") as consumer, \
                 console.started("kafka-console-share-consumer --topic moved --group moved") as sharer, \
                 console.started(f"kafka-producer-perf-test --topic moved --payload-monotonic --num-records {count} --throughput 1000"):

@@ -24,10 +24,14 @@ WORKERS = 2
 LEAST_RUNS = 300
 # Seconds for one run. Above the 60 s after which an admin client gives up by itself: that race would decide what is seen.
 LIMIT = 90
+# How long an `until` is repeated. What it waits for may need a JVM that has yet to start.
+UNTIL_SECONDS = 60
 # A consumer with --timeout-ms ends when it has got nothing for so long. The files give it less than a busy machine needs to join a group,
 # so it has this time at least. It then must not commit by its timer, which Kafka's did not reach when the answers were recorded.
 CONSUMER_TIMEOUT_MS_MIN = 5000
 NO_TIMED_COMMIT = ["--command-property", "auto.commit.interval.ms=600000"]
+# By default the console producer waits 1.5 s for an answer. Then it prints a warning and sends its records again.
+PATIENT_PRODUCER = ["--request-timeout-ms", "30000"]
 
 
 class Lane:
@@ -67,6 +71,8 @@ class Lane:
                 for option, word in itertools.pairwise([tool, *args])]
         if tool == "kafka-console-consumer" and "--timeout-ms" in args:
             args += NO_TIMED_COMMIT
+        if tool == "kafka-console-producer" and "bare" not in step.modifiers and "request.timeout" not in step.line:
+            args += PATIENT_PRODUCER
         if "bare" not in step.modifiers and tool != "files":
             args += ["--bootstrap-server", self.node.bootstrap]
         return tool, args
@@ -101,7 +107,7 @@ class Lane:
             return self.localised(self.last)
         elif step.kind in ("run", "until"):
             tool, args = self.words(step)
-            deadline = time.monotonic() + 20
+            deadline = time.monotonic() + UNTIL_SECONDS
             while True:
                 self.last = self.tool(tool, args, step.stdin)
                 if step.kind == "run" or re.search(step.pattern, self.last.out) or time.monotonic() > deadline:

@@ -253,7 +253,7 @@ def run_kafka_python(suite, node, report):
     python, source = kafka_python(suite)
     # KAFKA_ROOT only has to be there. A version of two parts: the client knows no patch releases.
     env = {**os.environ, "BROKER_LISTENERS": json.dumps(listeners(node)), "KAFKA_VERSION": "4.3", "KAFKA_ROOT": str(source), "PYTHONDONTWRITEBYTECODE": "1",
-           "PYTHONPATH": str(cache.COMPAT / "foreign" / "kafka-python"), "PYTEST_PLUGINS": "client_settings,given_broker"}
+           "PYTHONPATH": str(cache.COMPAT / "foreign" / "kafka-python"), "PYTEST_PLUGINS": "client_settings,deadlines,given_broker"}
     env.pop("KAFKA_URI", None)
     omitted = suite["omitted"]
     with tempfile.TemporaryDirectory() as scratch:

@@ -67,7 +67,7 @@ class Suite:
                 if answer is None or not self.compares(step):
                     lane.run(step)
                     continue
-                rows.append(self.settled(lane, step, answer, patience if step.kind == "run" else 0))
+                rows.append(self.settled(lane, step, answer, 0 if step.kind == "stop" else patience))
                 if rows[-1].problem:
                     patience = min(patience, 1)  # the file has failed
         print(f"{name} on {target}: {len(rows)} runs in {time.monotonic() - begin:.0f} s", flush=True)

@@ -65,7 +65,7 @@ def parse(path: Path) -> list[Step]:
     MODIFIER… kafka-x …             bare: nothing is added; unordered: lines are compared sorted; quiet: the outcome is not compared;
                                     advertised: rows of APIs that Ottla does not advertise are not compared
     kafka-x … <<< "a\\nb"           with standard input
-    until "regex" kafka-x …         repeated until the output matches (for 20 s), then compared
+    until "regex" kafka-x …         repeated until the output matches (for 60 s), then compared
     start NAME kafka-x …            stays under way; `stop NAME` ends it as SIGTERM would, and its outcome is compared;
                                     `until "regex" stop NAME`: as soon as it has printed that
     differs NAME kafka-x …          differs, for the reason NAME of differences.toml; that it does is checked

@@ -184,7 +184,10 @@ public final class Frameworks {
     static void fill(String bootstrap) throws Exception {
         try (var admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
             create(admin, "mm-topic", 3, Map.of("retention.ms", "1234567890123", "max.message.bytes", "55555"));
-            try (var producer = new KafkaProducer<>(Map.of("bootstrap.servers", bootstrap, "compression.type", "lz4"), new StringSerializer(), new StringSerializer())) {
+            // Apache Kafka may refuse the first batch for a new partition and take the second, and the first is then lost.
+            Map<String, Object> config = Map.of("bootstrap.servers", bootstrap, "compression.type", "lz4",
+                "max.in.flight.requests.per.connection", 1);
+            try (var producer = new KafkaProducer<>(config, new StringSerializer(), new StringSerializer())) {
                 for (int i = 0; i < LINES; i++) producer.send(new ProducerRecord<>("mm-topic", i % 3, 1_700_000_000_000L + i, "key-" + i, "value-" + i));
             }
             var offsets = new HashMap<TopicPartition, OffsetAndMetadata>();

@@ -124,7 +124,9 @@ class Tools:
         return self.run("kafka-topics", address, client, "--list")
 
     def produce(self, address: str, client: Settings, topic: str, values: list[str]) -> tools.Outcome:
-        return self.run("kafka-console-producer", address, {**client, "acks": "all"}, "--topic", topic, "--sync",
+        # The tool's own three retries are used up within a second, before a new leader may know that it leads.
+        patient = {"acks": "all", "retries": "100", "request.timeout.ms": "30000"}
+        return self.run("kafka-console-producer", address, {**client, **patient}, "--topic", topic, "--sync",
                         stdin="".join(f"{value}\n" for value in values))
 
     def consume(self, address: str, client: Settings, topic: str, count: int, *words: str) -> tools.Outcome:
