@@ -17,6 +17,7 @@ import java.util.stream.Stream;
  * <pre>
  * write COUNT   answers with the seconds until the last acknowledgement
  * read          reads all that was written, and answers with the seconds
+ * follow        reads what was written since the last read
  * cipher        answers with the TLS protocol and cipher that the clients' connections have
  * </pre>
  */
@@ -25,6 +26,8 @@ final class Bulk implements Clients.Load {
     final KafkaProducer<byte[], byte[]> producer;
     final KafkaConsumer<byte[], byte[]> consumer;
     final byte[][] values;
+    /** For each partition, the offset that the consumer must get next. */
+    final long[] next;
     int written;
 
     Bulk(Target target) {
@@ -32,6 +35,7 @@ final class Bulk implements Clients.Load {
         producer = target.producer(Map.of());
         // The last fetch of a read waits at the end of the log, and the next read waits for that fetch.
         consumer = target.consumer(Map.of("fetch.max.wait.ms", 5));
+        next = new long[partitions()];
         values = new byte[256][target.number("bytes")];
         Random random = new Random(1);
         for (byte[] value : values) random.nextBytes(value);
@@ -42,6 +46,7 @@ final class Bulk implements Clients.Load {
         return switch (verb) {
             case "write" -> List.of(write(Integer.parseInt(words.get(0))));
             case "read" -> List.of(read());
+            case "follow" -> List.of(follow());
             case "cipher" -> Stream.of(producer.metrics(), consumer.metrics())
                     .flatMap(metrics -> metrics.keySet().stream()).map(name -> name.tags())
                     .filter(tags -> tags.containsKey("cipher"))
@@ -69,10 +74,14 @@ final class Bulk implements Clients.Load {
     }
 
     double read() {
-        long[] next = new long[partitions()];
-        long begin = System.nanoTime();
+        Arrays.fill(next, 0);
         target.partitions.forEach(partition -> consumer.seek(partition, 0));
-        for (int missing = written; missing > 0; ) {
+        return follow();
+    }
+
+    double follow() {
+        long begin = System.nanoTime();
+        for (long missing = written - Arrays.stream(next).sum(); missing > 0; ) {
             var records = consumer.poll(Clients.PATIENCE);
             if (records.isEmpty()) throw new IllegalStateException(missing + " records did not arrive");
             for (var record : records) {

@@ -135,8 +135,8 @@ final class Crowd implements Clients.Load {
             var partition = new ProduceRequestData.PartitionProduceData()
                     .setIndex(index % target.partitions.size()).setRecords(records);
             var request = new ProduceRequestData().setAcks((short) -1).setTimeoutMs(30_000);
-            request.topicData().add(
-                    new ProduceRequestData.TopicProduceData().setName(target.topic).setPartitionData(List.of(partition)));
+            var topic = new ProduceRequestData.TopicProduceData().setName(target.topic);
+            request.topicData().add(topic.setPartitionData(List.of(partition)));
             send(new ProduceRequest(request, PRODUCE_VERSION));
         }
 

@@ -61,7 +61,8 @@ class Broker:
     # The settings of a client.
     plain: Target
     tls: Target = field(default_factory=dict)
-    has_had_a_stream: bool = False
+    # The loads that it has had, where cases share a warm-up.
+    warmed_for: set[str] = field(default_factory=set)
     perf: subprocess.Popen[bytes] | None = None
 
     def create(self, partitions: int, **more: object) -> Target:

@@ -12,8 +12,16 @@ from .bench_rounds import CPU, RATE, Case, Options, Round, Turn, warm_up
 SETUP = Setup(is_for_bulk=True)
 PARTITIONS, RECORD_BYTES, SMALL_RECORD_BYTES = 6, 4000, 100
 BULK = {"bytes": RECORD_BYTES, "batch.size": bench_floor.BATCH_BYTES}
+# With these, a request or a response has a few records at most.
+SMALL_REQUESTS = {
+    "batch.size": 0,
+    "linger.ms": 0,
+    "max.request.size": 5 * RECORD_BYTES,
+    "fetch.max.bytes": 5 * RECORD_BYTES,
+}
+WARMING_RECORDS = 1000
 # The records of a round, for each of its `--seconds`. A round's bytes stay below the kernel's limit of dirty pages.
-RECORDS, SHARED_RECORDS = 100_000, 150_000
+RECORDS, SHARED_RECORDS = 75_000, 150_000
 # Seconds of each load before its first round. Ottla needs none: its share is for the clients.
 WARM_KAFKA, WARM_CLIENTS = 10.0, 3.0
 # One producer waits so much in Kafka that it would hardly warm it up.
@@ -66,10 +74,6 @@ def writes(broker: Broker, options: Options, is_tls: bool) -> Iterator[Turn]:
         with broker.topic(PARTITIONS) as topic, broker.load("Bulk", bulk_target(broker, topic, is_tls)) as load:
             yield load
 
-    def warm() -> None:
-        with new_topic() as load:
-            load.ask("write", count)
-
     def turn() -> Round:
         with new_topic() as load:
             # The producer connects, gets its id and fills its pool of buffers.
@@ -77,7 +81,9 @@ def writes(broker: Broker, options: Options, is_tls: bool) -> Iterator[Turn]:
             with bench_memory.touched(count * RECORD_BYTES):
                 return bulk_round(load, count, "write", count)
 
-    warm_up(warm, warm_seconds(broker, options))
+    warm_with_small_requests(broker, options, is_tls)
+    with new_topic() as load:
+        load.ask("write", count)
     yield turn
 
 
@@ -90,10 +96,28 @@ def reads(broker: Broker, options: Options, is_tls: bool) -> Iterator[Turn]:
             into_page_cache(broker, topic)
             return bulk_round(load, count, "read")
 
+        warm_with_small_requests(broker, options, is_tls)
         load.ask("write", count)
         os.sync()
-        warm_up(lambda: load.ask("read"), warm_seconds(broker, options))
+        load.ask("read")
         yield turn
+
+
+def warm_with_small_requests(broker: Broker, options: Options, is_tls: bool) -> None:
+    """A JVM compiles a method after thousands of calls, and a round of large requests has only hundreds."""
+    name = "bulk with TLS" if is_tls else "bulk"
+    if name in broker.warmed_for:
+        return
+    with broker.topic(PARTITIONS) as topic:
+        target = {**bulk_target(broker, topic, is_tls), **SMALL_REQUESTS}
+        with broker.load("Bulk", target) as load:
+
+            def write_and_read() -> None:
+                load.ask("write", WARMING_RECORDS)
+                load.ask("follow")
+
+            warm_up(write_and_read, warm_seconds(broker, options) * (2 if broker.is_kafka else 1))
+    broker.warmed_for.add(name)
 
 
 def bulk_target(broker: Broker, topic: Target, is_tls: bool) -> Target:

@@ -83,12 +83,12 @@ def prepared(stream: Stream, broker: Broker, options: Options) -> Iterator[Turn]
             return Round({P50: p50, P99: p99, CPU: cpu / (count * stream.record_bytes / 1e9)}, reached / stream.rate)
 
         load.ask(verb, stream.rate, records(warm_up_seconds(broker) * options.scale))
-        broker.has_had_a_stream = True
+        broker.warmed_for.add("streams")
         yield turn
 
 
 def warm_up_seconds(broker: Broker) -> float:
-    if broker.has_had_a_stream:
+    if "streams" in broker.warmed_for:
         return WARM_KAFKA_AGAIN if broker.is_kafka else WARM_CLIENTS_AGAIN
     if not broker.is_kafka:
         return WARM_CLIENTS
