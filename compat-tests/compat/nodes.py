@@ -70,7 +70,7 @@ def claim(port: int) -> bool:
     try:
         fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
         with socket.socket() as s:
-            s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            # With SO_REUSEADDR this would succeed on a port that `ottla cluster` has reserved.
             s.bind(("127.0.0.1", port))
     except OSError:
         return False
@@ -78,11 +78,14 @@ def claim(port: int) -> bool:
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports that nobody uses, below those that the kernel gives away: while a broker is down between two starts, a client that tries
-    its port again and again would sooner or later be given that very port, connect to itself, and keep the broker from it."""
-    first = int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
+    """Ports that nobody uses, outside those that the kernel gives away: while a broker is down between two starts, a client that tries
+    its port again and again would sooner or later be given that very port, connect to itself, and keep the broker from it.
+
+    Those above come first, because `ottla cluster` draws from those below and does not see the claims."""
+    first, last = map(int, Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split())
     ports = range(10_000, max(first, 20_000))
-    found = list(itertools.islice(filter(claim, (random.choice(ports) for _ in ports)), count))
+    drawn = (random.choice(span) for span in (range(last + 1, 65_500), ports) for _ in span)
+    found = list(itertools.islice(filter(claim, drawn), count))
     if len(found) < count:
         raise RuntimeError(f"no port is left from {ports.start} to {ports.stop}")
     return found

@@ -1,11 +1,13 @@
 """`ottla run`, `ottla cluster status` and `stop`, and `ottla --version`, from scripts and at a terminal."""
 
 import contextlib
+import errno
 import os
 import pty
 import re
 import select
 import signal
+import socket
 import subprocess
 import tempfile
 import traceback
@@ -233,6 +235,19 @@ def the_command_controls_its_cluster(job: Job) -> None:
     assert (done.returncode, states) == (0, ["serving", "down", "paused", *["serving"] * 3]), done
 
 
+def the_port_of_a_killed_node_stays_reserved_and_refuses_connections(job: Job) -> None:
+    with job.started("cluster", "--nodes", "1", "--dir", "data", "--ready-file", "ready"):
+        job.wait_for("ready")
+        address = ("127.0.0.1", int((job.path / "ready").read_text().rpartition(":")[2]))
+        assert job.shell("ottla cluster kill 1 --dir data").returncode == 0
+        with socket.socket() as client, socket.socket() as rival:
+            assert client.connect_ex(address) == errno.ECONNREFUSED
+            with contextlib.suppress(OSError):
+                rival.bind(address)
+            assert rival.getsockname() != address
+        assert job.shell("ottla cluster restart 1 --dir data && ottla cluster stop --dir data").returncode == 0
+
+
 def stop_returns_when_the_cluster_has_stopped_and_keeps_its_data(job: Job) -> None:
     with job.started("cluster", "--dir", "data", "--ready-file", "ready") as process:
         job.wait_for("ready")
@@ -292,6 +307,7 @@ def main() -> int:
         ctrl_c_reaches_the_command_and_not_the_broker,
         brokers_end_when_the_job_is_killed,
         the_command_controls_its_cluster,
+        the_port_of_a_killed_node_stays_reserved_and_refuses_connections,
         stop_returns_when_the_cluster_has_stopped_and_keeps_its_data,
         a_second_ephemeral_cluster_with_the_same_id_leaves_the_first_alone,
         a_second_ephemeral_node_with_the_same_id_leaves_the_first_alone,

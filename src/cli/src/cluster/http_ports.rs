@@ -1,11 +1,10 @@
 //! The admin listeners and schema registries of a development cluster. With the test controls each node is told of the others.
 
-use super::ports::free_ports;
+use super::ports::{Reservation, free_ports};
 use super::{ClusterArguments, NODES_MAX, say};
 use crate::for_tests::Chosen;
 use ottla_broker::boot::write_ready_file;
 use std::io;
-use std::net::TcpListener;
 use std::path::PathBuf;
 
 /// That of the first node, as the command line has it.
@@ -31,7 +30,7 @@ struct Row {
     host: String,
     ports: Vec<u16>,
     /// Keep the free ports from being chosen for another listener.
-    held: Vec<TcpListener>,
+    held: Vec<Reservation>,
 }
 
 impl Row {
@@ -39,7 +38,7 @@ impl Row {
         let Some(FirstPort { host, port }) = first else { return Ok(Row::default()) };
         let held = free_ports(host.trim_matches(['[', ']']), if port == 0 { nodes } else { 0 })?;
         let ports = match port {
-            0 => held.iter().map(|it| Ok(it.local_addr()?.port())).collect::<io::Result<_>>()?,
+            0 => held.iter().map(|it| it.port).collect(),
             first => (first..first + nodes).collect(),
         };
         Ok(Row { host, ports, held })
@@ -92,9 +91,8 @@ impl HttpPorts {
         })
     }
 
-    pub fn release(&mut self) {
-        self.admin.held.clear();
-        self.registry.held.clear();
+    pub fn take_reservations(&mut self) -> Vec<Reservation> {
+        self.admin.held.drain(..).chain(self.registry.held.drain(..)).collect()
     }
 
     /// For the command line of a node.

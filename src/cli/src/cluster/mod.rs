@@ -220,8 +220,10 @@ async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
             "ottla: {ADMIN_LISTENER_VARIABLE} is for a single node, and is not used; --admin-listener gives each node a port"
         );
     }
-    let nodes: Arc<[Mutex<Node>]> = prepare::prepare(arguments, &http_ports)?.into_iter().map(Mutex::new).collect();
-    http_ports.release();
+    let mut reserved = http_ports.take_reservations();
+    let nodes = prepare::prepare(arguments, &http_ports, &mut reserved)?;
+    let nodes: Arc<[Mutex<Node>]> = nodes.into_iter().map(Mutex::new).collect();
+    reserved.retain(|it| it.is_shared);
     let (started, has_started) = watch::channel(false);
     let start = async {
         start(&nodes, arguments, &http_ports).await?;

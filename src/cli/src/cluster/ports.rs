@@ -1,22 +1,63 @@
 //! Free ports for the nodes of a development cluster, which keep them through restarts.
+//!
+//! A port is unused while its node is formatted, starts or is down, and a cluster that starts meanwhile could draw it.
+//! So this process keeps a socket bound to it that does not listen: connections are refused, other clusters pass the
+//! port over, and the node can listen on it, because both set `SO_REUSEADDR`.
 
 use ottla_base::rng::Rng;
 use std::io;
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
+use tokio::net::TcpSocket;
 
-/// They are taken until the listeners are dropped.
-pub fn free_ports(host: &str, count: u16) -> io::Result<Vec<TcpListener>> {
+/// A port that no other cluster draws until this is dropped.
+#[derive(Debug)]
+pub struct Reservation {
+    pub port: u16,
+    /// Whether a node can listen on the port meanwhile. If not, as on macOS, drop this before the node starts.
+    pub is_shared: bool,
+    _socket: TcpSocket,
+}
+
+pub fn free_ports(host: &str, count: u16) -> io::Result<Vec<Reservation>> {
     // Below those that the system gives to clients: while a node is down, a client that tries its port again and again could
     // be given that very port, connect to itself, and keep the node from it.
     let end = ottla_os::socket::ephemeral_port_min();
     let span = u64::from(end.max(12_000) - 10_000);
     let (mut rng, mut found) = (Rng::from_entropy(), Vec::new());
     while found.len() < usize::from(count) {
-        match TcpListener::bind((host, 10_000 + u16::try_from(rng.below(span)).unwrap_or(0))) {
-            Ok(listener) => found.push(listener),
+        match reserve(host, 10_000 + u16::try_from(rng.below(span)).unwrap_or(0)) {
+            Ok(reservation) => found.push(reservation),
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
             Err(error) => return Err(io::Error::other(format!("no port of {host} can be taken: {error}"))),
         }
     }
     Ok(found)
+}
+
+fn reserve(host: &str, port: u16) -> io::Result<Reservation> {
+    // Of a name's addresses, a node takes the first that can be bound.
+    let mut address = TcpListener::bind((host, 0))?.local_addr()?;
+    address.set_port(port);
+    // Only a socket without SO_REUSEADDR conflicts with another reservation.
+    socket_for(address)?.bind(address)?;
+    let socket = socket_for(address)?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    Ok(Reservation { port, is_shared: TcpListener::bind(address).is_ok(), _socket: socket })
+}
+
+fn socket_for(address: SocketAddr) -> io::Result<TcpSocket> {
+    if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reserved_port_is_not_reserved_again() {
+        let reserved = free_ports("127.0.0.1", 1).unwrap();
+        let port = reserved[0].port;
+        assert_eq!(reserve("127.0.0.1", port).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+    }
 }

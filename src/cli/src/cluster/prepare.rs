@@ -2,7 +2,7 @@
 
 use super::http_ports::HttpPorts;
 use super::node::{self, Node, chosen_variables};
-use super::ports::free_ports;
+use super::ports::{Reservation, free_ports};
 use super::{ClusterArguments, NODES_MAX};
 use ottla_base::config::properties::escape;
 use ottla_broker::boot::{self, Options};
@@ -24,8 +24,12 @@ pub fn check_declared(arguments: &ClusterArguments) -> io::Result<()> {
     boot::check_declared(&options, arguments.nodes.cast_signed()).map_err(io::Error::other)
 }
 
-/// Writes the properties of nodes that are not there yet, and formats their directories.
-pub fn prepare(arguments: &ClusterArguments, http_ports: &HttpPorts) -> io::Result<Vec<Node>> {
+/// Writes the properties of nodes that are not there yet, and formats their directories. Adds their ports to `reserved`.
+pub fn prepare(
+    arguments: &ClusterArguments,
+    http_ports: &HttpPorts,
+    reserved: &mut Vec<Reservation>,
+) -> io::Result<Vec<Node>> {
     let dir_of = |id: u16| node::dir_of(&arguments.dir, id);
     // They win over what a node's properties have from an earlier command.
     let overrides: Vec<_> = arguments.overrides.iter().map(|text| format!("--override={text}")).collect();
@@ -65,7 +69,7 @@ pub fn prepare(arguments: &ClusterArguments, http_ports: &HttpPorts) -> io::Resu
         let text = format!("{} holds another cluster; choose another --dir, or use --ephemeral", node.dir.display());
         return Err(io::Error::other(text));
     }
-    let ports = ports(arguments)?;
+    let ports = ports(arguments, reserved)?;
     let (clients, controllers) = ports.split_at(usize::from(arguments.nodes));
     let program = std::env::current_exe()?;
     let random_id = || {
@@ -131,11 +135,16 @@ fn properties(id: u16, port: u16, controller: u16, controllers: &[u16], dir: &Pa
 }
 
 /// Two for each node: first those for clients, then those for controllers.
-fn ports(arguments: &ClusterArguments) -> io::Result<Vec<u16>> {
+fn ports(arguments: &ClusterArguments, reserved: &mut Vec<Reservation>) -> io::Result<Vec<u16>> {
     let count = 2 * arguments.nodes;
     match arguments.port.filter(|port| *port != 0) {
         Some(first) if first.checked_add(count).is_some() => Ok((first..first + count).collect()),
         Some(first) => Err(io::Error::other(format!("--port {first} leaves no room for {count} ports"))),
-        None => free_ports("127.0.0.1", count)?.iter().map(|held| Ok(held.local_addr()?.port())).collect(),
+        None => {
+            let free = free_ports("127.0.0.1", count)?;
+            let ports = free.iter().map(|it| it.port).collect();
+            reserved.extend(free);
+            Ok(ports)
+        }
     }
 }
