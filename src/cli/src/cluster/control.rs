@@ -15,8 +15,8 @@ use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
 
 pub const SOCKET: &str = "control.sock";
-/// Until whoever has connected has said what is to be done.
-const ASK_TIME_MAX: Duration = Duration::from_secs(1);
+/// Until whoever has connected has said what is to be done. On a busy machine that process may stall for seconds.
+const ASK_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The longest path of a socket on macOS. Linux takes four bytes more.
 const SOCKET_PATH_MAX: usize = 103;
