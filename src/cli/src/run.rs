@@ -421,11 +421,6 @@ impl Broker {
     }
 
     async fn stop(mut self) {
-        if let Some(log) = &mut self.log {
-            for of_node in self.node_logs.values_mut() {
-                let _ = of_node.rewind().and_then(|()| io::copy(of_node, log));
-            }
-        }
         if let Some(id) = self.child.id() {
             let _ = Signal::CONT.send_to(id).and_then(|()| Signal::TERM.send_to(id));
         }
@@ -437,5 +432,10 @@ impl Broker {
         // Only a broker that has stopped has written all its lines.
         let _ = tokio::time::timeout(LAST_LINES_TIME_MAX, &mut self.output_end).await;
         self.report_failure();
+        if let Some(log) = &mut self.log {
+            for of_node in self.node_logs.values_mut() {
+                let _ = of_node.rewind().and_then(|()| io::copy(of_node, log));
+            }
+        }
     }
 }
