@@ -20,6 +20,7 @@ from tooling import probe
 from tooling.probe import *
 
 from . import cache, nodes, released, summary
+from .waiting import eventually
 
 LINE = re.compile(r"^\[\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3}\] (TRACE|DEBUG|INFO|WARN|ERROR|FATAL) .* \(\S+\)$")
 
@@ -89,7 +90,7 @@ def refusal(report, name, args, wanted, env=None, prepare=None):
             args = prepare(Path(scratch)) + args
         with Process(*args, env={"TMPDIR": scratch, **(env or {})}) as process:
             try:
-                code = process.process.wait(10)
+                code = process.process.wait(60)
             except subprocess.TimeoutExpired:
                 code = "none: it goes on"
             said = process.log()
@@ -140,8 +141,10 @@ def main():
         report.check("the ready file has the bound port", re.fullmatch(r"127\.0\.0\.1:[1-9]\d+", address), address)
         sock = connect(address)
         report.check("without a file it auto-creates and acknowledges",
-                     metadata(sock, "t") == 0 and produce(sock, "t") == 0, process.log()[-500:])
+                     auto_creates(sock, "t") and produce(sock, "t") == 0, process.log()[-500:])
         sock.close()
+        # A thread of its own writes the log, so the ready file may be there first.
+        eventually(lambda: "Kafka Server started" in process.log())
         log = process.log()
         for wanted in (r"\[KafkaRaftServer nodeId=1\] Kafka Server started \(kafka\.server\.KafkaRaftServer\)",
                        r"\[BrokerLifecycleManager id=1\] .*Transitioning from STARTING to RECOVERY",
@@ -214,7 +217,7 @@ def main():
 
     with Process("--override", "no.such.key.at.all=1", *any_port()) as process:
         process.address()
-        report.check("an unknown key is a warning", re.search(r" WARN .*no\.such\.key\.at\.all", process.log()), process.log()[-500:])
+        report.check("an unknown key is a warning", eventually(lambda: re.search(r" WARN .*no\.such\.key\.at\.all", process.log())), process.log()[-500:])
     ci_job(report)
     old_level(report)
     too_few_brokers(report)
@@ -255,7 +258,7 @@ def old_level(report: summary.Report) -> None:
     node = nodes.Ottla(static_quorum=True)
     node.format = ["--release-version", "3.6"]
     with node, connect(node.bootstrap) as sock:
-        served = metadata(sock, "t") == 0 and produce(sock, "t") == 0
+        served = auto_creates(sock, "t") and produce(sock, "t") == 0
         time.sleep(2.5)  # it would be tried every second
         report.check("a node of an old level does not warn of directories", served and "could not be told" not in node.tail(100), node.tail())
 
@@ -264,6 +267,8 @@ def too_few_brokers(report: summary.Report) -> None:
     with nodes.Ottla(settings={"transaction.state.log.replication.factor": 3}) as node, connect(node.bootstrap, 60) as sock:
         # FindCoordinator of a transactional id.
         error = struct.unpack_from(">h", call(sock, 10, 1, string("id") + b"\x01"), 4)[0]
+        # After two seconds the answer comes without the controller's refusal.
+        eventually(lambda: "__transaction_state cannot be created" in node.tail(100))
         node.stop()
         report.check("the log says why transactions wait", error == 15 and "__transaction_state cannot be created" in node.tail(100),
                      f"error {error}: {node.tail(100)}")
@@ -280,7 +285,7 @@ def signals(report):
         address = process.address()
         process.process.send_signal(signal.SIGHUP)
         # Signals are handled in their order: this one would come too late.
-        report.check("nohup keeps it", metadata(connect(address), "t") == 0, process.log()[-300:])
+        report.check("nohup keeps it", auto_creates(connect(address), "t"), process.log()[-300:])
         code, _ = process.end()
         report.check("nohup keeps it until SIGTERM", code == 0 and "signal SIGHUP" not in process.log(), process.log()[-600:])
 
@@ -319,19 +324,19 @@ def unread_log(report):
         environment = {**os.environ, "TMPDIR": scratch, "OTTLA_LOG": "trace"}
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, env=environment)
         try:
-            deadline = time.monotonic() + 20
+            deadline = time.monotonic() + 60
             while not ready.exists() and time.monotonic() < deadline:
                 time.sleep(0.001)
             with connect(ready.read_text().strip()) as sock:
                 try:
                     # Lines of more than the 64 KiB that a pipe holds.
-                    answered = all(metadata(sock, f"t{topic}") == 0 for topic in range(600))
+                    answered = all(auto_creates(sock, f"t{topic}") for topic in range(600))
                 except OSError as error:
                     answered = error
             report.check("it serves when nobody reads its log", answered is True, answered)
             process.send_signal(signal.SIGTERM)
             try:
-                code = process.wait(20)
+                code = process.wait(60)
             except subprocess.TimeoutExpired:
                 code = "none: it goes on"
             report.check("it stops when nobody reads its log", code == 0, code)
@@ -354,7 +359,7 @@ def one_file(report):
             for process in (first, second):
                 sock = connect(process.address())
                 report.check("--port 0 with a file: the ready file has an address that serves",
-                             metadata(sock, "t") == 0 and produce(sock, "t") == 0, process.log()[-500:])
+                             auto_creates(sock, "t") and produce(sock, "t") == 0, process.log()[-500:])
                 sock.close()
 
 

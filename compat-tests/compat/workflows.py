@@ -18,6 +18,7 @@ from tooling import dist, helm
 
 from . import cache, nodes, runner, summary
 from .runner import Job, read_yaml
+from .waiting import eventually
 
 ACTIONLINT, SHELLCHECK = "1.7.12", "0.11.0"
 WORKFLOWS = sorted(cache.ROOT.glob(".github/workflows/*.yml"))
@@ -264,7 +265,7 @@ def the_action_starts_a_broker_that_does_not_see_the_variables_of_the_job(home: 
         assert outputs["bootstrap-servers"].endswith(f":{port}") and job.env["KAFKA_COMPRESSION_TYPE"] == "none"
         assert "PartitionCount: 3" in create_topic(job, replicas=1)
         assert rack in job.run('ottla kafka-broker-api-versions --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS"')
-        assert "Kafka Server started" in Path(outputs["log"]).read_text()
+        assert eventually(lambda: "Kafka Server started" in Path(outputs["log"]).read_text())
 
 
 @case

@@ -12,9 +12,10 @@ from pathlib import Path
 
 # For two cores. An optimised binary takes about a quarter of it.
 IDLE_ANONYMOUS_MIB_MAX = 10
+UNKNOWN_TOPIC_OR_PARTITION = 3
 
 
-def connect(address: str, seconds: float = 5) -> socket.socket:
+def connect(address: str, seconds: float = 60) -> socket.socket:
     host, port = address.split(",")[0].rsplit(":", 1)
     sock = socket.create_connection((host.strip("[]"), int(port)), seconds)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -56,6 +57,14 @@ def metadata(sock: socket.socket, topic: str) -> int:
         at += 2 + max(rack, 0)
     at += 2 + max(struct.unpack_from(">h", answer, at)[0], 0) + 4  # cluster id, controller
     return int(struct.unpack_from(">h", answer, at + 4)[0])
+
+
+def auto_creates(sock: socket.socket, topic: str) -> bool:
+    """Asks again while the topic is unknown, as clients do: a node waits only two seconds for its creation."""
+    deadline = time.monotonic() + 60
+    while (error := metadata(sock, topic)) == UNKNOWN_TOPIC_OR_PARTITION and time.monotonic() < deadline:
+        time.sleep(0.01)
+    return error == 0
 
 
 CRC_TABLE: list[int] = []
@@ -121,7 +130,7 @@ def idle_memory(binary: Path) -> Memory:
                         raise RuntimeError(f"the node is not ready (exit code {node.poll()}): {log.read_text()[-600:]}")
                     time.sleep(0.001)
                 with connect(ready.read_text().strip(), 60) as sock:
-                    assert metadata(sock, "t") == 0 and produce(sock, "t") == 0, log.read_text()[-500:]
+                    assert auto_creates(sock, "t") and produce(sock, "t") == 0, log.read_text()[-500:]
                 time.sleep(1)
                 return memory(node.pid)
             finally:

@@ -151,14 +151,21 @@ def a_reset_and_a_snapshot_reach_every_replica(stage: Stage) -> None:
     same(stage.producer().send(*to_each("orders", "new")), [4, 1, 1])
 
 
+def quick_heartbeats() -> dict[str, object]:
+    """Sessions keep their default length, so a node that stalls for a few seconds is not fenced."""
+    return {"broker.heartbeat.interval.ms": 200}
+
+
 def quick_fencing() -> dict[str, object]:
-    return {"broker.session.timeout.ms": 3000, "broker.heartbeat.interval.ms": 200}
+    """Without followers, only the end of its session shows that a node is dead. A reset waits ten seconds for that."""
+    return quick_heartbeats() | {"broker.session.timeout.ms": 3000}
 
 
 @case(nodes=3, settings=quick_fencing)
 def topics_are_kept_although_their_only_replica_is_down(stage: Stage) -> None:
     broker = stage.broker
     broker.tool("kafka-topics --create --topic orders --replica-assignment 1,2,3")
+    broker.wait_for_topic("orders")
     same(stage.producer(idempotent=False).send(*to_each("orders", "old")), [0, 0, 0])
     broker.cluster("kill", 3)
     same(broker.post("reset", keep_topics=True)["unreached"], [3])
@@ -166,7 +173,7 @@ def topics_are_kept_although_their_only_replica_is_down(stage: Stage) -> None:
     same(stage.producer(idempotent=False).send(*to_each("orders", "new")), [1, 1, 0])
 
 
-@case(nodes=3, settings=quick_fencing)
+@case(nodes=3, settings=quick_heartbeats)
 def a_killed_node_is_passed_over_and_returns_without_the_old_records(stage: Stage) -> None:
     broker = stage.broker
     stage.create("orders", partitions=3, retention_ms=HOUR)
@@ -190,7 +197,7 @@ def a_killed_node_is_passed_over_and_returns_without_the_old_records(stage: Stag
     node_3_serves_only_what_is_new(stage)
 
 
-@case(nodes=3, settings=quick_fencing)
+@case(nodes=3, settings=quick_heartbeats)
 def a_snapshot_survives_a_crash_and_parts_of_two_are_never_mixed(stage: Stage) -> None:
     broker = stage.broker
     stage.create("orders", partitions=3)
@@ -238,7 +245,7 @@ def node_3_serves_only_what_is_new(stage: Stage) -> None:
     same(stage.values("kept", "new"), ["new"])
 
 
-@case(nodes=3, settings=quick_fencing)
+@case(nodes=3, settings=quick_heartbeats)
 def a_paused_node_is_passed_over_and_serves_again(stage: Stage) -> None:
     broker = stage.broker
     stage.create("kept")

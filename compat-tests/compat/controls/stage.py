@@ -11,8 +11,10 @@ from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any, TypeVar
 
+from tooling import probe
+
 from ..harness import Process
-from .programs import PATIENCE, PATIENCE_SECONDS, Admin, Client, Consumer, Producer, Program, Record
+from .programs import PATIENCE, PATIENCE_SECONDS, Admin, Client, Consumer, Producer, Program, Record, until
 
 MINUTE = 60_000
 HOUR = 60 * MINUTE
@@ -52,6 +54,7 @@ class Broker(Process):
     def __init__(self, home: Path, words: list[str]) -> None:
         super().__init__(home, words, {})
         self.headers: dict[str, str] = {}
+        self.silent: set[int] = set()
 
     def http(self, method: str, path: str, body: object = None, node: int = 1) -> tuple[int, Any]:
         address = self.file("admin").split(",")[node - 1].removeprefix("http://")
@@ -82,6 +85,19 @@ class Broker(Process):
     def cluster(self, action: str, node: int) -> None:
         [directory] = self.home.glob("ottla-cluster-*")
         self.ottla("cluster", action, str(node), "--dir", directory)
+        self.silent = self.silent | {node} if action in ("kill", "pause") else self.silent - {node}
+
+    def wait_for_topic(self, topic: str) -> None:
+        """Waits until every running node has the topic. Only the node that was asked to create it has it at once."""
+
+        def has_topic(address: str) -> bool:
+            with probe.connect(address, PATIENCE_SECONDS) as connection:
+                return probe.metadata(connection, topic) == 0
+
+        addresses = self.bootstrap.split(",")
+        running = [address for node, address in enumerate(addresses, 1) if node not in self.silent]
+        if len(addresses) > 1:
+            until(f"a node lacks {topic}", lambda: all(map(has_topic, running)))
 
 
 @contextlib.contextmanager
@@ -126,6 +142,7 @@ class Stage:
         """Names of configuration have `_` for `.`."""
         dotted = {key.replace("_", "."): str(value) for key, value in configs.items()}
         self.admin.ask("create", topic=topic, partitions=partitions, configs=dotted)
+        self.broker.wait_for_topic(topic)
 
     def producer(
         self,
@@ -179,7 +196,8 @@ class Stage:
         """What a new consumer reads, up to the value `last`."""
         consumer = self.consumer(topic, client_id="reader", partition=partition, isolation=isolation)
         records = consumer.read_to(last)
-        consumer.close(wait_ms=0)
+        # While librdkafka's consumer lives it looks for a coordinator, which creates __consumer_offsets after a reset.
+        wait([consumer.close(wait_ms=0)], PATIENCE_SECONDS)
         return records
 
     def values(self, topic: str, last: str, isolation: str = "read_uncommitted") -> list[str | None]:

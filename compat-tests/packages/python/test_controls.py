@@ -1,6 +1,7 @@
 """The package's test controls, as far as docs/recipes.md does not use them."""
 
 import json
+import time
 import urllib.request
 from contextlib import closing
 from datetime import timedelta
@@ -8,7 +9,7 @@ from http.client import HTTPConnection
 
 import ottla
 import pytest
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 AWKWARD = 'a "b" \\ {ü}'
 SASL = {
@@ -135,13 +136,26 @@ def test_the_fixtures_serve_a_schema_registry_which_a_reset_empties(request, fix
     assert subjects(urls[-1]) == []
 
 
+def wait_for_coordinator(consumer):
+    """A node may name a coordinator that has not applied the new offsets topic yet. `committed` does not retry then."""
+    deadline = time.monotonic() + 120
+    while True:
+        try:
+            consumer.committed([TopicPartition("orders", 0)], timeout=120)
+            return
+        except KafkaException as error:
+            is_early = error.args[0].code() in (KafkaError.NOT_COORDINATOR, KafkaError.COORDINATOR_NOT_AVAILABLE)
+            if not is_early or time.monotonic() > deadline:
+                raise
+        time.sleep(0.02)
+
+
 def test_leaders_and_coordinators_move(ottla_cluster):
     kafka = {"bootstrap.servers": ottla_cluster.bootstrap_servers}
     send(ottla_cluster)
     Producer(kafka | {"transactional.id": "till"}).init_transactions(120)
-    # A consumer asks again if its coordinator has not heard of the new offsets topic yet. The admin client does not.
     with closing(Consumer(kafka | {"group.id": "billing"})) as consumer:
-        consumer.committed([TopicPartition("orders", 0)], timeout=120)
+        wait_for_coordinator(consumer)
 
     before = topics(ottla_cluster)["orders"].partitions[0].leader
     assert ottla_cluster.move_leader("orders", 0) == topics(ottla_cluster)["orders"].partitions[0].leader != before
