@@ -48,6 +48,8 @@ CLUSTER_SETTINGS = {
 }
 # The same cluster for both, so that ids in outputs are equal.
 CLUSTER_ID = "b3R0bGEtY29tcGF0LXRlcw"
+# Kafka's JVM may start beside the loads of several suites.
+START_SECONDS = 180
 TEST_HEAP = ["-Xms128m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
 # bin/kafka-server-start.sh and bin/kafka-run-class.sh of Kafka's distribution.
 START_SCRIPT_FLAGS = ["-Xmx1G", "-Xms1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
@@ -159,7 +161,7 @@ class Node:
         """Addresses, properties and directory, unless they are there."""
         raise NotImplementedError
 
-    def start(self, seconds=60):
+    def start(self, seconds=START_SECONDS):
         self.prepare()
         self.launch()
         self.wait_until_served(seconds)
@@ -177,7 +179,7 @@ class Node:
             self.process = subprocess.Popen([*self.host, *map(str, args)], stdin=subprocess.DEVNULL, stdout=log,
                                             stderr=subprocess.STDOUT, env=env, start_new_session=True)
 
-    def wait_until_served(self, seconds=60):
+    def wait_until_served(self, seconds=START_SECONDS):
         deadline = time.monotonic() + seconds
         while not self.serves():
             if self.process.poll() is not None:
@@ -295,7 +297,7 @@ class Ottla(Node):
     def serves(self):
         return self.ready_file.exists()
 
-    def wait_until_served(self, seconds=60):
+    def wait_until_served(self, seconds=START_SECONDS):
         super().wait_until_served(seconds)
         self.bootstrap = self.announced()
 
@@ -363,7 +365,7 @@ class Cluster:
         for member in self.nodes:
             member.launch()
 
-    def wait_until_served(self, seconds=60):
+    def wait_until_served(self, seconds=START_SECONDS):
         """None serves before a majority is there."""
         for member in self.nodes:
             member.wait_until_served(seconds)
