@@ -1,5 +1,6 @@
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.CreateTopicsOptions;
+import org.apache.kafka.clients.admin.ListConsumerGroupOffsetsOptions;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
@@ -12,6 +13,7 @@ import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.Node;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.ElectionNotNeededException;
+import org.apache.kafka.common.errors.TopicExistsException;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
@@ -221,7 +223,12 @@ public final class ClusterLoad {
         Map<Integer, List<Integer>> replicas = new HashMap<>();
         for (int p = 0; p < PARTITIONS; p++) replicas.put(p, List.of(1 + p % 3, 1 + (p + 1) % 3, 1 + (p + 2) % 3));
         // The first call of a JVM on a busy machine takes longer than the later ones may.
-        admin.createTopics(List.of(new NewTopic(TOPIC, replicas)), new CreateTopicsOptions().timeoutMs(60_000)).all().get();
+        try {
+            admin.createTopics(List.of(new NewTopic(TOPIC, replicas)), new CreateTopicsOptions().timeoutMs(60_000)).all().get();
+        } catch (ExecutionException e) {
+            // The client repeats a request that took over a second, and then finds its own topic.
+            if (!(e.getCause() instanceof TopicExistsException)) throw e;
+        }
 
         List<String> codecs = List.of("none", "gzip", "snappy", "lz4", "zstd");
         List<KafkaProducer<byte[], byte[]>> producers = new ArrayList<>();
@@ -340,7 +347,8 @@ public final class ClusterLoad {
                     other = "offset " + offset + " of partition " + p + " was " + name(before.get(offset)) + " and is " + name(now.get(offset));
             }
         }
-        var offsets = admin.listConsumerGroupOffsets(GROUP).partitionsToOffsetAndMetadata().get();
+        var offsets = admin.listConsumerGroupOffsets(GROUP, new ListConsumerGroupOffsetsOptions().timeoutMs(60_000))
+            .partitionsToOffsetAndMetadata().get();
         for (TopicPartition tp : all()) {
             long acknowledged = committed.get(tp.partition());
             if (acknowledged > 0 && (offsets.get(tp) == null || offsets.get(tp).offset() < acknowledged))

@@ -262,6 +262,8 @@ def last_replica(target, report, seed):
     settings = {"min.insync.replicas": 1, "offsets.topic.num.partitions": 1}
     with under_load(target, report, f"seed {seed}: {LAST}", random.Random(seed), controllers=1, settings=settings) as run:
         run.goes_on()
+        # With min.insync.replicas 1 the load also goes on while a slow broker, perhaps the survivor, is out of sync.
+        run.is_in_sync()
         for node in run.draw.sample(run.cluster.nodes[:3], 2):
             node.kill()
         print(f"  {LAST}: the third went on after {run.goes_on():.1f} s", flush=True)
@@ -286,8 +288,8 @@ def guest(report, seed):
         run.goes_on()
         # On a machine that stood still for a moment a broker may have lost what it led.
         run.wait(lambda: run.is_whole() and run.load.ask("elect", "elected") == ["0"], "not every partition has its first replica as leader")
-        run.is_in_sync()
-        report.check(f"{GUEST}: each of them leads", set(run.leaders) == {1, 2, 3}, f"leaders: {run.leaders}")
+        # The broker that is asked may not have heard of the election yet.
+        run.wait(lambda: run.is_whole() and set(run.leaders) == {1, 2, 3}, "not each of them leads")
         kafka.stop()
         print(f"  {GUEST}: it left, and the others went on after {run.goes_on():.1f} s", flush=True)
         kafka.start()

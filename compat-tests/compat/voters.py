@@ -72,8 +72,8 @@ class Quorum:
 
     def becomes(self, voters, observers):
         """Whether these are the voters, one of which leads, and these the observers, in the end."""
-        found = lambda: self.status()
-        return self.until(lambda: (s := found()) and s[0] in voters and s[1:] == (voters, observers)), found()
+        seen = self.until(lambda: (s := self.status()) and s[0] in voters and s[1:] == (voters, observers) and s)
+        return bool(seen), seen or self.status()
 
     def add(self, id, **how):
         """Kafka refuses a controller that has not caught up yet."""
@@ -146,7 +146,8 @@ def change(quorum, report):
     print(f"  another led {time.monotonic() - begin:.1f} s after the first was killed", flush=True)
     quorum.nodes[1].start()
 
-    leader = quorum.status()[0]
+    # The tool fails while an election is under way.
+    leader = quorum.until(quorum.status)[0]
     others = {1, 2, 3} - {leader}
     begin = time.monotonic()
     ran = quorum.remove(leader, quorum.directory_id(leader))

@@ -247,14 +247,32 @@ public final class CrashLoad {
                 back = "key " + key + " is " + value + ", acknowledged was " + newest[key] + (deleted ? " (deleted)" : "");
         }
         print("the newest value of every key is there, and deleted keys are not", back == null, back);
-        // Half of what can go: on a busy machine there are not many more records than keys.
-        print("the compacted topic was compacted", read - KEYS < (written - KEYS) / 2, read + " of " + written + " records are left");
+        checkCompacted(bootstrap, read, written);
 
         Set<String> names = admin.listTopics().names().get();
         List<String> gone = made.stream().filter(t -> !names.contains(t)).toList();
         print("no acknowledged topic is lost", gone.isEmpty(), gone);
         System.out.println("totals " + acknowledged.get() + " records, " + (committed.get() + 1) + " commits, " + made.size() + " topics");
         Runtime.getRuntime().halt(0);
+    }
+
+    /** Half of what can go must go: on a busy machine there are not many more records than keys. */
+    static void checkCompacted(String bootstrap, long left, long written) throws Exception {
+        long tooMany = KEYS + (written - KEYS) / 2, deadline = System.currentTimeMillis() + 120_000;
+        TopicPartition compacted = new TopicPartition(COMPACTED, 0);
+        try (var producer = new KafkaProducer<>(config(bootstrap), new ByteArraySerializer(), new ByteArraySerializer());
+             var consumer = reader(bootstrap)) {
+            consumer.assign(List.of(compacted));
+            while (left >= tooMany && System.currentTimeMillis() < deadline) {
+                // The cleaner may lag, and most records may be in the active segment, which only a write closes.
+                producer.send(new ProducerRecord<>(COMPACTED, 0, new byte[] {0}, value(0, 400))).get();
+                consumer.seekToBeginning(List.of(compacted));
+                for (left = 0; consumer.position(compacted) < written; ) {
+                    for (var record : consumer.poll(Duration.ofMillis(100))) left += record.offset() < written ? 1 : 0;
+                }
+            }
+        }
+        print("the compacted topic was compacted", left < tooMany, left + " of " + written + " records are left");
     }
 
     static KafkaConsumer<byte[], byte[]> reader(String bootstrap) {

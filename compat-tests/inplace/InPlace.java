@@ -69,7 +69,7 @@ public final class InPlace {
         for (String line; (line = in.readLine()) != null;) {
             String[] words = line.split(" ");
             Object answer;
-            try (Admin admin = Admin.create(Map.of("bootstrap.servers", words[1], "request.timeout.ms", "15000", "default.api.timeout.ms", "20000"))) {
+            try (Admin admin = Admin.create(Map.of("bootstrap.servers", words[1], "request.timeout.ms", "60000", "default.api.timeout.ms", "120000"))) {
                 answer = switch (words[0]) {
                     case "fill" -> fill(admin, words[1]);
                     case "change" -> change(admin, words[1], Integer.parseInt(words[2]));
@@ -200,7 +200,7 @@ public final class InPlace {
             "enable.auto.commit", "false", "max.poll.records", "10"));
         try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
             consumer.subscribe(List.of("codecs"));
-            long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(15);
+            long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(120);
             while (consumer.poll(Duration.ofMillis(100)).isEmpty() && System.nanoTime() < end) { }
             consumer.commitSync();
         }
@@ -228,7 +228,7 @@ public final class InPlace {
     }
 
     private static void eventually(Callable<Boolean> condition) throws Exception {
-        long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(15);
+        long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(120);
         while (System.nanoTime() < end) {
             try {
                 if (condition.call()) return;

@@ -31,7 +31,16 @@ VALUE_BYTES = 16 * 1024
 SHORT, LONG, LONG_EVERY = 4, 72, 16
 PAUSE_SECONDS = 0.1
 PATIENCE_SECONDS = 180
-SEARCHES = 8
+SEARCHES, SEARCH_SECONDS = 8, 40
+# A request for a leader that has been killed ends with one of the last three, which are the client's own.
+LEADER_CHANGES = {
+    KafkaError.NOT_LEADER_FOR_PARTITION,
+    KafkaError.LEADER_NOT_AVAILABLE,
+    KafkaError.OFFSET_NOT_AVAILABLE,
+    KafkaError._TRANSPORT,
+    KafkaError._TIMED_OUT,
+    KafkaError._TIMED_OUT_QUEUE,
+}
 SETTINGS = {"bootstrap.servers": sys.argv[1], "reconnect.backoff.max.ms": 500, "log_level": 3}
 WRITING = {**SETTINGS, "enable.idempotence": True, "acks": "all", "batch.size": 100_000, "retry.backoff.ms": 20}
 READING = {
@@ -215,10 +224,26 @@ class Reading:
             first = next(record.offset for record in seen if record.timestamp >= timestamp)
             # The last markers before it may have been written after it was made.
             markers = sorted(set(range(self.offset, first)) - {record.offset for record in seen})
-            (found,) = consumer.offsets_for_times([TopicPartition(self.topic, 0, timestamp)], PATIENCE_SECONDS)
+            found = offset_for(consumer, TopicPartition(self.topic, 0, timestamp))
             if found.error or found.offset not in (first, *markers[-2:]):
                 self.faults[FOUND].append(f"{timestamp} is at {first}, not at {found}")
         consumer.close()
+
+
+def offset_for(consumer: Consumer, wanted: TopicPartition) -> TopicPartition:
+    """Asks again while the leader changes: unlike Java's consumer, librdkafka leaves that to its caller."""
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while True:
+        try:
+            (found,) = consumer.offsets_for_times([wanted], SEARCH_SECONDS)
+        except KafkaException as error:
+            if error.args[0].code() not in LEADER_CHANGES or time.monotonic() > deadline:
+                raise
+        else:
+            if not found.error or found.error.code() not in LEADER_CHANGES or time.monotonic() > deadline:
+                return found
+        time.sleep(PAUSE_SECONDS)
+        consumer.list_topics(wanted.topic, PATIENCE_SECONDS)
 
 
 def polled(consumer: Consumer) -> Iterator[Message]:

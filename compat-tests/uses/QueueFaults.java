@@ -38,10 +38,12 @@ final class QueueFaults {
     /** The victim is so many nodes after the share coordinator. */
     private static void workThroughKill(Trial trial, int victim) throws Exception {
         int coordinator = coordinator(trial);
-        var source = topic(trial, trial.name, coordinator + 1, Map.of());
         var letters = topic(trial, "dlq." + trial.name, coordinator + 2, Map.of("errors.deadletterqueue.group.enable", "true"));
+        var source = new TopicPartition(trial.name, 0);
         var group = Group.of(trial, trial.name, source, "share.record.lock.duration.ms=5000", "share.delivery.count.limit=10",
                 "errors.deadletterqueue.topic.name=" + letters.topic(), "errors.deadletterqueue.copy.record.enable=true");
+        // The source is made last, so that its leader has the group's settings when it serves.
+        topic(trial, source.topic(), coordinator + 1, Map.of());
         var producer = trial.producer("batch.size=200");
         IntStream.range(0, RECORDS).forEach(i -> producer.send(new ProducerRecord<>(source.topic(), 0, "k", "" + i)));
         producer.flush();

@@ -87,7 +87,9 @@ final class Queues {
         var group = Group.of(trial, topic, "share.record.lock.duration.ms=1000");
         writeBatch(trial, topic, 2);
         var slow = group.join();
-        expect("deliveries", "[0x1, 1x1]", slow.take());
+        // A poll that begins just as records arrive asks for more, and this member would get them again itself.
+        slow.poll(Expect.PATIENCE);
+        expect("deliveries", "[0x1, 1x1]", slow.held.stream().map(Worker::shown).toList());
         expect("the time for them", "Optional[1000]", slow.consumer.acquisitionLockTimeoutMs());
         group.set("share.record.lock.duration.ms=60000");
         var other = group.join();

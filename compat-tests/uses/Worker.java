@@ -79,8 +79,12 @@ final class Worker {
 
     /** Whether there are records. */
     boolean poll() {
+        return poll(Duration.ofMillis(20));
+    }
+
+    boolean poll(Duration timeout) {
         held.clear();
-        consumer.poll(Duration.ofMillis(20)).forEach(held::add);
+        consumer.poll(timeout).forEach(held::add);
         return !held.isEmpty();
     }
 

@@ -103,11 +103,11 @@ def a_partition_waits_for_an_absent_replica_until_an_unclean_election() -> None:
         until(
             lambda: not stage.cluster.node(CONTROLLER).lines(waits) and "the controller does not say for whom it waits"
         )
-        assert leader(stage) == -1, f"broker {leader(stage)} leads, although broker 1 may have more"
+        # Brokers hear of it one after the other. A wrong leader would stay, so waiting hides none.
+        until(lambda: (id := leader(stage)) != -1 and f"broker {id} leads, although broker 1 may have more")
 
         said = stage.elect("unclean", "--topic", NUMBERS, "--partition", "0")
-        until(lambda: leader(stage) == -1 and f"there is no leader after: {said}")
-        assert leader(stage) == 3, f"broker {leader(stage)} leads, although broker 3 has more"
+        until(lambda: (id := leader(stage)) != 3 and f"the leader is {id}, although broker 3 has more, after: {said}")
         until(lambda: (count := readable(stage)) != end_offset and f"{count} records instead of {end_offset}")
 
         # Other records take the offsets that the operator has given up, so broker 1 can only keep its own aside.
