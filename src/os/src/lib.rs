@@ -25,6 +25,8 @@ pub mod zone;
 mod apple;
 #[cfg(all(target_os = "linux", any(test, not(feature = "portable"))))]
 mod linux;
+#[cfg(all(target_arch = "x86_64", target_os = "linux", any(test, target_env = "musl")))]
+mod memmove;
 #[cfg(any(test, feature = "portable", not(target_os = "linux")))]
 mod portable;
 #[cfg(test)]
