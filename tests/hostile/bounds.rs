@@ -50,7 +50,8 @@ impl Fixture {
     /// A node with a topic `t` of one partition.
     fn new(settings: &[&str]) -> Fixture {
         count_panics();
-        let broker = Broker::with(settings);
+        // A small send buffer leaves unsent responses in the node, where they are counted.
+        let broker = Broker::with(&[&["socket.send.buffer.bytes=102400"], settings].concat());
         let id = create(&mut broker.connect(), "t", 1, &[]);
         let replica = broker.node().unwrap().node().replicas.get(id, 0).expect("a replica");
         Fixture { broker, replica }
@@ -229,6 +230,24 @@ fn the_nodes_byte_budget_is_kept_and_all_requests_complete() {
     writers.into_iter().for_each(|w| w.join().unwrap());
     offsets.sort_unstable();
     assert_eq!(offsets, (0..120).collect::<Vec<_>>());
+    f.finish();
+}
+
+#[test]
+fn a_frame_gets_its_memory_at_once_only_after_one_of_half_its_size() {
+    let f = Fixture::new(&[]);
+    let budget = Arc::clone(&f.node().budget);
+    let mut stream = connect(f.address());
+    for (id, value_bytes, is_expected) in [(0, 200_000, false), (1, 390_000, true), (2, 900_000, false)] {
+        let frame = produce_frame(id, value_bytes, -1);
+        stream.write_all(&frame[..100]).unwrap();
+        wait_for("the frame's first memory", || budget.used() > 0);
+        let used = budget.used();
+        assert!(if is_expected { used == frame.len() } else { used < 50_000 }, "{used} for {value_bytes} bytes");
+        stream.write_all(&frame[100..]).unwrap();
+        assert_eq!(produced(&mut stream, id), i64::from(id));
+        wait_for("all memory", || budget.used() == 0);
+    }
     f.finish();
 }
 

@@ -94,6 +94,9 @@ pub fn try_lock(file: &File) -> Result<(), TryLockError> {
     crate::lock::try_record_lock(file)
 }
 
+/// The send buffer is the limit: macOS lets it grow far less than Linux does.
+pub fn limit_unsent(_: &Socket, _: u32) {}
+
 /// Keep-alive probes find a silent peer while nothing is being sent. macOS can limit retransmissions too.
 pub fn limit_unacknowledged(socket: &Socket, limit: Duration) -> io::Result<()> {
     const PROBES: u32 = 3;

@@ -12,6 +12,9 @@ use std::time::Duration;
 /// Whether there is [`send_file`]. Where there is not, the caller reads the file and writes what it has read.
 pub const SENDS_FILES: bool = variant::SENDS_FILES;
 
+/// What may wait in the kernel for a peer to make room. The sender wakes when half of it has left.
+const UNSENT_BYTES_MAX: u32 = 1 << 20;
+
 /// How the listening sockets of a node are made.
 #[derive(Clone, Copy, Debug)]
 pub struct SocketOptions {
@@ -70,12 +73,17 @@ pub fn is_unavailable(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::AddrNotAvailable || Errno::from_io_error(error) == Some(Errno::AFNOSUPPORT)
 }
 
-/// Gives an accepted socket what Kafka's `Acceptor.configureAcceptedSocketChannel` gives it.
+/// Gives an accepted socket what Kafka's `Acceptor.configureAcceptedSocketChannel` gives it. Without a size, its send
+/// buffer grows with what the network carries, but not for a peer that does not read.
 pub fn configure_accepted(socket: &impl AsFd, send_buffer_bytes: Option<usize>) -> io::Result<()> {
     let socket = SockRef::from(socket);
     socket.set_tcp_nodelay(true)?;
     socket.set_keepalive(true)?;
-    send_buffer_bytes.map_or(Ok(()), |bytes| set_buffer(bytes, |bytes| socket.set_send_buffer_size(bytes)))
+    let Some(bytes) = send_buffer_bytes else {
+        variant::limit_unsent(&socket, UNSENT_BYTES_MAX);
+        return Ok(());
+    };
+    set_buffer(bytes, |bytes| socket.set_send_buffer_size(bytes))
 }
 
 /// Linux gives the largest buffer that it allows instead of a larger one. macOS may refuse that (`kern.ipc.maxsockbuf`),
@@ -119,6 +127,7 @@ pub fn ephemeral_port_min() -> u16 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::io::Write;
     use std::net::TcpStream;
 
     #[test]
@@ -134,6 +143,21 @@ mod tests {
         assert_eq!(up_to(7000, Errno::NOBUFS), (true, 4000));
         assert_eq!(up_to(0, Errno::NOBUFS), (false, 1));
         assert_eq!(up_to(7000, Errno::INVAL), (false, 16_000));
+    }
+
+    #[test]
+    fn a_peer_that_does_not_read_holds_little_in_a_buffer_that_the_system_sizes() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let _deaf = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (mut stream, _) = listener.accept().unwrap();
+        configure_accepted(&stream, None).unwrap();
+        stream.set_nonblocking(true).unwrap();
+        let taken: usize = std::iter::from_fn(|| stream.write(&[0; 1 << 16]).ok()).sum();
+        assert!(taken > 0);
+        if cfg!(all(target_os = "linux", not(feature = "portable"))) {
+            // The peer's own buffer takes some too.
+            assert!(taken < 2 * UNSENT_BYTES_MAX as usize, "{taken} bytes");
+        }
     }
 
     #[test]

@@ -132,6 +132,16 @@ mod tests {
     }
 
     #[test]
+    fn the_system_sizes_the_buffers_of_sockets_unless_they_are_set() {
+        let sizes = |overrides| {
+            let config = load_config(&Options { overrides, ..Options::default() }, None).unwrap();
+            (config.send_buffer_bytes, config.receive_buffer_bytes)
+        };
+        assert_eq!(sizes(vec![]), (None, None));
+        assert_eq!(sizes(vec!["socket.receive.buffer.bytes=102400".to_owned()]), (None, Some(102_400)));
+    }
+
+    #[test]
     fn keys_reach_those_who_obey_them() {
         let overrides = [
             "socket.send.buffer.bytes=1000",

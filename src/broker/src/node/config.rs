@@ -1,6 +1,6 @@
 //! The settings that the node needs at hand, derived once.
 
-use ottla_base::config::{BrokerConfig, RACK_AWARE_SELECTOR, keys};
+use ottla_base::config::{BrokerConfig, Origin, RACK_AWARE_SELECTOR, keys};
 use std::ops::Deref;
 use std::time::Duration;
 
@@ -11,9 +11,9 @@ pub struct NodeConfig {
     pub socket_request_max_bytes: usize,
     /// `connections.max.idle.ms`; a negative value means never, which is a hundred years here.
     pub connections_max_idle: Duration,
-    /// `socket.send.buffer.bytes`; `None` leaves it to the system.
+    /// `socket.send.buffer.bytes` if it is set; `None` leaves it to the system.
     pub send_buffer_bytes: Option<usize>,
-    /// `socket.receive.buffer.bytes`; `None` leaves it to the system.
+    /// `socket.receive.buffer.bytes` if it is set; `None` leaves it to the system.
     pub receive_buffer_bytes: Option<usize>,
     /// `socket.listen.backlog.size` if it is set, and else as much as the system allows.
     pub listen_backlog: i32,
@@ -29,12 +29,17 @@ const NEVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 impl NodeConfig {
     pub fn new(broker: BrokerConfig) -> NodeConfig {
         let count = |n: i32| usize::try_from(n).unwrap_or(0);
+        // Kafka's default of 100 KiB doubles the CPU time of a fast consumer, and slows a distant client.
+        let when_set = |key: &str, bytes: i32| {
+            let is_set = broker.settings.get(key).is_some_and(|setting| setting.origin != Origin::Sample);
+            usize::try_from(bytes).ok().filter(|_| is_set)
+        };
         NodeConfig {
             socket_request_max_bytes: count(broker.sockets.request_bytes_max),
             connections_max_idle: u64::try_from(broker.sockets.connections_idle_ms_max)
                 .map_or(NEVER, |ms| Duration::from_millis(ms).min(NEVER)),
-            send_buffer_bytes: usize::try_from(broker.sockets.send_buffer_bytes).ok(),
-            receive_buffer_bytes: usize::try_from(broker.sockets.receive_buffer_bytes).ok(),
+            send_buffer_bytes: when_set(keys::SOCKET_SEND_BUFFER_BYTES.name, broker.sockets.send_buffer_bytes),
+            receive_buffer_bytes: when_set(keys::SOCKET_RECEIVE_BUFFER_BYTES.name, broker.sockets.receive_buffer_bytes),
             listen_backlog: match broker.settings.get(keys::SOCKET_LISTEN_BACKLOG_SIZE.name) {
                 Some(_) => broker.sockets.listen_backlog,
                 // With Kafka's 50, clients that come back together wait a second or more for the kernel to try again.

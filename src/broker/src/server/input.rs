@@ -4,7 +4,7 @@
 //!
 //! Invariants
 //! - A connection may hold [`FREE_BYTES`] outside the node's budget, so that a spent budget stops large requests and not heartbeats.
-//!   Everything above is reserved as it arrives, not as it is announced.
+//!   Everything above is reserved by what the connection has sent, not by what it announces.
 //! - A frame lies in an allocation of its own size, not in a buffer that it would pin.
 
 use crate::limits::budget::{Budget, Reservation};
@@ -26,6 +26,8 @@ pub const READ_CHUNK: usize = 20 * 1024;
 const READ_AHEAD: usize = 128 * 1024;
 /// The most that one read asks for.
 const READ_CHUNK_MAX: usize = 1024 * 1024;
+/// The largest frame that gets all its room before it has come, on a connection that has sent one half as large.
+const EXPECTED_MAX: usize = 4 * 1024 * 1024;
 /// A request that takes no more, frame and decoded form together, needs no reservation if it is its connection's only one.
 pub const FREE_BYTES: usize = 32 * 1024;
 
@@ -58,6 +60,8 @@ pub struct Input {
     ahead: Option<Reservation>,
     /// The last read was of Produces and left something: more is at hand than it took.
     streaming: bool,
+    /// Twice the largest frame so far, up to [`EXPECTED_MAX`].
+    expected: usize,
     /// The memory of the frame at the head, or of the one that was taken last and has not started.
     memory: Memory,
     frame_bytes_max: usize,
@@ -71,6 +75,7 @@ impl Input {
             reads_ahead: false,
             ahead: None,
             streaming: false,
+            expected: 0,
             memory: Memory::None,
             frame_bytes_max,
         }
@@ -105,6 +110,7 @@ impl Input {
 
     /// Takes the complete frame at the head, without its size.
     pub fn take_frame(&mut self, frame_bytes: usize) -> Bytes {
+        self.expected = self.expected.max(frame_bytes.saturating_mul(2)).min(EXPECTED_MAX);
         self.bytes.advance(4);
         let frame = if self.reads_ahead {
             let frame = Bytes::copy_from_slice(&self.bytes[..frame_bytes]);
@@ -162,11 +168,18 @@ impl Input {
             self.give_back_large_buffer();
             // The next frame is as large, most likely: what was read ahead of it would have to be copied.
             self.streaming = false;
-            // Room for as much again as has come: a frame that never comes costs little, and one that does is seldom moved. Never beyond
-            // the end of the frame, so that nothing else lies in its allocation.
+            // Room for as much again as has come, of this frame or as an earlier one: a frame that never comes costs little, and one that
+            // does is seldom moved. Never beyond the end of the frame, so that nothing else lies in its allocation.
             let doubled = self.bytes.len().max(READ_CHUNK);
-            let arrived = if missing > doubled { stream.arrived() } else { missing };
-            let want = doubled.saturating_add(arrived.saturating_mul(2)).min(missing).min(READ_CHUNK_MAX);
+            let is_expected = self.bytes.len() + missing <= self.expected;
+            // TLS sizes its own reads, so only the room depends on what has arrived.
+            let asks = missing > doubled && !(is_expected && matches!(stream, Transport::Tls(_)));
+            let arrived = if asks { stream.arrived() } else { missing };
+            let want = if is_expected {
+                missing
+            } else {
+                doubled.saturating_add(arrived.saturating_mul(2)).min(missing).min(READ_CHUNK_MAX)
+            };
             if !self.poll_memory(self.bytes.len() + want, budget, cx) {
                 return Poll::Pending;
             }
@@ -174,7 +187,7 @@ impl Input {
             self.bytes.reserve(want);
             // A read that gets less than it asks for ends the connection's turn. But it opens the window for the rest, and by its next turn
             // the frame would have left the processor's cache.
-            let mut room = (&mut self.bytes).limit(want.min(arrived.max(READ_CHUNK)));
+            let mut room = (&mut self.bytes).limit(want.min(arrived.clamp(READ_CHUNK, READ_CHUNK_MAX)));
             let reading = pin!(stream.read_buf(&mut room));
             reading.poll(cx)
         } else {
