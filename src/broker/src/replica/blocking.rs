@@ -4,7 +4,7 @@
 //! worker is kept asleep for that. From then on, whoever is about to wait first gives its worker's tasks to another
 //! thread.
 //!
-//! Invariant: while nothing waits for long, no thread is started or woken here.
+//! Invariant: while nothing waits for long or reads from the disk, no thread is started or woken here.
 
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::mpsc;

@@ -5,11 +5,13 @@
 //!
 //! Invariants
 //! - The first call after a quiet time wakes the watchdog. An idle node is not watched.
+//! - No worker of a runtime waits for a read that misses the page cache: another thread takes over its tasks.
 //! - A sync or a removal may rightly take long. It counts only where somebody waits for it: in the metadata log, and
 //!   inside [`awaited`].
 
 use super::blocking::off_worker;
 use ottla_base::storage::{DirEntry, File, OpenMode, Space, Storage};
+use ottla_os::file::READS_CACHED;
 use ottla_replication::progress::PendingIo;
 use std::cell::Cell;
 use std::io::{self, IoSlice};
@@ -223,7 +225,16 @@ impl std::fmt::Debug for WatchedFile {
 
 impl File for WatchedFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        self.disks.call(self.disk, || self.file.read_at(buf, offset))
+        self.disks.call(self.disk, || {
+            if !READS_CACHED {
+                return self.file.read_at(buf, offset);
+            }
+            // A read that falls short is made again, so that only the file's end shortens it.
+            match self.file.read_at_now(buf, offset)? {
+                Some(read) if read == buf.len() => Ok(read),
+                _ => off_worker(|| self.file.read_at(buf, offset)),
+            }
+        })
     }
 
     fn read_at_now(&self, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
@@ -258,9 +269,68 @@ impl File for WatchedFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::sync::mpsc;
+    use std::time::Duration;
 
     fn disks() -> Arc<Disks> {
         Disks::new(["/a", "/ab"].map(PathBuf::from).into_iter(), "/a/__cluster_metadata-0".into())
+    }
+
+    /// Has one byte in the page cache. Its disk answers when it is told to.
+    #[derive(Debug)]
+    struct Cold {
+        is_asked: mpsc::Sender<()>,
+        may_answer: parking_lot::Mutex<mpsc::Receiver<()>>,
+    }
+
+    impl File for Cold {
+        fn read_at(&self, buf: &mut [u8], _: u64) -> io::Result<usize> {
+            self.is_asked.send(()).unwrap();
+            self.may_answer.lock().recv_timeout(Duration::from_secs(120)).map_err(io::Error::other)?;
+            buf.fill(7);
+            Ok(buf.len())
+        }
+
+        fn read_at_now(&self, buf: &mut [u8], _: u64) -> io::Result<Option<usize>> {
+            buf[0] = 7;
+            Ok(Some(1))
+        }
+
+        fn write_vectored_at(&self, _: &[IoSlice<'_>], _: u64) -> io::Result<()> {
+            Err(io::ErrorKind::Unsupported.into())
+        }
+
+        fn len(&self) -> io::Result<u64> {
+            Ok(2)
+        }
+
+        fn set_len(&self, _: u64) -> io::Result<()> {
+            Err(io::ErrorKind::Unsupported.into())
+        }
+
+        fn sync(&self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn the_only_worker_goes_on_while_a_read_waits_for_the_disk() {
+        // Without reads from the page cache alone, no read can be told to wait.
+        if !READS_CACHED {
+            return;
+        }
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().unwrap();
+        let ((is_asked, was_asked), (answer, may_answer)) = (mpsc::channel(), mpsc::channel());
+        let cold = Cold { is_asked, may_answer: may_answer.into() };
+        let file = WatchedFile { file: Arc::new(cold), disks: disks(), disk: Some(0) };
+        assert_eq!((file.read_at(&mut [0], 0).unwrap(), was_asked.try_recv().is_ok()), (1, false));
+        let reading = runtime.spawn(async move {
+            let mut buf = [0; 2];
+            file.read_at(&mut buf, 0).map(|read| (read, buf))
+        });
+        was_asked.recv().unwrap();
+        runtime.spawn(async move { answer.send(()) });
+        assert_eq!(runtime.block_on(reading).unwrap().unwrap(), (2, [7, 7]));
     }
 
     #[test]
