@@ -82,6 +82,12 @@ impl FrameBuilder {
         &mut self.buf
     }
 
+    /// Makes room for `text_bytes`, and for those of `parts` that will be copied, so that the frame is not moved as it grows.
+    pub fn reserve<'a>(&mut self, text_bytes: usize, parts: impl Iterator<Item = &'a Part>) {
+        let copied: usize = parts.map(Part::memory).filter(|len| *len <= COPY_MAX).sum();
+        self.buf.reserve(text_bytes + copied);
+    }
+
     /// Appends `part`, by reference unless it is small.
     pub fn put(&mut self, part: Part) {
         match part {
@@ -95,7 +101,7 @@ impl FrameBuilder {
     }
 
     fn cut(&mut self) {
-        let buf = std::mem::take(&mut self.buf);
+        let buf = self.buf.split();
         self.len += buf.len();
         match &self.head {
             None => self.head = Some(buf),

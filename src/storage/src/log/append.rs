@@ -9,7 +9,7 @@ use super::segment::Segment;
 use super::tail::TailBatch;
 use super::txn_index::AbortedTxn;
 use super::{Log, LogEffect, TxnCheck};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_record::batch::{
     BatchError, BatchHeader, BatchPatch, NO_PARTITION_LEADER_EPOCH, RECORD_BATCH_OVERHEAD, RECORDS_OFFSET,
@@ -406,12 +406,12 @@ impl Log {
         self.assign_epochs(stage.batches.iter().map(|b| &b.header));
         self.open_files_for(stage, &segment)?;
         let start = self.active.size;
-        let heads = stage.batches.iter().filter(|b| !b.whole).count();
-        let mut headers = BytesMut::with_capacity(heads * RECORD_BATCH_OVERHEAD);
+        // One header shares the allocation of its reference count.
+        let mut headers = SmallVec::<[u8; RECORD_BATCH_OVERHEAD.next_power_of_two()]>::new();
         for batch in stage.batches.iter().filter(|b| !b.whole) {
             headers.extend_from_slice(&batch.header.to_bytes());
         }
-        let headers = headers.freeze();
+        let headers = if headers.is_empty() { Bytes::new() } else { Bytes::from_owner(headers) };
         // Reserve index space first: a full disk must reject the marker, since a written one needs its index entry.
         let aborts = stage.pending.completed.iter().filter(|txn| txn.aborted).count();
         let reserved = if aborts == 0 {

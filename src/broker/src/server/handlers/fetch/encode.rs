@@ -8,6 +8,9 @@ use bytes::{BufMut, BytesMut};
 use ottla_base::ids::Uuid;
 use ottla_base::wire::{FLEXIBLE, Sink, WireError};
 
+/// What a topic or a partition usually takes in a response, beside records.
+const ENTRY_BYTES: usize = 48;
+
 #[derive(Clone, Debug)]
 pub struct Partition {
     pub index: i32,
@@ -89,6 +92,9 @@ impl Response {
     /// Appends the body of `version` to `frame`.
     pub fn encode(self, frame: &mut FrameBuilder, version: i16) -> Result<(), WireError> {
         let flexible = version >= 12;
+        let partitions = self.topics.iter().flat_map(|topic| &topic.partitions);
+        let text_bytes = ENTRY_BYTES * (1 + self.topics.len() + partitions.clone().count());
+        frame.reserve(text_bytes, partitions.flat_map(|partition| &partition.records));
         let out = frame.buf();
         out.put_i32(self.throttle_ms);
         if version >= 7 {
