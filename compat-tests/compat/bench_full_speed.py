@@ -21,7 +21,7 @@ SMALL_REQUESTS = {
 }
 WARMING_RECORDS = 1000
 # The records of a round, for each of its `--seconds`. A round's bytes stay below the kernel's limit of dirty pages.
-RECORDS, SHARED_RECORDS = 75_000, 150_000
+RECORDS, SHARED_RECORDS = 75_000, 50_000
 # Seconds of each load before its first round. Ottla needs none: its share is for the clients.
 WARM_KAFKA, WARM_CLIENTS = 10.0, 3.0
 # One producer waits so much in Kafka that it would hardly warm it up.
