@@ -1,6 +1,10 @@
 """The controls in `ottla cluster` with three nodes. Any node takes them for all."""
 
 import re
+import struct
+from concurrent.futures import ThreadPoolExecutor
+
+from tooling import probe
 
 from .. import process
 from ..harness import same
@@ -41,6 +45,34 @@ def clients_follow_a_leader_that_moves(stage: Stage) -> None:
         same(leaders(stage, "orders"), [leader])
         same(producer.write("orders", f"move {turn}"), [turn])
         same(consumer.values_to(f"move {turn}"), [f"move {turn}"])
+
+
+def no_fencing() -> dict[str, object]:
+    return {"broker.session.timeout.ms": TIMEOUT}
+
+
+@case(nodes=3, settings=no_fencing)
+def a_leader_moves_before_a_paused_node_is_waited_for(stage: Stage) -> None:
+    broker = stage.broker
+    [active] = map(int, re.findall(r"LeaderId:\s+(\d+)", broker.tool("kafka-metadata-quorum describe --status")))
+    to, paused = (node for node in NODES if node != active)
+    broker.tool(f"kafka-topics --create --topic orders --replica-assignment {active}:{to}")
+    broker.wait_for_topic("orders")
+    broker.cluster("pause", paused)
+    address = broker.bootstrap.split(",")[active - 1]
+    with ThreadPoolExecutor() as pool, process.connect(address, PATIENCE_SECONDS) as connection:
+
+        def has_moved() -> bool:
+            # Metadata v0 ends with the leader, then two replicas and two in-sync replicas, each pair after its count.
+            answer = probe.call(connection, 3, 0, struct.pack(">ih6s", 1, 6, b"orders"))
+            return int.from_bytes(answer[-28:-24], "big") == to
+
+        moving = pool.submit(broker.post, "leader", active, topic="orders", partition=0)
+        try:
+            until("the leader has not moved", has_moved)
+        finally:
+            broker.cluster("resume", paused)
+        same(moving.result(), {"from": active, "to": to})
 
 
 @case(*PROTOCOLS, nodes=3)

@@ -14,15 +14,16 @@ const PREFERRED: i8 = 0;
 pub async fn move_leader(nodes: &mut Nodes, body: Value) -> Answer {
     let fields = Fields::parse(body, &["topic", "partition", "to"])?;
     let (topic, index) = (fields.required_name("topic")?, fields.required_index("partition")?);
+    let to = fields.index("to")?;
     // The topic may have been created through another node a moment ago.
-    nodes.catch_up().await?;
-    elect(nodes, topic, index, fields.index("to")?).await
+    nodes.catch_up_locally().await?;
+    elect(nodes, topic, index, to).await
 }
 
 pub async fn move_coordinator(nodes: &mut Nodes, body: Value) -> Answer {
     let fields = Fields::parse(body, &["group", "transactional_id", "to"])?;
     // A client may have found its coordinator through another node a moment ago.
-    nodes.catch_up().await?;
+    nodes.catch_up_locally().await?;
     let (topic, index) = match (fields.name("group")?, fields.name("transactional_id")?) {
         (Some(group), None) => (CONSUMER_OFFSETS_TOPIC, nodes.node.groups.partition_for(group)),
         (None, Some(id)) => (TRANSACTION_STATE_TOPIC, nodes.node.transactions.shards.partition_for(id)),

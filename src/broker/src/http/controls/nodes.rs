@@ -178,9 +178,20 @@ impl Nodes {
 
     /// Waits until every node has applied the controller's latest metadata, so that clients of any node see it.
     pub async fn catch_up(&mut self) -> Answer<()> {
+        let step = self.catch_up_step().await?;
+        self.all(step).await.map(drop)
+    }
+
+    /// Waits until this node has applied the controller's latest metadata. Another node that is frozen delays nothing.
+    pub async fn catch_up_locally(&self) -> Answer<()> {
+        let step = self.catch_up_step().await?;
+        self.local.run(step).await.map(drop)
+    }
+
+    async fn catch_up_step(&self) -> Answer<Step> {
         let offset = self.node.controller.last_decided(TIMEOUT).await;
         let offset = offset.map_err(|error| refused("the controller does not answer", &error))?;
-        self.all(Step::CatchUp { offset }).await.map(drop)
+        Ok(Step::CatchUp { offset })
     }
 }
 
