@@ -157,7 +157,8 @@ fn the_inbox_of_a_partition_is_full_with_two_mebibytes() {
 
 /// One connection sends 60 MB in records of this size. So many of its Produces enter the inbox.
 fn in_flight_at_a_held_partition(value_bytes: usize, entered: usize) {
-    let f = Fixture::new(&[]);
+    // A receive buffer that the system sizes may take tens of megabytes.
+    let f = Fixture::new(&["socket.receive.buffer.bytes=102400"]);
     let held = f.hold();
     let stream = connect(f.address());
     let count = (60_000_000 / value_bytes) as i32;

@@ -1,7 +1,7 @@
 //! The node's budget of bytes (`queued.max.request.bytes`).
 //!
-//! Owner: the node, which has two; shared by all connections. Bytes are reserved by what has arrived, not by what is announced, so a
-//! client that announces much and sends little holds little. When the budget is spent, readers wait and TCP pushes
+//! Owner: the node, which has two; shared by all connections. Bytes are reserved by what a connection has sent, not by what it
+//! announces, so a client that announces much and has sent little holds little. When the budget is spent, readers wait and TCP pushes
 //! back. So that requests of which each holds a part cannot wait for each other for ever, one connection at a time may
 //! go on above the limit until its request is complete: the most that is ever held is the limit plus one legal frame.
 //!

@@ -5,7 +5,8 @@
 //!
 //! Invariants
 //! - The first call after a quiet time wakes the watchdog. An idle node is not watched.
-//! - No worker of a runtime waits for a read that misses the page cache: another thread takes over its tasks.
+//! - No worker of a runtime waits for a [`File::read_at`] that misses the page cache: another thread takes over its
+//!   tasks. That needs Linux and a file system that can tell a miss.
 //! - A sync or a removal may rightly take long. It counts only where somebody waits for it: in the metadata log, and
 //!   inside [`awaited`].
 

@@ -7,8 +7,8 @@
 //! - Responses leave in the order of the requests. Those of before a fault leave before the connection is closed.
 //! - A request starts only when every earlier one is answered, except that a Produce may start while earlier Produces
 //!   still wait for durability: their batches are in their partitions' inboxes in order by then.
-//! - Memory is reserved from the node's budget: the bytes of a frame as they arrive (`super::input`), what decoding it takes before
-//!   it is decoded.
+//! - Memory is reserved from the node's budget: the bytes of a frame before they are read (`super::input`), what decoding it takes
+//!   before it is decoded.
 //! - Produces hold memory until other replicas have fetched what they bring. So Fetches, and whatever nodes tell each other, have a
 //!   budget of their own.
 //! - Nothing is started, and nothing read, while a response waits for a peer that does not read.
@@ -61,7 +61,8 @@ const PIN_MAX: usize = 1024;
 const STALL_CHECK: Duration = Duration::from_secs(10);
 /// The interval for the connection that overdraws the budget: all others wait for it, and the next may be as silent.
 const OVERDRAFT_CHECK: Duration = Duration::from_secs(2);
-/// The least that a peer must send, or take, while others wait for the memory that it holds.
+/// The least that a peer must send, or take, while others wait for the memory that it holds. The kernel takes output in
+/// steps of up to 512 KiB, so a reader is safe only from 105 KB a second on.
 const STALL_BYTES_PER_MS: usize = 64;
 /// A peer that sends this fraction of an unfinished frame's memory between two checks has not stalled.
 const STALL_DIVISOR: usize = 8;
