@@ -12,8 +12,8 @@ from . import bench_memory, cache
 from .bench_rounds import CPU, Round
 
 BATCH_BYTES = 256 * 1024
-# The default socket buffers of a broker, of Java's producer and of Java's consumer.
-BROKER_BUFFER, PRODUCER_BUFFER, CONSUMER_BUFFER = 102_400, 131_072, 65_536
+# The default socket buffers of Java's producer and of Java's consumer. The system sizes the floor's, as it does Ottla's.
+PRODUCER_BUFFER, CONSUMER_BUFFER = 131_072, 65_536
 
 
 def write(size: int) -> Round:
@@ -43,8 +43,10 @@ def receive(sock: socket.socket, size: int) -> None:
 def moved(verb: str, file: Path, size: int, client: Callable[[socket.socket, int], None]) -> Round:
     command = [program(), verb, file]
     with socket.create_server(("127.0.0.1", 0)) as listener, socket.socket() as sock:
-        tune(listener, BROKER_BUFFER, BROKER_BUFFER)
-        tune(sock, PRODUCER_BUFFER, CONSUMER_BUFFER)
+        for end in (listener, sock):
+            end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, PRODUCER_BUFFER)
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, CONSUMER_BUFFER)
         sock.connect(listener.getsockname())
         with listener.accept()[0] as accepted:
             floor = subprocess.Popen(list(map(str, command)), stdin=accepted.fileno(), stdout=subprocess.PIPE)
@@ -52,12 +54,6 @@ def moved(verb: str, file: Path, size: int, client: Callable[[socket.socket, int
     count, cpu = floor.communicate()[0].split()
     assert int(count) == size, f"the floor has moved {int(count)} bytes of {size}"
     return Round({CPU: float(cpu) / (size / 1e9)})
-
-
-def tune(sock: socket.socket, send_buffer: int, receive_buffer: int) -> None:
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, send_buffer)
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
 
 
 @contextlib.contextmanager
