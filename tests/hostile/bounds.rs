@@ -253,6 +253,29 @@ fn a_frame_gets_its_memory_at_once_only_after_one_of_half_its_size() {
 }
 
 #[test]
+fn a_large_frame_is_answered_wherever_its_sender_pauses() {
+    let f = Fixture::new(&[]);
+    let budget = Arc::clone(&f.node().budget);
+    let mut stream = connect(f.address());
+    stream.write_all(&produce_frame(0, 300_000, -1)).unwrap();
+    assert_eq!(produced(&mut stream, 0), 0);
+    let small = frame(18, 0, 99, &[]);
+    for (id, rest) in (1..).zip([1, 20_000, 53_000, 60_000, 131_072, 152_000, 290_000]) {
+        wait_for("all memory", || budget.used() == 0);
+        let frame = produce_frame(id, 300_000, -1);
+        let (first, last) = frame.split_at(frame.len() - rest);
+        stream.write_all(first).unwrap();
+        wait_for("the frame's memory", || budget.used() > 0);
+        last.chunks(7000).for_each(|piece| stream.write_all(piece).unwrap());
+        assert_eq!(produced(&mut stream, id), i64::from(id));
+        // A small request is not waited for as if it were the rest of a large one.
+        stream.write_all(&small).unwrap();
+        assert!(receive(&mut stream).is_some());
+    }
+    f.finish();
+}
+
+#[test]
 fn waiting_requests_do_not_hold_their_large_frames() {
     let f = Fixture::new(&["queued.max.request.bytes=4194304", "socket.request.max.bytes=1048576"]);
     // A fetch that waits, in a frame that is a megabyte because of a tag that nobody knows.

@@ -69,6 +69,11 @@ impl Transport {
         ottla_os::socket::arrived_bytes(self.socket())
     }
 
+    /// The task that reads need not be woken before so many bytes wait in the kernel.
+    pub fn set_low_water(&self, bytes: usize) -> io::Result<()> {
+        ottla_os::socket::set_low_water(self.socket(), bytes)
+    }
+
     /// The other side's, which the handshake has verified.
     pub fn certificate(&self) -> Option<&[u8]> {
         match self {

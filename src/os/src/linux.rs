@@ -2,15 +2,18 @@
 
 use crate::process::Process;
 use crate::usage::Usage;
+use libc::{SO_RCVLOWAT, SOL_SOCKET};
 use rustix::fs::{FallocateFlags, fallocate, sendfile, syncfs};
 use rustix::io::{Errno, ReadWriteFlags, ioctl_fionread, preadv2};
 use rustix::net::{SendFlags, send};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setrlimit};
+use rustix::system::uname;
 use socket2::Socket;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, IoSliceMut};
-use std::os::fd::BorrowedFd;
+use std::os::fd::{AsRawFd, BorrowedFd};
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 pub const READS_CACHED: bool = true;
@@ -71,6 +74,28 @@ pub fn limit_unacknowledged(socket: &Socket, limit: Duration) -> io::Result<()> 
 /// A kernel that lacks the option, such as gVisor's, goes by the size of the buffer alone.
 pub fn limit_unsent(socket: &Socket, bytes: u32) {
     let _ = socket.set_tcp_notsent_lowat(bytes);
+}
+
+#[allow(unsafe_code)]
+pub fn set_low_water(socket: BorrowedFd<'_>, bytes: usize) -> io::Result<()> {
+    static IS_SOUND: LazyLock<bool> = LazyLock::new(|| has_sound_low_water(&uname().release().to_string_lossy()));
+    if !*IS_SOUND {
+        return Ok(());
+    }
+    let bytes = libc::c_int::try_from(bytes).unwrap_or(1);
+    let len = size_of_val(&bytes) as libc::socklen_t;
+    // SAFETY: the call reads `len` bytes of `bytes`, and keeps no pointer.
+    match unsafe { libc::setsockopt(socket.as_raw_fd(), SOL_SOCKET, SO_RCVLOWAT, (&raw const bytes).cast(), len) } {
+        0 => Ok(()),
+        _ => Err(io::Error::last_os_error()),
+    }
+}
+
+/// Before Linux 5.12 a reader could wait for ever: when the mark was lowered, or the window closed below it. gVisor and
+/// WSL 1 call themselves 4.4.
+fn has_sound_low_water(release: &str) -> bool {
+    let mut numbers = release.split(|c: char| !c.is_ascii_digit()).map(|number| number.parse::<u32>().ok());
+    numbers.next().flatten().zip(numbers.next().flatten()) >= Some((5, 12))
 }
 
 pub fn send_before_file(socket: BorrowedFd<'_>, head: &[u8]) -> io::Result<usize> {
@@ -143,6 +168,12 @@ pub fn resolve_for(id: u32, path: &Path) -> io::Result<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_low_water_mark_is_used_from_linux_5_12_on() {
+        let releases = ["4.18.0-553.el8", "5.10.0-9-amd64", "5.12-rc1", "6.1.0", "10.0", "", "6"];
+        assert_eq!(releases.map(has_sound_low_water), [false, false, true, true, true, false, false]);
+    }
 
     #[test]
     fn a_volume_lasts_and_a_tmpfs_of_the_container_does_not() {

@@ -94,6 +94,10 @@ pub fn try_lock(file: &File) -> Result<(), TryLockError> {
     crate::lock::try_record_lock(file)
 }
 
+pub fn set_low_water(_: BorrowedFd<'_>, _: usize) -> io::Result<()> {
+    Ok(())
+}
+
 /// The send buffer is the limit: macOS lets it grow far less than Linux does.
 pub fn limit_unsent(_: &Socket, _: u32) {}
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 pub const SENDS_FILES: bool = variant::SENDS_FILES;
 
 /// What may wait in the kernel for a peer to make room. The sender wakes when half of it has left.
-const UNSENT_BYTES_MAX: u32 = 1 << 20;
+const UNSENT_BYTES_MAX: u32 = 256 * 1024;
 
 /// How the listening sockets of a node are made.
 #[derive(Clone, Copy, Debug)]
@@ -105,6 +105,12 @@ pub fn arrived_bytes(socket: &impl AsFd) -> usize {
     ioctl_fionread(socket).ok().and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(0)
 }
 
+/// From now on the socket is reported as readable when so many bytes wait in it, or at its end. If they already do, it
+/// is reported now. A system that cannot promise that goes on reporting every byte.
+pub fn set_low_water(socket: &impl AsFd, bytes: usize) -> io::Result<()> {
+    variant::set_low_water(socket.as_fd(), bytes)
+}
+
 /// Sends some of `head`, which waits for the file behind it so that both share a packet. Returns how many bytes.
 /// Fails with `Unsupported` unless [`SENDS_FILES`].
 pub fn send_before_file(socket: &impl AsFd, head: &[u8]) -> io::Result<usize> {
@@ -156,7 +162,7 @@ mod tests {
         assert!(taken > 0);
         if cfg!(all(target_os = "linux", not(feature = "portable"))) {
             // The peer's own buffer takes some too.
-            assert!(taken < 2 * UNSENT_BYTES_MAX as usize, "{taken} bytes");
+            assert!(taken < 4 * UNSENT_BYTES_MAX as usize, "{taken} bytes");
         }
     }
 

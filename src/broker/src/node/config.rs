@@ -29,7 +29,7 @@ const NEVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 impl NodeConfig {
     pub fn new(broker: BrokerConfig) -> NodeConfig {
         let count = |n: i32| usize::try_from(n).unwrap_or(0);
-        // Kafka's default of 100 KiB doubles the CPU time of a fast consumer, and slows a distant client.
+        // Kafka's default of 100 KiB costs CPU time at full speed, and slows a distant client.
         let when_set = |key: &str, bytes: i32| {
             let is_set = broker.settings.get(key).is_some_and(|setting| setting.origin != Origin::Sample);
             usize::try_from(bytes).ok().filter(|_| is_set)

@@ -61,8 +61,7 @@ const PIN_MAX: usize = 1024;
 const STALL_CHECK: Duration = Duration::from_secs(10);
 /// The interval for the connection that overdraws the budget: all others wait for it, and the next may be as silent.
 const OVERDRAFT_CHECK: Duration = Duration::from_secs(2);
-/// The least that a peer must send, or take, while others wait for the memory that it holds. The kernel takes output in
-/// steps of up to 512 KiB, so a reader is safe only from 105 KB a second on.
+/// The least that a peer must send, or take, while others wait for the memory that it holds.
 const STALL_BYTES_PER_MS: usize = 64;
 /// A peer that sends this fraction of an unfinished frame's memory between two checks has not stalled.
 const STALL_DIVISOR: usize = 8;
@@ -518,7 +517,15 @@ impl Connection<'_> {
         }
         let may_start = self.queue.is_empty() || self.pipelining && self.queue.len() < MAX_IN_FLIGHT;
         let budgets = (budget_of(&self.info, self.input.next_key()), budget_of(&self.info, None));
-        match self.input.poll_read(self.stream, may_start, budgets, cx) {
+        let mut read = self.input.poll_read(self.stream, may_start, budgets, cx);
+        // In a buffer of a fixed size, bytes that wait would keep the peer from sending.
+        if read.is_pending()
+            && self.info.node.config.receive_buffer_bytes.is_none()
+            && let Err(error) = self.input.adjust_low_water(self.stream)
+        {
+            read = Poll::Ready(Err(error));
+        }
+        match read {
             Poll::Pending => false,
             Poll::Ready(Ok(0)) => {
                 // Half-closed perhaps: what is complete or in flight is still answered.
@@ -570,6 +577,12 @@ impl Connection<'_> {
             if self.is_closing() {
                 // The time to take the last responses is over.
                 return Poll::Ready(self.ended.take().unwrap_or(Closed::Peer));
+            }
+            // A slow peer is judged by all that it has sent.
+            match self.input.drop_low_water(self.stream) {
+                Ok(0) => {}
+                Ok(unseen) => self.moved(unseen),
+                Err(error) => return Poll::Ready(Closed::Io(error)),
             }
             let now = Instant::now();
             let idle_until = self.active + self.idle;

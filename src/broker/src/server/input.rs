@@ -5,6 +5,7 @@
 //! Invariants
 //! - A connection may hold [`FREE_BYTES`] outside the node's budget, so that a spent budget stops large requests and not heartbeats.
 //!   Everything above is reserved by what the connection has sent, not by what it announces.
+//! - While the task waits for the socket, the low-water mark is below what the peer has yet to send of its frame.
 //! - A frame lies in an allocation of its own size, not in a buffer that it would pin.
 
 use crate::limits::budget::{Budget, Reservation};
@@ -28,6 +29,12 @@ const READ_AHEAD: usize = 128 * 1024;
 const READ_CHUNK_MAX: usize = 1024 * 1024;
 /// The largest frame that gets all its room before it has come, on a connection that has sent one half as large.
 const EXPECTED_MAX: usize = 4 * 1024 * 1024;
+/// The most of a large frame that gathers in the kernel before the task is woken. More would save little.
+const LOW_WATER_MAX: usize = 128 * 1024;
+/// The mark moves in these steps, since each move is a system call.
+const LOW_WATER_STEP: usize = 32 * 1024;
+/// The end of a frame is read as it comes. This is more than TLS holds of an unfinished record.
+const LOW_WATER_MARGIN: usize = 20 * 1024;
 /// A request that takes no more, frame and decoded form together, needs no reservation if it is its connection's only one.
 pub const FREE_BYTES: usize = 32 * 1024;
 
@@ -62,6 +69,8 @@ pub struct Input {
     streaming: bool,
     /// Twice the largest frame so far, up to [`EXPECTED_MAX`].
     expected: usize,
+    /// The socket's low-water mark (`SO_RCVLOWAT`).
+    low_water: usize,
     /// The memory of the frame at the head, or of the one that was taken last and has not started.
     memory: Memory,
     frame_bytes_max: usize,
@@ -76,6 +85,7 @@ impl Input {
             ahead: None,
             streaming: false,
             expected: 0,
+            low_water: 1,
             memory: Memory::None,
             frame_bytes_max,
         }
@@ -214,6 +224,26 @@ impl Input {
             self.allocated += n;
         }
         read
+    }
+
+    /// Has the task woken for large pieces of an expected frame, not for each packet or TLS record. To be called when a read is pending.
+    pub fn adjust_low_water(&mut self, stream: &Transport) -> io::Result<()> {
+        let len = self.announced().ok().flatten().map(|len| 4 + len).filter(|len| *len <= self.expected);
+        let awaited = len.unwrap_or(0).saturating_sub(self.bytes.len() + LOW_WATER_MARGIN).min(LOW_WATER_MAX);
+        let low_water = (awaited - awaited % LOW_WATER_STEP).max(1);
+        if std::mem::replace(&mut self.low_water, low_water) == low_water {
+            return Ok(());
+        }
+        stream.set_low_water(low_water)
+    }
+
+    /// Returns the bytes that have come unseen below the low-water mark. The rest of their frame is read as it comes.
+    pub fn drop_low_water(&mut self, stream: &Transport) -> io::Result<usize> {
+        if self.low_water == 1 {
+            return Ok(0);
+        }
+        self.expected = 0;
+        self.adjust_low_water(stream).map(|()| stream.arrived())
     }
 
     /// Whether the node has the memory to read ahead.
