@@ -229,8 +229,7 @@ impl Input {
     /// Has the task woken for large pieces of an expected frame, not for each packet or TLS record. To be called when a read is pending.
     pub fn adjust_low_water(&mut self, stream: &Transport) -> io::Result<()> {
         let len = self.announced().ok().flatten().map(|len| 4 + len).filter(|len| *len <= self.expected);
-        let awaited = len.unwrap_or(0).saturating_sub(self.bytes.len() + LOW_WATER_MARGIN).min(LOW_WATER_MAX);
-        let low_water = (awaited - awaited % LOW_WATER_STEP).max(1);
+        let low_water = low_water_for(len.unwrap_or(0).saturating_sub(self.bytes.len()));
         if std::mem::replace(&mut self.low_water, low_water) == low_water {
             return Ok(());
         }
@@ -352,5 +351,26 @@ impl Input {
         };
         let held = reading.map_or(0, Reservation::held) + self.ahead.as_ref().map_or(0, Reservation::held);
         Some((held, reading.or(self.ahead.as_ref())?)).filter(|_| held > FREE_BYTES)
+    }
+}
+
+/// The low-water mark while so many bytes of a frame are missing.
+fn low_water_for(missing: usize) -> usize {
+    let awaited = missing.saturating_sub(LOW_WATER_MARGIN).min(LOW_WATER_MAX);
+    (awaited - awaited % LOW_WATER_STEP).max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_low_water_mark_is_reached_even_if_tls_holds_a_record() {
+        const TLS_RECORD_MAX: usize = 16 * 1024;
+        for missing in 0..2 * LOW_WATER_MAX {
+            let mark = low_water_for(missing);
+            assert!(mark == 1 || mark + TLS_RECORD_MAX <= missing, "{mark} for {missing}");
+        }
+        assert_eq!(low_water_for(EXPECTED_MAX), LOW_WATER_MAX);
     }
 }
