@@ -14,6 +14,8 @@ from .bench_rounds import CPU, Round
 BATCH_BYTES = 256 * 1024
 # The default socket buffers of Java's producer and of Java's consumer. The system sizes the floor's, as it does Ottla's.
 PRODUCER_BUFFER, CONSUMER_BUFFER = 131_072, 65_536
+# The floor is woken for as many bytes as a node is.
+LOW_WATER = 128 * 1024
 
 
 def write(size: int) -> Round:
@@ -49,6 +51,7 @@ def moved(verb: str, file: Path, size: int, client: Callable[[socket.socket, int
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, CONSUMER_BUFFER)
         sock.connect(listener.getsockname())
         with listener.accept()[0] as accepted:
+            accepted.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, LOW_WATER)
             floor = subprocess.Popen(list(map(str, command)), stdin=accepted.fileno(), stdout=subprocess.PIPE)
         client(sock, size)
     count, cpu = floor.communicate()[0].split()
