@@ -1,6 +1,8 @@
 //! The same tests for each variant that this system can run. Those of `portable` need `ps` and `lsof`.
 
 use crate::lock::{LOCK_FILE, try_record_lock};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::retry_on_intr;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -122,6 +124,18 @@ macro_rules! tests_of {
                     return;
                 }
                 assert_eq!((socket.keepalive().unwrap(), socket.tcp_keepalive_time().unwrap()), (true, limit));
+            }
+
+            #[test]
+            fn a_byte_that_came_below_the_low_water_mark_is_reported_when_that_is_lowered() {
+                let (mut near, far) = connected();
+                variant::limit_unsent(&socket2::SockRef::from(&near), 1 << 16);
+                variant::set_low_water(far.as_fd(), 1 << 16).unwrap();
+                near.write_all(b"a").unwrap();
+                variant::set_low_water(far.as_fd(), 1).unwrap();
+                let mut polled = [PollFd::new(&far, PollFlags::IN)];
+                let long = Timespec { tv_sec: 120, tv_nsec: 0 };
+                assert_eq!(retry_on_intr(|| poll(&mut polled, Some(&long))), Ok(1));
             }
 
             #[test]
