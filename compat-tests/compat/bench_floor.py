@@ -12,7 +12,7 @@ from . import bench_memory, cache
 from .bench_rounds import CPU, Round
 
 BATCH_BYTES = 256 * 1024
-# The default socket buffers of Java's producer and of Java's consumer. The system sizes the floor's, as it does Ottla's.
+# The default socket buffers of Java's producer and of Java's consumer. The system sizes the floor's.
 PRODUCER_BUFFER, CONSUMER_BUFFER = 131_072, 65_536
 # The floor is woken for as many bytes as a node is.
 LOW_WATER = 128 * 1024
