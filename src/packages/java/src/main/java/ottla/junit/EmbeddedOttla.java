@@ -26,6 +26,7 @@ import org.springframework.test.context.aot.DisabledInAotMode;
 @ExtendWith(EmbeddedOttlaExtension.class)
 // An entry in spring.factories would load this package in every Spring test that has the jar.
 @ContextCustomizerFactories(EmbeddedOttlaCustomizer.Factory.class)
+// A context that is prepared ahead of time cannot hold a broker that starts with the test.
 @DisabledInAotMode
 public @interface EmbeddedOttla {
     /** The same as {@link #count}. */
