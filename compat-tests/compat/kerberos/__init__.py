@@ -1,0 +1,1 @@
+"""Kerberos (SASL GSSAPI) with MIT's KDC on loopback: see `suite.py`."""

@@ -1,0 +1,165 @@
+"""MIT's KDC on loopback, with its files in one directory. Nothing is installed, and no name is looked up in DNS.
+
+with Realm(directory) as realm:
+    keytab = realm.add("kafka/localhost")
+    cache = realm.kinit("app", realm.add("app"))
+    subprocess.run(["kcat", ...], env=realm.variables(cache))
+"""
+
+import functools
+import os
+import re
+import socket
+import subprocess
+from pathlib import Path
+from typing import Self
+
+from tooling import debian
+
+from .. import cache, nodes
+from ..waiting import until
+
+PACKAGES = ["krb5-kdc", "krb5-admin-server", "krb5-user", "libsasl2-modules-gssapi-mit"]
+# The machine's own serve: its loader and its kcat belong to them.
+SYSTEM_LIBRARIES = re.compile(r"libc6|libcrypt1|libgcc-s1|gcc-\d+-base|libssl.*|zlib1g|libzstd1")
+AES = {
+    17: "aes128-cts-hmac-sha1-96",
+    18: "aes256-cts-hmac-sha1-96",
+    19: "aes128-cts-hmac-sha256-128",
+    20: "aes256-cts-hmac-sha384-192",
+}
+NAME = "EXAMPLE.TEST"
+
+
+@functools.cache
+def programs() -> Path:
+    """Debian's packages, unpacked: installing them would start services."""
+    arch = cache.command(["dpkg", "--print-architecture"]).strip()
+    debs = cache.debian_packages("krb5-debs", PACKAGES, arch, with_dependencies=True)
+
+    def unpack(folder: Path) -> None:
+        for package in debian.select(debs, PACKAGES, arch):
+            if not SYSTEM_LIBRARIES.fullmatch(package.name):
+                cache.command(["dpkg-deb", "-x", package.path, folder])
+
+    return cache.ensure("krb5", [debs.name, SYSTEM_LIBRARIES.pattern], unpack)
+
+
+def libraries() -> Path:
+    (plugins,) = programs().glob("usr/lib/*/sasl2")
+    return plugins.parent
+
+
+class Realm:
+    """Use as a context manager. `config` is the krb5.conf of its clients."""
+
+    def __init__(self, directory: Path, name: str = NAME) -> None:
+        self.name = name
+        self.directory = directory / name.lower()
+        self.directory.mkdir()
+        self.config = self.directory / "krb5.conf"
+        self.log = self.directory / "kdc.log"
+        (self.port,) = nodes.free_ports(1)
+        self.known = [self]
+        self.process: subprocess.Popen[bytes] | None = None
+        self.write_config(self.config)
+        (self.directory / "kdc.conf").write_text(
+            f"[kdcdefaults]\n kdc_listen = 127.0.0.1:{self.port}\n kdc_tcp_listen = 127.0.0.1:{self.port}\n"
+            f"[dbmodules]\n db_module_dir = {libraries()}/krb5/plugins/kdb\n"
+            f"[realms]\n {name} = {{\n  database_name = {self.directory}/principals\n"
+            f"  key_stash_file = {self.directory}/stash\n  max_life = 24h\n  max_renewable_life = 7d\n"
+            f"  supported_enctypes = {' '.join(f'{kind}:normal' for kind in reversed(AES.values()))}\n }}\n"
+            f"[libdefaults]\n allow_rc4 = true\n allow_des3 = true\n"
+            f"[logging]\n default = FILE:{self.log}\n"
+        )
+        self.run("kdb5_util", "create", "-s", "-P", "only for this test")
+
+    def __enter__(self) -> Self:
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()
+
+    def write_config(self, path: Path, **libdefaults: str) -> Path:
+        """A krb5.conf with this realm as the default one. It names the KDCs of the realms that trust it, too."""
+        settings = {
+            "default_realm": self.name,
+            **dict.fromkeys(("dns_lookup_kdc", "dns_lookup_realm", "dns_uri_lookup"), "false"),
+            **dict.fromkeys(("dns_canonicalize_hostname", "rdns"), "false"),
+            "qualify_shortname": '""',
+            "udp_preference_limit": "1",
+            **libdefaults,
+        }
+        lines = ["[libdefaults]", *(f" {key} = {value}" for key, value in settings.items()), "[realms]"]
+        lines += [f" {realm.name} = {{\n  kdc = 127.0.0.1:{realm.port}\n }}" for realm in self.known]
+        lines += ["[domain_realm]", f" localhost = {self.known[-1].name}", ""]
+        path.write_text("\n".join(lines))
+        return path
+
+    def variables(self, ticket_cache: Path | None = None) -> dict[str, str]:
+        """The whole environment of MIT's programs, and of kcat."""
+        return {
+            "PATH": f"{programs()}/usr/sbin:{programs()}/usr/bin:{os.environ['PATH']}",
+            "LD_LIBRARY_PATH": f"{libraries()}:{programs()}/lib/{libraries().name}",
+            "SASL_PATH": f"{libraries()}/sasl2",
+            "KRB5_CONFIG": str(self.config),
+            "KRB5CCNAME": f"FILE:{ticket_cache or self.directory / 'no-cache'}",
+        }
+
+    def kdc_variables(self) -> dict[str, str]:
+        return self.variables() | {"KRB5_KDC_PROFILE": str(self.directory / "kdc.conf")}
+
+    def run(self, *words: str | Path) -> str:
+        return cache.command(words, env=self.kdc_variables(), timeout=120)
+
+    def admin(self, *words: str | Path) -> str:
+        """One command of kadmin."""
+        return self.run("kadmin.local", "-p", "suite", *words)
+
+    def start(self) -> None:
+        with open(self.log, "ab") as log:
+            self.process = process = subprocess.Popen(
+                ["krb5kdc", "-n"], env=self.kdc_variables(), stdin=subprocess.DEVNULL, stdout=log, stderr=log
+            )
+
+        def listens() -> bool:
+            if process.poll() is not None:
+                raise RuntimeError(f"the KDC ended with code {process.returncode}:\n{self.log.read_text()[-2000:]}")
+            with socket.socket() as probe:
+                return probe.connect_ex(("127.0.0.1", self.port)) == 0
+
+        until("the KDC listens", listens)
+
+    def stop(self) -> None:
+        if self.process:
+            self.process.kill()
+            self.process.wait()
+            self.process = None
+
+    def add(self, principal: str, *options: str, only: str | None = None, keytab: Path | None = None) -> Path:
+        """Makes a principal and returns its keytab. With `only`, its key and its session keys are of that type."""
+        keytab = keytab or self.directory / f"{principal.replace('/', '_')}.keytab"
+        types = ["-e", f"{only}:normal"] if only else []
+        self.admin("addprinc", "-randkey", "+requires_preauth", *types, *options, principal)
+        self.admin("ktadd", "-k", keytab, "-norandkey", principal)
+        if only:
+            self.admin("setstr", principal, "session_enctypes", only)
+        return keytab
+
+    def rotate(self, principal: str, keytab: Path) -> None:
+        """Gives the principal new keys, and adds them to the keytab."""
+        self.admin("ktadd", "-k", keytab, principal)
+
+    def kinit(self, principal: str, keytab: Path, *options: str) -> Path:
+        """A new ticket cache with the principal's ticket-granting ticket."""
+        ticket_cache = self.directory / f"cache-{len(list(self.directory.glob('cache-*')))}"
+        self.run("kinit", "-c", f"FILE:{ticket_cache}", "-kt", keytab, *options, principal)
+        return ticket_cache
+
+    def trust(self, other: "Realm") -> None:
+        """The other realm's users get tickets for this one's services."""
+        for realm in (self, other):
+            realm.admin("addprinc", "-pw", "the key between the realms", f"krbtgt/{self.name}@{other.name}")
+        other.known.append(self)
+        other.write_config(other.config)
