@@ -8,6 +8,7 @@ use ottla_base::config::providers::{self, Machine};
 use ottla_base::config::value::{parse_host_port, parse_type, split_list, validate};
 use ottla_base::config::{ConfigError, SecurityProtocol, Type, Value};
 use ottla_base::java;
+use ottla_security::kubernetes::{Kubernetes, Patience};
 use ottla_security::{Credentials, JavaOptions};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -119,7 +120,9 @@ pub(crate) fn resolved(properties: &Properties) -> Result<Properties> {
     }
     let text = |(name, value): (OsString, OsString)| Some((name.into_string().ok()?, value.into_string().ok()?));
     let environment: Vec<_> = std::env::vars_os().filter_map(text).collect();
-    Ok(providers::resolve_of_client(properties, java_options().get(providers::AUTOMATIC), &Machine(&environment))?)
+    let (machine, java) = (Machine(&environment), java_options());
+    let places = Kubernetes::new(&machine, &java, Patience::Start);
+    Ok(providers::resolve_of_client(properties, java.get(providers::AUTOMATIC), &places)?)
 }
 
 fn java_options() -> JavaOptions {

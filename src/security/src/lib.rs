@@ -1,7 +1,8 @@
 //! TLS and SASL as Kafka's keys configure them, for listeners and for whoever connects.
 //!
 //! In reading order: [`keys`] and `java` (what is configured), [`jaas`], [`tls`] (stores, trust, names), [`sasl`] (the
-//! mechanisms), [`http`] (the HTTP client). The frames and sockets of Kafka's protocol are the callers' matter.
+//! mechanisms), [`http`] (the HTTP client), [`kubernetes`] (Secrets, for config providers). The frames and sockets of
+//! Kafka's protocol are the callers' matter.
 //!
 //! Whatever reads a configuration may block: it reads files, and perhaps an address.
 //!
@@ -25,6 +26,7 @@ pub mod http;
 pub mod jaas;
 mod java;
 pub mod keys;
+pub mod kubernetes;
 pub mod sasl;
 pub mod tls;
 

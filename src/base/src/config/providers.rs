@@ -3,7 +3,7 @@
 //! The providers are those that come with Kafka: `FileConfigProvider` (a properties file), `DirectoryConfigProvider` (a
 //! file per key) and `EnvVarConfigProvider`. They are declared by `config.providers` and
 //! `config.providers.<name>.class`, and their parameters by `config.providers.<name>.param.*`: `allowed.paths`,
-//! `allowlist.pattern`.
+//! `allowlist.pattern`. Strimzi's two read Secrets and ConfigMaps of Kubernetes, and have the parameter `separator`.
 //!
 //! What is outside is asked through [`Places`]. In a file, a variable that nobody knows is left as it stands.
 //! Deliberately absent: other providers (they are Java classes).
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::path::{Component, Path, PathBuf};
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 /// What providers read.
 pub trait Places {
@@ -26,7 +26,21 @@ pub trait Places {
     /// Where a path leads, through all links; `None` if there is no such file or directory.
     fn real_path(&self, path: &Path) -> Option<PathBuf>;
     fn variable(&self, name: &str) -> Option<String>;
+    /// The data of an object of Kubernetes. `path` is `NAMESPACE/NAME` or `NAME`.
+    fn object(&self, kind: ObjectKind, path: &str) -> Result<ObjectData, ConfigError> {
+        Err(ConfigError(format!("{kind:?} {path} cannot be read: this program does not ask Kubernetes")))
+    }
 }
+
+/// The objects of Kubernetes that have values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ObjectKind {
+    Secret,
+    ConfigMap,
+}
+
+/// The values of a Secret or a ConfigMap, by their keys.
+pub type ObjectData = Arc<BTreeMap<String, Vec<u8>>>;
 
 /// This machine's files, and these variables of the environment.
 pub struct Machine<'a>(pub &'a [(String, String)]);
@@ -65,6 +79,7 @@ enum Provider {
     File(Allowed),
     Directory(Allowed),
     Environment(Pattern),
+    Kubernetes { kind: ObjectKind, separator: String },
 }
 
 /// `AllowedPaths`: `None` allows all.
@@ -200,7 +215,10 @@ fn declared(settings: &Settings, places: &dyn Places) -> Result<BTreeMap<String,
         let Some(class) = text(&class_key) else { continue };
         let parameter = |key: &str| text(&format!("config.providers.{name}.param.{key}"));
         let allowed = || Allowed::of(parameter("allowed.paths").as_deref(), places);
+        let kubernetes = |kind| Provider::Kubernetes { kind, separator: parameter("separator").unwrap_or("\n".into()) };
         let provider = match class.strip_prefix(PACKAGE) {
+            None if class == "io.strimzi.kafka.KubernetesSecretConfigProvider" => kubernetes(ObjectKind::Secret),
+            None if class == "io.strimzi.kafka.KubernetesConfigMapConfigProvider" => kubernetes(ObjectKind::ConfigMap),
             Some("FileConfigProvider") => Provider::File(allowed()?),
             Some("DirectoryConfigProvider") => Provider::Directory(allowed()?),
             Some("EnvVarConfigProvider") => {
@@ -269,8 +287,50 @@ impl Provider {
                 }
                 _ => Ok(None),
             },
+            Provider::Kubernetes { kind, separator } => {
+                let pattern = glob(key).ok_or_else(|| ConfigError(format!("The key {key} is no glob pattern")))?;
+                let data = places.object(*kind, path)?;
+                let matching = data.iter().filter(|(own, _)| pattern.is_match(own));
+                let values: Vec<_> = matching.map(|(_, value)| String::from_utf8_lossy(value)).collect();
+                // Strimzi's provider gives an empty text. That would be an empty password, or no trust store.
+                if values.is_empty() {
+                    return Err(ConfigError(format!("{kind:?} {path} has no key {key}")));
+                }
+                if values.len().saturating_mul(separator.len()) > FOUND_BYTES_MAX {
+                    return Err(ConfigError(format!("The keys {key} of {kind:?} {path} stand for more than 32 MiB")));
+                }
+                Ok(Some(values.join(separator)))
+            }
         }
     }
+}
+
+/// A glob pattern of Java's `PathMatcher`. It has no `{a,b}`, since the first `}` ends a variable.
+fn glob(pattern: &str) -> Option<Regex> {
+    let literal = |letter: char| regex::escape(letter.encode_utf8(&mut [0; 4]));
+    let mut letters = pattern.chars().peekable();
+    let mut out = String::new();
+    while let Some(letter) = letters.next() {
+        match letter {
+            '*' => out += ".*",
+            '?' => out += ".",
+            '{' => return None,
+            '\\' => out += &literal(letters.next()?),
+            '[' => {
+                out += if letters.next_if_eq(&'!').is_some() { "[^" } else { "[" };
+                loop {
+                    match letters.next()? {
+                        ']' => break,
+                        '-' => out += "-",
+                        other => out += &literal(other),
+                    }
+                }
+                out += "]";
+            }
+            other => out += &literal(other),
+        }
+    }
+    Regex::new(&format!("^{out}$")).ok()
 }
 
 impl Allowed {

@@ -7,9 +7,11 @@ use crate::node::config::NodeConfig;
 use crate::remote::RemoteLogManager;
 use ottla_base::config::explain::{Explained, explain};
 use ottla_base::config::notices::Notice;
-use ottla_base::config::providers::{self, Machine};
+use ottla_base::config::providers::{self, Machine, Places};
 use ottla_base::config::{BrokerConfig, Settings, Sources};
 use ottla_os::host;
+use ottla_security::JavaOptions;
+use ottla_security::kubernetes::{Kubernetes, Patience};
 use ottla_store::Store;
 use std::path::Path;
 use tracing::{info, warn};
@@ -59,7 +61,9 @@ fn read_config(options: &Options, ephemeral_dir: Option<&Path>) -> Result<Broker
         default_log_dir: default_log_dir.display().to_string(),
     })
     .map_err(failed)?;
-    providers::resolve(&mut settings, &Machine(&options.environment)).map_err(failed)?;
+    let machine = Machine(&options.environment);
+    let java = JavaOptions::of(|name| machine.variable(name));
+    providers::resolve(&mut settings, &Kubernetes::new(&machine, &java, Patience::Start)).map_err(failed)?;
     BrokerConfig::new(settings).map_err(failed)
 }
 

@@ -5,6 +5,7 @@
 
 use ottla_base::config::providers::{self, Found, Machine, Places};
 use ottla_base::config::{BrokerConfig, ConfigError, Origin, Settings};
+use ottla_security::kubernetes::{Kubernetes, Patience};
 use ottla_security::{JavaOptions, Keys};
 use std::collections::BTreeMap;
 use std::io;
@@ -114,13 +115,14 @@ impl<'a> Wanted<'a> {
     /// Blocks.
     pub fn new(config: &'a BrokerConfig, around: &Surroundings) -> Wanted<'a> {
         let automatic = around.java.get(providers::AUTOMATIC);
+        let places = Kubernetes::new(around, &around.java, Patience::Running);
         let mut set = BTreeMap::new();
         let mut looked_up = BTreeMap::new();
         for (key, setting) in config.settings.iter() {
             let mut value = setting.value.clone();
             if setting.origin == Origin::Dynamic && providers::has_variable(&value) && is_of_guards(config, key) {
                 let found =
-                    providers::resolve_dynamic(&mut value, &around.providers, &config.settings, automatic, around);
+                    providers::resolve_dynamic(&mut value, &around.providers, &config.settings, automatic, &places);
                 looked_up.insert(key, found);
             }
             set.insert(key.to_owned(), value);

@@ -5,6 +5,8 @@
 //! - No redirect is followed, and no request is repeated.
 //! - No [`Failure`] contains a URL, since a query or a login may be a secret.
 
+#[cfg(test)]
+pub(crate) mod mock;
 mod proxy;
 #[cfg(test)]
 mod tests;
@@ -98,6 +100,28 @@ impl Client {
             }
         }
         Ok(Answer { status: response.status(), body })
+    }
+
+    /// As [`Client::call`], on a thread and a runtime of its own, because the caller may be inside a runtime already.
+    pub(crate) fn call_blocking(
+        &self,
+        request: Request,
+        bytes_max: usize,
+        time_max: Duration,
+    ) -> Result<Answer, Failure> {
+        let call = || -> io::Result<_> {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
+            let answer = runtime.block_on(self.call(request, bytes_max, time_max));
+            self.forget_connections();
+            // A look-up of the host that still hangs is not waited for.
+            runtime.shutdown_background();
+            Ok(answer)
+        };
+        let answer = std::thread::scope(|scope| {
+            let thread = std::thread::Builder::new().name("provider".into()).spawn_scoped(scope, call)?;
+            thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        });
+        answer.map_err(|error| Failure { why: error.to_string(), is_final: false })?
     }
 
     /// Sends a request and returns the head of its answer. The caller has to bound the time and the body.

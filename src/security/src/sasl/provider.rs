@@ -4,11 +4,10 @@
 //! no redirect is followed.
 
 use crate::http::header::{ACCEPT, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
-use crate::http::{self, Answer, Client, Failure, Method, Proxies, Request};
+use crate::http::{self, Answer, Client, Failure, Method, Proxies};
 use crate::jaas::Module;
 use crate::{Keys, Result};
 use serde_json::Value;
-use std::io;
 use std::time::Duration;
 
 const ALLOWED: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
@@ -72,7 +71,7 @@ impl Url {
             headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded"));
             *request.body_mut() = Some(fields.clone().into());
         }
-        let Answer { status, body } = call_blocking(client, request)?;
+        let Answer { status, body } = client.call_blocking(request, ANSWER_BYTES_MAX, TIME_MAX)?;
         match status.as_u16() {
             200..300 => Ok(body),
             status => Err(Failure {
@@ -81,23 +80,6 @@ impl Url {
             }),
         }
     }
-}
-
-/// Uses a thread and a runtime of its own, because the caller may be inside a runtime already.
-fn call_blocking(client: &Client, request: Request) -> std::result::Result<Answer, Failure> {
-    let call = || -> io::Result<_> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
-        let answer = runtime.block_on(client.call(request, ANSWER_BYTES_MAX, TIME_MAX));
-        client.forget_connections();
-        // A look-up of the host that still hangs is not waited for.
-        runtime.shutdown_background();
-        Ok(answer)
-    };
-    let answer = std::thread::scope(|scope| {
-        let thread = std::thread::Builder::new().name("provider".into()).spawn_scoped(scope, call)?;
-        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-    });
-    answer.map_err(|error| Failure { why: error.to_string(), is_final: false })?
 }
 
 /// What a provider says of a refusal, in the fields of RFC 6749, 5.2, or in Okta's. These hold no secret.

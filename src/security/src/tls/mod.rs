@@ -23,7 +23,7 @@ mod policies;
 mod rules;
 mod stores;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod trust;
 
 pub(crate) use stores::Opened;

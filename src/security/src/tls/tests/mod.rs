@@ -46,6 +46,22 @@ fn authority(subject: &str) -> Plan {
     leaf(subject).critical(BASIC_CONSTRAINTS, sequence(&[write(BOOLEAN, &[&[0xff]])]))
 }
 
+/// A new authority in PEM, and the configuration of a server to which it has given a certificate for `address`.
+pub(crate) fn server_at(address: std::net::IpAddr) -> (String, Arc<rustls::ServerConfig>) {
+    let octets = match address {
+        std::net::IpAddr::V4(address) => address.octets().to_vec(),
+        std::net::IpAddr::V6(address) => address.octets().to_vec(),
+    };
+    let issuer = authority("CN=authority");
+    let own = leaf("CN=server").with(OTHER_NAMES, sequence(&[write(0x87, &[&octets])]));
+    let builder = rustls::ServerConfig::builder_with_provider(Arc::new(super::cryptography()));
+    let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
+    let key = rustls::sign::CertifiedKey::new(vec![own.signed_by(&issuer)], own.signing_key());
+    let config = builder.with_cert_resolver(Arc::new(rustls::sign::SingleCertAndKey::from(key)));
+    let text = base64::Engine::encode(&base64::engine::general_purpose::STANDARD, issuer.self_signed());
+    (format!("-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n"), Arc::new(config))
+}
+
 impl Plan {
     fn with(self, id: &str, value: Vec<u8>) -> Plan {
         self.extended(sequence(&[oid(id), write(OCTETS, &[&value])]))
