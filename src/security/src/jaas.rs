@@ -6,10 +6,14 @@ use std::collections::BTreeMap;
 
 const KEY: &str = "sasl.jaas.config";
 const FILE_OPTION: &str = "java.security.auth.login.config";
-const MODULES: [&str; 3] = [
+pub(crate) const KERBEROS: &str = "com.sun.security.auth.module.Krb5LoginModule";
+pub(crate) const IBM_KERBEROS: &str = "com.ibm.security.auth.module.Krb5LoginModule";
+const MODULES: [&str; 5] = [
     "org.apache.kafka.common.security.plain.PlainLoginModule",
     "org.apache.kafka.common.security.scram.ScramLoginModule",
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
+    KERBEROS,
+    IBM_KERBEROS,
 ];
 
 /// One login module with its options.
@@ -118,9 +122,9 @@ fn expand(value: &mut String, keys: &Keys) -> Parsed<()> {
     while let Some((start, end)) =
         value[from..].find("${").and_then(|at| Some((from + at, from + at + value[from + at..].find('}')?)))
     {
-        let option =
-            keys.java.get(&value[start + 2..end]).ok_or("a value has a ${name} that no -Dname= in KAFKA_OPTS sets")?;
-        value.replace_range(start..=end, option);
+        let option = keys.java.property(&value[start + 2..end]);
+        let option = option.ok_or("a value has a ${name} that no -Dname= in KAFKA_OPTS sets")?;
+        value.replace_range(start..=end, &option);
         from = start + option.len();
     }
     Ok(())

@@ -18,6 +18,9 @@ const VARIABLES: [(&str, Reader); 10] = [
 /// Only `kafka-server-start.sh` passes it on.
 const OF_NODES_ONLY: &str = "EXTRA_ARGS";
 
+/// The variables that Kerberos reads, and those from which the JVM has properties of its own.
+const KEPT: [&str; 5] = ["HOME", "KRB5CCNAME", "KRB5_CONFIG", "LOGNAME", "USER"];
+
 /// How the names begin by which Java's TLS, logins and connections to an identity provider are changed.
 const OF_SECURITY: [&str; 9] = [
     "com.sun.net.ssl.",
@@ -31,10 +34,13 @@ const OF_SECURITY: [&str; 9] = [
     "ocsp.",
 ];
 /// Those of them that count here, or that make no difference.
-const HONOURED: [&str; 6] = [
+const HONOURED: [&str; 9] = [
     REVOCATION,
     "java.security.auth.login.config",
     "java.security.egd",
+    "java.security.krb5.conf",
+    "java.security.krb5.kdc",
+    "java.security.krb5.realm",
     "javax.net.ssl.trustStore",
     "javax.net.ssl.trustStorePassword",
     "javax.net.ssl.trustStoreType",
@@ -55,6 +61,7 @@ pub struct JavaOptions {
     values: BTreeMap<String, String>,
     /// Words that name a file with more options.
     files: Vec<String>,
+    variables: BTreeMap<&'static str, String>,
 }
 
 opaque!(JavaOptions);
@@ -62,7 +69,8 @@ opaque!(JavaOptions);
 impl JavaOptions {
     /// Those of a node, from the variables that `variable` finds.
     pub fn of(variable: impl Fn(&str) -> Option<String>) -> JavaOptions {
-        let mut options = JavaOptions::default();
+        let variables = KEPT.into_iter().filter_map(|name| Some((name, variable(name)?))).collect();
+        let mut options = JavaOptions { variables, ..JavaOptions::default() };
         for (name, reader) in VARIABLES {
             for word in words(&variable(name).unwrap_or_default(), reader) {
                 if let Some(option) = word.strip_prefix("-D") {
@@ -83,6 +91,24 @@ impl JavaOptions {
 
     pub fn get(&self, name: &str) -> Option<&str> {
         self.values.get(name).map(String::as_str)
+    }
+
+    /// As [`JavaOptions::get`], with the properties that the JVM sets itself and that paths are made of.
+    pub(crate) fn property(&self, name: &str) -> Option<String> {
+        let own = match name {
+            _ if self.values.contains_key(name) => self.get(name),
+            "/" | "file.separator" => Some("/"),
+            "user.home" => self.variable("HOME"),
+            "user.name" => self.variable("USER").or(self.variable("LOGNAME")),
+            "user.dir" => return Some(std::env::current_dir().ok()?.display().to_string()),
+            _ => None,
+        };
+        own.map(str::to_owned)
+    }
+
+    /// One of the variables in `KEPT`, unless it is empty.
+    pub(crate) fn variable(&self, name: &str) -> Option<&str> {
+        self.variables.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 
     /// The options that would bear on Kafka's security and have no effect here. Without their values, which may be secrets.

@@ -25,6 +25,7 @@ macro_rules! opaque {
 pub mod http;
 pub mod jaas;
 mod java;
+pub mod kerberos;
 pub mod keys;
 pub mod kubernetes;
 pub mod sasl;

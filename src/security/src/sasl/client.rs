@@ -56,6 +56,9 @@ impl Client {
     /// `before` itself, with its token, if the keys of its mechanism are the same.
     pub fn after(before: Option<&Client>, keys: &Keys, mechanism_key: &str) -> Result<Client> {
         let mechanism = Mechanism::named(keys.get(mechanism_key).unwrap_or("GSSAPI"), keys, mechanism_key)?;
+        if mechanism == Mechanism::Gssapi {
+            return Err(ConfigError::invalid(&keys.name(mechanism_key), "GSSAPI", "GSSAPI is not supported"));
+        }
         let keys = &keys.of_mechanism(mechanism.name());
         let fingerprint: Arc<[u8]> = keys.sasl_fingerprint().into();
         if let Some(same) = before.filter(|before| before.mechanism == mechanism && before.fingerprint == fingerprint) {

@@ -26,14 +26,16 @@ pub enum Mechanism {
     Plain,
     Scram(ScramMechanism),
     OAuthBearer,
+    Gssapi,
 }
 
 impl Mechanism {
     /// In the order in which Kafka tells of them.
-    const ALL: [Mechanism; 4] = [
+    const ALL: [Mechanism; 5] = [
         Mechanism::Plain,
         Mechanism::OAuthBearer,
         Mechanism::Scram(ScramMechanism::Sha512),
+        Mechanism::Gssapi,
         Mechanism::Scram(ScramMechanism::Sha256),
     ];
 
@@ -43,6 +45,7 @@ impl Mechanism {
             Mechanism::Scram(ScramMechanism::Sha256) => "SCRAM-SHA-256",
             Mechanism::Scram(ScramMechanism::Sha512) => "SCRAM-SHA-512",
             Mechanism::OAuthBearer => "OAUTHBEARER",
+            Mechanism::Gssapi => "GSSAPI",
         }
     }
 
@@ -53,7 +56,7 @@ impl Mechanism {
             ottla_base::config::ConfigError::invalid(
                 &keys.name(key),
                 keys.get(key).unwrap_or(name),
-                format!("{name} is not supported; PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER are"),
+                format!("{name} is not supported; GSSAPI, PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER are"),
             )
         })
     }
@@ -64,12 +67,13 @@ impl Mechanism {
             Mechanism::Plain => ".PlainLoginModule",
             Mechanism::Scram(_) => ".ScramLoginModule",
             Mechanism::OAuthBearer => ".OAuthBearerLoginModule",
+            Mechanism::Gssapi => ".Krb5LoginModule",
         }
     }
 
     /// The login modules, with its own ones first. There is at least one.
     fn login_modules(self, keys: &Keys) -> Result<Vec<crate::jaas::Module>> {
-        keys.class("sasl.login.class", &["DefaultLogin", "OAuthBearerRefreshingLogin"])?;
+        keys.class("sasl.login.class", &["DefaultLogin", "KerberosLogin", "OAuthBearerRefreshingLogin"])?;
         let mut modules = crate::jaas::modules(keys)?;
         modules.sort_by_key(|module| !module.class.ends_with(self.module()));
         Ok(modules)

@@ -160,6 +160,9 @@ impl Server {
 impl Enabled {
     fn new(mechanism: Mechanism, keys: &Keys) -> Result<Enabled> {
         const HANDLER: &str = "sasl.server.callback.handler.class";
+        if mechanism == Mechanism::Gssapi {
+            return Err(keys.invalid("sasl.enabled.mechanisms", "GSSAPI is not supported"));
+        }
         let modules = mechanism.login_modules(keys)?;
         let check = match mechanism {
             Mechanism::Plain => {
@@ -176,7 +179,7 @@ impl Enabled {
                 keys.handler(HANDLER, &["ScramServerCallbackHandler"])?;
                 Check::Scram(hash, crate::random())
             }
-            Mechanism::OAuthBearer => Check::Tokens(Validator::new(keys, &modules[0])?),
+            Mechanism::OAuthBearer | Mechanism::Gssapi => Check::Tokens(Validator::new(keys, &modules[0])?),
         };
         let session_ms_max = keys.number("connections.max.reauth.ms")?;
         Ok(Enabled { mechanism, check, session_ms_max, fingerprint: keys.sasl_fingerprint() })

@@ -1,0 +1,161 @@
+//! The syntax of `krb5.conf`: sections, `name = value`, `name = { … }`, `include` and `includedir`.
+//!
+//! It follows Java: sections of one name are merged, and of two blocks of one name the first counts. It also takes what
+//! only MIT's library takes (an `include` behind a section, the `*` of a final value), and a comment behind a value.
+//! Errors name a file and a line, never what stands there.
+
+use crate::Result;
+use ottla_base::config::ConfigError;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+const FILES_MAX: usize = 256;
+/// MIT's own files nest three deep.
+const BLOCKS_MAX: usize = 16;
+
+/// The values of all files, by section, blocks and name.
+#[derive(Clone, Default)]
+pub(super) struct Profile {
+    values: BTreeMap<Vec<String>, Vec<Value>>,
+    blocks: BTreeSet<Vec<String>>,
+    files: BTreeSet<PathBuf>,
+}
+
+#[derive(Clone)]
+pub(super) struct Value {
+    pub text: String,
+    /// The file and the line.
+    pub place: String,
+}
+
+/// Where in a file the next line stands.
+#[derive(Default)]
+struct Position {
+    /// The section, and the open blocks.
+    path: Vec<String>,
+    /// The length of `path` at which a block began that an earlier one hides.
+    hidden_from: Option<usize>,
+}
+
+impl Profile {
+    /// In the order in which they were read.
+    pub fn all(&self, path: &[&str]) -> &[Value] {
+        let path: Vec<String> = path.iter().map(|name| (*name).to_owned()).collect();
+        self.values.get(&path).map_or(&[], Vec::as_slice)
+    }
+
+    /// A file that has been read is passed over, so includes cannot go round in a circle.
+    pub fn read(&mut self, file: &Path) -> Result<()> {
+        let name = file.to_string_lossy();
+        let unreadable = |why: String| ConfigError(format!("The Kerberos configuration {name} cannot be read: {why}"));
+        if !self.files.insert(file.to_owned()) {
+            return Ok(());
+        }
+        if self.files.len() > FILES_MAX {
+            return Err(unreadable(format!("more than {FILES_MAX} files are included")));
+        }
+        let bytes = crate::read_file(&name).map_err(|error| unreadable(error.to_string()))?;
+        if bytes.contains(&0) {
+            return Err(unreadable("it is no text in UTF-8".into()));
+        }
+        self.add(&name, &String::from_utf8_lossy(&bytes))
+    }
+
+    /// `file` is what errors call the text.
+    pub fn add(&mut self, file: &str, text: &str) -> Result<()> {
+        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+        let lines = text.split(['\n', '\r']).map(str::trim).zip(1..);
+        let mut lines = lines.filter(|(line, _)| !line.is_empty() && !line.starts_with(['#', ';'])).peekable();
+        let mut position = Position::default();
+        while let Some((line, number)) = lines.next() {
+            let place = format!("{file}, line {number}");
+            let wrong = |why: &str| ConfigError(format!("The Kerberos configuration {place}, is wrong: {why}"));
+            match line.split_once([' ', '\t']).map(|(word, rest)| (word, Path::new(rest.trim()))) {
+                Some(("include" | "includedir", path)) if !path.is_absolute() => {
+                    return Err(wrong("an included path has to be absolute"));
+                }
+                Some(("include", file)) => self.read(file)?,
+                Some(("includedir", directory)) => self.read_directory(directory)?,
+                // The brace of a block may stand on the next line, and have the block's first value behind it.
+                _ => match lines.next_if(|(next, _)| line.ends_with('=') && next.starts_with('{')) {
+                    Some((next, _)) => {
+                        self.take(&format!("{line} {{"), &place, &mut position).map_err(wrong)?;
+                        self.take(next[1..].trim(), &place, &mut position).map_err(wrong)?;
+                    }
+                    None => self.take(line, &place, &mut position).map_err(wrong)?,
+                },
+            }
+        }
+        match position.path.len() {
+            0 | 1 => Ok(()),
+            _ => Err(ConfigError(format!("The Kerberos configuration {file} is wrong: a '}}' is missing at its end"))),
+        }
+    }
+
+    /// Backups of editors and of package managers are left out by their names.
+    fn read_directory(&mut self, directory: &Path) -> Result<()> {
+        let counts = |name: &str| {
+            let is_plain = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter));
+            is_plain || (name.ends_with(".conf") && !name.starts_with('.'))
+        };
+        let entries = std::fs::read_dir(directory).map_err(|error| {
+            ConfigError(format!("The Kerberos configuration {} cannot be read: {error}", directory.display()))
+        })?;
+        let named = entries.flatten().filter(|entry| entry.file_name().to_str().is_some_and(counts));
+        let files = named.map(|entry| entry.path()).filter(|path| !path.is_dir());
+        let files: BTreeSet<PathBuf> = files.take(FILES_MAX + 1).collect();
+        files.iter().try_for_each(|file| self.read(file))
+    }
+
+    fn take(&mut self, line: &str, place: &str, position: &mut Position) -> std::result::Result<(), &'static str> {
+        let Position { path, hidden_from } = position;
+        let line = without_comment(line);
+        if let Some(rest) = line.strip_prefix('[') {
+            let name = rest.trim_end_matches('*').strip_suffix(']').map(str::trim).filter(|name| !name.is_empty());
+            if path.len() > 1 {
+                return Err("a '}' is missing before this section");
+            }
+            *path = vec![name.ok_or("a section is written as [name]")?.to_lowercase()];
+        } else if line.is_empty() || path.is_empty() {
+            // What stands before the first section is a comment.
+        } else if matches!(line, "}" | "}*") {
+            if path.len() == 1 {
+                return Err("this '}' closes nothing");
+            }
+            path.pop();
+            hidden_from.take_if(|from| *from == path.len());
+        } else {
+            let (name, value) = line.split_once('=').ok_or("a line is written as name = value")?;
+            let own = [path.as_slice(), &[name.trim().trim_end_matches('*').to_owned()]].concat();
+            match unquoted(value.trim()) {
+                "{" if path.len() > BLOCKS_MAX => return Err("blocks are nested too deeply"),
+                "{" => {
+                    if hidden_from.is_none() && !self.blocks.insert(own.clone()) {
+                        *hidden_from = Some(path.len());
+                    }
+                    *path = own;
+                }
+                _ if hidden_from.is_some() => {}
+                text => self.values.entry(own).or_default().push(Value { text: text.into(), place: place.into() }),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A comment begins with `#` or `;` behind a blank, outside of double quotes.
+fn without_comment(line: &str) -> &str {
+    let (mut is_quoted, mut is_behind_blank) = (false, true);
+    let start = line.find(|letter: char| {
+        let begins = is_behind_blank && !is_quoted && matches!(letter, '#' | ';');
+        is_quoted ^= letter == '"';
+        is_behind_blank = letter.is_whitespace();
+        begins
+    });
+    line[..start.unwrap_or(line.len())].trim_end()
+}
+
+fn unquoted(value: &str) -> &str {
+    let inside = |quote: char| value.strip_prefix(quote)?.strip_suffix(quote);
+    inside('"').or_else(|| inside('\'')).unwrap_or(value).trim()
+}
