@@ -131,6 +131,8 @@ def main():
     security = suites.add_parser("security", help="TLS, SASL and ACLs with stock clients and tools ($OTTLA_TEST_SIZE=full: Java 8, a mixed cluster)")
     security.add_argument("--against", "--target", dest="target", choices=["ottla", "kafka"], default="ottla", help="the broker under test")
     security.add_argument("--only", action="append", choices=["stores", "clients", "tools", "cluster"], help="a part; default: all")
+    kerberos = suite("kerberos", "GSSAPI with MIT's KDC: stock clients, tools, clusters ($OTTLA_TEST_SIZE=full: beside Apache Kafka)")
+    kerberos.add_argument("--only", action="append", choices=["clients", "tickets", "tools", "manual", "cluster"], help="a part; default: all")
     suites.add_parser("seed", help="declared topics, schemas and records: `ottla run`, resets, clusters, a kill during the start")
     suite("as-version", "`--as-version`: ApiVersions of each older release, stock clients, the tools, a cluster")
     older = suites.add_parser("older-kafka", help="real brokers of Apache Kafka 2.8 to 4.3 answer ApiVersions as recorded")
@@ -302,6 +304,9 @@ def main():
     if args.suite == "security":
         from .secured import suite as secured
         return secured.main(args.target, args.only)
+    if args.suite == "kerberos":
+        from .kerberos import suite as in_realm
+        return in_realm.main(args.target, args.only)
     if args.suite == "seed":
         from . import seed
         return seed.main()

@@ -147,9 +147,10 @@ class Realm:
             self.admin("setstr", principal, "session_enctypes", only)
         return keytab
 
-    def rotate(self, principal: str, keytab: Path) -> None:
+    def rotate(self, principal: str, keytab: Path, *kinds: str) -> None:
         """Gives the principal new keys, and adds them to the keytab."""
-        self.admin("ktadd", "-k", keytab, principal)
+        types = ["-e", ",".join(f"{kind}:normal" for kind in kinds)] if kinds else []
+        self.admin("ktadd", "-k", keytab, *types, principal)
 
     def kinit(self, principal: str, keytab: Path, *options: str) -> Path:
         """A new ticket cache with the principal's ticket-granting ticket."""
@@ -161,5 +162,7 @@ class Realm:
         """The other realm's users get tickets for this one's services."""
         for realm in (self, other):
             realm.admin("addprinc", "-pw", "the key between the realms", f"krbtgt/{self.name}@{other.name}")
-        other.known.append(self)
-        other.write_config(other.config)
+        # The last one is the realm of services.
+        self.known = other.known = [other, self]
+        for realm in self.known:
+            realm.write_config(realm.config)

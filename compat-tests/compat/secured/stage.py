@@ -148,13 +148,14 @@ class Single:
 
 
 @dataclass
-class Stage:
+class BaseStage:
+    """What the suite `kerberos` uses too."""
+
     target: str
     report: summary.Report
-    issuer: issuer.Issuer
     official: Tools
     native: Tools
-    is_full: bool = os.environ.get("OTTLA_TEST_SIZE") == "full"
+    is_full: bool = field(default=os.environ.get("OTTLA_TEST_SIZE") == "full", kw_only=True)
 
     @property
     def both(self) -> tuple[Tools, Tools]:
@@ -221,6 +222,11 @@ class Stage:
         forms = [form for secret in [*SECRETS, *more] for form in (secret, ", ".join(map(str, secret.encode())))]
         leaks = [line[:300] for line in log.splitlines() if any(form in line for form in forms)]
         self.report.check(f"{part}: no secret is in the log", bool(log) and not leaks, "\n".join(leaks[:5]))
+
+
+@dataclass
+class Stage(BaseStage):
+    issuer: issuer.Issuer
 
 
 def place(node: nodes.Node, broker: str, controller: str) -> None:

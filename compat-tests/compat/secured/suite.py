@@ -28,7 +28,7 @@ def main(target: str, only: list[str] | None) -> int:
         options = [provider.java_option()]
         with mock.patch.dict(os.environ, JAVA_TOOL_OPTIONS=" ".join(options)):
             jvm = stack.enter_context(tools.ToolJvm())
-        stage = Stage(target, report, provider, Tools("official", directory, options, jvm), Tools("native", directory, options))
+        stage = Stage(target, report, Tools("official", directory, options, jvm), Tools("native", directory, options), provider)
         for part in only or PARTS:
             begin = time.monotonic()
             try:
