@@ -120,7 +120,8 @@ def rotation(stage: Stage, single: Single) -> None:
 def sarama(stage: Stage, single: Single) -> None:
     realms, program = stage.realms, clients.go("sarama", "kerberos")
     for number, kind in AES.items():
-        words = [single.addresses[f"AES{number}"], f"aes{number}", realms.directory / "go-krb5.conf"]
-        realms.home.write_config(words[-1], **dict.fromkeys(("default_tkt_enctypes", "default_tgs_enctypes"), kind))
+        types = dict.fromkeys(("default_tkt_enctypes", "default_tgs_enctypes"), kind)
+        config = realms.home.write_config(realms.directory / "go-krb5.conf", **types)
+        words = [single.addresses[f"AES{number}"], f"aes{number}", config]
         ran = tools.own([*program, *words, "alice", NAME, realms.keytabs["alice"]], seconds=2 * PATIENCE)
         stage.sees(f"{stage.target}: Sarama: {kind}", ran, "alice")
