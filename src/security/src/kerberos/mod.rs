@@ -1,6 +1,16 @@
 //! Kerberos 5, for SASL's mechanism GSSAPI.
+//!
+//! In reading order: `name`, `config` and `options` (what is configured), `crypto` (the encryption types), `asn1`,
+//! `messages` and `errors` (RFC 4120), `gss` (the tokens of RFC 4121), `keytab`.
+#![allow(dead_code)]
 
+pub(crate) mod asn1;
 pub mod config;
+pub(crate) mod crypto;
+pub(crate) mod errors;
+pub(crate) mod gss;
+pub(crate) mod keytab;
+pub(crate) mod messages;
 pub mod name;
 pub mod options;
 mod profile;

@@ -1,0 +1,281 @@
+//! How the types of RFC 4120 map to ASN.1. The crate `der` reads and writes tags, lengths and times.
+//!
+//! Real peers do not keep to the schema everywhere, so the readers accept what MIT's do: numbers of 32 bits with or
+//! without a sign, flags of any length, and fields that later RFCs have added. No type is recursive, so the input
+//! cannot choose the depth of the stack.
+
+use der::asn1::{AnyRef, GeneralizedTime};
+use der::{DateTime, Decode, Encode, Reader, SliceReader, Tag, TagNumber, Tagged};
+use std::time::Duration;
+
+/// A type with an encoding in DER.
+pub trait Asn1: Sized {
+    fn read(element: AnyRef) -> Option<Self>;
+
+    fn encode(&self) -> Vec<u8>;
+
+    /// Ignores what follows the value, because some peers pad what they encrypt.
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        Self::read(AnyRef::decode(&mut SliceReader::new(bytes).ok()?).ok()?)
+    }
+}
+
+/// Declares a SEQUENCE whose fields have explicit tags. One in `application(…)` is read under each of these tags, and
+/// written under the first. Fields with a constant value, such as the protocol's version, come before the braces.
+macro_rules! sequence {
+    (
+        $(#[$attribute:meta])*
+        $name:ident $(application($($application:literal),+))? $([$constant_tag:literal] == $constant:literal)* {
+            $($(#[$field_attribute:meta])* [$tag:literal] $field:ident: $type:ty,)*
+        }
+    ) => {
+        $(#[$attribute])*
+        #[derive(Clone)]
+        pub struct $name {
+            $($(#[$field_attribute])* pub $field: $type,)*
+        }
+
+        impl $crate::kerberos::asn1::Asn1 for $name {
+            fn read(element: der::asn1::AnyRef) -> Option<Self> {
+                use $crate::kerberos::asn1::Fields;
+                let fields = Fields::read(element, &[$($($application),+)?])?;
+                $(fields.get::<i32>($constant_tag).filter(|value| *value == $constant)?;)*
+                Some($name { $($field: fields.get($tag)?,)* })
+            }
+
+            fn encode(&self) -> Vec<u8> {
+                use $crate::kerberos::asn1::{Field, write_fields};
+                let fields = vec![
+                    $(($constant_tag, <i32 as Field>::write_field(&$constant)),)*
+                    $(($tag, self.$field.write_field()),)*
+                ];
+                write_fields(&[$($($application),+)?], fields)
+            }
+        }
+    };
+}
+pub(super) use sequence;
+
+/// The elements of a SEQUENCE, by their tags. No message has a tag above 12.
+#[derive(Debug)]
+pub struct Fields<'a>([Option<AnyRef<'a>>; 13]);
+
+impl<'a> Fields<'a> {
+    pub fn read(mut element: AnyRef<'a>, applications: &[u32]) -> Option<Fields<'a>> {
+        if !applications.is_empty() {
+            applications.iter().find(|number| element.tag() == application(**number))?;
+            element = AnyRef::from_der(element.value()).ok()?;
+        }
+        let mut reader = SliceReader::new(content(element, Tag::Sequence)?).ok()?;
+        let mut fields = Fields(Default::default());
+        let mut previous = None;
+        while !reader.is_finished() {
+            let field = AnyRef::decode(&mut reader).ok()?;
+            let number = field.tag().number().0;
+            if field.tag() != context(number) || previous.replace(number) >= Some(number) {
+                return None;
+            }
+            if let Some(place) = fields.0.get_mut(number as usize) {
+                *place = Some(AnyRef::from_der(field.value()).ok()?);
+            }
+        }
+        Some(fields)
+    }
+
+    pub fn get<T: Field>(&self, tag: usize) -> Option<T> {
+        T::read_field(self.0[tag])
+    }
+}
+
+pub fn write_fields(applications: &[u32], mut fields: Vec<(u32, Option<Vec<u8>>)>) -> Vec<u8> {
+    fields.sort_by_key(|(tag, _)| *tag);
+    let present = fields.into_iter().filter_map(|(tag, value)| Some(write(context(tag), &value?)));
+    let sequence = write(Tag::Sequence, &present.collect::<Vec<_>>().concat());
+    match applications.first() {
+        Some(number) => write(application(*number), &sequence),
+        None => sequence,
+    }
+}
+
+/// A field of a SEQUENCE. An `Option` is OPTIONAL.
+pub trait Field: Sized {
+    fn read_field(element: Option<AnyRef>) -> Option<Self>;
+
+    fn write_field(&self) -> Option<Vec<u8>>;
+}
+
+impl<T: Asn1> Field for T {
+    fn read_field(element: Option<AnyRef>) -> Option<T> {
+        T::read(element?)
+    }
+
+    fn write_field(&self) -> Option<Vec<u8>> {
+        Some(self.encode())
+    }
+}
+
+impl<T: Asn1> Field for Option<T> {
+    fn read_field(element: Option<AnyRef>) -> Option<Option<T>> {
+        element.map_or(Some(None), |element| T::read(element).map(Some))
+    }
+
+    fn write_field(&self) -> Option<Vec<u8>> {
+        self.as_ref().map(T::encode)
+    }
+}
+
+/// SEQUENCE OF.
+impl<T: Asn1> Asn1 for Vec<T> {
+    fn read(element: AnyRef) -> Option<Vec<T>> {
+        let mut reader = SliceReader::new(content(element, Tag::Sequence)?).ok()?;
+        let mut items = Vec::new();
+        while !reader.is_finished() {
+            items.push(T::read(AnyRef::decode(&mut reader).ok()?)?);
+        }
+        Some(items)
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        write(Tag::Sequence, &self.iter().map(T::encode).collect::<Vec<_>>().concat())
+    }
+}
+
+/// OCTET STRING.
+impl Asn1 for Vec<u8> {
+    fn read(element: AnyRef) -> Option<Vec<u8>> {
+        content(element, Tag::OctetString).map(<[u8]>::to_vec)
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        write(Tag::OctetString, self)
+    }
+}
+
+/// A KerberosString in a name. It must be UTF-8: with replacement characters two principals could get the same name.
+impl Asn1 for String {
+    fn read(element: AnyRef) -> Option<String> {
+        String::from_utf8(RawString::read(element)?.0).ok()
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        write(Tag::GeneralString, self.as_bytes())
+    }
+}
+
+/// A KerberosString that may have any bytes, such as a salt.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RawString(pub Vec<u8>);
+
+impl Asn1 for RawString {
+    fn read(element: AnyRef) -> Option<RawString> {
+        content(element, Tag::GeneralString).map(|bytes| RawString(bytes.to_vec()))
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        write(Tag::GeneralString, &self.0)
+    }
+}
+
+impl Asn1 for u32 {
+    fn read(element: AnyRef) -> Option<u32> {
+        let digits = content(element, Tag::Integer).filter(|digits| digits.len() <= 8)?;
+        let (first, rest) = digits.split_first()?;
+        let number = rest.iter().fold(i64::from(first.cast_signed()), |number, digit| number << 8 | i64::from(*digit));
+        u32::try_from(number).or(i32::try_from(number).map(i32::cast_unsigned)).ok()
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        to_der(self)
+    }
+}
+
+impl Asn1 for i32 {
+    fn read(element: AnyRef) -> Option<i32> {
+        u32::read(element).map(u32::cast_signed)
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        to_der(self)
+    }
+}
+
+/// KerberosTime: seconds since 1970.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Time(pub i64);
+
+impl Time {
+    /// The whole seconds, and the microseconds that remain.
+    pub fn from_micros(micros: i64) -> (Time, u32) {
+        (Time(micros.div_euclid(1_000_000)), micros.rem_euclid(1_000_000) as u32)
+    }
+
+    pub fn ms(self) -> i64 {
+        self.0.saturating_mul(1000)
+    }
+}
+
+impl Asn1 for Time {
+    fn read(element: AnyRef) -> Option<Time> {
+        let time: GeneralizedTime = element.decode_as().ok()?;
+        time.to_unix_duration().as_secs().try_into().ok().map(Time)
+    }
+
+    /// A time outside the years 1970 to 9999 becomes the nearest one inside.
+    fn encode(&self) -> Vec<u8> {
+        let time = DateTime::from_unix_duration(Duration::from_secs(self.0.try_into().unwrap_or(0)));
+        to_der(&GeneralizedTime::from_date_time(time.unwrap_or(DateTime::INFINITY)))
+    }
+}
+
+/// KerberosFlags. The RFC's bit 0 is the highest, as in a credential cache.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Flags(pub u32);
+
+impl Flags {
+    pub const fn bit(number: u32) -> Flags {
+        Flags(1 << (31 - number))
+    }
+
+    pub fn has(self, flag: Flags) -> bool {
+        self.0 & flag.0 != 0
+    }
+}
+
+impl std::ops::BitOr for Flags {
+    type Output = Flags;
+
+    fn bitor(self, other: Flags) -> Flags {
+        Flags(self.0 | other.0)
+    }
+}
+
+impl Asn1 for Flags {
+    fn read(element: AnyRef) -> Option<Flags> {
+        let (_unused_bits, bytes) = content(element, Tag::BitString)?.split_first()?;
+        Some(Flags(u32::from_be_bytes(std::array::from_fn(|at| bytes.get(at).copied().unwrap_or(0)))))
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        write(Tag::BitString, &[&[0][..], &self.0.to_be_bytes()].concat())
+    }
+}
+
+pub fn application(number: u32) -> Tag {
+    Tag::Application { constructed: true, number: TagNumber(number) }
+}
+
+fn context(number: u32) -> Tag {
+    Tag::ContextSpecific { constructed: true, number: TagNumber(number) }
+}
+
+pub fn content(element: AnyRef<'_>, tag: Tag) -> Option<&[u8]> {
+    (element.tag() == tag).then(|| element.value())
+}
+
+pub fn write(tag: Tag, content: &[u8]) -> Vec<u8> {
+    to_der(&AnyRef::new(tag, content).expect("frames and files are far smaller than the largest length"))
+}
+
+fn to_der(value: &impl Encode) -> Vec<u8> {
+    value.to_der().expect("frames and files are far smaller than the largest length")
+}

@@ -1,0 +1,185 @@
+//! Keytab files, in the format 0x0502 that MIT, Heimdal, Java and Active Directory's `ktpass` write.
+
+use super::crypto::{EncryptionType, Key};
+use super::name::Principal;
+use std::cmp::Reverse;
+
+#[derive(Clone, Debug, Default)]
+pub struct Keytab {
+    pub entries: Vec<Entry>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Entry {
+    pub principal: Principal,
+    pub kvno: u32,
+    pub etype: i32,
+    /// `None` for a type that is not supported.
+    pub key: Option<Key>,
+}
+
+impl Keytab {
+    /// An error has nothing of the content.
+    pub fn parse(bytes: &[u8]) -> Result<Keytab, &'static str> {
+        let mut file = Cursor(bytes.strip_prefix(&[5, 2]).ok_or("it is no keytab of the format 0x0502")?);
+        let mut entries = Vec::new();
+        // MIT's tools write a record before its length, so a length of 0 ends the file.
+        while let Some(len) = file.array().map(i32::from_be_bytes).filter(|len| *len != 0) {
+            let record = file.take(len.unsigned_abs() as usize).ok_or("the keytab is cut short")?;
+            // A negative length marks the hole that a removed entry has left.
+            if len > 0 {
+                entries.push(Cursor(record).entry().ok_or("an entry of the keytab is damaged")?);
+            }
+        }
+        Ok(Keytab { entries })
+    }
+
+    /// The entries of a principal, the newest first. As in Java, the case of the name does not matter here.
+    pub fn entries_of(&self, principal: &Principal) -> Vec<&Entry> {
+        let is_same = |other: &Principal| {
+            let mut pairs = other.components.iter().zip(&principal.components);
+            other.realm.eq_ignore_ascii_case(&principal.realm)
+                && other.components.len() == principal.components.len()
+                && pairs.all(|(one, other)| one.eq_ignore_ascii_case(other))
+        };
+        let mut entries: Vec<&Entry> = self.entries.iter().filter(|entry| is_same(&entry.principal)).collect();
+        entries.sort_by_key(|entry| (Reverse(entry.kvno), entry.principal != *principal));
+        entries
+    }
+
+    /// The newest key of this type.
+    pub fn key(&self, principal: &Principal, etype: EncryptionType) -> Option<&Key> {
+        self.entries_of(principal).into_iter().find(|entry| entry.etype == etype.number())?.key.as_ref()
+    }
+
+    /// An error, which continues "the keytab …", unless the principal has a key of a supported type.
+    pub fn require(&self, principal: &Principal) -> Result<(), String> {
+        let entries = self.entries_of(principal);
+        if entries.iter().any(|entry| entry.key.is_some()) {
+            return Ok(());
+        }
+        if entries.is_empty() {
+            return Err(format!("has no key for {principal}"));
+        }
+        let mut older: Vec<String> = entries.iter().map(|entry| EncryptionType::name_of(entry.etype)).collect();
+        older.sort();
+        older.dedup();
+        Err(format!("has only keys of {} for {principal}; only the types with AES are supported", older.join(", ")))
+    }
+}
+
+struct Cursor<'a>(&'a [u8]);
+
+impl<'a> Cursor<'a> {
+    fn entry(mut self) -> Option<Entry> {
+        let count = self.short()?;
+        let realm = self.text()?;
+        let components = (0..count).map(|_| self.text()).collect::<Option<_>>()?;
+        let [_name_type_and_time @ .., short_kvno] = self.array::<9>()?;
+        let etype = self.short()?.cast_signed().into();
+        let bytes = self.counted()?;
+        let key = match EncryptionType::from_number(etype) {
+            Some(etype) => Some(Key::new(etype, bytes)?),
+            None => None,
+        };
+        // The whole version is a later addition. Zeros in its place are the rest of a hole.
+        let kvno = self.array().map(u32::from_be_bytes).filter(|kvno| *kvno != 0).unwrap_or(short_kvno.into());
+        Some(Entry { principal: Principal { components, realm }, kvno, etype, key })
+    }
+
+    /// Lossy, so that another principal's name in Latin-1 does not make the whole file useless.
+    fn text(&mut self) -> Option<String> {
+        self.counted().map(|bytes| String::from_utf8_lossy(bytes).into_owned())
+    }
+
+    fn counted(&mut self) -> Option<&'a [u8]> {
+        let len = self.short()?;
+        self.take(len.into())
+    }
+
+    fn short(&mut self) -> Option<u16> {
+        self.array().map(u16::from_be_bytes)
+    }
+
+    fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
+        self.take(N)?.try_into().ok()
+    }
+
+    fn take(&mut self, len: usize) -> Option<&'a [u8]> {
+        self.0.split_off(..len)
+    }
+}
+
+/// The bytes of a keytab with these principals, versions, types and keys.
+#[cfg(test)]
+pub fn file(entries: &[(&Principal, u32, i32, &[u8])]) -> Vec<u8> {
+    let counted = |bytes: &[u8]| [&(bytes.len() as u16).to_be_bytes(), bytes].concat();
+    let mut file = vec![5, 2];
+    for (principal, kvno, etype, key) in entries {
+        let mut record = (principal.components.len() as u16).to_be_bytes().to_vec();
+        record.extend(counted(principal.realm.as_bytes()));
+        record.extend(principal.components.iter().flat_map(|component| counted(component.as_bytes())));
+        record.extend([0, 0, 0, 1, 0, 0, 0, 0, *kvno as u8, 0, *etype as u8]);
+        record.extend(counted(key));
+        record.extend(kvno.to_be_bytes());
+        file.extend((record.len() as u32).to_be_bytes());
+        file.extend(record);
+    }
+    file
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ottla_seed_runner::fuzz::{cases, mutate};
+
+    fn kafka() -> Principal {
+        Principal::new(&["kafka", "host"], "R")
+    }
+
+    fn rotated() -> Vec<u8> {
+        let hole = [0xff, 0xff, 0xff, 0xfd, 0, 0, 0];
+        let rest = file(&[(&kafka(), 256, 17, &[2; 16]), (&kafka(), 256, 23, &[3; 16])]);
+        [&file(&[(&kafka(), 255, 17, &[1; 16])]), &hole[..], &rest[2..], &[0; 9]].concat()
+    }
+
+    #[test]
+    fn the_newest_key_is_found_behind_holes_and_beyond_version_255() {
+        let keytab = Keytab::parse(&rotated()).unwrap();
+        assert_eq!(keytab.entries.iter().map(|entry| entry.kvno).collect::<Vec<_>>(), [255, 256, 256]);
+        for name in [kafka(), Principal::new(&["kafka", "HOST"], "R")] {
+            assert_eq!(keytab.key(&name, EncryptionType::Aes128Sha1).unwrap().bytes(), [2; 16]);
+        }
+        assert!(keytab.key(&kafka(), EncryptionType::Aes256Sha1).is_none());
+        assert_eq!(keytab.require(&kafka()), Ok(()));
+        assert_eq!(keytab.require(&Principal::new(&["kafka"], "R")).unwrap_err(), "has no key for kafka@R");
+    }
+
+    #[test]
+    fn an_entry_without_the_long_version_has_the_short_one() {
+        let mut bytes = file(&[(&kafka(), 259, 17, &[1; 16])]);
+        bytes.truncate(bytes.len() - 4);
+        assert_eq!(Keytab::parse(&bytes).unwrap_err(), "the keytab is cut short");
+        bytes[5] -= 4;
+        assert_eq!(Keytab::parse(&bytes).unwrap().entries[0].kvno, 3);
+    }
+
+    #[test]
+    fn older_types_are_named() {
+        let keytab = Keytab::parse(&file(&[(&kafka(), 1, 23, &[1; 16]), (&kafka(), 1, 16, &[1; 24])])).unwrap();
+        let error = keytab.require(&kafka()).unwrap_err();
+        assert!(error.starts_with("has only keys of arcfour-hmac (RC4), des3-cbc-sha1 for kafka/host@R"), "{error}");
+    }
+
+    #[test]
+    fn fuzz_keytabs() {
+        let good = rotated();
+        cases("keytabs", 3_000, |rng| {
+            let mut bytes = good.clone();
+            mutate(rng, &mut bytes, &good);
+            let keytab = Keytab::parse(&bytes).unwrap_or_default();
+            let has_key = EncryptionType::ALL.iter().any(|etype| keytab.key(&kafka(), *etype).is_some());
+            assert_eq!(keytab.require(&kafka()).is_ok(), has_key);
+        });
+    }
+}
