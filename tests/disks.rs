@@ -1,5 +1,6 @@
 //! A node on disks that fill up, fail and lie, driven by clients.
 
+mod pod;
 mod progress;
 
 use crate::client::Client;
@@ -30,6 +31,8 @@ const COORDINATOR_NOT_AVAILABLE: i16 = 15;
 enum Fault {
     /// Opening a file takes a while.
     Slow,
+    /// Opening a file takes until the disk is repaired.
+    Shut,
     /// Writes find no room, and neither do new files.
     Full,
     /// Writes fail.
@@ -139,6 +142,9 @@ impl Storage for Faulty {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         if self.check(path, &Fault::Slow).is_err() {
             std::thread::sleep(std::time::Duration::from_millis(4));
+        }
+        while self.check(path, &Fault::Shut).is_err() {
+            std::thread::sleep(Duration::from_millis(1));
         }
         self.check(path, &Fault::Descriptors)?;
         self.check(path, &Fault::Denied)?;

@@ -46,6 +46,7 @@ mod seed;
 mod share_partitions;
 mod space;
 mod startup;
+mod strimzi;
 mod tiered;
 mod topics;
 mod transactions;

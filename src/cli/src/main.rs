@@ -17,12 +17,13 @@ mod run;
 mod schema_registry;
 mod scripts;
 mod storage_tool;
+mod strimzi;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use declared::Declared;
 use for_tests::ForTests;
-use ottla_broker::boot::{Options, ephemeral};
+use ottla_broker::boot::{Options, StartError, ephemeral};
 use ottla_broker::telemetry::lines::LINES;
 use ottla_os::output::{has_reader_gone, is_one_place};
 use schema_registry::WithRegistry;
@@ -116,6 +117,9 @@ enum Command {
     Cluster(cluster::ClusterArguments),
     /// Serves the schema registry of a broker in a process of its own, as a compose file's service does.
     SchemaRegistry(schema_registry::FrontArguments),
+    /// Runs the node of a pod of Strimzi's operator, for the image's /opt/kafka/kafka_run.sh.
+    #[command(hide = true)]
+    Strimzi(strimzi::PodArguments),
     /// Lists Kafka's console tools that this program has. Run one as `ottla kafka-topics …`, or by a link of its name.
     Tools(scripts::ToolsArguments),
     /// Formats the log directories of a node, as `kafka-storage format` does.
@@ -212,6 +216,7 @@ fn main() -> ExitCode {
         Some(Command::RandomUuid(given)) => storage_tool::run("random-uuid", &given.arguments),
         Some(Command::Tools(given)) => scripts::tools(&given),
         Some(Command::SchemaRegistry(given)) => schema_registry::run(&given),
+        Some(Command::Strimzi(given)) => strimzi::run(given),
         Some(Command::Run(given)) => run::run(&given),
         Some(Command::Cluster(given)) => cluster::run(given),
         Some(Command::RecoverQuorum(given)) => recover_quorum::run(given),
@@ -296,7 +301,16 @@ fn mistaken(properties: Option<&Path>) -> Option<String> {
     is_word.then(text)
 }
 
-fn run(for_tests: &ForTests, mut options: Options) -> ExitCode {
+fn run(for_tests: &ForTests, options: Options) -> ExitCode {
+    run_by(for_tests, options, ottla_broker::boot::run_until_signal)
+}
+
+/// Starts the log, lets `node` run, and reports its failure.
+fn run_by(
+    for_tests: &ForTests,
+    mut options: Options,
+    node: impl FnOnce(Options) -> Result<(), StartError>,
+) -> ExitCode {
     options.commit = COMMIT;
     options.ready_file = options.ready_file.or_else(|| path_in(READY_FILE_VARIABLE));
     options.admin_file = options.admin_file.or_else(|| path_in(ADMIN_FILE_VARIABLE));
@@ -317,7 +331,7 @@ fn run(for_tests: &ForTests, mut options: Options) -> ExitCode {
         return ExitCode::FAILURE;
     }
     let mistaken = mistaken(options.properties.as_deref());
-    let Err(error) = ottla_broker::boot::run_until_signal(options) else {
+    let Err(error) = node(options) else {
         LINES.finish();
         return ExitCode::SUCCESS;
     };

@@ -26,7 +26,7 @@ FROM scratch
 COPY --from=build /image/ /
 # These lines repeat CONFIG of scripts/image, and `scripts/compat dockerfile` compares the two. Only the health check's
 # --start-interval is left out, because podman 4 and Docker 24 refuse it.
-USER appuser
+USER 1000
 WORKDIR /home/appuser
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/opt/kafka/bin \
     COMPONENT=kafka \

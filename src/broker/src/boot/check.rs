@@ -34,7 +34,7 @@ const VOTERS_SETTLE_MS: i64 = 5_000;
 /// A log that still ends with a change after so long is of a quorum that has stopped, or that writes no empty records.
 const VOTERS_RECENT_MS: i64 = 60_000;
 /// The newest `metadata.version` of Kafka 4.3.
-const KAFKA_4_3: MetadataVersion = MetadataVersion(30);
+pub(super) const KAFKA_4_3: MetadataVersion = MetadataVersion(30);
 /// Room for what travels with a snapshot, and what is added to the metadata until the move.
 const SNAPSHOT_MARGIN: usize = 1 << 20;
 const PROBE_TIME_MAX: Duration = Duration::from_secs(15);
@@ -98,6 +98,10 @@ impl Verdict {
     /// Whether nothing stands in the way.
     pub fn can_move(&self) -> bool {
         self.obstacles.is_empty()
+    }
+
+    pub(super) fn obstacles(&self) -> &[String] {
+        &self.obstacles
     }
 
     /// Adds what was logged as a warning during [`check`], and would be by a start.

@@ -5,7 +5,7 @@
 //! `binding` (ports), `wiring` (the parts of a node), `lifecycle`, [`registration`] and `assignments` (the
 //! broker at its controller), [`publisher`] (hands new metadata to every part), [`housekeeping`] (periodic work),
 //! `space` (a disk that fills), `watchdog` (whether the node makes progress), `running` (the order of a stop).
-//! [`check`] says beforehand what a start would meet.
+//! [`check`] says beforehand what a start would meet. `strimzi` prepares a start in a pod of Strimzi's operator.
 
 mod assignments;
 mod binding;
@@ -30,6 +30,7 @@ mod running;
 mod signals;
 mod space;
 mod start;
+mod strimzi;
 mod volume;
 mod watchdog;
 mod wiring;
@@ -42,4 +43,5 @@ pub use options::Options;
 pub use ready_file::write_ready_file;
 pub use running::RunningNode;
 pub use signals::Signals;
-pub use start::{run_until_signal, start, start_on};
+pub use start::{run_in_pod, run_until_signal, start, start_in_pod, start_on};
+pub use strimzi::Pod;

@@ -31,6 +31,7 @@ use super::reserve::{self, Reserve};
 use super::running::RunningNode;
 use super::signals::Signals;
 use super::space;
+use super::strimzi::{Pod, Starting};
 use super::watchdog;
 use super::wiring::{Wired, Wiring};
 use crate::coordinator::Coordinators;
@@ -64,13 +65,22 @@ use tracing::{info, warn};
 /// Runs a node until SIGTERM, SIGINT or SIGHUP. A second signal ends the wait for other brokers to take over; the node
 /// still stops cleanly. A signal during the start ends the process at once, an ephemeral node within a second.
 pub fn run_until_signal(options: Options) -> Result<(), StartError> {
+    run(options, None)
+}
+
+/// As [`run_until_signal`], with the files of Strimzi's operator.
+pub fn run_in_pod(options: Options, pod: &Pod) -> Result<(), StartError> {
+    run(pod.options(options)?, Some(pod))
+}
+
+fn run(options: Options, pod: Option<&Pod>) -> Result<(), StartError> {
     let storage = disk(&options);
     let control = control_runtime(&options)?;
     let signals = control.block_on(async { Signals::new() }).map_err(failed)?;
     let (serves, served) = oneshot::channel();
     let ephemeral = ephemeral_dir(&options);
     let starting = control.spawn(signals.end_process_until(served, ephemeral.clone()));
-    let running = boot(options, ephemeral, storage, control)?;
+    let running = boot(options, pod, ephemeral, storage, control)?;
     // Signals must stop the node cleanly from the moment it is announced.
     let _ = serves.send(());
     let Some(control) = &running.control else { return running.stop() };
@@ -95,9 +105,18 @@ pub fn start(options: Options) -> Result<RunningNode, StartError> {
 /// As [`start`], on a file system that is handed in, for tests of failing disks. Directories are still locked on the
 /// machine's file system.
 pub fn start_on(options: Options, storage: Arc<dyn Storage>) -> Result<RunningNode, StartError> {
+    start_announced(options, None, storage)
+}
+
+/// As [`start_on`], with the files of Strimzi's operator.
+pub fn start_in_pod(options: Options, pod: &Pod, storage: Arc<dyn Storage>) -> Result<RunningNode, StartError> {
+    start_announced(pod.options(options)?, Some(pod), storage)
+}
+
+fn start_announced(options: Options, pod: Option<&Pod>, storage: Arc<dyn Storage>) -> Result<RunningNode, StartError> {
     let ephemeral = ephemeral_dir(&options);
     let control = control_runtime(&options)?;
-    let running = boot(options, ephemeral, storage, control)?;
+    let running = boot(options, pod, ephemeral, storage, control)?;
     match running.announce() {
         Ok(()) => Ok(running),
         Err(error) => running.stop().and(Err(error)),
@@ -107,6 +126,7 @@ pub fn start_on(options: Options, storage: Arc<dyn Storage>) -> Result<RunningNo
 /// Starts a node, and does not announce it yet.
 fn boot(
     options: Options,
+    pod: Option<&Pod>,
     ephemeral_dir: Option<PathBuf>,
     storage: Arc<dyn Storage>,
     control: Runtime,
@@ -118,7 +138,7 @@ fn boot(
     let is_held = |dir: &PathBuf| matches!(DirLock::acquire(dir), Err(LockError::Held { .. }));
     // A node with the same id may run in it.
     let own_dir = ephemeral_dir.clone().filter(|dir| !is_held(dir));
-    let result = start_with(options, config, ephemeral_dir, storage, control, Rng::from_entropy());
+    let result = start_with(options, pod, config, ephemeral_dir, storage, control, Rng::from_entropy());
     if let (Err(_), Some(dir)) = (&result, &own_dir) {
         // An ephemeral node leaves nothing behind, even if it did not start.
         let _ = std::fs::remove_dir_all(dir);
@@ -128,6 +148,7 @@ fn boot(
 
 fn start_with(
     options: Options,
+    pod: Option<&Pod>,
     mut config: NodeConfig,
     ephemeral: Option<PathBuf>,
     storage: Arc<dyn Storage>,
@@ -157,6 +178,15 @@ fn start_with(
     for bound in admin.iter_mut().chain(&mut registry) {
         allow_own_hosts(bound, &options, &config);
     }
+    let starting = Starting {
+        options: &options,
+        config: &config,
+        security: &security,
+        storage: &*storage,
+        data: data.handle(),
+        now: clock.now(),
+    };
+    let agent = pod.map(|pod| pod.prepare(&starting, &mut rng)).transpose()?;
     let dirs = Directories::open(&config, options.variable("CLUSTER_ID"), &storage, &*clock, &mut rng)?;
     reserve::release(&dirs.metadata_dir);
     let socket_options =
@@ -186,6 +216,9 @@ fn start_with(
     };
     let mut wired = wiring.wire(config)?;
     let node = &wired.node;
+    if let Some(agent) = agent {
+        agent.watch(node);
+    }
 
     let (of_controller, of_broker): (Vec<Bound>, Vec<Bound>) =
         bound.into_iter().partition(|bound| node.config.is_controller_listener(&bound.endpoint.listener));

@@ -8,6 +8,7 @@
 //! | `controls` | `/control/`, with `--test-controls` |
 //! | `ui` | the web UI and its `/api/`, with `--ui` |
 //! | [`schema_registry`] | the registry's REST API, on a port of its own |
+//! | [`agent`] | the broker's state for Strimzi's operator, on a port of its own |
 //! | [`guard`], [`login`] | protection against other web sites; authentication and authorization |
 //! | `binding`, `message`, `fields` | sockets; responses and request bodies; the fields of a JSON body |
 //! | `new_record`, `serializer` | a record in a JSON body, and its encoding by a schema |
@@ -16,6 +17,7 @@
 //! Invariant: every request passes the guard before it reaches a route.
 
 pub mod admin;
+pub mod agent;
 mod binding;
 mod controls;
 mod damage;

@@ -27,6 +27,7 @@ use super::effects::EffectRunner;
 use super::latest::Latest;
 use super::local::{LocalReplicas, TopicReplicas};
 use super::move_state::Moves;
+use super::recovery::Recovery;
 use super::replica::Replica;
 use super::scrub_state::ScrubState;
 use super::throttles::Throttles;
@@ -94,6 +95,7 @@ pub struct ReplicaManager {
     throttles: Throttles,
     /// Logs found at start, until metadata claims them.
     found: Mutex<BTreeMap<(String, i32), KnownLog>>,
+    recovery: Recovery,
     /// The first image has been applied: what comes now and has no directory is new.
     settled: AtomicBool,
     /// See [`ReplicaManager::take_has_left_logs`].
@@ -164,6 +166,7 @@ impl ReplicaManager {
             effects: Arc::clone(&parts.effects),
             rng: Mutex::new(parts.rng),
             found: Mutex::new(found.logs),
+            recovery: Recovery::default(),
             settled: AtomicBool::new(false),
             has_left_logs: AtomicBool::new(false),
             replicas: RwLock::default(),
@@ -223,6 +226,10 @@ impl ReplicaManager {
     /// How fast replicas may be copied between brokers.
     pub fn throttles(&self) -> &Throttles {
         &self.throttles
+    }
+
+    pub fn recovery(&self) -> &Recovery {
+        &self.recovery
     }
 
     pub fn peers(&self) -> &Peers {

@@ -8,7 +8,7 @@
 //! their leaders), [`throttles`] (how fast), [`isr`] (leaders and the controller agree on who is in sync),
 //! [`validation`] (what producers send), [`space`] (which appends a disk has room for),
 //! [`watched`] (calls to disks that do not return), [`blocking`] (workers that wait for them),
-//! [`scrub`] (checks of logs).
+//! [`scrub`] (checks of logs), [`recovery`] (how many logs are not open yet).
 //!
 //! A file uses only those below it. The tasks stand above the manager, and the state that they share with it below.
 //!
@@ -31,6 +31,7 @@ mod move_state;
 pub mod moves;
 pub mod producer_bound;
 mod producer_count;
+pub mod recovery;
 #[allow(clippy::module_inception)]
 pub mod replica;
 pub mod scrub;

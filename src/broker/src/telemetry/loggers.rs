@@ -233,6 +233,20 @@ impl Loggers {
         understood
     }
 
+    /// As [`Loggers::configure`], in place of all levels so far, and while the process logs.
+    pub fn replace(&self, spec: &str) -> bool {
+        let new = Loggers::new();
+        let understood = new.configure(spec);
+        let State { root, own, .. } = new.state.into_inner();
+        let mut state = self.state.write();
+        state.root = root;
+        state.own = own;
+        self.note_levels(&state);
+        drop(state);
+        tracing::callsite::rebuild_interest_cache();
+        understood
+    }
+
     /// Every logger with the level in force, sorted by name.
     pub fn list(&self) -> BTreeMap<String, Level> {
         let state = self.state.read();

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 /// The file with the list, in the metadata directory. Kafka ignores it.
-const FILE_NAME: &str = "ottla-made-anew";
+pub const FILE_NAME: &str = "ottla-made-anew";
 
 /// Logs that were created although their partitions were not new. Until the controller is told, it takes such a log for
 /// the old one. It might elect it, and the other replicas would truncate everything.

@@ -6,6 +6,7 @@ use super::ReplicaManager;
 use ottla_metadata::changes::{LocalPartition, LocalReplicaChanges};
 use ottla_metadata::image::MetadataImage;
 use ottla_replication::partition::Leadership;
+use ottla_storage::log_dirs::names::log_dir_name;
 use ottla_storage::log_manager;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -41,6 +42,8 @@ impl ReplicaManager {
             if let Err(error) = self.note_recreated(lost.filter(|name| !on_their_way.contains(name))) {
                 tracing::warn!("{error}: logs are not made anew yet");
             }
+            let counted = known.iter().map(|(it, _)| ((it.topic_id, it.index), self.segments_to_recover(it)));
+            self.recovery.begin(counted);
         }
         let share = known.len().div_ceil(OPENERS).max(SHARE_MIN);
         std::thread::scope(|scope| {
@@ -63,9 +66,21 @@ impl ReplicaManager {
             || self.found.lock().contains_key(&(change.topic.to_string(), change.index))
     }
 
+    /// Counts the segments of an unclean log from the one that has its recovery point.
+    fn segments_to_recover(&self, change: &LocalPartition) -> usize {
+        let found = self.found.lock().get(&(change.topic.to_string(), change.index)).copied();
+        let Some(known) = found.filter(|known| !known.clean) else { return 0 };
+        let dir = self.directories.path(known.directory).join(log_dir_name(&change.topic, change.index));
+        let files = self.storage.read_dir(&dir).unwrap_or_default();
+        let bases = files.iter().filter_map(|file| file.name.strip_suffix(".log")?.parse::<i64>().ok());
+        let (later, earlier): (Vec<i64>, Vec<i64>) = bases.partition(|base| *base > known.recovery_point);
+        later.len() + earlier.len().min(1)
+    }
+
     fn take_role(self: &Arc<Self>, change: &LocalPartition, leads: bool, image: &MetadataImage) {
         let ensured = self.ensure(change, image);
         self.found.lock().remove(&(change.topic.to_string(), change.index));
+        self.recovery.done((change.topic_id, change.index));
         let Some(replica) = ensured else { return };
         replica.on_registration(&change.partition);
         if !leads {

@@ -1,0 +1,79 @@
+//! Moves the metadata log to another volume. Strimzi's own script deletes it instead, and counts on other controllers.
+//!
+//! Invariant: after a crash at any point, at most one directory has the log's name, and [`settle`] leaves exactly one.
+
+use crate::boot::reserve;
+use ottla_base::storage::{OpenMode, Storage};
+use ottla_controller::raft::format::metadata_partition_dir;
+use ottla_storage::log_manager::recreated;
+use std::io;
+use std::path::Path;
+
+/// The copy until it counts. Ottla and Kafka skip directories that are named after the metadata topic.
+const COPY: &str = "__cluster_metadata-0.copy-delete";
+/// The original while the copy takes its name.
+const ORIGINAL: &str = "__cluster_metadata-0.original-stray";
+const CHUNK_BYTES: u64 = 1 << 20;
+
+/// Moves the log from the log directory `from` to `to`. Precondition: [`settle`] has run.
+pub(super) fn run(storage: &dyn Storage, from: &Path, to: &Path) -> io::Result<()> {
+    let (source, copy) = (metadata_partition_dir(from), to.join(COPY));
+    storage.create_dir_all(&copy)?;
+    for file in storage.read_dir(&source)? {
+        copy_file(storage, &source.join(&file.name), &copy.join(&file.name))?;
+    }
+    storage.sync_dir(&copy)?;
+    // This note lies beside the metadata log. Without it, a replica that has lost its records could lead.
+    let (note, copied_note) = (from.join(recreated::FILE_NAME), to.join(recreated::FILE_NAME));
+    if storage.exists(&note) {
+        storage.write_atomically(&copied_note, &storage.read(&note)?)?;
+    } else if storage.exists(&copied_note) {
+        storage.remove_file(&copied_note)?;
+    }
+    // `to` may be new.
+    to.parent().map_or(Ok(()), |volume| storage.sync_dir(volume))?;
+    storage.rename(&source, &from.join(ORIGINAL))?;
+    storage.sync_dir(from)?;
+    storage.rename(&copy, &metadata_partition_dir(to))?;
+    storage.sync_dir(to)?;
+    reserve::release(from);
+    settle(storage, &[from, to])
+}
+
+/// Gives the original its name back if the copy has not got it, and removes what a move has left in `dirs`.
+pub(super) fn settle(storage: &dyn Storage, dirs: &[&Path]) -> io::Result<()> {
+    let has_log = || dirs.iter().any(|dir| storage.exists(&metadata_partition_dir(dir)));
+    for dir in dirs {
+        let (original, copy) = (dir.join(ORIGINAL), dir.join(COPY));
+        if storage.exists(&copy) {
+            storage.remove_dir_all(&copy)?;
+        }
+        if !storage.exists(&original) {
+            continue;
+        }
+        if has_log() {
+            // Half an original must never get its name back.
+            storage.rename(&original, &copy)?;
+            storage.sync_dir(dir)?;
+            storage.remove_dir_all(&copy)?;
+        } else {
+            storage.rename(&original, &metadata_partition_dir(dir))?;
+            storage.sync_dir(dir)?;
+        }
+    }
+    Ok(())
+}
+
+fn copy_file(storage: &dyn Storage, from: &Path, to: &Path) -> io::Result<()> {
+    let from = storage.open(from, OpenMode::Read)?;
+    let to = storage.open(to, OpenMode::CreateNew)?;
+    let len = from.len()?;
+    let mut position = 0;
+    while position < len {
+        let mut bytes = vec![0; usize::try_from(CHUNK_BYTES.min(len - position)).map_err(io::Error::other)?];
+        from.read_exact_at(&mut bytes, position)?;
+        to.write_all_at(&bytes, position)?;
+        position += bytes.len() as u64;
+    }
+    to.sync()
+}

@@ -1,0 +1,134 @@
+//! A node in a pod of Strimzi's operator: what the start script and the Java agent do in Strimzi's own image.
+//!
+//! `takeover` refuses a change from Apache Kafka that is not safe. `volumes` follows the pod's volumes and formats new
+//! ones, and `metadata_move` takes the metadata log to another. `http::agent` answers the operator.
+//!
+//! Invariants
+//! - No key is added to the operator's file or changed. The operator compares the file with what the node describes, and
+//!   would restart the node for a difference, again and again.
+//! - All refusals come before the first change to the data.
+
+mod metadata_move;
+mod takeover;
+mod volumes;
+
+use self::volumes::Volumes;
+use super::error::{StartError, failed};
+use super::options::Options;
+use crate::http::{self, admin, agent::Agent};
+use crate::node::config::NodeConfig;
+use crate::security::Security;
+use ottla_base::clock::Now;
+use ottla_base::config::value::split_list;
+use ottla_base::config::{keys, properties};
+use ottla_base::rng::Rng;
+use ottla_base::storage::Storage;
+use ottla_security::{JavaOptions, Keys, tls};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use tokio::runtime::Handle;
+use tracing::warn;
+
+const LOGGER: &str = "kafka.server.KafkaRaftServer";
+const METRICS_REPORTER: &str = "io.strimzi.kafka.metrics.prometheus.";
+
+/// Java classes that a `Kafka` resource turns on: the key, which of its classes Ottla lacks, and what to change.
+const PLUGINS: [(&str, fn(&str) -> bool, &str); 3] = [
+    (keys::METRIC_REPORTERS.name, |class| class.contains(".cruisecontrol."), "remove spec.cruiseControl"),
+    (keys::CLIENT_QUOTA_CALLBACK_CLASS.name, |_| true, "give spec.kafka.quotas the type kafka"),
+    (
+        keys::AUTHORIZER_CLASS_NAME.name,
+        |class| !class.ends_with(".StandardAuthorizer"),
+        "give spec.kafka.authorization the type simple, with ACLs",
+    ),
+];
+
+/// What the operator gives a pod, and where it expects answers.
+#[derive(Clone, Debug)]
+pub struct Pod {
+    /// Has `server.config`, `cluster.id` and `metadata.version`.
+    pub config_dir: PathBuf,
+    /// `HOST:PORT` of `/v1/broker-state`.
+    pub agent_listener: String,
+    /// `HOST:PORT` of the admin listener, if the resource asks for metrics.
+    pub metrics_listener: String,
+}
+
+/// The parts of a starting node that [`Pod::prepare`] uses.
+pub(super) struct Starting<'a> {
+    pub options: &'a Options,
+    pub config: &'a NodeConfig,
+    pub security: &'a Security,
+    pub storage: &'a dyn Storage,
+    pub data: &'a Handle,
+    pub now: Now,
+}
+
+impl Pod {
+    /// Completes `options` from the operator's file and variables. Refuses the Java plugins that a resource can turn on.
+    pub(super) fn options(&self, mut options: Options) -> Result<Options, StartError> {
+        let path = self.config_dir.join("server.config");
+        let unreadable = |why: String| failed(format!("{} cannot be read: {why}", path.display()));
+        let content = std::fs::read(&path).map_err(|error| unreadable(error.to_string()))?;
+        let set = properties::parse(&content).map_err(unreadable)?;
+        let set: BTreeMap<String, String> = set.into_iter().map(|property| (property.key, property.value)).collect();
+        let classes = |key: &str| set.get(key).map(|list| split_list(list)).unwrap_or_default();
+        for (key, is_lacking, advice) in PLUGINS {
+            if let Some(class) = classes(key).iter().find(|class| !class.is_empty() && is_lacking(class)) {
+                return Err(failed(format!(
+                    "{key} has {class}, a Java class that Ottla cannot load: in the Kafka resource, {advice}"
+                )));
+            }
+        }
+        let has_reporter = classes(keys::METRIC_REPORTERS.name).iter().any(|it| it.starts_with(METRICS_REPORTER));
+        if has_reporter {
+            warn!(target: LOGGER, "In place of Strimzi's metrics reporter, all metrics are served under the names of the JMX exporter. Its allowList has no effect");
+        }
+        if options.variable("STRIMZI_JMX_ENABLED") == Some("true") {
+            warn!(target: LOGGER, "spec.kafka.jmxOptions has no effect: Ottla has no JMX, and port 9999 stays closed");
+        }
+        let wants_metrics = has_reporter || options.variable("KAFKA_JMX_EXPORTER_ENABLED") == Some("true");
+        if wants_metrics && options.variable(admin::VARIABLE).is_none() {
+            options.admin_listener.get_or_insert_with(|| self.metrics_listener.clone());
+        }
+        Ok(Options { properties: Some(path), ignores_variables: true, ..options })
+    }
+
+    /// Opens the agent, and leaves the volumes so that the node can start on them.
+    pub(super) fn prepare(&self, node: &Starting<'_>, rng: &mut Rng) -> Result<Arc<Agent>, StartError> {
+        let agent = self.open_agent(node)?;
+        let volumes = Volumes::find(node.config, node.storage, self.read("cluster.id")?)?;
+        takeover::check(node, &volumes)?;
+        volumes.check()?;
+        volumes.arrange(&self.read("metadata.version")?, node.now, rng)?;
+        Ok(agent)
+    }
+
+    /// The operator secures its agent as it does the controllers' listener: with the pod's certificate, and for the
+    /// clients that the cluster's authority has signed. So that listener's keys serve for both.
+    fn open_agent(&self, node: &Starting<'_>) -> Result<Arc<Agent>, StartError> {
+        let config = node.config;
+        let listener = config.controller_listener_names.first().map_or("", String::as_str);
+        let set = config.settings.iter().map(|(key, setting)| (key.to_owned(), setting.value.clone()));
+        let java = JavaOptions::of(|name| node.options.variable(name).map(str::to_owned));
+        let keys = Keys::new(set.collect(), java).of_listener(listener);
+        let protocol = config.protocol_map.iter().find(|(name, _)| name.eq_ignore_ascii_case(listener));
+        let protocol = protocol.map(|(_, protocol)| *protocol).filter(|protocol| protocol.has_tls());
+        let tls = protocol.map(|protocol| tls::Server::new(&keys, protocol)).transpose();
+        let tls = tls.map_err(|error| failed(format!("Strimzi's agent, with the keys of {listener}: {error}")))?;
+        let bound = http::bind(&self.agent_listener, "Strimzi's agent", "--agent-listener").map_err(failed)?;
+        let _entered = node.data.enter();
+        Agent::open(bound, tls, config.roles.broker).map_err(failed)
+    }
+
+    /// A file with one word.
+    fn read(&self, name: &str) -> Result<String, StartError> {
+        let path = self.config_dir.join(name);
+        match std::fs::read_to_string(&path) {
+            Ok(text) if text.trim().is_empty() => Err(failed(format!("{} is empty", path.display()))),
+            Ok(text) => Ok(text.trim().to_owned()),
+            Err(error) => Err(failed(format!("{} cannot be read: {error}", path.display()))),
+        }
+    }
+}

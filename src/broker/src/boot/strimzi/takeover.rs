@@ -1,0 +1,136 @@
+//! Refuses a change of the image from Apache Kafka to Ottla that cannot work, or that could lose data.
+//!
+//! The operator replaces one pod after the other, but controllers of Kafka and of Ottla form no quorum together. Worse,
+//! two of Ottla's on empty volumes would form one of their own. So a controller starts only when no other is Kafka's.
+//!
+//! Invariant: nothing is written, so the pod can go back to Kafka's image.
+
+use super::Starting;
+use super::volumes::Volumes;
+use crate::boot::check::{self, KAFKA_4_3};
+use crate::boot::error::{StartError, failed};
+use crate::client::{Dialer, diagnosis};
+use crate::time::Instant;
+use ottla_base::storage::Storage;
+use ottla_client::{Node, Session};
+use ottla_controller::raft::format::metadata_partition_dir;
+use ottla_controller::raft::inspection::Inspection;
+use ottla_controller::raft::quorum_state;
+use ottla_metadata::features::METADATA_VERSION;
+use ottla_storage::log_dirs::checkpoints::CleanShutdown;
+use ottla_storage::log_dirs::scan_log_dir;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Lets a broker start on the logs of a Kafka that was killed.
+const UNCLEAN_VARIABLE: &str = "OTTLA_ACCEPT_KILLED_KAFKA";
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
+
+pub(super) fn check(node: &Starting<'_>, volumes: &Volumes<'_>) -> Result<(), StartError> {
+    let writer = volumes.metadata_holder().map_or(Writer::Nobody, |dir| last_writer(node.storage, dir));
+    let refused = |why: String| failed(format!("{why}. Nothing was changed: see docs/strimzi.md"));
+    if writer != Writer::Ottla && node.config.roles.controller {
+        check_other_controllers(node).map_err(refused)?;
+    }
+    if writer == Writer::Kafka {
+        check_kafkas_data(node, volumes).map_err(refused)?;
+    }
+    Ok(())
+}
+
+/// Who has last used a metadata log.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Writer {
+    Nobody,
+    Kafka,
+    Ottla,
+}
+
+/// Strimzi's script removes `quorum-state` before each start of Kafka, so a log without it is Kafka's.
+fn last_writer(storage: &dyn Storage, log_dir: &Path) -> Writer {
+    let dir = metadata_partition_dir(log_dir);
+    let state = storage.read(&dir.join(quorum_state::FILE_NAME)).unwrap_or_default();
+    if quorum_state::is_ottlas(&String::from_utf8_lossy(&state)) {
+        return Writer::Ottla;
+    }
+    let files = storage.read_dir(&dir).unwrap_or_default();
+    if files.iter().any(|file| file.name.ends_with(".log") && file.len > 0) { Writer::Kafka } else { Writer::Nobody }
+}
+
+fn check_other_controllers(node: &Starting<'_>) -> Result<(), String> {
+    let others = node.config.quorum.voters.iter().filter(|voter| voter.node_id != node.config.node_id);
+    let ask =
+        |host: &str, port| node.data.spawn(is_kafka(Arc::clone(&node.security.controllers), host.to_owned(), port));
+    let asked: Vec<_> = others.map(|voter| (voter, ask(&voter.host, voter.port))).collect();
+    for (voter, answer) in asked {
+        if node.data.block_on(answer).map_err(|error| error.to_string())? {
+            return Err(format!(
+                "controller {} at {}:{} runs Apache Kafka, whose controllers form no quorum with Ottla's, so the pods cannot \
+                 change their image one by one. Put the former image back, or stop all controllers and start them together",
+                voter.node_id, voter.host, voter.port
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// False also for a controller that does not answer: all are down when they change together.
+async fn is_kafka(dialer: Arc<Dialer>, host: String, port: u16) -> bool {
+    let deadline = Instant::now() + ANSWER_TIME_MAX;
+    let Ok(connection) = dialer.open(&host, port, "takeover", ANSWER_TIME_MAX).await else { return false };
+    let session = Session::over(Node::new(-1, &host, port.into(), None), connection, deadline).await;
+    session.is_ok_and(|session| diagnosis::is_kafka(&session.api_versions))
+}
+
+fn check_kafkas_data(node: &Starting<'_>, volumes: &Volumes<'_>) -> Result<(), String> {
+    if let Some(path) = volumes.dirs().find_map(|dir| read_only(node.storage, dir)) {
+        return Err(format!(
+            "{} of Apache Kafka cannot be written by this user. Set runAsUser to its owner, which is 1001 in Strimzi's image, \
+             in the node pool's template.pod.securityContext",
+            path.display()
+        ));
+    }
+    let verdict = check::check(node.options);
+    if !verdict.can_move() {
+        return Err(format!("the volumes of Apache Kafka cannot be taken over: {}", verdict.obstacles().join("; ")));
+    }
+    check_release(node)?;
+    let was_killed = |dir: &&Path| {
+        scan_log_dir(node.storage, dir)
+            .is_ok_and(|scan| scan.clean_shutdown == CleanShutdown::No && !scan.logs.is_empty())
+    };
+    match volumes.dirs().find(was_killed) {
+        Some(dir) if node.options.variable(UNCLEAN_VARIABLE) != Some("true") => Err(format!(
+            "Apache Kafka was not stopped cleanly on {}, and Ottla's recovery could cut off a compacted log. Start Kafka \
+             again and give it time to stop, or accept that with the variable {UNCLEAN_VARIABLE}=true",
+            dir.display()
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// The first file or directory in `dir`, or in one of its partitions, that this process cannot write.
+fn read_only(storage: &dyn Storage, dir: &Path) -> Option<PathBuf> {
+    let within = |dir: &Path| -> Vec<PathBuf> {
+        storage.read_dir(dir).unwrap_or_default().into_iter().map(|entry| dir.join(entry.name)).collect()
+    };
+    let below = within(dir).into_iter().flat_map(|path| within(&path).into_iter().chain([path]));
+    below.chain([dir.to_owned()]).find(|path| storage.exists(path) && !ottla_os::file::is_writable(path))
+}
+
+/// The node's last registration says which release it has run.
+fn check_release(node: &Starting<'_>) -> Result<(), String> {
+    let found = Inspection::of(node.storage, Path::new(&node.config.metadata_log_dir)).map_err(|e| e.to_string())?;
+    let (image, id) = (found.image(), node.config.node_id);
+    let features = match node.config.roles.broker {
+        true => image.broker(id).map(|broker| &broker.supported_features),
+        false => image.controller(id).map(|controller| &controller.supported_features),
+    };
+    match features.and_then(|features| features.get(METADATA_VERSION)) {
+        Some(range) if range.max < KAFKA_4_3.0 => {
+            Err(format!("node {id} last ran a Kafka before 4.3: raise spec.kafka.version with Strimzi's image first"))
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,125 @@
+//! `/v1/broker-state`, which Strimzi's operator asks before it restarts a pod that is not ready (Strimzi's `KafkaAgent`).
+//! It leaves a broker alone that recovers its logs.
+//!
+//! Connections run on the data runtime, so that handshakes delay no heartbeat. They are served before there is a node.
+//!
+//! Invariant: connections, their bytes and their time are bounded. An answer reads only memory.
+
+use super::guard::{Hosts, Refused};
+use super::{Bound, Refusal, Response, json};
+use crate::node::Node;
+use crate::replica::recovery::Remaining;
+use crate::time;
+use hyper::body::Incoming;
+use hyper::{Method, Request, StatusCode};
+use hyper_util::rt::TokioIo;
+use ottla_net::transport::Transport;
+use ottla_replication::broker_lifecycle::Phase;
+use ottla_security::tls;
+use serde_json::{Value, json};
+use std::collections::VecDeque;
+use std::io;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinHandle;
+
+const PATH: &str = "/v1/broker-state";
+const CONNECTIONS_MAX: usize = 64;
+const HEAD_BYTES_MAX: usize = 16 << 10;
+const CONNECTION_TIME_MAX: Duration = Duration::from_secs(30);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+
+#[derive(Debug)]
+pub struct Agent {
+    hosts: Hosts,
+    tls: Option<tls::Server>,
+    is_broker: bool,
+    node: OnceLock<Arc<Node>>,
+}
+
+impl Agent {
+    /// Starts serving on the current runtime.
+    pub fn open(bound: Bound, tls: Option<tls::Server>, is_broker: bool) -> io::Result<Arc<Agent>> {
+        let agent = Arc::new(Agent { hosts: bound.hosts, tls, is_broker, node: OnceLock::new() });
+        tokio::spawn(accept(TcpListener::from_std(bound.listener)?, Arc::clone(&agent)));
+        Ok(agent)
+    }
+
+    /// Tells the state of `node` from now on. Precondition: it has not registered yet.
+    pub fn watch(&self, node: &Arc<Node>) {
+        node.replicas.recovery().watch();
+        self.node.get_or_init(|| Arc::clone(node));
+    }
+
+    fn respond(&self, request: Result<Request<Incoming>, Refused>) -> Response {
+        let refusal = match request {
+            Err(refused) => refused.refusal,
+            Ok(request) if request.uri().path().trim_end_matches('/') != PATH => {
+                Refusal::missing(format!("there is only {PATH}"))
+            }
+            Ok(request) if request.method() != Method::GET => Refusal::method("GET"),
+            Ok(_) if !self.is_broker => Refusal::missing("this node is a controller only, and has no broker state"),
+            Ok(_) => return json(StatusCode::OK, self.state().to_string().into()),
+        };
+        refusal.response()
+    }
+
+    fn state(&self) -> Value {
+        match self.node.get() {
+            Some(node) => {
+                state(node.lifecycle.with(|lifecycle| lifecycle.phase()), node.replicas.recovery().remaining())
+            }
+            None => state(Phase::Starting, None),
+        }
+    }
+}
+
+/// The numbers are those of Kafka's `BrokerState`. Kafka is in RECOVERY while it opens logs, and this broker still starts.
+fn state(phase: Phase, remaining: Option<Remaining>) -> Value {
+    let number = match (phase, remaining) {
+        (Phase::NotRunning | Phase::Starting, None) => 1,
+        (Phase::NotRunning | Phase::Starting | Phase::Recovery, _) => {
+            let Remaining { logs, segments } = remaining.unwrap_or_default();
+            let recovery = json!({ "remainingLogsToRecover": logs, "remainingSegmentsToRecover": segments });
+            return json!({ "brokerState": 2, "recoveryState": recovery });
+        }
+        (Phase::Running, _) => 3,
+        (Phase::PendingControlledShutdown, _) => 6,
+        (Phase::ShuttingDown, _) => 7,
+    };
+    json!({ "brokerState": number })
+}
+
+async fn accept(listener: TcpListener, agent: Arc<Agent>) {
+    let mut open: VecDeque<JoinHandle<_>> = VecDeque::new();
+    loop {
+        let Ok((stream, _)) = listener.accept().await else {
+            time::sleep(ACCEPT_BACKOFF).await;
+            continue;
+        };
+        open.retain(|task| !task.is_finished());
+        // Silent peers must not keep the operator out: it would restart a broker that recovers.
+        if open.len() == CONNECTIONS_MAX
+            && let Some(oldest) = open.pop_front()
+        {
+            oldest.abort();
+        }
+        let agent = Arc::clone(&agent);
+        open.push_back(tokio::spawn(async move { time::timeout(CONNECTION_TIME_MAX, serve(stream, agent)).await }));
+    }
+}
+
+async fn serve(stream: TcpStream, agent: Arc<Agent>) -> io::Result<()> {
+    let local = stream.local_addr()?;
+    stream.set_nodelay(true)?;
+    let transport = match &agent.tls {
+        Some(tls) => Transport::accept(stream, tls, |_| ()).await?,
+        None => Transport::Plain(stream),
+    };
+    let service = agent.hosts.service(local, |_| true, |request| std::future::ready(agent.respond(request)));
+    let mut builder = hyper::server::conn::http1::Builder::new();
+    builder.keep_alive(false).half_close(true).title_case_headers(true).header_read_timeout(None);
+    builder.max_buf_size(HEAD_BYTES_MAX);
+    builder.serve_connection(TokioIo::new(transport), service).await.map_err(io::Error::other)
+}

@@ -1,0 +1,59 @@
+//! How many of the logs that were found at the start have yet to be opened (Kafka's `remainingLogsToRecover`).
+//!
+//! Owner: the replica manager. The lock is never held while a disk is used, so any thread may ask.
+
+use super::Key;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+
+#[derive(Debug, Default)]
+pub struct Recovery(Mutex<State>);
+
+#[derive(Debug, Default)]
+enum State {
+    /// Nothing is counted, because that costs a listing of each log.
+    #[default]
+    Unwatched,
+    Watched,
+    /// The logs that are not open yet, each with its segments to recover.
+    Begun(BTreeMap<Key, usize>),
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Remaining {
+    pub logs: usize,
+    /// The segments of a log count until all of it is open.
+    pub segments: usize,
+}
+
+impl Recovery {
+    /// Has the logs counted. Precondition: the broker has not registered yet.
+    pub fn watch(&self) {
+        *self.0.lock() = State::Watched;
+    }
+
+    /// `None` until the first log is about to be opened.
+    pub fn remaining(&self) -> Option<Remaining> {
+        match &*self.0.lock() {
+            State::Begun(left) => Some(Remaining { logs: left.len(), segments: left.values().sum() }),
+            State::Unwatched | State::Watched => None,
+        }
+    }
+
+    /// Reads `logs` only if somebody watches.
+    pub(super) fn begin(&self, logs: impl Iterator<Item = (Key, usize)>) {
+        if !matches!(*self.0.lock(), State::Watched) {
+            return;
+        }
+        let left: BTreeMap<Key, usize> = logs.collect();
+        if !left.is_empty() {
+            *self.0.lock() = State::Begun(left);
+        }
+    }
+
+    pub(super) fn done(&self, key: Key) {
+        if let State::Begun(left) = &mut *self.0.lock() {
+            left.remove(&key);
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! `ottla strimzi`: the node of a pod of Strimzi's operator, which the image's `/opt/kafka/kafka_run.sh` becomes.
+
+mod log4j;
+
+use clap::Args;
+use ottla_broker::boot::{Pod, run_in_pod};
+use std::fs::OpenOptions;
+use std::io::Write;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+#[derive(Debug, Args)]
+pub struct PodArguments {
+    /// Has the operator's files: server.config, cluster.id, metadata.version and log4j2.properties.
+    #[arg(value_name = "DIR")]
+    config_dir: PathBuf,
+
+    /// Answers /v1/broker-state.
+    #[arg(long, value_name = "HOST:PORT", default_value = "0.0.0.0:8443")]
+    agent_listener: String,
+
+    /// The admin listener, if the Kafka resource asks for metrics.
+    #[arg(long, value_name = "HOST:PORT", default_value = "0.0.0.0:9404")]
+    metrics_listener: String,
+
+    /// A file that gets the reason of a failure, if it exists. `kubectl describe` shows it.
+    #[arg(long, value_name = "PATH")]
+    termination_log: Option<PathBuf>,
+}
+
+pub fn run(arguments: PodArguments) -> ExitCode {
+    let PodArguments { config_dir, agent_listener, metrics_listener, termination_log } = arguments;
+    let pod = Pod { config_dir, agent_listener, metrics_listener };
+    crate::run_by(&Default::default(), crate::scripts::options(), |options| {
+        if std::env::var_os("OTTLA_LOG").is_none_or(|levels| levels.is_empty()) {
+            log4j::follow(pod.config_dir.join("log4j2.properties"));
+        }
+        run_in_pod(options, &pod).inspect_err(|error| {
+            if let Some(mut file) = termination_log.and_then(|path| OpenOptions::new().write(true).open(path).ok()) {
+                // The log has the reason too.
+                let _ = writeln!(file, "{error}");
+            }
+        })
+    })
+}

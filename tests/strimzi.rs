@@ -1,0 +1,304 @@
+//! A node with the files of Strimzi's operator: its agent, its volumes, and what it refuses. The suite `strimzi` has the
+//! image on Kubernetes, and a real Kafka.
+
+use crate::admin_listener::get;
+use crate::client::Client;
+use crate::fixture::*;
+use crate::moves;
+use bytes::{BufMut, BytesMut};
+use kafka_protocol::messages::ApiVersionsResponse;
+use kafka_protocol::messages::api_versions_response::ApiVersion;
+use kafka_protocol::protocol::Encodable;
+use ottla_base::storage::{DiskStorage, Storage, SyncMode};
+use ottla_broker::boot::{Options, Pod, RunningNode, start_in_pod};
+use ottla_security::{JavaOptions, Keys, tls};
+use std::collections::BTreeMap;
+use std::io::{self, Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+const CLUSTER_ID: &str = "-3R0bGEtY29tcGF0LXRlcw";
+pub const METADATA: &str = "__cluster_metadata-0";
+const STATE: &str = "/v1/broker-state/";
+
+/// The pod of node 0, which is a cluster by itself unless it is told of other voters.
+pub struct Place {
+    dir: tempfile::TempDir,
+    pub agent: SocketAddr,
+    metrics: SocketAddr,
+    controller: SocketAddr,
+}
+
+impl Place {
+    pub fn new() -> Place {
+        let [agent, metrics, controller] = [(); 3].map(|()| reserved_address());
+        let place = Place { dir: tempfile::tempdir().unwrap(), agent, metrics, controller };
+        place.give("cluster.id", CLUSTER_ID);
+        place.give("metadata.version", "4.3-IV0");
+        place.configure(&[0], "");
+        place
+    }
+
+    fn give(&self, file: &str, content: &str) {
+        std::fs::write(self.dir.path().join(file), content).unwrap();
+    }
+
+    pub fn volume(&self, id: u8) -> PathBuf {
+        self.dir.path().join(format!("data-{id}/kafka-log0"))
+    }
+
+    /// The first of `volumes` has the metadata log. The lines of `more` win.
+    pub fn configure(&self, volumes: &[u8], more: &str) {
+        let dirs: Vec<String> = volumes.iter().map(|id| self.volume(*id).display().to_string()).collect();
+        let (controller, first, all) = (self.controller, &dirs[0], dirs.join(","));
+        let config = format!(
+            "node.id=0\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLPLANE-9090\n\
+             controller.quorum.voters=0@{controller}\nmetadata.log.dir={first}\nlog.dirs={all}\n\
+             listener.security.protocol.map=CONTROLPLANE-9090:PLAINTEXT,PLAIN-9092:PLAINTEXT\n\
+             listeners=CONTROLPLANE-9090://{controller},PLAIN-9092://127.0.0.1:0\n\
+             inter.broker.listener.name=PLAIN-9092\nsasl.enabled.mechanisms=\n{more}"
+        );
+        self.give("server.config", &config);
+    }
+
+    pub fn start_on(&self, storage: Arc<dyn Storage>, variables: &[(&str, &str)]) -> Result<RunningNode, String> {
+        let pod = Pod {
+            config_dir: self.dir.path().to_owned(),
+            agent_listener: self.agent.to_string(),
+            metrics_listener: self.metrics.to_string(),
+        };
+        let environment = variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        start_in_pod(Options { environment, ..Options::default() }, &pod, storage).map_err(|error| error.message)
+    }
+
+    fn start_with(&self, variables: &[(&str, &str)]) -> Result<RunningNode, String> {
+        self.start_on(Arc::new(DiskStorage::new(SyncMode::Ephemeral)), variables)
+    }
+
+    /// Starts the node, lets `work` use it, and stops it.
+    pub fn run(&self, work: impl FnOnce(&mut Client)) {
+        let node = self.start_with(&[]).unwrap();
+        work(&mut Client::connect(node.address().unwrap()));
+        node.stop().unwrap();
+    }
+
+    /// Runs the node once, and leaves a record in the topic `t`.
+    pub fn fill(&self) {
+        self.run(|client| {
+            create(client, "t", 1, &[]);
+            assert_eq!(produce(client, "t", batch(&["kept"])).error_code, 0);
+        });
+    }
+
+    pub fn assert_filled(&self) {
+        self.run(|client| assert_eq!(read(client, "t", 0), [(0, "kept".to_owned())]));
+    }
+
+    fn assert_refused(&self, sentence: &str) {
+        let before = files(self.dir.path());
+        let refusal = self.start_with(&[]).unwrap_err();
+        assert!(refusal.contains(sentence), "{refusal}");
+        assert!(files(self.dir.path()) == before, "files were changed before: {refusal}");
+    }
+
+    /// Ottla writes Kafka's files, and signs only this one. Strimzi's script removes it.
+    fn pass_for_kafkas(&self) {
+        std::fs::remove_file(self.volume(0).join(METADATA).join("quorum-state")).unwrap();
+    }
+}
+
+fn files(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    match std::fs::read_dir(path) {
+        Ok(entries) => entries.flat_map(|entry| files(&entry.unwrap().path())).collect(),
+        Err(_) => BTreeMap::from([(path.to_owned(), std::fs::read(path).unwrap())]),
+    }
+}
+
+/// The keys of a new certificate that is its own authority.
+fn identity() -> [(String, String); 3] {
+    let own = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    [("type", "PEM".to_owned()), ("certificate.chain", own.cert.pem()), ("key", own.signing_key.serialize_pem())]
+        .map(|(key, value)| (format!("ssl.keystore.{key}"), value))
+}
+
+fn get_secured(address: SocketAddr, keys: BTreeMap<String, String>) -> io::Result<String> {
+    let config = tls::Client::new(&Keys::new(keys, JavaOptions::default())).unwrap().config();
+    let session = rustls::ClientConnection::new(config, tls::server_name("localhost").unwrap()).unwrap();
+    let mut stream = rustls::StreamOwned::new(session, TcpStream::connect(address)?);
+    stream.write_all(format!("GET {STATE} HTTP/1.1\r\nHost: c-p-0.c-kafka-brokers\r\n\r\n").as_bytes())?;
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).map(|_| answer)
+}
+
+#[test]
+fn the_broker_state_is_told_only_to_clients_of_the_clusters_authority() {
+    let (place, own) = (Place::new(), identity());
+    let trust = [
+        ("ssl.truststore.type".to_owned(), "PEM".to_owned()),
+        ("ssl.truststore.certificates".into(), own[1].1.clone()),
+    ];
+    let line = |(key, value): &(String, String)| {
+        format!("listener.name.controlplane-9090.{key}={}\n", value.replace('\n', "\\n"))
+    };
+    let keys: String = own.iter().chain(&trust).map(line).collect();
+    let secured = "listener.security.protocol.map=CONTROLPLANE-9090:SSL,PLAIN-9092:PLAINTEXT\n\
+                   listener.name.controlplane-9090.ssl.client.auth=required\nssl.endpoint.identification.algorithm=";
+    place.configure(&[0], &(keys + secured));
+    place.run(|_| {
+        let _silent: Vec<TcpStream> = (0..100).map(|_| TcpStream::connect(place.agent).unwrap()).collect();
+        let ask =
+            |identity: &[(String, String)]| get_secured(place.agent, trust.iter().chain(identity).cloned().collect());
+        let answer = ask(&own).unwrap();
+        assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with(r#"{"brokerState":3}"#), "{answer}");
+        assert!(ask(&[]).is_err());
+        assert!(ask(&identity()).is_err());
+        assert!(!get(place.agent, STATE).contains("brokerState"));
+    });
+}
+
+#[test]
+fn a_controller_starts_without_its_majority_and_has_no_broker_state() {
+    let place = Place::new();
+    let (own, absent) = (place.controller, reserved_address());
+    let more = format!(
+        "process.roles=controller\nlisteners=CONTROLPLANE-9090://{own}\ncontroller.quorum.voters=0@{own},1@{absent}"
+    );
+    place.configure(&[0], &more);
+    let node = place.start_with(&[]).unwrap();
+    assert!(get(place.agent, STATE).starts_with("HTTP/1.1 404"));
+    node.stop().unwrap();
+}
+
+#[test]
+fn metrics_are_served_if_the_resource_asks_for_them() {
+    let place = Place::new();
+    let has_metrics = |exporter: &str| {
+        let node = place.start_with(&[("KAFKA_JMX_EXPORTER_ENABLED", exporter), ("KAFKA_NODE_ID", "7")]).unwrap();
+        let page = get(place.metrics, "/metrics");
+        assert_eq!((node.node().id, &*node.node().cluster_id), (0, CLUSTER_ID));
+        assert_eq!(node.node().metadata.image().metadata_version().unwrap().version(), "4.3-IV0");
+        node.stop().unwrap();
+        page.contains("\nkafka_server_kafkaserver_brokerstate 3")
+    };
+    assert!(has_metrics("true"));
+    assert!(!has_metrics("false"));
+    let reporter = "metric.reporters=io.strimzi.kafka.metrics.prometheus.ServerKafkaMetricsReporter\n\
+                    kafka.metrics.reporters=io.strimzi.kafka.metrics.prometheus.ServerYammerMetricsReporter\n\
+                    prometheus.metrics.reporter.listener=http://:9404\ncordoned.log.dirs=*";
+    place.configure(&[0], reporter);
+    assert!(has_metrics("false"));
+}
+
+#[test]
+fn java_plugins_and_wrong_files_stop_the_start_before_it_formats() {
+    let place = Place::new();
+    for (line, sentence) in [
+        (
+            "metric.reporters=a.B, com.linkedin.kafka.cruisecontrol.metricsreporter.Reporter",
+            "remove spec.cruiseControl",
+        ),
+        ("client.quota.callback.class=io.strimzi.kafka.quotas.StaticQuotaCallback", "spec.kafka.quotas"),
+        ("authorizer.class.name=io.strimzi.kafka.oauth.server.authorizer.KeycloakAuthorizer", "the type simple"),
+        ("authorizer.class.name=com.example.Authorizer", "the type simple"),
+    ] {
+        place.configure(&[0], line);
+        place.assert_refused(sentence);
+    }
+    place.configure(&[0], "");
+    place.give("metadata.version", "9.9");
+    place.assert_refused("9.9");
+    place.give("cluster.id", "\n");
+    place.assert_refused("cluster.id is empty");
+}
+
+#[test]
+fn volumes_come_and_go_and_one_with_the_only_copy_must_stay() {
+    let place = Place::new();
+    place.fill();
+    // The metadata log moves to a volume that is new.
+    place.configure(&[1, 0], "");
+    place.assert_filled();
+    assert_eq!(moves::named(&place.volume(0), METADATA, ""), [""; 0]);
+    place.configure(&[0], "");
+    place.assert_refused("the metadata log was on a volume that was removed");
+    place.configure(&[1], "");
+    place.assert_refused("no other broker is in sync with t-0");
+    place.configure(&[1, 0], "");
+    let node = place.start_with(&[]).unwrap();
+    let client = &mut Client::connect(node.address().unwrap());
+    assert_eq!(moves::alter(client, &place.volume(1), "t", 0), 0);
+    moves::wait_until_in(client, "t", &place.volume(1));
+    node.stop().unwrap();
+    place.configure(&[1], "");
+    place.assert_filled();
+    place.give("cluster.id", "b3R0bGEtY29tcGF0LXRlcw");
+    place.assert_refused("Invalid cluster.id");
+}
+
+#[test]
+fn a_move_of_the_metadata_log_is_completed_after_a_crash_between_its_renames() {
+    let place = Place::new();
+    place.fill();
+    let (original, copy) = (format!("{METADATA}.original-stray"), format!("{METADATA}.copy-delete"));
+    std::fs::rename(place.volume(0).join(METADATA), place.volume(0).join(original)).unwrap();
+    std::fs::create_dir_all(place.volume(1).join(copy)).unwrap();
+    place.configure(&[1, 0], "");
+    place.assert_filled();
+    assert_eq!([0, 1].map(|id| moves::named(&place.volume(id), METADATA, "").len()), [0, 1]);
+}
+
+#[test]
+fn the_only_controller_does_not_begin_anew_beside_its_partitions() {
+    let place = Place::new();
+    place.fill();
+    place.configure(&[1, 0], "");
+    place.assert_filled();
+    std::fs::remove_dir_all(place.volume(1)).unwrap();
+    place.assert_refused("would begin without topics");
+}
+
+/// Answers one ApiVersions as a controller of Apache Kafka does: with Vote.
+fn answer_as_kafka(listener: &TcpListener) {
+    let mut peer = Client::on(listener.accept().unwrap().0);
+    let request = peer.receive_frame().unwrap();
+    let mut body = BytesMut::from(&request[4..8]);
+    let response = ApiVersionsResponse::default().with_api_keys(vec![ApiVersion::default().with_api_key(52)]);
+    response.encode(&mut body, i16::from_be_bytes([request[2], request[3]])).unwrap();
+    let mut frame = BytesMut::new();
+    frame.put_u32(body.len().try_into().unwrap());
+    frame.put(body);
+    peer.stream().write_all(&frame).unwrap();
+}
+
+#[test]
+fn a_controller_does_not_start_beside_one_of_kafka_neither_on_its_volume_nor_on_a_new_one() {
+    let (used, new) = (Place::new(), Place::new());
+    used.fill();
+    used.pass_for_kafkas();
+    for place in [used, new] {
+        let kafka = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (own, absent, other) = (place.controller, reserved_address(), kafka.local_addr().unwrap());
+        place.configure(&[0], &format!("controller.quorum.voters=0@{own},1@{absent},2@{other}"));
+        std::thread::spawn(move || answer_as_kafka(&kafka));
+        place.assert_refused(&format!("controller 2 at {other} runs Apache Kafka"));
+    }
+}
+
+#[test]
+fn kafkas_volumes_are_taken_over_as_they_are_and_after_a_clean_stop() {
+    let place = Place::new();
+    place.fill();
+    place.pass_for_kafkas();
+    place.configure(&[0, 1], "");
+    place.assert_refused("cannot be taken over");
+    place.configure(&[0], "");
+    place.assert_filled();
+    place.pass_for_kafkas();
+    std::fs::remove_file(place.volume(0).join(".kafka_cleanshutdown")).unwrap();
+    place.assert_refused("was not stopped cleanly");
+    place.start_with(&[("OTTLA_ACCEPT_KILLED_KAFKA", "true")]).unwrap().stop().unwrap();
+    // After a kill of Ottla nobody is asked.
+    std::fs::remove_file(place.volume(0).join(".kafka_cleanshutdown")).unwrap();
+    place.assert_filled();
+}
