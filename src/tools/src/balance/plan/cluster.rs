@@ -1,0 +1,159 @@
+//! The planner's input with everything numbered, and the rules that turn it into layouts and back.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::layout::{Choice, Layout};
+use super::room::{Room, UNLIMITED};
+use super::{Broker, Disk, Partition, Problem, Reason, Unmet};
+
+#[derive(Debug)]
+pub(super) struct Cluster<'a> {
+    /// Sorted by id, with those that only a replica list names.
+    pub brokers: Vec<Broker>,
+    /// Sorted by topic and index.
+    pub partitions: Vec<Numbered<'a>>,
+    rack_of: Vec<usize>,
+    /// The racks with a broker that takes new replicas.
+    open_racks: BTreeSet<usize>,
+    open_broker_count: usize,
+    has_racks: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Numbered<'a> {
+    /// Where it stands in the input.
+    pub position: usize,
+    pub given: &'a Partition,
+    topic: usize,
+    replicas: Vec<usize>,
+}
+
+fn is_counted(broker: &Broker) -> bool {
+    broker.alive && !broker.drain
+}
+
+fn is_open(broker: &Broker) -> bool {
+    is_counted(broker) && !broker.cordoned
+}
+
+impl<'a> Cluster<'a> {
+    pub fn new(brokers: &[Broker], partitions: &'a [Partition]) -> Cluster<'a> {
+        let mut by_id: BTreeMap<i32, Broker> = brokers.iter().map(|broker| (broker.id, broker.clone())).collect();
+        for &id in partitions.iter().flat_map(|partition| &partition.replicas) {
+            by_id.entry(id).or_insert_with(|| Broker { id, ..Broker::default() });
+        }
+        let ids: Vec<i32> = by_id.keys().copied().collect();
+        let brokers: Vec<Broker> = by_id.into_values().collect();
+        // Brokers without a rack form one rack, as in Kafka's `StripedReplicaPlacer`.
+        let racks = Vec::from_iter(brokers.iter().map(|broker| &broker.rack).collect::<BTreeSet<_>>());
+        let rack_of: Vec<usize> = brokers.iter().map(|it| racks.partition_point(|&rack| *rack < it.rack)).collect();
+        let open = || (0..brokers.len()).filter(|&broker| is_open(&brokers[broker]));
+        Cluster {
+            partitions: number(partitions, &ids),
+            open_racks: open().map(|broker| rack_of[broker]).collect(),
+            open_broker_count: open().count(),
+            has_racks: racks.iter().any(|rack| rack.is_some()),
+            rack_of,
+            brokers,
+        }
+    }
+
+    pub fn replica_layout(&self, disk_percent_max: u8) -> Layout {
+        let room = |disk: Disk| {
+            let used_bytes = i128::from(disk.total_bytes.saturating_sub(disk.free_bytes));
+            i128::from(disk.total_bytes) * i128::from(disk_percent_max.min(100)) / 100 - used_bytes
+        };
+        let rooms = self.brokers.iter().map(|broker| is_open(broker).then(|| broker.disk.map_or(UNLIMITED, room)));
+        let sizes = self.partitions.iter().map(|partition| partition.given.size_bytes);
+        let mut layout = self.layout(self.rack_of.clone(), Room::new(rooms.collect(), sizes.collect()));
+        for Numbered { given, topic, replicas, .. } in &self.partitions {
+            // A move could put a second replica into the rack that nobody knows.
+            let is_blind = replicas.iter().any(|&it| self.has_unknown_rack(it) && !self.brokers[it].drain);
+            let is_pinned = |broker: &Broker| !given.has_leader || (!broker.drain && (!broker.alive || is_blind));
+            let pinned = replicas.iter().map(|&broker| (broker, is_pinned(&self.brokers[broker])));
+            let choices = self.counted(replicas).map(|broker| Choice { broker, is_new: false });
+            layout.push(*topic, given.size_bytes, pinned, choices);
+        }
+        layout
+    }
+
+    /// The preferred leaders as a layout, given the new replica lists.
+    pub fn leader_layout(&self, lists: &[Vec<usize>]) -> Layout {
+        let mut layout = self.layout(vec![0; self.brokers.len()], Room::new(vec![None; self.brokers.len()], vec![0]));
+        for (Numbered { given, topic, replicas, .. }, list) in self.partitions.iter().zip(lists) {
+            let first = &self.brokers[list[0]];
+            // A dead broker that is not drained is expected back, and then takes its share again.
+            let stays = !given.has_leader || (!first.alive && !first.drain);
+            let leader = self.counted(list).next().filter(|_| !stays);
+            let choices = self.counted(list).map(|broker| Choice { broker, is_new: broker != replicas[0] });
+            layout.push(*topic, 0, [(leader.unwrap_or(list[0]), leader.is_none())], choices);
+        }
+        layout
+    }
+
+    fn layout(&self, rack_of: Vec<usize>, room: Room) -> Layout {
+        Layout::new(rack_of, self.brokers.iter().map(is_counted).collect(), room)
+    }
+
+    fn counted(&self, brokers: &[usize]) -> impl Iterator<Item = usize> {
+        brokers.iter().copied().filter(|&broker| is_counted(&self.brokers[broker]))
+    }
+
+    /// Kafka's metadata has no rack for a dead broker.
+    fn has_unknown_rack(&self, broker: usize) -> bool {
+        self.has_racks && !self.brokers[broker].alive && self.brokers[broker].rack.is_none()
+    }
+
+    /// A partition's brokers in the layout. Those that stay keep their places in the list.
+    pub fn replica_list(&self, layout: &Layout, partition: usize) -> Vec<usize> {
+        let after = layout.replicas_of(partition);
+        let mut new = after.iter().filter(|replica| replica.is_new).map(|replica| replica.broker);
+        let stays = |broker: usize| after.iter().any(|replica| replica.broker == broker);
+        let before = self.partitions[partition].replicas.iter();
+        before.map(|&broker| if stays(broker) { broker } else { new.next().unwrap_or(broker) }).collect()
+    }
+
+    /// Precondition: the layout is mended, so that only a lack of room keeps a replica from a broker that could take it.
+    pub fn add_problems(&self, layout: &Layout, partition: usize, problems: &mut Vec<Problem>) {
+        let Numbered { position, given, replicas: before, .. } = &self.partitions[partition];
+        let after = layout.replicas_of(partition);
+        let brokers = || after.iter().map(|replica| &self.brokers[replica.broker]);
+        let mut add = |unmet, reason| {
+            let reason = if given.has_leader { reason } else { Reason::NoLiveReplica };
+            problems.push(Problem { partition: *position, unmet, reason });
+        };
+        for broker in brokers().filter(|broker| broker.drain) {
+            let has_other_broker = brokers().filter(|broker| is_open(broker)).count() < self.open_broker_count;
+            add(Unmet::Drain(broker.id), if has_other_broker { Reason::NoRoom } else { Reason::TooFewBrokers });
+        }
+        if !self.has_racks || after.iter().all(|replica| replica.neighbours == 0) {
+            return;
+        }
+        let racks = self.known_racks(after.iter().map(|replica| replica.broker));
+        let has_other_rack = self.open_racks.iter().any(|rack| !racks.contains(rack));
+        let is_crowded = after.iter().any(|it| it.neighbours > 0 && (!it.is_pinned || !given.has_leader));
+        if has_other_rack && is_crowded {
+            add(Unmet::Racks, Reason::NoRoom);
+        } else if racks.len() < self.known_racks(before.iter().copied()).len() {
+            add(Unmet::Racks, Reason::TooFewRacks);
+        }
+    }
+
+    fn known_racks(&self, brokers: impl Iterator<Item = usize>) -> BTreeSet<usize> {
+        brokers.filter(|&broker| !self.has_unknown_rack(broker)).map(|broker| self.rack_of[broker]).collect()
+    }
+}
+
+/// Leaves out partitions without replicas.
+fn number<'a>(partitions: &'a [Partition], ids: &[i32]) -> Vec<Numbered<'a>> {
+    let mut sorted: Vec<_> = partitions.iter().enumerate().filter(|(_, given)| !given.replicas.is_empty()).collect();
+    sorted.sort_by_key(|&(_, given)| (&given.topic, given.index));
+    let topics = sorted.chunk_by(|(_, one), (_, other)| one.topic == other.topic).enumerate();
+    let numbered = topics.flat_map(|(topic, partitions)| {
+        partitions.iter().map(move |&(position, given)| {
+            let replicas = given.replicas.iter().map(|id| ids.partition_point(|other| other < id)).collect();
+            Numbered { position, given, topic, replicas }
+        })
+    });
+    numbered.collect()
+}

@@ -1,0 +1,211 @@
+//! Evens out a layout: each topic, then the totals, then with the fewest new replicas.
+//!
+//! This is a flow of minimum cost with three costs in order of rank. Each stage leaves its dual solution in the nodes'
+//! labels, and later stages take only steps that cost nothing by those labels. So they choose among all layouts that
+//! are best for the earlier stages, and among no others. Room on disks is no part of that argument: a step that lacks
+//! room is not taken, and the result may then be short of the best.
+
+use std::ops::Range;
+
+use super::flow::{Link, Network, Node};
+use super::layout::Layout;
+
+pub(super) fn even_out(layout: &mut Layout) {
+    let mut network = Network::new(layout);
+    level_topics(&mut network);
+    level_totals(&mut network);
+    let levelled = network.layout.clone();
+    if !minimise_copies(&mut network) {
+        *layout = levelled;
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    /// Evens out the cells of each topic.
+    Topics,
+    /// Evens out the brokers.
+    Totals,
+}
+
+/// Nodes among which replicas still move, while a stage searches for their floor.
+#[derive(Clone, Copy, Debug, Default)]
+struct Band {
+    floor: u32,
+    /// The band is a topic with fewer replicas than there are brokers, and lacks cells for the others.
+    lacks_cells: bool,
+}
+
+fn level_topics(network: &mut Network) {
+    let root = network.root();
+    let open: Vec<usize> = (0..root).filter(|&broker| network.layout.room.is_open(broker)).collect();
+    let mut counts = vec![0; network.topic_count()];
+    network.nodes[root + 1..].iter().for_each(|cell| counts[cell.topic] += cell.count as usize);
+    let bands: Vec<Band> = counts.iter().map(|&count| Band { floor: 0, lacks_cells: count < open.len() }).collect();
+    for topic in (0..bands.len()).filter(|&topic| !bands[topic].lacks_cells) {
+        open.iter().for_each(|&broker| _ = network.ensure_cell(topic, broker));
+    }
+    network.nodes[root + 1..].iter_mut().for_each(|cell| cell.band = cell.topic);
+    level(network, Stage::Topics, bands);
+    network.nodes[root + 1..].iter_mut().for_each(|cell| cell.link = link(cell.count, cell.label.topic_floor));
+}
+
+fn level_totals(network: &mut Network) {
+    let root = network.root();
+    network.nodes.iter_mut().for_each(|node| node.band = 0);
+    level(network, Stage::Totals, vec![Band::default()]);
+    network.nodes[..root].iter_mut().for_each(|broker| broker.link = link(broker.count, broker.label.total_floor));
+}
+
+fn link(count: u32, floor: u32) -> Link {
+    match count.checked_sub(floor) {
+        Some(0) => Link::Low,
+        Some(1) => Link::High,
+        _ => Link::Closed,
+    }
+}
+
+/// Splits the bands until every count is at its band's floor or one above.
+///
+/// In each round, what lies above a band's pivot flows to what lies below. The nodes that the rest can still reach
+/// have the pivot or more, and can pass nothing to the others. They become a band with the pivot as its floor.
+fn level(network: &mut Network, stage: Stage, mut bands: Vec<Band>) {
+    let root = network.root();
+    let mut is_listed = false;
+    loop {
+        let mut spans = vec![Span::EMPTY; bands.len()];
+        for node in counted(network, stage) {
+            spans[network.nodes[node].band].add(network.nodes[node].count);
+        }
+        let splits: Vec<Option<Split>> = (0..spans.len()).map(|band| spans[band].split(band, &mut bands)).collect();
+        if splits.iter().all(Option::is_none) {
+            return;
+        }
+        if splits.iter().flatten().any(|split| split.needs_flow) {
+            for node in counted(network, stage) {
+                let node = &mut network.nodes[node];
+                if let Some(Split { pivot, needs_flow: true, .. }) = splits[node.band] {
+                    node.excess = i64::from(node.count) - i64::from(pivot);
+                }
+            }
+            if bands.iter().zip(&splits).any(|(band, split)| band.lacks_cells && split.is_some()) {
+                // A missing cell takes one replica, and the step to it ends at its broker.
+                network.nodes[..root].iter_mut().for_each(|broker| broker.excess = i64::MIN);
+            }
+            if !std::mem::replace(&mut is_listed, true) {
+                network.list_replicas();
+            }
+            network.saturate();
+            network.nodes.iter_mut().for_each(|node| node.excess = 0);
+        }
+        let first = if stage == Stage::Topics { root + 1 } else { 0 };
+        network.nodes[first..].iter_mut().for_each(|node| raise_floor(node, stage, splits[node.band]));
+    }
+}
+
+/// The nodes whose counts the stage evens out.
+fn counted(network: &Network, stage: Stage) -> Vec<usize> {
+    match stage {
+        Stage::Topics => (network.root() + 1..network.nodes.len()).collect(),
+        Stage::Totals => (0..network.root()).filter(|&broker| network.layout.is_counted[broker]).collect(),
+    }
+}
+
+fn raise_floor(node: &mut Node, stage: Stage, split: Option<Split>) {
+    let Some(split) = split.filter(|split| !split.needs_flow || node.is_reached()) else { return };
+    node.band = split.upper_band;
+    match stage {
+        Stage::Topics => node.label.topic_floor = split.pivot,
+        Stage::Totals => node.label.total_floor = split.pivot,
+    }
+}
+
+/// The counts in one band.
+#[derive(Clone, Copy, Debug)]
+struct Span {
+    min: u32,
+    max: u32,
+    sum: u32,
+    nodes: u32,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Split {
+    pivot: u32,
+    /// Otherwise no count is below the pivot, and the whole band rises to it.
+    needs_flow: bool,
+    upper_band: usize,
+}
+
+impl Span {
+    const EMPTY: Span = Span { min: u32::MAX, max: 0, sum: 0, nodes: 0 };
+
+    fn add(&mut self, count: u32) {
+        *self =
+            Span { min: self.min.min(count), max: self.max.max(count), sum: self.sum + count, nodes: self.nodes + 1 };
+    }
+
+    /// Chooses the pivot and adds the upper band, unless the band is even.
+    fn split(self, band: usize, bands: &mut Vec<Band>) -> Option<Split> {
+        let Band { floor, lacks_cells } = bands[band];
+        if self.max <= floor + 1 {
+            return None;
+        }
+        let pivot = if lacks_cells { 1 } else { (self.sum / self.nodes).clamp(floor + 1, self.max - 1) };
+        bands.push(Band { floor: pivot, lacks_cells: false });
+        Some(Split { pivot, needs_flow: lacks_cells || self.min < pivot, upper_band: bands.len() - 1 })
+    }
+}
+
+/// The primal-dual method: undoes every move that the labels allow, and sends the excess that this leaves along the
+/// cheapest paths. Returns false if some has no path, which only a lack of room can cause.
+fn minimise_copies(network: &mut Network) -> bool {
+    let mut has_excess = false;
+    for replica in 0..network.layout.replicas.len() {
+        has_excess |= send_back(network, replica, network.layout.partition_of(replica).choices.clone());
+    }
+    if !has_excess {
+        return true;
+    }
+    network.list_replicas();
+    network.copy_cost = 1;
+    let mut reached_max = 0;
+    let mut price_limit = 2;
+    for price in 0.. {
+        let has_sent = network.saturate();
+        if network.nodes.iter().all(|node| node.excess == 0) {
+            return true;
+        }
+        let reached = network.nodes.iter().filter(|node| node.is_reached()).count();
+        if has_sent || reached > reached_max {
+            reached_max = reached;
+            // No step from a reached node costs more than `price + 1` beyond the difference of the prices.
+            price_limit = 2 * price + 2;
+        } else if price >= price_limit {
+            break;
+        }
+        network.nodes.iter_mut().filter(|node| !node.is_reached()).for_each(|node| node.label.price += 1);
+    }
+    false
+}
+
+/// Moves a new replica to a broker that had its partition before the plan, if the labels allow it.
+fn send_back(network: &mut Network, replica: usize, choices: Range<usize>) -> bool {
+    let Some(from) = network.cell_of_replica[replica].filter(|_| network.layout.replicas[replica].is_new) else {
+        return false;
+    };
+    let floors = |node: &Node| (node.label.topic_floor, node.label.total_floor);
+    for index in choices {
+        let choice = network.layout.choices[index];
+        let to = network.cell_of_choice[index];
+        let is_level = floors(&network.nodes[from]) == floors(&network.nodes[to]);
+        if !choice.is_new && is_level && network.layout.can_shift(replica, choice.broker) {
+            network.layout.move_to(replica, choice.broker);
+            network.count_in(replica, to);
+            network.nodes[from].excess -= 1;
+            network.nodes[to].excess += 1;
+            return true;
+        }
+    }
+    false
+}

@@ -1,0 +1,456 @@
+//! A layout as a flow network, and Dinic's algorithm on it.
+//!
+//! The nodes form a tree: a root, the brokers, and below each broker its *cells*. A cell holds the replicas of one
+//! topic on one broker. A unit of flow takes two kinds of steps:
+//! - from a cell to another of its topic: a replica moves, and its partition stays as well spread over racks;
+//! - along a [`Link`] of the tree: a cell or a broker keeps one replica more, or one fewer.
+//!
+//! The edges are not stored, as nearly every replica can go to nearly every broker; they are found in sets of brokers.
+//! Nor are all empty cells stored. A move to a missing cell is a step straight to its broker, and creates the cell.
+
+use super::broker_sets::{self, BrokerSets};
+use super::layout::Layout;
+
+const UNREACHED: u32 = u32::MAX;
+/// The depth of a node from which no path is left in this phase.
+const SPENT: u32 = u32::MAX - 1;
+
+#[derive(Debug)]
+pub(super) struct Network<'a> {
+    pub layout: &'a mut Layout,
+    /// The brokers by their numbers, then the root, then the cells.
+    pub nodes: Vec<Node>,
+    /// What a new replica costs: 0 while only evenness counts, then 1.
+    pub copy_cost: i32,
+    /// For each topic, the broker and the node of its cells, sorted.
+    cells: Vec<Vec<(usize, usize)>>,
+    /// For each topic, the brokers of its cells.
+    has_cell: BrokerSets,
+    /// For each replica on a counted broker.
+    pub cell_of_replica: Vec<Option<usize>>,
+    pub cell_of_choice: Vec<usize>,
+    /// The replicas that may move, in the order in which they are tried.
+    movable: Vec<usize>,
+    labelled: Labelled,
+    /// Spares `next_move` an allocation.
+    targets: Vec<u64>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Node {
+    pub label: Label,
+    /// What the node has to send, or to receive if it is negative.
+    pub excess: i64,
+    pub link: Link,
+    /// The replicas in a cell, or on a broker.
+    pub count: u32,
+    /// The caller's mark. A new cell gets that of the cell that its first replica comes from.
+    pub band: usize,
+    /// Of a cell.
+    pub topic: usize,
+    parent: usize,
+    /// The movable replicas of a cell, or the children of another node. The last is tried first.
+    below: Vec<usize>,
+    /// How many of `below` have not been ruled out in this search.
+    untried: usize,
+}
+
+/// A step joins only nodes with equal floors whose prices differ by its cost. So it keeps what earlier stages reached.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Label {
+    /// A cell holds this many replicas or one more. It is 0 for a missing cell, and therefore for a broker.
+    pub topic_floor: u32,
+    /// A broker holds this many replicas or one more.
+    pub total_floor: u32,
+    pub price: i32,
+    /// The steps from the nearest node with an excess.
+    depth: u32,
+}
+
+/// The edge between a node and its parent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Link {
+    #[default]
+    Closed,
+    /// The node is at its floor: a unit can go up.
+    Low,
+    /// The node is one above its floor: a unit can come down.
+    High,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Step {
+    from: usize,
+    to: usize,
+    /// The replica that moves, unless the step follows a link.
+    replica: Option<usize>,
+}
+
+impl Node {
+    /// After [`Network::saturate`]: whether a node that still has an excess has a path to this one.
+    pub fn is_reached(&self) -> bool {
+        self.label.depth != UNREACHED
+    }
+}
+
+impl<'a> Network<'a> {
+    pub fn new(layout: &'a mut Layout) -> Network<'a> {
+        let root = layout.broker_count();
+        let topic_count = layout.partitions.last().map_or(0, |last| last.topic + 1);
+        let mut network = Network {
+            nodes: (0..=root).map(|_| Node { parent: root, ..Node::default() }).collect(),
+            copy_cost: 0,
+            cells: vec![Vec::new(); topic_count],
+            has_cell: BrokerSets::new(topic_count, root),
+            cell_of_replica: vec![None; layout.replicas.len()],
+            cell_of_choice: vec![0; layout.choices.len()],
+            movable: smallest_first(layout),
+            labelled: Labelled::new(topic_count, root),
+            targets: vec![0; broker_sets::width(root)],
+            layout,
+        };
+        network.nodes[root].below = (0..root).collect();
+        for partition in 0..network.layout.partitions.len() {
+            network.add_partition(partition);
+        }
+        network
+    }
+
+    fn add_partition(&mut self, partition: usize) {
+        let partition = self.layout.partitions[partition].clone();
+        for choice in partition.choices {
+            self.cell_of_choice[choice] = self.ensure_cell(partition.topic, self.layout.choices[choice].broker);
+        }
+        for replica in partition.replicas {
+            let broker = self.layout.replicas[replica].broker;
+            if self.layout.is_counted[broker] {
+                let cell = self.ensure_cell(partition.topic, broker);
+                self.count_in(replica, cell);
+            }
+        }
+    }
+
+    pub fn root(&self) -> usize {
+        self.layout.broker_count()
+    }
+
+    pub fn topic_count(&self) -> usize {
+        self.cells.len()
+    }
+
+    /// Returns the cell, which is created if it is missing.
+    pub fn ensure_cell(&mut self, topic: usize, broker: usize) -> usize {
+        let cells = &mut self.cells[topic];
+        match cells.binary_search_by_key(&broker, |&(broker, _)| broker) {
+            Ok(found) => cells[found].1,
+            Err(position) => {
+                let cell = self.nodes.len();
+                cells.insert(position, (broker, cell));
+                self.has_cell.insert(topic, broker);
+                self.nodes.push(Node { topic, parent: broker, ..Node::default() });
+                self.nodes[broker].below.push(cell);
+                cell
+            }
+        }
+    }
+
+    /// Counts the replica in `cell` in place of its former one.
+    pub fn count_in(&mut self, replica: usize, cell: usize) {
+        if let Some(former) = self.cell_of_replica[replica].replace(cell) {
+            let broker = self.nodes[former].parent;
+            self.nodes[former].count -= 1;
+            self.nodes[broker].count -= 1;
+        }
+        let broker = self.nodes[cell].parent;
+        self.nodes[cell].count += 1;
+        self.nodes[broker].count += 1;
+    }
+
+    /// Lists the movable replicas in their cells, and the cells in their brokers. Those that are new anyway are tried
+    /// first, then the smallest. It must be called before `saturate` if `count_in` was called from outside.
+    pub fn list_replicas(&mut self) {
+        let root = self.root();
+        for (_, node) in self.nodes.iter_mut().enumerate().filter(|(index, _)| *index != root) {
+            node.below.clear();
+        }
+        let (new, old): (Vec<usize>, Vec<usize>) =
+            self.movable.iter().partition(|&&it| self.layout.replicas[it].is_new);
+        for replica in new.into_iter().chain(old) {
+            let Some(cell) = self.cell_of_replica[replica] else { continue };
+            if self.nodes[cell].below.is_empty() {
+                self.list_cell(cell);
+            }
+            self.nodes[cell].below.push(replica);
+        }
+        for cell in root + 1..self.nodes.len() {
+            if self.nodes[cell].below.is_empty() {
+                self.list_cell(cell);
+            }
+        }
+        self.nodes.iter_mut().for_each(|node| node.below.reverse());
+    }
+
+    fn list_cell(&mut self, cell: usize) {
+        let broker = self.nodes[cell].parent;
+        self.nodes[broker].below.push(cell);
+    }
+
+    /// Sends as much as it can from the nodes with an excess to those with a deficit. Returns whether it sent any.
+    pub fn saturate(&mut self) -> bool {
+        let mut has_sent = false;
+        loop {
+            let sources: Vec<usize> = (0..self.nodes.len()).filter(|&node| self.nodes[node].excess > 0).collect();
+            // The first phase takes only the shortest paths, which move the replicas that are best to move.
+            let reach = if has_sent { Reach::AllDeficits } else { Reach::NearestDeficits };
+            if !self.measure_depths(&sources, reach) {
+                return has_sent;
+            }
+            let sent: usize = sources.iter().map(|&source| self.send_from(source)).sum();
+            if sent == 0 {
+                // Each step of a path had room on its disk, but not all together.
+                return has_sent;
+            }
+            has_sent = true;
+        }
+    }
+
+    /// A breadth-first search. Returns whether it has reached a deficit.
+    fn measure_depths(&mut self, sources: &[usize], reach: Reach) -> bool {
+        self.labelled.clear();
+        let mut deficits = 0;
+        for node in &mut self.nodes {
+            node.label.depth = if node.excess > 0 { 0 } else { UNREACHED };
+            node.untried = node.below.len();
+            deficits += usize::from(node.excess < 0);
+        }
+        let mut found = 0;
+        let mut layer = sources.to_vec();
+        let mut depth = 0;
+        while !layer.is_empty() && (found == 0 || reach == Reach::AllDeficits) {
+            depth += 1;
+            for node in std::mem::take(&mut layer) {
+                while let Some(step) = self.next_step(node, UNREACHED) {
+                    self.nodes[step.to].label.depth = depth;
+                    if self.nodes[step.to].excess < 0 {
+                        found += 1;
+                    } else {
+                        layer.push(step.to);
+                    }
+                }
+                self.nodes[node].untried = self.nodes[node].below.len();
+                if found > 0 && found == deficits {
+                    return true;
+                }
+            }
+        }
+        found > 0
+    }
+
+    /// A depth-first search for each unit, in which every step leads one deeper. Returns how many units it has sent.
+    fn send_from(&mut self, source: usize) -> usize {
+        let mut sent = 0;
+        let mut path: Vec<Step> = Vec::new();
+        while self.nodes[source].excess > 0 {
+            let node = path.last().map_or(source, |step| step.to);
+            if self.nodes[node].excess < 0 {
+                if self.move_replicas(&path) {
+                    path.iter().for_each(|&step| self.record(step));
+                    self.nodes[source].excess -= 1;
+                    self.nodes[node].excess += 1;
+                    sent += 1;
+                }
+                path.clear();
+            } else if let Some(step) = self.next_step(node, self.nodes[node].label.depth + 1) {
+                path.push(step);
+            } else {
+                self.nodes[node].label.depth = SPENT;
+                if path.pop().is_none() {
+                    break;
+                }
+            }
+        }
+        sent
+    }
+
+    /// Makes all moves of the path in the layout. If one rules out a later one, makes none and gives up the later one.
+    fn move_replicas(&mut self, path: &[Step]) -> bool {
+        for (index, step) in path.iter().enumerate() {
+            let Some(replica) = step.replica else { continue };
+            let broker = self.broker_of(step.to);
+            if !self.layout.can_shift(replica, broker) {
+                for done in path[..index].iter().rev() {
+                    if let Some(replica) = done.replica {
+                        self.layout.move_to(replica, self.nodes[done.from].parent);
+                    }
+                }
+                self.nodes[step.from].untried -= 1;
+                return false;
+            }
+            self.layout.move_to(replica, broker);
+        }
+        true
+    }
+
+    /// Brings the nodes up to date with a step that was taken.
+    fn record(&mut self, Step { from, to, replica }: Step) {
+        let Some(replica) = replica else {
+            if self.nodes[from].parent == to {
+                self.nodes[from].link = Link::High;
+            } else {
+                self.nodes[to].link = Link::Low;
+            }
+            return;
+        };
+        let source = &mut self.nodes[from];
+        source.untried -= 1;
+        source.below.swap_remove(source.untried);
+        let mut cell = to;
+        if to < self.root() {
+            cell = self.ensure_cell(self.nodes[from].topic, to);
+            self.nodes[cell].label = Label { depth: SPENT, ..self.nodes[to].label };
+            self.nodes[cell].link = Link::High;
+            self.nodes[cell].band = self.nodes[from].band;
+        }
+        self.nodes[cell].below.push(replica);
+        self.count_in(replica, cell);
+    }
+
+    fn broker_of(&self, node: usize) -> usize {
+        if node < self.root() { node } else { self.nodes[node].parent }
+    }
+
+    /// A step to a node of this depth. What has no such step is not tried again in this search.
+    fn next_step(&mut self, from: usize, depth: u32) -> Option<Step> {
+        let parent = self.nodes[from].parent;
+        if self.nodes[from].link == Link::Low && self.nodes[parent].label.depth == depth && self.is_tight(from) {
+            return Some(Step { from, to: parent, replica: None });
+        }
+        while let Some(last) = self.nodes[from].untried.checked_sub(1) {
+            let below = self.nodes[from].below[last];
+            if from > self.root() {
+                if let Some(to) = self.next_move(from, below, depth) {
+                    return Some(Step { from, to, replica: Some(below) });
+                }
+            } else if self.nodes[below].link == Link::High
+                && self.nodes[below].label.depth == depth
+                && self.is_tight(below)
+            {
+                return Some(Step { from, to: below, replica: None });
+            }
+            self.nodes[from].untried = last;
+        }
+        None
+    }
+
+    /// Whether the labels allow a step along the node's link.
+    fn is_tight(&self, node: usize) -> bool {
+        let Node { label, parent, .. } = self.nodes[node];
+        let above = self.nodes[parent].label;
+        label.price == above.price && (parent == self.root() || label.total_floor == above.total_floor)
+    }
+
+    /// A node of this depth that the replica can move to.
+    fn next_move(&mut self, from: usize, replica: usize, depth: u32) -> Option<usize> {
+        let Node { label, topic, .. } = self.nodes[from];
+        let price = label.price - self.copy_cost * i32::from(self.layout.replicas[replica].is_new);
+        let wanted = |is_new: bool| Label { price: price + self.copy_cost * i32::from(is_new), depth, ..label };
+        for index in self.layout.partition_of(replica).choices.clone() {
+            let choice = self.layout.choices[index];
+            let cell = self.cell_of_choice[index];
+            if self.nodes[cell].label == wanted(choice.is_new) && self.layout.can_shift(replica, choice.broker) {
+                return Some(cell);
+            }
+        }
+        if !self.layout.room.has_open_broker() {
+            return None;
+        }
+        self.next_copy(topic, replica, wanted(true))
+    }
+
+    /// A node with this label that the replica can move to, on a broker that is none of its choices.
+    fn next_copy(&mut self, topic: usize, replica: usize, wanted: Label) -> Option<usize> {
+        let nodes = &self.nodes;
+        let of_cells = self.cells[topic].iter().filter(|(_, cell)| nodes[*cell].label == wanted);
+        let cells = self.labelled.set(Some(topic), wanted, of_cells.map(|(broker, _)| *broker));
+        let brokers = self.labelled.set(None, wanted, (0..self.root()).filter(|&it| nodes[it].label == wanted));
+        let sets = self.labelled.sets.get(cells).iter().zip(self.labelled.sets.get(brokers));
+        let mut any = 0;
+        for ((target, has_cell), (cells, brokers)) in self.targets.iter_mut().zip(self.has_cell.get(topic)).zip(sets) {
+            *target = cells | (brokers & !has_cell);
+            any |= *target;
+        }
+        if any == 0 {
+            return None;
+        }
+        self.layout.keep_targets(replica, self.layout.replicas[replica].neighbours, &mut self.targets);
+        while let Some(broker) = self.layout.take_target(replica, &mut self.targets) {
+            let (set, node) = match self.cells[topic].binary_search_by_key(&broker, |&(broker, _)| broker) {
+                Ok(found) => (cells, self.cells[topic][found].1),
+                Err(_) => (brokers, broker),
+            };
+            if nodes[node].label == wanted {
+                return Some(node);
+            }
+            self.labelled.sets.remove(set, broker);
+        }
+        None
+    }
+}
+
+/// Of equal sizes the followers come first, so that leaders stay.
+fn smallest_first(layout: &Layout) -> Vec<usize> {
+    let movable = (0..layout.replicas.len()).filter(|&replica| !layout.replicas[replica].is_pinned);
+    let key = |replica: usize| {
+        let partition = layout.partition_of(replica);
+        (partition.size_bytes, replica == partition.replicas.start, replica)
+    };
+    let mut keys: Vec<_> = movable.map(key).collect();
+    keys.sort_unstable();
+    keys.into_iter().map(|(_, _, replica)| replica).collect()
+}
+
+/// How far a breadth-first search goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reach {
+    NearestDeficits,
+    AllDeficits,
+}
+
+/// The nodes that have a label, as sets of their brokers. A set is made when a phase first asks for it, and may hold
+/// nodes whose depth has changed since.
+#[derive(Debug)]
+struct Labelled {
+    sets: BrokerSets,
+    /// For each set, its label and the set before it of the same topic.
+    labels: Vec<(Label, Option<usize>)>,
+    /// The last set of the brokers, and then that of each topic's cells.
+    last: Vec<Option<usize>>,
+}
+
+impl Labelled {
+    fn new(topic_count: usize, broker_count: usize) -> Labelled {
+        Labelled { sets: BrokerSets::new(0, broker_count), labels: Vec::new(), last: vec![None; topic_count + 1] }
+    }
+
+    fn clear(&mut self) {
+        if !self.labels.is_empty() {
+            self.sets.clear();
+            self.labels.clear();
+            self.last.fill(None);
+        }
+    }
+
+    /// The number of the set of a topic's cells, or of the brokers. `members` is read only if the set is new.
+    fn set(&mut self, topic: Option<usize>, label: Label, members: impl Iterator<Item = usize>) -> usize {
+        let last = &mut self.last[topic.map_or(0, |topic| topic + 1)];
+        let mut known = std::iter::successors(*last, |&set| self.labels[set].1);
+        if let Some(set) = known.find(|&set| self.labels[set].0 == label) {
+            return set;
+        }
+        let set = self.labels.len();
+        self.labels.push((label, last.replace(set)));
+        self.sets.push();
+        members.for_each(|broker| self.sets.insert(set, broker));
+        set
+    }
+}

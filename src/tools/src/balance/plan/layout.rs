@@ -1,0 +1,186 @@
+//! Where the replicas are while the plan is made, and where each may go. Brokers, racks and topics are numbered from 0.
+//!
+//! Preferred leaders are a layout too: a partition then has one "replica", and the brokers of its real ones as choices.
+//!
+//! Invariant: no partition has two replicas on one broker, and the new replicas of a broker fit in its room.
+
+use std::ops::Range;
+
+use super::broker_sets::{self, BrokerSets};
+use super::room::Room;
+
+#[derive(Clone, Debug)]
+pub(super) struct Layout {
+    /// Those of a topic follow each other.
+    pub partitions: Vec<Placed>,
+    pub replicas: Vec<Replica>,
+    pub choices: Vec<Choice>,
+    pub room: Room,
+    /// For each broker, whether it is to have an even share.
+    pub is_counted: Vec<bool>,
+    pub rack_of: Vec<usize>,
+    racks: BrokerSets,
+}
+
+/// A partition.
+#[derive(Clone, Debug)]
+pub(super) struct Placed {
+    pub topic: usize,
+    pub size_bytes: u64,
+    pub replicas: Range<usize>,
+    pub choices: Range<usize>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Replica {
+    pub partition: usize,
+    pub broker: usize,
+    pub is_pinned: bool,
+    /// The partition was not on this broker before the plan. The plan has as few of these as it can.
+    pub is_new: bool,
+    /// How many other replicas of the partition are in this one's rack.
+    pub neighbours: usize,
+}
+
+/// A counted broker that the partition may be on, whether or not that broker takes new replicas.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Choice {
+    pub broker: usize,
+    pub is_new: bool,
+}
+
+impl Layout {
+    /// A layout without partitions.
+    pub fn new(rack_of: Vec<usize>, is_counted: Vec<bool>, room: Room) -> Layout {
+        let mut racks = BrokerSets::new(rack_of.iter().max().map_or(0, |last| last + 1), rack_of.len());
+        for (broker, &rack) in rack_of.iter().enumerate() {
+            racks.insert(rack, broker);
+        }
+        Layout { partitions: Vec::new(), replicas: Vec::new(), choices: Vec::new(), room, is_counted, rack_of, racks }
+    }
+
+    /// Adds a partition. Each of `replicas` is a broker, and whether the replica is pinned to it.
+    pub fn push(
+        &mut self,
+        topic: usize,
+        size_bytes: u64,
+        replicas: impl IntoIterator<Item = (usize, bool)>,
+        choices: impl IntoIterator<Item = Choice>,
+    ) {
+        let partition = self.partitions.len();
+        let first_choice = self.choices.len();
+        self.choices.extend(choices);
+        let first_replica = self.replicas.len();
+        for (broker, is_pinned) in replicas {
+            let is_new = self.choices[first_choice..].iter().any(|choice| choice.broker == broker && choice.is_new);
+            self.replicas.push(Replica { partition, broker, is_pinned, is_new, neighbours: 0 });
+        }
+        let replicas = first_replica..self.replicas.len();
+        let choices = first_choice..self.choices.len();
+        self.partitions.push(Placed { topic, size_bytes, replicas: replicas.clone(), choices });
+        for replica in replicas {
+            self.replicas[replica].neighbours = self.neighbours_at(replica, self.replicas[replica].broker);
+        }
+    }
+
+    pub fn broker_count(&self) -> usize {
+        self.rack_of.len()
+    }
+
+    pub fn partition_of(&self, replica: usize) -> &Placed {
+        &self.partitions[self.replicas[replica].partition]
+    }
+
+    pub fn replicas_of(&self, partition: usize) -> &[Replica] {
+        &self.replicas[self.partitions[partition].replicas.clone()]
+    }
+
+    fn choices_of(&self, replica: usize) -> &[Choice] {
+        &self.choices[self.partition_of(replica).choices.clone()]
+    }
+
+    /// How many neighbours the replica would have on `broker`.
+    fn neighbours_at(&self, replica: usize, broker: usize) -> usize {
+        let is_neighbour = |other: usize| self.rack_of[self.replicas[other].broker] == self.rack_of[broker];
+        self.partition_of(replica).replicas.clone().filter(|&other| other != replica && is_neighbour(other)).count()
+    }
+
+    /// Whether the replica can move to `broker`, and would have so many neighbours there.
+    pub fn can_move(&self, replica: usize, broker: usize, neighbours: usize) -> bool {
+        self.replicas_of(self.replicas[replica].partition).iter().all(|other| other.broker != broker)
+            && self.neighbours_at(replica, broker) == neighbours
+            && (self.choices_of(replica).iter().any(|choice| choice.broker == broker)
+                || self.room.fits(broker, self.partition_of(replica).size_bytes))
+    }
+
+    /// Whether the replica can move to `broker`, and leave its partition's spread over racks as good as it is.
+    pub fn can_shift(&self, replica: usize, broker: usize) -> bool {
+        self.can_move(replica, broker, self.replicas[replica].neighbours)
+    }
+
+    /// A broker that the replica can move to, and where it would have so many neighbours.
+    pub fn find_target(&self, replica: usize, neighbours: usize) -> Option<usize> {
+        let mut choices = self.choices_of(replica).iter().map(|choice| choice.broker);
+        choices.find(|&broker| self.can_move(replica, broker, neighbours)).or_else(|| {
+            let mut targets = vec![u64::MAX; broker_sets::width(self.broker_count())];
+            self.keep_targets(replica, neighbours, &mut targets);
+            self.take_target(replica, &mut targets)
+        })
+    }
+
+    /// Narrows `targets` to the brokers beyond the partition's choices where the replica would have so many neighbours.
+    pub fn keep_targets(&self, replica: usize, neighbours: usize, targets: &mut [u64]) {
+        let partition = self.partition_of(replica);
+        let own_rack = self.rack_of[self.replicas[replica].broker];
+        let may_fit = self.room.may_fit(partition.size_bytes);
+        for (index, word) in targets.iter_mut().enumerate().filter(|(_, word)| **word != 0) {
+            let mut used = 0;
+            let mut matching = 0;
+            for other in partition.replicas.clone().filter(|&other| other != replica) {
+                let other = &self.replicas[other];
+                let rack = self.rack_of[other.broker];
+                let brokers = self.racks.get(rack)[index];
+                used |= brokers;
+                if other.neighbours + usize::from(rack != own_rack) == neighbours {
+                    matching |= brokers;
+                }
+            }
+            *word &= may_fit[index] & if neighbours == 0 { !used } else { matching };
+        }
+        for other in &self.replicas[partition.replicas.clone()] {
+            broker_sets::remove(targets, other.broker);
+        }
+        for choice in self.choices_of(replica) {
+            broker_sets::remove(targets, choice.broker);
+        }
+    }
+
+    /// Removes brokers from `targets` until one has room for the replica, and returns that one.
+    pub fn take_target(&self, replica: usize, targets: &mut [u64]) -> Option<usize> {
+        // Each replica begins elsewhere. Otherwise the same few brokers would share all their partitions, and one of
+        // them would get all the load of another that fails.
+        let scattered = (replica as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
+        let start = scattered as usize % self.broker_count();
+        let size_bytes = self.partition_of(replica).size_bytes;
+        std::iter::from_fn(|| broker_sets::take_next(targets, start)).find(|&broker| self.room.fits(broker, size_bytes))
+    }
+
+    /// Precondition: [`Layout::can_move`].
+    pub fn move_to(&mut self, replica: usize, broker: usize) {
+        let before = self.replicas[replica];
+        let is_new = self.choices_of(replica).iter().all(|choice| choice.broker != broker || choice.is_new);
+        let Placed { size_bytes, replicas, .. } = self.partition_of(replica).clone();
+        if before.is_new {
+            self.room.reserve(before.broker, -i128::from(size_bytes));
+        }
+        if is_new {
+            self.room.reserve(broker, i128::from(size_bytes));
+        }
+        for other in replicas.filter(|&other| other != replica) {
+            let other = &mut self.replicas[other];
+            other.neighbours += usize::from(self.rack_of[other.broker] == self.rack_of[broker]);
+            other.neighbours -= usize::from(self.rack_of[other.broker] == self.rack_of[before.broker]);
+        }
+        self.replicas[replica] = Replica { broker, is_new, neighbours: self.neighbours_at(replica, broker), ..before };
+    }
+}

@@ -1,0 +1,158 @@
+//! The planner of `ottla balance`: from where the replicas are to where they should be. Pure and deterministic.
+//!
+//! Never
+//! - A replication factor changes, or a broker gets two replicas of a partition.
+//! - A dead, cordoned or drained broker gets a new replica.
+//! - A copy fills a disk above the limit. All planned arrivals count and no departure does, so any order is safe.
+//! - A partition without a leader changes.
+//! - A dead broker that is not drained loses a replica or its place as preferred leader: it is expected back. If its
+//!   rack is unknown, the other replicas of its partitions move only to drain a broker.
+//!
+//! Goals, each only as far as it costs none before it
+//! 1. Drained brokers, dead ones too, are empty.
+//! 2. Each partition is spread over racks as evenly as it can be. Only a drain can make that worse.
+//! 3. The replicas of each topic are even over the brokers.
+//! 4. All replicas are even over the brokers.
+//! 5. The fewest copies. Small partitions and followers are tried first, but the bytes are not a minimum.
+//! 6. Preferred leaders are even by topic, then in total, with the fewest changes. That only reorders replica lists.
+//!
+//! "Even" is the least sum of squared counts over the brokers that are alive and not drained. So counts differ by one
+//! at most where that is possible, and are as near as racks and cordons allow elsewhere. A cordoned broker is counted:
+//! it gives up what it has above its share, and is not emptied.
+//!
+//! While no disk limit is in the way, the result is the optimum of these goals; the tests compare it with a search of
+//! all layouts of small clusters. It follows that an even cluster gets no change, that a second plan is empty, and that
+//! a plan after a part of the changes needs no more copies than were left. With a limit in the way the problem is bin
+//! packing. The plan then keeps every "never", and copies only if that improves goals 1 to 4, so repeated plans come to
+//! an end. But it may not be the best, and the next plan may use room that this one has freed.
+
+mod broker_sets;
+mod cluster;
+mod even;
+mod flow;
+mod layout;
+mod mend;
+mod room;
+#[cfg(test)]
+mod tests;
+
+use cluster::Cluster;
+
+/// A broker that is registered, or that a replica list names. One that is named but not given counts as dead.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Broker {
+    pub id: i32,
+    pub rack: Option<String>,
+    pub alive: bool,
+    /// It takes no new replica. It is not drained by that.
+    pub cordoned: bool,
+    /// It is to lose all its replicas.
+    pub drain: bool,
+    /// `None` if unknown: then nothing limits it.
+    pub disk: Option<Disk>,
+}
+
+/// The log directories of a broker that take new replicas, together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Disk {
+    pub total_bytes: u64,
+    /// The caller subtracts what running reassignments have yet to bring.
+    pub free_bytes: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Partition {
+    pub topic: String,
+    pub index: i32,
+    /// As they will be when a running reassignment ends. The first is the preferred leader.
+    pub replicas: Vec<i32>,
+    /// Without a leader there is nothing to copy from, so the partition stays as it is.
+    pub has_leader: bool,
+    /// Of one replica; 0 if unknown.
+    pub size_bytes: u64,
+}
+
+/// No copy is planned that fills a disk above this, unless the user names another limit.
+pub const DISK_PERCENT_MAX_DEFAULT: u8 = 80;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Plan {
+    /// Sorted by topic and index. They can be executed in any order.
+    pub changes: Vec<Change>,
+    /// Sorted by topic and index. A partition may have a change too, which does the part that can be done.
+    pub problems: Vec<Problem>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Change {
+    /// The position in the `partitions` that [`plan`] was given.
+    pub partition: usize,
+    /// As many as before; the first is the preferred leader. If only the order differs, nothing is copied.
+    pub replicas: Vec<i32>,
+}
+
+/// What the plan leaves undone for one partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Problem {
+    /// The position in the `partitions` that [`plan`] was given.
+    pub partition: usize,
+    pub unmet: Unmet,
+    pub reason: Reason,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unmet {
+    /// A replica stays on this broker, which was to be drained.
+    Drain(i32),
+    /// The replicas are in fewer racks than they could be, or than they were before the drain.
+    Racks,
+}
+
+/// `Display` gives a clause in lower case, without a full stop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reason {
+    /// The partition has no leader to copy from.
+    NoLiveReplica,
+    /// Every broker that takes new replicas has one of this partition.
+    TooFewBrokers,
+    /// A copy would fill every disk that could take it above the limit.
+    NoRoom,
+    /// No broker of another rack takes new replicas.
+    TooFewRacks,
+}
+
+impl std::fmt::Display for Reason {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str(match self {
+            Reason::NoLiveReplica => "it has no leader to copy from",
+            Reason::TooFewBrokers => "every broker that takes new replicas has one of it already",
+            Reason::NoRoom => "no broker that could take it has room below the disk limit",
+            Reason::TooFewRacks => "no broker of another rack takes new replicas",
+        })
+    }
+}
+
+/// Plans the changes. The order of `brokers` and of `partitions` has no effect.
+pub fn plan(brokers: &[Broker], partitions: &[Partition], disk_percent_max: u8) -> Plan {
+    let cluster = Cluster::new(brokers, partitions);
+    let mut replicas = cluster.replica_layout(disk_percent_max);
+    mend::mend(&mut replicas, &cluster.brokers);
+    even::even_out(&mut replicas);
+    // Evening out may have freed room that a drain or a rack lacked.
+    mend::mend(&mut replicas, &cluster.brokers);
+
+    let lists: Vec<_> = (0..cluster.partitions.len()).map(|index| cluster.replica_list(&replicas, index)).collect();
+    let mut leaders = cluster.leader_layout(&lists);
+    even::even_out(&mut leaders);
+
+    let mut plan = Plan::default();
+    for (index, (partition, mut list)) in cluster.partitions.iter().zip(lists).enumerate() {
+        list.sort_by_key(|&broker| broker != leaders.replicas[index].broker);
+        let ids = list.iter().map(|&broker| cluster.brokers[broker].id);
+        if !ids.clone().eq(partition.given.replicas.iter().copied()) {
+            plan.changes.push(Change { partition: partition.position, replicas: ids.collect() });
+        }
+        cluster.add_problems(&replicas, index, &mut plan.problems);
+    }
+    plan
+}

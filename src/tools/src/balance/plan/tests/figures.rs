@@ -1,0 +1,78 @@
+//! The copies and times that docs/balance.md names. Times are printed, and decide nothing.
+//!
+//! `OTTLA_PLAN_REPLICAS=100000 cargo test --release -p ottla-tools --lib plan::tests::figures -- --nocapture`
+
+use std::time::Instant;
+
+use ottla_base::rng::Rng;
+use ottla_seed_runner::{Seeds, variable};
+
+use super::properties::{check_rules, random_list};
+use super::*;
+
+#[test]
+fn a_fourth_broker_costs_60_copies_to_add_or_to_drain_and_an_even_cluster_none() {
+    let copies = Seeds::at_least(100).run(|seed| {
+        let rng = &mut Rng::from_seed(seed);
+        let mut striped = |broker_count| {
+            let mut case = Case::new(4, &[]);
+            (0..10).for_each(|_| case.add_striped(broker_count, 12, 2, rng));
+            case
+        };
+        let [grown, shrunk, even] = [striped(3), striped(4).with(4, drain), striped(4)];
+        assert_eq!((grown.planned().replica_counts(), grown.planned().leader_counts()), (vec![60; 4], vec![30; 4]));
+        assert_eq!(shrunk.planned().replica_counts(), [80, 80, 80, 0]);
+        assert_eq!(shrunk.planned().leader_counts(), [40, 40, 40, 0]);
+        assert_eq!(even.plan(), Plan::default());
+        let copies = [grown, shrunk, even].map(|case| case.copies(&case.plan().changes));
+        assert_eq!(copies, [60, 60, 0]);
+        Ok(copies)
+    });
+    println!("copies of 240 replicas to add a fourth broker, to drain it, and when even: {:?}", copies[0]);
+}
+
+/// A name, the brokers that have replicas, all brokers, and what else is the matter.
+const CLUSTERS: &[(&str, usize, i32, fn(&mut Broker))] = &[
+    ("3 to 4 brokers", 3, 4, |_| ()),
+    ("4 to 3 brokers", 4, 4, |broker| broker.drain = broker.id == 4),
+    ("30 to 36, 3 racks", 30, 36, |broker| broker.rack = rack(broker.id % 3)),
+    ("3 to 500", 3, 500, |_| ()),
+    ("500, none new", 500, 500, |_| ()),
+    ("400 to 500, 3 racks", 400, 500, |broker| broker.rack = rack(broker.id % 3)),
+    ("400 to 500, 9 uneven racks", 400, 500, |broker| broker.rack = rack(broker.id.ilog2() as i32)),
+    ("500 to 250, 50 racks", 500, 500, |broker| {
+        broker.rack = rack(broker.id % 50);
+        broker.drain = broker.id > 250;
+    }),
+    ("400 to 500, cordons, full disks", 400, 500, |broker| {
+        broker.cordoned = broker.id % 7 == 0;
+        broker.disk = room(broker.id as u64 % 10 * 3_000);
+    }),
+];
+
+fn rack(number: i32) -> Option<String> {
+    Some(number.to_string())
+}
+
+#[test]
+fn large_clusters_of_every_shape_keep_the_rules() {
+    let partitions = variable("OTTLA_PLAN_REPLICAS").unwrap_or(1_200) / 3;
+    for &(name, used, broker_count, prepare) in CLUSTERS {
+        for topic_size in [partitions, 50, 4, 1] {
+            let rng = &mut Rng::from_seed(1);
+            let mut case = Case::new(broker_count, &[]);
+            case.brokers.iter_mut().for_each(prepare);
+            for _ in 0..partitions / topic_size {
+                // A random placement leaves more to do than a striped one, and has racks to mend.
+                case.add_topic((0..topic_size).map(|_| random_list(rng, used as u64, 3)));
+            }
+            case.partitions.iter_mut().for_each(|partition| partition.size_bytes = rng.below(1_000));
+            let start = Instant::now();
+            let plan = case.plan();
+            let time = start.elapsed();
+            let topics = format!("{} topics of {topic_size} × 3", partitions / topic_size);
+            println!("{name:32} {topics:24} {:6} copies {:5} ms", case.copies(&plan.changes), time.as_millis());
+            check_rules(&case, &plan);
+        }
+    }
+}

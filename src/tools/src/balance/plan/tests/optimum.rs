@@ -1,0 +1,198 @@
+//! The planner's goals as numbers, and two plain ways to tell the optimum that share no code with it. Disks are ignored.
+
+use std::collections::BTreeMap;
+
+use super::*;
+
+/// A problem in which each partition chooses some brokers: for its replicas, or one as its preferred leader.
+pub(super) struct Assignment<'a> {
+    case: &'a Case,
+    partitions: Vec<Freedom>,
+}
+
+struct Freedom {
+    /// A number below that of the partitions.
+    topic: usize,
+    before: Vec<i32>,
+    required: Vec<i32>,
+    allowed: Vec<i32>,
+}
+
+/// Less is better, and each field outranks those after it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Score {
+    pub on_drained: i64,
+    pub on_dead: i64,
+    pub rack_squares: i64,
+    pub topic_squares: i64,
+    pub total_squares: i64,
+    pub changes: i64,
+}
+
+impl<'a> Assignment<'a> {
+    pub fn of_replicas(case: &'a Case) -> Assignment<'a> {
+        let has_racks = case.brokers.iter().any(|broker| broker.rack.is_some());
+        Assignment::new(case, |_, partition| {
+            let brokers = || partition.replicas.iter().map(|&id| case.broker(id));
+            let is_blind = has_racks && brokers().any(|broker| is_awaited(broker) && broker.rack.is_none());
+            let required = brokers().filter(|it| !partition.has_leader || is_awaited(it) || (is_blind && !it.drain));
+            let allowed = case.brokers.iter().filter(|it| is_open(it) || partition.replicas.contains(&it.id));
+            (partition.replicas.clone(), required.map(|it| it.id).collect(), allowed.map(|it| it.id).collect())
+        })
+    }
+
+    pub fn of_leaders(case: &'a Case, after: &Case) -> Assignment<'a> {
+        Assignment::new(case, |index, partition| {
+            let leader = partition.replicas[0];
+            let list = &after.partitions[index].replicas;
+            let mut allowed: Vec<i32> = list.iter().copied().filter(|&id| is_counted(case.broker(id))).collect();
+            if !partition.has_leader || is_awaited(case.broker(leader)) || allowed.is_empty() {
+                allowed = vec![leader];
+            }
+            (vec![leader], Vec::new(), allowed)
+        })
+    }
+
+    fn new(case: &'a Case, lists: impl Fn(usize, &Partition) -> (Vec<i32>, Vec<i32>, Vec<i32>)) -> Assignment<'a> {
+        let mut topics = BTreeMap::new();
+        let partitions = case.partitions.iter().enumerate().map(|(index, partition)| {
+            let (before, required, allowed) = lists(index, partition);
+            let next = topics.len();
+            Freedom { topic: *topics.entry(&partition.topic).or_insert(next), before, required, allowed }
+        });
+        Assignment { case, partitions: partitions.collect() }
+    }
+
+    pub fn score(&self, chosen: &[&[i32]]) -> Score {
+        let mut score = Score::default();
+        let mut cells = vec![0; self.node_count()];
+        for (partition, list) in self.partitions.iter().zip(chosen) {
+            self.add_own_score(partition, list, &mut score);
+            for &id in list.iter().filter(|&&id| is_counted(self.case.broker(id))) {
+                cells[self.cell(partition.topic, id)] += 1;
+                cells[id as usize] += 1;
+            }
+        }
+        let (brokers, cells) = cells.split_at(self.cell(0, 1));
+        score.topic_squares = cells.iter().map(|count| count * count).sum();
+        score.total_squares = brokers.iter().map(|count| count * count).sum();
+        score
+    }
+
+    /// What does not depend on other partitions.
+    fn add_own_score(&self, partition: &Freedom, list: &[i32], score: &mut Score) {
+        for broker in list.iter().map(|&id| self.case.broker(id)) {
+            score.on_drained += i64::from(broker.drain);
+            score.on_dead += i64::from(!broker.alive);
+            score.rack_squares += list.iter().filter(|&&id| self.case.broker(id).rack == broker.rack).count() as i64;
+            score.changes += i64::from(!partition.before.contains(&broker.id));
+        }
+    }
+
+    /// Node 0 is the root, the brokers have their ids, and the cells follow.
+    fn cell(&self, topic: usize, id: i32) -> usize {
+        (topic + 1) * self.case.brokers.len() + id as usize
+    }
+
+    fn node_count(&self) -> usize {
+        self.cell(self.topic_count(), 1)
+    }
+
+    fn topic_count(&self) -> usize {
+        self.partitions.iter().map(|partition| partition.topic + 1).max().unwrap_or(0)
+    }
+
+    /// Tries every layout.
+    pub fn best_score(&self) -> Score {
+        let lists: Vec<Vec<Vec<i32>>> = self.partitions.iter().map(Freedom::all_lists).collect();
+        let layout = |mut number: usize| {
+            let digit = |lists: &'_ Vec<Vec<i32>>| {
+                let digit = number % lists.len();
+                number /= lists.len();
+                digit
+            };
+            Vec::from_iter(lists.iter().map(digit).zip(&lists).map(|(digit, lists)| lists[digit].as_slice()))
+        };
+        (0..lists.iter().map(Vec::len).product()).map(|number| self.score(&layout(number))).min().unwrap()
+    }
+
+    /// Whether the graph of all single moves has a cycle of negative cost, by Bellman and Ford. An optimum has none.
+    pub fn has_better_cycle(&self, chosen: &[&[i32]]) -> bool {
+        let edges = self.edges(chosen);
+        let mut distances = vec![0; self.node_count()];
+        (0..=distances.len()).all(|_| {
+            let mut has_changed = false;
+            for &(from, to, cost) in &edges {
+                has_changed |= distances[from] + cost < distances[to];
+                distances[to] = distances[to].min(distances[from] + cost);
+            }
+            has_changed
+        })
+    }
+
+    fn edges(&self, chosen: &[&[i32]]) -> Vec<(usize, usize, i128)> {
+        let mut edges = Vec::new();
+        let mut counts = vec![0; self.node_count()];
+        for (partition, list) in self.partitions.iter().zip(chosen) {
+            let cost = |list: &[i32]| {
+                let mut score = Score::default();
+                self.add_own_score(partition, list, &mut score);
+                score.weight()
+            };
+            let present = cost(list);
+            for (place, &from) in list.iter().enumerate() {
+                counts[self.cell(partition.topic, from)] += 1;
+                counts[from as usize] += 1;
+                for &to in
+                    partition.allowed.iter().filter(|to| !list.contains(to) && !partition.required.contains(&from))
+                {
+                    let mut moved = list.to_vec();
+                    moved[place] = to;
+                    edges.push((
+                        self.cell(partition.topic, from),
+                        self.cell(partition.topic, to),
+                        cost(&moved) - present,
+                    ));
+                }
+            }
+        }
+        for broker in &self.case.brokers {
+            let unit = i64::from(is_counted(broker));
+            let mut link = |node: usize, parent: usize, unit: Score| {
+                edges.push((node, parent, (2 * counts[node] + 1) * unit.weight()));
+                edges.push((parent, node, (1 - 2 * counts[node]) * unit.weight()));
+            };
+            link(broker.id as usize, 0, Score { total_squares: unit, ..Score::default() });
+            for topic in 0..self.topic_count() {
+                link(
+                    self.cell(topic, broker.id),
+                    broker.id as usize,
+                    Score { topic_squares: unit, ..Score::default() },
+                );
+            }
+        }
+        edges
+    }
+}
+
+impl Freedom {
+    fn all_lists(&self) -> Vec<Vec<i32>> {
+        let subset = |bits: u32| {
+            let members = self.allowed.iter().enumerate().filter(|(place, _)| bits & (1 << place) != 0);
+            members.map(|(_, &id)| id).collect::<Vec<i32>>()
+        };
+        let lists = (0..1 << self.allowed.len()).map(subset);
+        lists
+            .filter(|list| list.len() == self.before.len() && self.required.iter().all(|id| list.contains(id)))
+            .collect()
+    }
+}
+
+impl Score {
+    /// One number with the same order, for the sizes of these tests.
+    fn weight(self) -> i128 {
+        let Score { on_drained, on_dead, rack_squares, topic_squares, total_squares, changes } = self;
+        let fields = [on_drained, on_dead, rack_squares, topic_squares, total_squares, changes];
+        fields.into_iter().fold(0, |weight, field| (weight << 18) + i128::from(field))
+    }
+}
