@@ -279,3 +279,57 @@ pub fn write(tag: Tag, content: &[u8]) -> Vec<u8> {
 fn to_der(value: &impl Encode) -> Vec<u8> {
     value.to_der().expect("frames and files are far smaller than the largest length")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{Asn1, Flags, Tag, Time, context, write};
+
+    sequence! {
+        Example application(26, 25) [0] == 5 {
+            [1] number: u32,
+            [3] name: Option<String>,
+        }
+    }
+
+    fn example(application: u32, fields: &[(u32, &[u8])]) -> Option<(u32, Option<String>)> {
+        let fields: Vec<u8> = fields.iter().flat_map(|(tag, value)| write(context(*tag), value)).collect();
+        let bytes = write(super::application(application), &write(Tag::Sequence, &fields));
+        Example::decode(&[&bytes[..], &[0; 3]].concat()).map(|example| (example.number, example.name))
+    }
+
+    #[test]
+    fn numbers_are_read_with_or_without_a_sign() {
+        for bytes in [&[2, 1, 0xfe][..], &[2, 4, 0xff, 0xff, 0xff, 0xfe], &[2, 5, 0, 0xff, 0xff, 0xff, 0xfe]] {
+            assert_eq!((u32::decode(bytes), i32::decode(bytes)), (Some(u32::MAX - 1), Some(-2)));
+        }
+        assert_eq!(u32::decode(&[2, 5, 1, 0, 0, 0, 0]), None);
+        assert_eq!(u32::decode(&[2, 0]), None);
+    }
+
+    #[test]
+    fn flags_are_read_in_any_length_and_written_in_32_bits() {
+        assert_eq!(Flags::decode(&[3, 2, 5, 0x20]), Some(Flags::bit(2)));
+        assert_eq!(Flags::decode(&[3, 6, 0, 0, 0, 0, 1, 0xff]), Some(Flags::bit(31)));
+        assert_eq!(Flags::bit(2).encode(), [3, 5, 0, 0x20, 0, 0, 0]);
+    }
+
+    #[test]
+    fn times_go_beyond_2038_and_end_with_9999() {
+        assert_eq!(Time::decode(b"\x18\x0f21000913024805Z"), Some(Time(4_124_486_885)));
+        assert_eq!(Time(-1).encode(), b"\x18\x0f19700101000000Z");
+        assert_eq!(Time(i64::MAX).encode(), b"\x18\x0f99991231235959Z");
+    }
+
+    #[test]
+    fn unknown_fields_are_skipped_and_known_ones_are_checked() {
+        let (version, number): (&[u8], &[u8]) = (&[2, 1, 5], &[2, 1, 7]);
+        let extended = [(0, version), (1, number), (2, number), (3, b"\x1b\x02\xc3\xa9"), (40, number)];
+        assert_eq!(example(25, &extended), Some((7, Some("é".into()))));
+        assert_eq!(example(26, &[(0, version), (1, number)]), Some((7, None)));
+        assert_eq!(example(27, &[(0, version), (1, number)]), None);
+        assert_eq!(example(26, &[(0, number), (1, number)]), None);
+        assert_eq!(example(26, &[(0, version)]), None);
+        assert_eq!(example(26, &[(0, version), (1, number), (1, number)]), None);
+        assert_eq!(example(26, &[(0, version), (1, number), (3, b"\x1b\x01\xe9")]), None);
+    }
+}

@@ -274,3 +274,53 @@ sequence! {
         [12] e_data: Option<Vec<u8>>,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kerberos::errors::ErrorCode;
+    use crate::kerberos::mint::Mint;
+    use ottla_seed_runner::fuzz::{cases, mutate};
+
+    /// Whatever is read can be written, and then reads the same.
+    fn fuzz<T: Asn1>(message: T) {
+        let good = message.encode();
+        assert_eq!(T::decode(&good).unwrap().encode(), good);
+        cases(std::any::type_name::<T>(), 1_000, |rng| {
+            let mut bytes = good.clone();
+            mutate(rng, &mut bytes, &good);
+            if let Some(written) = T::decode(&bytes).map(|message| message.encode()) {
+                assert_eq!(T::decode(&written).unwrap().encode(), written);
+            }
+        });
+    }
+
+    #[test]
+    fn fuzz_replies() {
+        let mint = Mint::new("alice@R", "kafka/host@R", EncryptionType::Aes128Sha1, 1_800_000_000_000);
+        let ApReq { ticket, authenticator: enc_part, .. } = mint.request();
+        let EncTicketPart { flags, key, crealm, cname, authtime, starttime, endtime } = mint.ticket;
+        let info = vec![EtypeInfo2Entry { etype: 17, salt: Some(RawString(vec![0xff])), s2kparams: Some(vec![0; 4]) }];
+        let methods = vec![PaData { padata_type: PA_ETYPE_INFO2, padata_value: info.encode() }];
+        let (srealm, sname) = (ticket.realm.clone(), ticket.sname.clone());
+        fuzz(info);
+        fuzz(KrbError {
+            stime: authtime,
+            susec: 1,
+            error_code: ErrorCode::PREAUTH_REQUIRED,
+            crealm: Some(crealm.clone()),
+            e_text: Some(RawString(b"NEEDED_PREAUTH".to_vec())),
+            e_data: Some(methods.encode()),
+        });
+        fuzz(EncApRepPart { ctime: authtime, cusec: 1, subkey: Some(key.clone()), seq_number: Some(u32::MAX) });
+        fuzz(EncKdcRepPart { key, nonce: 1, flags, authtime, starttime, endtime, renew_till: None, srealm, sname });
+        fuzz(ApRep { enc_part: enc_part.clone() });
+        fuzz(TgsRep {
+            crealm: crealm.clone(),
+            cname: cname.clone(),
+            ticket: ticket.clone(),
+            enc_part: enc_part.clone(),
+        });
+        fuzz(AsRep { padata: Some(methods), crealm, cname, ticket, enc_part });
+    }
+}

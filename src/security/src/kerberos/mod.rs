@@ -1,9 +1,11 @@
 //! Kerberos 5, for SASL's mechanism GSSAPI.
 //!
 //! In reading order: `name`, `config` and `options` (what is configured), `crypto` (the encryption types), `asn1`,
-//! `messages` and `errors` (RFC 4120), `gss` (the tokens of RFC 4121), `keytab`.
+//! `messages` and `errors` (RFC 4120), `gss` (the tokens of RFC 4121), `keytab`, `acceptor` and `replay` (a
+//! service's decision).
 #![allow(dead_code)]
 
+pub(crate) mod acceptor;
 pub(crate) mod asn1;
 pub mod config;
 pub(crate) mod crypto;
@@ -11,6 +13,9 @@ pub(crate) mod errors;
 pub(crate) mod gss;
 pub(crate) mod keytab;
 pub(crate) mod messages;
+#[cfg(test)]
+pub(crate) mod mint;
 pub mod name;
 pub mod options;
 mod profile;
+pub(crate) mod replay;

@@ -1,0 +1,272 @@
+//! The service's side of SASL's mechanism GSSAPI (RFC 4752). It is pure, and never asks a KDC.
+//!
+//! 1. The client sends its ticket and an authenticator. If it wants mutual authentication, as librdkafka does, it gets an
+//!    AP-REP and answers with an empty token. Java does not want it.
+//! 2. The service offers "no security layer" in a Wrap token.
+//! 3. The client agrees in a Wrap token, which proves that it has the ticket's key.
+//!
+//! The checks are those of Java's `KrbApReq` and `GssKrb5Server`. Like Kafka, the acceptor ignores a ticket's addresses,
+//! transited realms and authorization data, delegated credentials, and the client's authorization id.
+
+use super::crypto::{Confounder, EncryptionType, Key, Usage};
+use super::errors::ErrorCode;
+use super::gss::{self, Context, Side, TokenId};
+use super::keytab::{Entry, Keytab};
+use super::messages::{
+    ApRep, ApReq, Authenticator, EncApRepPart, EncTicketPart, EncryptedData, EncryptionKey, INVALID, Ticket,
+};
+use super::name::Principal;
+use super::replay::{ReplayCache, Unfit};
+use std::fmt::Display;
+use std::time::Duration;
+
+/// Anybody can send a name of any length, and a refusal goes to the log.
+const NAME_CHARS_MAX: usize = 200;
+
+/// Who accepts tickets, and on which terms.
+#[derive(Clone, Copy, Debug)]
+pub struct Service<'a> {
+    pub name: &'a Principal,
+    pub keytab: &'a Keytab,
+    pub skew: Duration,
+    /// `permitted_enctypes`. As in Java, it limits the session key; the keytab limits the ticket's own type.
+    pub permitted: &'a [i32],
+    pub replays: &'a ReplayCache,
+}
+
+/// One login.
+#[derive(Debug, Default)]
+pub struct Acceptor(State);
+
+#[derive(Debug, Default)]
+enum State {
+    #[default]
+    AwaitingTicket,
+    AwaitingEmptyToken(Context, Client),
+    AwaitingSecurityLayer(Context, Client),
+    Ended,
+}
+
+#[derive(Debug)]
+pub enum Step {
+    Challenge(Vec<u8>),
+    /// The last answer to the client is empty.
+    Done(Client),
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct Client {
+    pub principal: Principal,
+    pub ticket_end_ms: i64,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// For the log. The client is not told.
+    pub why: String,
+    /// Kafka then closes the connection without an answer, so that the client tries again (its `KerberosError`).
+    pub is_retriable: bool,
+}
+
+impl Refusal {
+    fn new(why: impl Into<String>) -> Refusal {
+        Refusal { why: why.into(), is_retriable: false }
+    }
+
+    fn coded(code: ErrorCode, detail: impl Display) -> Refusal {
+        let is_retriable = matches!(code, ErrorCode::TKT_NYV | ErrorCode::REPEAT);
+        Refusal { why: format!("{code}: {detail}"), is_retriable }
+    }
+}
+
+impl Acceptor {
+    /// Takes the client's next token. After `Done` or a refusal, every token is refused.
+    pub fn step(
+        &mut self,
+        token: &[u8],
+        service: &Service,
+        now_ms: i64,
+        confounder: Confounder,
+    ) -> Result<Step, Refusal> {
+        match std::mem::replace(&mut self.0, State::Ended) {
+            State::AwaitingTicket => {
+                let Accepted { context, client, reply } = service.accept(token, now_ms, confounder)?;
+                let Some(reply) = reply else {
+                    return Ok(self.offer_security_layer(context, client));
+                };
+                self.0 = State::AwaitingEmptyToken(context, client);
+                Ok(Step::Challenge(gss::frame(TokenId::ApRep, &reply)))
+            }
+            State::AwaitingEmptyToken(context, client) if token.is_empty() => {
+                Ok(self.offer_security_layer(context, client))
+            }
+            State::AwaitingEmptyToken(..) => Err(Refusal::new("the answer to the AP-REP is not empty")),
+            State::AwaitingSecurityLayer(context, client) => {
+                if !gss::allows_no_security_layer(&context.unwrap(token).map_err(Refusal::new)?) {
+                    return Err(Refusal::new("the client wants a security layer of SASL; only qop=auth is supported"));
+                }
+                Ok(Step::Done(client))
+            }
+            State::Ended => Err(Refusal::new("the login has ended")),
+        }
+    }
+
+    fn offer_security_layer(&mut self, context: Context, client: Client) -> Step {
+        let offer = context.wrap(&gss::NO_SECURITY_LAYER);
+        self.0 = State::AwaitingSecurityLayer(context, client);
+        Step::Challenge(offer)
+    }
+}
+
+struct Accepted {
+    context: Context,
+    client: Client,
+    reply: Option<ApRep>,
+}
+
+impl Service<'_> {
+    fn accept(&self, token: &[u8], now_ms: i64, confounder: Confounder) -> Result<Accepted, Refusal> {
+        let request: ApReq = gss::unframe(TokenId::ApReq, token)
+            .ok_or_else(|| Refusal::new("the token is no AP-REQ of Kerberos 5 in the frame of GSS"))?;
+        let ticket = self.open(&request.ticket)?;
+        let principal = ticket.cname.in_realm(&ticket.crealm);
+        let session_key = supported(&ticket.key, "session key")?;
+        if !self.permitted.contains(&ticket.key.keytype) {
+            let etype = session_key.etype().name();
+            return Err(Refusal::new(format!("the session key is of {etype}, which is not in permitted_enctypes")));
+        }
+
+        let authenticator: Authenticator =
+            request.authenticator.open(&session_key, Usage::ApReqAuthenticator).ok_or_else(|| {
+                let detail = format!("the authenticator does not fit the ticket of {}", short(&principal));
+                Refusal::coded(ErrorCode::BAD_INTEGRITY, detail)
+            })?;
+        let claimed = authenticator.cname.in_realm(&authenticator.crealm);
+        if claimed != principal {
+            let detail =
+                format!("the ticket is of {}, and the authenticator of {}", short(&principal), short(&claimed));
+            return Err(Refusal::coded(ErrorCode::BADMATCH, detail));
+        }
+        self.check_freshness(&ticket, &principal, &authenticator, &request.authenticator.cipher, now_ms)?;
+
+        // These flags are encrypted. The AP-REQ's own options are not, and Java ignores them too.
+        let flags = authenticator.cksum.as_ref().and_then(gss::flags);
+        let flags = flags.ok_or_else(|| Refusal::coded(ErrorCode::INAPP_CKSUM, "it is not the checksum of GSS"))?;
+        let sequence = authenticator.seq_number.unwrap_or(0);
+        let reply = (flags & gss::MUTUAL != 0).then(|| {
+            let Authenticator { ctime, cusec, .. } = authenticator;
+            let part = EncApRepPart { ctime, cusec, subkey: None, seq_number: Some(sequence) };
+            ApRep { enc_part: EncryptedData::seal(&session_key, Usage::ApRep, confounder, &part) }
+        });
+        let context = Context {
+            side: Side::Acceptor,
+            key: authenticator.subkey.as_ref().map_or(Ok(session_key), |subkey| supported(subkey, "subkey"))?,
+            is_acceptor_subkey: false,
+            own_sequence: sequence,
+            // Sarama asks for neither, and its Wrap token has the number 0 whatever its authenticator says.
+            peer_sequence: (flags & (gss::REPLAY | gss::SEQUENCE) != 0).then_some(sequence),
+        };
+        Ok(Accepted { context, client: Client { principal, ticket_end_ms: ticket.endtime.ms() }, reply })
+    }
+
+    fn open(&self, ticket: &Ticket) -> Result<EncTicketPart, Refusal> {
+        let name = self.name;
+        let addressee = ticket.sname.in_realm(&ticket.realm);
+        if addressee != *name {
+            let detail = format!("it is for {}, and this service is {name}", short(&addressee));
+            return Err(Refusal::coded(ErrorCode::NOT_US, detail));
+        }
+        let etype = ticket.enc_part.etype;
+        if EncryptionType::from_number(etype).is_none() {
+            return Err(unsupported("ticket", etype));
+        }
+        let mut entries = self.keytab.entries_of(name);
+        entries.retain(|entry| entry.etype == etype);
+        let Some(newest) = entries.first() else {
+            let detail = format!("the keytab has no key of {} for {name}", EncryptionType::name_of(etype));
+            return Err(Refusal::coded(ErrorCode::NOKEY, detail));
+        };
+
+        // Version 0 stands for any. Without a match Java tries the newest key, since keytabs often have wrong versions.
+        let kvno = ticket.enc_part.kvno.map_or(0, i32::cast_unsigned);
+        let has_version = |entry: &&&Entry| kvno == 0 || entry.kvno == 0 || entry.kvno == kvno;
+        let decrypt = |entry: &&Entry| ticket.enc_part.open(entry.key.as_ref()?, Usage::Ticket);
+        if entries.iter().any(|entry| has_version(&entry)) {
+            entries.iter().filter(has_version).find_map(decrypt).ok_or_else(|| {
+                let detail = format!("the ticket was altered, or the KDC has another key of version {kvno} for {name}");
+                Refusal::coded(ErrorCode::BAD_INTEGRITY, detail)
+            })
+        } else {
+            decrypt(newest).ok_or_else(|| {
+                let detail =
+                    format!("the ticket needs version {kvno} for {name}; the keytab's newest is {}", newest.kvno);
+                Refusal::coded(ErrorCode::BADKEYVER, detail)
+            })
+        }
+    }
+
+    /// Checks the times, and that the authenticator, whose cipher text is `sealed`, comes for the first time.
+    fn check_freshness(
+        &self,
+        ticket: &EncTicketPart,
+        client: &Principal,
+        authenticator: &Authenticator,
+        sealed: &[u8],
+        now_ms: i64,
+    ) -> Result<(), Refusal> {
+        let skew_ms = i64::try_from(self.skew.as_millis()).unwrap_or(i64::MAX);
+        let (earliest_ms, latest_ms) = (now_ms.saturating_sub(skew_ms), now_ms.saturating_add(skew_ms));
+        let seconds_from_now = |ms: i64| ms.abs_diff(now_ms) / 1000;
+        let name = || short(client);
+
+        let made_ms = authenticator.ctime.ms() + i64::from(authenticator.cusec / 1000);
+        if !(earliest_ms..=latest_ms).contains(&made_ms) {
+            let (off, allowed) = (seconds_from_now(made_ms), self.skew.as_secs());
+            let detail = format!("the clock of {} is {off} s from this node's; clockskew allows {allowed} s", name());
+            return Err(Refusal::coded(ErrorCode::SKEW, detail));
+        }
+        // This comes before the cache, so that an expired ticket cannot take room there.
+        if ticket.endtime.ms() < earliest_ms {
+            let detail = format!("that of {} ended {} s ago", name(), seconds_from_now(ticket.endtime.ms()));
+            return Err(Refusal::coded(ErrorCode::TKT_EXPIRED, detail));
+        }
+        self.replays.insert(client, sealed, made_ms, earliest_ms).map_err(|unfit| match unfit {
+            Unfit::Seen => Refusal::coded(ErrorCode::REPEAT, format!("this authenticator of {} came before", name())),
+            Unfit::Forgotten => {
+                let detail = format!("this authenticator of {} is older than the replay cache's memory", name());
+                Refusal::coded(ErrorCode::REPEAT, detail)
+            }
+            Unfit::NoRoom => Refusal {
+                why: format!("the replay cache has no room for more logins of {}", name()),
+                is_retriable: true,
+            },
+        })?;
+        if let Some(start) = ticket.starttime.filter(|start| start.ms() > latest_ms) {
+            let detail = format!("that of {} starts in {} s", name(), seconds_from_now(start.ms()));
+            return Err(Refusal::coded(ErrorCode::TKT_NYV, detail));
+        }
+        if ticket.flags.has(INVALID) {
+            return Err(Refusal::coded(ErrorCode::TKT_NYV, format!("the KDC has not validated that of {}", name())));
+        }
+        Ok(())
+    }
+}
+
+fn supported(key: &EncryptionKey, what: &str) -> Result<Key, Refusal> {
+    key.key().ok_or_else(|| match EncryptionType::from_number(key.keytype) {
+        Some(etype) => Refusal::new(format!("the {what} has not the length of {}", etype.name())),
+        None => unsupported(what, key.keytype),
+    })
+}
+
+fn unsupported(what: &str, etype: i32) -> Refusal {
+    let etype = EncryptionType::name_of(etype);
+    Refusal::new(format!("the {what} is of {etype}; only the types with AES are supported"))
+}
+
+fn short(name: &Principal) -> String {
+    name.to_string().chars().take(NAME_CHARS_MAX).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,156 @@
+//! The authenticators that a node has accepted, for as long as their time is within the clock skew.
+//!
+//! Invariants
+//! - No authenticator is accepted twice. When the cache is full it refuses; it never makes room by forgetting early.
+//!   What is as old as something forgotten is refused too, so neither a clock that is set back nor a wider skew helps.
+//! - A client holds no more entries than are still free. One client alone therefore leaves half of the room to the others.
+//!
+//! Like Java's, the cache is in memory, and a start finds it empty. It has no timer: each login removes old entries.
+
+use super::name::Principal;
+use aws_lc_rs::digest::{SHA256, digest};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+/// With the usual skew of five minutes, this is 3,300 logins a second without a pause.
+const ENTRIES_MAX: usize = 1_000_000;
+/// Keeps the first login after a burst from holding the lock for long.
+const REMOVALS_PER_LOGIN_MAX: usize = 1_000;
+
+pub struct ReplayCache {
+    entries_max: usize,
+    seen: Mutex<Seen>,
+}
+opaque!(ReplayCache);
+
+struct Seen {
+    /// The client of each authenticator, by the authenticator's time and digest.
+    authenticators: BTreeMap<(i64, [u8; 16]), ClientDigest>,
+    counts: BTreeMap<ClientDigest, usize>,
+    newest_forgotten_ms: i64,
+}
+
+type ClientDigest = [u8; 8];
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Unfit {
+    Seen,
+    /// The cache cannot tell any more.
+    Forgotten,
+    NoRoom,
+}
+
+impl Default for ReplayCache {
+    fn default() -> ReplayCache {
+        ReplayCache::new()
+    }
+}
+
+impl ReplayCache {
+    pub const fn new() -> ReplayCache {
+        ReplayCache::with_room(ENTRIES_MAX)
+    }
+
+    pub(super) const fn with_room(entries_max: usize) -> ReplayCache {
+        let seen = Seen { authenticators: BTreeMap::new(), counts: BTreeMap::new(), newest_forgotten_ms: i64::MIN };
+        ReplayCache { entries_max, seen: Mutex::new(seen) }
+    }
+
+    /// Remembers an authenticator, and forgets those made before `earliest_ms`. `sealed` is its cipher text, in which nobody
+    /// can change a byte without the session key.
+    pub(super) fn insert(
+        &self,
+        client: &Principal,
+        sealed: &[u8],
+        made_ms: i64,
+        earliest_ms: i64,
+    ) -> Result<(), Unfit> {
+        let key = (made_ms, short_digest(sealed));
+        let client = short_digest(client.to_string().as_bytes());
+        let mut seen = self.seen.lock();
+        seen.forget_before(earliest_ms);
+        if made_ms <= seen.newest_forgotten_ms {
+            return Err(Unfit::Forgotten);
+        }
+        if seen.authenticators.contains_key(&key) {
+            return Err(Unfit::Seen);
+        }
+        let free = self.entries_max - seen.authenticators.len();
+        if seen.counts.get(&client).copied().unwrap_or(0) >= free {
+            return Err(Unfit::NoRoom);
+        }
+        seen.authenticators.insert(key, client);
+        *seen.counts.entry(client).or_default() += 1;
+        Ok(())
+    }
+}
+
+impl Seen {
+    fn forget_before(&mut self, earliest_ms: i64) {
+        for _ in 0..REMOVALS_PER_LOGIN_MAX {
+            let Some(oldest) = self.authenticators.first_entry().filter(|oldest| oldest.key().0 < earliest_ms) else {
+                return;
+            };
+            self.newest_forgotten_ms = oldest.key().0;
+            if let Entry::Occupied(mut count) = self.counts.entry(oldest.remove()) {
+                *count.get_mut() -= 1;
+                if *count.get() == 0 {
+                    count.remove();
+                }
+            }
+        }
+    }
+}
+
+fn short_digest<const N: usize>(bytes: &[u8]) -> [u8; N] {
+    let whole = digest(&SHA256, bytes);
+    std::array::from_fn(|at| whole.as_ref()[at])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ottla_seed_runner::fuzz::cases;
+    use std::collections::BTreeSet;
+
+    fn client(number: u64) -> Principal {
+        Principal::new(&[&number.to_string()], "R")
+    }
+
+    #[test]
+    fn one_client_leaves_half_of_the_room_and_a_full_cache_forgets_nothing_early() {
+        let cache = ReplayCache::with_room(100);
+        let admitted = (0..100).filter(|login| cache.insert(&client(0), &[*login], 10, 0).is_ok());
+        assert_eq!(admitted.count(), 50);
+        for other in 1..=50 {
+            assert_eq!(cache.insert(&client(other), &other.to_be_bytes(), 20, 0), Ok(()));
+        }
+        assert_eq!(cache.insert(&client(51), b"new", 20, 10), Err(Unfit::NoRoom));
+        assert_eq!(cache.insert(&client(0), &[0], 10, 10), Err(Unfit::Seen));
+
+        assert_eq!(cache.insert(&client(0), b"later", 30, 21), Ok(()));
+        let seen = cache.seen.lock();
+        assert_eq!((seen.authenticators.len(), seen.counts.len()), (1, 1));
+    }
+
+    #[test]
+    fn fuzz_replays_under_a_clock_that_jumps() {
+        cases("replays", 50, |rng| {
+            let cache = ReplayCache::with_room(20);
+            let mut accepted = BTreeSet::new();
+            let mut now_ms = 0;
+            for _ in 0..200 {
+                now_ms += rng.below(8) as i64 - 3;
+                let (made_ms, sender) = (now_ms + rng.below(11) as i64 - 5, rng.below(3));
+                if cache.insert(&client(sender), &[sender as u8], made_ms, now_ms - 5).is_ok() {
+                    assert!(accepted.insert((made_ms, sender)));
+                }
+                let seen = cache.seen.lock();
+                assert!(seen.authenticators.len() <= 20);
+                assert_eq!(seen.counts.values().sum::<usize>(), seen.authenticators.len());
+            }
+            assert!(!accepted.is_empty());
+        });
+    }
+}
