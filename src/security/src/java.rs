@@ -62,6 +62,8 @@ pub struct JavaOptions {
     /// Words that name a file with more options.
     files: Vec<String>,
     variables: BTreeMap<&'static str, String>,
+    /// The variables that set options of Strimzi's OAuth classes, by the names of these.
+    oauth_variables: BTreeMap<&'static str, String>,
 }
 
 opaque!(JavaOptions);
@@ -70,7 +72,8 @@ impl JavaOptions {
     /// Those of a node, from the variables that `variable` finds.
     pub fn of(variable: impl Fn(&str) -> Option<String>) -> JavaOptions {
         let variables = KEPT.into_iter().filter_map(|name| Some((name, variable(name)?))).collect();
-        let mut options = JavaOptions { variables, ..JavaOptions::default() };
+        let oauth_variables = crate::sasl::strimzi::variables(&variable).collect();
+        let mut options = JavaOptions { variables, oauth_variables, ..JavaOptions::default() };
         for (name, reader) in VARIABLES {
             for word in words(&variable(name).unwrap_or_default(), reader) {
                 if let Some(option) = word.strip_prefix("-D") {
@@ -109,6 +112,15 @@ impl JavaOptions {
     /// One of the variables in `KEPT`, unless it is empty.
     pub(crate) fn variable(&self, name: &str) -> Option<&str> {
         self.variables.get(name).map(String::as_str).filter(|value| !value.is_empty())
+    }
+
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.values.keys().map(String::as_str)
+    }
+
+    /// What the environment has for Strimzi's option `oauth.<name>`.
+    pub(crate) fn oauth_variable(&self, name: &str) -> Option<&str> {
+        self.oauth_variables.get(name).map(String::as_str)
     }
 
     /// The options that would bear on Kafka's security and have no effect here. Without their values, which may be secrets.

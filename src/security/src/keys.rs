@@ -5,7 +5,7 @@ use crate::{JavaOptions, Result};
 use ottla_base::config::value::split_list;
 use ottla_base::config::{ConfigError, Scope, table};
 use ottla_base::java;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -14,6 +14,8 @@ use std::sync::Arc;
 #[derive(Clone)]
 pub struct Keys {
     set: Arc<BTreeMap<String, String>>,
+    /// The keys whose values came from the network.
+    dynamic: Arc<BTreeSet<String>>,
     /// In lower case. `None` for a client.
     listener: Option<String>,
     mechanism: Option<String>,
@@ -26,7 +28,24 @@ opaque!(Keys);
 
 impl Keys {
     pub fn new(set: BTreeMap<String, String>, java: JavaOptions) -> Keys {
-        Keys { set: Arc::new(set), listener: None, mechanism: None, java, stores: Arc::default() }
+        Keys {
+            set: Arc::new(set),
+            dynamic: Arc::default(),
+            listener: None,
+            mechanism: None,
+            java,
+            stores: Arc::default(),
+        }
+    }
+
+    /// Notes the keys that have dynamic values. Those may not name every address.
+    pub fn with_dynamic(self, names: BTreeSet<String>) -> Keys {
+        Keys { dynamic: Arc::new(names), ..self }
+    }
+
+    /// Whether what is set under `Keys::own_name` is a dynamic value.
+    pub(crate) fn is_dynamic(&self, key: &str) -> bool {
+        self.dynamic.contains(&self.own_name(key))
     }
 
     pub fn of_listener(&self, listener: &str) -> Keys {

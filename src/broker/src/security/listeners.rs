@@ -197,7 +197,8 @@ impl Change<'_> {
         let has_authorizer = !self.wanted.config.values.of(keys::AUTHORIZER_CLASS_NAME).is_empty();
         let failure_delay = self.slot(name, Part::Rest, protocol, &before.failure_delay, |keys| {
             // Elsewhere nothing depends on who somebody is.
-            if has_authorizer || protocol != SecurityProtocol::Plaintext {
+            let is_strimzis = keys.get("principal.builder.class") == Some(sasl::STRIMZI_PRINCIPAL_BUILDER);
+            if (has_authorizer || protocol != SecurityProtocol::Plaintext) && !is_strimzis {
                 keys.class("principal.builder.class", &["DefaultKafkaPrincipalBuilder"])?;
             }
             Ok(Duration::from_millis(keys.number::<u32>(keys::CONNECTION_FAILED_AUTHENTICATION_DELAY_MS.name)?.into()))

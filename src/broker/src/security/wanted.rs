@@ -127,7 +127,9 @@ impl<'a> Wanted<'a> {
             }
             set.insert(key.to_owned(), value);
         }
-        Wanted { config, keys: Keys::new(set, around.java.clone()), looked_up }
+        let dynamic = config.settings.iter().filter(|(_, setting)| setting.origin == Origin::Dynamic);
+        let keys = Keys::new(set, around.java.clone()).with_dynamic(dynamic.map(|(key, _)| key.to_owned()).collect());
+        Wanted { config, keys, looked_up }
     }
 
     pub fn texts(&self, listener: &str, part: Part) -> Texts {

@@ -267,6 +267,15 @@ impl Connection<'_> {
     fn start_complete(&mut self, cx: &mut Context<'_>) -> bool {
         let mut progress = false;
         while self.out.len() < WRITE_GATHER && !self.is_closing() && !self.is_muted(cx) {
+            if self.queue.is_empty()
+                && let Some(login) = &mut self.login
+                && let Some(taken) = login.resume(&self.info)
+            {
+                self.input.set_frame_bytes_max(frame_bytes_max(&self.info, Some(login)));
+                self.answer_login(taken).unwrap_or_else(|why| self.end(why));
+                progress = true;
+                continue;
+            }
             if self.next.is_none() {
                 match self.input.complete_frame() {
                     Ok(Some(len)) if self.may_start() => match self.take_frame(len) {
@@ -393,6 +402,14 @@ impl Connection<'_> {
         match taken {
             Taken::Request => {}
             Taken::Answer(reply) => self.answer(Handling::Ready(reply)),
+            Taken::Later(inquiry) => {
+                // Nothing starts behind it, not even a Produce.
+                self.pipelining = false;
+                self.answer(Handling::Awaited(Box::pin(async move {
+                    inquiry.await;
+                    Reply::Nothing
+                })));
+            }
             Taken::Expired => return Err(Closed::SessionEnded),
             Taken::Failure(reply, why) => {
                 // The delay slows down the guessing of passwords.

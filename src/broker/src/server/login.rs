@@ -22,7 +22,7 @@ use ottla_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use ottla_protocol::repair;
-use ottla_security::sasl::{self, Exchange, Identity, Refusal, Step};
+use ottla_security::sasl::{self, Exchange, Identity, Inquiry, Refusal, Step};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,6 +40,8 @@ pub enum Taken {
     Answer(Reply),
     /// The connection ends, after the listener's delay and with this answer.
     Failure(Reply, String),
+    /// An identity provider is being asked. When it has answered, [`Login::resume`] deals with the frame.
+    Later(Inquiry),
     /// The connection ends at once.
     Expired,
 }
@@ -52,6 +54,8 @@ pub struct Login {
     mechanism: Option<&'static str>,
     session_end: Option<Instant>,
     repeated: Option<Instant>,
+    /// The frame that waits for an identity provider.
+    postponed: Option<Bytes>,
 }
 
 #[derive(Debug)]
@@ -108,6 +112,11 @@ fn request<R: Request>(frame: &Bytes, info: &Arc<ConnectionInfo>) -> Option<(Req
     Some((RequestContext::new(info, header, frame.len()), R::decode(&mut body, version).ok()?))
 }
 
+/// The message of the mechanism that a frame carries.
+fn message_of(frame: &Bytes, is_bare: bool, info: &Arc<ConnectionInfo>) -> Option<Bytes> {
+    if is_bare { Some(frame.clone()) } else { Some(request::<SaslAuthenticateRequest>(frame, info)?.1.auth_bytes) }
+}
+
 impl Login {
     pub fn new(server: Arc<sasl::Server>) -> Login {
         Login {
@@ -116,6 +125,7 @@ impl Login {
             mechanism: None,
             session_end: None,
             repeated: None,
+            postponed: None,
         }
     }
 
@@ -126,6 +136,18 @@ impl Login {
 
     pub fn take(&mut self, frame: &Bytes, info: &Arc<ConnectionInfo>) -> Taken {
         let is_of = |key: i16| frame.starts_with(&key.to_be_bytes());
+        if self.postponed.is_some() {
+            return unexpected();
+        }
+        if let Stage::Messages { exchange, are_bare } = &mut self.stage
+            && exchange.may_inquire()
+            && let Some(message) = message_of(frame, *are_bare, info)
+            && let Some(inquiry) = exchange.inquire(&message)
+        {
+            // A copy, since the frame is a part of the connection's buffer.
+            self.postponed = Some(Bytes::copy_from_slice(frame));
+            return Taken::Later(inquiry);
+        }
         match &mut self.stage {
             Stage::Done => {
                 let Some(end) = self.session_end else { return Taken::Request };
@@ -174,6 +196,12 @@ impl Login {
                 }
             }
         }
+    }
+
+    /// Takes the frame that was put off, if there is one. Precondition: its inquiry is over.
+    pub fn resume(&mut self, info: &Arc<ConnectionInfo>) -> Option<Taken> {
+        let frame = self.postponed.take()?;
+        Some(self.take(&frame, info))
     }
 
     fn handshake(&mut self, frame: &Bytes, info: &Arc<ConnectionInfo>) -> Taken {

@@ -1,7 +1,7 @@
 //! The keys that sign tokens (RFC 7517).
 //!
 //! A thread of its own reads them again: at intervals, and when a token names a key that is not known. A login never waits for it.
-//! While the address does not answer, the last keys count.
+//! While the address does not answer, the last keys count, unless they are configured to expire.
 
 use super::jwt::Jwt;
 use super::provider::Url;
@@ -30,9 +30,40 @@ const LENIENT: GeneralPurpose = GeneralPurpose::new(
 );
 
 pub struct Jwks {
-    keys: Arc<Mutex<Arc<[Key]>>>,
+    known: Arc<Mutex<Known>>,
+    expiry: Duration,
+    choice: Choice,
     /// The thread ends with it.
     wanted: SyncSender<()>,
+}
+
+#[derive(Clone)]
+struct Known {
+    keys: Arc<[Key]>,
+    /// When the address last had them.
+    confirmed: Instant,
+}
+
+/// When the keys are read again.
+pub struct Renewal {
+    pub interval: Duration,
+    /// Between two reads at least.
+    pub pause: Duration,
+    /// How long keys count while the address does not answer.
+    pub expiry: Duration,
+    /// Whether it is an error that there are none at first.
+    pub needs_first: bool,
+}
+
+/// The keys of a set that may have signed a token.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Choice {
+    /// Kafka's: those that are not for another use. A token that names no key may be of any.
+    Fitting,
+    /// Strimzi's: those of RSA or EC with the token's `kid`, whatever their use.
+    Named,
+    /// The same, if they say that they are for signatures.
+    NamedForSignatures,
 }
 
 impl Jwks {
@@ -41,37 +72,62 @@ impl Jwks {
         let url = Url::of(keys, key, module)?;
         let interval = Duration::from_millis(keys.number("sasl.oauthbearer.jwks.endpoint.refresh.ms")?);
         let interval = if matches!(url, Url::File(_)) { SOON } else { interval };
+        let renewal = Renewal { interval, pause: PAUSE, expiry: Duration::MAX, needs_first: true };
+        let jwks = Jwks::following(keys.name(key), move || url.read(None), renewal, Choice::Fitting);
+        jwks.map_err(|why| keys.invalid(key, why))
+    }
+
+    /// Reads them by `read`, which may block. `name` is the setting that has their address.
+    pub fn following(
+        name: String,
+        read: impl Fn() -> std::result::Result<Vec<u8>, Failure> + Send + 'static,
+        Renewal { interval, pause, expiry, needs_first }: Renewal,
+        choice: Choice,
+    ) -> std::result::Result<Jwks, String> {
         let unreadable = |failure: Failure| format!("it cannot be read: {}", failure.why);
-        let (name, mut last) = (keys.name(key), read_first(&url).map_err(|why| keys.invalid(key, unreadable(why)))?);
-        let known = Arc::new(Mutex::new(parse(&last, &name).map_err(|why| keys.invalid(key, why))?));
+        let first = read_first(&read).map_err(unreadable);
+        let (keys, mut last, mut wait) = match first.and_then(|bytes| Ok((parse(&bytes, &name, choice)?, bytes))) {
+            Ok((keys, bytes)) => (keys, Some(bytes), interval),
+            Err(why) if needs_first => return Err(why),
+            Err(why) => {
+                tracing::warn!("Tokens are refused until {name} has keys: {why}");
+                (Arc::from([]), None, pause)
+            }
+        };
+        let known = Arc::new(Mutex::new(Known { keys, confirmed: Instant::now() }));
         let (wanted, wishes) = sync_channel(1);
         let shared = Arc::clone(&known);
         let follow = move || {
-            let mut wait = interval;
             while wishes.recv_timeout(wait) != Err(RecvTimeoutError::Disconnected) {
                 wait = interval;
-                let renewed = url.read(None).map_err(unreadable).and_then(|bytes| {
+                let renewed = read().map_err(unreadable).and_then(|bytes| {
                     // Only a new set is parsed, so that its warnings are not repeated.
-                    if bytes != last {
-                        *shared.lock() = parse(&bytes, &name)?;
-                        last = bytes;
-                    }
+                    let keys = match last.as_ref() == Some(&bytes) {
+                        true => Arc::clone(&shared.lock().keys),
+                        false => parse(&bytes, &name, choice)?,
+                    };
+                    *shared.lock() = Known { keys, confirmed: Instant::now() };
+                    last = Some(bytes);
                     Ok(())
                 });
                 if let Err(why) = renewed {
-                    tracing::warn!("The keys of {name} stay as they are: {why}");
+                    let is_expired = shared.lock().confirmed.elapsed() >= expiry;
+                    let state = if is_expired { "have expired, so tokens are refused" } else { "stay as they are" };
+                    tracing::warn!("The keys of {name} {state}: {why}");
                     wait = interval.min(SOON);
                 }
-                std::thread::sleep(PAUSE);
+                std::thread::sleep(pause);
             }
         };
-        std::thread::Builder::new().name("jwks".into()).spawn(follow).map_err(|why| keys.invalid(key, why))?;
-        Ok(Jwks { keys: known, wanted })
+        std::thread::Builder::new().name("jwks".into()).spawn(follow).map_err(|why| why.to_string())?;
+        Ok(Jwks { known, expiry, choice, wanted })
     }
 
     pub fn have_signed(&self, jwt: &Jwt<'_>) -> bool {
-        let keys = Arc::clone(&self.keys.lock());
-        let named = || keys.iter().filter(|key| jwt.header["kid"].is_null() || key.id == jwt.header["kid"]);
+        let Known { keys, confirmed } = self.known.lock().clone();
+        let keys = if confirmed.elapsed() < self.expiry { &keys[..] } else { &[] };
+        let may_be_any = jwt.header["kid"].is_null() && self.choice == Choice::Fitting;
+        let named = || keys.iter().filter(|key| may_be_any || key.id == jwt.header["kid"]);
         let is_signed = named().any(|key| key.public.has_signed(jwt));
         if !is_signed && (jwt.header["kid"].is_null() || named().next().is_none()) {
             // Somebody may have asked already.
@@ -82,26 +138,30 @@ impl Jwks {
 }
 
 /// A provider that is busy gets two more chances.
-fn read_first(url: &Url) -> std::result::Result<Vec<u8>, Failure> {
+fn read_first(read: impl Fn() -> std::result::Result<Vec<u8>, Failure>) -> std::result::Result<Vec<u8>, Failure> {
     for pause_ms in [100, 400] {
         let begun = Instant::now();
-        match url.read(None) {
+        match read() {
             Err(failure) if !failure.is_final && begun.elapsed() < PAUSE => {
                 std::thread::sleep(Duration::from_millis(pause_ms))
             }
             read => return read,
         }
     }
-    url.read(None)
+    read()
 }
 
 /// The keys for signatures. `name` is the key of the configuration that has their address.
-fn parse(bytes: &[u8], name: &str) -> std::result::Result<Arc<[Key]>, String> {
+fn parse(bytes: &[u8], name: &str, choice: Choice) -> std::result::Result<Arc<[Key]>, String> {
     let set = serde_json::from_slice::<Value>(bytes).unwrap_or_default();
     let all = set["keys"].as_array().ok_or("it is no JSON Web Key Set")?;
-    let verifies = |key: &&Value| {
-        (key["use"].is_null() || key["use"] == "sig")
-            && key["key_ops"].as_array().is_none_or(|all| all.iter().any(|operation| operation == "verify"))
+    let verifies = |key: &&Value| match choice {
+        Choice::Fitting => {
+            (key["use"].is_null() || key["use"] == "sig")
+                && key["key_ops"].as_array().is_none_or(|all| all.iter().any(|operation| operation == "verify"))
+        }
+        Choice::Named => key["kty"] != "OKP",
+        Choice::NamedForSignatures => key["kty"] != "OKP" && key["use"] == "sig",
     };
     let usable = |key: &Value| match Public::of(key) {
         Some(public) => Some(Key { id: key["kid"].clone(), public }),
@@ -175,6 +235,22 @@ mod tests {
     use super::*;
     use aws_lc_rs::signature::{EcdsaKeyPair, KeyPair};
     use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
+    #[test]
+    fn keys_that_the_address_has_not_confirmed_in_time_sign_nothing() {
+        let encode = |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes);
+        let key = EcdsaKeyPair::generate(&sig::ECDSA_P256_SHA256_FIXED_SIGNING).unwrap();
+        let (x, y) = key.public_key().as_ref()[1..].split_at(32);
+        let set = serde_json::json!({"keys": [{"kty": "EC", "x": encode(x), "y": encode(y)}]}).to_string();
+        let signed = format!("{}.{}", encode(br#"{"alg":"ES256"}"#), encode(b"{}"));
+        let signature = key.sign(&aws_lc_rs::rand::SystemRandom::new(), signed.as_bytes()).unwrap();
+        let token = format!("{signed}.{}", encode(signature.as_ref()));
+        for (expiry, is_signed) in [(Duration::MAX, true), (Duration::ZERO, false)] {
+            let (set, renewal) = (set.clone(), Renewal { interval: SOON, pause: PAUSE, expiry, needs_first: true });
+            let keys = Jwks::following("keys".into(), move || Ok(set.clone().into()), renewal, Choice::Named).unwrap();
+            assert_eq!(keys.have_signed(&Jwt::parse(&token).unwrap()), is_signed);
+        }
+    }
 
     #[test]
     fn a_key_on_p_521_verifies_es512() {

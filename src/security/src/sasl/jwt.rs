@@ -18,12 +18,12 @@ const UNSECURED: &str = "OAuthBearerUnsecuredValidatorCallbackHandler";
 const JWKS: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const LOGGER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
 /// It is parsed before anything is known of who has sent it.
-const TOKEN_BYTES_MAX: usize = 128 * 1024;
+pub const TOKEN_BYTES_MAX: usize = 128 * 1024;
 
 /// A token, taken apart.
 pub struct Jwt<'a> {
     pub header: Value,
-    claims: Value,
+    pub claims: Value,
     pub signed: &'a str,
     pub signature: Vec<u8>,
 }

@@ -1,7 +1,7 @@
 //! SASL: PLAIN, SCRAM and OAUTHBEARER, as bytes in and bytes out.
 //!
 //! `server` is the side of a listener and `client` the other one. `scram` and `oauthbearer` have the messages of both. `jwt` judges
-//! tokens, with the keys of `jwks`. `tokens` keeps a client's own token fresh.
+//! tokens, with the keys of `jwks`. `tokens` keeps a client's own token fresh. `strimzi` has Strimzi's OAuth classes.
 
 mod client;
 mod jwks;
@@ -10,6 +10,7 @@ mod oauthbearer;
 mod provider;
 mod scram;
 mod server;
+pub(crate) mod strimzi;
 #[cfg(test)]
 mod tests;
 mod tokens;
@@ -17,6 +18,7 @@ mod tokens;
 pub use client::{Attempt, Client};
 pub use scram::Credential;
 pub use server::{Accounts, Exchange, Identity, Refusal, Server, Step, Token};
+pub use strimzi::{Inquiry, PRINCIPAL_BUILDER as STRIMZI_PRINCIPAL_BUILDER};
 
 use crate::{Keys, Result};
 use ottla_base::scram::ScramMechanism;

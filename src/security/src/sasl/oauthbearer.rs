@@ -1,6 +1,7 @@
 //! The message of OAUTHBEARER (RFC 7628), and where a client gets its token.
 
 use super::provider::{Form, Url};
+use super::strimzi;
 use super::tokens::Tokens;
 use crate::jaas::Module;
 use crate::{Keys, Result};
@@ -34,6 +35,11 @@ enum Kind {
 
 impl Source {
     pub fn new(keys: &Keys, module: &Module) -> Result<Source> {
+        if keys.get("sasl.login.callback.handler.class") == Some(strimzi::login::CLASS) {
+            let (tokens, extensions) = strimzi::login::source(keys, module)?;
+            let extensions = extensions.iter().map(|(name, value)| format!("{SEPARATOR}{name}={value}")).collect();
+            return Ok(Source { kind: Kind::Provider(tokens), extensions });
+        }
         let handlers = ["OAuthBearerUnsecuredLoginCallbackHandler", "OAuthBearerLoginCallbackHandler"];
         let (kind, prefix) = match keys.handler("sasl.login.callback.handler.class", &handlers)? {
             Some("OAuthBearerLoginCallbackHandler") => (provider(keys, module)?, "extension_"),
@@ -127,7 +133,8 @@ fn provider(keys: &Keys, module: &Module) -> Result<Kind> {
     Ok(Kind::Provider(Tokens::new(url, Form { authorization: format!("Basic {basic}"), fields })))
 }
 
-fn encoded(text: &str) -> String {
+/// As in a form.
+pub fn encoded(text: &str) -> String {
     let byte = |byte: u8| {
         if byte.is_ascii_alphanumeric() || b"-._*".contains(&byte) {
             char::from(byte).into()

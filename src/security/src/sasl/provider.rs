@@ -10,10 +10,10 @@ use crate::{Keys, Result};
 use serde_json::Value;
 use std::time::Duration;
 
-const ALLOWED: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+pub const ALLOWED: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
+pub const ANSWER_BYTES_MAX: usize = 1 << 20;
 /// The time-out of one request to a provider, from the look-up of its host to the end of its answer.
-const TIME_MAX: Duration = Duration::from_secs(10);
+pub const TIME_MAX: Duration = Duration::from_secs(10);
 /// The length at which a provider's reason for a refusal is cut.
 const REASON_CHARS_MAX: usize = 500;
 
@@ -32,7 +32,7 @@ impl Url {
     /// The value of `key`. The `ssl.` options of the login module say whom to trust.
     pub fn of(keys: &Keys, key: &str, module: &Module) -> Result<Url> {
         let url = keys.get(key).ok_or_else(|| keys.invalid(key, "it has to be set"))?;
-        if !keys.java.get(ALLOWED).unwrap_or_default().split(',').any(|allowed| allowed.trim() == url) {
+        if !is_allowed(keys, url) {
             let why = format!(
                 "The URL cannot be accessed due to restrictions. Update the system property '{ALLOWED}' to allow the URL to be accessed."
             );
@@ -71,14 +71,22 @@ impl Url {
             headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded"));
             *request.body_mut() = Some(fields.clone().into());
         }
-        let Answer { status, body } = client.call_blocking(request, ANSWER_BYTES_MAX, TIME_MAX)?;
-        match status.as_u16() {
-            200..300 => Ok(body),
-            status => Err(Failure {
-                why: format!("it answers with the status {status}{}", reason(&body)),
-                is_final: !matches!(status, 408 | 429 | 500 | 502..=504 | 506..),
-            }),
-        }
+        body(client.call_blocking(request, ANSWER_BYTES_MAX, TIME_MAX)?)
+    }
+}
+
+pub fn is_allowed(keys: &Keys, url: &str) -> bool {
+    keys.java.get(ALLOWED).unwrap_or_default().split(',').any(|allowed| allowed.trim() == url)
+}
+
+/// The body of an answer that is a success.
+pub fn body(Answer { status, body }: Answer) -> std::result::Result<Vec<u8>, Failure> {
+    match status.as_u16() {
+        200..300 => Ok(body),
+        status => Err(Failure {
+            why: format!("it answers with the status {status}{}", reason(&body)),
+            is_final: !matches!(status, 408 | 429 | 500 | 502..=504 | 506..),
+        }),
     }
 }
 

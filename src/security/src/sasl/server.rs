@@ -2,6 +2,7 @@
 
 use super::jwt::Validator;
 use super::scram::{self, Credential};
+use super::strimzi::{self, Inquiry};
 use super::{Mechanism, oauthbearer};
 use crate::{Keys, Result, is_equal};
 use ottla_base::scram::ScramMechanism;
@@ -85,6 +86,7 @@ enum Check {
     /// With a secret for the salts of users that do not exist.
     Scram(ScramMechanism, [u8; 32]),
     Tokens(Validator),
+    Strimzi(strimzi::Validator),
 }
 
 opaque!(Enabled, Exchange);
@@ -134,14 +136,15 @@ impl Server {
                 let keys = hash.keys(&hash.salted_password(password, &known.salt, known.iterations));
                 keys.is_some_and(|(stored_key, _)| is_equal(&stored_key, &known.stored_key))
             }
-            Check::Tokens(_) => false,
+            Check::Tokens(_) | Check::Strimzi(_) => false,
         })
     }
 
-    /// Whom OAUTHBEARER would let in with this token.
+    /// Whom OAUTHBEARER would let in with this token. It may wait for an identity provider, so no task may call it.
     pub fn user_of_token(&self, token: &str, wall_ms: i64) -> Option<String> {
         self.enabled.iter().find_map(|enabled| match &enabled.check {
             Check::Tokens(validator) => validator.validate(token, wall_ms).ok().map(|identity| identity.user),
+            Check::Strimzi(validator) => validator.validate_blocking(token, wall_ms).ok().map(|identity| identity.user),
             Check::Passwords(_) | Check::Scram(..) => None,
         })
     }
@@ -179,7 +182,10 @@ impl Enabled {
                 keys.handler(HANDLER, &["ScramServerCallbackHandler"])?;
                 Check::Scram(hash, crate::random())
             }
-            Mechanism::OAuthBearer | Mechanism::Gssapi => Check::Tokens(Validator::new(keys, &modules[0])?),
+            Mechanism::OAuthBearer | Mechanism::Gssapi => match strimzi::Validator::of(keys, &modules[0])? {
+                Some(validator) => Check::Strimzi(validator),
+                None => Check::Tokens(Validator::new(keys, &modules[0])?),
+            },
         };
         let session_ms_max = keys.number("connections.max.reauth.ms")?;
         Ok(Enabled { mechanism, check, session_ms_max, fingerprint: keys.sasl_fingerprint() })
@@ -201,6 +207,8 @@ enum State {
     Scram(Box<scram::Challenged>),
     /// A token was refused with this text. The client has to confirm that it has heard.
     Refused(String),
+    /// The identity provider was asked about the first message.
+    Asked(strimzi::Reply),
     Over,
 }
 
@@ -213,6 +221,21 @@ impl Exchange {
     pub fn session_ms(&self, identity: &Identity, wall_ms: i64) -> Option<i64> {
         let configured = Some(self.enabled.session_ms_max).filter(|ms| *ms > 0);
         identity.expiry_ms.map(|end| end.saturating_sub(wall_ms).max(0)).into_iter().chain(configured).min()
+    }
+
+    /// Whether the next message has to go through [`Exchange::inquire`].
+    pub fn may_inquire(&self) -> bool {
+        matches!((&self.state, &self.enabled.check), (State::First, Check::Strimzi(_)))
+    }
+
+    /// Asks an identity provider about the next message, if its verdict needs that. When the inquiry is over,
+    /// [`Exchange::step`] takes the same message. Before that it refuses it.
+    pub fn inquire(&mut self, message: &[u8]) -> Option<Inquiry> {
+        let (State::First, Check::Strimzi(validator)) = (&self.state, &self.enabled.check) else { return None };
+        let (_, token) = oauthbearer::read_first(std::str::from_utf8(message).ok()?)?;
+        let (inquiry, reply) = validator.ask(token)?;
+        self.state = State::Asked(reply);
+        Some(inquiry)
     }
 
     /// Takes the next message of the client. After a refusal or a success all are refused.
@@ -234,22 +257,42 @@ impl Exchange {
             (State::First, Check::Tokens(validator)) => {
                 let (wanted_user, token) = oauthbearer::read_first(message?).ok_or(Refusal::InvalidCredentials)?;
                 match validator.validate(token, wall_ms) {
-                    Ok(identity) if wanted_user.is_empty() || wanted_user == identity.user => {
-                        Ok(Step::Done(Vec::new(), identity))
-                    }
-                    Ok(Identity { user, .. }) => Err(Refusal::failed(&format!(
-                        "Client requested an authorization id ({wanted_user}) that is different from the token's principal name ({user})"
-                    ))),
+                    Ok(identity) => as_wanted(identity, wanted_user),
                     Err(status) => {
                         self.state = State::Refused(status.clone());
                         Ok(Step::Challenge(status.into()))
                     }
                 }
             }
+            (State::First, Check::Strimzi(validator)) => by_strimzi(validator, message?, None, wall_ms),
+            (State::Asked(reply), Check::Strimzi(validator)) => by_strimzi(validator, message?, Some(&reply), wall_ms),
             (State::Refused(status), _) => Err(Refusal::Told(status)),
-            (State::Over, _) => Err(Refusal::InvalidCredentials),
+            (State::Over | State::Asked(_), _) => Err(Refusal::InvalidCredentials),
         }
     }
+}
+
+/// Strimzi's handler ends a login at once, where Kafka's sends a challenge.
+fn by_strimzi(
+    validator: &strimzi::Validator,
+    message: &str,
+    reply: Option<&strimzi::Reply>,
+    wall_ms: i64,
+) -> std::result::Result<Step, Refusal> {
+    let (wanted_user, token) = oauthbearer::read_first(message).ok_or(Refusal::InvalidCredentials)?;
+    let verdict = validator.validate(token, reply, wall_ms);
+    as_wanted(verdict.map_err(|why| Refusal::Told(format!("Token validation failed: {why}")))?, wanted_user)
+}
+
+/// Ends a login with a good token, unless the client wants to be another user than the token's.
+fn as_wanted(identity: Identity, wanted_user: &str) -> std::result::Result<Step, Refusal> {
+    if wanted_user.is_empty() || wanted_user == identity.user {
+        return Ok(Step::Done(Vec::new(), identity));
+    }
+    let user = identity.user;
+    Err(Refusal::failed(&format!(
+        "Client requested an authorization id ({wanted_user}) that is different from the token's principal name ({user})"
+    )))
 }
 
 /// RFC 4616.

@@ -28,9 +28,15 @@ pub struct Tokens {
 }
 
 struct Shared {
-    url: Url,
-    form: Form,
+    fetch: Box<dyn Fn() -> Result<Fetched, Failure> + Send + Sync>,
     state: Mutex<State>,
+}
+
+/// A new token.
+pub struct Fetched {
+    pub token: String,
+    /// How long it may be used at most, whatever it says itself.
+    pub life_s: Option<i64>,
 }
 
 #[derive(Default)]
@@ -44,7 +50,15 @@ struct State {
 
 impl Tokens {
     pub fn new(url: Url, form: Form) -> Tokens {
-        Tokens { shared: Arc::new(Shared { url, form, state: Mutex::default() }), wanted: Mutex::default() }
+        Tokens::of(move || Ok(Fetched { token: fetch(&url, &form)?, life_s: None }))
+    }
+
+    /// `fetch` may block.
+    pub fn of(fetch: impl Fn() -> Result<Fetched, Failure> + Send + Sync + 'static) -> Tokens {
+        Tokens {
+            shared: Arc::new(Shared { fetch: Box::new(fetch), state: Mutex::default() }),
+            wanted: Mutex::default(),
+        }
     }
 
     /// Whether there is a good token, or a reason why there is none. If not, one is being fetched.
@@ -97,10 +111,12 @@ impl Shared {
     fn renew(&self, wishes: &Receiver<()>) -> Option<Option<Duration>> {
         let (begun, mut pause) = (Instant::now(), BACKOFF);
         loop {
-            let (fetched, wall_ms) = (self.fetch(), SystemClock::new().now().wall_ms);
+            let (fetched, wall_ms) = ((self.fetch)(), SystemClock::new().now().wall_ms);
             let failure = match fetched {
-                Ok(token) => {
-                    let end_ms = Jwt::parse(&token).and_then(|jwt| jwt.time_ms("exp")).filter(|end| *end > wall_ms);
+                Ok(Fetched { token, life_s }) => {
+                    let stated_ms = Jwt::parse(&token).and_then(|jwt| jwt.time_ms("exp"));
+                    let allowed_ms = life_s.map(|life_s| wall_ms.saturating_add(life_s.saturating_mul(1000)));
+                    let end_ms = stated_ms.into_iter().chain(allowed_ms).min().filter(|end| *end > wall_ms);
                     let good_until_ms = end_ms.unwrap_or(wall_ms + PAUSE.as_millis() as i64);
                     *self.state.lock() = State { token, good_until_ms, failure: None };
                     return Some(end_ms.map(|end_ms| Duration::from_millis(end_ms.abs_diff(wall_ms))));
@@ -132,17 +148,17 @@ impl Shared {
             }
         }
     }
+}
 
-    fn fetch(&self) -> Result<String, Failure> {
-        let answer = self.url.read(Some(&self.form))?;
-        if let Url::File(_) = self.url {
-            return Ok(String::from_utf8_lossy(&answer).trim().to_owned());
-        }
-        let answer = serde_json::from_slice::<Value>(&answer).unwrap_or_default();
-        let mut tokens = ["access_token", "id_token"].into_iter().filter_map(|field| answer[field].as_str());
-        tokens.find(|token| !token.trim().is_empty()).map(|token| token.trim().to_owned()).ok_or_else(|| Failure {
-            why: "the answer of the token endpoint has neither access_token nor id_token".into(),
-            is_final: true,
-        })
+fn fetch(url: &Url, form: &Form) -> Result<String, Failure> {
+    let answer = url.read(Some(form))?;
+    if let Url::File(_) = url {
+        return Ok(String::from_utf8_lossy(&answer).trim().to_owned());
     }
+    let answer = serde_json::from_slice::<Value>(&answer).unwrap_or_default();
+    let mut tokens = ["access_token", "id_token"].into_iter().filter_map(|field| answer[field].as_str());
+    tokens.find(|token| !token.trim().is_empty()).map(|token| token.trim().to_owned()).ok_or_else(|| Failure {
+        why: "the answer of the token endpoint has neither access_token nor id_token".into(),
+        is_final: true,
+    })
 }

@@ -1,0 +1,158 @@
+//! Asks the identity provider about a token (RFC 7662), and about its user if that answer names none.
+//!
+//! Owner: a thread for each listener, with a runtime of its own. So a provider that hangs holds up logins and nothing else.
+//!
+//! Invariants
+//! - At most [`REQUESTS_MAX`] logins have a request under way. The others wait their turn, each for a connection of its own.
+//! - An inquiry ends after [`TIME_MAX`], or when nobody waits for it any more.
+//! - No answer is kept: a token that was revoked is refused at its next login.
+
+use super::LOGGER;
+use super::claims::Rules;
+use super::endpoint::{Authorization, Endpoint};
+use super::options::Options;
+use crate::Result;
+use crate::http::Failure;
+use ottla_base::config::ConfigError;
+use serde_json::Value;
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::sync::Semaphore;
+use tokio::task::JoinHandle;
+
+const REQUESTS_MAX: usize = 64;
+/// For the turn, both requests and their repetitions. A new connection has no longer for its login.
+const TIME_MAX: Duration = Duration::from_secs(60);
+
+pub struct Introspection {
+    provider: Arc<Provider>,
+    handle: Handle,
+    /// Taken when it is dropped.
+    runtime: Option<Runtime>,
+}
+
+struct Provider {
+    tokens: Endpoint,
+    users: Option<Endpoint>,
+    login: Authorization,
+    /// The name of the form's field that has the token.
+    field: String,
+    retries: u64,
+    pause: Duration,
+    rules: Arc<Rules>,
+    turns: Semaphore,
+}
+
+/// What the provider has said of a token.
+pub struct Answers {
+    pub claims: Value,
+    pub user_info: Option<Value>,
+}
+
+/// Where an inquiry leaves its answers. It stays empty if there are none.
+pub type Reply = Arc<OnceLock<Answers>>;
+
+/// A question to an identity provider, which is ready when the login can go on. Dropping it gives the question up.
+#[derive(Debug)]
+pub struct Inquiry(JoinHandle<()>);
+
+impl Introspection {
+    pub fn new(tokens: Endpoint, options: Options<'_>, rules: Arc<Rules>) -> Result<Introspection> {
+        let field = options.get("introspection.token.param.name").map(str::trim).filter(|name| !name.is_empty());
+        let pause_ms = options.number("http.retry.pause.millis")?.and_then(|ms| u64::try_from(ms).ok());
+        let provider = Provider {
+            tokens,
+            users: Endpoint::of(options, "userinfo.endpoint.uri")?,
+            login: Authorization::of(options)?,
+            field: field.unwrap_or("token").to_owned(),
+            retries: options.count("http.retries", 0, 0)?,
+            pause: Duration::from_millis(pause_ms.unwrap_or(0)),
+            rules,
+            turns: Semaphore::new(REQUESTS_MAX),
+        };
+        let mut builder = Builder::new_multi_thread();
+        // The blocking threads look up the provider's host.
+        builder.worker_threads(1).max_blocking_threads(4).thread_name("introspection").enable_io().enable_time();
+        let runtime = builder.build().map_err(|error| ConfigError(format!("No thread for introspection: {error}")))?;
+        Ok(Introspection { provider: Arc::new(provider), handle: runtime.handle().clone(), runtime: Some(runtime) })
+    }
+
+    pub fn ask(&self, token: &str) -> (Inquiry, Reply) {
+        let (provider, token, reply) = (Arc::clone(&self.provider), token.to_owned(), Reply::default());
+        let shared = Arc::clone(&reply);
+        let asking = async move {
+            let overdue = || Failure { why: format!("it takes longer than {TIME_MAX:?}"), is_final: false };
+            match tokio::time::timeout(TIME_MAX, provider.answers(&token)).await.unwrap_or_else(|_| Err(overdue())) {
+                Ok(answers) => _ = shared.set(answers),
+                Err(why) => {
+                    tracing::warn!(target: LOGGER, "The identity provider cannot be asked about a token: {why}")
+                }
+            }
+        };
+        (Inquiry(self.handle.spawn(asking)), reply)
+    }
+
+    /// Precondition: the thread may block.
+    pub fn ask_blocking(&self, token: &str) -> Reply {
+        let (inquiry, reply) = self.ask(token);
+        self.handle.block_on(inquiry);
+        reply
+    }
+}
+
+impl Drop for Introspection {
+    fn drop(&mut self) {
+        // The last owner may be a connection's task, which must not wait.
+        self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
+    }
+}
+
+impl Provider {
+    async fn answers(&self, token: &str) -> std::result::Result<Answers, Failure> {
+        let _turn = self.turns.acquire().await;
+        let claims = self.object(&self.tokens, self.login.header()?.as_deref(), &[(&self.field, token)]).await?;
+        let user_info = match &self.users {
+            Some(users) if claims["active"] == true && self.rules.named_user(&claims).is_none() => {
+                Some(self.object(users, Some(&format!("Bearer {token}")), &[]).await?)
+            }
+            _ => None,
+        };
+        Ok(Answers { claims, user_info })
+    }
+
+    async fn object(
+        &self,
+        endpoint: &Endpoint,
+        login: Option<&str>,
+        fields: &[(&str, &str)],
+    ) -> std::result::Result<Value, Failure> {
+        let malformed = || Failure { why: "its answer is no JSON object".into(), is_final: true };
+        let mut retries = 0..self.retries;
+        loop {
+            let body = endpoint.call(login, fields).await;
+            match body
+                .and_then(|body| serde_json::from_slice(&body).ok().filter(Value::is_object).ok_or_else(malformed))
+            {
+                Err(_) if retries.next().is_some() => tokio::time::sleep(self.pause).await,
+                done => return done,
+            }
+        }
+    }
+}
+
+impl Future for Inquiry {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        Pin::new(&mut self.0).poll(cx).map(drop)
+    }
+}
+
+impl Drop for Inquiry {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}

@@ -1,0 +1,185 @@
+//! Every option of Strimzi's `Config`, `ServerConfig` and `ClientConfig`, and where its value comes from.
+//!
+//! As in Strimzi, the first of these counts: `-Doauth.client.id`, the variable `OAUTH_CLIENT_ID`, the variable
+//! `oauth.client.id`, the JAAS option. A listener and a client may share all four, so each passes over the other's options.
+
+use crate::jaas::Module;
+use crate::sasl::provider;
+use crate::{Keys, Result};
+use ottla_base::config::ConfigError;
+use std::fmt::Display;
+
+const PREFIX: &str = "oauth.";
+/// The options that begin so are a client's SASL extensions.
+pub const EXTENSION: &str = "sasl.extension.";
+
+/// What Ottla does about an option.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    Honoured,
+    /// It changes neither who gets in nor as whom.
+    Harmless,
+    /// It stops the start of a listener.
+    Refused,
+}
+
+/// Without `oauth.`. A test compares this with the table in docs/reference/strimzi-oauth.md.
+pub const OPTIONS: [(&str, Effect); 58] = {
+    use Effect::*;
+    [
+        ("access.token", Honoured),
+        ("access.token.is.jwt", Honoured),
+        ("access.token.location", Honoured),
+        ("audience", Honoured),
+        ("check.access.token.type", Honoured),
+        ("check.audience", Honoured),
+        ("check.issuer", Honoured),
+        ("client.assertion", Honoured),
+        ("client.assertion.location", Honoured),
+        ("client.assertion.type", Honoured),
+        ("client.credentials.grant.type", Honoured),
+        ("client.id", Honoured),
+        ("client.secret", Honoured),
+        ("config.id", Harmless),
+        ("connect.timeout.seconds", Honoured),
+        ("crypto.provider.bouncycastle", Harmless),
+        ("crypto.provider.bouncycastle.position", Harmless),
+        ("custom.claim.check", Refused),
+        ("enable.metrics", Harmless),
+        ("fail.fast", Honoured),
+        ("fallback.username.claim", Honoured),
+        ("fallback.username.prefix", Honoured),
+        ("force.jsonpath.username.extraction", Honoured),
+        ("groups.claim", Harmless),
+        ("groups.claim.delimiter", Harmless),
+        ("http.retries", Honoured),
+        ("http.retry.pause.millis", Honoured),
+        ("include.accept.header", Honoured),
+        ("introspection.endpoint.uri", Honoured),
+        ("introspection.token.param.name", Honoured),
+        ("jwks.endpoint.uri", Honoured),
+        ("jwks.expiry.seconds", Honoured),
+        ("jwks.ignore.key.use", Honoured),
+        ("jwks.refresh.min.pause.seconds", Honoured),
+        ("jwks.refresh.seconds", Honoured),
+        ("max.token.expiry.seconds", Honoured),
+        ("password.grant.password", Honoured),
+        ("password.grant.username", Honoured),
+        ("read.timeout.seconds", Honoured),
+        ("refresh.token", Honoured),
+        ("refresh.token.location", Honoured),
+        ("scope", Honoured),
+        ("server.bearer.token", Honoured),
+        ("server.bearer.token.location", Honoured),
+        ("ssl.endpoint.identification.algorithm", Honoured),
+        ("ssl.secure.random.implementation", Harmless),
+        ("ssl.truststore.certificates", Honoured),
+        ("ssl.truststore.location", Honoured),
+        ("ssl.truststore.password", Honoured),
+        ("ssl.truststore.type", Honoured),
+        ("token.endpoint.uri", Honoured),
+        ("tokens.not.jwt", Honoured),
+        ("userinfo.endpoint.uri", Honoured),
+        ("username.claim", Honoured),
+        ("username.prefix", Honoured),
+        ("valid.issuer.uri", Honoured),
+        ("valid.token.type", Honoured),
+        ("validation.skip.type.check", Honoured),
+    ]
+};
+
+/// The options that the environment sets, by their names without `oauth.`.
+pub fn variables(variable: impl Fn(&str) -> Option<String>) -> impl Iterator<Item = (&'static str, String)> {
+    OPTIONS.into_iter().filter_map(move |(name, _)| {
+        let whole = format!("{PREFIX}{name}");
+        Some((name, variable(&whole.to_uppercase().replace('.', "_")).or_else(|| variable(&whole))?))
+    })
+}
+
+/// The options of one login module. Their names leave out `oauth.`.
+#[derive(Clone, Copy)]
+pub struct Options<'a> {
+    pub keys: &'a Keys,
+    module: &'a Module,
+}
+
+impl<'a> Options<'a> {
+    /// Refuses an option that is not known: it may be a check of a later release, or a mistyped one.
+    pub fn new(keys: &'a Keys, module: &'a Module) -> Result<Options<'a>> {
+        let options = Options { keys, module };
+        let set = module.options.keys().map(String::as_str).chain(keys.java.names());
+        let is_known = |name: &str| name.starts_with(EXTENSION) || OPTIONS.iter().any(|(known, _)| *known == name);
+        match set.filter_map(|name| name.strip_prefix(PREFIX)).find(|name| !is_known(name)) {
+            Some(name) => Err(options.invalid(name, "is no option of Strimzi's OAuth 0.18")),
+            None => Ok(options),
+        }
+    }
+
+    pub fn get(self, name: &str) -> Option<&'a str> {
+        debug_assert!(name.starts_with(EXTENSION) || OPTIONS.iter().any(|(known, _)| *known == name), "{name}");
+        self.outside_jaas(name).or_else(|| self.module.get(&format!("{PREFIX}{name}")))
+    }
+
+    fn outside_jaas(self, name: &str) -> Option<&'a str> {
+        self.keys.java.get(&format!("{PREFIX}{name}")).or_else(|| self.keys.java.oauth_variable(name))
+    }
+
+    pub fn owned(self, name: &str) -> Option<String> {
+        self.get(name).map(str::to_owned)
+    }
+
+    /// The names of the JAAS options.
+    pub fn of_jaas(self) -> impl Iterator<Item = &'a str> {
+        self.module.options.keys().filter_map(|name| name.strip_prefix(PREFIX))
+    }
+
+    pub fn flag(self, name: &str, default: bool) -> Result<bool> {
+        match self.get(name).map(str::to_lowercase).as_deref() {
+            None => Ok(default),
+            Some("true" | "yes" | "y" | "1") => Ok(true),
+            Some("false" | "no" | "n" | "0") => Ok(false),
+            Some(other) => Err(self.invalid(name, format!("is {other}, but is either true or false"))),
+        }
+    }
+
+    /// A flag that is true by default, and has an older name with the opposite meaning.
+    pub fn flag_or_opposite(self, name: &str, opposite: &str) -> Result<bool> {
+        match (self.get(name), self.get(opposite)) {
+            (Some(_), Some(_)) => Err(self.invalid(name, format!("is set beside {PREFIX}{opposite}: use one of them"))),
+            (_, None) => self.flag(name, true),
+            (None, Some(_)) => Ok(!self.flag(opposite, false)?),
+        }
+    }
+
+    pub fn number(self, name: &str) -> Result<Option<i32>> {
+        let parsed = |text: &str| text.parse().map_err(|_| self.invalid(name, format!("is {text}, but is a number")));
+        self.get(name).map(parsed).transpose()
+    }
+
+    /// A number that is `least` or more.
+    pub fn count(self, name: &str, default: u64, least: u64) -> Result<u64> {
+        let number = self.number(name)?.map_or(default as i64, i64::from);
+        let too_small = || self.invalid(name, format!("is {number}, but is at least {least}"));
+        u64::try_from(number).ok().filter(|count| *count >= least).ok_or_else(too_small)
+    }
+
+    /// Refuses an address that a dynamic value names, unless the node's own options allow it. Strimzi has no such list.
+    /// Without one, whoever may alter a configuration could have any file sent to any server (CVE-2025-27817).
+    pub fn check_allowed(self, name: &str, url: &str) -> Result<()> {
+        let is_from_network = self.keys.is_dynamic("sasl.jaas.config") && self.outside_jaas(name).is_none();
+        if !is_from_network || provider::is_allowed(self.keys, url) {
+            return Ok(());
+        }
+        Err(self.invalid(name, format!("is in a dynamic value, so -D{} has to list {url}", provider::ALLOWED)))
+    }
+
+    /// `why` continues the sentence, and has no secret.
+    pub fn invalid(self, name: &str, why: impl Display) -> ConfigError {
+        let source = match (self.keys.java.get(&format!("{PREFIX}{name}")), self.keys.java.oauth_variable(name)) {
+            (Some(_), _) => " (a Java option)",
+            (None, Some(_)) => " (a variable of the environment)",
+            (None, None) => "",
+        };
+        ConfigError(format!("The OAuth option {PREFIX}{name}{source} {why}"))
+    }
+}

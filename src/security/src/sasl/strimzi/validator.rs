@@ -1,0 +1,122 @@
+//! `JaasServerOauthValidatorCallbackHandler`: a listener checks tokens by their signature, or asks the identity provider.
+
+use super::claims::{Rules, TokenType, Verdict};
+use super::endpoint::{Authorization, Endpoint};
+use super::introspection::{Inquiry, Introspection, Reply};
+use super::options::{Effect, OPTIONS, Options};
+use crate::jaas::Module;
+use crate::sasl::jwks::{Choice, Jwks, Renewal};
+use crate::sasl::jwt::{Jwt, TOKEN_BYTES_MAX};
+use crate::{Keys, Result};
+use ottla_base::config::ConfigError;
+use std::sync::Arc;
+use std::time::Duration;
+
+const HANDLER: &str = "sasl.server.callback.handler.class";
+const CLASS: &str = "io.strimzi.kafka.oauth.server.JaasServerOauthValidatorCallbackHandler";
+const JWKS: &str = "jwks.endpoint.uri";
+const INTROSPECTION: &str = "introspection.endpoint.uri";
+
+pub struct Validator {
+    witness: Witness,
+    kind: TokenType,
+    rules: Arc<Rules>,
+}
+
+/// Who vouches for a token's claims.
+enum Witness {
+    Signature(Jwks),
+    Provider(Introspection),
+}
+
+impl Validator {
+    /// `None` if the listener has another handler.
+    pub fn of(keys: &Keys, module: &Module) -> Result<Option<Validator>> {
+        let names = [JWKS, INTROSPECTION].map(|name| format!("oauth.{name}"));
+        match (keys.get(HANDLER), names.iter().find(|name| module.get(name).is_some())) {
+            (Some(CLASS), _) => Validator::new(Options::new(keys, module)?).map(Some),
+            (None, Some(name)) => Err(ConfigError(format!(
+                "The JAAS option {name} is set, but no token would be checked against it: set {} to {CLASS}",
+                keys.own_name(HANDLER)
+            ))),
+            _ => Ok(None),
+        }
+    }
+
+    fn new(options: Options<'_>) -> Result<Validator> {
+        let mut refused = OPTIONS.iter().filter(|(_, effect)| *effect == Effect::Refused);
+        if let Some((name, _)) = refused.find(|(name, _)| options.get(name).is_some()) {
+            return Err(options.invalid(name, "is not supported, and to ignore it would let more tokens in"));
+        }
+        let rules = Arc::new(Rules::new(options)?);
+        let is_jwt = options.flag_or_opposite("access.token.is.jwt", "tokens.not.jwt")?;
+        let checks_type = options.flag_or_opposite("check.access.token.type", "validation.skip.type.check")?;
+        let endpoints = (Endpoint::of_validator(options, JWKS)?, Endpoint::of_validator(options, INTROSPECTION)?);
+        let (witness, kind) = match endpoints {
+            (Some(_), None) if !is_jwt => return Err(options.invalid(JWKS, "needs oauth.access.token.is.jwt=true")),
+            (Some(endpoint), None) => {
+                let kind = if checks_type { TokenType::Bearer } else { TokenType::Any };
+                (Witness::Signature(keys_at(endpoint, options)?), kind)
+            }
+            (None, Some(endpoint)) => {
+                let kind = options.owned("valid.token.type").map_or(TokenType::Any, TokenType::Named);
+                (Witness::Provider(Introspection::new(endpoint, options, Arc::clone(&rules))?), kind)
+            }
+            _ => return Err(options.invalid(JWKS, format!("or oauth.{INTROSPECTION} must be set, and not both"))),
+        };
+        Ok(Validator { witness, kind, rules })
+    }
+
+    /// Begins to ask the identity provider, if the verdict on `token` needs its answer.
+    pub fn ask(&self, token: &str) -> Option<(Inquiry, Reply)> {
+        self.provider_for(token).map(|provider| provider.ask(token))
+    }
+
+    /// As [`Validator::validate`], and it waits for the identity provider itself.
+    pub fn validate_blocking(&self, token: &str, wall_ms: i64) -> Verdict {
+        let reply = self.provider_for(token).map(|provider| provider.ask_blocking(token));
+        self.validate(token, reply.as_ref(), wall_ms)
+    }
+
+    fn provider_for(&self, token: &str) -> Option<&Introspection> {
+        match &self.witness {
+            Witness::Provider(provider) if (1..=TOKEN_BYTES_MAX).contains(&token.len()) => Some(provider),
+            _ => None,
+        }
+    }
+
+    /// `reply` is that of [`Validator::ask`] for the same token.
+    pub fn validate(&self, token: &str, reply: Option<&Reply>, wall_ms: i64) -> Verdict {
+        match &self.witness {
+            Witness::Signature(keys) => {
+                let jwt = Jwt::parse(token).ok_or("Failed to parse JWT")?;
+                if !jwt.header["crit"].is_null() || !keys.have_signed(&jwt) {
+                    return Err("Invalid token signature, or its signing key is unknown or no longer valid");
+                }
+                self.rules.judge(&jwt.claims, None, &self.kind, wall_ms)
+            }
+            Witness::Provider(_) => {
+                let answers = reply.and_then(|reply| reply.get()).ok_or("Failed to introspect token")?;
+                if answers.claims["active"] != true {
+                    return Err("Token not active");
+                }
+                self.rules.judge(&answers.claims, answers.user_info.as_ref(), &self.kind, wall_ms)
+            }
+        }
+    }
+}
+
+fn keys_at(endpoint: Endpoint, options: Options<'_>) -> Result<Jwks> {
+    let refresh_s = options.count("jwks.refresh.seconds", 300, 1)?;
+    let renewal = Renewal {
+        interval: Duration::from_secs(refresh_s),
+        pause: Duration::from_secs(options.count("jwks.refresh.min.pause.seconds", 1, 0)?.max(1)),
+        expiry: Duration::from_secs(options.count("jwks.expiry.seconds", 360, refresh_s + 60)?),
+        needs_first: options.flag("fail.fast", true)?,
+    };
+    let choice = if options.flag("jwks.ignore.key.use", false)? { Choice::Named } else { Choice::NamedForSignatures };
+    let login = Authorization::of(options)?;
+    let read = move || endpoint.call_blocking(login.header()?.as_deref(), &[]);
+    let keys = Jwks::following(format!("oauth.{JWKS}"), read, renewal, choice);
+    keys.map_err(|why| options.invalid(JWKS, format!("is of no use: {why}")))
+}
