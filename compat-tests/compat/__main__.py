@@ -130,7 +130,7 @@ def main():
     tiers.add_argument("--full", action="store_true", help="all cases")
     security = suites.add_parser("security", help="TLS, SASL and ACLs with stock clients and tools ($OTTLA_TEST_SIZE=full: Java 8, a mixed cluster)")
     security.add_argument("--against", "--target", dest="target", choices=["ottla", "kafka"], default="ottla", help="the broker under test")
-    security.add_argument("--only", action="append", choices=["stores", "clients", "tools", "cluster"], help="a part; default: all")
+    security.add_argument("--only", action="append", choices=["stores", "clients", "tools", "cluster", "strimzi", "secrets"], help="a part; default: all")
     kerberos = suite("kerberos", "GSSAPI with MIT's KDC: stock clients, tools, clusters ($OTTLA_TEST_SIZE=full: beside Apache Kafka)")
     kerberos.add_argument("--only", action="append", choices=["clients", "tickets", "tools", "manual", "cluster"], help="a part; default: all")
     suites.add_parser("seed", help="declared topics, schemas and records: `ottla run`, resets, clusters, a kill during the start")

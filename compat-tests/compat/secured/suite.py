@@ -12,7 +12,7 @@ from .. import summary, tools
 from . import issuer, variants, with_clients
 from .stage import Stage, Tools, Unexpected
 
-PARTS = ("stores", "clients", "tools", "cluster")
+PARTS = ("stores", "clients", "tools", "cluster", "strimzi", "secrets")
 
 
 def fetch() -> None:
