@@ -5,9 +5,11 @@
 //! `ottla format` and its like take the arguments
 //! of `kafka-storage`. `ottla cluster` runs several nodes for development, and `ottla run` a broker for the time of one command.
 //! `ottla recover-quorum` makes a quorum from the one controller that has kept its disk.
+//! `ottla balance` evens out a cluster's replicas and leaders.
 //! Exit code 1, with one sentence on standard error, when a node cannot start or its configuration is not
 //! valid. Under the name of one of Kafka's scripts it is that script ([`scripts`]).
 
+mod balance;
 mod cluster;
 mod declared;
 mod for_tests;
@@ -111,6 +113,8 @@ enum Command {
     Config(Configuration),
     /// Says whether Ottla can take the place of the Kafka node with this configuration. Writes nothing.
     Check(Configuration),
+    /// Evens out replicas and leaders with the fewest copies, and drains brokers. Works on Apache Kafka too.
+    Balance(balance::BalanceArguments),
     /// Makes a quorum from one stopped controller, when a majority of them has lost its disks.
     RecoverQuorum(recover_quorum::RecoverArguments),
     /// Runs several nodes on this machine, for development.
@@ -219,6 +223,7 @@ fn main() -> ExitCode {
         Some(Command::Strimzi(given)) => strimzi::run(given),
         Some(Command::Run(given)) => run::run(&given),
         Some(Command::Cluster(given)) => cluster::run(given),
+        Some(Command::Balance(given)) => balance::run(given),
         Some(Command::RecoverQuorum(given)) => recover_quorum::run(given),
         Some(Command::Config(configuration)) => print_config(&configuration.options()),
         Some(Command::Check(configuration)) => print_verdict(&configuration.options()),

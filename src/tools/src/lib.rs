@@ -8,6 +8,7 @@
 pub mod output;
 
 pub mod argparse;
+pub mod balance;
 pub mod connect;
 pub mod failure;
 pub mod generated;

@@ -17,6 +17,26 @@ pub struct Binding {
     pub texts: [Option<String>; 3],
 }
 
+/// `AclOperation`, as far as tools ask for one before they need it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Operation {
+    Alter = 7,
+    Describe = 8,
+    DescribeConfigs = 10,
+    AlterConfigs = 11,
+}
+
+/// What the user may do to a resource: a bit for each operation (KIP-430).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Authorized(pub i32);
+
+impl Authorized {
+    /// True also if the broker has not told.
+    pub fn allows(self, operation: Operation) -> bool {
+        self.0 == i32::MIN || self.0 & (1 << operation as i32) != 0
+    }
+}
+
 impl Binding {
     fn filter(&self) -> DeleteAclsFilter {
         let mut filter = DeleteAclsFilter::default();

@@ -1,5 +1,6 @@
 //! The nodes of a cluster: who they are, which APIs they have, and the end of their registrations.
 
+use super::acls::Authorized;
 use crate::call::Missing;
 use crate::messages::describe_cluster_response::DescribeClusterBroker;
 use crate::messages::{
@@ -46,6 +47,14 @@ impl Client {
             nodes: answer.brokers.iter().map(node).collect(),
             fenced: answer.brokers.iter().filter(|it| it.is_fenced).map(|it| it.broker_id.0).collect(),
         })
+    }
+
+    /// What the user may do to the cluster.
+    pub async fn authorized_on_cluster(&self) -> Result<Authorized> {
+        let request = DescribeClusterRequest::default().with_include_cluster_authorized_operations(true);
+        let answer = self.broker_call("listNodes", To::Any)?.send(&request).await?;
+        Error::check(answer.error_code, answer.error_message.as_deref())?;
+        Ok(Authorized(answer.cluster_authorized_operations))
     }
 
     /// Each broker with its APIs. Every address gets one attempt, so a health check fails at once where nobody listens.

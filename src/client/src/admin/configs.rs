@@ -89,12 +89,26 @@ impl std::fmt::Display for Entry {
     }
 }
 
+/// `AlterConfigOp` without its key. The controller applies the last two to the list as it is then.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    Set(String),
+    Delete,
+    Append(Vec<String>),
+    Subtract(Vec<String>),
+}
+
 impl Client {
     /// A result for each resource, in their order.
     pub async fn describe_configs(&self, resources: &[Resource]) -> Vec<Result<Vec<Entry>>> {
+        self.describe_config_keys(resources, None).await
+    }
+
+    /// Of these keys, or all.
+    pub async fn describe_config_keys(&self, resources: &[Resource], keys: Option<&[&str]>) -> Vec<Result<Vec<Entry>>> {
         let mut results = Vec::new();
         for together in resources.chunk_by(|a, b| a.owner() == b.owner()) {
-            match self.describe_configs_at(together[0].owner(), together).await {
+            match self.describe_configs_at(together[0].owner(), together, keys).await {
                 Ok(described) => results.extend(described),
                 Err(error) => results.extend(together.iter().map(|_| Err(error.clone()))),
             }
@@ -102,12 +116,17 @@ impl Client {
         results
     }
 
-    async fn describe_configs_at(&self, to: To<'_>, resources: &[Resource]) -> Result<Vec<Result<Vec<Entry>>>> {
+    async fn describe_configs_at(
+        &self,
+        to: To<'_>,
+        resources: &[Resource],
+        keys: Option<&[&str]>,
+    ) -> Result<Vec<Result<Vec<Entry>>>> {
         let asked = resources.iter().map(|it| {
             DescribeConfigsResource::default()
                 .with_resource_type(it.kind as i8)
                 .with_resource_name(text(&it.name))
-                .with_configuration_keys(None)
+                .with_configuration_keys(keys.map(|keys| keys.iter().copied().map(text).collect()))
         });
         let request = DescribeConfigsRequest::default().with_resources(asked.collect()).with_include_synonyms(true);
         let answer = self.call("describeConfigs", to).send(&request).await?;
@@ -123,13 +142,24 @@ impl Client {
 
     /// Sets the keys that have a value and deletes the others. The rest of the configuration stays.
     pub async fn alter_configs(&self, resource: &Resource, changes: &[(String, Option<String>)]) -> Result<()> {
-        const SET: i8 = 0;
-        const DELETE: i8 = 1;
-        let configs = changes.iter().map(|(key, value)| {
+        let change = |value: &Option<String>| value.clone().map_or(Change::Delete, Change::Set);
+        let changes: Vec<_> = changes.iter().map(|(key, value)| (key.as_str(), change(value))).collect();
+        self.change_configs(resource, &changes).await
+    }
+
+    /// Applies all changes or none. A key may be named once.
+    pub async fn change_configs(&self, resource: &Resource, changes: &[(&str, Change)]) -> Result<()> {
+        let configs = changes.iter().map(|(key, change)| {
+            let (operation, value) = match change {
+                Change::Set(value) => (0, value.clone()),
+                Change::Delete => (1, String::new()),
+                Change::Append(items) => (2, items.join(",")),
+                Change::Subtract(items) => (3, items.join(",")),
+            };
             AlterableConfig::default()
                 .with_name(text(key))
-                .with_config_operation(if value.is_some() { SET } else { DELETE })
-                .with_value(Some(text(value.as_deref().unwrap_or_default())))
+                .with_config_operation(operation)
+                .with_value(Some(text(&value)))
         });
         let altered = AlterConfigsResource::default()
             .with_resource_type(resource.kind as i8)

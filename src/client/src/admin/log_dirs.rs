@@ -5,6 +5,7 @@ use crate::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use crate::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use crate::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
 use crate::{Client, Error, Result, To, TopicPartition, by_topic, text};
+use std::time::Duration;
 
 #[derive(Clone, Debug)]
 pub struct LogDir {
@@ -22,17 +23,41 @@ pub struct ReplicaInfo {
     pub is_future: bool,
 }
 
+/// A log directory with the room on its volume.
+#[derive(Clone, Debug)]
+pub struct Volume {
+    pub dir: LogDir,
+    /// `None` before Kafka 3.3, like `usable_bytes`.
+    pub total_bytes: Option<u64>,
+    pub usable_bytes: Option<u64>,
+    pub is_cordoned: bool,
+}
+
 impl Client {
     /// With the replicas of these partitions, which are sorted, or of all.
     pub async fn describe_log_dirs(&self, broker: i32, partitions: Option<&[TopicPartition]>) -> Result<Vec<LogDir>> {
-        let topics = partitions.map(|partitions| {
-            let topics = by_topic(partitions.iter().map(|it| (it, it.partition)));
-            topics.map(|(topic, partitions)| DescribableLogDirTopic { topic, partitions }).collect()
-        });
-        let answer =
-            self.broker_call("describeLogDirs", To::Node(broker))?.send(&DescribeLogDirsRequest { topics }).await?;
+        let answer = self.broker_call("describeLogDirs", To::Node(broker))?.send(&request_for(partitions)).await?;
         Error::check(answer.error_code, None)?;
         Ok(answer.results.iter().map(log_dir).collect())
+    }
+
+    /// As [`Client::describe_log_dirs`], but in one attempt of at most `timeout`: the broker may be dead.
+    pub async fn describe_volumes(
+        &self,
+        broker: i32,
+        partitions: Option<&[TopicPartition]>,
+        timeout: Duration,
+    ) -> Result<Vec<Volume>> {
+        let call = self.broker_call("describeLogDirs", To::Node(broker))?.once().timeout(timeout);
+        let answer = call.send(&request_for(partitions)).await?;
+        Error::check(answer.error_code, None)?;
+        let volume = |dir: &DescribeLogDirsResult| Volume {
+            dir: log_dir(dir),
+            total_bytes: dir.total_bytes.try_into().ok(),
+            usable_bytes: dir.usable_bytes.try_into().ok(),
+            is_cordoned: dir.is_cordoned,
+        };
+        Ok(answer.results.iter().map(volume).collect())
     }
 
     /// Begins a move.
@@ -48,6 +73,14 @@ impl Client {
             None => Err(super::unanswered()),
         }
     }
+}
+
+fn request_for(partitions: Option<&[TopicPartition]>) -> DescribeLogDirsRequest {
+    let topics = partitions.map(|partitions| {
+        let topics = by_topic(partitions.iter().map(|it| (it, it.partition)));
+        topics.map(|(topic, partitions)| DescribableLogDirTopic { topic, partitions }).collect()
+    });
+    DescribeLogDirsRequest { topics }
 }
 
 fn log_dir(dir: &DescribeLogDirsResult) -> LogDir {

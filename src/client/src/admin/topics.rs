@@ -1,13 +1,16 @@
 //! Topics: list, describe, create, add partitions, delete.
 
+use super::acls::Authorized;
 use super::{check_all, unanswered};
 use crate::call::Missing;
+use crate::cluster::metadata_request;
 use crate::config::millis;
 use crate::messages::create_partitions_request::{CreatePartitionsAssignment, CreatePartitionsTopic};
 use crate::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig};
 use crate::messages::delete_topics_request::DeleteTopicState;
 use crate::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use crate::messages::describe_topic_partitions_response::DescribeTopicPartitionsResponsePartition;
+use crate::messages::metadata_response::MetadataResponseTopic;
 use crate::messages::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest,
     DeleteTopicsResponse, DescribeTopicPartitionsRequest,
@@ -84,22 +87,37 @@ impl Client {
         let metadata = self.broker_call("describeTopics", To::Any)?.metadata(Some(names), Missing::Leave).await?;
         let mut found = Descriptions::new();
         for topic in &metadata.topics {
-            let partitions = topic.partitions.iter().map(|it| PartitionInfo {
-                partition: it.partition_index,
-                leader: Some(it.leader_id.0).filter(|id| *id >= 0),
-                replicas: ids(&it.replica_nodes),
-                isr: ids(&it.isr_nodes),
-                elr: None,
-                last_known_elr: None,
-            });
-            let name = topic.name.as_ref().map(|name| name.to_string()).unwrap_or_default();
-            add(
-                &mut found,
-                topic.error_code,
-                TopicDescription { name, id: topic.topic_id, partitions: partitions.collect() },
-            );
+            add(&mut found, topic.error_code, description(topic));
         }
         Ok(completed(found, names))
+    }
+
+    /// All that the user may see, internal ones too, each with what else the user may do to it.
+    pub async fn describe_all_topics(&self) -> Result<Vec<(TopicDescription, Authorized)>> {
+        let request = metadata_request(None).with_include_topic_authorized_operations(true);
+        let metadata = self.broker_call("describeTopics", To::Any)?.send(&request).await?;
+        self.learn_brokers(&metadata);
+        let mut found = Vec::new();
+        for topic in metadata.topics.iter().filter(|it| it.error_code != codes::UNKNOWN_TOPIC_OR_PARTITION) {
+            Error::check(topic.error_code, None)?;
+            let mut described = description(topic);
+            described.partitions.sort_by_cached_key(|it| it.partition);
+            found.push((described, Authorized(topic.topic_authorized_operations)));
+        }
+        Ok(found)
+    }
+
+    /// Up to `count` partitions from `first` on. Fails with UNSUPPORTED_VERSION without DescribeTopicPartitions.
+    pub async fn describe_partition_range(&self, name: &str, first: i32, count: i32) -> Result<TopicDescription> {
+        let request = DescribeTopicPartitionsRequest::default()
+            .with_topics(vec![TopicRequest::default().with_name(text(name).into())])
+            .with_response_partition_limit(count)
+            .with_cursor(Some(Cursor::default().with_topic_name(text(name).into()).with_partition_index(first)));
+        let page = self.broker_call("describeTopicPartitions", To::Any)?.send(&request).await?;
+        let topic = page.topics.first().ok_or_else(unanswered)?;
+        Error::check(topic.error_code, None)?;
+        let partitions = topic.partitions.iter().map(partition_info).collect();
+        Ok(TopicDescription { name: name.to_owned(), id: topic.topic_id, partitions })
     }
 
     /// With the eligible leader replicas, if the broker serves DescribeTopicPartitions.
@@ -193,6 +211,19 @@ impl Client {
     fn topics_timeout_ms(&self) -> i32 {
         millis(self.config().request_timeout)
     }
+}
+
+fn description(topic: &MetadataResponseTopic) -> TopicDescription {
+    let partitions = topic.partitions.iter().map(|it| PartitionInfo {
+        partition: it.partition_index,
+        leader: Some(it.leader_id.0).filter(|id| *id >= 0),
+        replicas: ids(&it.replica_nodes),
+        isr: ids(&it.isr_nodes),
+        elr: None,
+        last_known_elr: None,
+    });
+    let name = topic.name.as_ref().map(|name| name.to_string()).unwrap_or_default();
+    TopicDescription { name, id: topic.topic_id, partitions: partitions.collect() }
 }
 
 fn partition_info(it: &DescribeTopicPartitionsResponsePartition) -> PartitionInfo {

@@ -1,0 +1,411 @@
+//! The decisions that carry a plan out: which moves begin, wait, end or are taken back. Pure.
+//!
+//! Each round, the caller looks at the partitions that [`Moves::watched`] names, and calls [`Moves::step`]. It sends
+//! the cancellations, throttles what [`Moves::throttled`] names, and only then sends the rest.
+//!
+//! Invariants
+//! - A partition is assigned only in the round in which it was seen with the replicas that the plan began from, and
+//!   without a reassignment. Kafka has no conditional assignment, so only a change within that round can be overwritten.
+//! - A move adds as many replicas as it removes, and the controller completes it when all new ones are in sync. So it
+//!   never shrinks the in-sync set, and it is not cancelled where that would.
+//! - A view may be behind the controller. What contradicts a request counts only when it lasts.
+
+mod active;
+mod view;
+
+pub use view::{Seen, Sizes, Task, View, Wait, target_of};
+
+use super::marks::Side;
+use active::{Active, End};
+use ottla_client::{Error, TopicPartition, codes};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Changes of order and elections copy nothing, so many go into one request.
+const LIGHT_TASKS_MAX: usize = 200;
+/// How long a partition that could not begin is not looked at.
+const RETRY_MS: u64 = 1_000;
+/// The list of reassignments comes from Kafka's controller, and a broker's metadata may be behind it for so long.
+const DOUBT_MS: u64 = 3_000;
+
+#[derive(Clone, Debug)]
+pub struct Limits {
+    pub moves: usize,
+    /// As the source or a target.
+    pub moves_per_broker: usize,
+    /// After so long, what stands still is given up.
+    pub stall_ms: u64,
+    pub drain: BTreeSet<i32>,
+}
+
+/// The requests of a round.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Actions {
+    pub cancel: BTreeSet<TopicPartition>,
+    pub assign: BTreeMap<TopicPartition, Vec<i32>>,
+    pub elect: BTreeSet<TopicPartition>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Throttled {
+    pub partition: TopicPartition,
+    pub side: Side,
+    pub broker: i32,
+}
+
+/// Why the rest of the run leaves a partition alone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Left {
+    /// Someone else has changed its replicas. This is no failure.
+    Changed,
+    /// With the controller's message.
+    Refused(String),
+    GivenUp(Wait),
+    /// Its move could not be cancelled safely.
+    GoesOn,
+    NotElected,
+}
+
+impl std::fmt::Display for Left {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Left::Changed => write!(f, "someone else has changed its replicas meanwhile"),
+            Left::Refused(message) => write!(f, "the controller refuses the move ({})", message.trim_end_matches('.')),
+            Left::GivenUp(wait) => write!(f, "it was given up, as {wait}"),
+            Left::GoesOn => write!(f, "its move goes on without a throttle, as cancelling could lose an in-sync copy"),
+            Left::NotElected => write!(f, "its preferred leader could not be elected"),
+        }
+    }
+}
+
+/// Of the moves that copy.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    pub done: usize,
+    pub running: usize,
+    pub queued: usize,
+    pub cancelled: usize,
+    pub bytes_copied: u64,
+    pub bytes_total: u64,
+}
+
+#[derive(Debug)]
+struct Queued {
+    task: Task,
+    /// With the time at which it began.
+    wait: Option<(Wait, u64)>,
+    not_before_ms: u64,
+    differs_since_ms: Option<u64>,
+}
+
+impl Queued {
+    fn new(task: Task) -> Queued {
+        Queued { task, wait: None, not_before_ms: 0, differs_since_ms: None }
+    }
+}
+
+#[derive(Debug)]
+pub struct Moves {
+    limits: Limits,
+    queue: Vec<Queued>,
+    /// Those that go back to the head of the queue. Empty between two steps.
+    returned: Vec<Task>,
+    active: BTreeMap<TopicPartition, Active>,
+    /// These are not adopted from a view that is behind.
+    ended: BTreeSet<TopicPartition>,
+    left: BTreeMap<TopicPartition, Left>,
+    /// Only what has ended.
+    progress: Progress,
+    is_stopping: bool,
+    /// The bytes that each reassignment of the cluster has copied, and when any last came further.
+    copied: BTreeMap<TopicPartition, u64>,
+    advanced_ms: u64,
+}
+
+impl Moves {
+    /// The tasks begin in their order, as far as the limits allow. A partition has at most one.
+    pub fn new(tasks: Vec<Task>, limits: Limits, now_ms: u64) -> Moves {
+        Moves {
+            limits,
+            queue: tasks.into_iter().map(Queued::new).collect(),
+            returned: Vec::new(),
+            active: BTreeMap::new(),
+            ended: BTreeSet::new(),
+            left: BTreeMap::new(),
+            progress: Progress::default(),
+            is_stopping: false,
+            copied: BTreeMap::new(),
+            advanced_ms: now_ms,
+        }
+    }
+
+    /// Nothing begins any more, and running moves are taken back.
+    pub fn stop(&mut self) {
+        self.is_stopping = true;
+        self.queue.clear();
+    }
+
+    pub fn is_done(&self) -> bool {
+        self.queue.is_empty() && self.active.is_empty()
+    }
+
+    /// How many tasks are queued, and how many are under way.
+    pub fn unfinished(&self) -> (usize, usize) {
+        (self.queue.len(), self.active.len())
+    }
+
+    /// The partitions that the next view has to have: those under way, and those that may begin.
+    pub fn watched(&self, now_ms: u64) -> BTreeSet<TopicPartition> {
+        let mut watched: BTreeSet<_> = self.active.keys().cloned().collect();
+        let mut slots = self.slots();
+        for Queued { task, wait, not_before_ms, .. } in &self.queue {
+            let is_due = *not_before_ms <= now_ms && matches!(wait, None | Some((Wait::NoLeader, _)));
+            if is_due && slots.has_room(task, &self.limits) && watched.insert(task.partition.clone()) {
+                slots.take(task);
+            }
+        }
+        watched
+    }
+
+    pub fn step(&mut self, view: &View, now_ms: u64) -> Actions {
+        let mut actions = Actions::default();
+        self.note_advance(view, now_ms);
+        self.adopt(view, now_ms);
+        let round = active::Round {
+            view,
+            now_ms,
+            limits: &self.limits,
+            is_stopping: self.is_stopping,
+            advanced_ms: self.advanced_ms,
+        };
+        let follow = |(partition, active): (&TopicPartition, &mut Active)| {
+            Some((partition.clone(), active.follow(&round, &mut actions)?))
+        };
+        let ended: Vec<_> = self.active.iter_mut().filter_map(follow).collect();
+        for (partition, end) in ended {
+            self.end(partition, end);
+        }
+        let mut slots = self.slots();
+        let mut returned = std::mem::take(&mut self.returned);
+        returned.retain(|_| !self.is_stopping);
+        for queued in returned.into_iter().map(Queued::new).chain(std::mem::take(&mut self.queue)) {
+            let kept = self.begin(queued, view, now_ms, &mut slots, &mut actions);
+            self.queue.extend(kept);
+        }
+        actions
+    }
+
+    /// Takes the controller's answer to the assignments of a round.
+    pub fn answered(&mut self, actions: &Actions, failures: &BTreeMap<TopicPartition, Error>) {
+        for partition in actions.assign.keys() {
+            match failures.get(partition) {
+                None => self.active.get_mut(partition).into_iter().for_each(Active::accepted),
+                // The next views tell whether the topic is gone, or the request is to be sent again.
+                Some(error) if error.is_retriable() || error.code == codes::UNKNOWN_SERVER_ERROR => {}
+                Some(error) => self.end(partition.clone(), End::Left(Left::Refused(error.message.clone()))),
+            }
+        }
+    }
+
+    pub fn throttled(&self) -> BTreeSet<Throttled> {
+        self.active.values().flat_map(Active::throttled).collect()
+    }
+
+    pub fn waits(&self) -> BTreeMap<Wait, Vec<&TopicPartition>> {
+        let mut waits: BTreeMap<Wait, Vec<&TopicPartition>> = BTreeMap::new();
+        let active = self.active.iter().filter_map(|(partition, it)| Some((it.wait()?, partition)));
+        let queued = self.queue.iter().filter_map(|it| Some((it.wait?.0, &it.task.partition)));
+        for (wait, partition) in active.chain(queued) {
+            waits.entry(wait).or_default().push(partition);
+        }
+        waits
+    }
+
+    pub fn progress(&self) -> Progress {
+        let mut progress = self.progress;
+        for active in self.active.values().filter(|it| it.is_copying()) {
+            let copied = self.copied.get(&active.task.partition).copied().unwrap_or(0);
+            progress.running += 1;
+            progress.bytes_copied += copied.min(active.task.bytes());
+            progress.bytes_total += active.task.bytes();
+        }
+        for queued in self.queue.iter().filter(|it| it.task.copies()) {
+            progress.queued += 1;
+            progress.bytes_total += queued.task.bytes();
+        }
+        progress
+    }
+
+    pub fn left(&self) -> &BTreeMap<TopicPartition, Left> {
+        &self.left
+    }
+
+    fn note_advance(&mut self, view: &View, now_ms: u64) {
+        let before = self.copied.len();
+        self.copied.retain(|partition, _| view.reassignments.contains_key(partition));
+        let mut has_advanced = self.copied.len() < before;
+        for (partition, reassignment) in &view.reassignments {
+            let known = self.copied.entry(partition.clone()).or_default();
+            if let Some(copied) = view.copied(partition, &reassignment.adding) {
+                has_advanced |= std::mem::replace(known, copied) != copied;
+            }
+        }
+        if has_advanced {
+            self.advanced_ms = now_ms;
+        }
+    }
+
+    /// Takes over the moves that an earlier run has begun.
+    fn adopt(&mut self, view: &View, now_ms: u64) {
+        for partition in view.marked_reassignments() {
+            if let Some(Some(seen)) = view.partitions.get(partition)
+                && !self.active.contains_key(partition)
+                && !self.ended.contains(partition)
+            {
+                self.active.insert(partition.clone(), Active::adopted(partition, seen, view, now_ms));
+            }
+        }
+    }
+
+    fn end(&mut self, partition: TopicPartition, end: End) {
+        let Some(active) = self.active.remove(&partition) else { return };
+        match end {
+            End::Arrived => {
+                self.progress.done += usize::from(active.task.copies());
+                self.progress.bytes_copied += active.task.bytes();
+                self.progress.bytes_total += active.task.bytes();
+                // The election is left. For an adopted move, the plan has a task that follows it.
+                if !active.is_adopted {
+                    self.returned.push(Task { from: active.task.to.clone(), ..active.task });
+                }
+            }
+            End::NotSent => self.returned.push(active.task),
+            End::Elected => {}
+            End::Gone | End::Cancelled(_) | End::Left(_) => {
+                if active.is_adopted {
+                    self.queue.retain(|it| it.task.partition != partition);
+                }
+                self.progress.cancelled += usize::from(matches!(end, End::Cancelled(_)));
+                if let End::Left(left) | End::Cancelled(Some(left)) = end {
+                    self.left.insert(partition.clone(), left);
+                }
+            }
+        }
+        self.ended.insert(partition);
+    }
+
+    /// Returns the task if it stays in the queue.
+    fn begin(
+        &mut self,
+        mut queued: Queued,
+        view: &View,
+        now_ms: u64,
+        slots: &mut Slots,
+        actions: &mut Actions,
+    ) -> Option<Queued> {
+        let task = &mut queued.task;
+        if self.active.contains_key(&task.partition) {
+            queued.wait = None;
+            return Some(queued);
+        }
+        if view.reassignments.contains_key(&task.partition) {
+            return self.wait(queued, Wait::Reassignment, now_ms);
+        }
+        let down = task.adding().find(|id| !view.live.contains(id));
+        if let Some(broker) = down {
+            return self.wait(queued, Wait::BrokerDown(broker), now_ms);
+        }
+        let Some(seen) = view.partitions.get(&task.partition) else {
+            queued.wait = queued.wait.filter(|(wait, _)| *wait == Wait::NoLeader);
+            return Some(queued);
+        };
+        let seen = seen.as_ref().filter(|seen| seen.topic_id == task.topic_id)?;
+        if seen.replicas == task.to {
+            if seen.can_elect(&view.live) {
+                slots.light += 1;
+                actions.elect.insert(task.partition.clone());
+                self.active.insert(task.partition.clone(), Active::electing(queued.task, now_ms));
+            }
+            return None;
+        }
+        if seen.replicas != task.from {
+            if now_ms - *queued.differs_since_ms.get_or_insert(now_ms) >= DOUBT_MS {
+                self.left.insert(queued.task.partition, Left::Changed);
+                return None;
+            }
+            queued.not_before_ms = now_ms + RETRY_MS;
+            return Some(queued);
+        }
+        queued.differs_since_ms = None;
+        task.leader = seen.leader;
+        if seen.leader.is_none() {
+            queued.not_before_ms = now_ms + RETRY_MS;
+            return self.wait(queued, Wait::NoLeader, now_ms);
+        }
+        queued.wait = None;
+        if !slots.has_room(task, &self.limits) {
+            return Some(queued);
+        }
+        slots.take(task);
+        actions.assign.insert(task.partition.clone(), task.to.clone());
+        self.active.insert(task.partition.clone(), Active::sent(queued.task, seen, now_ms));
+        None
+    }
+
+    /// Returns the task unless it is given up. The next plan goes round a dead broker and a partition without a leader.
+    fn wait(&mut self, mut queued: Queued, wait: Wait, now_ms: u64) -> Option<Queued> {
+        let since_ms = queued.wait.filter(|(former, _)| *former == wait).map_or(now_ms, |(_, since_ms)| since_ms);
+        queued.wait = Some((wait, since_ms));
+        let still_since_ms = if wait == Wait::Reassignment { since_ms.max(self.advanced_ms) } else { since_ms };
+        if now_ms - still_since_ms < self.limits.stall_ms {
+            return Some(queued);
+        }
+        if wait == Wait::Reassignment {
+            self.left.insert(queued.task.partition, Left::GivenUp(wait));
+        }
+        None
+    }
+
+    fn slots(&self) -> Slots {
+        let mut slots = Slots::default();
+        // A move that cannot copy takes no bandwidth, and must not hold up the others.
+        for active in self.active.values().filter(|it| !matches!(it.wait(), Some(Wait::BrokerDown(_) | Wait::NoLeader)))
+        {
+            if active.is_copying() {
+                slots.take(&active.task);
+            } else {
+                slots.light += 1;
+            }
+        }
+        slots
+    }
+}
+
+/// What is under way, as the limits count it.
+#[derive(Debug, Default)]
+struct Slots {
+    moves: usize,
+    by_broker: BTreeMap<i32, usize>,
+    light: usize,
+}
+
+impl Slots {
+    fn has_room(&self, task: &Task, limits: &Limits) -> bool {
+        if !task.copies() {
+            return self.light < LIGHT_TASKS_MAX;
+        }
+        let is_free = |id: i32| self.by_broker.get(&id).is_none_or(|moves| *moves < limits.moves_per_broker);
+        self.moves < limits.moves && task.adding().chain(task.leader).all(is_free)
+    }
+
+    fn take(&mut self, task: &Task) {
+        if !task.copies() {
+            self.light += 1;
+            return;
+        }
+        self.moves += 1;
+        task.adding().chain(task.leader).for_each(|id| *self.by_broker.entry(id).or_default() += 1);
+    }
+}
+
+#[cfg(test)]
+mod tests;

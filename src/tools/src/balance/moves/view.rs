@@ -1,0 +1,118 @@
+//! What the moves are given: their tasks, and each round a view of the cluster. Plain data.
+
+use ottla_base::ids::Uuid;
+use ottla_client::TopicPartition;
+use ottla_client::admin::reassignments::Reassignment;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+/// A partition is to get other replicas, and then its preferred leader. With equal lists only the latter is left.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Task {
+    pub partition: TopicPartition,
+    pub topic_id: Uuid,
+    /// As they are when a running reassignment has ended.
+    pub from: Vec<i32>,
+    pub to: Vec<i32>,
+    /// As last seen.
+    pub leader: Option<i32>,
+    /// Of one replica.
+    pub size_bytes: u64,
+}
+
+impl Task {
+    pub fn adding(&self) -> impl Iterator<Item = i32> {
+        self.to.iter().copied().filter(|id| !self.from.contains(id))
+    }
+
+    pub fn copies(&self) -> bool {
+        self.adding().next().is_some()
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.size_bytes * self.adding().count() as u64
+    }
+}
+
+pub type Sizes = BTreeMap<TopicPartition, BTreeMap<i32, u64>>;
+
+#[derive(Clone, Debug, Default)]
+pub struct View {
+    pub live: BTreeSet<i32>,
+    /// All of the cluster.
+    pub reassignments: BTreeMap<TopicPartition, Reassignment>,
+    /// Those that were looked at; `None` for one that is gone.
+    pub partitions: BTreeMap<TopicPartition, Option<Seen>>,
+    /// The new replicas that this run or an earlier one has throttled.
+    pub marked: BTreeSet<(TopicPartition, i32)>,
+    /// The bytes of replicas that are copied or copied from, by broker. Not every round has them.
+    pub sizes: Sizes,
+}
+
+impl View {
+    /// The partitions whose reassignment some run has begun.
+    pub fn marked_reassignments(&self) -> impl Iterator<Item = &TopicPartition> {
+        let is_marked = |(partition, it): &(&TopicPartition, &Reassignment)| {
+            !it.adding.is_empty() && it.adding.iter().all(|id| self.marked.contains(&((*partition).clone(), *id)))
+        };
+        self.reassignments.iter().filter(is_marked).map(|(partition, _)| partition)
+    }
+
+    pub fn size(&self, partition: &TopicPartition, broker: i32) -> Option<u64> {
+        self.sizes.get(partition)?.get(&broker).copied()
+    }
+
+    /// The bytes of these replicas together, if any has told its size.
+    pub fn copied(&self, partition: &TopicPartition, brokers: &[i32]) -> Option<u64> {
+        brokers.iter().filter_map(|id| self.size(partition, *id)).reduce(u64::saturating_add)
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Seen {
+    pub topic_id: Uuid,
+    pub leader: Option<i32>,
+    pub replicas: Vec<i32>,
+    pub isr: Vec<i32>,
+}
+
+impl Seen {
+    /// Whether the preferred leader could lead, and does not.
+    pub fn can_elect(&self, live: &BTreeSet<i32>) -> bool {
+        self.replicas.first().is_some_and(|id| self.leader != Some(*id) && self.isr.contains(id) && live.contains(id))
+    }
+}
+
+/// The replicas with which a reassignment ends.
+pub fn target_of(reassignment: &Reassignment) -> Vec<i32> {
+    reassignment.replicas.iter().copied().filter(|id| !reassignment.removing.contains(id)).collect()
+}
+
+/// Why a partition does not come further.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Wait {
+    NoLeader,
+    BrokerDown(i32),
+    Reassignment,
+    /// The copy grows, and the leader's log grows as fast.
+    FallsBehind,
+    /// The copy on this broker does not grow.
+    Stalled(i32),
+    /// In earlier releases of Kafka, a move ends only when the replicas that stay are in sync too.
+    OutOfSync(i32),
+}
+
+impl fmt::Display for Wait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Wait::NoLeader => write!(f, "there is no leader to copy from"),
+            Wait::BrokerDown(id) => write!(f, "broker {id}, which is to get a copy, is down"),
+            Wait::Reassignment => write!(f, "someone else's reassignment is running"),
+            Wait::FallsBehind => {
+                write!(f, "producers write faster than it is copied; run this again with a higher --throttle")
+            }
+            Wait::Stalled(id) => write!(f, "the copy on broker {id} does not grow; see that broker's log and throttle"),
+            Wait::OutOfSync(id) => write!(f, "the replica on broker {id} is not in sync"),
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! What the command prints and writes: a plan, Kafka's JSON for it, and the lines of its progress. Pure.
+
+use super::moves::{Left, Moves, Progress, Task, Wait};
+use super::snapshot::{Broker, Proposal, Snapshot};
+use super::words::{bytes, counted, some_of};
+use ottla_client::TopicPartition;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Progress gets a line at most so often, and at least so often.
+const LINE_MS_MIN: u64 = 5_000;
+const LINE_MS_MAX: u64 = 60_000;
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Load {
+    replicas: usize,
+    leaders: usize,
+    bytes: u64,
+}
+
+/// Each broker before and after the plan.
+pub fn table(snapshot: &Snapshot, proposal: &Proposal, drain: &BTreeSet<i32>) -> Vec<String> {
+    let tasks: BTreeMap<&TopicPartition, &Task> = proposal.tasks.iter().map(|it| (&it.partition, it)).collect();
+    let live = snapshot.live();
+    let mut loads: BTreeMap<i32, [Load; 2]> = BTreeMap::new();
+    for it in &snapshot.partitions {
+        let before = it.replicas();
+        let after = tasks.get(&it.name).map_or(&before, |task| &task.to);
+        let is_new = |id: &i32| !before.contains(id) || it.reassignment.iter().any(|it| it.adding.contains(id));
+        let can_lead = |id: &i32| live.contains(id) && (it.seen.isr.contains(id) || is_new(id));
+        let stays = it.seen.leader.filter(|id| after.contains(id));
+        let leader = after.first().copied().filter(can_lead).or(stays).or_else(|| after.iter().copied().find(can_lead));
+        for (when, (replicas, leader)) in [(&before, it.seen.leader), (after, leader)].into_iter().enumerate() {
+            for id in replicas {
+                let load = &mut loads.entry(*id).or_default()[when];
+                load.replicas += 1;
+                load.bytes += it.size_bytes();
+            }
+            if let Some(id) = leader {
+                loads.entry(id).or_default()[when].leaders += 1;
+            }
+        }
+    }
+    let mut rows = vec![["BROKER", "RACK", "REPLICAS", "LEADERS", "SIZE", "STATE"].map(str::to_owned)];
+    for (id, broker) in &snapshot.brokers {
+        let [before, after] = loads.get(id).copied().unwrap_or_default();
+        rows.push([
+            id.to_string(),
+            broker.rack.as_ref().map_or("-".to_owned(), |rack| rack.escape_debug().to_string()),
+            format!("{} -> {}", before.replicas, after.replicas),
+            format!("{} -> {}", before.leaders, after.leaders),
+            format!("{} -> {}", bytes(before.bytes), bytes(after.bytes)),
+            state(broker) + if drain.contains(id) { ", drain" } else { "" },
+        ]);
+    }
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).fold(0, usize::max);
+    let widths: Vec<usize> = (0..rows[0].len()).map(width).collect();
+    let line = |row: &[String; 6]| {
+        let cells: Vec<_> = row.iter().zip(&widths).map(|(cell, &width)| format!("{cell:width$}")).collect();
+        cells.join("  ").trim_end().to_owned()
+    };
+    rows.iter().map(line).collect()
+}
+
+fn state(broker: &Broker) -> String {
+    match broker.offline_dirs() {
+        _ if broker.is_unregistered => "unregistered".to_owned(),
+        _ if !broker.is_alive => "down".to_owned(),
+        _ if broker.is_cordoned() => "cordoned".to_owned(),
+        0 => "up".to_owned(),
+        offline => format!("{offline} of {} directories offline", broker.volumes.len()),
+    }
+}
+
+/// What the plan takes.
+pub fn summary(snapshot: &Snapshot, proposal: &Proposal) -> Vec<String> {
+    let tasks = &proposal.tasks;
+    let copies = tasks.iter().map(|it| it.adding().count()).sum();
+    let leaders = tasks.iter().filter(|it| it.to.first().copied() != it.leader).count();
+    let mut lines = vec![format!(
+        "Plan: {} ({}) in {}, {}.",
+        counted(copies, "copy"),
+        bytes(tasks.iter().map(Task::bytes).sum()),
+        counted(tasks.iter().filter(|it| it.copies()).count(), "move"),
+        counted(leaders, "new leader"),
+    )];
+    let running = snapshot.partitions.iter().filter(|it| it.reassignment.is_some()).count();
+    if running > 0 {
+        lines.push(format!("It begins from the result of {}.", counted(running, "running reassignment")));
+    }
+    lines
+}
+
+/// What stays undone, and why.
+pub fn shortfalls(snapshot: &Snapshot, proposal: &Proposal, drain: &BTreeSet<i32>) -> Vec<String> {
+    let mut lines = Vec::new();
+    for ((broker, reason), partitions) in &proposal.undrained {
+        lines.push(format!("Broker {broker} cannot be drained of {}: {reason}.", some_of(partitions)));
+    }
+    for (reason, partitions) in &proposal.few_racks {
+        lines.push(format!("Too few racks for {}: {reason}.", some_of(partitions)));
+    }
+    for (id, broker) in snapshot.brokers.iter().filter(|(id, _)| !drain.contains(*id)) {
+        let state = match broker.is_alive {
+            false => "is down, and keeps its replicas",
+            true if broker.is_cordoned() => {
+                "is cordoned. No assignment may name it, so its partitions stay as they are"
+            }
+            true => continue,
+        };
+        if snapshot.partitions.iter().any(|it| it.seen.replicas.contains(id)) {
+            lines.push(format!("Broker {id} {state}. --drain {id} moves them."));
+        }
+    }
+    lines
+}
+
+pub fn left_alone(left: &BTreeMap<TopicPartition, Left>) -> Vec<String> {
+    let mut by_reason: BTreeMap<String, Vec<&TopicPartition>> = BTreeMap::new();
+    for (partition, why) in left {
+        by_reason.entry(why.to_string()).or_default().push(partition);
+    }
+    by_reason.iter().map(|(why, partitions)| format!("Left alone: {}: {why}.", some_of(partitions))).collect()
+}
+
+/// The file of `kafka-reassign-partitions`, with a line for each partition.
+pub fn json(proposal: &Proposal) -> String {
+    let mut changes: Vec<&Task> = proposal.tasks.iter().filter(|it| it.from != it.to).collect();
+    changes.sort_by(|a, b| a.partition.cmp(&b.partition));
+    let line = |Task { partition, to, .. }: &Task| {
+        let (topic, replicas) = (serde_json::json!(partition.topic), serde_json::json!(to));
+        format!("\n{{\"topic\":{topic},\"partition\":{},\"replicas\":{replicas}}}", partition.partition)
+    };
+    let lines: Vec<String> = changes.into_iter().map(line).collect();
+    format!("{{\"version\":1,\"partitions\":[{}\n]}}\n", lines.join(","))
+}
+
+/// Decides when progress is worth a line. Lines are never rewritten, so a log has what a terminal has.
+#[derive(Debug, Default)]
+pub struct Ticker {
+    last: Option<(Progress, u64)>,
+    told: BTreeSet<Wait>,
+    told_ms: u64,
+}
+
+impl Ticker {
+    pub fn lines(&mut self, moves: &Moves, now_ms: u64) -> Vec<String> {
+        let mut lines = Vec::new();
+        let progress = moves.progress();
+        let is_due = self.last.is_none_or(|(last, at_ms)| {
+            let is_time = now_ms - at_ms >= LINE_MS_MIN || moves.is_done();
+            now_ms - at_ms >= LINE_MS_MAX || (last != progress && is_time)
+        });
+        let total = progress.done + progress.running + progress.queued;
+        if is_due && total > 0 {
+            self.last = Some((progress, now_ms));
+            let (copied, all) = (bytes(progress.bytes_copied), bytes(progress.bytes_total));
+            let Progress { done, running, .. } = progress;
+            lines.push(format!("{done} of {} done, {running} running, {copied} of {all}", counted(total, "move")));
+        }
+        if now_ms - self.told_ms >= LINE_MS_MAX {
+            self.told.clear();
+        }
+        for (wait, partitions) in moves.waits() {
+            if self.told.insert(wait) {
+                self.told_ms = now_ms;
+                lines.push(format!("waiting: {}: {wait}", some_of(&partitions)));
+            }
+        }
+        lines
+    }
+}

@@ -1,0 +1,256 @@
+//! The whole cluster at one time, and the plan for it. Pure.
+
+use super::moves::{Left, Seen, Task, target_of};
+use super::plan::{self, Unmet};
+use ottla_client::TopicPartition;
+use ottla_client::admin::acls::Authorized;
+use ottla_client::admin::log_dirs::Volume;
+use ottla_client::admin::reassignments::Reassignment;
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Clone, Debug)]
+pub struct Snapshot {
+    /// Those that are registered, and those that a partition names.
+    pub brokers: BTreeMap<i32, Broker>,
+    pub topics: BTreeMap<String, Topic>,
+    pub partitions: Vec<Partition>,
+    /// On the cluster.
+    pub authorized: Authorized,
+    /// The brokers tell of fenced ones, as they do from Kafka 4.0 on.
+    pub is_kafka_4: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Broker {
+    pub rack: Option<String>,
+    pub is_alive: bool,
+    /// Known to be so; Kafka 3 does not tell.
+    pub is_unregistered: bool,
+    /// Empty if it is down.
+    pub volumes: Vec<Volume>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Topic {
+    pub authorized: Authorized,
+    pub partition_count: usize,
+}
+
+#[derive(Clone, Debug)]
+pub struct Partition {
+    pub name: TopicPartition,
+    pub seen: Seen,
+    pub reassignment: Option<Reassignment>,
+    /// The local bytes of each replica that has told them. What is only in remote storage is not copied.
+    pub sizes: Vec<(i32, u64)>,
+}
+
+/// What is to be done, and what cannot be.
+#[derive(Clone, Debug, Default)]
+pub struct Proposal {
+    /// The most urgent first. A running reassignment has one too, so that its end is waited for.
+    pub tasks: Vec<Task>,
+    /// For each broker that cannot be drained and each reason, the partitions that stay.
+    pub undrained: BTreeMap<(i32, String), Vec<TopicPartition>>,
+    /// For each reason, the partitions that are in too few racks.
+    pub few_racks: BTreeMap<String, Vec<TopicPartition>>,
+}
+
+impl Broker {
+    /// The controller refuses every assignment that names such a broker, even for a replica that it has already.
+    pub fn is_cordoned(&self) -> bool {
+        self.volumes.iter().any(|it| it.is_cordoned) && self.open_volumes().next().is_none()
+    }
+
+    pub fn offline_dirs(&self) -> usize {
+        self.volumes.iter().filter(|it| it.dir.error.is_some()).count()
+    }
+
+    fn open_volumes(&self) -> impl Iterator<Item = &Volume> {
+        self.volumes.iter().filter(|it| it.dir.error.is_none() && !it.is_cordoned)
+    }
+
+    /// Directories of one size may share a volume, which nothing tells. Their room counts as far as it differs.
+    fn disk(&self, coming_bytes: u64) -> Option<plan::Disk> {
+        let mut rooms: Vec<(u64, u64)> =
+            self.open_volumes().map(|it| it.total_bytes.zip(it.usable_bytes)).collect::<Option<_>>()?;
+        rooms.sort_unstable();
+        rooms.dedup_by(|a, b| a.0 == b.0 && a.1.abs_diff(b.1) < SAME_VOLUME_BYTES);
+        let (total_bytes, free_bytes) =
+            rooms.into_iter().reduce(|a, b| (a.0.saturating_add(b.0), a.1.saturating_add(b.1)))?;
+        (total_bytes > 0).then(|| plan::Disk { total_bytes, free_bytes: free_bytes.saturating_sub(coming_bytes) })
+    }
+}
+
+/// So much may be written to a volume between the looks at two of its directories.
+const SAME_VOLUME_BYTES: u64 = 16 << 20;
+
+impl Partition {
+    /// As they are when a running reassignment has ended.
+    pub fn replicas(&self) -> Vec<i32> {
+        self.reassignment.as_ref().map_or_else(|| self.seen.replicas.clone(), target_of)
+    }
+
+    /// What a new replica copies.
+    pub fn size_bytes(&self) -> u64 {
+        let largest = || self.sizes.iter().map(|(_, size)| *size).max();
+        self.seen.leader.and_then(|id| self.size_on(id)).or_else(largest).unwrap_or(0)
+    }
+
+    fn size_on(&self, broker: i32) -> Option<u64> {
+        self.sizes.iter().find(|(id, _)| *id == broker).map(|(_, size)| *size)
+    }
+}
+
+impl Snapshot {
+    pub fn live(&self) -> BTreeSet<i32> {
+        self.brokers.iter().filter(|(_, it)| it.is_alive).map(|(id, _)| *id).collect()
+    }
+
+    /// Partitions in `left` stay as they are.
+    pub fn propose(
+        &self,
+        drain: &BTreeSet<i32>,
+        disk_percent_max: u8,
+        left: &BTreeMap<TopicPartition, Left>,
+    ) -> Proposal {
+        let held: Vec<Option<String>> = self.partitions.iter().map(|it| self.why_held(it, drain, left)).collect();
+        let for_planner = |(it, held): (&Partition, &Option<String>)| plan::Partition {
+            topic: it.name.topic.clone(),
+            index: it.name.partition,
+            replicas: it.replicas(),
+            // The planner leaves a partition without a leader as it is.
+            has_leader: it.seen.leader.is_some() && held.is_none(),
+            size_bytes: it.size_bytes(),
+        };
+        let partitions: Vec<_> = self.partitions.iter().zip(&held).map(for_planner).collect();
+        let plan = plan::plan(&self.brokers_for_planner(drain), &partitions, disk_percent_max);
+        let mut proposal = Proposal::default();
+        for problem in &plan.problems {
+            let reason = held[problem.partition].clone().unwrap_or_else(|| problem.reason.to_string());
+            let names = match problem.unmet {
+                Unmet::Drain(broker) => proposal.undrained.entry((broker, reason)).or_default(),
+                Unmet::Racks => proposal.few_racks.entry(reason).or_default(),
+            };
+            names.push(self.partitions[problem.partition].name.clone());
+        }
+        let mut targets: BTreeMap<_, _> = plan.changes.into_iter().map(|it| (it.partition, it.replicas)).collect();
+        let live = self.live();
+        for (at, (it, planned)) in self.partitions.iter().zip(partitions).enumerate() {
+            let to = targets.remove(&at);
+            let is_due = to.is_some() || it.reassignment.is_some() || it.seen.can_elect(&live);
+            if is_due && !left.contains_key(&it.name) {
+                proposal.tasks.push(Task {
+                    partition: it.name.clone(),
+                    topic_id: it.seen.topic_id,
+                    to: to.unwrap_or_else(|| planned.replicas.clone()),
+                    from: planned.replicas,
+                    leader: it.seen.leader,
+                    size_bytes: planned.size_bytes,
+                });
+            }
+        }
+        // Partitions that lack the most copies come first, then those of drained brokers.
+        proposal.tasks.sort_by_cached_key(|task| {
+            let dead = task.from.iter().filter(|id| !live.contains(*id)).count();
+            std::cmp::Reverse((dead, task.from.iter().any(|id| drain.contains(id))))
+        });
+        proposal
+    }
+
+    fn why_held(&self, it: &Partition, drain: &BTreeSet<i32>, left: &BTreeMap<TopicPartition, Left>) -> Option<String> {
+        if let Some(left) = left.get(&it.name) {
+            return Some(left.to_string());
+        }
+        it.replicas().into_iter().filter(|id| !drain.contains(id)).find_map(|id| {
+            let broker = self.brokers.get(&id).filter(|it| it.is_cordoned() || it.is_unregistered)?;
+            let state = if broker.is_unregistered { "unregistered" } else { "cordoned" };
+            Some(format!(
+                "the controller takes no assignment with its replica on the {state} broker {id}; drain that too"
+            ))
+        })
+    }
+
+    fn brokers_for_planner(&self, drain: &BTreeSet<i32>) -> Vec<plan::Broker> {
+        let mut coming_bytes: BTreeMap<i32, u64> = BTreeMap::new();
+        for it in &self.partitions {
+            for id in it.reassignment.iter().flat_map(|it| &it.adding) {
+                *coming_bytes.entry(*id).or_default() += it.size_bytes().saturating_sub(it.size_on(*id).unwrap_or(0));
+            }
+        }
+        let broker = |(id, it): (&i32, &Broker)| plan::Broker {
+            id: *id,
+            rack: it.rack.clone(),
+            alive: it.is_alive,
+            cordoned: !it.volumes.is_empty() && it.open_volumes().next().is_none(),
+            drain: drain.contains(id),
+            disk: it.disk(coming_bytes.get(id).copied().unwrap_or(0)),
+        };
+        self.brokers.iter().map(broker).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ottla_client::admin::log_dirs::LogDir;
+    use ottla_client::{Error, codes};
+
+    const GIB: u64 = 1 << 30;
+
+    fn volume(total_gib: u64, usable_gib: u64) -> Volume {
+        let dir = LogDir { path: String::new(), error: None, replicas: Vec::new() };
+        Volume { dir, total_bytes: Some(total_gib * GIB), usable_bytes: Some(usable_gib * GIB), is_cordoned: false }
+    }
+
+    /// Four live brokers, and a partition for each list.
+    fn cluster(lists: &[&[i32]]) -> Snapshot {
+        let broker = Broker { is_alive: true, volumes: vec![volume(100, 90)], ..Broker::default() };
+        let partition = |(list, index): (&&[i32], i32)| Partition {
+            name: TopicPartition::new("t", index),
+            seen: Seen { leader: Some(list[0]), replicas: list.to_vec(), isr: list.to_vec(), ..Seen::default() },
+            reassignment: None,
+            sizes: vec![(list[0], GIB)],
+        };
+        Snapshot {
+            brokers: (1..=4).map(|id| (id, broker.clone())).collect(),
+            topics: BTreeMap::new(),
+            partitions: lists.iter().zip(0..).map(partition).collect(),
+            authorized: Authorized(0),
+            is_kafka_4: true,
+        }
+    }
+
+    #[test]
+    fn room_is_that_of_open_directories_and_a_shared_volume_counts_once() {
+        let mut offline = volume(500, 500);
+        offline.dir.error = Some(Error::of(codes::KAFKA_STORAGE_ERROR));
+        let cordoned = Volume { is_cordoned: true, ..volume(700, 700) };
+        let volumes = vec![volume(100, 40), offline, volume(100, 40), cordoned, volume(100, 70)];
+        let broker = Broker { volumes, ..Broker::default() };
+        assert_eq!(broker.disk(10 * GIB), Some(plan::Disk { total_bytes: 200 * GIB, free_bytes: 100 * GIB }));
+        assert_eq!((broker.is_cordoned(), broker.offline_dirs()), (false, 1));
+    }
+
+    #[test]
+    fn a_running_reassignment_counts_as_ended_and_is_waited_for() {
+        let mut snapshot = cluster(&[&[1, 2, 3]]);
+        snapshot.partitions[0].reassignment =
+            Some(Reassignment { replicas: vec![1, 2, 3], adding: vec![2], removing: vec![3] });
+        let proposal = snapshot.propose(&[3].into(), 80, &BTreeMap::new());
+        let tasks: Vec<_> = proposal.tasks.into_iter().map(|it| (it.from, it.to)).collect();
+        assert_eq!(tasks, [(vec![1, 2], vec![1, 2])]);
+        assert!(proposal.undrained.is_empty());
+    }
+
+    #[test]
+    fn what_the_controller_would_refuse_or_someone_else_has_changed_is_not_planned() {
+        let mut snapshot = cluster(&[&[1, 2], &[1, 3], &[1, 4]]);
+        snapshot.brokers.get_mut(&2).unwrap().volumes[0].is_cordoned = true;
+        let left = BTreeMap::from([(TopicPartition::new("t", 1), Left::Changed)]);
+        let proposal = snapshot.propose(&[1].into(), 80, &left);
+        assert_eq!(Vec::from_iter(proposal.tasks.iter().map(|it| it.partition.partition)), [2]);
+        let reasons: Vec<_> = proposal.undrained.keys().map(|(_, reason)| reason).collect();
+        assert!(reasons[0].contains("someone else") && reasons[1].contains("cordoned broker 2"), "{reasons:?}");
+    }
+}

@@ -1,0 +1,289 @@
+//! A run's throttles and its claim in the cluster's configuration (KIP-73). `marks` says which text is whose.
+//!
+//! The rate is the default of all brokers: it can be removed while a broker is down, and a rate that the user has given
+//! to one broker wins over it. Kafka 3 may ignore that default, so there each broker gets the rate.
+//!
+//! Invariant: what is written follows from what was just read, so a lost request or a killed run is made up for later.
+
+use super::marks::{self, List, Side};
+use super::moves::Throttled;
+use super::snapshot::Snapshot;
+use super::words::{bytes, counted};
+use ottla_base::rng::Rng;
+use ottla_client::admin::acls::Operation;
+use ottla_client::admin::configs::{Change, Entry, Kind, Resource};
+use ottla_client::{Client, Result, TopicPartition, codes};
+use std::collections::{BTreeMap, BTreeSet};
+
+const TOPICS_PER_REQUEST: usize = 500;
+/// A sweep reads again until it finds nothing, because a broker may be behind the controller.
+const SWEEPS_MAX: usize = 5;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Claim {
+    Held,
+    /// It is written, and not yet read back.
+    Asked,
+    /// A later run is in charge.
+    Lost,
+}
+
+#[derive(Debug)]
+pub struct Throttles {
+    client: Client,
+    rate: Option<u64>,
+    has_default_rates: bool,
+    may_set_rates: bool,
+    /// Those whose configuration the user may read and change.
+    topics: Vec<String>,
+    /// As last read: the lists with own entries or claims, and those that are about to get some.
+    lists: BTreeMap<(String, Side), List>,
+    run: i32,
+    /// The runs whose claims were there before this one's.
+    earlier: BTreeSet<i32>,
+    has_seen_own_claim: bool,
+    /// For these the rates were last checked.
+    rated: BTreeSet<Throttled>,
+}
+
+impl Throttles {
+    /// Reads the lists of all topics, and changes nothing.
+    pub async fn open(client: &Client, snapshot: &Snapshot, rate: Option<u64>) -> Result<Throttles> {
+        let mut throttles = Throttles {
+            client: client.clone(),
+            rate,
+            has_default_rates: snapshot.is_kafka_4,
+            may_set_rates: CONFIGURE.iter().all(|it| snapshot.authorized.allows(*it)),
+            topics: Vec::new(),
+            lists: BTreeMap::new(),
+            run: Rng::from_entropy().below(i32::MAX as u64) as i32,
+            earlier: BTreeSet::new(),
+            has_seen_own_claim: false,
+            rated: BTreeSet::new(),
+        };
+        throttles.read_all(snapshot).await?;
+        throttles.earlier = throttles.lists.values().flat_map(List::claims).collect();
+        Ok(throttles)
+    }
+
+    /// Whether another run is at work, or was killed.
+    pub fn has_earlier_run(&self) -> bool {
+        !self.earlier.is_empty()
+    }
+
+    pub async fn read_all(&mut self, snapshot: &Snapshot) -> Result<()> {
+        let usable =
+            snapshot.topics.iter().filter(|(_, topic)| CONFIGURE.iter().all(|it| topic.authorized.allows(*it)));
+        self.topics = usable.map(|(name, _)| name.clone()).collect();
+        // The claim goes to the first. Internal topics are not deleted, and no operator puts their configuration back.
+        self.topics.sort_by_key(|name| !name.starts_with("__"));
+        self.lists = self.read(&self.topics).await?;
+        Ok(())
+    }
+
+    /// Sentences on the user's throttles that bear on the moves. Precondition: all lists were just read.
+    pub async fn users(&self, live: &BTreeSet<i32>) -> Result<Vec<String>> {
+        let mut sentences = Vec::new();
+        let listed = self.lists.iter().filter(|(_, list)| list.has_users());
+        let listed: BTreeSet<_> = listed.map(|((topic, _), _)| topic).collect();
+        if let Some(first) = listed.first() {
+            let topics = counted(listed.len(), "topic");
+            sentences.push(format!("Your throttled replicas in {topics}, such as {first}, stay and share the rate."));
+        }
+        for holder in self.holders(live).iter().filter(|_| self.rate.is_some()) {
+            let whose =
+                if holder.name.is_empty() { "all brokers".to_owned() } else { format!("broker {}", holder.name) };
+            for (side, value) in self.rates_of(holder).await?.into_iter().filter(|(_, it)| !marks::is_own_rate(it)) {
+                let rate = value.trim().parse().map_or(value.clone(), bytes);
+                let key = side.rate_key();
+                sentences.push(format!("Your {key} of {rate}/s for {whose} stays, and holds in place of --throttle."));
+            }
+        }
+        Ok(sentences)
+    }
+
+    /// Reads the lists that have something of a run, and makes this run's claim if it is not there.
+    pub async fn claim(&mut self) -> Result<Claim> {
+        let marked = self.lists.iter().filter(|(_, list)| list.sweep().is_some());
+        let topics: BTreeSet<_> = marked.map(|((topic, _), _)| topic.clone()).collect();
+        self.lists = self.read(&Vec::from_iter(topics)).await?;
+        if self.holder().is_none() {
+            self.lists = self.read(&self.topics).await?;
+        }
+        if let Some(claim) = self.holder() {
+            return Ok(claim);
+        }
+        let claimed = self.lists.iter().find(|(_, list)| list.claims().next().is_some()).map(|(at, _)| at.clone());
+        let mut places = self.topics.iter().flat_map(|topic| Side::BOTH.map(|side| (topic.clone(), side)));
+        let free = || places.find(|at| self.lists.get(at).is_some_and(|list| !list.is_all()));
+        // Without a list that takes an entry, runs cannot learn of each other.
+        let Some((topic, side)) = claimed.or_else(free) else { return Ok(Claim::Held) };
+        self.change_list(&topic, side, Change::Append(vec![marks::claim(self.run)])).await?;
+        Ok(Claim::Asked)
+    }
+
+    /// `None` while this run has to make its claim.
+    fn holder(&mut self) -> Option<Claim> {
+        let claims = self.lists.values().flat_map(List::claims);
+        let claims: Vec<i32> = claims.filter(|run| !self.earlier.contains(run)).collect();
+        self.has_seen_own_claim |= claims.contains(&self.run);
+        let last = claims.last().filter(|_| self.has_seen_own_claim)?;
+        Some(if *last == self.run { Claim::Held } else { Claim::Lost })
+    }
+
+    /// The new replicas that some run has throttled.
+    pub fn marked(&self) -> BTreeSet<(TopicPartition, i32)> {
+        let mut marked = BTreeSet::new();
+        for ((topic, _), list) in self.lists.iter().filter(|((_, side), _)| *side == Side::Follower) {
+            marked.extend(list.own().map(|(index, broker)| (TopicPartition::new(topic, index), broker)));
+        }
+        marked
+    }
+
+    /// Throttles these replicas, and no others.
+    pub async fn set(&mut self, mut wanted: BTreeSet<Throttled>) -> Result<()> {
+        match self.rate {
+            None => wanted.clear(),
+            Some(rate) if !wanted.is_subset(&self.rated) => self.set_rates(rate, &wanted).await?,
+            Some(_) => {}
+        }
+        let mut entries: BTreeMap<(String, Side), BTreeSet<(i32, i32)>> = BTreeMap::new();
+        for Throttled { partition, side, broker } in &wanted {
+            entries.entry((partition.topic.clone(), *side)).or_default().insert((partition.partition, *broker));
+        }
+        self.rated = wanted;
+        let unread = entries.keys().filter(|at| !self.lists.contains_key(*at));
+        let unread: BTreeSet<_> = unread.map(|(topic, _)| topic.clone()).collect();
+        let read = self.read(&Vec::from_iter(unread)).await?;
+        self.lists.extend(read);
+        let mut changes = Vec::new();
+        for (at, list) in &self.lists {
+            let of_list = list.changes_to(entries.get(at).unwrap_or(&BTreeSet::new()));
+            changes.extend(of_list.into_iter().map(|change| (at.clone(), change)));
+        }
+        for ((topic, side), change) in changes {
+            self.change_list(&topic, side, change).await?;
+        }
+        Ok(())
+    }
+
+    async fn set_rates(&self, rate: u64, wanted: &BTreeSet<Throttled>) -> Result<()> {
+        let holders = match self.has_default_rates {
+            true => vec![all_brokers()],
+            false => self.holders(&wanted.difference(&self.rated).map(|it| it.broker).collect()),
+        };
+        let own = marks::rate(rate);
+        for holder in holders {
+            let set = self.rates_of(&holder).await?;
+            let is_due = |side: &Side| set.get(side).is_none_or(|value| marks::is_own_rate(value) && *value != own);
+            let due = Side::BOTH.into_iter().filter(is_due);
+            let changes: Vec<_> = due.map(|side| (side.rate_key(), Change::Set(own.clone()))).collect();
+            if !changes.is_empty() {
+                self.client.change_configs(&holder, &changes).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes all that any run has written, unless a later run is in charge. Returns whether there was something.
+    pub async fn sweep(&mut self, live: &BTreeSet<i32>) -> Result<bool> {
+        let none = BTreeSet::new();
+        for sweep in 0..SWEEPS_MAX {
+            self.lists = self.read(&self.topics).await?;
+            let last = self.lists.values().flat_map(List::claims).last();
+            if last.is_some_and(|run| run != self.run && !self.earlier.contains(&run)) {
+                return Ok(false);
+            }
+            let mut has_found = false;
+            // The rates go first, so that a claim tells of them if this run is killed.
+            for holder in self.holders(if self.has_default_rates { &none } else { live }) {
+                let own = self.rates_of(&holder).await?.into_iter().filter(|(_, value)| marks::is_own_rate(value));
+                let changes: Vec<_> = own.map(|(side, _)| (side.rate_key(), Change::Delete)).collect();
+                if !changes.is_empty() {
+                    self.client.change_configs(&holder, &changes).await?;
+                    has_found = true;
+                }
+            }
+            let changes: Vec<_> =
+                self.lists.iter().filter_map(|(at, list)| Some((at.clone(), list.sweep()?))).collect();
+            for ((topic, side), change) in changes {
+                self.change_list(&topic, side, change).await?;
+                has_found = true;
+            }
+            if !has_found {
+                return Ok(sweep > 0);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Whether a broker that is down may keep a rate of this command.
+    pub fn has_rates_by_broker(&self) -> bool {
+        !self.has_default_rates && self.rate.is_some()
+    }
+
+    /// The resources whose rates count for these brokers.
+    fn holders(&self, brokers: &BTreeSet<i32>) -> Vec<Resource> {
+        let each = brokers.iter().map(|id| Resource { kind: Kind::Broker, name: id.to_string() });
+        self.has_default_rates.then(all_brokers).into_iter().chain(each).filter(|_| self.may_set_rates).collect()
+    }
+
+    /// The rates that are set for this very resource, as they were written.
+    async fn rates_of(&self, holder: &Resource) -> Result<BTreeMap<Side, String>> {
+        let keys = Side::BOTH.map(Side::rate_key);
+        let mut described = self.client.describe_config_keys(std::slice::from_ref(holder), Some(&keys)).await;
+        let entries = described.pop().transpose()?.unwrap_or_default();
+        let rate = |side: Side| Some((side, value_of(&entries, holder, side.rate_key())?));
+        Ok(Side::BOTH.into_iter().filter_map(rate).collect())
+    }
+
+    /// Leaves out topics that are gone.
+    async fn read(&self, topics: &[String]) -> Result<BTreeMap<(String, Side), List>> {
+        let keys = Side::BOTH.map(Side::list_key);
+        let mut lists = BTreeMap::new();
+        for topics in topics.chunks(TOPICS_PER_REQUEST) {
+            let resources: Vec<_> = topics.iter().map(|name| topic(name)).collect();
+            for (resource, entries) in
+                resources.iter().zip(self.client.describe_config_keys(&resources, Some(&keys)).await)
+            {
+                let entries = match entries {
+                    Err(error) if error.code == codes::UNKNOWN_TOPIC_OR_PARTITION => continue,
+                    entries => entries?,
+                };
+                for side in Side::BOTH {
+                    let value = value_of(&entries, resource, side.list_key()).unwrap_or_default();
+                    lists.insert((resource.name.clone(), side), List::of(&value));
+                }
+            }
+        }
+        Ok(lists)
+    }
+
+    async fn change_list(&mut self, name: &str, side: Side, change: Change) -> Result<()> {
+        // This has the list read again by the next `claim`, also if the answer is lost.
+        if let Change::Append(entries) = &change {
+            self.lists.insert((name.to_owned(), side), List::of(&entries.join(",")));
+        }
+        match self.client.change_configs(&topic(name), &[(side.list_key(), change)]).await {
+            Err(error) if error.code == codes::UNKNOWN_TOPIC_OR_PARTITION => Ok(()),
+            result => result,
+        }
+    }
+}
+
+/// What a throttle takes, of the cluster and of each topic.
+pub const CONFIGURE: [Operation; 2] = [Operation::DescribeConfigs, Operation::AlterConfigs];
+
+fn all_brokers() -> Resource {
+    Resource { kind: Kind::Broker, name: String::new() }
+}
+
+fn topic(name: &str) -> Resource {
+    Resource { kind: Kind::Topic, name: name.to_owned() }
+}
+
+/// A synonym has the text as it was written, where the entry may have a number that was parsed.
+fn value_of(entries: &[Entry], resource: &Resource, key: &str) -> Option<String> {
+    let entry = entries.iter().find(|it| it.name == key)?;
+    entry.synonyms.iter().chain([entry]).find(|it| it.source == resource.dynamic_source())?.value.clone()
+}

@@ -1,0 +1,47 @@
+//! Numbers and names as the command prints them.
+
+use std::fmt::Display;
+
+/// How many names a sentence has before it counts the rest.
+const NAMES_MAX: usize = 3;
+
+pub fn bytes(count: u64) -> String {
+    let units = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+    match count.checked_ilog(1024).unwrap_or(0) {
+        0 => format!("{count} B"),
+        power => format!("{:.1} {}", count as f64 / 1024_f64.powi(power as i32), units[power as usize - 1]),
+    }
+}
+
+/// `1 copy`, `2 copies`.
+pub fn counted(count: usize, noun: &str) -> String {
+    match (count, noun.strip_suffix('y')) {
+        (1, _) => format!("1 {noun}"),
+        (_, Some(stem)) => format!("{count} {stem}ies"),
+        (_, None) => format!("{count} {noun}s"),
+    }
+}
+
+/// `a, b, c and 7 more`.
+pub fn some_of<T: Display>(all: &[T]) -> String {
+    let named = all.iter().take(NAMES_MAX).map(T::to_string).collect::<Vec<_>>().join(", ");
+    match all.len().saturating_sub(NAMES_MAX) {
+        0 => named,
+        more => format!("{named} and {more} more"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_and_names_are_short() {
+        assert_eq!(
+            [0, 1023, 1536, 50 << 20, u64::MAX].map(bytes),
+            ["0 B", "1023 B", "1.5 KiB", "50.0 MiB", "16.0 EiB"]
+        );
+        assert_eq!([counted(0, "copy"), counted(1, "copy"), counted(2, "move")], ["0 copies", "1 copy", "2 moves"]);
+        assert_eq!([some_of(&[1, 2, 3]), some_of(&[1, 2, 3, 4, 5])], ["1, 2, 3", "1, 2, 3 and 2 more"]);
+    }
+}
