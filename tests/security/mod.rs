@@ -1,5 +1,6 @@
 //! Logins and rights at a running node. Stock clients, key stores and clusters are in the suite `security`, each API's rights in `rights`.
 
+mod keytabs;
 mod logins;
 mod oracle;
 mod provider;

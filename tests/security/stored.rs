@@ -43,7 +43,7 @@ fn address(broker: &Broker, listener: &str) -> SocketAddr {
 }
 
 /// Sets keys of broker 1. An empty value removes one.
-fn alter(client: &mut Client, changes: &[(&str, &str)]) -> (i16, String) {
+pub(super) fn alter(client: &mut Client, changes: &[(&str, &str)]) -> (i16, String) {
     let change = |(key, value): &(&str, &str)| {
         let change = AlterableConfig::default().with_name(s(key)).with_value(Some(s(value)));
         change.with_config_operation(value.is_empty().into())

@@ -189,7 +189,7 @@ def starts(stage: Stage, made: Stores) -> None:
                                        r"com\.example\.Own"),
             "a JAAS text with a password out of place": (prefixed("A", {"plain.sasl.jaas.config": jaas("PLAIN")[:-1] + f' user_a "{WRONG}";'}),
                                                          "(?i)jaas"),
-            "GSSAPI": ({"sasl.enabled.mechanisms": "PLAIN,GSSAPI"}, "GSSAPI"),
+            "GSSAPI without a login": ({"sasl.enabled.mechanisms": "PLAIN,GSSAPI"}, r"gssapi\.sasl\.jaas\.config"),
             "a JWKS that no handler reads": ({"sasl.enabled.mechanisms": "OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url": stage.issuer.jwks_file,
                                               **prefixed("A", {"oauthbearer.sasl.jaas.config": jaas("OAUTHBEARER")})}, r"callback\.handler\.class"),
         }

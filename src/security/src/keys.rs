@@ -1,6 +1,7 @@
 //! The keys of a client, or of one listener: its own (`listener.name.<listener>.<key>`), then the node's, then Kafka's defaults.
 
 use crate::java::REVOCATION;
+use crate::sasl::Replays;
 use crate::{JavaOptions, Result};
 use ottla_base::config::value::split_list;
 use ottla_base::config::{ConfigError, Scope, table};
@@ -22,6 +23,7 @@ pub struct Keys {
     pub java: JavaOptions,
     /// Shared by all copies.
     pub(crate) stores: Arc<crate::tls::Opened>,
+    pub(crate) replays: Replays,
 }
 
 opaque!(Keys);
@@ -35,6 +37,7 @@ impl Keys {
             mechanism: None,
             java,
             stores: Arc::default(),
+            replays: Replays::default(),
         }
     }
 
@@ -46,6 +49,11 @@ impl Keys {
     /// Whether what is set under `Keys::own_name` is a dynamic value.
     pub(crate) fn is_dynamic(&self, key: &str) -> bool {
         self.dynamic.contains(&self.own_name(key))
+    }
+
+    /// Listeners that are made of these keys refuse the tokens of Kerberos that `replays` has seen.
+    pub fn with_replays(self, replays: &Replays) -> Keys {
+        Keys { replays: replays.clone(), ..self }
     }
 
     pub fn of_listener(&self, listener: &str) -> Keys {

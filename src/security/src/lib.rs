@@ -28,6 +28,7 @@ mod java;
 pub mod kerberos;
 pub mod keys;
 pub mod kubernetes;
+mod replace;
 pub mod sasl;
 pub mod tls;
 

@@ -137,13 +137,12 @@ fn said(file: &str, environment: &[(&str, &str)], overrides: &[&str]) -> Vec<not
 #[test]
 fn unknown_keys_and_keys_without_effect_are_said() {
     use notices::Notice::{Remark, Warning};
-    let file =
-        "nonsense.key=1\nnum.io.threads=4\nnum.network.threads=4\nlistener.name.inside.sasl.kerberos.service.name=k\n";
+    let file = "nonsense.key=1\nnum.io.threads=4\nnum.network.threads=4\nlistener.name.inside.sasl.oauthbearer.assertion.file=k\n";
     let expected = [
         Warning("These configurations '[nonsense.key]' were supplied but are not used yet.".into()),
         Warning(
-            "listener.name.inside.sasl.kerberos.service.name (set in server.properties, line 13) has no effect yet: \
-             GSSAPI is not built."
+            "listener.name.inside.sasl.oauthbearer.assertion.file (set in server.properties, line 13) has no effect yet: \
+             tokens are fetched with a client secret only."
                 .into(),
         ),
         Remark(

@@ -14,6 +14,7 @@ use base64::engine::general_purpose::STANDARD;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{HeaderMap, StatusCode};
 use ottla_metadata::acl::{Operation, Principal, Resource};
+use ottla_security::sasl::Mechanism;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -101,6 +102,8 @@ fn with_passwords(guards: Vec<Option<Arc<Guard>>>) -> Vec<Arc<Guard>> {
 const NO_PASSWORDS: &str =
     "this node needs a login, and none of its listeners has PLAIN or SCRAM without a client certificate";
 
+pub const ONLY_KERBEROS: &str = "this node needs a login, and its listener has only GSSAPI, which HTTP lacks. Enable PLAIN, SCRAM or OAUTHBEARER too";
+
 /// Describes who has access, for the log at start-up.
 pub fn who_gets_in(node: &Node, address: SocketAddr, endpoint: Endpoint) -> String {
     let guards = Vec::from_iter(node.security.of_broker(&node.config).into_values());
@@ -152,9 +155,13 @@ impl Logins {
             let principal = certified.map_or_else(Principal::anonymous, |name| Principal::user(&name));
             return Ok(User::new(node, principal, peer, None));
         };
+        if !guard.takes_http_logins() {
+            return Err(unauthorized(ONLY_KERBEROS));
+        }
         let header = headers.get(AUTHORIZATION);
         let Some(given) = header.zip(header.and_then(|header| basic(header).or_else(|| bearer(header)))) else {
-            let mechanisms = Vec::from_iter(sasl.mechanisms()).join(", ");
+            let mechanisms =
+                Vec::from_iter(sasl.mechanisms().filter(|name| *name != Mechanism::Gssapi.name())).join(", ");
             let why = format!("this node needs a login of {mechanisms}: a password by HTTP Basic, or a Bearer token");
             return Err(unauthorized(&why));
         };

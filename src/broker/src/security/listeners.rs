@@ -25,6 +25,11 @@ impl Guard {
         self.tls.as_ref().is_some_and(|tls| tls.requires_certificates())
     }
 
+    /// Whether a caller over HTTP can show what it asks for. A ticket of Kerberos cannot be shown there.
+    pub fn takes_http_logins(&self) -> bool {
+        self.sasl.as_ref().is_none_or(|sasl| sasl.mechanisms().any(|name| name != sasl::Mechanism::Gssapi.name()))
+    }
+
     /// Whether it takes anybody.
     pub fn is_open(&self) -> bool {
         self.sasl.is_none() && !self.requires_certificates()

@@ -17,6 +17,7 @@ use listeners::{Fault, Guard, Guards, Moment, Outcome};
 use ottla_base::config::{BrokerConfig, ConfigError, Origin, dynamic, providers};
 use ottla_metadata::MetadataImage;
 use ottla_security::JavaOptions;
+use ottla_security::sasl::Replays;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -71,7 +72,7 @@ impl Security {
         let variable = |name: &str| environment.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone());
         let java = JavaOptions::of(variable);
         let providers = providers::declarations(&config.settings);
-        let around = Surroundings { java, environment: environment.to_vec(), providers };
+        let around = Surroundings { java, environment: environment.to_vec(), providers, replays: Replays::default() };
         for option in around.java.passed_over() {
             warn!(target: "kafka.server.KafkaConfig", "Java's option {option} has no effect: Ottla has no JVM");
         }

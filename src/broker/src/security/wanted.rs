@@ -6,7 +6,7 @@
 use ottla_base::config::providers::{self, Found, Machine, Places};
 use ottla_base::config::{BrokerConfig, ConfigError, Origin, Settings};
 use ottla_security::kubernetes::{Kubernetes, Patience};
-use ottla_security::{JavaOptions, Keys};
+use ottla_security::{JavaOptions, Keys, sasl};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -45,6 +45,8 @@ pub(super) struct Surroundings {
     pub environment: Vec<(String, String)>,
     /// The `config.providers` keys of its own configuration.
     pub providers: Settings,
+    /// One for all listeners, and it outlives their changes.
+    pub replays: sasl::Replays,
 }
 
 impl std::fmt::Debug for Surroundings {
@@ -77,7 +79,9 @@ pub(super) struct Reason {
 
 impl From<ConfigError> for Reason {
     fn from(ConfigError(text): ConfigError) -> Reason {
-        Reason { for_log: text.clone(), for_client: text }
+        // A client may name any file as a keytab.
+        let for_client = text.split(sasl::BEFORE_CONTENTS).next().unwrap_or_default().to_owned();
+        Reason { for_log: text, for_client }
     }
 }
 
@@ -129,7 +133,7 @@ impl<'a> Wanted<'a> {
         }
         let dynamic = config.settings.iter().filter(|(_, setting)| setting.origin == Origin::Dynamic);
         let keys = Keys::new(set, around.java.clone()).with_dynamic(dynamic.map(|(key, _)| key.to_owned()).collect());
-        Wanted { config, keys, looked_up }
+        Wanted { config, keys: keys.with_replays(&around.replays), looked_up }
     }
 
     pub fn texts(&self, listener: &str, part: Part) -> Texts {

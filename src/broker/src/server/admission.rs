@@ -10,6 +10,7 @@ use super::context::ConnectionInfo;
 use super::logged::{self, Closing};
 use crate::limits::unauthenticated::Unauthenticated;
 use crate::security::authorization::{Caller, OneLine};
+use crate::telemetry::metrics::Authentication;
 use ottla_metadata::acl::Principal;
 use ottla_net::transport::{Transport, is_refusal};
 use ottla_security::tls;
@@ -35,6 +36,8 @@ pub async fn serve(stream: TcpStream, info: &Arc<ConnectionInfo>) -> Closed {
         () = overdue => Closed::Unknown,
     };
     if let Closed::Authentication(why) = &closed {
+        let outcome = if info.caller().is_some() { Authentication::FailedAgain } else { Authentication::Failed };
+        info.node.metrics.count_authentication(&info.listener, outcome);
         let id = info.node.id;
         let address = info.peer.ip().to_canonical();
         tracing::info!(target: "org.apache.kafka.common.network.Selector", "[SocketServer listener={}, nodeId={id}] Failed authentication with /{address} ({})", info.listener, OneLine(why));
@@ -73,6 +76,9 @@ async fn admit_and_serve(stream: TcpStream, info: &Arc<ConnectionInfo>) -> Close
             Some(Err(why)) => return Closed::Authentication(why),
         };
         info.admit(Caller { principal, address: info.peer.ip().to_canonical(), has_delegation_token: false });
+        if info.guard.tls.is_some() {
+            info.node.metrics.count_authentication(&info.listener, Authentication::Successful);
+        }
     }
     let closed = connection::serve(&mut transport, info).await;
     if info.guard.tls.is_some() {

@@ -402,6 +402,7 @@ impl Connection<'_> {
         match taken {
             Taken::Request => {}
             Taken::Answer(reply) => self.answer(Handling::Ready(reply)),
+            Taken::Awaited(reply) => self.answer(Handling::Awaited(reply.0)),
             Taken::Later(inquiry) => {
                 // Nothing starts behind it, not even a Produce.
                 self.pipelining = false;

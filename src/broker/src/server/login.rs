@@ -8,9 +8,10 @@
 //! - A failure ends the connection. There is no second try on it.
 
 use super::context::{API_VERSIONS_KEY, ConnectionInfo, RequestContext};
-use super::reply::Reply;
+use super::reply::{HandlerFuture, Reply};
 use crate::security::authorization::Caller;
-use crate::time::Instant;
+use crate::telemetry::metrics::Authentication;
+use crate::time::{self, Instant};
 use bytes::{BufMut, Bytes};
 use kafka_protocol::protocol::{Message, Request, StrBytes};
 use ottla_base::errors::KafkaError;
@@ -22,7 +23,7 @@ use ottla_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use ottla_protocol::repair;
-use ottla_security::sasl::{self, Exchange, Identity, Inquiry, Refusal, Step};
+use ottla_security::sasl::{self, Exchange, Identity, Inquiry, Mechanism, Refusal, Step};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,6 +31,8 @@ use std::time::Duration;
 const REPEAT_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Thirty years, for a token that claims more than a clock can count.
 const SESSION_MS_MAX: u64 = 1 << 40;
+/// How long a handshake waits for a look at the keytab. After that the login goes on with the keys that are known.
+const KEYTAB_WAIT_MAX: Duration = Duration::from_secs(1);
 /// Room for tagged fields, and for a few keys of FindCoordinator.
 const DECODED_BYTES_MAX: usize = 16 * 1024;
 
@@ -38,12 +41,40 @@ pub enum Taken {
     /// The frame is an ordinary request.
     Request,
     Answer(Reply),
+    Awaited(AwaitedReply),
     /// The connection ends, after the listener's delay and with this answer.
     Failure(Reply, String),
     /// An identity provider is being asked. When it has answered, [`Login::resume`] deals with the frame.
     Later(Inquiry),
     /// The connection ends at once.
     Expired,
+}
+
+pub struct AwaitedReply(pub HandlerFuture);
+
+impl std::fmt::Debug for AwaitedReply {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("AwaitedReply")
+    }
+}
+
+/// A login that has failed.
+struct Failure {
+    told: Told,
+    for_log: String,
+}
+
+/// What the client hears before its connection is closed. It tries again unless that is an error.
+enum Told {
+    Error(String),
+    Nothing,
+    Success,
+}
+
+impl From<String> for Failure {
+    fn from(message: String) -> Failure {
+        Failure { for_log: message.clone(), told: Told::Error(message) }
+    }
 }
 
 #[derive(Debug)]
@@ -167,15 +198,20 @@ impl Login {
                 Taken::Request
             }
             Stage::Handshake { .. } => self.handshake(frame, info),
-            Stage::Messages { are_bare: true, .. } => match self.step(frame, info) {
-                Ok((answer, _)) => {
-                    let mut sized = Vec::with_capacity(4 + answer.len());
-                    sized.put_u32(answer.len() as u32);
-                    sized.extend(answer);
-                    Taken::Answer(Reply::Frame(sized.into()))
+            Stage::Messages { are_bare: true, exchange } => {
+                // Java's GSSAPI has no last answer, where the other mechanisms have an empty one.
+                let ends_silently = exchange.mechanism() == Mechanism::Gssapi.name();
+                match self.step(frame, info) {
+                    Ok(_) if ends_silently && matches!(self.stage, Stage::Done) => Taken::Answer(Reply::Nothing),
+                    Ok((answer, _)) => {
+                        let mut sized = Vec::with_capacity(4 + answer.len());
+                        sized.put_u32(answer.len() as u32);
+                        sized.extend(answer);
+                        Taken::Answer(Reply::Frame(sized.into()))
+                    }
+                    Err(Failure { for_log, .. }) => Taken::Failure(Reply::Nothing, for_log),
                 }
-                Err(why) => Taken::Failure(Reply::Nothing, why),
-            },
+            }
             Stage::Messages { .. } => {
                 let Some((context, asked)) = request::<SaslAuthenticateRequest>(frame, info) else {
                     return out_of_turn(frame, info)
@@ -186,12 +222,12 @@ impl Login {
                     Ok((answer, ms)) => Taken::Answer(
                         context.reply(&response.with_auth_bytes(answer.into()).with_session_lifetime_ms(ms)),
                     ),
-                    Err(why) => {
+                    Err(Failure { told: Told::Nothing, for_log }) => Taken::Failure(Reply::Nothing, for_log),
+                    Err(Failure { told: Told::Success, for_log }) => Taken::Failure(context.reply(&response), for_log),
+                    Err(Failure { told: Told::Error(message), for_log }) => {
                         let response = response.with_error_code(KafkaError::SaslAuthenticationFailed.code());
-                        Taken::Failure(
-                            context.reply(&response.with_error_message(Some(StrBytes::from_string(why.clone())))),
-                            why,
-                        )
+                        let response = response.with_error_message(Some(StrBytes::from_string(message)));
+                        Taken::Failure(context.reply(&response), for_log)
                     }
                 }
             }
@@ -213,30 +249,29 @@ impl Login {
             let response = response.with_error_code(KafkaError::UnsupportedSaslMechanism.code());
             return Taken::Failure(context.reply(&response), format!("Unsupported SASL mechanism {name}"));
         };
+        let (reply, refreshed) = (context.reply(&response), exchange.refresh_keys());
         self.stage = Stage::Messages { exchange, are_bare: context.version() == 0 };
-        Taken::Answer(context.reply(&response))
+        let Some(refreshed) = refreshed else { return Taken::Answer(reply) };
+        Taken::Awaited(AwaitedReply(Box::pin(async move {
+            let _ = time::timeout(KEYTAB_WAIT_MAX, refreshed).await;
+            reply
+        })))
     }
 
     /// The answer to a message, and the lifetime of the session if it was the last one. 0 is none.
-    fn step(&mut self, message: &[u8], info: &ConnectionInfo) -> Result<(Vec<u8>, i64), String> {
-        let Stage::Messages { exchange, .. } = &mut self.stage else { return Err("No handshake".into()) };
+    fn step(&mut self, message: &[u8], info: &ConnectionInfo) -> Result<(Vec<u8>, i64), Failure> {
+        let Stage::Messages { exchange, .. } = &mut self.stage else { return Err("No handshake".to_owned().into()) };
         let mechanism = exchange.mechanism();
         let wall_ms = info.node.clock.now().wall_ms;
         if let Some(before) = self.mechanism.filter(|before| *before != mechanism) {
             return Err(format!(
                 "SASL mechanism '{mechanism}' requested by client is not supported for re-authentication of mechanism '{before}'"
-            ));
+            ).into());
         }
         let (answer, identity) = match exchange.step(message, &info.node.security.accounts.at(wall_ms), wall_ms) {
             Ok(Step::Challenge(challenge)) => return Ok((challenge, 0)),
             Ok(Step::Done(answer, identity)) => (answer, identity),
-            Err(Refusal::Told(why)) => return Err(why),
-            Err(Refusal::InvalidCredentials) => {
-                let during = if self.mechanism.is_some() { "re-authentication" } else { "authentication" };
-                return Err(format!(
-                    "Authentication failed during {during} due to invalid credentials with SASL mechanism {mechanism}"
-                ));
-            }
+            Err(refusal) => return Err(self.failure(refusal, mechanism)),
         };
         let session_ms = exchange.session_ms(&identity, wall_ms);
         let Identity { user, has_delegation_token, .. } = identity;
@@ -249,12 +284,30 @@ impl Login {
             return Err(format!(
                 "Cannot change principals during re-authentication from User.{}: User.{user}",
                 known.principal.name()
-            ));
+            )
+            .into());
         }
         self.session_end =
             session_ms.map(|ms| Instant::now() + Duration::from_millis(ms.unsigned_abs().min(SESSION_MS_MAX)));
         self.stage = Stage::Done;
-        self.mechanism = Some(mechanism);
+        let is_first = self.mechanism.replace(mechanism).is_none();
+        let outcome = if is_first { Authentication::Successful } else { Authentication::SuccessfulAgain };
+        info.node.metrics.count_authentication(&info.listener, outcome);
         Ok((answer, session_ms.unwrap_or(0)))
+    }
+
+    fn failure(&self, refusal: Refusal, mechanism: &str) -> Failure {
+        let is_first = self.mechanism.is_none();
+        let during = if is_first { "authentication" } else { "re-authentication" };
+        let invalid =
+            format!("Authentication failed during {during} due to invalid credentials with SASL mechanism {mechanism}");
+        match refusal {
+            Refusal::Told(why) => why.into(),
+            Refusal::InvalidCredentials => invalid.into(),
+            Refusal::Logged(cause) => Failure { for_log: format!("{invalid}: {cause}"), told: Told::Error(invalid) },
+            // Kafka asks for the user's name only when the first request comes, and then closes the connection.
+            Refusal::NoUser(for_log) if is_first => Failure { told: Told::Success, for_log },
+            Refusal::NoUser(for_log) | Refusal::Retriable(for_log) => Failure { told: Told::Nothing, for_log },
+        }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Owner: the node; any thread counts.
 //!
-//! Invariant: it grows with the node's topics and APIs, not with anything that a client names.
+//! Invariant: it grows with the node's topics, listeners and APIs, not with anything that a client names.
 
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::Uuid;
@@ -181,11 +181,31 @@ pub struct Metrics {
     pub share_acknowledgements: [Meter; 4],
     topics: Mutex<Topics>,
     requests: Mutex<BTreeMap<&'static str, Requests>>,
+    authentications: Mutex<BTreeMap<(Arc<str>, Authentication), u64>>,
+}
+
+/// How a login or a TLS handshake has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Authentication {
+    Successful,
+    Failed,
+    SuccessfulAgain,
+    FailedAgain,
 }
 
 impl Metrics {
     pub fn new(is_shown: bool) -> Metrics {
         Metrics { is_shown, ..Metrics::default() }
+    }
+
+    pub fn count_authentication(&self, listener: &Arc<str>, outcome: Authentication) {
+        if self.is_shown {
+            *self.authentications.lock().entry((Arc::clone(listener), outcome)).or_default() += 1;
+        }
+    }
+
+    pub fn authentications(&self, listener: &str, outcome: Authentication) -> u64 {
+        self.authentications.lock().get(&(listener.into(), outcome)).copied().unwrap_or(0)
     }
 
     /// The meters of a topic that has a replica here.

@@ -2,7 +2,7 @@
 //!
 //! In reading order: `name`, `config` and `options` (what is configured), `crypto` (the encryption types), `asn1`,
 //! `messages` and `errors` (RFC 4120), `gss` (the tokens of RFC 4121), `keytab`, `acceptor` and `replay` (a
-//! service's decision).
+//! service's decision), `watch` (a keytab that follows its file), `rules` (from a principal to a user).
 #![allow(dead_code)]
 
 pub(crate) mod acceptor;
@@ -19,3 +19,5 @@ pub mod name;
 pub mod options;
 mod profile;
 pub(crate) mod replay;
+pub(crate) mod rules;
+pub(crate) mod watch;

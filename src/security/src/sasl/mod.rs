@@ -1,9 +1,11 @@
-//! SASL: PLAIN, SCRAM and OAUTHBEARER, as bytes in and bytes out.
+//! SASL: GSSAPI, PLAIN, SCRAM and OAUTHBEARER, as bytes in and bytes out.
 //!
 //! `server` is the side of a listener and `client` the other one. `scram` and `oauthbearer` have the messages of both. `jwt` judges
 //! tokens, with the keys of `jwks`. `tokens` keeps a client's own token fresh. `strimzi` has Strimzi's OAuth classes.
+//! `gssapi` is a listener's Kerberos.
 
 mod client;
+mod gssapi;
 mod jwks;
 mod jwt;
 mod oauthbearer;
@@ -16,6 +18,7 @@ mod tests;
 mod tokens;
 
 pub use client::{Attempt, Client};
+pub use gssapi::{BEFORE_CONTENTS, Replays};
 pub use scram::Credential;
 pub use server::{Accounts, Exchange, Identity, Refusal, Server, Step, Token};
 pub use strimzi::{Inquiry, PRINCIPAL_BUILDER as STRIMZI_PRINCIPAL_BUILDER};
@@ -32,7 +35,6 @@ pub enum Mechanism {
 }
 
 impl Mechanism {
-    /// In the order in which Kafka tells of them.
     const ALL: [Mechanism; 5] = [
         Mechanism::Plain,
         Mechanism::OAuthBearer,
@@ -48,6 +50,16 @@ impl Mechanism {
             Mechanism::Scram(ScramMechanism::Sha512) => "SCRAM-SHA-512",
             Mechanism::OAuthBearer => "OAUTHBEARER",
             Mechanism::Gssapi => "GSSAPI",
+        }
+    }
+
+    /// Kafka tells of mechanisms in the order of a `HashSet`. These are their buckets, within which the configured order holds.
+    fn rank(self) -> u8 {
+        match self {
+            Mechanism::Plain | Mechanism::Scram(ScramMechanism::Sha512) => 0,
+            Mechanism::Gssapi => 3,
+            Mechanism::Scram(ScramMechanism::Sha256) => 6,
+            Mechanism::OAuthBearer => 8,
         }
     }
 

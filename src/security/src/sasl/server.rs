@@ -3,7 +3,7 @@
 use super::jwt::Validator;
 use super::scram::{self, Credential};
 use super::strimzi::{self, Inquiry};
-use super::{Mechanism, oauthbearer};
+use super::{Mechanism, gssapi, oauthbearer};
 use crate::{Keys, Result, is_equal};
 use ottla_base::scram::ScramMechanism;
 use std::collections::BTreeMap;
@@ -52,6 +52,12 @@ pub enum Refusal {
     /// The client is not told more.
     InvalidCredentials,
     Told(String),
+    /// The client is told as for [`Refusal::InvalidCredentials`], and this goes to the log.
+    Logged(String),
+    /// The connection is closed without an answer, so that the client tries again. This goes to the log.
+    Retriable(String),
+    /// The client is who it claims to be, but no rule gives it a user's name. This goes to the log.
+    NoUser(String),
 }
 
 impl Refusal {
@@ -87,6 +93,7 @@ enum Check {
     Scram(ScramMechanism, [u8; 32]),
     Tokens(Validator),
     Strimzi(strimzi::Validator),
+    Tickets(Box<gssapi::Listener>),
 }
 
 opaque!(Enabled, Exchange);
@@ -100,12 +107,14 @@ impl Server {
     /// for a change of another mechanism.
     pub fn after(before: Option<&Server>, keys: &Keys) -> Result<Server> {
         const KEY: &str = "sasl.enabled.mechanisms";
-        let named: Vec<_> =
+        let mut named: Vec<_> =
             keys.list(KEY).iter().map(|name| Mechanism::named(name, keys, KEY)).collect::<Result<_>>()?;
         if named.is_empty() {
             return Err(keys.invalid(KEY, "No SASL mechanisms are enabled"));
         }
-        let mechanisms = Mechanism::ALL.into_iter().filter(|mechanism| named.contains(mechanism));
+        named.sort_by_key(|mechanism| mechanism.rank());
+        let is_first = |(at, mechanism): &(usize, &Mechanism)| !named[..*at].contains(mechanism);
+        let mechanisms = named.iter().enumerate().filter(is_first).map(|(_, mechanism)| *mechanism);
         let enabled = mechanisms.map(|mechanism| {
             let keys = keys.of_mechanism(mechanism.name());
             let fingerprint = keys.sasl_fingerprint();
@@ -136,7 +145,7 @@ impl Server {
                 let keys = hash.keys(&hash.salted_password(password, &known.salt, known.iterations));
                 keys.is_some_and(|(stored_key, _)| is_equal(&stored_key, &known.stored_key))
             }
-            Check::Tokens(_) | Check::Strimzi(_) => false,
+            Check::Tokens(_) | Check::Strimzi(_) | Check::Tickets(_) => false,
         })
     }
 
@@ -145,27 +154,25 @@ impl Server {
         self.enabled.iter().find_map(|enabled| match &enabled.check {
             Check::Tokens(validator) => validator.validate(token, wall_ms).ok().map(|identity| identity.user),
             Check::Strimzi(validator) => validator.validate_blocking(token, wall_ms).ok().map(|identity| identity.user),
-            Check::Passwords(_) | Check::Scram(..) => None,
+            Check::Passwords(_) | Check::Scram(..) | Check::Tickets(_) => None,
         })
     }
 
     pub fn has_passwords(&self) -> bool {
-        self.enabled.iter().any(|enabled| enabled.mechanism != Mechanism::OAuthBearer)
+        self.enabled.iter().any(|enabled| matches!(enabled.check, Check::Passwords(_) | Check::Scram(..)))
     }
 
     /// `None` if the mechanism is not enabled.
     pub fn begin(&self, mechanism: &str) -> Option<Exchange> {
         let enabled = self.enabled.iter().find(|enabled| enabled.mechanism.name() == mechanism)?;
-        Some(Exchange { enabled: Arc::clone(enabled), state: State::First })
+        let state = if enabled.mechanism == Mechanism::Gssapi { State::Gssapi(Box::default()) } else { State::First };
+        Some(Exchange { enabled: Arc::clone(enabled), state })
     }
 }
 
 impl Enabled {
     fn new(mechanism: Mechanism, keys: &Keys) -> Result<Enabled> {
         const HANDLER: &str = "sasl.server.callback.handler.class";
-        if mechanism == Mechanism::Gssapi {
-            return Err(keys.invalid("sasl.enabled.mechanisms", "GSSAPI is not supported"));
-        }
         let modules = mechanism.login_modules(keys)?;
         let check = match mechanism {
             Mechanism::Plain => {
@@ -182,7 +189,8 @@ impl Enabled {
                 keys.handler(HANDLER, &["ScramServerCallbackHandler"])?;
                 Check::Scram(hash, crate::random())
             }
-            Mechanism::OAuthBearer | Mechanism::Gssapi => match strimzi::Validator::of(keys, &modules[0])? {
+            Mechanism::Gssapi => Check::Tickets(Box::new(gssapi::Listener::new(keys, &modules)?)),
+            Mechanism::OAuthBearer => match strimzi::Validator::of(keys, &modules[0])? {
                 Some(validator) => Check::Strimzi(validator),
                 None => Check::Tokens(Validator::new(keys, &modules[0])?),
             },
@@ -205,6 +213,7 @@ pub struct Exchange {
 enum State {
     First,
     Scram(Box<scram::Challenged>),
+    Gssapi(Box<gssapi::Login>),
     /// A token was refused with this text. The client has to confirm that it has heard.
     Refused(String),
     /// The identity provider was asked about the first message.
@@ -215,6 +224,15 @@ enum State {
 impl Exchange {
     pub fn mechanism(&self) -> &'static str {
         self.enabled.mechanism.name()
+    }
+
+    /// Has another thread look at the mechanism's keytab, if it has one. A first step behind the future's end has the keys
+    /// that the file has now. The future lasts as long as the file hangs.
+    pub fn refresh_keys(&self) -> Option<impl Future<Output = ()> + Send + use<>> {
+        match &self.enabled.check {
+            Check::Tickets(listener) => Some(listener.refresh_keys()),
+            _ => None,
+        }
     }
 
     /// How long the session of a login may last. `None`: for ever.
@@ -245,7 +263,8 @@ impl Exchange {
         accounts: &dyn Accounts,
         wall_ms: i64,
     ) -> std::result::Result<Step, Refusal> {
-        let message = std::str::from_utf8(message).map_err(|_| Refusal::InvalidCredentials);
+        let bytes = message;
+        let message = std::str::from_utf8(bytes).map_err(|_| Refusal::InvalidCredentials);
         match (std::mem::replace(&mut self.state, State::Over), &self.enabled.check) {
             (State::First, Check::Passwords(users)) => plain(users, message?),
             (State::First, Check::Scram(hash, secret)) => {
@@ -267,7 +286,16 @@ impl Exchange {
             (State::First, Check::Strimzi(validator)) => by_strimzi(validator, message?, None, wall_ms),
             (State::Asked(reply), Check::Strimzi(validator)) => by_strimzi(validator, message?, Some(&reply), wall_ms),
             (State::Refused(status), _) => Err(Refusal::Told(status)),
-            (State::Over | State::Asked(_), _) => Err(Refusal::InvalidCredentials),
+            (State::Gssapi(mut login), Check::Tickets(listener)) => {
+                let step = listener.step(&mut login, bytes, wall_ms)?;
+                if matches!(step, Step::Challenge(_)) {
+                    self.state = State::Gssapi(login);
+                }
+                Ok(step)
+            }
+            (State::Over | State::Asked(_) | State::Gssapi(_), _) | (State::First, Check::Tickets(_)) => {
+                Err(Refusal::InvalidCredentials)
+            }
         }
     }
 }

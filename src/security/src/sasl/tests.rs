@@ -11,11 +11,11 @@ use ottla_seed_runner::fuzz::{cases, index, mutate};
 use serde_json::{Value, json};
 use std::sync::LazyLock;
 
-const NOW_MS: i64 = 1_000_000_000_000;
+pub(super) const NOW_MS: i64 = 1_000_000_000_000;
 const SCRAM: &str = "SCRAM-SHA-256";
 
 /// The user `a,l=ice` and the token `t1`, both with the password `secret`.
-struct Known;
+pub(super) struct Known;
 
 static SECRET: LazyLock<Credential> = LazyLock::new(|| Credential::of_password(ScramMechanism::Sha256, "secret"));
 
@@ -214,7 +214,8 @@ fn a_signed_token_needs_its_key_its_audience_its_issuer_and_its_time() {
 #[test]
 fn what_cannot_be_honoured_is_refused() {
     for (key, value, why) in [
-        ("sasl.enabled.mechanisms", "PLAIN,GSSAPI", "GSSAPI is not supported"),
+        ("sasl.enabled.mechanisms", "PLAIN,NTLM", "NTLM is not supported"),
+        ("sasl.enabled.mechanisms", "PLAIN,GSSAPI", "listener.name.x.gssapi.sasl.jaas.config is not set"),
         ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-512", "listener.name.x.scram-sha-512.sasl.jaas.config is not set"),
         (
             "listener.name.x.plain.sasl.server.callback.handler.class",

@@ -1,6 +1,7 @@
 //! `ssl.principal.mapping.rules`: from the subject of a certificate to the name of a user (`SslPrincipalMapper`).
 
-use ottla_base::pattern::{Groups, Pattern, TooManySteps};
+use crate::replace::replace;
+use ottla_base::pattern::{Pattern, TooManySteps};
 
 #[derive(Debug)]
 pub struct Rules(Vec<Rule>);
@@ -44,7 +45,7 @@ impl Rules {
             match rule {
                 Rule::Default => return Ok(Some(subject.to_owned())),
                 Rule::Replace { pattern, replacement, case } if pattern.matches(subject)? => {
-                    return Ok(Some(case(&replace_all(pattern, subject, replacement)?)));
+                    return Ok(Some(case(&replace(pattern, subject, replacement, usize::MAX)?)));
                 }
                 Rule::Replace { .. } => {}
             }
@@ -61,43 +62,6 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
         is_escaped = letter == '\\' && !is_escaped;
         ends
     })
-}
-
-fn replace_all(pattern: &Pattern, subject: &str, replacement: &str) -> Result<String, TooManySteps> {
-    let (mut out, mut copied) = (String::new(), 0);
-    for groups in pattern.find_all(subject)? {
-        out.push_str(&subject[copied..groups.range().start]);
-        expand(pattern, &groups, replacement, &mut out);
-        copied = groups.range().end;
-    }
-    Ok(out + &subject[copied..])
-}
-
-/// `$12` is the group with as many of the digits as there are groups; without such a group it stays as it is.
-fn expand(pattern: &Pattern, groups: &Groups<'_>, replacement: &str, out: &mut String) {
-    let mut letters = replacement.chars();
-    while let Some(letter) = letters.next() {
-        let rest = letters.as_str();
-        let numbered = || {
-            (1..=2).rev().find_map(|len| {
-                let number =
-                    rest.get(..len)?.parse::<usize>().ok().filter(|number| *number <= pattern.group_count())?;
-                Some((groups.get(number), &rest[len..]))
-            })
-        };
-        let named = || {
-            let (name, rest) = rest.strip_prefix('{')?.split_once('}')?;
-            Some((pattern.group_number(name).and_then(|number| groups.get(number)), rest))
-        };
-        match letter {
-            '\\' => out.extend(letters.next()),
-            '$' if let Some((group, rest)) = numbered().or_else(named) => {
-                out.extend(group);
-                letters = rest.chars();
-            }
-            other => out.push(other),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -140,7 +140,10 @@ fn what_stops_a_start_is_an_obstacle() {
         (&["remote.log.storage.system.enable=true"][..], "tiered storage needs"),
         (&["authorizer.class.name=com.example.Authorizer"], "cannot load its Java class"),
         (&["create.topic.policy.class.name=com.example.Policy"], "cannot load its Java class"),
-        (&["listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT"], "GSSAPI is not supported"),
+        (
+            &["listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT"],
+            "gssapi.sasl.jaas.config is not set",
+        ),
         (&["num.partitions=many"], "num.partitions"),
         (&["node.id=2"], "doesn't match previous node id"),
     ] {
@@ -178,7 +181,11 @@ fn dynamic_values_that_would_close_a_listener_are_an_obstacle() {
     ];
     assert_line(&dir.check(BROKER, &listeners), CAN, "");
     dir.set(ConfigResource::broker(1), "listener.name.out.sasl.enabled.mechanisms", "GSSAPI");
-    assert_line(&dir.check(BROKER, &listeners), "obstacle: with its dynamic values, Listener OUT", "GSSAPI");
+    assert_line(
+        &dir.check(BROKER, &listeners),
+        "obstacle: with its dynamic values, Listener OUT",
+        "gssapi.sasl.jaas.config",
+    );
 }
 
 #[test]

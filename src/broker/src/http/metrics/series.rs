@@ -7,7 +7,8 @@ use crate::http::damage::damaged_replicas;
 use crate::node::Node;
 use crate::remote::RemoteLogManager;
 use crate::replica::Replica;
-use crate::telemetry::metrics::TopicMeter;
+use crate::telemetry::metrics::{Authentication, TopicMeter};
+use ottla_base::config::SecurityProtocol;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::partition::PartitionRegistration;
 use ottla_os::file::{self, Space};
@@ -26,6 +27,7 @@ const QUANTILES: [(&str, f64); 6] =
 pub fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
     let image = node.metadata.image_full();
     network(page, node)?;
+    authentications(page, node)?;
     quorum(page, node, &image)?;
     progress(page, node)?;
     // The volumes and the coordinators' shards may wait for a disk, and a scrape must still report that it hangs.
@@ -85,6 +87,27 @@ fn network(page: &mut Page<'_>, node: &Node) -> fmt::Result {
         (vec![("listener", name.clone())], open as f64)
     });
     page.family("kafka.server:socket-server-metrics:connection-count", Gauge, &mut connections)
+}
+
+/// Reports the listeners that have TLS or SASL.
+fn authentications(page: &mut Page<'_>, node: &Node) -> fmt::Result {
+    let secured = || node.config.listeners.iter().filter(|endpoint| endpoint.protocol != SecurityProtocol::Plaintext);
+    if secured().next().is_none() {
+        return Ok(());
+    }
+    for (name, outcome) in [
+        ("successful-authentication", Authentication::Successful),
+        ("failed-authentication", Authentication::Failed),
+        ("successful-reauthentication", Authentication::SuccessfulAgain),
+        ("failed-reauthentication", Authentication::FailedAgain),
+    ] {
+        let mut samples = secured().map(|endpoint| {
+            let count = node.metrics.authentications(&endpoint.listener, outcome);
+            (vec![("listener", endpoint.listener.clone())], count as f64)
+        });
+        page.family(&format!("kafka.server:socket-server-metrics:{name}"), Counter, &mut samples)?;
+    }
+    Ok(())
 }
 
 fn quorum(page: &mut Page<'_>, node: &Node, image: &MetadataImage) -> fmt::Result {

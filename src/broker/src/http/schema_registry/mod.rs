@@ -37,10 +37,13 @@ pub fn open(Bound { listener, hosts, url }: Bound, node: &Arc<Node>) -> io::Resu
     let (name, guard) = guard_of(node).unzip();
     // A certificate for this machine has its name, and seldom its address.
     let secured = || url.replace("http://", "https://").replace("//127.0.0.1:", "//localhost:");
-    let url = if guard.is_some_and(|guard| guard.tls.is_some()) { secured() } else { url };
+    let url = if guard.as_ref().is_some_and(|guard| guard.tls.is_some()) { secured() } else { url };
     let address = listener.local_addr()?;
     let name = name.unwrap_or_default();
     tracing::info!("Schema registry on {address}, at {url}, with the TLS and logins of the listener {name}");
+    if guard.is_some_and(|guard| !guard.takes_http_logins()) {
+        tracing::warn!("The schema registry takes nobody: {}", http::login::ONLY_KERBEROS);
+    }
     let service = NodeService { node: Arc::clone(node), logins: Logins::default() };
     tokio::spawn(port::accept(tokio::net::TcpListener::from_std(listener)?, hosts, service));
     Ok(url)
@@ -57,7 +60,7 @@ fn guard_of(node: &Node) -> Option<(String, Arc<Guard>)> {
     {
         all.insert(name, own);
     }
-    all.into_iter().rev().max_by_key(|(_, guard)| (!guard.is_open(), guard.tls.is_some()))
+    all.into_iter().rev().max_by_key(|(_, guard)| (!guard.is_open(), guard.tls.is_some(), guard.takes_http_logins()))
 }
 
 struct NodeService {

@@ -1,0 +1,187 @@
+//! `sasl.kerberos.principal.to.local.rules`: from a principal to the name of a user (`KerberosShortNamer`).
+//!
+//! Invariant: a rule that fails is the end. The later ones are not asked, since they might give a name with more rights.
+//!
+//! Unlike Kafka, it gives no user to a principal with a `/` inside a component. Java prints that as it prints two
+//! components, and so would take it for another principal.
+
+use super::name::Principal;
+use crate::replace;
+use ottla_base::pattern::{Pattern, TooManySteps};
+
+const SYNTAX: &str =
+    "a rule is DEFAULT or RULE:[components:format](pattern)s/from/to/g/L, where all behind ] is optional";
+
+#[derive(Debug)]
+pub struct Rules {
+    /// With the text of each.
+    rules: Vec<(String, Rule)>,
+    default_realm: Option<String>,
+}
+
+#[derive(Debug)]
+enum Rule {
+    Default,
+    Format(Box<Format>),
+}
+
+#[derive(Debug)]
+struct Format {
+    components: usize,
+    /// `$0` is the realm, and `$1` the first component.
+    format: String,
+    filter: Option<Pattern>,
+    substitution: Option<Substitution>,
+    case: fn(&str) -> String,
+}
+
+#[derive(Debug)]
+struct Substitution {
+    from: Pattern,
+    to: String,
+    count: usize,
+}
+
+impl Rules {
+    pub fn parse(rules: &[String], default_realm: Option<&str>) -> Result<Rules, String> {
+        let parsed = |text: &String| match text.as_str() {
+            "DEFAULT" => Ok((text.clone(), Rule::Default)),
+            _ => Format::parse(text)
+                .map(|format| (text.clone(), Rule::Format(Box::new(format))))
+                .map_err(|why| format!("Invalid rule: {text}: {why}")),
+        };
+        let rules = rules.iter().map(parsed).collect::<Result<_, _>>()?;
+        Ok(Rules { rules, default_realm: default_realm.map(str::to_owned) })
+    }
+
+    /// Whether there is no default realm, and no rule that does without one.
+    pub fn lack_default_realm(&self) -> bool {
+        self.default_realm.is_none() && self.rules.iter().all(|(_, rule)| matches!(rule, Rule::Default))
+    }
+
+    /// What the first rule that applies makes of a principal. An error is a sentence for the log.
+    pub fn user_of(&self, principal: &Principal) -> Result<String, String> {
+        let Principal { components, realm } = principal;
+        let is_simple = |text: &String| !text.contains(['/', '@']);
+        if !matches!(components.len(), 1 | 2) || !components.iter().chain([realm]).all(is_simple) {
+            return Err(format!("Malformed Kerberos name: {principal}"));
+        }
+        for (text, rule) in &self.rules {
+            let (name, case): (_, fn(&str) -> String) = match rule {
+                Rule::Default if self.default_realm.as_ref() == Some(realm) => return Ok(components[0].clone()),
+                Rule::Default => continue,
+                Rule::Format(format) => (format.apply(principal), format.case),
+            };
+            match name.map_err(|why| format!("The rule {text} fails for {principal}: {why}"))? {
+                Some(name) if is_simple(&name) => return Ok(case(&name)),
+                Some(name) => return Err(format!("Non-simple name {name} after auth_to_local rule {text}")),
+                None => {}
+            }
+        }
+        let rules = Vec::from_iter(self.rules.iter().map(|(text, _)| text.as_str())).join(", ");
+        let default_realm = self.default_realm.as_deref().unwrap_or("not set");
+        Err(format!("No rules apply to {principal}, rules [{rules}]. The default realm is {default_realm}"))
+    }
+}
+
+impl Format {
+    fn parse(text: &str) -> Result<Format, String> {
+        let compiled = |pattern: &str| Pattern::new(pattern).map_err(|why| format!("{pattern}: {why}"));
+        let (components, rest) = text.strip_prefix("RULE:[").and_then(|rest| rest.split_once(':')).ok_or(SYNTAX)?;
+        let (format, mut rest) = rest.split_once(']').ok_or(SYNTAX)?;
+        let (mut filter, mut substitution) = (None, None);
+        if let Some(inside) = rest.strip_prefix('(') {
+            // As in Kafka, the first bracket ends it: this pattern has no groups.
+            let (pattern, tail) = inside.split_once(')').ok_or(SYNTAX)?;
+            filter = Some(compiled(pattern)?);
+            rest = tail;
+        }
+        if let Some(inside) = rest.strip_prefix("s/") {
+            let (from, tail) = inside.split_once('/').ok_or(SYNTAX)?;
+            let (to, tail) = tail.split_once('/').ok_or(SYNTAX)?;
+            let count = if tail.starts_with('g') { usize::MAX } else { 1 };
+            substitution = Some(Substitution { from: compiled(from)?, to: to.to_owned(), count });
+            rest = tail.strip_prefix('g').unwrap_or(tail);
+        }
+        let case: fn(&str) -> String = match rest.strip_prefix('/').unwrap_or(rest) {
+            "" => str::to_owned,
+            "L" => str::to_lowercase,
+            "U" => str::to_uppercase,
+            _ => return Err(SYNTAX.into()),
+        };
+        Ok(Format { components: number(components).ok_or(SYNTAX)?, format: format.into(), filter, substitution, case })
+    }
+
+    /// `None` if the rule does not apply. A wrong `$` counts only here, since Kafka starts with one.
+    fn apply(&self, principal: &Principal) -> Result<Option<String>, String> {
+        if principal.components.len() != self.components {
+            return Ok(None);
+        }
+        let gave_up = |error: TooManySteps| error.to_string();
+        let name = self.filled(principal).ok_or("a $ in its format names no component")?;
+        if let Some(filter) = &self.filter
+            && !filter.matches(&name).map_err(gave_up)?
+        {
+            return Ok(None);
+        }
+        let Some(Substitution { from, to, count }) = &self.substitution else { return Ok(Some(name)) };
+        if !replace::is_valid(from, to) && !from.find_all(&name).map_err(gave_up)?.is_empty() {
+            return Err("its replacement has a $ that names no group, or ends with a backslash".into());
+        }
+        replace::replace(from, &name, to, *count).map(Some).map_err(gave_up)
+    }
+
+    fn filled(&self, principal: &Principal) -> Option<String> {
+        let mut pieces = self.format.split('$');
+        let mut name = pieces.next()?.to_owned();
+        for piece in pieces {
+            let rest = piece.trim_start_matches(|letter: char| letter.is_ascii_digit());
+            let at = number(&piece[..piece.len() - rest.len()])?;
+            name.push_str(std::iter::once(&principal.realm).chain(&principal.components).nth(at)?);
+            name.push_str(rest);
+        }
+        Some(name)
+    }
+}
+
+/// Digits alone, within Java's `int`.
+fn number(text: &str) -> Option<usize> {
+    let number = text.parse::<i32>().ok().filter(|_| text.starts_with(|letter: char| letter.is_ascii_digit()))?;
+    usize::try_from(number).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rules(text: &str) -> Result<Rules, String> {
+        Rules::parse(&ottla_base::config::value::split_list(text), Some("R"))
+    }
+
+    #[test]
+    fn users_are_those_of_kafka() {
+        for line in include_str!("rules.tsv").lines().skip(1) {
+            let [text, principal, expected] = line.split('\t').collect::<Vec<_>>()[..] else { panic!("{line}") };
+            let found = match rules(text).map(|rules| rules.user_of(&Principal::parse(principal, None).unwrap())) {
+                Ok(Ok(user)) => format!("User:{user}"),
+                Ok(Err(_)) => "no user".to_owned(),
+                Err(_) => "invalid".to_owned(),
+            };
+            assert_eq!(found, expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn a_slash_inside_a_component_does_not_make_another_principal() {
+        let rules = rules("RULE:[2:$1],DEFAULT").unwrap();
+        assert_eq!(rules.user_of(&Principal::new(&["kafka", "a"], "R")).unwrap(), "kafka");
+        assert!(rules.user_of(&Principal::new(&["kafka/a"], "R")).unwrap_err().starts_with("Malformed"));
+    }
+
+    #[test]
+    fn a_rule_that_gives_up_does_not_hand_over_to_the_next() {
+        let rules = rules(r"RULE:[1:$1]s/^(a|aa)+\1(?!a)b/guest/,DEFAULT").unwrap();
+        let principal = Principal::new(&[&format!("{}cb", "a".repeat(60))], "R");
+        assert!(rules.user_of(&principal).unwrap_err().contains("steps"));
+    }
+}

@@ -1,0 +1,54 @@
+//! Java's `Matcher.replaceAll` and `replaceFirst`, for the rules that make a user's name of a certificate or a principal.
+
+use ottla_base::pattern::{Groups, Pattern, TooManySteps};
+
+/// Replaces the first `count` matches. A `$` that names no group stays as it is.
+pub fn replace(pattern: &Pattern, text: &str, replacement: &str, count: usize) -> Result<String, TooManySteps> {
+    let (mut out, mut copied) = (String::new(), 0);
+    for groups in pattern.find_all(text)?.iter().take(count) {
+        out.push_str(&text[copied..groups.range().start]);
+        expand(pattern, groups, replacement, &mut out);
+        copied = groups.range().end;
+    }
+    Ok(out + &text[copied..])
+}
+
+/// Whether Java takes a replacement: each `$` names a group, and no backslash is left over at the end.
+pub fn is_valid(pattern: &Pattern, replacement: &str) -> bool {
+    let mut letters = replacement.chars();
+    while let Some(letter) = letters.next() {
+        match letter {
+            '\\' if letters.next().is_none() => return false,
+            '$' if !matches!(reference(pattern, letters.as_str()), Some((Some(_), _))) => return false,
+            _ => {}
+        }
+    }
+    true
+}
+
+fn expand(pattern: &Pattern, groups: &Groups<'_>, replacement: &str, out: &mut String) {
+    let mut letters = replacement.chars();
+    while let Some(letter) = letters.next() {
+        match letter {
+            '\\' => out.extend(letters.next()),
+            '$' if let Some((number, rest)) = reference(pattern, letters.as_str()) => {
+                out.extend(number.and_then(|number| groups.get(number)));
+                letters = rest.chars();
+            }
+            other => out.push(other),
+        }
+    }
+}
+
+/// The number of the group that the text behind a `$` names, and what follows. `$12` takes as many of its digits as
+/// there are groups. `${name}` has no number if no group is called so.
+fn reference<'a>(pattern: &Pattern, text: &'a str) -> Option<(Option<usize>, &'a str)> {
+    let numbered = (1..=2).rev().find_map(|len| {
+        let number = text.get(..len)?.parse::<usize>().ok().filter(|number| *number <= pattern.group_count())?;
+        Some((Some(number), &text[len..]))
+    });
+    numbered.or_else(|| {
+        let (name, rest) = text.strip_prefix('{')?.split_once('}')?;
+        Some((pattern.group_number(name), rest))
+    })
+}

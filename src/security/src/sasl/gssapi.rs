@@ -1,0 +1,268 @@
+//! GSSAPI at a listener: its principal, its keytab and its rules around the decision of `kerberos::acceptor`.
+//!
+//! Unlike Kafka's, a listener does not log in at the KDC, whatever `isInitiator` says. So it starts while the KDC is down.
+
+use super::server::{Identity, Refusal, Step};
+use crate::jaas::Module;
+use crate::kerberos::acceptor::{self, Acceptor, Service};
+use crate::kerberos::crypto::EncryptionType;
+use crate::kerberos::gss::{self, TokenId};
+use crate::kerberos::keytab::{Entry, Keytab};
+use crate::kerberos::messages::ApReq;
+use crate::kerberos::name::Principal;
+use crate::kerberos::options::Options;
+use crate::kerberos::replay::ReplayCache;
+use crate::kerberos::rules::Rules;
+use crate::kerberos::watch::WatchedKeytab;
+use crate::{Keys, Result};
+use ottla_base::config::ConfigError;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+const RULES_KEY: &str = "sasl.kerberos.principal.to.local.rules";
+const LOGGER: &str = "org.apache.kafka.common.security.authenticator.SaslServerCallbackHandler";
+/// The most principals of a keytab that an error names.
+const NAMES_MAX: usize = 10;
+
+/// What follows this in an error describes a keytab's entries. That is for the node's operator, and not for a client.
+pub const BEFORE_CONTENTS: &str = "; the file has ";
+
+/// The tokens that have been accepted lately. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct Replays(Arc<ReplayCache>);
+
+pub(super) struct Listener {
+    own: Own,
+    keytab: WatchedKeytab,
+    rules: Rules,
+    skew: Duration,
+    permitted: Vec<i32>,
+    replays: Replays,
+}
+
+/// The principals that a listener takes tickets for.
+#[derive(Clone)]
+enum Own {
+    Principal(Principal),
+    /// `principal="*"`: all with this first component. A host's keytab has the keys of other services too.
+    Service(String),
+}
+
+/// One login.
+#[derive(Default)]
+pub(super) struct Login {
+    acceptor: Acceptor,
+    /// Whom the ticket is for, once it has come.
+    service: Option<Principal>,
+}
+
+impl Listener {
+    pub fn new(keys: &Keys, modules: &[Module]) -> Result<Listener> {
+        keys.handler("sasl.server.callback.handler.class", &["SaslServerCallbackHandler"])?;
+        keys.handler("sasl.login.callback.handler.class", &["AbstractLogin$DefaultLoginCallbackHandler"])?;
+        let options = Options::new(keys, modules)?;
+        let incomplete =
+            || ConfigError("Krb5LoginModule: a listener needs useKeyTab=true, storeKey=true and a principal".into());
+        let path = options.keytab.as_deref().filter(|_| options.stores_key).ok_or_else(incomplete)?;
+        let own = match &options.principal {
+            Some(principal) => Own::Principal(principal.clone()),
+            None if options.is_unbound => Own::Service(options.required_service_name()?.to_owned()),
+            None => return Err(incomplete()),
+        };
+        let config = &options.config;
+        let rules = Rules::parse(&keys.list(RULES_KEY), config.default_realm());
+        let rules = rules.map_err(|why| keys.invalid(RULES_KEY, why))?;
+        if rules.lack_default_realm() {
+            let why = format!("it takes the users of the default realm, and {} has no default_realm", config.source());
+            return Err(keys.invalid(RULES_KEY, why));
+        }
+        let checked = own.clone();
+        Ok(Listener {
+            own,
+            rules,
+            skew: config.clock_skew()?,
+            permitted: config.permitted_types()?,
+            replays: keys.replays.clone(),
+            keytab: WatchedKeytab::new(path, Box::new(move |keytab| checked.check(keytab))).map_err(ConfigError)?,
+        })
+    }
+
+    pub fn refresh_keys(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.keytab.refresh()
+    }
+
+    pub fn step(&self, login: &mut Login, token: &[u8], wall_ms: i64) -> std::result::Result<Step, Refusal> {
+        let keytab = self.keytab.current();
+        let service = Service {
+            name: login.service.get_or_insert_with(|| self.own.principal_for(token, &keytab)),
+            keytab: &keytab,
+            skew: self.skew,
+            permitted: &self.permitted,
+            replays: &self.replays.0,
+        };
+        match login.acceptor.step(token, &service, wall_ms, crate::random()) {
+            Ok(acceptor::Step::Challenge(challenge)) => Ok(Step::Challenge(challenge)),
+            // As in Kafka, a session does not end with its ticket.
+            Ok(acceptor::Step::Done(acceptor::Client { principal, .. })) => {
+                let user = self.rules.user_of(&principal).map_err(Refusal::NoUser)?;
+                tracing::info!(target: LOGGER, "Successfully authenticated client: authenticationID={principal}; user={user:?}.");
+                Ok(Step::Done(Vec::new(), Identity::of(&user)))
+            }
+            Err(refusal) if refusal.is_retriable => Err(Refusal::Retriable(refusal.why)),
+            Err(refusal) => Err(Refusal::Logged(refusal.why)),
+        }
+    }
+}
+
+impl Own {
+    /// The principal that judges a client's first token.
+    fn principal_for(&self, token: &[u8], keytab: &Keytab) -> Principal {
+        match self {
+            Own::Principal(principal) => principal.clone(),
+            Own::Service(service) => gss::unframe::<ApReq>(TokenId::ApReq, token)
+                .map(|request| request.ticket.sname.in_realm(&request.ticket.realm))
+                .filter(|addressee| {
+                    addressee.components.first() == Some(service) && !keytab.entries_of(addressee).is_empty()
+                })
+                .unwrap_or_else(|| Principal::new(&[service, "*"], "*")),
+        }
+    }
+
+    /// An error continues "the keytab …".
+    fn check(&self, keytab: &Keytab) -> std::result::Result<(), String> {
+        let (name, entries): (String, Vec<&Entry>) = match self {
+            Own::Principal(principal) => (principal.to_string(), keytab.entries_of(principal)),
+            Own::Service(service) => {
+                let is_own = |entry: &&Entry| entry.principal.components.first() == Some(service);
+                (format!("the service {service}"), keytab.entries.iter().filter(is_own).collect())
+            }
+        };
+        if entries.iter().any(|entry| entry.key.is_some()) {
+            return Ok(());
+        }
+        let listed = |all: BTreeSet<String>| Vec::from_iter(all.into_iter().take(NAMES_MAX)).join(", ");
+        let contents = if entries.is_empty() {
+            format!("keys for [{}]", listed(keytab.entries.iter().map(|entry| entry.principal.to_string()).collect()))
+        } else {
+            format!(
+                "only {} for it",
+                listed(entries.iter().map(|entry| EncryptionType::name_of(entry.etype)).collect())
+            )
+        };
+        Err(format!("has no AES key for {name}{BEFORE_CONTENTS}{contents}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::JavaOptions;
+    use crate::kerberos::keytab;
+    use crate::kerberos::mint::Mint;
+    use crate::keys::keys;
+    use crate::sasl::Server;
+    use crate::sasl::tests::{Known, NOW_MS};
+
+    const OWN: &str = "storeKey=true principal=\"kafka/host\"";
+
+    /// A directory with `krb5.conf` and `keytab`.
+    struct Files(tempfile::TempDir);
+
+    impl Files {
+        fn new(keytab: &[u8]) -> Files {
+            let files = Files(tempfile::tempdir().unwrap());
+            files.write("krb5.conf", b"[libdefaults]\ndefault_realm = R");
+            files.write("keytab", keytab);
+            files
+        }
+
+        fn write(&self, name: &str, bytes: &[u8]) {
+            std::fs::write(self.0.path().join(name), bytes).unwrap();
+        }
+
+        /// Its `KafkaServer` section has the keytab, `options`, and the modules of all other mechanisms.
+        fn keys(&self, options: &str, more: &[(&str, &str)]) -> Keys {
+            let jaas = format!(
+                "KafkaServer {{ org.apache.kafka.common.security.plain.PlainLoginModule required; \
+                 {} required useKeyTab=true keyTab=\"${{user.home}}${{/}}keytab\" {options}; }};",
+                crate::jaas::KERBEROS
+            );
+            self.write("jaas.conf", jaas.as_bytes());
+            let dir = self.0.path().display();
+            let mut keys = keys(more).of_listener("X");
+            keys.java = JavaOptions::of(|name| match name {
+                "HOME" => Some(dir.to_string()),
+                "KRB5_CONFIG" => Some(format!("{dir}/krb5.conf")),
+                "KAFKA_OPTS" => Some(format!("-Djava.security.auth.login.config={dir}/jaas.conf")),
+                _ => None,
+            });
+            keys
+        }
+    }
+
+    fn mint(client: &str, service: &str) -> Mint {
+        Mint::new(client, service, EncryptionType::Aes128Sha1, NOW_MS)
+    }
+
+    fn log_in(server: &Server, mint: &Mint) -> std::result::Result<Identity, Refusal> {
+        let mut exchange = server.begin("GSSAPI").unwrap();
+        assert!(matches!(exchange.step(&mint.first_token(), &Known, NOW_MS)?, Step::Challenge(_)));
+        let Step::Done(_, identity) = exchange.step(&mint.last_token(), &Known, NOW_MS)? else { panic!() };
+        assert!(exchange.step(&mint.last_token(), &Known, NOW_MS).is_err());
+        Ok(identity)
+    }
+
+    #[test]
+    fn a_ticket_gives_the_user_of_the_rules_and_no_password() {
+        let alice = mint("alice/laptop@R", "kafka/host@R");
+        let server = Server::new(&Files::new(&alice.keytab()).keys(OWN, &[])).unwrap();
+        assert_eq!(log_in(&server, &alice), Ok(Identity::of("alice")));
+        let stranger = log_in(&server, &mint("alice@OTHER", "kafka/host@R"));
+        assert!(matches!(stranger, Err(Refusal::NoUser(why)) if why.starts_with("No rules apply to alice@OTHER")));
+        assert!(!server.has_passwords() && !server.has_password("alice", "", &Known));
+    }
+
+    #[test]
+    fn listeners_of_a_node_share_what_they_have_seen() {
+        let alice = mint("alice@R", "kafka/host@R");
+        let (files, replays) = (Files::new(&alice.keytab()), Replays::default());
+        let logins =
+            [(); 2].map(|()| log_in(&Server::new(&files.keys(OWN, &[]).with_replays(&replays)).unwrap(), &alice));
+        assert!(matches!(&logins, [Ok(_), Err(Refusal::Logged(why))] if why.contains("replay")), "{logins:?}");
+    }
+
+    #[test]
+    fn a_star_stands_for_the_hosts_of_one_service() {
+        let mints = ["kafka/a@R", "kafka/b@R", "HTTP/a@R"].map(|service| mint(&service.replace('/', "-"), service));
+        let entries = mints.each_ref().map(|mint| (&mint.service, 1, 17, mint.service_key.bytes()));
+        let options = "storeKey=true principal=\"*\" isInitiator=false serviceName=kafka";
+        let server = Server::new(&Files::new(&keytab::file(&entries)).keys(options, &[])).unwrap();
+        assert_eq!(mints.each_ref().map(|mint| log_in(&server, mint).is_ok()), [true, true, false]);
+    }
+
+    #[test]
+    fn mechanisms_are_told_in_kafkas_order() {
+        let all = [("sasl.enabled.mechanisms", "OAUTHBEARER,SCRAM-SHA-256,GSSAPI,SCRAM-SHA-512,PLAIN,SCRAM-SHA-512")];
+        let server = Server::new(&Files::new(&mint("a@R", "kafka/host@R").keytab()).keys(OWN, &all)).unwrap();
+        let told = Vec::from_iter(server.mechanisms());
+        assert_eq!(told, ["SCRAM-SHA-512", "PLAIN", "GSSAPI", "SCRAM-SHA-256", "OAUTHBEARER"]);
+    }
+
+    #[test]
+    fn what_would_let_nobody_in_is_refused() {
+        let kafka = Principal::new(&["kafka", "host"], "R");
+        let files = Files::new(&keytab::file(&[(&kafka, 1, 23, &[1; 16])]));
+        let refused = |options: &str, more: &[(&str, &str)], why: &str| {
+            let error = Server::new(&files.keys(options, more)).unwrap_err().0;
+            assert!(error.contains(why), "{error}");
+        };
+        refused(OWN, &[], "has no AES key for kafka/host@R; the file has only arcfour-hmac");
+        refused("storeKey=true principal=kafka", &[], "no AES key for kafka@R; the file has keys for [kafka/host@R]");
+        refused("principal=kafka", &[], "storeKey=true");
+        refused(OWN, &[(RULES_KEY, "RULE:[1:$1]((a))")], "Invalid rule");
+        refused(OWN, &[("sasl.server.callback.handler.class", "com.example.Own")], "cannot load");
+        files.write("krb5.conf", b"");
+        refused("storeKey=true principal=\"kafka/host@R\"", &[], "has no default_realm");
+    }
+}
