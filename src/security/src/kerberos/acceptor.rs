@@ -64,7 +64,8 @@ pub struct Client {
 pub struct Refusal {
     /// For the log. The client is not told.
     pub why: String,
-    /// Kafka then closes the connection without an answer, so that the client tries again (its `KerberosError`).
+    /// The client is not at fault, and should try again. A replay and a ticket that is not yet valid are final: Kafka's
+    /// `KerberosError` finds their codes only with an `--add-opens` that its scripts do not set.
     pub is_retriable: bool,
 }
 
@@ -74,8 +75,7 @@ impl Refusal {
     }
 
     fn coded(code: ErrorCode, detail: impl Display) -> Refusal {
-        let is_retriable = matches!(code, ErrorCode::TKT_NYV | ErrorCode::REPEAT);
-        Refusal { why: format!("{code}: {detail}"), is_retriable }
+        Refusal::new(format!("{code}: {detail}"))
     }
 }
 

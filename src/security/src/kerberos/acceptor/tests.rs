@@ -113,8 +113,8 @@ fn times_may_be_off_by_the_skew_and_no_more() {
     assert_final(login(|mint| mint.ticket.endtime = Time(NOW - 301)), "Ticket expired (32): that of alice/laptop@R");
     assert!(login(|mint| mint.ticket.starttime = Some(Time(NOW + 300))).is_ok());
     assert!(login(|mint| mint.ticket.starttime = None).is_ok());
-    assert_retriable(login(|mint| mint.ticket.starttime = Some(Time(NOW + 301))), "Ticket not yet valid (33)");
-    assert_retriable(login(|mint| mint.ticket.flags = INVALID), "Ticket not yet valid (33)");
+    assert_final(login(|mint| mint.ticket.starttime = Some(Time(NOW + 301))), "Ticket not yet valid (33)");
+    assert_final(login(|mint| mint.ticket.flags = INVALID), "Ticket not yet valid (33)");
     for sign in [-1, 1] {
         assert!(login(|mint| mint.authenticator.ctime = Time(NOW + sign * 300)).is_ok());
         assert_final(login(|mint| mint.authenticator.ctime = Time(NOW + sign * 301)), "Clock skew too great (37)");
@@ -204,16 +204,16 @@ fn a_replay_is_refused_for_as_long_as_it_could_pass() {
     disguised.ticket.sname.name_type = 3;
     disguised.ticket.enc_part.kvno = None;
     disguised.authenticator.kvno = Some(5);
-    assert_retriable(node.exchange(&[&gss::frame(TokenId::ApReq, &disguised)]), "Request is a replay (34)");
+    assert_final(node.exchange(&[&gss::frame(TokenId::ApReq, &disguised)]), "Request is a replay (34)");
     node.now_ms += 600_000;
-    assert_retriable(node.login(&early), "Request is a replay (34)");
+    assert_final(node.login(&early), "Request is a replay (34)");
     node.now_ms += 1;
     assert_final(node.login(&early), "Clock skew too great (37)");
 
     // The next login forgets the first, and then the clock is set back.
     assert!(node.login(&changed(|mint| mint.authenticator.ctime = Time(NOW + 600))).is_ok());
     node.now_ms = NOW_MS;
-    assert_retriable(node.login(&early), "older than the replay cache's memory");
+    assert_final(node.login(&early), "older than the replay cache's memory");
 }
 
 #[test]
@@ -286,7 +286,7 @@ fn no_encrypted_byte_can_be_altered_and_no_other_one_hides_a_replay() {
             match node.exchange(&[&altered, &last]) {
                 Ok(client) => {
                     assert!(client == alice() && !encrypted.iter().any(|range| range.contains(&at)), "{at}");
-                    assert_retriable(node.login(&mint), "Request is a replay (34)");
+                    assert_final(node.login(&mint), "Request is a replay (34)");
                 }
                 Err(refusal) => assert!(!refusal.is_retriable && node.login(&mint).is_ok(), "{at}: {refusal:?}"),
             }
