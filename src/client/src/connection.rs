@@ -96,8 +96,8 @@ pub struct Connection {
     /// Of the last request.
     correlation_id: i32,
     client_id: Bytes,
-    /// When to log in again, and how.
-    login: Option<(Instant, sasl::Client)>,
+    /// When to log in again, how, and at which host.
+    login: Option<(Instant, sasl::Client, Box<str>)>,
     /// The next header with tagged fields is to say that this connection is a node's.
     must_announce_node: bool,
 }
@@ -140,7 +140,7 @@ impl Connection {
             must_announce_node: false,
         };
         if let Some(sasl) = &credentials.sasl {
-            connection.log_in(sasl.clone()).await?;
+            connection.log_in(sasl.clone(), host.into()).await?;
         }
         Ok(connection)
     }
@@ -151,14 +151,14 @@ impl Connection {
         Connection { must_announce_node: true, ..self }
     }
 
-    async fn log_in(&mut self, sasl: sasl::Client) -> Result<(), Error> {
-        self.login = Box::pin(login::log_in(self, &sasl)).await?.map(|again| (again, sasl));
+    async fn log_in(&mut self, sasl: sasl::Client, host: Box<str>) -> Result<(), Error> {
+        self.login = Box::pin(login::log_in(self, &sasl, &host)).await?.map(|again| (again, sasl, host));
         Ok(())
     }
 
     /// Whether the next request begins with a login. It must not be sent while an answer is awaited.
     pub(crate) fn is_login_due(&self) -> bool {
-        self.login.as_ref().is_some_and(|(again, _)| *again <= Instant::now())
+        self.login.as_ref().is_some_and(|(again, ..)| *again <= Instant::now())
     }
 
     /// Sends a request that nobody answers, within `limit`.
@@ -201,8 +201,8 @@ impl Connection {
     }
 
     async fn send(&mut self, api_key: i16, version: i16, body: &[u8]) -> io::Result<Sent> {
-        if let Some((_, sasl)) = self.login.take_if(|(again, _)| *again <= Instant::now()) {
-            self.log_in(sasl).await?;
+        if let Some((_, sasl, host)) = self.login.take_if(|(again, ..)| *again <= Instant::now()) {
+            self.log_in(sasl, host).await?;
         }
         self.write(api_key, version, body).await
     }

@@ -13,13 +13,17 @@ use std::time::Duration;
 const VERSION: i16 = 1;
 const ANSWER_BYTES_MAX: usize = 512 * 1024;
 const TOKEN_POLL_INTERVAL: Duration = Duration::from_millis(5);
+pub(crate) const OUTDATED_TICKET: &str = "A Kerberos ticket was refused, and is being replaced.";
 
 /// Returns when to log in again, if ever.
-pub(crate) async fn log_in(connection: &mut Connection, sasl: &sasl::Client) -> Result<Option<Instant>> {
-    // Asked at intervals, so that a login that is given up leaves no thread behind that waits for the identity provider.
-    while !sasl.is_ready(SystemClock::new().now().wall_ms) {
-        ottla_net::time::sleep(TOKEN_POLL_INTERVAL).await;
-    }
+pub(crate) async fn log_in(connection: &mut Connection, sasl: &sasl::Client, host: &str) -> Result<Option<Instant>> {
+    // Asked at intervals, so that a login that is given up leaves no thread behind that waits for a token or a ticket.
+    let mut attempt = loop {
+        match sasl.begin_at(host, SystemClock::new().now().wall_ms) {
+            Some(attempt) => break attempt,
+            None => ottla_net::time::sleep(TOKEN_POLL_INTERVAL).await,
+        }
+    };
     let mechanism = sasl.mechanism();
     let answer = ask(connection, &SaslHandshakeRequest::default().with_mechanism(text(mechanism))).await?;
     if answer.error_code != codes::NONE {
@@ -30,7 +34,7 @@ pub(crate) async fn log_in(connection: &mut Connection, sasl: &sasl::Client) -> 
         };
         return Err(Error::with(answer.error_code, format!("{why}, enabled mechanisms are [{enabled}]")));
     }
-    let (mut attempt, mut heard, mut again) = (sasl.begin(), bytes::Bytes::new(), None);
+    let (mut heard, mut again) = (bytes::Bytes::new(), None);
     loop {
         // Hashing a password takes its time.
         let stepping =
@@ -41,7 +45,12 @@ pub(crate) async fn log_in(connection: &mut Connection, sasl: &sasl::Client) -> 
         };
         let (asked, request) = (Instant::now(), SaslAuthenticateRequest::default().with_auth_bytes(message.into()));
         let answer = ask(connection, &request).await?;
-        Error::check(answer.error_code, answer.error_message.as_deref())?;
+        if let Err(refusal) = Error::check(answer.error_code, answer.error_message.as_deref()) {
+            return Err(match stepped.refused() {
+                true => Error::with(codes::NETWORK_EXCEPTION, OUTDATED_TICKET).caused_by(refusal),
+                false => refusal,
+            });
+        }
         // A token may be good for centuries; a clock is not.
         let lifetime_ms = u64::try_from(answer.session_lifetime_ms).unwrap_or(0).min(1 << 40);
         again = (lifetime_ms > 0).then(|| asked + Duration::from_millis(lifetime_ms - lifetime_ms / 5));

@@ -50,6 +50,7 @@ impl Session {
             true => {
                 config.failure("NetworkClient", &about(&format!("failed authentication due to: {}", error.message)))
             }
+            false if error.message == crate::login::OUTDATED_TICKET => warn(&format!("failed. {}", error.message)),
             false => warn(&format!("got no valid answer. It may not be a {} listener.", config.protocol)),
         })
     }

@@ -16,6 +16,7 @@ pub mod memory;
 pub mod output;
 pub mod parent;
 pub mod process;
+pub mod resolver;
 pub mod signal;
 pub mod socket;
 pub mod usage;

@@ -32,6 +32,11 @@ impl Process {
     }
 }
 
+/// The user that this process runs for.
+pub fn user_id() -> u32 {
+    rustix::process::getuid().as_raw()
+}
+
 /// Has `command` run under `name`, in a process group of its own: neither Ctrl-C nor the end of the terminal reach it.
 pub fn as_daemon<'a>(command: &'a mut Command, name: &str) -> &'a mut Command {
     command.arg0(name).process_group(0)

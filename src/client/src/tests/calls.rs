@@ -22,7 +22,7 @@ fn what_is_wrong_or_absent_is_refused_with_a_sentence() {
     let producer = |more| ProducerConfig::new(&with(more)).unwrap_err();
     let consumer = |more| ConsumerConfig::new(&with(more)).unwrap_err();
     for (error, words) in [
-        (admin("security.protocol=sasl_ssl"), "GSSAPI for configuration sasl.mechanism: GSSAPI is not supported"),
+        (admin("security.protocol=sasl_ssl"), "Could not find a 'KafkaClient' entry in the JAAS configuration"),
         (admin("bootstrap.controllers=localhost:2"), "You cannot set both"),
         (admin("bootstrap.servers=localhost:65536"), "Invalid port"),
         (admin("retries=-1"), "Value must be at least 0"),

@@ -11,6 +11,7 @@ pub mod config;
 pub(crate) mod crypto;
 pub(crate) mod errors;
 pub(crate) mod gss;
+pub(crate) mod initiator;
 pub(crate) mod keytab;
 pub(crate) mod messages;
 #[cfg(test)]

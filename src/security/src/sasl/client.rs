@@ -1,6 +1,8 @@
 //! Logins of whoever connects: a tool, or a node at another one.
 
 use super::{Mechanism, oauthbearer, scram};
+use crate::kerberos::initiator::{self, Initiator};
+use crate::kerberos::options::Options;
 use crate::{Keys, Result, is_equal};
 use ottla_base::config::ConfigError;
 use ottla_base::scram::ScramMechanism;
@@ -19,6 +21,7 @@ pub struct Client {
 enum Secret {
     Password(Password),
     Tokens(oauthbearer::Source),
+    Tickets(Arc<Initiator>),
 }
 
 struct Password {
@@ -44,6 +47,7 @@ enum State {
     },
     /// What the server has to say last.
     Last(String),
+    Kerberos(Box<initiator::Attempt>),
 }
 
 opaque!(Client, Attempt);
@@ -53,12 +57,9 @@ impl Client {
         Client::after(None, keys, mechanism_key)
     }
 
-    /// `before` itself, with its token, if the keys of its mechanism are the same.
+    /// `before` itself, with its token or its tickets, if the keys of its mechanism are the same.
     pub fn after(before: Option<&Client>, keys: &Keys, mechanism_key: &str) -> Result<Client> {
         let mechanism = Mechanism::named(keys.get(mechanism_key).unwrap_or("GSSAPI"), keys, mechanism_key)?;
-        if mechanism == Mechanism::Gssapi {
-            return Err(ConfigError::invalid(&keys.name(mechanism_key), "GSSAPI", "GSSAPI is not supported"));
-        }
         let keys = &keys.of_mechanism(mechanism.name());
         let fingerprint: Arc<[u8]> = keys.sasl_fingerprint().into();
         if let Some(same) = before.filter(|before| before.mechanism == mechanism && before.fingerprint == fingerprint) {
@@ -67,14 +68,21 @@ impl Client {
         let modules = mechanism.login_modules(keys)?;
         keys.class(
             "sasl.client.callback.handler.class",
-            &["SaslClientCallbackHandler", "OAuthBearerSaslClientCallbackHandler"],
+            &["SaslClientCallbackHandler", "KerberosClientCallbackHandler", "OAuthBearerSaslClientCallbackHandler"],
         )?;
         // In Java all modules of a section add to the same credentials.
         let named = modules.iter().find_map(|module| Some((module, module.get("username")?, module.get("password")?)));
         let secret = match (mechanism, named) {
             (Mechanism::OAuthBearer, _) => Secret::Tokens(oauthbearer::Source::new(keys, &modules[0])?),
+            (Mechanism::Gssapi, _) => {
+                check_login_handler(keys)?;
+                // GSSAPI is the default, so the key may well be what is missing.
+                let in_context = |error: ConfigError| ConfigError(format!("{mechanism_key} is GSSAPI: {}", error.0));
+                let initiator = Options::new(keys, &modules).and_then(|options| Initiator::new(keys, options));
+                Secret::Tickets(Arc::new(initiator.map_err(in_context)?))
+            }
             (_, Some((module, user, password))) => {
-                keys.handler("sasl.login.callback.handler.class", &["AbstractLogin$DefaultLoginCallbackHandler"])?;
+                check_login_handler(keys)?;
                 let is_token = module.get("tokenauth").is_some_and(|flag| flag.eq_ignore_ascii_case("true"));
                 Secret::Password(Password {
                     user: user.into(),
@@ -100,22 +108,47 @@ impl Client {
     /// Whether a login can begin. If not, its token is being fetched: ask again in a moment. It does not block.
     pub fn is_ready(&self, wall_ms: i64) -> bool {
         match &*self.secret {
-            Secret::Password(_) => true,
+            Secret::Password(_) | Secret::Tickets(_) => true,
             Secret::Tokens(source) => source.is_ready(wall_ms),
         }
     }
 
-    /// Precondition: [`Client::is_ready`].
+    /// A login at `host`. `None` while its token or its ticket is being fetched: ask again in a moment. It does not block.
+    pub fn begin_at(&self, host: &str, wall_ms: i64) -> Option<Attempt> {
+        let Secret::Tickets(initiator) = &*self.secret else {
+            return self.is_ready(wall_ms).then(|| self.begin());
+        };
+        let state = State::Kerberos(Box::new(initiator.begin(host, wall_ms)?));
+        Some(Attempt { client: self.clone(), state })
+    }
+
+    /// Precondition: [`Client::is_ready`]. With GSSAPI the attempt fails, because that needs [`Client::begin_at`].
     pub fn begin(&self) -> Attempt {
         Attempt { client: self.clone(), state: State::First }
     }
 }
 
+fn check_login_handler(keys: &Keys) -> Result<()> {
+    keys.handler("sasl.login.callback.handler.class", &["AbstractLogin$DefaultLoginCallbackHandler"]).map(drop)
+}
+
 impl Attempt {
+    /// Tells that the server has refused the last message. Returns whether another login may succeed all the same,
+    /// because a ticket from before a rotation of the server's key is being replaced.
+    pub fn refused(&self) -> bool {
+        matches!(&self.state, State::Kerberos(attempt) if attempt.refused())
+    }
+
     /// The next message, given the server's last one (at first: none). `None` when the login has succeeded. It may hash a password.
     pub fn step(&mut self, answer: &[u8], wall_ms: i64) -> std::result::Result<Option<Vec<u8>>, String> {
+        if let State::Kerberos(attempt) = &mut self.state {
+            return attempt.step(answer, wall_ms);
+        }
         let state = std::mem::replace(&mut self.state, State::Last(String::new()));
         let message = match (state, &*self.client.secret, self.client.mechanism) {
+            (State::Kerberos(_), ..) | (_, Secret::Tickets(_), _) => {
+                return Err("A login with GSSAPI needs the name of the server's host".into());
+            }
             (State::Last(expected), ..) if is_equal(expected.as_bytes(), answer) => return Ok(None),
             // The token was refused. The server says why once this is confirmed.
             (State::Last(_), Secret::Tokens(_), _) => "\x01".to_owned(),

@@ -1,0 +1,141 @@
+//! The ticket caches that `kinit` writes into files, in the versions 3 and 4 of MIT's format.
+
+use super::credential::{Credential, ticket_granting_service};
+use crate::kerberos::asn1::{Asn1, Flags};
+use crate::kerberos::crypto::{EncryptionType, Key};
+use crate::kerberos::messages::{INVALID, RENEWABLE, Ticket};
+use crate::kerberos::name::Principal;
+
+/// Where a user's cache is if nothing names another.
+pub fn default_path(user_id: u32) -> String {
+    format!("/tmp/krb5cc_{user_id}")
+}
+
+/// The file of a cache's name, which may have a type and MIT's placeholders.
+pub fn path(name: &str, user_id: u32) -> Result<String, String> {
+    let path = match name.split_once(':').filter(|(kind, _)| !kind.contains('/')) {
+        Some((kind, path)) if kind.eq_ignore_ascii_case("FILE") => path,
+        Some((kind, _)) => {
+            return Err(format!(
+                "the ticket cache {name} is of the type {kind}, and only FILE is supported. \
+                 Set KRB5CCNAME=FILE:{} and run kinit again, or use a keytab",
+                default_path(user_id)
+            ));
+        }
+        None => name,
+    };
+    let with_user = |path: String, placeholder| path.replace(placeholder, &user_id.to_string());
+    Ok(["%{uid}", "%{euid}", "%{USERID}"].into_iter().fold(path.replace("%{TEMP}", "/tmp"), with_user))
+}
+
+/// The TGT of the cache's principal for its own realm that lasts longest. An error continues "the ticket cache …".
+pub fn tgt(bytes: &[u8]) -> Result<Credential, String> {
+    let Some((&[5, version @ (3 | 4)], rest)) = bytes.split_first_chunk() else {
+        return Err("is no ticket cache of the versions 3 or 4".into());
+    };
+    let mut file = Cursor { rest, version };
+    let client = file.header().ok_or("is damaged")?;
+    let service = ticket_granting_service(&client.realm, &client.realm);
+    // As in MIT's library, the list ends at an entry that is cut short: another program may be appending it. Entries
+    // that configure the cache have the names of other services.
+    let entries = std::iter::from_fn(|| file.entry());
+    let own = entries.filter(|entry| entry.client == client && entry.server == service && !entry.flags.has(INVALID));
+    let entry = own.max_by_key(|entry| entry.end_s).ok_or_else(|| format!("has no ticket for {service}"))?;
+    let etype = EncryptionType::from_number(entry.etype).ok_or_else(|| {
+        format!("has a session key of {}; only the types with AES are supported", EncryptionType::name_of(entry.etype))
+    })?;
+    Ok(Credential {
+        client,
+        server: service,
+        ticket: Ticket::decode(entry.ticket).ok_or("is damaged")?,
+        key: Key::new(etype, entry.key).ok_or("is damaged")?,
+        start_ms: i64::from(entry.start_s) * 1000,
+        end_ms: i64::from(entry.end_s) * 1000,
+        is_renewable: entry.flags.has(RENEWABLE) && entry.renew_until_s > entry.end_s,
+    })
+}
+
+struct Entry<'a> {
+    client: Principal,
+    server: Principal,
+    etype: i32,
+    key: &'a [u8],
+    start_s: u32,
+    end_s: u32,
+    renew_until_s: u32,
+    flags: Flags,
+    ticket: &'a [u8],
+}
+
+struct Cursor<'a> {
+    rest: &'a [u8],
+    version: u8,
+}
+
+impl<'a> Cursor<'a> {
+    /// Returns the cache's principal.
+    fn header(&mut self) -> Option<Principal> {
+        if self.version == 4 {
+            let len = self.short()?;
+            self.take(len.into())?;
+        }
+        self.principal()
+    }
+
+    fn entry(&mut self) -> Option<Entry<'a>> {
+        let client = self.principal()?;
+        let server = self.principal()?;
+        if self.version == 3 {
+            // The type of the key stands there twice.
+            self.short()?;
+        }
+        let etype = self.short()?.cast_signed().into();
+        let key = self.counted()?;
+        let [auth_s, start_s, end_s, renew_until_s] = [self.long()?, self.long()?, self.long()?, self.long()?];
+        let _is_user_to_user = self.take(1)?;
+        let flags = Flags(self.long()?);
+        let _addresses = self.skip_list()?;
+        let _authorization_data = self.skip_list()?;
+        let ticket = self.counted()?;
+        let _second_ticket = self.counted()?;
+        Some(Entry { client, server, etype, key, start_s: start_s.max(auth_s), end_s, renew_until_s, flags, ticket })
+    }
+
+    fn principal(&mut self) -> Option<Principal> {
+        let _name_type = self.long()?;
+        let count = self.long()?;
+        let realm = self.text()?;
+        Some(Principal { components: (0..count).map(|_| self.text()).collect::<Option<_>>()?, realm })
+    }
+
+    /// Returns how many items it had.
+    fn skip_list(&mut self) -> Option<u32> {
+        let count = self.long()?;
+        for _ in 0..count {
+            self.short()?;
+            self.counted()?;
+        }
+        Some(count)
+    }
+
+    fn text(&mut self) -> Option<String> {
+        self.counted().map(|bytes| String::from_utf8_lossy(bytes).into_owned())
+    }
+
+    fn counted(&mut self) -> Option<&'a [u8]> {
+        let len = self.long()?;
+        self.take(len as usize)
+    }
+
+    fn short(&mut self) -> Option<u16> {
+        self.take(2)?.try_into().ok().map(u16::from_be_bytes)
+    }
+
+    fn long(&mut self) -> Option<u32> {
+        self.take(4)?.try_into().ok().map(u32::from_be_bytes)
+    }
+
+    fn take(&mut self, len: usize) -> Option<&'a [u8]> {
+        self.rest.split_off(..len)
+    }
+}

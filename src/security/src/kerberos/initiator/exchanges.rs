@@ -1,0 +1,338 @@
+//! The exchanges with a KDC (RFC 4120, sections 3.1 and 3.3), across realms too, and with referrals (RFC 6806).
+//!
+//! Invariant: a reply counts only if it opens with our key, and has the nonce, the names and the times that were asked
+//! for. A KDC's error is not signed, so it is only told, or leads to another request.
+
+use super::credential::{Credential, granting_realm, name, ticket_granting_service};
+use crate::kerberos::asn1::{Asn1, Flags, Time};
+use crate::kerberos::config::Config;
+use crate::kerberos::crypto::{EncryptionType, Key, Usage};
+use crate::kerberos::errors::ErrorCode;
+use crate::kerberos::keytab::Keytab;
+use crate::kerberos::messages::{
+    ApReq, AsRep, AsReq, CANONICALIZE, Checksum, EncKdcRepPart, EncryptedData, EtypeInfo2Entry, INVALID, KdcReqBody,
+    KrbError, NT_PRINCIPAL, NT_SRV_HST, NT_SRV_INST, PA_ENC_TIMESTAMP, PA_ETYPE_INFO2, PA_TGS_REQ, PaData, PaEncTsEnc,
+    RENEW, RENEWABLE, TgsRep, TgsReq, Ticket,
+};
+use crate::kerberos::name::Principal;
+use ottla_base::clock::Now;
+use std::io;
+
+/// The realms that one way to a service may pass. Java follows 5 referrals, and MIT 10.
+const REALMS_MAX: usize = 10;
+/// The versions of a key that are tried. Each wrong one counts towards a lock-out.
+const KEY_VERSIONS_MAX: usize = 2;
+/// A time that leaves the choice to the KDC.
+const UNLIMITED: Time = Time(0);
+
+const BAD_OPTION: ErrorCode = ErrorCode(13);
+
+/// Everything that the exchanges and the login need from outside.
+pub trait Environment {
+    /// The reply of one of the realm's KDCs.
+    fn ask(&mut self, realm: &str, request: &[u8]) -> std::result::Result<Vec<u8>, String>;
+
+    fn read(&self, path: &str) -> io::Result<Vec<u8>>;
+
+    fn now(&self) -> Now;
+
+    fn random(&mut self) -> [u8; 16];
+}
+
+#[derive(Debug)]
+pub struct Failure {
+    pub kind: Kind,
+    pub why: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Refused(ErrorCode),
+    /// The KDC has another key for the client.
+    WrongKey,
+    /// The ticket is for another service than the one that was asked for.
+    OtherService,
+    Other,
+}
+
+impl From<String> for Failure {
+    fn from(why: String) -> Failure {
+        Failure { kind: Kind::Other, why }
+    }
+}
+
+type Result<T> = std::result::Result<T, Failure>;
+
+/// What `krb5.conf` says of the exchanges.
+pub struct Exchanges {
+    config: Config,
+    as_types: Vec<i32>,
+    tgs_types: Vec<i32>,
+    skew_ms: u64,
+    lifetime_s: Option<i64>,
+}
+
+impl Exchanges {
+    pub fn new(config: Config) -> crate::Result<Exchanges> {
+        let lifetime = config.ticket_lifetime()?.filter(|lifetime| !lifetime.is_zero());
+        Ok(Exchanges {
+            as_types: config.as_types()?,
+            tgs_types: config.tgs_types()?,
+            skew_ms: config.clock_skew()?.as_millis() as u64,
+            lifetime_s: lifetime.map(|lifetime| lifetime.as_secs() as i64),
+            config,
+        })
+    }
+
+    /// A TGT by the AS exchange. In the middle of a rotation the KDC may not have the newest key yet, so the one before
+    /// it is tried too.
+    pub fn log_in(&self, client: &Principal, keytab: &Keytab, env: &mut impl Environment) -> Result<Credential> {
+        let entries = keytab.entries_of(client);
+        let mut failures = Vec::new();
+        for version in entries.chunk_by(|one, other| one.kvno == other.kvno) {
+            let of_type = |etype: &i32| version.iter().find(|entry| entry.etype == *etype)?.key.as_ref();
+            let keys: Vec<&Key> = self.as_types.iter().filter_map(of_type).collect();
+            if keys.is_empty() || failures.len() == KEY_VERSIONS_MAX {
+                continue;
+            }
+            match self.log_in_with(client, &keys, env) {
+                Err(Failure { kind: kind @ (Kind::WrongKey | Kind::Refused(ErrorCode::ETYPE_NOSUPP)), why }) => {
+                    failures.push(Failure { kind, why: format!("{why} (key version {})", version[0].kvno) });
+                }
+                result => return result,
+            }
+        }
+        let worst = failures.into_iter().min_by_key(|failure| failure.kind != Kind::WrongKey);
+        let unused = || format!("no key of {client} has a type that {} allows", self.config.source()).into();
+        Err(worst.unwrap_or_else(unused))
+    }
+
+    fn log_in_with(&self, client: &Principal, keys: &[&Key], env: &mut impl Environment) -> Result<Credential> {
+        let service = ticket_granting_service(&client.realm, &client.realm);
+        let till = self.lifetime_s.map_or(UNLIMITED, |lifetime_s| Time(env.now().wall_ms / 1000 + lifetime_s));
+        let etype = keys.iter().map(|key| key.etype().number()).collect();
+        let cname = Some(name(NT_PRINCIPAL, client));
+        let req_body = KdcReqBody { cname, till, etype, ..self.body(&service, Flags::default(), env) };
+        let mut request = AsReq { padata: None, req_body };
+        let mut reply = env.ask(&client.realm, &request.encode())?;
+        if let Some(error) = KrbError::decode(&reply).filter(|error| error.error_code == ErrorCode::PREAUTH_REQUIRED) {
+            request.padata = Some(vec![timestamp(preferred(keys, &error), env)]);
+            request.req_body.nonce = nonce(env);
+            reply = env.ask(&client.realm, &request.encode())?;
+        }
+        let reply: AsRep = decode(&reply, &client.realm, &format!("the login of {client}"), env.now())?;
+        let part = keys.iter().find_map(|key| reply.enc_part.open(key, Usage::AsRep)).ok_or_else(|| Failure {
+            kind: Kind::WrongKey,
+            why: format!("the keytab's key for {client} does not open the KDC's reply: the KDC has another one"),
+        })?;
+        let named = Principal { components: reply.cname.name_string, realm: reply.crealm };
+        let tgt = self.verify(&request.req_body, client, (named, reply.ticket, part), env.now())?;
+        if tgt.server == service { Ok(tgt) } else { Err(other_service(&tgt.server, &service)) }
+    }
+
+    pub fn renew(&self, tgt: &Credential, env: &mut impl Environment) -> Result<Credential> {
+        let renewed = self.ask_tgs(tgt, &tgt.server, RENEW | RENEWABLE, env)?;
+        if renewed.server == tgt.server { Ok(renewed) } else { Err(other_service(&renewed.server, &tgt.server)) }
+    }
+
+    /// A ticket for `service`, whose realm is the one to ask first.
+    pub fn service_ticket(
+        &self,
+        tgt: &Credential,
+        mut service: Principal,
+        env: &mut impl Environment,
+    ) -> Result<Credential> {
+        let mut tgt = self.tgt_for(tgt, &service.realm, env)?;
+        let mut asked = Vec::new();
+        while asked.len() < REALMS_MAX && !asked.contains(&service.realm) {
+            let issued = match self.ask_tgs(&tgt, &service, CANONICALIZE, env) {
+                // Some KDCs do not know the option, and some take it as leave to rename the service.
+                Err(Failure { kind: Kind::Refused(BAD_OPTION) | Kind::OtherService, .. }) => {
+                    self.ask_tgs(&tgt, &service, Flags::default(), env)?
+                }
+                result => result?,
+            };
+            let Some(next) = granting_realm(&issued.server).filter(|_| issued.server != service) else {
+                return Ok(issued);
+            };
+            asked.push(std::mem::replace(&mut service.realm, next.to_owned()));
+            tgt = issued;
+        }
+        Err(format!("the KDCs' referrals for {service} go in a circle, or through more than {REALMS_MAX} realms")
+            .into())
+    }
+
+    /// A TGT that the KDCs of `target` take. As in Java, each realm is asked for the target first, and then for the
+    /// realms on the way there.
+    fn tgt_for(&self, own: &Credential, target: &str, env: &mut impl Environment) -> Result<Credential> {
+        let home = &own.client.realm;
+        let between = self.config.realms_between(home, target).unwrap_or_else(|| hierarchy(home, target));
+        let mut passed: Vec<String> = Vec::new();
+        let mut tgt = own.clone();
+        loop {
+            let here = granting_realm(&tgt.server).unwrap_or(home).to_owned();
+            if here == target {
+                return Ok(tgt);
+            }
+            if passed.len() == REALMS_MAX || passed.contains(&here) {
+                let why = format!("go in a circle, or through more than {REALMS_MAX} realms");
+                return Err(format!("the trusts from {home} to {target} {why}").into());
+            }
+            let ahead = between.iter().position(|realm| *realm == here).map_or(0, |at| at + 1);
+            let mut issued = self.ask_tgs(&tgt, &ticket_granting_service(target, &here), Flags::default(), env);
+            for realm in between[ahead..].iter().take(REALMS_MAX) {
+                if !matches!(issued, Err(Failure { kind: Kind::Refused(_), .. })) {
+                    break;
+                }
+                issued = self.ask_tgs(&tgt, &ticket_granting_service(realm, &here), Flags::default(), env).or(issued);
+            }
+            tgt = issued?;
+            passed.push(here);
+        }
+    }
+
+    /// One TGS exchange with the realm of `service`. The result is for that service, or is a TGT for another realm.
+    fn ask_tgs(
+        &self,
+        tgt: &Credential,
+        service: &Principal,
+        options: Flags,
+        env: &mut impl Environment,
+    ) -> Result<Credential> {
+        let req_body = self.body(service, options, env);
+        let checksum = Checksum::keyed(&tgt.key, Usage::TgsReqChecksum, &req_body.encode());
+        let authenticator = tgt.authenticator(checksum, micros(env));
+        let authenticator = EncryptedData::seal(&tgt.key, Usage::TgsReqAuthenticator, env.random(), &authenticator);
+        let proof = ApReq { ap_options: Flags::default(), ticket: tgt.ticket.clone(), authenticator };
+        let padata = Some(vec![PaData { padata_type: PA_TGS_REQ, padata_value: proof.encode() }]);
+        let request = TgsReq { padata, req_body };
+        let reply = env.ask(&service.realm, &request.encode())?;
+        let what = format!("{} a ticket for {service}", tgt.client);
+        let reply: TgsRep = decode(&reply, &service.realm, &what, env.now())?;
+        let part = reply.enc_part.open(&tgt.key, Usage::TgsRep);
+        let part = part.ok_or_else(|| format!("the KDC's reply with a ticket for {service} was altered"))?;
+        let named = Principal { components: reply.cname.name_string, realm: reply.crealm };
+        let issued = self.verify(&request.req_body, &tgt.client, (named, reply.ticket, part), env.now())?;
+        let may_refer = options.has(CANONICALIZE) || granting_realm(service).is_some();
+        let is_referral = granting_realm(&issued.server).is_some() && issued.server.realm == service.realm;
+        if issued.server == *service || may_refer && is_referral {
+            return Ok(issued);
+        }
+        Err(other_service(&issued.server, service))
+    }
+
+    fn body(&self, service: &Principal, kdc_options: Flags, env: &mut impl Environment) -> KdcReqBody {
+        let name_type = if granting_realm(service).is_some() { NT_SRV_INST } else { NT_SRV_HST };
+        KdcReqBody {
+            kdc_options,
+            cname: None,
+            realm: service.realm.clone(),
+            sname: Some(name(name_type, service)),
+            till: UNLIMITED,
+            rtime: None,
+            nonce: nonce(env),
+            etype: self.tgs_types.clone(),
+        }
+    }
+
+    /// Checks all of a reply but the name of its service.
+    fn verify(
+        &self,
+        request: &KdcReqBody,
+        client: &Principal,
+        (named, ticket, part): (Principal, Ticket, EncKdcRepPart),
+        now: Now,
+    ) -> std::result::Result<Credential, String> {
+        let server = Principal { components: part.sname.name_string, realm: part.srealm };
+        let start_ms = part.starttime.unwrap_or(part.authtime).ms();
+        // Without a time of its own, a ticket of the TGS exchange starts with the login, which may be long ago.
+        let is_new = request.cname.is_some() || part.starttime.is_some();
+        let fault = if part.nonce != request.nonce {
+            "answers another request".into()
+        } else if named != *client {
+            format!("is for the client {named}, and not for {client}")
+        } else if is_new && start_ms.abs_diff(now.wall_ms) > self.skew_ms.saturating_add(1000) {
+            format!("does not start now: {}. {}", ErrorCode::SKEW, clocks(start_ms, now))
+        } else if part.endtime.ms() <= now.wall_ms || part.flags.has(INVALID) {
+            "is not valid at this machine's time".into()
+        } else if request.till != UNLIMITED && part.endtime > request.till {
+            "lasts longer than was asked for".into()
+        } else if let Some(key) = part.key.key().filter(|_| request.etype.contains(&part.key.keytype)) {
+            let is_renewable = part.flags.has(RENEWABLE) && part.renew_till > Some(part.endtime);
+            let end_ms = part.endtime.ms();
+            return Ok(Credential { client: named, server, ticket, key, start_ms, end_ms, is_renewable });
+        } else {
+            format!("has a session key of {}, which was not asked for", EncryptionType::name_of(part.key.keytype))
+        };
+        Err(format!("the KDC's ticket for {server} {fault}"))
+    }
+}
+
+/// The reply, unless it is an error. `what` completes "the KDC refuses …".
+fn decode<T: Asn1>(reply: &[u8], realm: &str, what: &str, now: Now) -> Result<T> {
+    let realm = realm.escape_debug();
+    let Some(error) = KrbError::decode(reply) else {
+        return T::decode(reply).ok_or_else(|| format!("the reply of the KDC of {realm} is not Kerberos").into());
+    };
+    let code = error.error_code;
+    let hint = match code {
+        ErrorCode::SKEW => format!(". {}", clocks(error.stime.ms(), now)),
+        ErrorCode::S_PRINCIPAL_UNKNOWN => ". The host has to be named as in its service's principal".into(),
+        ErrorCode::ETYPE_NOSUPP => ". Both principals need keys of an AES type that krb5.conf allows".into(),
+        ErrorCode::PREAUTH_FAILED => ". The keytab does not have the KDC's key".into(),
+        ErrorCode::PREAUTH_REQUIRED => ". Only a timestamp is supported: use kinit and useTicketCache=true".into(),
+        _ => String::new(),
+    };
+    Err(Failure {
+        kind: if code == ErrorCode::PREAUTH_FAILED { Kind::WrongKey } else { Kind::Refused(code) },
+        why: format!("the KDC of {realm} refuses {what}: {code}{hint}"),
+    })
+}
+
+fn clocks(kdc_ms: i64, now: Now) -> String {
+    let side = if kdc_ms > now.wall_ms { "ahead of" } else { "behind" };
+    format!("The KDC's clock is {} s {side} this machine's", kdc_ms.abs_diff(now.wall_ms) / 1000)
+}
+
+fn other_service(issued: &Principal, wanted: &Principal) -> Failure {
+    Failure { kind: Kind::OtherService, why: format!("the KDC's ticket is for {issued}, and not for {wanted}") }
+}
+
+/// The first key of a type that the KDC names in ETYPE-INFO2. Precondition: there is a key.
+fn preferred<'a>(keys: &[&'a Key], error: &KrbError) -> &'a Key {
+    let methods = error.e_data.as_deref().and_then(Vec::<PaData>::decode).unwrap_or_default();
+    let infos = methods.iter().filter(|method| method.padata_type == PA_ETYPE_INFO2);
+    let mut named = infos.filter_map(|info| Vec::<EtypeInfo2Entry>::decode(&info.padata_value)).flatten();
+    let found = named.find_map(|entry| keys.iter().copied().find(|key| key.etype().number() == entry.etype));
+    found.unwrap_or(keys[0])
+}
+
+fn timestamp(key: &Key, env: &mut impl Environment) -> PaData {
+    let (patimestamp, micros) = Time::from_micros(micros(env));
+    let time = PaEncTsEnc { patimestamp, pausec: Some(micros) };
+    let sealed = EncryptedData::seal(key, Usage::AsReqTimestamp, env.random(), &time);
+    PaData { padata_type: PA_ENC_TIMESTAMP, padata_value: sealed.encode() }
+}
+
+/// Of 31 bits, because some KDCs read it with a sign.
+fn nonce(env: &mut impl Environment) -> u32 {
+    (u128::from_be_bytes(env.random()) >> 97) as u32
+}
+
+/// The time, with random microseconds: a KDC may take two requests with the same time for a replay.
+fn micros(env: &mut impl Environment) -> i64 {
+    env.now().wall_ms.saturating_mul(1000).saturating_add((nonce(env) % 1000).into())
+}
+
+/// The realms between two by their names (RFC 4120, section 1.2): up to the domain that both have, and down again.
+pub fn hierarchy(from: &str, to: &str) -> Vec<String> {
+    fn domains(realm: &str) -> Vec<&str> {
+        std::iter::once(realm).chain(realm.match_indices('.').map(|(at, _)| &realm[at + 1..])).collect()
+    }
+    let (up, down) = (domains(from), domains(to));
+    let common = up.iter().find(|realm| down.contains(realm));
+    let above_from = up.iter().filter(|realm| !down.contains(realm));
+    let above_to = down.iter().filter(|realm| !up.contains(realm)).rev();
+    let all = above_from.chain(common).chain(above_to);
+    all.filter(|realm| ![from, to].contains(realm)).map(|realm| (*realm).to_owned()).collect()
+}

@@ -1,0 +1,109 @@
+//! The client's side of SASL's mechanism GSSAPI (RFC 4752), without a security layer.
+//!
+//! It always asks for mutual authentication. Java's client does not, but Kafka's brokers grant it.
+
+use super::credential::Credential;
+use crate::kerberos::asn1::Time;
+use crate::kerberos::crypto::{Key, Usage};
+use crate::kerberos::gss::{self, Context, Side, TokenId};
+use crate::kerberos::messages::{ApRep, ApReq, EncApRepPart, EncryptedData, KrbError, MUTUAL_REQUIRED};
+use std::sync::Arc;
+
+pub struct Handshake {
+    credential: Arc<Credential>,
+    state: State,
+}
+
+enum State {
+    First,
+    /// The ticket has been sent, and the server has to prove that it could read it.
+    Offered {
+        time: (Time, u32),
+        context: Context,
+    },
+    /// The server has to name its security layers.
+    Established(Context),
+    /// The server only has to agree.
+    Last,
+    Failed,
+}
+
+impl Handshake {
+    pub fn new(credential: Arc<Credential>) -> Handshake {
+        Handshake { credential, state: State::First }
+    }
+
+    /// The ticket, if that was the last thing sent.
+    pub fn offered(&self) -> Option<&Arc<Credential>> {
+        matches!(self.state, State::Offered { .. }).then_some(&self.credential)
+    }
+
+    /// The next message, given the server's last one. `None` when the login has succeeded.
+    pub fn step(
+        &mut self,
+        answer: &[u8],
+        micros: i64,
+        random: impl FnMut() -> [u8; 32],
+    ) -> Result<Option<Vec<u8>>, String> {
+        let server = &self.credential.server;
+        let (message, state) = match std::mem::replace(&mut self.state, State::Failed) {
+            State::First => self.offer(micros, random),
+            State::Offered { time, context } => {
+                let proven = self.verify(answer, time, context);
+                let context = proven.map_err(|why| format!("The server has not proved that it is {server}: {why}"))?;
+                (Vec::new(), State::Established(context))
+            }
+            State::Established(context) => {
+                let layers = context.unwrap(answer).map_err(|why| format!("The answer of {server} is wrong: {why}"))?;
+                if !gss::allows_no_security_layer(&layers) {
+                    return Err("No common protection layer between client and server".into());
+                }
+                (context.wrap(&gss::NO_SECURITY_LAYER), State::Last)
+            }
+            State::Last => return Ok(None),
+            State::Failed => return Err("The login is over".into()),
+        };
+        self.state = state;
+        Ok(Some(message))
+    }
+
+    fn offer(&self, micros: i64, mut random: impl FnMut() -> [u8; 32]) -> (Vec<u8>, State) {
+        let credential = &self.credential;
+        let key = Key::from_random(credential.key.etype(), random());
+        let rest = random();
+        let confounder = std::array::from_fn(|at| rest[4 + at]);
+        // Of 30 bits, as MIT's: some peers read the number with a sign.
+        let own_sequence = u32::from_be_bytes(std::array::from_fn(|at| rest[at])) >> 2;
+        let flags = gss::MUTUAL | gss::SEQUENCE | gss::INTEGRITY;
+        let mut authenticator = credential.authenticator(gss::checksum(flags), micros);
+        authenticator.subkey = Some((&key).into());
+        authenticator.seq_number = Some(own_sequence);
+        let request = ApReq {
+            ap_options: MUTUAL_REQUIRED,
+            ticket: credential.ticket.clone(),
+            authenticator: EncryptedData::seal(&credential.key, Usage::ApReqAuthenticator, confounder, &authenticator),
+        };
+        let context =
+            Context { side: Side::Initiator, key, is_acceptor_subkey: false, own_sequence, peer_sequence: None };
+        let time = (authenticator.ctime, authenticator.cusec);
+        (gss::frame(TokenId::ApReq, &request), State::Offered { time, context })
+    }
+
+    fn verify(&self, answer: &[u8], time: (Time, u32), mut context: Context) -> Result<Context, String> {
+        if let Some(error) = gss::unframe::<KrbError>(TokenId::KrbError, answer) {
+            return Err(error.error_code.to_string());
+        }
+        let reply: ApRep = gss::unframe(TokenId::ApRep, answer).ok_or("its answer is no AP-REP")?;
+        let part: Option<EncApRepPart> = reply.enc_part.open(&self.credential.key, Usage::ApRep);
+        let part = part.ok_or("its answer was altered, or made with another key")?;
+        if (part.ctime, part.cusec) != time {
+            return Err("its answer is that to another login".into());
+        }
+        if let Some(subkey) = part.subkey {
+            context.key = subkey.key().ok_or("its subkey is of no AES type")?;
+            context.is_acceptor_subkey = true;
+        }
+        context.peer_sequence = part.seq_number;
+        Ok(context)
+    }
+}

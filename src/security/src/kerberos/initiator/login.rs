@@ -1,0 +1,232 @@
+//! A principal's ticket-granting ticket (TGT), and the service tickets that it gets.
+//!
+//! As in `Krb5LoginModule`, the ticket cache comes before the keytab. Both are read again for each new TGT. Where Kafka
+//! runs `kinit -R`, the cache's TGT is renewed in memory.
+//!
+//! Invariants
+//! - A valid TGT is used until there is a new one, or until a KDC says that it is worthless.
+//! - Keys that a KDC has refused are tried again only after long pauses, or when the keytab has changed: a KDC may
+//!   lock the principal out.
+
+use super::cache;
+use super::credential::Credential;
+use super::exchanges::{Environment, Exchanges, Failure, Kind};
+use super::renewal::{Backoff, Renewal, after};
+use crate::kerberos::errors::ErrorCode;
+use crate::kerberos::keytab::Keytab;
+use crate::kerberos::name::Principal;
+use crate::kerberos::options::Options;
+use aws_lc_rs::digest::{SHA256, digest};
+use ottla_base::config::ConfigError;
+use std::io;
+
+pub const LOGGER: &str = "org.apache.kafka.common.security.kerberos.KerberosLogin";
+/// The first pause after a wrong key is `sasl.kerberos.min.time.before.relogin`, but at least this.
+const WRONG_KEY_PAUSE_MS_MIN: u64 = 1000;
+const WRONG_KEY_PAUSE_MS_MAX: u64 = 15 * 60 * 1000;
+/// A TGT that is refused at this age is not the cause, and a new one would be refused too.
+const FRESH_MS: u64 = 5000;
+/// What KDCs say of a TGT that is revoked or expired, or whose key they no longer have. MIT's says "generic error".
+const OF_WORTHLESS_TGT: [ErrorCode; 7] = [
+    ErrorCode(20),
+    ErrorCode::BAD_INTEGRITY,
+    ErrorCode::TKT_EXPIRED,
+    ErrorCode(41),
+    ErrorCode::BADKEYVER,
+    ErrorCode::NOKEY,
+    ErrorCode(60),
+];
+
+pub struct Login {
+    options: Options,
+    service_name: String,
+    /// With `useTicketCache`: its file, or why it has none.
+    cache: Option<Result<String, String>>,
+    renewal: Renewal,
+    exchanges: Exchanges,
+    tgt: Option<Tgt>,
+    /// Why the last attempt has failed.
+    failure: String,
+    backoff: Backoff,
+    wrong_keys: Option<WrongKeys>,
+}
+
+struct Tgt {
+    credential: Credential,
+    /// On the monotonic clock.
+    got_ms: u64,
+    refresh_at_ms: i64,
+}
+
+struct WrongKeys {
+    keytab_hash: Vec<u8>,
+    why: String,
+    backoff: Backoff,
+}
+
+impl Login {
+    pub fn new(
+        options: Options,
+        renewal: Renewal,
+        user_id: u32,
+        read: impl Fn(&str) -> io::Result<Vec<u8>>,
+    ) -> crate::Result<Login> {
+        let usual = cache::default_path(user_id);
+        let name = options.ticket_cache.as_deref();
+        let cache = options.uses_ticket_cache.then(|| match cache::path(name.unwrap_or(&usual), user_id) {
+            // Java does not know `default_ccache_name`, so its users have a file beside the system's cache.
+            Err(_) if name == options.config.default_ccache_name() && read(&usual).is_ok() => Ok(usual.clone()),
+            path => path,
+        });
+        match (&cache, &options.keytab, &options.principal) {
+            (Some(Err(why)), None, _) => Err(why.clone()),
+            (None, Some(path), Some(client)) => keytab_of(client, path, read(path)).map(drop),
+            _ => Ok(()),
+        }
+        .map_err(ConfigError)?;
+        Ok(Login {
+            service_name: options.required_service_name()?.to_owned(),
+            exchanges: Exchanges::new(options.config.clone())?,
+            options,
+            cache,
+            renewal,
+            tgt: None,
+            failure: String::new(),
+            backoff: Backoff::default(),
+            wrong_keys: None,
+        })
+    }
+
+    pub fn canonicalizes_hosts(&self) -> bool {
+        self.options.config.canonicalizes_hosts()
+    }
+
+    /// A new ticket for the service on `host`, and when to replace it.
+    pub fn service_ticket(&mut self, host: &str, env: &mut impl Environment) -> Result<(Credential, i64), String> {
+        self.refresh(env);
+        let tgt = self.tgt.as_ref().ok_or_else(|| self.failure.clone())?;
+        let config = &self.options.config;
+        let realm = config.realm_of_host(host).or(config.default_realm()).unwrap_or(&tgt.credential.client.realm);
+        let service = Principal::new(&[&self.service_name, host], realm);
+        match self.exchanges.service_ticket(&tgt.credential, service, env) {
+            Ok(ticket) => {
+                let wall_ms = env.now().wall_ms;
+                let own_ms = self.renewal.refresh_at_ms(&ticket, wall_ms, env.random()[0]);
+                // It ends with its TGT, so it is replaced with that too.
+                Ok((ticket, if tgt.refresh_at_ms > wall_ms { own_ms.min(tgt.refresh_at_ms) } else { own_ms }))
+            }
+            Err(Failure { kind, why }) => {
+                let is_worthless = matches!(kind, Kind::Refused(code) if OF_WORTHLESS_TGT.contains(&code));
+                if is_worthless && env.now().mono_ms >= tgt.got_ms + FRESH_MS {
+                    self.tgt = None;
+                }
+                Err(why)
+            }
+        }
+    }
+
+    /// Gets a new TGT if one is due. Afterwards there is a valid one, or a failure.
+    fn refresh(&mut self, env: &mut impl Environment) {
+        let now = env.now();
+        self.tgt.take_if(|tgt| !tgt.credential.is_valid(now.wall_ms));
+        if self.tgt.as_ref().is_some_and(|tgt| now.wall_ms < tgt.refresh_at_ms) || self.backoff.left_ms(now) > 0 {
+            return;
+        }
+        let obtained = self.obtain(env);
+        let now = env.now();
+        match obtained {
+            Ok(credential) => {
+                let left_s = (credential.end_ms - now.wall_ms) / 1000;
+                tracing::info!(target: LOGGER, "[Principal={}]: TGT expires in {left_s} s", credential.client);
+                let refresh_at_ms = self.renewal.refresh_at_ms(&credential, now.wall_ms, env.random()[0]);
+                self.tgt = Some(Tgt { credential, got_ms: now.mono_ms, refresh_at_ms });
+                self.backoff = Backoff::default();
+                self.failure.clear();
+            }
+            Err(why) => {
+                if let Some(tgt) = self.tgt.as_ref().filter(|_| why != self.failure) {
+                    warn_of(&tgt.credential, &why, now.wall_ms);
+                }
+                self.failure = why;
+                self.backoff.pause(now);
+            }
+        }
+    }
+
+    fn obtain(&mut self, env: &mut impl Environment) -> Result<Credential, String> {
+        if !self.options.is_initiator {
+            return Err("the JAAS options have isInitiator=false, which allows no login at another node".into());
+        }
+        let cached = self.cache.clone().map(|path| self.cached(&path?, env));
+        match (cached, self.options.keytab.clone().zip(self.options.principal.clone())) {
+            (Some(Ok(tgt)), _) => Ok(tgt),
+            (Some(Err(why)), None) => Err(why),
+            (Some(Err(why)), Some((path, client))) => {
+                self.log_in(&client, &path, env).map_err(|of_keytab| format!("{why}; and {of_keytab}"))
+            }
+            (None, Some((path, client))) => self.log_in(&client, &path, env),
+            (None, None) => Err("the JAAS options name no principal".into()),
+        }
+    }
+
+    /// The cache's TGT, or our renewal of it if that lasts longer.
+    fn cached(&self, path: &str, env: &mut impl Environment) -> Result<Credential, String> {
+        let fault = |why: String| format!("the ticket cache {path} {why} (run kinit)");
+        let bytes = env.read(path).map_err(|error| fault(format!("cannot be read: {error}")))?;
+        let mut tgt = cache::tgt(&bytes).map_err(fault)?;
+        if let Some(wanted) = self.options.principal.as_ref().filter(|wanted| **wanted != tgt.client) {
+            return Err(fault(format!("is that of {}, and not of {wanted}", tgt.client)));
+        }
+        let held = self.tgt.as_ref().map(|held| &held.credential);
+        if let Some(held) = held.filter(|held| held.client == tgt.client && held.end_ms > tgt.end_ms) {
+            tgt = held.clone();
+        }
+        let wall_ms = env.now().wall_ms;
+        if !tgt.is_valid(wall_ms) {
+            return Err(fault(format!("has a ticket of {} that has expired", tgt.client)));
+        }
+        let share = self.renewal.window_factor.min(if self.options.renews_tgt { 0.5 } else { 1.0 });
+        if !tgt.is_renewable || wall_ms < after(share, tgt.start_ms, tgt.end_ms) {
+            return Ok(tgt);
+        }
+        Ok(self.exchanges.renew(&tgt, env).unwrap_or_else(|failure| {
+            warn_of(&tgt, &failure.why, wall_ms);
+            tgt
+        }))
+    }
+
+    fn log_in(&mut self, client: &Principal, path: &str, env: &mut impl Environment) -> Result<Credential, String> {
+        let (keytab, keytab_hash) = keytab_of(client, path, env.read(path))?;
+        self.wrong_keys.take_if(|wrong| wrong.keytab_hash != keytab_hash);
+        if let Some(wrong) = self.wrong_keys.as_ref().filter(|wrong| wrong.backoff.left_ms(env.now()) > 0) {
+            return Err(wrong.why.clone());
+        }
+        let failure = match self.exchanges.log_in(client, &keytab, env) {
+            Ok(tgt) => {
+                self.wrong_keys = None;
+                return Ok(tgt);
+            }
+            Err(failure) => failure,
+        };
+        if failure.kind == Kind::WrongKey {
+            let mut backoff = self.wrong_keys.take().map(|wrong| wrong.backoff).unwrap_or_default();
+            let first_ms = u64::try_from(self.renewal.relogin_ms_min).unwrap_or(0).max(WRONG_KEY_PAUSE_MS_MIN);
+            backoff.pause_between(first_ms, WRONG_KEY_PAUSE_MS_MAX, env.now());
+            self.wrong_keys = Some(WrongKeys { keytab_hash, why: failure.why.clone(), backoff });
+        }
+        Err(failure.why)
+    }
+}
+
+/// A keytab that has a key of `client`, and a hash of it.
+fn keytab_of(client: &Principal, path: &str, read: io::Result<Vec<u8>>) -> Result<(Keytab, Vec<u8>), String> {
+    let bytes = read.map_err(|error| format!("the keytab {path} cannot be read: {error}"))?;
+    let keytab = Keytab::parse(&bytes).map_err(|why| format!("the keytab {path} cannot be read: {why}"))?;
+    keytab.require(client).map_err(|why| format!("the keytab {path} {why}"))?;
+    Ok((keytab, digest(&SHA256, &bytes).as_ref().to_vec()))
+}
+
+fn warn_of(tgt: &Credential, why: &str, wall_ms: i64) {
+    let left_s = (tgt.end_ms - wall_ms).max(0) / 1000;
+    tracing::warn!(target: LOGGER, "[Principal={}]: No new TGT: {why}. The last one is good for {left_s} s", tgt.client);
+}

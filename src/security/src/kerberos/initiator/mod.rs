@@ -1,0 +1,204 @@
+//! The side of Kerberos that logs in: a tool, or a node at another one.
+//!
+//! From the first login on, one thread gets the tickets and renews them. Only that thread waits for a KDC, a name server
+//! or a file, and nobody waits for it to end. It is the shell around these parts, which have no I/O of their own:
+//!
+//! - `tickets` keeps a service ticket for each host, and says which one is to be fetched next.
+//! - `login` keeps the ticket-granting ticket (TGT), from a keytab or a `cache`. `renewal` has the times of both.
+//! - `exchanges` has the AS and TGS exchanges, whose result is a `credential`.
+//! - `handshake` is the login at a listener.
+//!
+//! `kdcs`, `dns` and `sockets` carry the requests.
+//!
+//! Deliberately absent: passwords, FAST, PKINIT and delegation. No ticket is written to a file, and `kinit` is never run.
+
+mod cache;
+mod credential;
+mod dns;
+mod exchanges;
+mod handshake;
+mod kdcs;
+mod login;
+mod renewal;
+mod sockets;
+#[cfg(test)]
+mod tests;
+mod tickets;
+
+use super::options::Options;
+use crate::{Keys, Result};
+use credential::Credential;
+use exchanges::Environment;
+use handshake::Handshake;
+use kdcs::Kdcs;
+use login::{LOGGER, Login};
+use ottla_base::clock::{Clock, Now, SystemClock};
+use ottla_os::resolver::name_of;
+use parking_lot::Mutex;
+use renewal::Renewal;
+use std::io;
+use std::net::{IpAddr, ToSocketAddrs};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
+use std::time::Duration;
+use tickets::{Next, Tickets};
+
+/// One principal's tickets.
+pub struct Initiator {
+    shared: Arc<Shared>,
+    /// Wakes the thread, which ends when this is dropped.
+    wake: SyncSender<()>,
+    /// What the thread takes over at the first login.
+    unstarted: Mutex<Option<(Login, Kdcs, Receiver<()>)>>,
+}
+
+#[derive(Default)]
+struct Shared {
+    clock: SystemClock,
+    tickets: Mutex<Tickets>,
+}
+
+/// One login at one host.
+pub struct Attempt {
+    initiator: Arc<Initiator>,
+    host: String,
+    /// Or why there is no ticket.
+    handshake: std::result::Result<Handshake, String>,
+}
+
+impl Initiator {
+    /// It reads the keytab, and asks no KDC.
+    pub fn new(keys: &Keys, options: Options) -> Result<Initiator> {
+        let kdcs = Kdcs::new(options.config.clone())?;
+        let login = Login::new(options, Renewal::new(keys)?, ottla_os::process::user_id(), crate::read_file)?;
+        let (wake, wishes) = sync_channel(1);
+        Ok(Initiator { shared: Arc::default(), wake, unstarted: Mutex::new(Some((login, kdcs, wishes))) })
+    }
+
+    /// `None` while the host's ticket is being fetched. It does not block.
+    pub fn begin(self: &Arc<Self>, host: &str, wall_ms: i64) -> Option<Attempt> {
+        let mut ticket = self.shared.tickets.lock().ticket(host, Now { wall_ms, ..self.shared.clock.now() });
+        if !matches!(ticket, Some(Ok(_))) && !self.wake() {
+            ticket = Some(Err("the thread that fetches tickets could not be started".into()));
+        }
+        let handshake = ticket?.map(Handshake::new);
+        Some(Attempt { initiator: Arc::clone(self), host: host.to_owned(), handshake })
+    }
+
+    /// Returns whether the thread runs.
+    fn wake(&self) -> bool {
+        if let Some((login, kdcs, wishes)) = self.unstarted.lock().take() {
+            let shared = Arc::clone(&self.shared);
+            let thread = std::thread::Builder::new().name("kerberos".into());
+            return thread.spawn(move || shared.keep_fresh(login, kdcs, &wishes)).is_ok();
+        }
+        !matches!(self.wake.try_send(()), Err(TrySendError::Disconnected(())))
+    }
+}
+
+impl Attempt {
+    /// The next message, given the server's last one. `None` when the login has succeeded.
+    pub fn step(&mut self, answer: &[u8], wall_ms: i64) -> std::result::Result<Option<Vec<u8>>, String> {
+        let host = &self.host;
+        let handshake = self.handshake.as_mut().map_err(|why| format!("No Kerberos ticket for {host}: {why}"))?;
+        let message = handshake.step(answer, unique_micros(wall_ms), crate::random)?;
+        if message.is_none() {
+            self.initiator.shared.tickets.lock().accepted(host);
+        }
+        Ok(message)
+    }
+
+    /// The server has refused the last message. Returns whether a new ticket may well be taken.
+    pub fn refused(&self) -> bool {
+        let Some(ticket) = self.handshake.as_ref().ok().and_then(Handshake::offered) else { return false };
+        let is_outdated = self.initiator.shared.tickets.lock().refused(&self.host, ticket);
+        self.initiator.wake() && is_outdated
+    }
+}
+
+/// A replay cache may tell authenticators apart by their time alone, so those of one millisecond are numbered.
+fn unique_micros(wall_ms: i64) -> i64 {
+    static COUNT: AtomicU32 = AtomicU32::new(0);
+    wall_ms.saturating_mul(1000).saturating_add((COUNT.fetch_add(1, Ordering::Relaxed) % 1000).into())
+}
+
+impl Shared {
+    fn keep_fresh(&self, mut login: Login, kdcs: Kdcs, wishes: &Receiver<()>) {
+        let mut machine = Machine { clock: &self.clock, kdcs };
+        loop {
+            let next = self.tickets.lock().next(self.clock.now());
+            let pause = match next {
+                Next::Fetch(host) => {
+                    let name = service_host(&host, login.canonicalizes_hosts(), name_of, addresses_of);
+                    let fetched = login.service_ticket(&name, &mut machine);
+                    self.store(&host, fetched);
+                    Duration::ZERO
+                }
+                Next::Wait(pause) => pause,
+            };
+            if wishes.recv_timeout(pause) == Err(RecvTimeoutError::Disconnected) {
+                return;
+            }
+        }
+    }
+
+    fn store(&self, host: &str, fetched: std::result::Result<(Credential, i64), String>) {
+        let news = fetched.as_ref().err().cloned();
+        if !self.tickets.lock().store(host, fetched, self.clock.now()) {
+            return;
+        }
+        match news {
+            Some(why) => tracing::warn!(target: LOGGER, "No new Kerberos ticket for {host}: {why}"),
+            None => tracing::info!(target: LOGGER, "There is a new Kerberos ticket for {host} again"),
+        }
+    }
+}
+
+struct Machine<'a> {
+    clock: &'a SystemClock,
+    kdcs: Kdcs,
+}
+
+impl Environment for Machine<'_> {
+    fn ask(&mut self, realm: &str, request: &[u8]) -> std::result::Result<Vec<u8>, String> {
+        self.kdcs.ask(realm, request)
+    }
+
+    fn read(&self, path: &str) -> io::Result<Vec<u8>> {
+        crate::read_file(path)
+    }
+
+    fn now(&self) -> Now {
+        self.clock.now()
+    }
+
+    fn random(&mut self) -> [u8; 16] {
+        crate::random()
+    }
+}
+
+/// The host in a service's name, as Java's Kafka client has it. An address gives way to its name. A name gives way to
+/// that of its address only if this is the same one with a domain: DNS must not choose another service.
+fn service_host(
+    host: &str,
+    canonicalizes: bool,
+    name_of: impl Fn(IpAddr) -> Option<String>,
+    addresses_of: impl Fn(&str) -> Vec<IpAddr>,
+) -> String {
+    let confirmed = |address| name_of(address).filter(|name| addresses_of(name).contains(&address));
+    let is_longer = |name: &String| name.to_lowercase().starts_with(&format!("{}.", host.to_lowercase()));
+    let found = match host.parse() {
+        Ok(address) => confirmed(address),
+        Err(_) if canonicalizes => addresses_of(host).first().copied().and_then(confirmed).filter(is_longer),
+        Err(_) => None,
+    };
+    found.as_deref().unwrap_or(host).trim_end_matches('.').to_lowercase()
+}
+
+fn addresses_of(host: &str) -> Vec<IpAddr> {
+    let mut addresses: Vec<IpAddr> = (host, 0).to_socket_addrs().into_iter().flatten().map(|at| at.ip()).collect();
+    // Java prefers IPv4.
+    addresses.sort_by_key(IpAddr::is_ipv6);
+    addresses
+}

@@ -1,0 +1,654 @@
+//! The initiator's parts against a small KDC in memory, and its sockets against servers on loopback.
+
+use super::credential::{Credential, granting_realm, name, ticket_granting_service};
+use super::exchanges::{Environment, hierarchy};
+use super::handshake::Handshake;
+use super::kdcs::{Kdcs, host_and_port};
+use super::login::Login;
+use super::renewal::Renewal;
+use super::tickets::{HOSTS_MAX, Next, Tickets};
+use super::{cache, dns, service_host};
+use crate::kerberos::acceptor::{Acceptor, Service, Step};
+use crate::kerberos::asn1::{Asn1, Flags, Time};
+use crate::kerberos::config::Config;
+use crate::kerberos::crypto::{EncryptionType, Key, Usage};
+use crate::kerberos::errors::ErrorCode;
+use crate::kerberos::keytab::{self, Keytab};
+use crate::kerberos::messages::*;
+use crate::kerberos::name::Principal;
+use crate::kerberos::options::Options;
+use crate::kerberos::replay::ReplayCache;
+use ottla_base::clock::Now;
+use ottla_base::rng::Rng;
+use ottla_seed_runner::fuzz::{cases, mutate};
+use std::collections::BTreeMap;
+use std::io::{self, Read, Write};
+use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
+use std::sync::Arc;
+use std::time::Duration;
+
+const START: Now = Now { mono_ms: 1_000_000, wall_ms: 1_800_000_000_000, ahead_ms: 0 };
+const LIFE_S: i64 = 1000;
+const RENEWAL: Renewal = Renewal { window_factor: 0.8, jitter: 0.0, relogin_ms_min: 60_000 };
+const TYPE: EncryptionType = EncryptionType::Aes128Sha256;
+
+fn principal(text: &str) -> Principal {
+    Principal::parse(text, Some("A")).unwrap()
+}
+
+fn key(version: u8) -> Key {
+    Key::from_random(TYPE, [version; 32])
+}
+
+fn keytab_of(owner: &str, versions: &[u8]) -> Vec<u8> {
+    let owner = principal(owner);
+    let keys: Vec<_> = versions.iter().map(|version| (u32::from(*version), key(*version))).collect();
+    keytab::file(&keys.iter().map(|(kvno, key)| (&owner, *kvno, TYPE.number(), key.bytes())).collect::<Vec<_>>())
+}
+
+/// The KDCs of all realms, and the client's files.
+struct World {
+    now: Now,
+    rng: Rng,
+    files: BTreeMap<&'static str, Vec<u8>>,
+    /// The version of each principal's key.
+    principals: BTreeMap<Principal, u8>,
+    /// Where a realm sends those who ask for a host that it does not know.
+    referrals: BTreeMap<&'static str, &'static str>,
+    needs_timestamp: bool,
+    is_down: bool,
+    damages_replies: bool,
+    alter: fn(&mut EncKdcRepPart, &mut PrincipalName),
+    requests: usize,
+    wrong_timestamps: usize,
+}
+
+impl World {
+    fn new() -> World {
+        let principals = ["app", "krbtgt/A", "kafka/h"].map(|name| (principal(name), 1));
+        World {
+            now: START,
+            rng: Rng::from_seed(1),
+            files: [("keytab", keytab_of("app", &[1]))].into(),
+            principals: principals.into(),
+            referrals: BTreeMap::new(),
+            needs_timestamp: true,
+            is_down: false,
+            damages_replies: false,
+            alter: |_, _| {},
+            requests: 0,
+            wrong_timestamps: 0,
+        }
+    }
+
+    fn add(&mut self, names: &[&str]) {
+        self.principals.extend(names.iter().map(|name| (principal(name), 1)));
+    }
+
+    fn pass(&mut self, seconds: u64) {
+        self.now = self.now.plus_ms(seconds * 1000);
+    }
+
+    fn key_of(&self, principal: &Principal, unknown: ErrorCode) -> Result<Key, ErrorCode> {
+        self.principals.get(principal).map(|version| key(*version)).ok_or(unknown)
+    }
+
+    fn authenticate(&mut self, request: AsReq) -> Result<Vec<u8>, ErrorCode> {
+        let body = &request.req_body;
+        let client = Principal { components: body.cname.clone().unwrap().name_string, realm: body.realm.clone() };
+        let key = self.key_of(&client, ErrorCode::C_PRINCIPAL_UNKNOWN)?;
+        if self.needs_timestamp {
+            let sealed = EncryptedData::decode(&request.padata.ok_or(ErrorCode::PREAUTH_REQUIRED)?[0].padata_value);
+            if sealed.unwrap().open::<PaEncTsEnc>(&key, Usage::AsReqTimestamp).is_none() {
+                self.wrong_timestamps += 1;
+                return Err(ErrorCode::PREAUTH_FAILED);
+            }
+        }
+        let (cname, ticket, part) = self.issue(&client, body, None)?;
+        let enc_part = EncryptedData::seal(&key, Usage::AsRep, self.random(), &part);
+        Ok(AsRep { padata: None, crealm: client.realm, cname, ticket, enc_part }.encode())
+    }
+
+    fn grant(&mut self, request: TgsReq) -> Result<Vec<u8>, ErrorCode> {
+        let body = &request.req_body;
+        let proof = ApReq::decode(&request.padata.unwrap()[0].padata_value).unwrap();
+        let own = self.key_of(&ticket_granting_service(&body.realm, &proof.ticket.realm), ErrorCode::NOT_US)?;
+        let tgt: EncTicketPart = proof.ticket.enc_part.open(&own, Usage::Ticket).ok_or(ErrorCode::BAD_INTEGRITY)?;
+        let key = tgt.key.key().unwrap();
+        let authenticator: Authenticator = proof.authenticator.open(&key, Usage::TgsReqAuthenticator).unwrap();
+        assert_eq!(authenticator.cksum.unwrap().checksum, key.checksum(Usage::TgsReqChecksum, &body.encode()));
+        let client = Principal { components: tgt.cname.name_string, realm: tgt.crealm };
+        let (cname, ticket, part) = self.issue(&client, body, (!body.kdc_options.has(RENEW)).then_some(tgt.endtime))?;
+        let enc_part = EncryptedData::seal(&key, Usage::TgsRep, self.random(), &part);
+        Ok(TgsRep { crealm: client.realm, cname, ticket, enc_part }.encode())
+    }
+
+    fn issue(
+        &mut self,
+        client: &Principal,
+        body: &KdcReqBody,
+        end: Option<Time>,
+    ) -> Result<(PrincipalName, Ticket, EncKdcRepPart), ErrorCode> {
+        let mut service = Principal { components: body.sname.clone().unwrap().name_string, realm: body.realm.clone() };
+        let is_unknown_host = !self.principals.contains_key(&service) && granting_realm(&service).is_none();
+        if let Some(next) = self.referrals.get(&*body.realm).filter(|_| is_unknown_host) {
+            service = ticket_granting_service(next, &body.realm);
+        }
+        let own = self.key_of(&service, ErrorCode::S_PRINCIPAL_UNKNOWN)?;
+        let authtime = Time(self.now.wall_ms / 1000);
+        let mut cname = name(NT_PRINCIPAL, client);
+        let inner = EncTicketPart {
+            flags: RENEWABLE,
+            key: (&key(self.random()[0])).into(),
+            crealm: client.realm.clone(),
+            cname: cname.clone(),
+            authtime,
+            starttime: None,
+            endtime: end.unwrap_or(Time(authtime.0 + LIFE_S)),
+        };
+        let sealed = EncryptedData::seal(&own, Usage::Ticket, self.random(), &inner);
+        let ticket = Ticket { realm: body.realm.clone(), sname: name(NT_SRV_INST, &service), enc_part: sealed };
+        let mut part = EncKdcRepPart {
+            key: inner.key,
+            nonce: body.nonce,
+            flags: inner.flags,
+            authtime,
+            starttime: Some(authtime),
+            endtime: inner.endtime,
+            renew_till: Some(Time(START.wall_ms / 1000 + 10 * LIFE_S)),
+            srealm: body.realm.clone(),
+            sname: ticket.sname.clone(),
+        };
+        (self.alter)(&mut part, &mut cname);
+        Ok((cname, ticket, part))
+    }
+
+    /// Writes the file `cache`, with an entry that configures it before the TGT.
+    fn kinit(&mut self, version: u8, flags: Flags) {
+        let exchanges = super::exchanges::Exchanges::new(Config::default()).unwrap();
+        let tgt = exchanges.log_in(&principal("app"), &Keytab::parse(&keytab_of("app", &[1])).unwrap(), self).unwrap();
+        let long = |number: i64| (number as u32).to_be_bytes().to_vec();
+        let counted = |bytes: &[u8]| [&long(bytes.len() as i64), bytes].concat();
+        let named = |name: &Principal| {
+            let texts = [&name.realm].into_iter().chain(&name.components).flat_map(|text| counted(text.as_bytes()));
+            [long(1), long(name.components.len() as i64), texts.collect()].concat()
+        };
+        let entry = |server: &Principal, ticket: &[u8]| {
+            let etype = [0, TYPE as u8].repeat(if version == 3 { 2 } else { 1 });
+            let times = [tgt.start_ms, 0, tgt.end_ms, 2 * tgt.end_ms].map(|ms| long(ms / 1000)).concat();
+            let head = [named(&tgt.client), named(server), etype, counted(tgt.key.bytes()), times, vec![0]].concat();
+            let addresses = [long(1), vec![0, 2], counted(&[127, 0, 0, 1])].concat();
+            [head, long(flags.0.into()), addresses, long(0), counted(ticket), long(0)].concat()
+        };
+        let header = if version == 4 { vec![5, 4, 0, 4, 0, 9, 0, 0] } else { vec![5, 3] };
+        let setting = entry(&Principal::new(&["krb5_ccache_conf_data", "pa_type"], "X-CACHECONF:"), b"2");
+        let file = [header, named(&tgt.client), setting, entry(&tgt.server, &tgt.ticket.encode())].concat();
+        self.files.insert("cache", file);
+    }
+}
+
+fn error(error_code: ErrorCode) -> Vec<u8> {
+    KrbError { stime: Time(1), susec: 0, error_code, crealm: None, e_text: None, e_data: None }.encode()
+}
+
+impl Environment for World {
+    fn ask(&mut self, _: &str, request: &[u8]) -> Result<Vec<u8>, String> {
+        self.requests += 1;
+        if self.is_down {
+            return Err("the KDC is down".into());
+        }
+        let reply = match AsReq::decode(request) {
+            Some(request) => self.authenticate(request),
+            None => self.grant(TgsReq::decode(request).unwrap()),
+        };
+        let mut reply = reply.unwrap_or_else(error);
+        if self.damages_replies && self.rng.one_in(2) {
+            mutate(&mut self.rng, &mut reply, request);
+        }
+        Ok(reply)
+    }
+
+    fn read(&self, path: &str) -> io::Result<Vec<u8>> {
+        self.files.get(path).cloned().ok_or(io::ErrorKind::NotFound.into())
+    }
+
+    fn now(&self) -> Now {
+        self.now
+    }
+
+    fn random(&mut self) -> [u8; 16] {
+        std::array::from_fn(|_| self.rng.next_u64() as u8)
+    }
+}
+
+fn options(krb5_conf: &str) -> Options {
+    Options {
+        principal: Some(principal("app")),
+        is_unbound: false,
+        keytab: Some("keytab".into()),
+        stores_key: false,
+        uses_ticket_cache: false,
+        ticket_cache: None,
+        renews_tgt: false,
+        is_initiator: true,
+        service_name: Some("kafka".into()),
+        config: Config::parse(krb5_conf).unwrap(),
+    }
+}
+
+fn of_cache(name: &str) -> Options {
+    Options { principal: None, keytab: None, uses_ticket_cache: true, ticket_cache: Some(name.into()), ..options("") }
+}
+
+fn login(options: Options, world: &World) -> Login {
+    Login::new(options, RENEWAL, 7, |path| world.read(path)).unwrap()
+}
+
+fn first_ticket(krb5_conf: &str, world: &mut World) -> Result<Credential, String> {
+    Ok(login(options(krb5_conf), world).service_ticket("h", world)?.0)
+}
+
+/// The seconds from the start at which a new ticket ends.
+fn end_s(login: &mut Login, world: &mut World) -> Result<i64, String> {
+    Ok((login.service_ticket("h", world)?.0.end_ms - START.wall_ms) / 1000)
+}
+
+#[track_caller]
+fn assert_fails<T: std::fmt::Debug>(result: Result<T, String>, words: &str) {
+    let why = result.unwrap_err();
+    assert!(why.contains(words), "{why}");
+}
+
+/// Logs in at the service. `damage` gets each of its answers.
+fn shake_hands(ticket: &Arc<Credential>, mut damage: impl FnMut(&mut Vec<u8>)) -> Result<(), String> {
+    let keytab = Keytab::parse(&keytab_of("kafka/h", &[1])).unwrap();
+    let (skew, replays) = (Duration::from_secs(300), ReplayCache::new());
+    let service = Service { name: &ticket.server, keytab: &keytab, skew, permitted: &[19], replays: &replays };
+    let (mut handshake, mut acceptor) = (Handshake::new(Arc::clone(ticket)), Acceptor::default());
+    let (mut answer, mut client) = (Vec::new(), None);
+    while let Some(token) = handshake.step(&answer, START.wall_ms * 1000, crate::random)? {
+        match acceptor.step(&token, &service, START.wall_ms, [0; 16]).unwrap() {
+            Step::Challenge(challenge) => answer = challenge,
+            Step::Done(done) => client = Some(done.principal),
+        }
+        damage(&mut answer);
+    }
+    assert_eq!(client, Some(principal("app")));
+    Ok(())
+}
+
+#[test]
+fn a_keytab_gets_a_ticket_that_the_service_takes() {
+    for (needs_timestamp, requests) in [(true, 3), (false, 2)] {
+        let mut world = World { needs_timestamp, ..World::new() };
+        let ticket = Arc::new(first_ticket("", &mut world).unwrap());
+        assert_eq!((shake_hands(&ticket, |_| {}), world.requests), (Ok(()), requests));
+    }
+}
+
+#[test]
+fn a_server_cannot_repeat_the_proof_of_another_login() {
+    let ticket = Arc::new(first_ticket("", &mut World::new()).unwrap());
+    let mut answers = Vec::new();
+    shake_hands(&ticket, |answer| answers.push(answer.clone())).unwrap();
+    let mut later = Handshake::new(Arc::clone(&ticket));
+    later.step(&[], START.wall_ms * 1000 + 1, crate::random).unwrap();
+    assert_fails(later.step(&answers[0], 0, crate::random), "that to another login");
+    assert_fails(later.step(&[], 0, crate::random), "is over");
+    assert_fails(shake_hands(&ticket, Vec::clear), "has not proved that it is kafka/h@A");
+}
+
+#[test]
+fn a_reply_that_is_not_what_was_asked_for_is_refused() {
+    let faults: [(fn(&mut EncKdcRepPart, &mut PrincipalName), &str); 9] = [
+        (|part, _| part.nonce += 1, "answers another request"),
+        (|_, client| client.name_string[0] = "other".into(), "is for the client other@A"),
+        (|part, _| part.srealm = "B".into(), "is for krbtgt/A@B, and not for krbtgt/A@A"),
+        (|part, _| part.sname.name_string[1].make_ascii_uppercase(), "is for kafka/H@A, and not for kafka/h@A"),
+        (|part, _| part.starttime = Some(Time(part.authtime.0 + 400)), "clock is 400 s ahead of this machine's"),
+        (|part, _| part.endtime = part.authtime, "is not valid"),
+        (|part, _| part.flags = INVALID, "is not valid"),
+        (|part, _| part.endtime.0 += 1, "lasts longer"),
+        (|part, _| part.key.keytype = 23, "arcfour-hmac"),
+    ];
+    for (alter, words) in faults {
+        assert_fails(
+            first_ticket("[libdefaults]\nticket_lifetime = 1000", &mut World { alter, ..World::new() }),
+            words,
+        );
+    }
+}
+
+#[test]
+fn a_refusal_of_the_kdc_is_named() {
+    for (removed, words) in [("app", "Client not found in Kerberos database (6)"), ("kafka/h", "Server not found")] {
+        let mut world = World::new();
+        world.principals.remove(&principal(removed));
+        assert_fails(first_ticket("", &mut world), words);
+    }
+    let other_type = "[libdefaults]\ndefault_tkt_enctypes = aes256-cts";
+    assert_fails(first_ticket(other_type, &mut World::new()), "no key of app@A has a type that krb5.conf allows");
+}
+
+#[test]
+fn the_key_before_the_newest_serves_until_the_kdc_has_that() {
+    for needs_timestamp in [true, false] {
+        let mut world = World { needs_timestamp, ..World::new() };
+        world.files.insert("keytab", keytab_of("app", &[1, 2]));
+        first_ticket("", &mut world).unwrap();
+        world.files.insert("keytab", keytab_of("app", &[1, 2, 3]));
+        assert_fails(first_ticket("", &mut world), "(key version 3)");
+    }
+}
+
+#[test]
+fn a_wrong_key_is_tried_seldom_and_a_new_keytab_at_once() {
+    let mut world = World::new();
+    world.principals.insert(principal("app"), 2);
+    let mut login = login(options(""), &world);
+    for _ in 0..3600 {
+        assert_fails(end_s(&mut login, &mut world), "Pre-authentication information was invalid (24)");
+        world.pass(1);
+    }
+    assert_eq!(world.wrong_timestamps, 7);
+    world.files.insert("keytab", keytab_of("app", &[1, 2]));
+    world.pass(10);
+    assert_eq!(end_s(&mut login, &mut world), Ok(3610 + LIFE_S));
+}
+
+#[test]
+fn a_tgt_serves_until_its_window_and_on_while_there_is_no_new_one() {
+    let mut world = World::new();
+    let mut login = login(options(""), &world);
+    assert_eq!(end_s(&mut login, &mut world), Ok(1000));
+    world.pass(700);
+    assert_eq!(login.service_ticket("h", &mut world).unwrap().1, START.wall_ms + 800_000);
+    world.pass(100);
+    assert_eq!(end_s(&mut login, &mut world), Ok(1800));
+    world.files.clear();
+    world.pass(900);
+    assert_eq!(end_s(&mut login, &mut world), Ok(1800));
+    world.pass(100);
+    assert_fails(end_s(&mut login, &mut world), "the keytab keytab cannot be read");
+}
+
+#[test]
+fn a_tgt_outlasts_an_outage_but_not_the_key_that_it_was_made_with() {
+    let mut world = World::new();
+    let mut login = login(options(""), &world);
+    end_s(&mut login, &mut world).unwrap();
+    world.pass(10);
+    world.is_down = true;
+    assert_fails(end_s(&mut login, &mut world), "is down");
+    world.is_down = false;
+    assert_eq!(end_s(&mut login, &mut world), Ok(1000));
+    world.principals.insert(principal("krbtgt/A"), 2);
+    assert_fails(end_s(&mut login, &mut world), "(31)");
+    assert_eq!(end_s(&mut login, &mut world), Ok(1010));
+}
+
+#[test]
+fn other_realms_are_reached_by_trusts_paths_and_referrals() {
+    let mapped = "[domain_realm]\nh = C\n";
+    let with_path = &format!("{mapped}[capaths]\nA = {{\nC = B\n}}");
+    let cases: [(&str, &[&str], &[(&'static str, &'static str)], Result<(), &str>); 5] = [
+        (mapped, &["krbtgt/C@A"], &[], Ok(())),
+        (with_path, &["krbtgt/B@A", "krbtgt/C@B"], &[], Ok(())),
+        (mapped, &["krbtgt/B@A", "krbtgt/C@B"], &[], Err("a ticket for krbtgt/C@A: Server not found")),
+        ("", &["krbtgt/B@A", "krbtgt/C@B"], &[("A", "B"), ("B", "C")], Ok(())),
+        ("", &["krbtgt/B@A", "krbtgt/A@B"], &[("A", "B"), ("B", "A")], Err("go in a circle")),
+    ];
+    for (krb5_conf, trusts, referrals, expected) in cases {
+        let mut world = World { referrals: referrals.iter().copied().collect(), ..World::new() };
+        world.principals.remove(&principal("kafka/h"));
+        world.add(&["kafka/h@C"]);
+        world.add(trusts);
+        let ticket = first_ticket(krb5_conf, &mut world);
+        match expected {
+            Ok(()) => assert_eq!(ticket.unwrap().server, principal("kafka/h@C")),
+            Err(words) => assert_fails(ticket, words),
+        }
+    }
+    assert_eq!(hierarchy("A.EU.CORP", "B.US.CORP"), ["EU.CORP", "CORP", "US.CORP"]);
+    assert_eq!(hierarchy("CORP", "B.US.CORP"), ["US.CORP"]);
+}
+
+#[test]
+fn a_cache_is_read_again_after_kinit() {
+    for version in [3, 4] {
+        let mut world = World::new();
+        let mut login = login(of_cache("FILE:cache"), &world);
+        assert_fails(end_s(&mut login, &mut world), "the ticket cache cache cannot be read");
+        world.pass(1);
+        world.kinit(version, Flags::default());
+        assert_eq!(end_s(&mut login, &mut world), Ok(1001));
+        world.pass(1000);
+        assert_fails(end_s(&mut login, &mut world), "has expired (run kinit)");
+        world.pass(1);
+        world.kinit(version, Flags::default());
+        assert_eq!(end_s(&mut login, &mut world), Ok(2002));
+    }
+}
+
+#[test]
+fn a_renewable_tgt_of_a_cache_is_renewed_in_memory() {
+    let mut world = World::new();
+    world.kinit(4, RENEWABLE);
+    world.pass(600);
+    let mut early = login(Options { renews_tgt: true, ..of_cache("cache") }, &world);
+    assert_eq!(end_s(&mut early, &mut world), Ok(1600));
+    let mut login = login(of_cache("cache"), &world);
+    assert_eq!(end_s(&mut login, &mut world), Ok(1000));
+    world.pass(200);
+    assert_eq!(end_s(&mut login, &mut world), Ok(1800));
+    world.pass(800);
+    assert_eq!(end_s(&mut login, &mut world), Ok(2600));
+}
+
+#[test]
+fn a_cache_that_is_of_no_use_gives_way_to_the_keytab_or_is_named() {
+    let mut world = World::new();
+    world.kinit(4, Flags::default());
+    let mut of_other = login(Options { principal: Some(principal("other")), ..of_cache("cache") }, &world);
+    assert_fails(end_s(&mut of_other, &mut world), "is that of app@A, and not of other@A");
+    let both = Options { uses_ticket_cache: true, ticket_cache: Some("KCM:".into()), ..options("") };
+    assert_eq!(end_s(&mut login(both, &world), &mut world), Ok(1000));
+    let refused = Login::new(of_cache("KEYRING:persistent:7"), RENEWAL, 7, |path| world.read(path));
+    assert_fails(
+        refused.map(drop).map_err(|error| error.0),
+        "only FILE is supported. Set KRB5CCNAME=FILE:/tmp/krb5cc_7",
+    );
+    assert_eq!(cache::path("FILE:%{TEMP}/a:b_%{uid}", 7).unwrap(), "/tmp/a:b_7");
+}
+
+#[test]
+fn a_ticket_is_replaced_at_its_window_but_not_sooner_than_the_minimum() {
+    let ticket = first_ticket("", &mut World::new()).unwrap();
+    for (renewal, now_s, expected_s) in [
+        (RENEWAL, 0, 800),
+        (Renewal { jitter: 0.1, ..RENEWAL }, 0, 850),
+        (Renewal { window_factor: 0.0, ..RENEWAL }, 0, 60),
+        (Renewal { window_factor: 7.0, ..RENEWAL }, 0, 1000),
+        (Renewal { relogin_ms_min: i64::MAX, ..RENEWAL }, 0, 800),
+        (RENEWAL, 900, 980),
+    ] {
+        let at_ms = renewal.refresh_at_ms(&ticket, START.wall_ms + now_s * 1000, 128);
+        assert_eq!((at_ms - START.wall_ms + 500) / 1000, expected_s, "{renewal:?}");
+    }
+}
+
+/// Fetches what is due in each of so many seconds, and returns how often that was.
+fn fetches(tickets: &mut Tickets, world: &mut World, seconds: u64, mut log_in: impl FnMut(&mut Tickets, Now)) -> usize {
+    let mut login = login(options(""), world);
+    let mut count = 0;
+    for _ in 0..seconds {
+        log_in(tickets, world.now);
+        while let Next::Fetch(host) = tickets.next(world.now) {
+            tickets.store(&host, login.service_ticket(&host, world), world.now);
+            count += 1;
+        }
+        world.pass(1);
+    }
+    count
+}
+
+#[test]
+fn many_logins_share_a_ticket_that_serves_through_an_outage() {
+    let (mut tickets, mut world) = (Tickets::default(), World::new());
+    assert!((0..100).all(|_| tickets.ticket("h", START).is_none()));
+    assert_fails(tickets.ticket("h", START.plus_ms(20_000)).unwrap(), "no KDC has answered within 20 s");
+    assert_eq!(fetches(&mut tickets, &mut world, 801, |_, _| {}), 2);
+    world.is_down = true;
+    let count =
+        fetches(&mut tickets, &mut world, 999, |tickets, now| assert!(tickets.ticket("h", now).unwrap().is_ok()));
+    assert!((20..30).contains(&count), "{count}");
+    assert_fails(tickets.ticket("h", world.now).unwrap(), "is down");
+    fetches(&mut tickets, &mut world, 60, |_, _| {});
+    assert_eq!(tickets.next(world.now), Next::Wait(Duration::MAX));
+}
+
+#[test]
+fn a_refused_ticket_is_replaced_but_not_at_each_refusal() {
+    let (mut tickets, mut world) = (Tickets::default(), World::new());
+    tickets.ticket("h", START);
+    fetches(&mut tickets, &mut world, 1, |_, _| {});
+    tickets.accepted("h");
+    let mut outdated = 0;
+    let count = fetches(&mut tickets, &mut world, 100, |tickets, now| {
+        let ticket = tickets.ticket("h", now).unwrap().unwrap();
+        outdated += usize::from(tickets.refused("h", &ticket));
+    });
+    assert!(outdated == 1 && (10..20).contains(&count), "{outdated} {count}");
+}
+
+#[test]
+fn the_host_that_was_asked_for_longest_ago_gives_way() {
+    let mut tickets = Tickets::default();
+    for number in 0..=HOSTS_MAX {
+        tickets.ticket(&format!("{number:05}"), START.plus_ms(number as u64));
+    }
+    assert_eq!(tickets.next(START), Next::Fetch("00001".into()));
+}
+
+#[test]
+fn a_host_is_named_as_java_names_it() {
+    let address: IpAddr = [192, 0, 2, 1].into();
+    for (host, canonicalizes, reverse, expected) in [
+        ("Kafka1", true, "kafka1.Example.org", "kafka1.example.org"),
+        ("kafka1", false, "kafka1.example.org", "kafka1"),
+        ("alias.", true, "kafka1.example.org", "alias"),
+        ("192.0.2.1", false, "kafka1.example.org", "kafka1.example.org"),
+        ("192.0.2.2", true, "kafka1.example.org", "192.0.2.2"),
+    ] {
+        assert_eq!(service_host(host, canonicalizes, |_| Some(reverse.into()), |_| vec![address]), expected);
+    }
+    for (kdc, host, port) in [("k", "k", 88), ("tcp/k:1", "k", 1), ("[::1]:2", "::1", 2), ("[::1]", "::1", 88)] {
+        assert_eq!(host_and_port(kdc), Some((host.into(), port)));
+    }
+    assert_eq!([host_and_port("https://k:443/KdcProxy"), host_and_port("https://k")], [None, None]);
+}
+
+/// A server that answers one request over UDP, and then one over TCP.
+fn serve(over_udp: fn(&[u8]) -> Vec<u8>, prefix: usize, over_tcp: fn(&[u8]) -> Vec<u8>) -> SocketAddr {
+    let bind = || {
+        let tcp = TcpListener::bind("127.0.0.1:0").unwrap();
+        Some((UdpSocket::bind(tcp.local_addr().unwrap()).ok()?, tcp))
+    };
+    let (udp, tcp) = (0..100).find_map(|_| bind()).unwrap();
+    let address = tcp.local_addr().unwrap();
+    std::thread::spawn(move || {
+        let mut request = [0; 512];
+        let (len, client) = udp.recv_from(&mut request).unwrap();
+        udp.send_to(&over_udp(&request[..len]), client).unwrap();
+        let mut stream = tcp.accept().unwrap().0;
+        stream.read_exact(&mut request[..prefix + len]).unwrap();
+        let reply = over_tcp(&request[prefix..prefix + len]);
+        stream.write_all(&[&(reply.len() as u64).to_be_bytes()[8 - prefix..], &reply].concat()).unwrap();
+    });
+    address
+}
+
+fn kdcs(settings: &str, addresses: &[SocketAddr]) -> Kdcs {
+    let listed: String = addresses.iter().map(|address| format!("kdc = {address}\n")).collect();
+    let text = format!("[libdefaults]\ndns_lookup_kdc = false\n{settings}\n[realms]\nA = {{\n{listed}}}");
+    Kdcs::new(Config::parse(&text).unwrap()).unwrap()
+}
+
+#[test]
+fn a_request_goes_on_to_the_next_kdc_and_to_tcp() {
+    let unavailable = serve(|_| error(ErrorCode::SVC_UNAVAILABLE), 4, |_| error(ErrorCode::SVC_UNAVAILABLE));
+    let echo = serve(|_| error(ErrorCode::RESPONSE_TOO_BIG), 4, <[u8]>::to_vec);
+    assert_eq!(kdcs("max_retries = 1", &[unavailable, echo]).ask("A", b"request").unwrap(), b"request");
+
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = silent.local_addr().unwrap();
+    let mut hasty = kdcs("kdc_timeout = 10\nudp_preference_limit = 1", &[address]);
+    assert_fails(hasty.ask("A", b"request"), &format!("no KDC of A can be reached ({address}: "));
+    assert_fails(hasty.ask("B", b"request"), "dns_lookup_kdc is off. Name one with kdc =");
+}
+
+/// Two SRV records, whose targets end with a pointer to the realm in the question.
+fn srv_answer(query: &[u8]) -> Vec<u8> {
+    let record = |priority: u8, host: u8| {
+        [0xc0, 12, 0, 33, 0, 1, 0, 0, 0, 9, 0, 10, 0, priority, 0, 0, 0, 88, 1, host, 0xc0, 27]
+    };
+    [&query[..2], &[0x81, 0x80, 0, 1, 0, 2, 0, 0, 0, 0], &query[12..], &record(1, b'b'), &record(0, b'a')].concat()
+}
+
+#[test]
+fn kdcs_are_found_by_srv_records() {
+    let server = serve(|query| [&query[..2], &[0x83, 0x80]].concat(), 2, srv_answer);
+    assert_eq!(dns::kdcs("A.TEST", &[server]), [("a.A.TEST".into(), 88), ("b.A.TEST".into(), 88)]);
+    assert_eq!(dns::query([0, 0], "a..b"), None);
+}
+
+#[test]
+fn fuzz_answers_of_name_servers() {
+    let query = dns::query([1, 2], "_kerberos._udp.A.TEST").unwrap();
+    cases("SRV records", 5_000, |rng| {
+        let mut answer = srv_answer(&query);
+        mutate(rng, &mut answer, &[0xc0, 39, 0xc0, 12, 63]);
+        let found = dns::targets(&query, &answer).unwrap_or_default();
+        assert!(found.iter().all(|(host, _)| (1..=255).contains(&host.len())));
+    });
+}
+
+#[test]
+fn fuzz_ticket_caches() {
+    let files = [3, 4].map(|version| {
+        let mut world = World::new();
+        world.kinit(version, RENEWABLE);
+        world.read("cache").unwrap()
+    });
+    cases("ticket caches", 5_000, |rng| {
+        let mut file = files[usize::from(rng.one_in(2))].clone();
+        mutate(rng, &mut file, &files[0]);
+        if let Ok(tgt) = cache::tgt(&file) {
+            assert!(RENEWAL.refresh_at_ms(&tgt, START.wall_ms, 0) > START.wall_ms);
+        }
+    });
+}
+
+#[test]
+fn fuzz_replies_of_kdcs() {
+    cases("replies of KDCs", 500, |rng| {
+        let mut world = World { rng: rng.fork(), damages_replies: true, ..World::new() };
+        if let Ok(ticket) = first_ticket("", &mut world) {
+            assert_eq!((ticket.client, ticket.server), (principal("app"), principal("kafka/h")));
+        }
+        assert!(world.requests <= 4);
+    });
+}
+
+#[test]
+fn fuzz_answers_of_services() {
+    let ticket = Arc::new(first_ticket("", &mut World::new()).unwrap());
+    cases("answers of services", 500, |rng| {
+        // It fails if the client completes a login that the service has not.
+        let _ = shake_hands(&ticket, |answer| {
+            if rng.one_in(2) {
+                mutate(rng, answer, &[5, 4, 7, 0xff, 0x60, 0x7e]);
+            }
+        });
+    });
+}

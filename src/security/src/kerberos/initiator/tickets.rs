@@ -1,0 +1,119 @@
+//! The service ticket of each host, which all connections to that host share.
+//!
+//! A ticket is replaced before it expires, so that an outage of the KDCs finds it with time left. It is used until there
+//! is a new one. A host without a valid ticket is forgotten soon after the last login has asked for it.
+
+use super::credential::Credential;
+use super::renewal::Backoff;
+use ottla_base::clock::Now;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Beyond these, the host that was asked for longest ago gives way.
+pub const HOSTS_MAX: usize = 4096;
+const FORGET_MS: u64 = 60_000;
+/// How long logins wait for a KDC that is silent. It is less than `request.timeout.ms`, so that a tool tells the cause.
+const PATIENCE_MS: u64 = 20_000;
+
+#[derive(Default)]
+pub struct Tickets {
+    hosts: BTreeMap<String, Host>,
+}
+
+#[derive(Default)]
+struct Host {
+    ticket: Option<Arc<Credential>>,
+    /// In ms since the epoch. The other times are on the monotonic clock.
+    refresh_at_ms: i64,
+    wanted_ms: u64,
+    /// Since when logins have been waiting.
+    waiting_ms: Option<u64>,
+    /// Why the last fetch has failed.
+    failure: Option<String>,
+    backoff: Backoff,
+    /// The host has refused this ticket.
+    is_refused: bool,
+    /// The host has taken a ticket, and none has been replaced for a refusal since.
+    has_accepted: bool,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Next {
+    Fetch(String),
+    Wait(Duration),
+}
+
+impl Tickets {
+    /// A valid ticket, or why there is none. `None` while it is being fetched.
+    pub fn ticket(&mut self, name: &str, now: Now) -> Option<Result<Arc<Credential>, String>> {
+        if self.hosts.len() >= HOSTS_MAX && !self.hosts.contains_key(name) {
+            let oldest = self.hosts.iter().min_by_key(|(_, host)| host.wanted_ms).map(|(name, _)| name.clone());
+            self.hosts.remove(&oldest.unwrap_or_default());
+        }
+        let host = self.hosts.entry(name.to_owned()).or_default();
+        host.wanted_ms = now.mono_ms;
+        if let Some(ticket) = host.valid(now) {
+            return Some(Ok(Arc::clone(ticket)));
+        }
+        let is_overdue = now.mono_ms >= *host.waiting_ms.get_or_insert(now.mono_ms) + PATIENCE_MS;
+        let silent = || is_overdue.then(|| format!("no KDC has answered within {} s", PATIENCE_MS / 1000));
+        host.failure.clone().or_else(silent).map(Err)
+    }
+
+    pub fn accepted(&mut self, name: &str) {
+        if let Some(host) = self.hosts.get_mut(name) {
+            host.has_accepted = true;
+        }
+    }
+
+    /// Has a ticket replaced, because the host's key may have been rotated. Returns whether that is the likely cause.
+    pub fn refused(&mut self, name: &str, ticket: &Arc<Credential>) -> bool {
+        let is_current = |host: &&mut Host| host.ticket.as_ref().is_some_and(|own| Arc::ptr_eq(own, ticket));
+        let Some(host) = self.hosts.get_mut(name).filter(is_current) else { return true };
+        host.is_refused = true;
+        host.has_accepted
+    }
+
+    /// Hosts without a valid ticket come first, and among them the one that has had its turn longest ago.
+    pub fn next(&mut self, now: Now) -> Next {
+        self.hosts.retain(|_, host| host.valid(now).is_some() || now.mono_ms < host.wanted_ms + FORGET_MS);
+        let turn = |host: &Host| (host.due_in_ms(now), host.valid(now).is_some(), host.backoff.until_ms);
+        match self.hosts.iter().min_by_key(|(_, host)| turn(host)) {
+            Some((name, host)) if host.due_in_ms(now) == 0 => Next::Fetch(name.clone()),
+            Some((_, host)) => Next::Wait(Duration::from_millis(host.due_in_ms(now))),
+            None => Next::Wait(Duration::MAX),
+        }
+    }
+
+    /// Takes a ticket with the time at which to replace it, or a failure. Returns whether that is news for the log:
+    /// another failure than the last one, or the end of failures.
+    pub fn store(&mut self, name: &str, fetched: Result<(Credential, i64), String>, now: Now) -> bool {
+        let Some(host) = self.hosts.get_mut(name) else { return false };
+        let before = std::mem::replace(&mut host.failure, fetched.as_ref().err().cloned());
+        if let Ok((ticket, refresh_at_ms)) = fetched {
+            // The pauses go on growing for a host that refuses every ticket.
+            match std::mem::take(&mut host.is_refused) {
+                true => host.has_accepted = false,
+                false => host.backoff = Backoff::default(),
+            }
+            host.ticket = Some(Arc::new(ticket));
+            host.refresh_at_ms = refresh_at_ms;
+            host.waiting_ms = None;
+        }
+        host.backoff.pause(now);
+        before != host.failure
+    }
+}
+
+impl Host {
+    fn valid(&self, now: Now) -> Option<&Arc<Credential>> {
+        self.ticket.as_ref().filter(|ticket| ticket.is_valid(now.wall_ms))
+    }
+
+    fn due_in_ms(&self, now: Now) -> u64 {
+        let is_good = self.valid(now).is_some() && !self.is_refused;
+        let good_for_ms = if is_good { u64::try_from(self.refresh_at_ms - now.wall_ms).unwrap_or(0) } else { 0 };
+        good_for_ms.max(self.backoff.left_ms(now))
+    }
+}
