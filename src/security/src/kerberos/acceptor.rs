@@ -1,12 +1,12 @@
 //! The service's side of SASL's mechanism GSSAPI (RFC 4752). It is pure, and never asks a KDC.
 //!
-//! 1. The client sends its ticket and an authenticator. If it wants mutual authentication, as librdkafka does, it gets an
-//!    AP-REP and answers with an empty token. Java does not want it.
+//! 1. The client sends its ticket and an authenticator. If it wants mutual authentication, as librdkafka does, it gets
+//!    an AP-REP and answers with an empty token. Java does not want it.
 //! 2. The service offers "no security layer" in a Wrap token.
 //! 3. The client agrees in a Wrap token, which proves that it has the ticket's key.
 //!
-//! The checks are those of Java's `KrbApReq` and `GssKrb5Server`. Like Kafka, the acceptor ignores a ticket's addresses,
-//! transited realms and authorization data, delegated credentials, and the client's authorization id.
+//! The checks are those of Java's `KrbApReq` and `GssKrb5Server`. Like Kafka, the acceptor ignores a ticket's
+//! addresses, transited realms and authorization data, delegated credentials, and the client's authorization id.
 
 use super::crypto::{Confounder, EncryptionType, Key, Usage};
 use super::errors::ErrorCode;

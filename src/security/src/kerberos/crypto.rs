@@ -1,7 +1,7 @@
 //! The four encryption types with AES: those of RFC 3962 with SHA-1, and those of RFC 8009 with SHA-2.
 //!
-//! AES and ciphertext stealing are RustCrypto's, HMAC and PBKDF2 are aws-lc's. This file derives their keys and puts them
-//! together. The older types have only their names here, for refusals.
+//! AES and ciphertext stealing are RustCrypto's, HMAC and PBKDF2 are aws-lc's. This file derives their keys and puts
+//! them together. The older types have only their names here, for refusals.
 
 use crate::is_equal;
 use aes::{Aes128, Aes256};

@@ -1,7 +1,7 @@
 //! The tokens of Kerberos as a mechanism of GSS (RFC 4121), for both sides.
 //!
-//! Kafka uses no security layer, so a context wraps one message in each direction, and is then dropped. There are no MIC
-//! tokens, channel bindings or delegated credentials.
+//! Kafka uses no security layer, so a context wraps one message in each direction, and is then dropped. There are no
+//! MIC tokens, channel bindings or delegated credentials.
 
 use super::asn1::{self, Asn1};
 use super::crypto::{Key, Usage};

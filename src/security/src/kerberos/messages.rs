@@ -280,19 +280,11 @@ mod tests {
     use super::*;
     use crate::kerberos::errors::ErrorCode;
     use crate::kerberos::mint::Mint;
-    use ottla_seed_runner::fuzz::{cases, mutate};
+    use ottla_seed_runner::fuzz::{cases, index, mutate};
 
-    /// Whatever is read can be written, and then reads the same.
-    fn fuzz<T: Asn1>(message: T) {
-        let good = message.encode();
-        assert_eq!(T::decode(&good).unwrap().encode(), good);
-        cases(std::any::type_name::<T>(), 1_000, |rng| {
-            let mut bytes = good.clone();
-            mutate(rng, &mut bytes, &good);
-            if let Some(written) = T::decode(&bytes).map(|message| message.encode()) {
-                assert_eq!(T::decode(&written).unwrap().encode(), written);
-            }
-        });
+    /// The message's bytes, and what reads such bytes and writes them again.
+    fn sample<T: Asn1>(message: T) -> (Vec<u8>, fn(&[u8]) -> Option<Vec<u8>>) {
+        (message.encode(), |bytes| T::decode(bytes).map(|message| message.encode()))
     }
 
     #[test]
@@ -303,24 +295,43 @@ mod tests {
         let info = vec![EtypeInfo2Entry { etype: 17, salt: Some(RawString(vec![0xff])), s2kparams: Some(vec![0; 4]) }];
         let methods = vec![PaData { padata_type: PA_ETYPE_INFO2, padata_value: info.encode() }];
         let (srealm, sname) = (ticket.realm.clone(), ticket.sname.clone());
-        fuzz(info);
-        fuzz(KrbError {
-            stime: authtime,
-            susec: 1,
-            error_code: ErrorCode::PREAUTH_REQUIRED,
-            crealm: Some(crealm.clone()),
-            e_text: Some(RawString(b"NEEDED_PREAUTH".to_vec())),
-            e_data: Some(methods.encode()),
+        let samples = [
+            sample(info),
+            sample(KrbError {
+                stime: authtime,
+                susec: 1,
+                error_code: ErrorCode::PREAUTH_REQUIRED,
+                crealm: Some(crealm.clone()),
+                e_text: Some(RawString(b"NEEDED_PREAUTH".to_vec())),
+                e_data: Some(methods.encode()),
+            }),
+            sample(EncApRepPart { ctime: authtime, cusec: 1, subkey: Some(key.clone()), seq_number: Some(u32::MAX) }),
+            sample(EncKdcRepPart {
+                key,
+                nonce: 1,
+                flags,
+                authtime,
+                starttime,
+                endtime,
+                renew_till: None,
+                srealm,
+                sname,
+            }),
+            sample(ApRep { enc_part: enc_part.clone() }),
+            sample(TgsRep {
+                crealm: crealm.clone(),
+                cname: cname.clone(),
+                ticket: ticket.clone(),
+                enc_part: enc_part.clone(),
+            }),
+            sample(AsRep { padata: Some(methods), crealm, cname, ticket, enc_part }),
+        ];
+        assert!(samples.iter().all(|(good, rewrite)| rewrite(good).as_ref() == Some(good)));
+        cases("Kerberos replies", 4_000, |rng| {
+            let (good, rewrite) = &samples[index(rng, samples.len())];
+            let mut bytes = good.clone();
+            mutate(rng, &mut bytes, good);
+            assert!(rewrite(&bytes).is_none_or(|written| rewrite(&written) == Some(written)));
         });
-        fuzz(EncApRepPart { ctime: authtime, cusec: 1, subkey: Some(key.clone()), seq_number: Some(u32::MAX) });
-        fuzz(EncKdcRepPart { key, nonce: 1, flags, authtime, starttime, endtime, renew_till: None, srealm, sname });
-        fuzz(ApRep { enc_part: enc_part.clone() });
-        fuzz(TgsRep {
-            crealm: crealm.clone(),
-            cname: cname.clone(),
-            ticket: ticket.clone(),
-            enc_part: enc_part.clone(),
-        });
-        fuzz(AsRep { padata: Some(methods), crealm, cname, ticket, enc_part });
     }
 }

@@ -7,7 +7,7 @@ use super::keytab;
 use super::messages::{ApReq, Authenticator, EncTicketPart, EncryptedData, NT_PRINCIPAL, PrincipalName, Ticket};
 use super::name::Principal;
 
-/// A login as Java makes it: with a subkey, and without mutual authentication. A test changes what it wants to be wrong.
+/// A login as Java makes it: with a subkey, and without mutual authentication. Tests change its fields.
 #[derive(Clone, Debug)]
 pub struct Mint {
     pub service: Principal,

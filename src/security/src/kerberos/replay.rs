@@ -3,7 +3,8 @@
 //! Invariants
 //! - No authenticator is accepted twice. When the cache is full it refuses; it never makes room by forgetting early.
 //!   What is as old as something forgotten is refused too, so neither a clock that is set back nor a wider skew helps.
-//! - A client holds no more entries than are still free. One client alone therefore leaves half of the room to the others.
+//! - A client holds no more entries than are still free. One client alone therefore leaves half of the room to the
+//!   others.
 //!
 //! Like Java's, the cache is in memory, and a start finds it empty. It has no timer: each login removes old entries.
 
@@ -57,8 +58,8 @@ impl ReplayCache {
         ReplayCache { entries_max, seen: Mutex::new(seen) }
     }
 
-    /// Remembers an authenticator, and forgets those made before `earliest_ms`. `sealed` is its cipher text, in which nobody
-    /// can change a byte without the session key.
+    /// Remembers an authenticator, and forgets those made before `earliest_ms`. `sealed` is its cipher text, in which
+    /// nobody can change a byte without the session key.
     pub(super) fn insert(
         &self,
         client: &Principal,
