@@ -105,6 +105,8 @@ def main():
     tried.add_argument("--only", action="append", help="a scenario of librdkafka; default: all")
     helm = suites.add_parser("chart", help="the Helm chart: its refusals, and releases on a Kubernetes of the suite's own")
     helm.add_argument("--only", default="", help="a regular expression that names of cases on Kubernetes match; default: all")
+    operated = suites.add_parser("strimzi", help="the image in pods as Strimzi's operator makes them, and the change from Kafka")
+    operated.add_argument("--only", default="", help="a regular expression that names of cases match; from_kafka needs no Kubernetes")
     protobuf = suites.add_parser("protobuf-oracle", help="our Protobuf beside protoc and Python's runtime, on random pairs of schemas")
     protobuf.add_argument("--cases", type=int, default=1000)
     protobuf.add_argument("--seed", type=int, default=1)
@@ -274,6 +276,9 @@ def main():
     if args.suite == "installed":
         from . import installed
         return installed.main(args.directory, args.only)
+    if args.suite == "strimzi":
+        from . import strimzi
+        return strimzi.main(args.only)
     if args.suite == "chart":
         from . import chart
         return chart.main(args.only)

@@ -65,8 +65,8 @@ cluster.local:53 {{
 Json = dict[str, Any]
 
 
-def isolated(python: Path, directory: Path, *arguments: str) -> int:
-    """Runs this package's __main__ in new namespaces. `directory` has the image's archive."""
+def isolated(python: Path, directory: Path, *arguments: str, package: str = "compat.chart") -> int:
+    """Runs the __main__ of `package` in new namespaces. `directory` has the image's archive."""
     programs = helm.from_conda_forge("kubernetes", *CONDA)
     debs = cache.debian_packages("kubernetes-debs", DEBIAN, run("dpkg", "--print-architecture"))
     for deb in debs.glob("*.deb"):
@@ -79,7 +79,7 @@ def isolated(python: Path, directory: Path, *arguments: str) -> int:
         "HOME": str(STATE),
         "KUBECONFIG": str(KUBECONFIG),
     }
-    command = [*engine.UNSHARE, "catatonit", "--", str(python), "-m", "compat.chart", *arguments]
+    command = [*engine.UNSHARE, "catatonit", "--", str(python), "-m", package, *arguments]
     before = control_groups()
     process = subprocess.Popen(command, cwd=directory, env=environment)
     try:
@@ -97,12 +97,12 @@ def control_groups() -> set[Path]:
     return {path for pattern in ("k8s.io/**", "*/k8s.io/**") for path in Path("/sys/fs/cgroup").glob(pattern)}
 
 
-def start() -> None:
+def start(authorization: str = "AlwaysAllow") -> None:
     """Returns when pods can run, with the image `ottla` on the node."""
     if os.getppid() != 1 or os.environ.get("KUBECONFIG") != str(KUBECONFIG):
         sys.exit("this mounts over /run, so it runs only in the namespaces that `scripts/compat chart` makes")
     prepare_machine()
-    start_control_plane()
+    start_control_plane(authorization)
     start_node()
     for number in range(VOLUMES):
         add_volume(f"volume-{number}")
@@ -118,7 +118,8 @@ def prepare_machine() -> None:
     (STATE / "debian").symlink_to(Path("debian").absolute())
     for name, value in KERNEL_SETTINGS.items():
         run("mount", "--bind", write(name.replace("/", "-"), str(value)), f"/proc/sys/{name}")
-    run("mount", "--bind", write("resolv.conf", f"nameserver {NODE_IP}\n"), "/etc/resolv.conf")
+    resolver = write("resolv.conf", f"nameserver {NODE_IP}\nsearch cluster.local\n")
+    run("mount", "--bind", resolver, "/etc/resolv.conf")
     run("ip", "link", "set", "lo", "up")
     run("ip", "link", "add", "pods", "address", "02:00:00:00:00:01", "up", "type", "bridge")
     run("ip", "address", "add", f"{NODE_IP}/24", "dev", "pods")
@@ -126,7 +127,7 @@ def prepare_machine() -> None:
     run("ip", "route", "add", "default", "dev", "pods")
 
 
-def start_control_plane() -> None:
+def start_control_plane(authorization: str) -> None:
     key = STATE / "accounts.key"
     run("openssl", "genrsa", "-out", key, "2048")
     token = os.urandom(16).hex()
@@ -144,6 +145,7 @@ def start_control_plane() -> None:
     spawn(
         "kube-apiserver",
         "--etcd-servers=http://127.0.0.1:2379",
+        f"--authorization-mode={authorization}",
         f"--cert-dir={STATE}/apiserver",
         f"--advertise-address={NODE_IP}",
         f"--token-auth-file={write('tokens', f'{token},admin,admin,system:masters')}",

@@ -43,7 +43,7 @@ pub fn follow(path: PathBuf) {
 
 fn apply(levels: &Levels, path: &Path) {
     if !PROCESS.replace(&levels.spec) {
-        warn!(target: LOGGER, "{} has levels that are not known, and are left out: {}", path.display(), levels.spec);
+        warn!(target: LOGGER, "{} sets {}. What is no level is left out", path.display(), levels.spec);
     }
 }
 
