@@ -42,8 +42,8 @@ pub struct Acceptor(State);
 enum State {
     #[default]
     AwaitingTicket,
-    AwaitingEmptyToken(Context, Client),
-    AwaitingSecurityLayer(Context, Client),
+    AwaitingEmptyToken(Context, Principal),
+    AwaitingSecurityLayer(Context, Principal),
     Ended,
 }
 
@@ -51,13 +51,7 @@ enum State {
 pub enum Step {
     Challenge(Vec<u8>),
     /// The last answer to the client is empty.
-    Done(Client),
-}
-
-#[derive(Debug, PartialEq, Eq)]
-pub struct Client {
-    pub principal: Principal,
-    pub ticket_end_ms: i64,
+    Done(Principal),
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -72,6 +66,10 @@ pub struct Refusal {
 impl Refusal {
     fn new(why: impl Into<String>) -> Refusal {
         Refusal { why: why.into(), is_retriable: false }
+    }
+
+    fn retriable(why: String) -> Refusal {
+        Refusal { why, is_retriable: true }
     }
 
     fn coded(code: ErrorCode, detail: impl Display) -> Refusal {
@@ -111,7 +109,7 @@ impl Acceptor {
         }
     }
 
-    fn offer_security_layer(&mut self, context: Context, client: Client) -> Step {
+    fn offer_security_layer(&mut self, context: Context, client: Principal) -> Step {
         let offer = context.wrap(&gss::NO_SECURITY_LAYER);
         self.0 = State::AwaitingSecurityLayer(context, client);
         Step::Challenge(offer)
@@ -120,7 +118,7 @@ impl Acceptor {
 
 struct Accepted {
     context: Context,
-    client: Client,
+    client: Principal,
     reply: Option<ApRep>,
 }
 
@@ -166,7 +164,7 @@ impl Service<'_> {
             // Sarama asks for neither, and its Wrap token has the number 0 whatever its authenticator says.
             peer_sequence: (flags & (gss::REPLAY | gss::SEQUENCE) != 0).then_some(sequence),
         };
-        Ok(Accepted { context, client: Client { principal, ticket_end_ms: ticket.endtime.ms() }, reply })
+        Ok(Accepted { context, client: principal, reply })
     }
 
     fn open(&self, ticket: &Ticket) -> Result<EncTicketPart, Refusal> {
@@ -233,13 +231,9 @@ impl Service<'_> {
         self.replays.insert(client, sealed, made_ms, earliest_ms).map_err(|unfit| match unfit {
             Unfit::Seen => Refusal::coded(ErrorCode::REPEAT, format!("this authenticator of {} came before", name())),
             Unfit::Forgotten => {
-                let detail = format!("this authenticator of {} is older than the replay cache's memory", name());
-                Refusal::coded(ErrorCode::REPEAT, detail)
+                Refusal::retriable(format!("the replay cache cannot judge a login of {} that is so old", name()))
             }
-            Unfit::NoRoom => Refusal {
-                why: format!("the replay cache has no room for more logins of {}", name()),
-                is_retriable: true,
-            },
+            Unfit::NoRoom => Refusal::retriable(format!("the replay cache has no room for more logins of {}", name())),
         })?;
         if let Some(start) = ticket.starttime.filter(|start| start.ms() > latest_ms) {
             let detail = format!("that of {} starts in {} s", name(), seconds_from_now(start.ms()));

@@ -151,28 +151,14 @@ impl Asn1 for Vec<u8> {
     }
 }
 
-/// A KerberosString in a name. It must be UTF-8: with replacement characters two principals could get the same name.
+/// KerberosString, which only names are here. It must be UTF-8, or two principals could get the same name.
 impl Asn1 for String {
     fn read(element: AnyRef) -> Option<String> {
-        String::from_utf8(RawString::read(element)?.0).ok()
+        String::from_utf8(content(element, Tag::GeneralString)?.to_vec()).ok()
     }
 
     fn encode(&self) -> Vec<u8> {
         write(Tag::GeneralString, self.as_bytes())
-    }
-}
-
-/// A KerberosString that may have any bytes, such as a salt.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RawString(pub Vec<u8>);
-
-impl Asn1 for RawString {
-    fn read(element: AnyRef) -> Option<RawString> {
-        content(element, Tag::GeneralString).map(|bytes| RawString(bytes.to_vec()))
-    }
-
-    fn encode(&self) -> Vec<u8> {
-        write(Tag::GeneralString, &self.0)
     }
 }
 

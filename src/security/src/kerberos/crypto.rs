@@ -1,18 +1,16 @@
 //! The four encryption types with AES: those of RFC 3962 with SHA-1, and those of RFC 8009 with SHA-2.
 //!
-//! AES and ciphertext stealing are RustCrypto's, HMAC and PBKDF2 are aws-lc's. This file derives their keys and puts
-//! them together. The older types have only their names here, for refusals.
+//! AES and ciphertext stealing are RustCrypto's, and HMAC is aws-lc's. This file derives their keys and puts them
+//! together. The older types have only their names here, for refusals. Keys come from keytabs and tickets, never from
+//! passwords, which Kafka does not take either.
 
 use crate::is_equal;
 use aes::{Aes128, Aes256};
-use aws_lc_rs::{hmac, pbkdf2};
+use aws_lc_rs::hmac;
 use cts::cipher::{BlockCipherDecrypt, BlockCipherEncrypt};
 use cts::{CbcCs3, Decrypt, Encrypt, KeyInit, KeyIvInit};
-use std::num::NonZeroU32;
 
 const BLOCK: usize = 16;
-/// A KDC names the count before it has proved who it is. The usual ones are 4,096 and 32,768.
-const ITERATIONS_MAX: u32 = 1 << 20;
 
 /// Random bytes, fresh for each message.
 pub type Confounder = [u8; BLOCK];
@@ -146,37 +144,6 @@ impl Key {
         Key { etype, bytes: random[..etype.key_len()].to_vec() }
     }
 
-    /// String-to-key. It takes milliseconds with the usual `s2kparams`, and up to a second with others.
-    pub fn from_password(
-        etype: EncryptionType,
-        password: &[u8],
-        salt: &[u8],
-        s2kparams: Option<&[u8]>,
-    ) -> Result<Key, String> {
-        // A lower count would let a false KDC guess the password faster, so Java and MIT refuse it too.
-        let usual = if etype.has_sha1() { 4096 } else { 32_768 };
-        let count = s2kparams.map_or(Ok(usual), |bytes| bytes.try_into().map(u32::from_be_bytes)).unwrap_or(0);
-        match NonZeroU32::new(count).filter(|_| (usual..=ITERATIONS_MAX).contains(&count)) {
-            Some(iterations) => Ok(Key::stretch(etype, password, salt, iterations)),
-            None => Err(format!(
-                "the KDC asks for {count} iterations for a key of {}; {usual} to {ITERATIONS_MAX} are allowed",
-                etype.name()
-            )),
-        }
-    }
-
-    fn stretch(etype: EncryptionType, password: &[u8], salt: &[u8], iterations: NonZeroU32) -> Key {
-        let named_salt = || [etype.name().as_bytes(), &[0], salt].concat();
-        let (algorithm, salt) = match etype {
-            Aes128Sha1 | Aes256Sha1 => (pbkdf2::PBKDF2_HMAC_SHA1, salt.to_vec()),
-            Aes128Sha256 => (pbkdf2::PBKDF2_HMAC_SHA256, named_salt()),
-            Aes256Sha384 => (pbkdf2::PBKDF2_HMAC_SHA384, named_salt()),
-        };
-        let mut bytes = vec![0; etype.key_len()];
-        pbkdf2::derive(algorithm, iterations, &salt, password, &mut bytes);
-        Key { etype, bytes: Key { etype, bytes }.derive(b"kerberos", etype.key_len()) }
-    }
-
     pub fn etype(&self) -> EncryptionType {
         self.etype
     }
@@ -292,9 +259,23 @@ fn aes_cts(direction: Direction, key: &[u8], data: &mut [u8]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use aws_lc_rs::pbkdf2;
 
     fn hex(text: &str) -> Vec<u8> {
         (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
+    }
+
+    /// String-to-key, through which the RFCs test the derivation of keys.
+    fn from_password(etype: EncryptionType, salt: &[u8], iterations: u32) -> Vec<u8> {
+        let named_salt = || [etype.name().as_bytes(), &[0], salt].concat();
+        let (algorithm, salt) = match etype {
+            Aes128Sha1 | Aes256Sha1 => (pbkdf2::PBKDF2_HMAC_SHA1, salt.to_vec()),
+            Aes128Sha256 => (pbkdf2::PBKDF2_HMAC_SHA256, named_salt()),
+            Aes256Sha384 => (pbkdf2::PBKDF2_HMAC_SHA384, named_salt()),
+        };
+        let mut bytes = vec![0; etype.key_len()];
+        pbkdf2::derive(algorithm, iterations.try_into().unwrap(), &salt, b"password", &mut bytes);
+        Key { etype, bytes }.derive(b"kerberos", etype.key_len())
     }
 
     #[test]
@@ -311,8 +292,7 @@ mod tests {
             (Aes256Sha1, 1200, "55a6ac740ad17b4846941051e1e8b0a7548d93b0ab30a8bc3ff16280382b8c2a"),
         ];
         for (etype, count, expected) in cases {
-            let key = Key::stretch(etype, b"password", b"ATHENA.MIT.EDUraeburn", NonZeroU32::new(count).unwrap());
-            assert_eq!(key.bytes, hex(expected), "{etype:?} {count}");
+            assert_eq!(from_password(etype, b"ATHENA.MIT.EDUraeburn", count), hex(expected), "{etype:?} {count}");
         }
     }
 
@@ -338,7 +318,7 @@ mod tests {
     #[test]
     fn passwords_give_the_keys_of_rfc_8009() {
         let salt = [&hex("10df9dd783e5bc8acea1730e74355f61")[..], b"ATHENA.MIT.EDUraeburn"].concat();
-        let key = |etype| Key::from_password(etype, b"password", &salt, None).unwrap().bytes;
+        let key = |etype| from_password(etype, &salt, 32_768);
         assert_eq!(key(Aes128Sha256), hex("089bca48b105ea6ea77ca5d2f39dc5e7"));
         assert_eq!(key(Aes256Sha384), hex("45bd806dbf6a833a9cffc1c94589a222367a79bc21c413718906e9f578a78467"));
     }
@@ -380,11 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn iterations_are_bounded_on_both_sides() {
-        let key = |s2kparams: &[u8]| Key::from_password(Aes128Sha1, b"secret", b"salt", Some(s2kparams));
-        assert_eq!(format!("{:?}", key(&[0, 0, 16, 0]).unwrap()), "Key");
-        for s2kparams in [&[0, 0, 0, 0][..], &[0, 0, 15, 255], &[0, 16, 0, 1], &[16, 0]] {
-            assert!(key(s2kparams).unwrap_err().ends_with("4096 to 1048576 are allowed"));
-        }
+    fn a_key_is_not_printed() {
+        assert_eq!(format!("{:?}", Key::from_random(Aes128Sha1, [7; 32])), "Key");
     }
 }

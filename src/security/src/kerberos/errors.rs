@@ -8,11 +8,8 @@ use std::fmt;
 pub struct ErrorCode(pub i32);
 
 impl ErrorCode {
-    pub const C_PRINCIPAL_UNKNOWN: ErrorCode = ErrorCode(6);
     pub const S_PRINCIPAL_UNKNOWN: ErrorCode = ErrorCode(7);
     pub const ETYPE_NOSUPP: ErrorCode = ErrorCode(14);
-    pub const CLIENT_NOTYET: ErrorCode = ErrorCode(21);
-    pub const SERVICE_NOTYET: ErrorCode = ErrorCode(22);
     pub const PREAUTH_FAILED: ErrorCode = ErrorCode(24);
     pub const PREAUTH_REQUIRED: ErrorCode = ErrorCode(25);
     pub const SVC_UNAVAILABLE: ErrorCode = ErrorCode(29);
@@ -27,7 +24,6 @@ impl ErrorCode {
     pub const NOKEY: ErrorCode = ErrorCode(45);
     pub const INAPP_CKSUM: ErrorCode = ErrorCode(50);
     pub const RESPONSE_TOO_BIG: ErrorCode = ErrorCode(52);
-    pub const WRONG_REALM: ErrorCode = ErrorCode(68);
 
     fn text(self) -> &'static str {
         match self.0 {

@@ -34,7 +34,6 @@ pub fn unframe<T: Asn1>(id: TokenId, token: &[u8]) -> Option<T> {
 pub const MUTUAL: u32 = 2;
 pub const REPLAY: u32 = 4;
 pub const SEQUENCE: u32 = 8;
-pub const CONFIDENTIALITY: u32 = 16;
 pub const INTEGRITY: u32 = 32;
 
 const CHECKSUM_TYPE: i32 = 0x8003;

@@ -47,11 +47,6 @@ impl Keytab {
         entries
     }
 
-    /// The newest key of this type.
-    pub fn key(&self, principal: &Principal, etype: EncryptionType) -> Option<&Key> {
-        self.entries_of(principal).into_iter().find(|entry| entry.etype == etype.number())?.key.as_ref()
-    }
-
     /// An error, which continues "the keytab …", unless the principal has a key of a supported type.
     pub fn require(&self, principal: &Principal) -> Result<(), String> {
         let entries = self.entries_of(principal);
@@ -148,9 +143,8 @@ mod tests {
         let keytab = Keytab::parse(&rotated()).unwrap();
         assert_eq!(keytab.entries.iter().map(|entry| entry.kvno).collect::<Vec<_>>(), [255, 256, 256]);
         for name in [kafka(), Principal::new(&["kafka", "HOST"], "R")] {
-            assert_eq!(keytab.key(&name, EncryptionType::Aes128Sha1).unwrap().bytes(), [2; 16]);
+            assert_eq!(keytab.entries_of(&name)[0].key.as_ref().unwrap().bytes(), [2; 16]);
         }
-        assert!(keytab.key(&kafka(), EncryptionType::Aes256Sha1).is_none());
         assert_eq!(keytab.require(&kafka()), Ok(()));
         assert_eq!(keytab.require(&Principal::new(&["kafka"], "R")).unwrap_err(), "has no key for kafka@R");
     }
@@ -178,8 +172,9 @@ mod tests {
             let mut bytes = good.clone();
             mutate(rng, &mut bytes, &good);
             let keytab = Keytab::parse(&bytes).unwrap_or_default();
-            let has_key = EncryptionType::ALL.iter().any(|etype| keytab.key(&kafka(), *etype).is_some());
-            assert_eq!(keytab.require(&kafka()).is_ok(), has_key);
+            let fits = |entry: &Entry| entry.key.as_ref().map(Key::etype) == EncryptionType::from_number(entry.etype);
+            assert!(keytab.entries.iter().all(fits));
+            assert!(keytab.require(&kafka()).err().is_none_or(|why| why.contains("kafka/host@R")));
         });
     }
 }

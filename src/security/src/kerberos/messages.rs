@@ -1,21 +1,18 @@
 //! The messages of RFC 4120, section 5, under its names. Fields that nobody here needs are left out, and so skipped.
 
-use super::asn1::{Asn1, Flags, RawString, Time, sequence};
+use super::asn1::{Asn1, Flags, Time, sequence};
 use super::crypto::{Confounder, EncryptionType, Key, Usage};
 use super::name::Principal;
 
 /// Flags of a ticket. KDC-REQ asks for them with the same bits.
-pub const FORWARDABLE: Flags = Flags::bit(1);
 pub const INVALID: Flags = Flags::bit(7);
 pub const RENEWABLE: Flags = Flags::bit(8);
 /// Options of KDC-REQ.
 pub const CANONICALIZE: Flags = Flags::bit(15);
-pub const RENEWABLE_OK: Flags = Flags::bit(27);
 pub const RENEW: Flags = Flags::bit(30);
 /// An option of AP-REQ.
 pub const MUTUAL_REQUIRED: Flags = Flags::bit(2);
 
-pub const NT_UNKNOWN: i32 = 0;
 pub const NT_PRINCIPAL: i32 = 1;
 pub const NT_SRV_INST: i32 = 2;
 pub const NT_SRV_HST: i32 = 3;
@@ -34,10 +31,6 @@ sequence! {
 }
 
 impl PrincipalName {
-    pub fn new(name_type: i32, principal: &Principal) -> PrincipalName {
-        PrincipalName { name_type, name_string: principal.components.clone() }
-    }
-
     pub fn in_realm(&self, realm: &str) -> Principal {
         Principal { components: self.name_string.clone(), realm: realm.to_owned() }
     }
@@ -151,8 +144,6 @@ sequence! {
     #[derive(Debug)]
     EtypeInfo2Entry {
         [0] etype: i32,
-        [1] salt: Option<RawString>,
-        [2] s2kparams: Option<Vec<u8>>,
     }
 }
 
@@ -268,9 +259,6 @@ sequence! {
         [4] stime: Time,
         [5] susec: u32,
         [6] error_code: super::errors::ErrorCode,
-        /// With `WRONG_REALM`, the realm to ask instead.
-        [7] crealm: Option<String>,
-        [11] e_text: Option<RawString>,
         [12] e_data: Option<Vec<u8>>,
     }
 }
@@ -292,7 +280,7 @@ mod tests {
         let mint = Mint::new("alice@R", "kafka/host@R", EncryptionType::Aes128Sha1, 1_800_000_000_000);
         let ApReq { ticket, authenticator: enc_part, .. } = mint.request();
         let EncTicketPart { flags, key, crealm, cname, authtime, starttime, endtime } = mint.ticket;
-        let info = vec![EtypeInfo2Entry { etype: 17, salt: Some(RawString(vec![0xff])), s2kparams: Some(vec![0; 4]) }];
+        let info = vec![EtypeInfo2Entry { etype: 17 }];
         let methods = vec![PaData { padata_type: PA_ETYPE_INFO2, padata_value: info.encode() }];
         let (srealm, sname) = (ticket.realm.clone(), ticket.sname.clone());
         let samples = [
@@ -301,8 +289,6 @@ mod tests {
                 stime: authtime,
                 susec: 1,
                 error_code: ErrorCode::PREAUTH_REQUIRED,
-                crealm: Some(crealm.clone()),
-                e_text: Some(RawString(b"NEEDED_PREAUTH".to_vec())),
                 e_data: Some(methods.encode()),
             }),
             sample(EncApRepPart { ctime: authtime, cusec: 1, subkey: Some(key.clone()), seq_number: Some(u32::MAX) }),

@@ -22,7 +22,7 @@ impl Mint {
     /// The names have their realms. The ticket lasts for an hour.
     pub fn new(client: &str, service: &str, etype: EncryptionType, now_ms: i64) -> Mint {
         let client = Principal::parse(client, None).unwrap();
-        let cname = PrincipalName::new(NT_PRINCIPAL, &client);
+        let cname = name(&client);
         let (now, cusec) = Time::from_micros(now_ms * 1000);
         let session_key = Key::from_random(etype, [2; 32]);
         Mint {
@@ -62,7 +62,7 @@ impl Mint {
             ap_options: Flags::default(),
             ticket: Ticket {
                 realm: self.service.realm.clone(),
-                sname: PrincipalName::new(NT_PRINCIPAL, &self.service),
+                sname: name(&self.service),
                 enc_part: EncryptedData { kvno: Some(self.kvno.cast_signed()), ..sealed },
             },
             authenticator: EncryptedData::seal(
@@ -95,4 +95,8 @@ impl Mint {
             peer_sequence: Some(sequence),
         }
     }
+}
+
+fn name(principal: &Principal) -> PrincipalName {
+    PrincipalName { name_type: NT_PRINCIPAL, name_string: principal.components.clone() }
 }

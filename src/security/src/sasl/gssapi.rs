@@ -104,7 +104,7 @@ impl Listener {
         match login.acceptor.step(token, &service, wall_ms, crate::random()) {
             Ok(acceptor::Step::Challenge(challenge)) => Ok(Step::Challenge(challenge)),
             // As in Kafka, a session does not end with its ticket.
-            Ok(acceptor::Step::Done(acceptor::Client { principal, .. })) => {
+            Ok(acceptor::Step::Done(principal)) => {
                 let user = self.rules.user_of(&principal).map_err(Refusal::NoUser)?;
                 tracing::info!(target: LOGGER, "Successfully authenticated client: authenticationID={principal}; user={user:?}.");
                 Ok(Step::Done(Vec::new(), Identity::of(&user)))

@@ -20,8 +20,8 @@ fn changed(change: impl FnOnce(&mut Mint)) -> Mint {
     mint
 }
 
-fn alice() -> Client {
-    Client { principal: Principal::new(&["alice", "laptop"], "R"), ticket_end_ms: NOW_MS + 3_600_000 }
+fn alice() -> Principal {
+    Principal::new(&["alice", "laptop"], "R")
 }
 
 struct Node {
@@ -52,7 +52,7 @@ impl Node {
         }
     }
 
-    fn exchange(&self, tokens: &[&[u8]]) -> Result<Client, Refusal> {
+    fn exchange(&self, tokens: &[&[u8]]) -> Result<Principal, Refusal> {
         let mut acceptor = Acceptor::default();
         for token in tokens {
             if let Step::Done(client) = self.step(&mut acceptor, token)? {
@@ -62,24 +62,24 @@ impl Node {
         Err(Refusal::new("the client has stopped"))
     }
 
-    fn login(&self, mint: &Mint) -> Result<Client, Refusal> {
+    fn login(&self, mint: &Mint) -> Result<Principal, Refusal> {
         self.exchange(&[&mint.first_token(), &mint.last_token()])
     }
 }
 
 #[track_caller]
-fn assert_final(outcome: Result<Client, Refusal>, why: &str) {
+fn assert_final(outcome: Result<Principal, Refusal>, why: &str) {
     let refusal = outcome.unwrap_err();
     assert!(refusal.why.contains(why) && !refusal.is_retriable, "{refusal:?}");
 }
 
 #[track_caller]
-fn assert_retriable(outcome: Result<Client, Refusal>, why: &str) {
+fn assert_retriable(outcome: Result<Principal, Refusal>, why: &str) {
     let refusal = outcome.unwrap_err();
     assert!(refusal.why.contains(why) && refusal.is_retriable, "{refusal:?}");
 }
 
-fn login(change: impl FnOnce(&mut Mint)) -> Result<Client, Refusal> {
+fn login(change: impl FnOnce(&mut Mint)) -> Result<Principal, Refusal> {
     Node::new(&mint()).login(&changed(change))
 }
 
@@ -213,7 +213,7 @@ fn a_replay_is_refused_for_as_long_as_it_could_pass() {
     // The next login forgets the first, and then the clock is set back.
     assert!(node.login(&changed(|mint| mint.authenticator.ctime = Time(NOW + 600))).is_ok());
     node.now_ms = NOW_MS;
-    assert_final(node.login(&early), "older than the replay cache's memory");
+    assert_retriable(node.login(&early), "the replay cache cannot judge");
 }
 
 #[test]
@@ -322,6 +322,6 @@ fn fuzz_what_is_encrypted() {
             _ => request.authenticator.cipher = mint.session_key.encrypt(Usage::ApReqAuthenticator, [5; 16], &plain),
         }
         let outcome = Node::new(&mint).exchange(&[&gss::frame(TokenId::ApReq, &request), &last]);
-        assert!(outcome.ok().is_none_or(|client| client.principal == alice().principal));
+        assert!(outcome.ok().is_none_or(|client| client == alice()));
     });
 }

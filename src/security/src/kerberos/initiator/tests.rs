@@ -96,7 +96,7 @@ impl World {
     fn authenticate(&mut self, request: AsReq) -> Result<Vec<u8>, ErrorCode> {
         let body = &request.req_body;
         let client = Principal { components: body.cname.clone().unwrap().name_string, realm: body.realm.clone() };
-        let key = self.key_of(&client, ErrorCode::C_PRINCIPAL_UNKNOWN)?;
+        let key = self.key_of(&client, ErrorCode(6))?;
         if self.needs_timestamp {
             let sealed = EncryptedData::decode(&request.padata.ok_or(ErrorCode::PREAUTH_REQUIRED)?[0].padata_value);
             if sealed.unwrap().open::<PaEncTsEnc>(&key, Usage::AsReqTimestamp).is_none() {
@@ -188,7 +188,7 @@ impl World {
 }
 
 fn error(error_code: ErrorCode) -> Vec<u8> {
-    KrbError { stime: Time(1), susec: 0, error_code, crealm: None, e_text: None, e_data: None }.encode()
+    KrbError { stime: Time(1), susec: 0, error_code, e_data: None }.encode()
 }
 
 impl Environment for World {
@@ -269,7 +269,7 @@ fn shake_hands(ticket: &Arc<Credential>, mut damage: impl FnMut(&mut Vec<u8>)) -
     while let Some(token) = handshake.step(&answer, START.wall_ms * 1000, crate::random)? {
         match acceptor.step(&token, &service, START.wall_ms, [0; 16]).unwrap() {
             Step::Challenge(challenge) => answer = challenge,
-            Step::Done(done) => client = Some(done.principal),
+            Step::Done(done) => client = Some(done),
         }
         damage(&mut answer);
     }
