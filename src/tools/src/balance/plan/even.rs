@@ -7,7 +7,7 @@
 
 use std::ops::Range;
 
-use super::flow::{Link, Network, Node};
+use super::flow::{Label, Link, Network};
 use super::layout::Layout;
 
 pub(super) fn even_out(layout: &mut Layout) {
@@ -47,14 +47,18 @@ fn level_topics(network: &mut Network) {
     }
     network.nodes[root + 1..].iter_mut().for_each(|cell| cell.band = cell.topic);
     level(network, Stage::Topics, bands);
-    network.nodes[root + 1..].iter_mut().for_each(|cell| cell.link = link(cell.count, cell.label.topic_floor));
+    for cell in root + 1..network.nodes.len() {
+        network.links[cell] = link(network.nodes[cell].count, network.labels[cell].topic_floor);
+    }
 }
 
 fn level_totals(network: &mut Network) {
     let root = network.root();
     network.nodes.iter_mut().for_each(|node| node.band = 0);
     level(network, Stage::Totals, vec![Band::default()]);
-    network.nodes[..root].iter_mut().for_each(|broker| broker.link = link(broker.count, broker.label.total_floor));
+    for broker in 0..root {
+        network.links[broker] = link(network.nodes[broker].count, network.labels[broker].total_floor);
+    }
 }
 
 fn link(count: u32, floor: u32) -> Link {
@@ -90,7 +94,7 @@ fn level(network: &mut Network, stage: Stage, mut bands: Vec<Band>) {
             }
             if bands.iter().zip(&splits).any(|(band, split)| band.lacks_cells && split.is_some()) {
                 // A missing cell takes one replica, and the step to it ends at its broker.
-                network.nodes[..root].iter_mut().for_each(|broker| broker.excess = i64::MIN);
+                network.nodes[..root].iter_mut().for_each(|broker| broker.excess = -i64::from(u32::MAX));
             }
             if !std::mem::replace(&mut is_listed, true) {
                 network.list_replicas();
@@ -99,7 +103,15 @@ fn level(network: &mut Network, stage: Stage, mut bands: Vec<Band>) {
             network.nodes.iter_mut().for_each(|node| node.excess = 0);
         }
         let first = if stage == Stage::Topics { root + 1 } else { 0 };
-        network.nodes[first..].iter_mut().for_each(|node| raise_floor(node, stage, splits[node.band]));
+        for (node, label) in network.nodes.iter_mut().zip(&mut network.labels).skip(first) {
+            if let Some(split) = splits[node.band].filter(|split| !split.needs_flow || label.is_reached()) {
+                node.band = split.upper_band;
+                match stage {
+                    Stage::Topics => label.topic_floor = split.pivot,
+                    Stage::Totals => label.total_floor = split.pivot,
+                }
+            }
+        }
     }
 }
 
@@ -108,15 +120,6 @@ fn counted(network: &Network, stage: Stage) -> Vec<usize> {
     match stage {
         Stage::Topics => (network.root() + 1..network.nodes.len()).collect(),
         Stage::Totals => (0..network.root()).filter(|&broker| network.layout.is_counted[broker]).collect(),
-    }
-}
-
-fn raise_floor(node: &mut Node, stage: Stage, split: Option<Split>) {
-    let Some(split) = split.filter(|split| !split.needs_flow || node.is_reached()) else { return };
-    node.band = split.upper_band;
-    match stage {
-        Stage::Topics => node.label.topic_floor = split.pivot,
-        Stage::Totals => node.label.total_floor = split.pivot,
     }
 }
 
@@ -169,22 +172,16 @@ fn minimise_copies(network: &mut Network) -> bool {
     }
     network.list_replicas();
     network.copy_cost = 1;
-    let mut reached_max = 0;
-    let mut price_limit = 2;
-    for price in 0.. {
-        let has_sent = network.saturate();
+    while network.saturate() {
         if network.nodes.iter().all(|node| node.excess == 0) {
             return true;
         }
-        let reached = network.nodes.iter().filter(|node| node.is_reached()).count();
-        if has_sent || reached > reached_max {
-            reached_max = reached;
-            // No step from a reached node costs more than `price + 1` beyond the difference of the prices.
-            price_limit = 2 * price + 2;
-        } else if price >= price_limit {
+        // No step costs more than 1, so no higher price opens one to a node that is dearer than all reached ones.
+        let highest = network.labels.iter().filter(|label| label.is_reached()).map(|label| label.price).max();
+        if network.labels.iter().all(|label| label.is_reached() || Some(label.price) > highest) {
             break;
         }
-        network.nodes.iter_mut().filter(|node| !node.is_reached()).for_each(|node| node.label.price += 1);
+        network.labels.iter_mut().filter(|label| !label.is_reached()).for_each(|label| label.price += 1);
     }
     false
 }
@@ -194,11 +191,11 @@ fn send_back(network: &mut Network, replica: usize, choices: Range<usize>) -> bo
     let Some(from) = network.cell_of_replica[replica].filter(|_| network.layout.replicas[replica].is_new) else {
         return false;
     };
-    let floors = |node: &Node| (node.label.topic_floor, node.label.total_floor);
+    let floors = |label: Label| (label.topic_floor, label.total_floor);
     for index in choices {
         let choice = network.layout.choices[index];
         let to = network.cell_of_choice[index];
-        let is_level = floors(&network.nodes[from]) == floors(&network.nodes[to]);
+        let is_level = floors(network.labels[from]) == floors(network.labels[to]);
         if !choice.is_new && is_level && network.layout.can_shift(replica, choice.broker) {
             network.layout.move_to(replica, choice.broker);
             network.count_in(replica, to);

@@ -8,6 +8,8 @@
 //! The edges are not stored, as nearly every replica can go to nearly every broker; they are found in sets of brokers.
 //! Nor are all empty cells stored. A move to a missing cell is a step straight to its broker, and creates the cell.
 
+use std::cmp::Reverse;
+
 use super::broker_sets::{self, BrokerSets};
 use super::layout::Layout;
 
@@ -20,6 +22,9 @@ pub(super) struct Network<'a> {
     pub layout: &'a mut Layout,
     /// The brokers by their numbers, then the root, then the cells.
     pub nodes: Vec<Node>,
+    /// For each node. Labels and links are apart from the nodes because a search reads them far more often.
+    pub labels: Vec<Label>,
+    pub links: Vec<Link>,
     /// What a new replica costs: 0 while only evenness counts, then 1.
     pub copy_cost: i32,
     /// For each topic, the broker and the node of its cells, sorted.
@@ -29,8 +34,6 @@ pub(super) struct Network<'a> {
     /// For each replica on a counted broker.
     pub cell_of_replica: Vec<Option<usize>>,
     pub cell_of_choice: Vec<usize>,
-    /// The replicas that may move, in the order in which they are tried.
-    movable: Vec<usize>,
     labelled: Labelled,
     /// Spares `next_move` an allocation.
     targets: Vec<u64>,
@@ -38,10 +41,8 @@ pub(super) struct Network<'a> {
 
 #[derive(Debug, Default)]
 pub(super) struct Node {
-    pub label: Label,
     /// What the node has to send, or to receive if it is negative.
     pub excess: i64,
-    pub link: Link,
     /// The replicas in a cell, or on a broker.
     pub count: u32,
     /// The caller's mark. A new cell gets that of the cell that its first replica comes from.
@@ -86,10 +87,11 @@ struct Step {
     replica: Option<usize>,
 }
 
-impl Node {
-    /// After [`Network::saturate`]: whether a node that still has an excess has a path to this one.
+impl Label {
+    /// After [`Network::saturate`]: whether a node that still has an excess has a path to this one. If no
+    /// deficit is left, all nodes count as reached.
     pub fn is_reached(&self) -> bool {
-        self.label.depth != UNREACHED
+        self.depth != UNREACHED
     }
 }
 
@@ -99,12 +101,13 @@ impl<'a> Network<'a> {
         let topic_count = layout.partitions.last().map_or(0, |last| last.topic + 1);
         let mut network = Network {
             nodes: (0..=root).map(|_| Node { parent: root, ..Node::default() }).collect(),
+            labels: vec![Label::default(); root + 1],
+            links: vec![Link::Closed; root + 1],
             copy_cost: 0,
             cells: vec![Vec::new(); topic_count],
             has_cell: BrokerSets::new(topic_count, root),
             cell_of_replica: vec![None; layout.replicas.len()],
             cell_of_choice: vec![0; layout.choices.len()],
-            movable: smallest_first(layout),
             labelled: Labelled::new(topic_count, root),
             targets: vec![0; broker_sets::width(root)],
             layout,
@@ -148,6 +151,8 @@ impl<'a> Network<'a> {
                 cells.insert(position, (broker, cell));
                 self.has_cell.insert(topic, broker);
                 self.nodes.push(Node { topic, parent: broker, ..Node::default() });
+                self.labels.push(Label::default());
+                self.links.push(Link::Closed);
                 self.nodes[broker].below.push(cell);
                 cell
             }
@@ -166,110 +171,122 @@ impl<'a> Network<'a> {
         self.nodes[broker].count += 1;
     }
 
-    /// Lists the movable replicas in their cells, and the cells in their brokers. Those that are new anyway are tried
-    /// first, then the smallest. It must be called before `saturate` if `count_in` was called from outside.
+    /// Lists the movable replicas in their cells, and the cells in their brokers, by [`Layout::reluctance`]. It must be
+    /// called before `saturate` if `count_in` was called from outside.
     pub fn list_replicas(&mut self) {
         let root = self.root();
-        for (_, node) in self.nodes.iter_mut().enumerate().filter(|(index, _)| *index != root) {
-            node.below.clear();
-        }
-        let (new, old): (Vec<usize>, Vec<usize>) =
-            self.movable.iter().partition(|&&it| self.layout.replicas[it].is_new);
-        for replica in new.into_iter().chain(old) {
-            let Some(cell) = self.cell_of_replica[replica] else { continue };
-            if self.nodes[cell].below.is_empty() {
-                self.list_cell(cell);
-            }
-            self.nodes[cell].below.push(replica);
-        }
-        for cell in root + 1..self.nodes.len() {
-            if self.nodes[cell].below.is_empty() {
-                self.list_cell(cell);
+        let layout = &*self.layout;
+        self.nodes[root + 1..].iter_mut().for_each(|cell| cell.below.clear());
+        for (replica, cell) in self.cell_of_replica.iter().enumerate() {
+            if let Some(cell) = cell.filter(|_| !layout.replicas[replica].is_pinned) {
+                self.nodes[cell].below.push(replica);
             }
         }
-        self.nodes.iter_mut().for_each(|node| node.below.reverse());
+        let mut children = vec![Vec::new(); root];
+        for (index, cell) in self.nodes.iter_mut().enumerate().skip(root + 1) {
+            cell.below.sort_by_cached_key(|&replica| Reverse(layout.reluctance(replica)));
+            children[cell.parent].push((cell.below.last().map(|&replica| Reverse(layout.reluctance(replica))), index));
+        }
+        for (broker, mut children) in self.nodes.iter_mut().zip(children) {
+            children.sort_unstable();
+            broker.below = children.into_iter().map(|(_, cell)| cell).collect();
+        }
     }
 
-    fn list_cell(&mut self, cell: usize) {
-        let broker = self.nodes[cell].parent;
-        self.nodes[broker].below.push(cell);
-    }
-
-    /// Sends as much as it can from the nodes with an excess to those with a deficit. Returns whether it sent any.
+    /// Sends as much as it can from the nodes with an excess to those with a deficit. Returns false if it has left
+    /// paths whose steps have room on their disks one by one, but not together.
     pub fn saturate(&mut self) -> bool {
-        let mut has_sent = false;
-        loop {
-            let sources: Vec<usize> = (0..self.nodes.len()).filter(|&node| self.nodes[node].excess > 0).collect();
-            // The first phase takes only the shortest paths, which move the replicas that are best to move.
-            let reach = if has_sent { Reach::AllDeficits } else { Reach::NearestDeficits };
-            if !self.measure_depths(&sources, reach) {
-                return has_sent;
+        // The first phase takes only the shortest paths, which move the replicas that are best to move.
+        let mut reach = Reach::NearestDeficits;
+        while let Some(Phase { layers, mut deficit }) = self.measure_depths(reach) {
+            self.prune(&layers);
+            let deficit_before = deficit;
+            for &(_, source) in &layers[0] {
+                self.send_from(source, &mut deficit);
             }
-            let sent: usize = sources.iter().map(|&source| self.send_from(source)).sum();
-            if sent == 0 {
-                // Each step of a path had room on its disk, but not all together.
-                return has_sent;
+            if deficit == deficit_before {
+                return false;
             }
-            has_sent = true;
+            reach = Reach::AllDeficits;
         }
+        true
     }
 
-    /// A breadth-first search. Returns whether it has reached a deficit.
-    fn measure_depths(&mut self, sources: &[usize], reach: Reach) -> bool {
+    /// A breadth-first search. Returns `None` if it reaches no deficit.
+    fn measure_depths(&mut self, reach: Reach) -> Option<Phase> {
         self.labelled.clear();
-        let mut deficits = 0;
-        for node in &mut self.nodes {
-            node.label.depth = if node.excess > 0 { 0 } else { UNREACHED };
+        let mut unreached_deficits = 0;
+        let mut layer = Vec::new();
+        for (index, node) in self.nodes.iter_mut().enumerate() {
+            self.labels[index].depth = if node.excess > 0 { 0 } else { UNREACHED };
             node.untried = node.below.len();
-            deficits += usize::from(node.excess < 0);
+            unreached_deficits += usize::from(node.excess < 0);
+            layer.extend((node.excess > 0).then_some((node.topic, index)));
         }
-        let mut found = 0;
-        let mut layer = sources.to_vec();
-        let mut depth = 0;
-        while !layer.is_empty() && (found == 0 || reach == Reach::AllDeficits) {
-            depth += 1;
-            for node in std::mem::take(&mut layer) {
-                while let Some(step) = self.next_step(node, UNREACHED) {
-                    self.nodes[step.to].label.depth = depth;
-                    if self.nodes[step.to].excess < 0 {
-                        found += 1;
+        if unreached_deficits == 0 {
+            self.labels.iter_mut().for_each(|label| label.depth = 0);
+            return None;
+        }
+        let mut phase = Phase { layers: Vec::new(), deficit: 0 };
+        while !layer.is_empty() {
+            layer.sort_unstable();
+            let is_last = unreached_deficits == 0 || (phase.deficit > 0 && reach == Reach::NearestDeficits);
+            if is_last {
+                layer.iter().for_each(|&(_, node)| self.labels[node].depth = SPENT);
+                break;
+            }
+            let mut next = Vec::new();
+            for &(_, node) in &layer {
+                while unreached_deficits > 0
+                    && let Some(step) = self.next_step(node, UNREACHED)
+                {
+                    let reached = &self.nodes[step.to];
+                    self.labels[step.to].depth = phase.layers.len() as u32 + 1;
+                    if reached.excess < 0 {
+                        unreached_deficits -= 1;
+                        phase.deficit -= reached.excess;
                     } else {
-                        layer.push(step.to);
+                        next.push((reached.topic, step.to));
                     }
                 }
                 self.nodes[node].untried = self.nodes[node].below.len();
-                if found > 0 && found == deficits {
-                    return true;
-                }
             }
+            phase.layers.push(std::mem::replace(&mut layer, next));
         }
-        found > 0
+        (phase.deficit > 0).then_some(phase)
     }
 
-    /// A depth-first search for each unit, in which every step leads one deeper. Returns how many units it has sent.
-    fn send_from(&mut self, source: usize) -> usize {
-        let mut sent = 0;
+    /// Marks the nodes that lead to no deficit. `send_from` would find them too, but jumps through memory to do so.
+    fn prune(&mut self, layers: &[Layer]) {
+        for &(_, node) in layers[1..].iter().rev().flatten() {
+            if self.next_step(node, self.labels[node].depth + 1).is_none() {
+                self.labels[node].depth = SPENT;
+            }
+        }
+    }
+
+    /// A depth-first search for each unit, in which every step leads one deeper.
+    fn send_from(&mut self, source: usize, deficit: &mut i64) {
         let mut path: Vec<Step> = Vec::new();
-        while self.nodes[source].excess > 0 {
+        while *deficit > 0 && self.nodes[source].excess > 0 {
             let node = path.last().map_or(source, |step| step.to);
             if self.nodes[node].excess < 0 {
                 if self.move_replicas(&path) {
                     path.iter().for_each(|&step| self.record(step));
                     self.nodes[source].excess -= 1;
                     self.nodes[node].excess += 1;
-                    sent += 1;
+                    *deficit -= 1;
                 }
                 path.clear();
-            } else if let Some(step) = self.next_step(node, self.nodes[node].label.depth + 1) {
+            } else if let Some(step) = self.next_step(node, self.labels[node].depth + 1) {
                 path.push(step);
             } else {
-                self.nodes[node].label.depth = SPENT;
+                self.labels[node].depth = SPENT;
                 if path.pop().is_none() {
                     break;
                 }
             }
         }
-        sent
     }
 
     /// Makes all moves of the path in the layout. If one rules out a later one, makes none and gives up the later one.
@@ -295,9 +312,9 @@ impl<'a> Network<'a> {
     fn record(&mut self, Step { from, to, replica }: Step) {
         let Some(replica) = replica else {
             if self.nodes[from].parent == to {
-                self.nodes[from].link = Link::High;
+                self.links[from] = Link::High;
             } else {
-                self.nodes[to].link = Link::Low;
+                self.links[to] = Link::Low;
             }
             return;
         };
@@ -307,8 +324,8 @@ impl<'a> Network<'a> {
         let mut cell = to;
         if to < self.root() {
             cell = self.ensure_cell(self.nodes[from].topic, to);
-            self.nodes[cell].label = Label { depth: SPENT, ..self.nodes[to].label };
-            self.nodes[cell].link = Link::High;
+            self.labels[cell] = Label { depth: SPENT, ..self.labels[to] };
+            self.links[cell] = Link::High;
             self.nodes[cell].band = self.nodes[from].band;
         }
         self.nodes[cell].below.push(replica);
@@ -322,7 +339,7 @@ impl<'a> Network<'a> {
     /// A step to a node of this depth. What has no such step is not tried again in this search.
     fn next_step(&mut self, from: usize, depth: u32) -> Option<Step> {
         let parent = self.nodes[from].parent;
-        if self.nodes[from].link == Link::Low && self.nodes[parent].label.depth == depth && self.is_tight(from) {
+        if self.links[from] == Link::Low && self.labels[parent].depth == depth && self.is_tight(from, parent) {
             return Some(Step { from, to: parent, replica: None });
         }
         while let Some(last) = self.nodes[from].untried.checked_sub(1) {
@@ -331,9 +348,7 @@ impl<'a> Network<'a> {
                 if let Some(to) = self.next_move(from, below, depth) {
                     return Some(Step { from, to, replica: Some(below) });
                 }
-            } else if self.nodes[below].link == Link::High
-                && self.nodes[below].label.depth == depth
-                && self.is_tight(below)
+            } else if self.links[below] == Link::High && self.labels[below].depth == depth && self.is_tight(below, from)
             {
                 return Some(Step { from, to: below, replica: None });
             }
@@ -343,36 +358,36 @@ impl<'a> Network<'a> {
     }
 
     /// Whether the labels allow a step along the node's link.
-    fn is_tight(&self, node: usize) -> bool {
-        let Node { label, parent, .. } = self.nodes[node];
-        let above = self.nodes[parent].label;
+    fn is_tight(&self, node: usize, parent: usize) -> bool {
+        let label = self.labels[node];
+        let above = self.labels[parent];
         label.price == above.price && (parent == self.root() || label.total_floor == above.total_floor)
     }
 
     /// A node of this depth that the replica can move to.
     fn next_move(&mut self, from: usize, replica: usize, depth: u32) -> Option<usize> {
-        let Node { label, topic, .. } = self.nodes[from];
+        let label = self.labels[from];
         let price = label.price - self.copy_cost * i32::from(self.layout.replicas[replica].is_new);
         let wanted = |is_new: bool| Label { price: price + self.copy_cost * i32::from(is_new), depth, ..label };
         for index in self.layout.partition_of(replica).choices.clone() {
             let choice = self.layout.choices[index];
             let cell = self.cell_of_choice[index];
-            if self.nodes[cell].label == wanted(choice.is_new) && self.layout.can_shift(replica, choice.broker) {
+            if self.labels[cell] == wanted(choice.is_new) && self.layout.can_shift(replica, choice.broker) {
                 return Some(cell);
             }
         }
         if !self.layout.room.has_open_broker() {
             return None;
         }
-        self.next_copy(topic, replica, wanted(true))
+        self.next_copy(self.nodes[from].topic, replica, wanted(true))
     }
 
     /// A node with this label that the replica can move to, on a broker that is none of its choices.
     fn next_copy(&mut self, topic: usize, replica: usize, wanted: Label) -> Option<usize> {
-        let nodes = &self.nodes;
-        let of_cells = self.cells[topic].iter().filter(|(_, cell)| nodes[*cell].label == wanted);
+        let labels = &self.labels;
+        let of_cells = self.cells[topic].iter().filter(|(_, cell)| labels[*cell] == wanted);
         let cells = self.labelled.set(Some(topic), wanted, of_cells.map(|(broker, _)| *broker));
-        let brokers = self.labelled.set(None, wanted, (0..self.root()).filter(|&it| nodes[it].label == wanted));
+        let brokers = self.labelled.set(None, wanted, (0..self.root()).filter(|&it| labels[it] == wanted));
         let sets = self.labelled.sets.get(cells).iter().zip(self.labelled.sets.get(brokers));
         let mut any = 0;
         for ((target, has_cell), (cells, brokers)) in self.targets.iter_mut().zip(self.has_cell.get(topic)).zip(sets) {
@@ -388,7 +403,7 @@ impl<'a> Network<'a> {
                 Ok(found) => (cells, self.cells[topic][found].1),
                 Err(_) => (brokers, broker),
             };
-            if nodes[node].label == wanted {
+            if labels[node] == wanted {
                 return Some(node);
             }
             self.labelled.sets.remove(set, broker);
@@ -397,16 +412,16 @@ impl<'a> Network<'a> {
     }
 }
 
-/// Of equal sizes the followers come first, so that leaders stay.
-fn smallest_first(layout: &Layout) -> Vec<usize> {
-    let movable = (0..layout.replicas.len()).filter(|&replica| !layout.replicas[replica].is_pinned);
-    let key = |replica: usize| {
-        let partition = layout.partition_of(replica);
-        (partition.size_bytes, replica == partition.replicas.start, replica)
-    };
-    let mut keys: Vec<_> = movable.map(key).collect();
-    keys.sort_unstable();
-    keys.into_iter().map(|(_, _, replica)| replica).collect()
+/// The topic and the number of each node of one depth, sorted: what a topic needs lies together in memory.
+type Layer = Vec<(usize, usize)>;
+
+/// What a breadth-first search has found.
+#[derive(Debug)]
+struct Phase {
+    /// Without the nodes that have a deficit.
+    layers: Vec<Layer>,
+    /// The sum of the deficits.
+    deficit: i64,
 }
 
 /// How far a breadth-first search goes.

@@ -99,6 +99,12 @@ impl Layout {
         &self.choices[self.partition_of(replica).choices.clone()]
     }
 
+    /// The least moves first: a replica that is new anyway, then a small one, then a follower.
+    pub fn reluctance(&self, replica: usize) -> (bool, u64, bool) {
+        let partition = self.partition_of(replica);
+        (!self.replicas[replica].is_new, partition.size_bytes, replica == partition.replicas.start)
+    }
+
     /// How many neighbours the replica would have on `broker`.
     fn neighbours_at(&self, replica: usize, broker: usize) -> usize {
         let is_neighbour = |other: usize| self.rack_of[self.replicas[other].broker] == self.rack_of[broker];

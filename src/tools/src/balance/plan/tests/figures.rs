@@ -39,6 +39,7 @@ const CLUSTERS: &[(&str, usize, i32, fn(&mut Broker))] = &[
     ("3 to 500", 3, 500, |_| ()),
     ("500, none new", 500, 500, |_| ()),
     ("400 to 500, 3 racks", 400, 500, |broker| broker.rack = rack(broker.id % 3)),
+    ("400 to 500, 3 racks, random", 400, 500, |broker| broker.rack = rack(broker.id % 3)),
     ("400 to 500, 9 uneven racks", 400, 500, |broker| broker.rack = rack(broker.id.ilog2() as i32)),
     ("500 to 250, 50 racks", 500, 500, |broker| {
         broker.rack = rack(broker.id % 50);
@@ -63,8 +64,11 @@ fn large_clusters_of_every_shape_keep_the_rules() {
             let mut case = Case::new(broker_count, &[]);
             case.brokers.iter_mut().for_each(prepare);
             for _ in 0..partitions / topic_size {
-                // A random placement leaves more to do than a striped one, and has racks to mend.
-                case.add_topic((0..topic_size).map(|_| random_list(rng, used as u64, 3)));
+                if name.ends_with("random") {
+                    case.add_topic((0..topic_size).map(|_| random_list(rng, used as u64, 3)));
+                } else {
+                    case.add_striped(used, topic_size, 3, rng);
+                }
             }
             case.partitions.iter_mut().for_each(|partition| partition.size_bytes = rng.below(1_000));
             let start = Instant::now();
