@@ -113,7 +113,7 @@ impl<'a> Cluster<'a> {
         before.map(|&broker| if stays(broker) { broker } else { new.next().unwrap_or(broker) }).collect()
     }
 
-    /// Precondition: the layout is mended, so that only a lack of room keeps a replica from a broker that could take it.
+    /// Precondition: the layout is mended, so only a lack of room keeps a replica from a broker that could take it.
     pub fn add_problems(&self, layout: &Layout, partition: usize, problems: &mut Vec<Problem>) {
         let Numbered { position, given, replicas: before, .. } = &self.partitions[partition];
         let after = layout.replicas_of(partition);

@@ -99,6 +99,7 @@ fn level(network: &mut Network, stage: Stage, mut bands: Vec<Band>) {
             if !std::mem::replace(&mut is_listed, true) {
                 network.list_replicas();
             }
+            // If room was lacking, some counts stay outside their bands, and their links are closed.
             network.saturate();
             network.nodes.iter_mut().for_each(|node| node.excess = 0);
         }
@@ -161,7 +162,7 @@ impl Span {
 }
 
 /// The primal-dual method: undoes every move that the labels allow, and sends the excess that this leaves along the
-/// cheapest paths. Returns false if some has no path, which only a lack of room can cause.
+/// cheapest paths. Returns false if some of it finds no path, which only a lack of room can cause.
 fn minimise_copies(network: &mut Network) -> bool {
     let mut has_excess = false;
     for replica in 0..network.layout.replicas.len() {

@@ -418,7 +418,7 @@ type Layer = Vec<(usize, usize)>;
 /// What a breadth-first search has found.
 #[derive(Debug)]
 struct Phase {
-    /// Without the nodes that have a deficit.
+    /// By depth, without the nodes that have a deficit.
     layers: Vec<Layer>,
     /// The sum of the deficits.
     deficit: i64,

@@ -23,8 +23,10 @@
 //! While no disk limit is in the way, the result is the optimum of these goals; the tests compare it with a search of
 //! all layouts of small clusters. It follows that an even cluster gets no change, that a second plan is empty, and that
 //! a plan after a part of the changes needs no more copies than were left. With a limit in the way the problem is bin
-//! packing. The plan then keeps every "never", and copies only if that improves goals 1 to 4, so repeated plans come to
-//! an end. But it may not be the best, and the next plan may use room that this one has freed.
+//! packing. The plan then keeps every "never", and has copies only if it improves goals 1 to 4, so repeated plans come
+//! to an end. But it may not be the best, and the next plan may do more, as with room that this one has freed.
+//!
+//! `cluster` turns the input into a `layout`. `mend` reaches goals 1 and 2, and `even` the others, by a `flow`.
 
 mod broker_sets;
 mod cluster;

@@ -1,4 +1,5 @@
-//! The planner's goals as numbers, and two plain ways to tell the optimum that share no code with it. Disks are ignored.
+//! The planner's goals as numbers, and two plain ways to tell the optimum that share no code with it.
+//! Disks are ignored.
 
 use std::collections::BTreeMap;
 

@@ -65,7 +65,7 @@ fn the_order_of_the_input_has_no_effect() {
 }
 
 #[test]
-fn with_full_disks_the_rules_hold_and_every_copy_serves_a_goal() {
+fn with_full_disks_the_rules_hold_and_a_plan_that_copies_improves_a_goal() {
     let expected = ["NoLiveReplica", "TooFewBrokers", "NoRoom", "TooFewRacks", "a second plan"];
     Seeds::at_least(300).cover_exactly(&expected, |seed| {
         let rng = &mut Rng::from_seed(seed);
@@ -162,7 +162,11 @@ pub(super) fn check_rules(case: &Case, plan: &Plan) {
         assert!(before.iter().all(|id| after.contains(id) || !is_awaited(case.broker(*id))));
         assert!(after[0] == before[0] || (is_counted(case.broker(after[0])) && !is_awaited(case.broker(before[0]))));
         let racks = |list: &[i32]| BTreeSet::from_iter(list.iter().map(|&id| &case.broker(id).rack)).len();
-        assert!(racks(after) >= racks(before) || before.iter().any(|&id| case.broker(id).drain));
+        if racks(after) < racks(before) {
+            assert!(before.iter().any(|&id| case.broker(id).drain));
+            let is_told = plan.problems.iter().any(|it| it.partition == change.partition && it.unmet == Unmet::Racks);
+            assert!(is_told || before.iter().any(|&id| case.broker(id).rack.is_none()));
+        }
     }
     let fits = |id: i32, bytes: u64| {
         let bytes = bytes + arriving.get(&id).unwrap_or(&0);
