@@ -33,7 +33,7 @@ fn a_client_learns_nothing_of_a_keytab() {
 
     for (name, etype) in [("kafka", RC4), ("other", AES128)] {
         let (_, message) = alter(&mut broker.connect(), &[(JAAS, &login(dir.path(), name, etype))]);
-        assert!(message.ends_with(&format!("has no AES key for {name}@R")), "{message}");
+        assert!(message.contains(&format!("has no AES key for {name}@R for configuration")), "{message}");
     }
 
     let mut client = Client::connect(broker.node().unwrap().addresses_of("LOGIN")[0]);

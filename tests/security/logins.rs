@@ -49,6 +49,27 @@ fn a_request_in_the_middle_of_a_login_is_told_so_and_ends_it() {
 }
 
 #[test]
+fn logins_are_counted_by_listener() {
+    let (dir, address) = (tempfile::tempdir().unwrap(), reserved_address());
+    let mut options = Broker::options(dir.path(), &[SETTINGS, &["connections.max.reauth.ms=3600000"]].concat());
+    options.admin_listener = Some(address.to_string());
+    let broker = Broker::of(options);
+    assert_eq!(plain(&mut connect_as(&broker, "alice"), "alice").error_code, 0);
+    assert_eq!(plain(&mut connect_as(&broker, "alice"), "bob").error_code, 58);
+    assert_eq!(plain(&mut broker.connect(), "nobody").error_code, 58);
+    // The node's own logins count too, so the number of successful ones is left open.
+    for (name, count) in [
+        ("successful_authentication", ""),
+        ("successful_reauthentication", "1"),
+        ("failed_reauthentication", "1"),
+        ("failed_authentication", "1"),
+    ] {
+        let line = format!("kafka_server_socket_server_metrics_{name}_total{{listener=\"PLAINTEXT\"}} {count}");
+        wait_for(&line, || crate::admin_listener::get(address, "/metrics").contains(&line));
+    }
+}
+
+#[test]
 fn a_failure_is_the_end_whatever_was_sent_behind_it() {
     with_guarded(&[], |broker, _| {
         let mut client = broker.connect();

@@ -42,16 +42,30 @@ class Connection:
         except Refusal as refusal:
             return str(refusal)
 
-    def ask(self, key: int, body: bytes) -> bytes:
-        """Version 1 of each request."""
+    def bare_outcome(self, ticket: Ticket) -> str:
+        """After a handshake of version 0 the tokens have no request around them, and the last one has no answer."""
         try:
-            self.socket.sendall(struct.pack(">ihhih", 10 + len(body), key, 1, 0, -1) + body)
+            self.ask(SASL_HANDSHAKE, b"\x00\x06GSSAPI", version=0)
+            if not ticket.is_offer(offer := self.exchange(ticket.token())):
+                return f"no signed offer: {offer.hex()}"
+            choice = ticket.choice(NO_LAYER)
+            self.socket.sendall(struct.pack(">i", len(choice)) + choice)
+            return f"sees {' '.join(self.topics())}"
+        except Refusal as refusal:
+            return str(refusal)
+
+    def ask(self, key: int, body: bytes, version: int = 1) -> bytes:
+        return self.exchange(struct.pack(">hhih", key, version, 0, -1) + body)[4:]
+
+    def exchange(self, frame: bytes) -> bytes:
+        try:
+            self.socket.sendall(struct.pack(">i", len(frame)) + frame)
             reply = self.replies.read(int.from_bytes(self.replies.read(4), "big"))
         except ConnectionError:
             reply = b""
         if not reply:
             raise Refusal(CLOSED)
-        return reply[4:]
+        return reply
 
     def authenticate(self, token: bytes) -> bytes:
         reply = Reader(self.ask(SASL_AUTHENTICATE, struct.pack(">i", len(token)) + token))

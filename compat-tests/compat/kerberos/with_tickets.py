@@ -61,6 +61,9 @@ def exchanges(stage: Stage, single: Single, good: Ticket) -> None:
     stage.expect(
         "a token that is replayed on another listener", outcome(single.addresses["RULES"], good, token), INVALID
     )
+    for case, ticket, wanted in (("good", good, ALICE), ("altered", replace(good, altered="ticket"), CLOSED)):
+        with Connection(address) as connection:
+            stage.expect(f"a handshake of version 0: {case}", connection.bare_outcome(ticket), wanted)
     stage.expect("half a token", outcome(address, good, good.token()[:200]), INVALID)
     stage.expect("text for a token", outcome(address, good, b"\0alice\0password"), INVALID)
     stage.expect("an empty token", outcome(address, good, b""), INVALID)
