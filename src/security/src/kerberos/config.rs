@@ -122,11 +122,6 @@ impl Config {
         self.duration("ticket_lifetime")
     }
 
-    /// `renew_lifetime`. With it a renewable ticket is asked for.
-    pub fn renew_lifetime(&self) -> Result<Option<Duration>> {
-        self.duration("renew_lifetime")
-    }
-
     /// `permitted_enctypes`: the numbers of the types that tickets and keys may have. There is at least one.
     pub fn permitted_types(&self) -> Result<Vec<i32>> {
         self.types("permitted_enctypes")
@@ -164,18 +159,9 @@ impl Config {
         Ok(set.filter(|tries: &u32| *tries > 0).unwrap_or(3))
     }
 
-    pub fn is_forwardable(&self) -> Result<bool> {
-        Ok(self.flag("forwardable")?.unwrap_or(false))
-    }
-
     /// `dns_lookup_kdc`.
     pub fn looks_up_kdcs(&self) -> Result<bool> {
         Ok(self.flag("dns_lookup_kdc")?.or(self.flag("dns_fallback")?).unwrap_or(true))
-    }
-
-    /// `dns_lookup_realm`.
-    pub fn looks_up_realm(&self) -> Result<bool> {
-        Ok(self.flag("dns_lookup_realm")?.or(self.flag("dns_fallback")?).unwrap_or(false))
     }
 
     /// `dns_canonicalize_hostname`. As in Java, MIT's third value `fallback` is a yes.
@@ -327,13 +313,11 @@ mod tests {
             assert_eq!(config.kdcs("OTHER"), ["c"]);
             assert_eq!(config.clock_skew().unwrap().as_secs(), 300);
             assert_eq!(config.ticket_lifetime().unwrap().unwrap().as_secs(), 26 * 3600);
-            assert_eq!(config.renew_lifetime().unwrap().unwrap().as_secs(), 630 * 60);
             assert_eq!(
                 ["EXAMPLE.COM", "OTHER"].map(|realm| config.kdc_timeout(realm).unwrap().as_millis()),
                 [3000, 2500]
             );
             assert_eq!((config.kdc_tries("OTHER").unwrap(), config.udp_bytes_max("OTHER").unwrap()), (1, 1465));
-            assert!(config.is_forwardable().unwrap());
             assert_eq!(config.as_types().unwrap(), [18, 20, 19]);
             assert_eq!(config.tgs_types().unwrap(), [19, 18]);
         }

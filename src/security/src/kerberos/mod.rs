@@ -2,7 +2,8 @@
 //!
 //! In reading order: `name`, `config` and `options` (what is configured), `crypto` (the encryption types), `asn1`,
 //! `messages` and `errors` (RFC 4120), `gss` (the tokens of RFC 4121), `keytab`, `acceptor` and `replay` (a
-//! service's decision), `watch` (a keytab that follows its file), `rules` (from a principal to a user).
+//! service's decision), `watch` (a keytab that follows its file), `rules` (from a principal to a user),
+//! `initiator` (the side that logs in).
 
 pub(crate) mod acceptor;
 pub(crate) mod asn1;

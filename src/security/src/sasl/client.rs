@@ -113,7 +113,7 @@ impl Client {
         }
     }
 
-    /// A login at `host`. `None` while its token or its ticket is being fetched: ask again in a moment. It does not block.
+    /// A login at `host`. `None` while its token or ticket is being fetched: ask again soon. It does not block.
     pub fn begin_at(&self, host: &str, wall_ms: i64) -> Option<Attempt> {
         let Secret::Tickets(initiator) = &*self.secret else {
             return self.is_ready(wall_ms).then(|| self.begin());

@@ -1,8 +1,8 @@
 //! Carries a request to one of a realm's KDCs. It blocks.
 //!
-//! As in Java, a request goes by UDP unless it is longer than `udp_preference_limit`, and by TCP if the reply is too big
-//! for that. As in MIT's library, TCP is also tried where UDP fails, and all KDCs get a short time before any gets the
-//! whole `kdc_timeout`. The way that has worked last comes first.
+//! As in Java, a request goes by UDP unless it is longer than `udp_preference_limit`, and by TCP if the reply is too
+//! big for that. As in MIT's library, TCP is also tried where UDP fails, and all KDCs get a short time before any gets
+//! the whole `kdc_timeout`. The way that has worked last comes first.
 
 use super::{dns, sockets};
 use crate::kerberos::asn1::Asn1;

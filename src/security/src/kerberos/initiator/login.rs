@@ -228,5 +228,6 @@ fn keytab_of(client: &Principal, path: &str, read: io::Result<Vec<u8>>) -> Resul
 
 fn warn_of(tgt: &Credential, why: &str, wall_ms: i64) {
     let left_s = (tgt.end_ms - wall_ms).max(0) / 1000;
-    tracing::warn!(target: LOGGER, "[Principal={}]: No new TGT: {why}. The last one is good for {left_s} s", tgt.client);
+    let client = &tgt.client;
+    tracing::warn!(target: LOGGER, "[Principal={client}]: No new TGT: {why}. The last one is good for {left_s} s");
 }

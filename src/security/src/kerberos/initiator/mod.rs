@@ -1,7 +1,7 @@
 //! The side of Kerberos that logs in: a tool, or a node at another one.
 //!
-//! From the first login on, one thread gets the tickets and renews them. Only that thread waits for a KDC, a name server
-//! or a file, and nobody waits for it to end. It is the shell around these parts, which have no I/O of their own:
+//! From the first login on, one thread gets the tickets and renews them. Only that thread waits for a KDC, a name
+//! server or a file, and nobody waits for it to end. It is the shell around these parts, which do no I/O themselves:
 //!
 //! - `tickets` keeps a service ticket for each host, and says which one is to be fetched next.
 //! - `login` keeps the ticket-granting ticket (TGT), from a keytab or a `cache`. `renewal` has the times of both.
@@ -10,7 +10,7 @@
 //!
 //! `kdcs`, `dns` and `sockets` carry the requests.
 //!
-//! Deliberately absent: passwords, FAST, PKINIT and delegation. No ticket is written to a file, and `kinit` is never run.
+//! Deliberately absent: passwords, FAST, PKINIT and delegation. No ticket is written, and `kinit` is never run.
 
 mod cache;
 mod credential;

@@ -1,7 +1,7 @@
 //! The service ticket of each host, which all connections to that host share.
 //!
-//! A ticket is replaced before it expires, so that an outage of the KDCs finds it with time left. It is used until there
-//! is a new one. A host without a valid ticket is forgotten soon after the last login has asked for it.
+//! A ticket is replaced before it expires, so that an outage of the KDCs finds it with time left. It is used until
+//! there is a new one. A host without a valid ticket is forgotten soon after the last login has asked for it.
 
 use super::credential::Credential;
 use super::renewal::Backoff;
