@@ -6,11 +6,13 @@ with Realm(directory) as realm:
     subprocess.run(["kcat", ...], env=realm.variables(cache))
 """
 
+import contextlib
 import functools
 import os
 import re
 import socket
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Self
 
@@ -136,6 +138,14 @@ class Realm:
             self.process.kill()
             self.process.wait()
             self.process = None
+
+    @contextlib.contextmanager
+    def down(self) -> Iterator[None]:
+        self.stop()
+        try:
+            yield
+        finally:
+            self.start()
 
     def add(self, principal: str, *options: str, only: str | None = None, keytab: Path | None = None) -> Path:
         """Makes a principal and returns its keytab. With `only`, its key and its session keys are of that type."""

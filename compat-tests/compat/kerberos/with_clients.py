@@ -64,6 +64,8 @@ def librdkafka(stage: Stage, single: Single) -> None:
     stage.expect("the KDC has issued each type", issued, [(str(number), kind, kind) for number, kind in AES.items()])
     tls = {"security.protocol": "SASL_SSL", "ssl.ca.location": str(stores.usual().folder / "ca.crt")}
     kcat_sees(stage, "TLS", at["TLS"], alice, tls, "alice")
+    with realms.home.down():
+        kcat_sees(stage, "a ticket serves while the KDC is down", at["TLS"], alice, tls, "alice")
     keytab = {
         "sasl.kerberos.keytab": str(realms.keytabs["etl/host.example.test"]),
         "sasl.kerberos.principal": "etl/host.example.test",

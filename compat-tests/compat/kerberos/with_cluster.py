@@ -115,12 +115,9 @@ def through_faults(stage: Stage) -> None:
             cluster.wait("a node that has run on logs in again", lambda: logins(realm, principal) > logins_before + 1)
         with stage.case("cluster: a node starts while the KDC is down, says so, and joins when the KDC is back"):
             cluster.take_down(3)
-            realm.stop()
-            try:
+            with realm.down():
                 cluster.node(3).launch()
                 cluster.wait("the node names the KDC", lambda: f"127.0.0.1:{realm.port}" in cluster.node(3).logged())
-            finally:
-                realm.start()
             cluster.wait_in_sync(TOPIC, 1, 2, 3)
             cluster.write(TOPIC, "after the KDC was down")
         with stage.case("cluster: the nodes log in with new keys, without the old ones"):
@@ -142,3 +139,5 @@ def mixed(stage: Stage, controller: str) -> None:
                 cluster.create(topic, replicas)
                 cluster.wait_in_sync(topic, 1, 2)
                 cluster.write(topic, "on both")
+                with stage.realms.home.down():
+                    cluster.write(topic, "while the KDC is down")

@@ -20,7 +20,7 @@ def run(stage: Stage) -> None:
     (directory / "bin").mkdir(parents=True)
     (directory / "bin" / "ottla").symlink_to(nodes.ottla_binary())
     blocks = dict(re.findall(r"(?ms)^```sh (\S+)\n(.*?)^```", PAGE.read_text()))
-    script = "".join(blocks[name] for name in ("set-up", "kcat", "rotate", "kcat"))
+    script = "".join(blocks[name] for name in ("set-up", "kcat", "rotate", "kcat")) + "kill $!; wait $!\n"
     for printed, port in zip(("9092", "9093"), nodes.free_ports(2), strict=True):
         script = script.replace(f":{printed}", f":{port}")
     with Realm(directory, "EXAMPLE.COM") as realm, stage.case("the manual's commands set up a node and rotate its key"):
@@ -32,10 +32,28 @@ def run(stage: Stage) -> None:
         if code != 0 or printed.splitlines().count("hello") != 3:
             log = directory / "server.log"
             raise Unexpected(f"exit {code}: {printed[-1500:]}{log.read_text()[-1500:] if log.exists() else ''}")
+    refusals(stage, realm, directory, variables)
+
+
+def refusals(stage: Stage, realm: Realm, directory: Path, variables: dict[str, str]) -> None:
+    """The manual's node with one mistake: neither a start nor `ottla check` passes over it."""
+    good = (directory / "server.properties").read_text()
+    of_rc4 = realm.add("kafka/old", only="arcfour-hmac")
+    with_rc4 = good.replace(str(directory / "kafka.keytab"), str(of_rc4)).replace("kafka/localhost", "kafka/old")
+    for case, properties, sentence in (
+        ("a keytab of RC4", with_rc4, "arcfour-hmac (RC4)"),
+        ("another's keytab", good.replace("kafka.keytab", "alice.keytab"), "key for kafka/localhost@EXAMPLE.COM"),
+        ("no keytab", good.replace("kafka.keytab", "none.keytab"), "none.keytab cannot be read"),
+        ("a wrong rule", f"{good}sasl.kerberos.principal.to.local.rules=RULE:[one]\n", "Invalid rule: RULE:[one]"),
+    ):
+        (directory / "wrong.properties").write_text(properties)
+        for command in ("ottla", "ottla check"):
+            code, printed = shell(f"{command} wrong.properties", directory, variables)
+            stage.report.check(f"`{command}` refuses {case}", code == 1 and sentence in printed, f"{code}: {printed}")
 
 
 def shell(script: str, directory: Path, variables: dict[str, str]) -> tuple[int | None, str]:
-    """The node that the script leaves running ends with the script's process group."""
+    """A node that a failed script leaves running ends with the script's process group."""
     with open(directory / "out", "wb") as out:
         process = subprocess.Popen(
             ["bash", "-o", "pipefail", "-ec", script],

@@ -117,14 +117,14 @@ def old_types(stage: Stage, single: Single, good: Ticket) -> None:
         (
             "a ticket under RC4",
             replace(good, key=newest_key(home, keytab, "old/localhost", "arcfour-hmac")),
-            "rc4-hmac",
+            "arcfour-hmac (RC4)",
         ),
         (
             "a ticket under 3DES",
             replace(good, key=newest_key(home, keytab, "old/localhost", "des3-cbc-sha1")),
             "des3-cbc-sha1",
         ),
-        ("a session key of RC4", replace(good, session=Key.random(RC4)), "rc4-hmac"),
+        ("a session key of RC4", replace(good, session=Key.random(RC4)), "arcfour-hmac (RC4)"),
     ):
         logged_before = single.node.log.stat().st_size
         stage.expect(case, outcome(address, ticket), INVALID)

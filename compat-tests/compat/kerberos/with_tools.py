@@ -64,7 +64,7 @@ def mistakes(stage: Stage, single: Single) -> None:
             client(with_keytab(f"{prefix}outdated", outdated)),
             "The keytab does not have the KDC's key",
         ),
-        "a keytab of RC4": (client(with_keytab(f"{prefix}rc4", of_rc4)), "rc4-hmac"),
+        "a keytab of RC4": (client(with_keytab(f"{prefix}rc4", of_rc4)), "arcfour-hmac (RC4)"),
         "no ticket cache": (client(with_cache(realms.directory / "none")), "(run kinit)"),
         "another service than the listener's": (
             client(alice, "HTTP"),
