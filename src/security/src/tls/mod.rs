@@ -77,7 +77,7 @@ impl Server {
         let clients = match wanted.unwrap_or("none").to_lowercase().as_str() {
             "none" => stores::check_trust_store(keys).map(|()| None)?,
             wanted @ ("requested" | "required") => {
-                let trusted = stores::trusted(keys)?;
+                let trusted = stores::trusted_for_clients(keys)?;
                 stores::warn_of_unusable(&trusted);
                 Some(Arc::new(Trust::new(&trusted, wanted == "required")))
             }

@@ -134,6 +134,22 @@ pub fn trusted(keys: &Keys) -> Result<Vec<CertificateDer<'static>>> {
     }
 }
 
+/// As [`trusted`], for a listener that asks for certificates. A Secret or a variable may be empty by mistake, and then
+/// every public authority could make users. Kafka refuses that too.
+pub fn trusted_for_clients(keys: &Keys) -> Result<Vec<CertificateDer<'static>>> {
+    let sources = ["ssl.truststore.certificates", "ssl.truststore.location"];
+    // A listener may empty one key of the node, and set the other.
+    let has_store = sources.iter().any(|key| keys.get(key).is_some());
+    match sources.into_iter().find(|key| !has_store && keys.password(key).is_some()) {
+        Some(key) => Err(ConfigError(format!(
+            "{} is empty, but clients are asked for certificates. Name their authorities, or remove the key to trust \
+             those of this machine",
+            keys.name(key)
+        ))),
+        None => trusted(keys),
+    }
+}
+
 /// A file or a certificate that cannot be read is left out.
 fn authorities_of_machine() -> Vec<CertificateDer<'static>> {
     let (mut found, mut errors) = (Vec::new(), String::new());

@@ -219,6 +219,17 @@ fn a_trust_store_may_be_empty_or_locked_where_no_certificate_is_asked_for() {
 }
 
 #[test]
+fn an_empty_key_does_not_make_a_listener_trust_the_machines_authorities() {
+    let root = authority("CN=root");
+    let stores = Stores::new(&[(&leaf("CN=localhost"), &root)], &[root.self_signed()]);
+    let (no_file, no_text) = (("ssl.truststore.location", ""), ("ssl.truststore.certificates", " \n"));
+    assert!(stores.server(&[REQUESTED, no_file]).unwrap_err().contains("ssl.truststore.location is empty"));
+    assert!(stores.server(&[REQUIRED, no_file, no_text]).unwrap_err().contains("ssl.truststore.certificates is empty"));
+    stores.server(&[no_file, no_text]).unwrap();
+    assert_eq!(shake(&stores.server(&[REQUIRED, no_text]).unwrap(), &stores.client(&[])), "CN=localhost");
+}
+
+#[test]
 fn a_host_of_digits_is_refused_with_that_reason() {
     assert!(server_name("kafka.1").unwrap_err().to_string().contains("only digits"));
     let root = authority("CN=root");
