@@ -2,6 +2,7 @@
 
 import base64
 import subprocess
+import threading
 
 from .. import nodes
 from . import https, stores
@@ -19,7 +20,8 @@ def run(stage: Stage) -> None:
     if stage.target != "ottla":
         stage.report.skip("secrets", "Apache Kafka has no provider for Secrets")
         return
-    made, asked = stores.usual(), []
+    made, asked, is_awake = stores.usual(), [], threading.Event()
+    is_awake.set()
     secrets = {
         "node": {name: made.text(name) for name in ("broker.crt", "broker.key")},
         "users": {"first": FIRST, "second": SECOND},
@@ -28,6 +30,7 @@ def run(stage: Stage) -> None:
     def answer(request: https.Request) -> tuple[int, object]:
         name = request.path.removeprefix("/api/v1/namespaces/kafka/secrets/")
         asked.append(name)
+        is_awake.wait()
         if request.authorization != f"Bearer {TOKEN}" or name not in secrets:
             return 403, {}
         data = {key: base64.b64encode(value.encode()).decode() for key, value in secrets[name].items()}
@@ -42,10 +45,10 @@ def run(stage: Stage) -> None:
             f"-Dkubernetes.auth.serviceAccount.token={token}",
             "-Dkubernetes.namespace=kafka",
         ]
-        in_pod(stage, pod, asked)
+        in_pod(stage, pod, asked, secrets["users"], is_awake)
 
 
-def in_pod(stage: Stage, pod: list[str], asked: list[str]) -> None:
+def in_pod(stage: Stage, pod: list[str], asked: list[str], users: dict[str, str], is_awake: threading.Event) -> None:
     keys = {
         "ssl.keystore.type": "PEM",
         "ssl.keystore.certificate.chain": "${secrets:kafka/node:*.crt}",
@@ -70,6 +73,12 @@ def in_pod(stage: Stage, pod: list[str], asked: list[str]) -> None:
         file.write_text(f"{LOGINS}={jaas('PLAIN', user_admin=variable)}\n")
         return ["--alter", "--broker", "1", "--add-config-file", str(file)]
 
+    def retains(ms: int) -> bool:
+        """Changes a key that has nothing to do with Secrets."""
+        setting, words = f"log.retention.ms={ms}", ["--broker", "1"]
+        tools.must("kafka-configs", single.open, {}, "--alter", *words, "--add-config", setting)
+        return eventually(lambda: setting in tools.must("kafka-configs", single.open, {}, "--describe", *words))
+
     formatted = command("format", "-t", nodes.CLUSTER_ID, "-c", properties, "--standalone")
     stage.report.check("secrets: format reads them", formatted.returncode == 0, formatted.stderr)
     asked.clear()
@@ -80,6 +89,16 @@ def in_pod(stage: Stage, pod: list[str], asked: list[str]) -> None:
         stage.report.check("secrets: a change says which right is missing", refused(ran, r"verbs: \[get\]"), said(ran))
         tools.must("kafka-configs", single.open, {}, *change("${secrets:users:second}"))
         stage.report.check("secrets: a dynamic value is looked up", eventually(lambda: logs_in("second")))
+        is_awake.clear()
+        try:
+            goes_on = all(retains(ms) for ms in (7_000_001, 7_000_002, 7_000_003))
+        finally:
+            is_awake.set()
+        stage.report.check("secrets: other keys change while the API server hangs", goes_on)
+        stage.report.check("secrets: the password stays meanwhile", logs_in("second"))
+        users["second"] = FIRST
+        is_renewed = eventually(lambda: retains(7_000_004 + len(asked)) and logs_in("first"))
+        stage.report.check("secrets: a change of another key looks a dynamic value up again", is_renewed)
         described = tools.must("kafka-configs", single.open, {}, "--describe", "--broker", "1", "--all")
         shown = [secret for secret in (FIRST, SECOND, "PRIVATE KEY") if secret in described]
         stage.report.check("secrets: a description shows none", LOGINS in described and not shown, shown)

@@ -2,7 +2,7 @@
 //! log in ([`accounts`]), and what they may do ([`authorization`]).
 //!
 //! Owner: the metadata publisher changes it; connections read it. While stored values cannot be honoured, a thread
-//! tries them again.
+//! tries them again. Another one looks up the Secrets of values that are in force.
 
 pub mod accounts;
 pub mod authorization;
@@ -42,6 +42,10 @@ pub struct Security {
     backlog: Mutex<Backlog>,
     /// The values that the thread tries again. It holds `backlog` while it waits for an identity provider.
     retried: Mutex<Option<Texts>>,
+    /// The values in force, if they name objects of Kubernetes.
+    of_kubernetes: Mutex<Option<Texts>>,
+    /// A thread is about to look those objects up again.
+    is_refresh_due: AtomicBool,
     has_caught_up: AtomicBool,
     /// The way to other brokers.
     pub brokers: Arc<Dialer>,
@@ -56,6 +60,8 @@ pub struct Security {
 struct Backlog {
     /// The last configuration, while some of its values are not in force.
     config: Option<Box<BrokerConfig>>,
+    /// The configuration of [`Security::of_kubernetes`].
+    of_kubernetes: Option<Box<BrokerConfig>>,
     /// The faults that have been logged.
     faults: Vec<Fault>,
     has_thread: bool,
@@ -91,6 +97,8 @@ impl Security {
             open: ArcSwap::default(),
             backlog: Mutex::default(),
             retried: Mutex::default(),
+            of_kubernetes: Mutex::default(),
+            is_refresh_due: AtomicBool::new(false),
             has_caught_up: AtomicBool::new(false),
             brokers: Arc::default(),
             controllers: Arc::default(),
@@ -168,8 +176,12 @@ impl Security {
             }
         }
         // A change of other keys must not hold the metadata up for a provider that hangs.
-        if self.retried.lock().as_ref().is_some_and(|retried| *retried == Texts::of_all(&config)) {
+        let is_same = |texts: &Option<Texts>| texts.as_ref().is_some_and(|texts| *texts == Texts::of_all(&config));
+        if is_same(&self.retried.lock()) {
             return;
+        }
+        if is_same(&self.of_kubernetes.lock()) {
+            return self.refresh();
         }
         let moment = if self.has_caught_up.load(Ordering::Acquire) { Moment::Running } else { Moment::Start };
         let mut backlog = self.backlog.lock();
@@ -181,6 +193,25 @@ impl Security {
         }
     }
 
+    /// Has a thread look up the variables of the values in force again. At most one does, and one waits for it.
+    fn refresh(self: &Arc<Self>) {
+        if self.is_refresh_due.swap(true, Ordering::AcqRel) {
+            return;
+        }
+        let security = Arc::clone(self);
+        let refresh = move || {
+            let mut backlog = security.backlog.lock();
+            security.is_refresh_due.store(false, Ordering::Release);
+            if let Some(config) = backlog.of_kubernetes.take() {
+                security.take_over(config, Moment::Running, &mut backlog);
+            }
+        };
+        if let Err(why) = std::thread::Builder::new().name("secrets".into()).spawn(refresh) {
+            warn!(target: LOGGER, "The Secrets in dynamic values are not looked up again: {why}");
+            self.is_refresh_due.store(false, Ordering::Release);
+        }
+    }
+
     /// Why stored values of the last [`Security::reconfigure`] are not in force.
     pub fn faults(&self) -> Vec<String> {
         let told = |fault: &Fault| format!("Listener {}: {}", fault.listener, fault.reason.for_log);
@@ -188,7 +219,8 @@ impl Security {
     }
 
     fn take_over(&self, config: Box<BrokerConfig>, moment: Moment, backlog: &mut Backlog) {
-        let (guards, faults) = self.guards.load_full().next(&Wanted::new(&config, &self.around), moment);
+        let wanted = Wanted::new(&config, &self.around);
+        let (guards, faults) = self.guards.load_full().next(&wanted, moment);
         self.put_in_force(guards);
         for Fault { listener, reason, outcome, .. } in faults.iter().filter(|fault| !backlog.faults.contains(fault)) {
             let why = &reason.for_log;
@@ -206,6 +238,9 @@ impl Security {
             info!(target: LOGGER, "All dynamic values of TLS and SASL are in force");
         }
         *self.retried.lock() = is_behind.then(|| Texts::of_all(&config));
+        backlog.of_kubernetes = (!is_behind && wanted.needs_kubernetes).then(|| config.clone());
+        *self.of_kubernetes.lock() = backlog.of_kubernetes.as_deref().map(Texts::of_all);
+        drop(wanted);
         backlog.config = is_behind.then_some(config);
         backlog.faults = faults;
     }

@@ -110,6 +110,8 @@ impl std::fmt::Debug for Texts {
 /// The security settings that a configuration asks for, with their variables resolved.
 pub(super) struct Wanted<'a> {
     pub config: &'a BrokerConfig,
+    /// Whether a variable stands for a Secret or a ConfigMap.
+    pub needs_kubernetes: bool,
     keys: Keys,
     /// The providers' answers, for the keys whose dynamic values have variables.
     looked_up: BTreeMap<&'a str, Result<Vec<Found>, ConfigError>>,
@@ -133,7 +135,7 @@ impl<'a> Wanted<'a> {
         }
         let dynamic = config.settings.iter().filter(|(_, setting)| setting.origin == Origin::Dynamic);
         let keys = Keys::new(set, around.java.clone()).with_dynamic(dynamic.map(|(key, _)| key.to_owned()).collect());
-        Wanted { config, keys: keys.with_replays(&around.replays), looked_up }
+        Wanted { config, needs_kubernetes: places.was_asked(), keys: keys.with_replays(&around.replays), looked_up }
     }
 
     pub fn texts(&self, listener: &str, part: Part) -> Texts {

@@ -96,6 +96,11 @@ impl<'a> Kubernetes<'a> {
         self.object(ObjectKind::Secret, path)
     }
 
+    /// Whether an object has been wanted.
+    pub fn was_asked(&self) -> bool {
+        self.server.get().is_some()
+    }
+
     fn setting(&self, name: &str) -> Option<String> {
         let set = self.java.get(name).map(str::to_owned).filter(|value| !value.is_empty());
         set.or_else(|| self.places.variable(&variable_of(name))).filter(|value| !value.is_empty())
