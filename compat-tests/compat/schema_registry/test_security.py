@@ -2,15 +2,16 @@
 
 import base64
 import ssl
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from http.client import HTTPException
 
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 
-from .. import cache, nodes
+from .. import cache, nodes, waiting
 from ..harness import same
-from ..secured import issuer
-from ..secured.stage import AUTHORIZER, jaas
+from ..secured import https, issuer, with_strimzi
+from ..secured.stage import AUTHORIZER, jaas, prefixed
 from .stage import Registry, avro
 
 A, B = avro(a="int"), avro(a="long")
@@ -105,6 +106,25 @@ def test_bearer_tokens(stage):
     same(admin.register("s", A), 1)
     same(reader.get("/subjects"), ["s"])
     reader.refuses(40301, "POST /subjects/s/versions", B)
+
+
+def test_a_slow_introspection_holds_up_no_password(stage):
+    provider = with_strimzi.Provider()
+    with https.serving(provider.answer) as provider.url, ThreadPoolExecutor(4) as pool:
+        module = with_strimzi.VALIDATOR | provider.module(with_strimzi.LISTENERS["ASKING"])
+        settings = PLAIN | prefixed("secure.oauthbearer", module) | {"sasl.enabled.mechanisms": "PLAIN,OAUTHBEARER"}
+        registry = secured(stage, "SASL_PLAINTEXT", settings)[0].registry
+        good, revoked = (f"Bearer {provider.opaque({'sub': 'admin', 'active': active})}" for active in (True, False))
+        registry.sending(Authorization=revoked).refuses(40101, "GET /subjects")
+        provider.questions.clear()
+        provider.is_awake.clear()
+        try:
+            calls = [pool.submit(registry.sending(Authorization=good).get, "/subjects") for _ in range(4)]
+            waiting.until("four tokens are at the provider", lambda: len(provider.questions) >= 4)
+            same(basic(registry, "admin").get("/subjects"), [])
+        finally:
+            provider.is_awake.set()
+        same([call.result() for call in calls], [[]] * 4)
 
 
 def test_each_change_needs_its_permission(stage):

@@ -182,6 +182,23 @@ impl Logins {
             }
             Credentials::Token(_) => ("a token".to_owned(), "the token is not valid"),
         };
+        let Some(name) = self.name_of(node, guards, given).await else {
+            tracing::info!("Failed authentication with /{} over HTTP ({who})", peer.ip().to_canonical());
+            // The delay slows down guessing.
+            time::sleep(delay).await;
+            return Err(unauthorized(reason));
+        };
+        let mut header = header.clone();
+        header.set_sensitive(true);
+        Ok(User::new(node, Principal::user(&name), peer, Some(header)))
+    }
+
+    async fn name_of(&self, node: &Arc<Node>, guards: Vec<Arc<Guard>>, given: Credentials) -> Option<String> {
+        // An identity provider may hang, so whoever waits for it holds no permit.
+        let asking = guards.iter().flat_map(|guard| &guard.sasl).find(|sasl| sasl.has_introspection());
+        if let (Some(sasl), Credentials::Token(token)) = (asking, &given) {
+            return sasl.user_by_introspection(token, || node.clock.now().wall_ms).await;
+        }
         let permit = Arc::clone(&self.0).acquire_owned().await;
         let shared = Arc::clone(node);
         let checking = tokio::task::spawn_blocking(move || {
@@ -194,15 +211,7 @@ impl Logins {
                 Credentials::Token(token) => sasl.user_of_token(token, wall_ms),
             })
         });
-        let Ok(Some(name)) = checking.await else {
-            tracing::info!("Failed authentication with /{} over HTTP ({who})", peer.ip().to_canonical());
-            // The delay slows down guessing.
-            time::sleep(delay).await;
-            return Err(unauthorized(reason));
-        };
-        let mut header = header.clone();
-        header.set_sensitive(true);
-        Ok(User::new(node, Principal::user(&name), peer, Some(header)))
+        checking.await.ok().flatten()
     }
 }
 

@@ -117,6 +117,8 @@ impl Jwks {
                     wait = interval.min(SOON);
                 }
                 std::thread::sleep(pause);
+                // The pause is a part of the interval. Otherwise a long one would let the keys expire.
+                wait = wait.saturating_sub(pause);
             }
         };
         std::thread::Builder::new().name("jwks".into()).spawn(follow).map_err(|why| why.to_string())?;

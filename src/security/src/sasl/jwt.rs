@@ -91,9 +91,14 @@ enum Kind {
     },
 }
 
+/// Which of Kafka's two handlers a listener names.
+pub fn handler(keys: &Keys) -> Result<Option<&'static str>> {
+    keys.handler(HANDLER, &[SIGNED, UNSECURED])
+}
+
 impl Validator {
     pub fn new(keys: &Keys, module: &Module) -> Result<Validator> {
-        match (keys.handler(HANDLER, &[SIGNED, UNSECURED])?, keys.get(JWKS)) {
+        match (handler(keys)?, keys.get(JWKS)) {
             (Some(SIGNED), _) => Validator::signed(keys, module),
             (None, Some(_)) => Err(ConfigError(format!(
                 "{} is set, but no token would be checked against it: set {} to org.apache.kafka.common.security.oauthbearer.{SIGNED}",

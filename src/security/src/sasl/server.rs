@@ -158,6 +158,26 @@ impl Server {
         })
     }
 
+    /// Whether an identity provider is asked about each token.
+    pub fn has_introspection(&self) -> bool {
+        self.introspecting().is_some()
+    }
+
+    /// As [`Server::user_of_token`] where [`Server::has_introspection`] holds, and no thread waits for the provider.
+    pub async fn user_by_introspection(&self, token: &str, wall_ms: impl Fn() -> i64) -> Option<String> {
+        let validator = self.introspecting()?;
+        let (inquiry, reply) = validator.ask(token)?;
+        inquiry.await;
+        validator.validate(token, Some(&reply), wall_ms()).ok().map(|identity| identity.user)
+    }
+
+    fn introspecting(&self) -> Option<&strimzi::Validator> {
+        self.enabled.iter().find_map(|enabled| match &enabled.check {
+            Check::Strimzi(validator) if validator.has_introspection() => Some(validator),
+            _ => None,
+        })
+    }
+
     pub fn has_passwords(&self) -> bool {
         self.enabled.iter().any(|enabled| matches!(enabled.check, Check::Passwords(_) | Check::Scram(..)))
     }

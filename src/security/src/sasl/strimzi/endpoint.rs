@@ -102,7 +102,8 @@ impl Endpoint {
 fn without_secrets(mut failure: Failure, login: Option<&str>, fields: &[(&str, &str)]) -> Failure {
     const PUBLIC: [&str; 6] = ["audience", "client_assertion_type", "client_id", "grant_type", "scope", "username"];
     let secrets = fields.iter().filter(|(name, _)| !PUBLIC.contains(name)).map(|(_, value)| *value);
-    for secret in secrets.chain(login.and_then(|login| login.split(' ').nth(1))) {
+    let secrets = secrets.chain(login.and_then(|login| login.split(' ').nth(1)));
+    for secret in secrets.flat_map(|secret| [secret.to_owned(), encoded(secret)]) {
         let start: String = secret.chars().take(12).collect();
         failure.why.truncate(failure.why.find(&start).filter(|_| !start.is_empty()).unwrap_or(failure.why.len()));
     }

@@ -138,7 +138,11 @@ impl<'a> Options<'a> {
             None => Ok(default),
             Some("true" | "yes" | "y" | "1") => Ok(true),
             Some("false" | "no" | "n" | "0") => Ok(false),
-            Some(other) => Err(self.invalid(name, format!("is {other}, but is either true or false"))),
+            // The value is quoted as it stands, or the log would not recognize a Secret in it.
+            Some(_) => {
+                let value = self.get(name).unwrap_or_default();
+                Err(self.invalid(name, format!("is {value}, but is either true or false")))
+            }
         }
     }
 

@@ -172,7 +172,7 @@ fn what_cannot_be_honoured_stops_the_start() {
         ("", Some(("KAFKA_OPTS", "-Doauth.custom.claim.check=x")), "claim.check (a Java option) is not supported"),
         ("check.audiences=true", None, "oauth.check.audiences is no option"),
         ("", Some(("KAFKA_OPTS", "-Doauth.later=1")), "oauth.later (a Java option) is no option"),
-        ("check.audience=maybe", None, "is maybe, but is either true or false"),
+        ("check.audience=Maybe", None, "is Maybe, but is either true or false"),
         ("check.audience=true", None, "oauth.client.id must be set"),
         ("introspection.endpoint.uri=http://@/ask", None, "and not both"),
         ("tokens.not.jwt=true", None, "needs oauth.access.token.is.jwt=true"),
@@ -198,8 +198,27 @@ fn what_cannot_be_honoured_stops_the_start() {
     }
     let without_issuer = Server::new(&listener(&provider, "jwks.endpoint.uri=http://@/keys", &[]));
     assert!(without_issuer.unwrap_err().0.contains("oauth.valid.issuer.uri must be set"));
-    let without_handler = keys(&[("sasl.enabled.mechanisms", "OAUTHBEARER"), (JAAS, &module(&provider, BY_KEYS))], &[]);
-    assert!(Server::new(&without_handler.of_listener("x")).unwrap_err().0.contains("no token would be checked"));
+}
+
+#[test]
+fn a_listener_that_is_meant_for_strimzi_takes_no_unsecured_tokens() {
+    let provider = provider();
+    let of_plain = "org.apache.kafka.common.security.plain.internals.PlainServerCallbackHandler";
+    for (options, more) in [
+        (BY_KEYS, ("unused", "")),
+        (BY_ASKING, ("sasl.server.callback.handler.class", of_plain)),
+        ("", ("principal.builder.class", super::PRINCIPAL_BUILDER)),
+    ] {
+        let keys = keys(&[("sasl.enabled.mechanisms", "OAUTHBEARER"), (JAAS, &module(&provider, options)), more], &[]);
+        assert!(Server::new(&keys.of_listener("x")).unwrap_err().0.contains("no token would be checked"), "{more:?}");
+    }
+}
+
+#[test]
+fn a_long_pause_does_not_put_off_the_renewal_of_keys() {
+    let provider = provider();
+    let _server = server(&provider, &format!("{BY_KEYS} jwks.refresh.seconds=1 jwks.refresh.min.pause.seconds=3600"));
+    until(|| provider.requests().len() >= 3);
 }
 
 #[test]
@@ -364,7 +383,7 @@ fn a_client_without_a_token_says_why_and_shows_no_secret() {
         ("access.token=hidden sasl.extension.auth=a", "is no extension"),
         ("access.token=hidden client.secrets=hidden", "is no option"),
         (
-            "token.endpoint.uri=http://@/gone client.id=a password.grant.username=u password.grant.password=hidden",
+            "token.endpoint.uri=http://@/gone client.id=a password.grant.username=u password.grant.password=+hidden",
             "status 400: not known",
         ),
     ] {

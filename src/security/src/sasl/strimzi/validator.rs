@@ -1,18 +1,20 @@
 //! `JaasServerOauthValidatorCallbackHandler`: a listener checks tokens by their signature, or asks the identity provider.
 
+use super::PRINCIPAL_BUILDER;
 use super::claims::{Rules, TokenType, Verdict};
 use super::endpoint::{Authorization, Endpoint};
 use super::introspection::{Inquiry, Introspection, Reply};
 use super::options::{Effect, OPTIONS, Options};
 use crate::jaas::Module;
 use crate::sasl::jwks::{Choice, Jwks, Renewal};
-use crate::sasl::jwt::{Jwt, TOKEN_BYTES_MAX};
+use crate::sasl::jwt::{self, Jwt, TOKEN_BYTES_MAX};
 use crate::{Keys, Result};
 use ottla_base::config::ConfigError;
 use std::sync::Arc;
 use std::time::Duration;
 
 const HANDLER: &str = "sasl.server.callback.handler.class";
+const BUILDER: &str = "principal.builder.class";
 const CLASS: &str = "io.strimzi.kafka.oauth.server.JaasServerOauthValidatorCallbackHandler";
 const JWKS: &str = "jwks.endpoint.uri";
 const INTROSPECTION: &str = "introspection.endpoint.uri";
@@ -32,15 +34,22 @@ enum Witness {
 impl Validator {
     /// `None` if the listener has another handler.
     pub fn of(keys: &Keys, module: &Module) -> Result<Option<Validator>> {
-        let names = [JWKS, INTROSPECTION].map(|name| format!("oauth.{name}"));
-        match (keys.get(HANDLER), names.iter().find(|name| module.get(name).is_some())) {
-            (Some(CLASS), _) => Validator::new(Options::new(keys, module)?).map(Some),
-            (None, Some(name)) => Err(ConfigError(format!(
-                "The JAAS option {name} is set, but no token would be checked against it: set {} to {CLASS}",
-                keys.own_name(HANDLER)
-            ))),
-            _ => Ok(None),
+        if keys.get(HANDLER) == Some(CLASS) {
+            return Validator::new(Options::new(keys, module)?).map(Some);
         }
+        if jwt::handler(keys)?.is_some() {
+            return Ok(None);
+        }
+        // Without a handler anybody could be any user. Strimzi's builder fails on such tokens, so nobody gets in there.
+        let names = [JWKS, INTROSPECTION].map(|name| format!("oauth.{name}"));
+        let why = match names.iter().find(|name| module.get(name).is_some()) {
+            Some(name) => format!("The JAAS option {name} is set, but no token would be checked against it"),
+            None if keys.get(BUILDER) == Some(PRINCIPAL_BUILDER) => {
+                format!("{} is Strimzi's, but no token would be checked", keys.name(BUILDER))
+            }
+            None => return Ok(None),
+        };
+        Err(ConfigError(format!("{why}: set {} to {CLASS}", keys.own_name(HANDLER))))
     }
 
     fn new(options: Options<'_>) -> Result<Validator> {
@@ -65,6 +74,10 @@ impl Validator {
             _ => return Err(options.invalid(JWKS, format!("or oauth.{INTROSPECTION} must be set, and not both"))),
         };
         Ok(Validator { witness, kind, rules })
+    }
+
+    pub fn has_introspection(&self) -> bool {
+        matches!(self.witness, Witness::Provider(_))
     }
 
     /// Begins to ask the identity provider, if the verdict on `token` needs its answer.
@@ -110,7 +123,7 @@ fn keys_at(endpoint: Endpoint, options: Options<'_>) -> Result<Jwks> {
     let refresh_s = options.count("jwks.refresh.seconds", 300, 1)?;
     let renewal = Renewal {
         interval: Duration::from_secs(refresh_s),
-        pause: Duration::from_secs(options.count("jwks.refresh.min.pause.seconds", 1, 0)?.max(1)),
+        pause: Duration::from_secs(options.count("jwks.refresh.min.pause.seconds", 1, 0)?.clamp(1, refresh_s)),
         expiry: Duration::from_secs(options.count("jwks.expiry.seconds", 360, refresh_s + 60)?),
         needs_first: options.flag("fail.fast", true)?,
     };
