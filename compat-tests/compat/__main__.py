@@ -127,6 +127,9 @@ def main():
     moving.add_argument("--only", action="append", metavar="CASE", help="default: under-kafka")
     moving.add_argument("--full", action="store_true", help="all cases")
     moving.add_argument("--seconds", type=float, default=3600, help="how long the case `soak` begins new rounds")
+    balanced = suite("balance", "`ottla balance`: the copies that it plans, faults under load, throttles, permissions")
+    balanced.add_argument("--only", action="append", metavar="CASE", help="copies, faults or permissions; default: all")
+    balanced.add_argument("--full", action="store_true", help="on Ottla, and then on Apache Kafka")
     tiers = suite("tiered", "tiered storage: MinIO under three nodes that fail, a wrong store, and by turns with Apache Kafka")
     tiers.add_argument("--only", action="append", metavar="CASE", help="default: those without Apache Kafka")
     tiers.add_argument("--full", action="store_true", help="all cases")
@@ -303,6 +306,9 @@ def main():
     if args.suite == "live-move":
         from . import live_move
         return live_move.main(args.target, args.only, args.full, args.seconds)
+    if args.suite == "balance":
+        from . import balance
+        return balance.main(args.target, args.only, args.full)
     if args.suite == "tiered":
         from . import tiered
         return tiered.main(args.target, args.only, args.full)

@@ -219,7 +219,8 @@ def a_cluster_is_restored_and_loses_a_node_for_good(home: Path) -> None:
                 )
                 == "orders\nsecond"
             )
-            a.run(BLOCKS["move"])
+            assert a.run(BLOCKS["balance"]).endswith("Done.")
+            assert "Broker 3 has 0 replicas." in a.run(BLOCKS["move"])
             a.run(BLOCKS["dismiss"])
         a.run(BLOCKS["unregister"])
         # What the next upgrade waits for.

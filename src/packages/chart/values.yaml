@@ -1,5 +1,5 @@
 # The number of pods. Each is a broker, and its number is its node id.
-# Move all partitions away from the last pods before you lower it.
+# Drain the last pods before you lower it: ottla balance --drain ID --execute.
 replicas: 3
 
 # How many of the first pods are controllers too: 1, 3 or 5. With 0 it is 3 from three replicas on, and otherwise 1.

@@ -1,0 +1,346 @@
+"""`ottla balance` on a cluster of Ottla or of Apache Kafka: the copies that it plans, faults, and permissions.
+
+Each case has a cluster of its own. A broker may be behind the controller, so what a case reads it waits for.
+"""
+
+import contextlib
+import json
+import re
+import signal
+import subprocess
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from . import cache, clients, nodes, summary
+from .harness import KAFKA, OTTLA, Case, CheckedCluster, Node, Settings, chosen, run_case
+from .transactions import programs
+
+INCOMPLETE, TAKEN_OVER = 3, 4
+# No stall of the machine fences a broker, which would change the plan.
+STEADY = {"broker.session.timeout.ms": "120000"}
+# A throttled follower gets one fetch for each 11 s at least. With these, a partition of `bulk` takes ten minutes.
+SMALL_FETCHES = {"replica.fetch.max.bytes": "16384", "log.cleaner.backoff.ms": "500"}
+BULK = "--num-records 6000 --record-size 1000 --throughput -1"
+SLOWLY = ["--execute", "--throttle", "1K", "--stall-timeout", "3600", "--max-moves-per-broker", "20"]
+COMPACTION = "--config cleanup.policy=compact --config segment.ms=3000 --config min.cleanable.dirty.ratio=0.01"
+PARTITION = r"Topic: (\S+)\s+Partition: (\d+)\s+Leader: (\S+)\s+Replicas: (\S+)\s+Isr: ([\d,]*)"
+
+
+@dataclass(frozen=True)
+class Partition:
+    leader: str
+    replicas: list[str]
+    isr: list[str]
+
+
+class Run:
+    """The command in the background."""
+
+    def __init__(self, command: list[str], output: Path) -> None:
+        self.output = output
+        with open(output, "wb") as file:
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
+
+    def text(self) -> str:
+        return self.output.read_text()
+
+    def kill(self) -> None:
+        self.process.kill()
+        self.process.wait()
+
+
+class Stage(CheckedCluster):
+    def __init__(self, case: Case, count: int, settings: Settings) -> None:
+        super().__init__([case.target] * count, [], {**nodes.CLUSTER_SETTINGS, **settings})
+        self.case = case
+        self.runs: list[Run] = []
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        for run in self.runs:
+            run.kill()
+        super().__exit__(kind)
+
+    def command(self, name: str, words: Iterable[str]) -> list[str]:
+        addresses = ",".join(str(node.bootstrap) for node in self.running())
+        # The machine's disk may be nearly full.
+        room = ["--max-disk-percent", "100"] if name == "balance" else []
+        return [str(nodes.ottla_binary()), name, "--bootstrap-server", addresses, *room, *words]
+
+    def attempt(self, line: str) -> subprocess.CompletedProcess[str]:
+        name, *words = line.split()
+        command = self.command(name, words)
+        return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+
+    def tool(self, line: str) -> str:
+        """Repeats the tool until it succeeds."""
+        attempts: list[subprocess.CompletedProcess[str]] = []
+
+        def succeeds() -> bool:
+            attempts.append(self.attempt(line))
+            return attempts[-1].returncode == 0
+
+        self.wait(line, succeeds, lambda: attempts[-1])
+        return attempts[-1].stdout
+
+    def begin(self, *words: str) -> Run:
+        self.runs.append(Run(self.command("balance", words), self.directory / f"balance-{len(self.runs)}.out"))
+        return self.runs[-1]
+
+    def ends(self, what: str, run: Run, code: int, *said: str) -> None:
+        self.wait(f"{what} does not end", lambda: run.process.poll() is not None, run.text)
+        is_good = run.process.returncode == code and all(part in run.text() for part in said)
+        self.case.check(what, is_good, f"exit code {run.process.returncode}\n{run.text()}")
+
+    def balance(self, what: str, words: str, code: int, *said: str) -> None:
+        self.ends(what, self.begin(*words.split()), code, *said)
+
+    def says(self, what: str, words: str, code: int, said: str) -> None:
+        """For a run that changes nothing, so that it can be repeated until the brokers know what was done before."""
+        attempts: list[subprocess.CompletedProcess[str]] = []
+
+        def is_said() -> bool:
+            attempts.append(done := self.attempt(f"balance {words}"))
+            return done.returncode == code and said in done.stdout + done.stderr
+
+        self.case.check(what, self.patience.eventually(is_said), attempts[-1])
+        if plan := re.search(r"(?m)^Plan: .*", attempts[-1].stdout):
+            print(f"  {what}. {plan[0]}", flush=True)
+
+    def comes(self, what: str, found: Callable[[], object], wanted: object) -> None:
+        is_good = self.patience.eventually(lambda: found() == wanted)
+        self.case.check(what, is_good, "" if is_good else f"{found()} instead of {wanted}")
+
+    def place(self, topic: str, lists: Iterable[Iterable[int]], options: str = "") -> None:
+        assignment = ",".join(":".join(map(str, replicas)) for replicas in lists)
+        self.tool(f"kafka-topics --create --if-not-exists --topic {topic} --replica-assignment {assignment} {options}")
+        self.wait(f"the topic {topic}", lambda: (topic, "0") in self.partitions())
+
+    def partitions(self) -> dict[tuple[str, str], Partition]:
+        found = re.findall(PARTITION, self.tool("kafka-topics --describe"))
+        return {
+            (topic, index): Partition(leader, replicas.split(","), isr.split(","))
+            for topic, index, leader, replicas, isr in found
+        }
+
+    def replicas(self) -> list[int]:
+        counts = Counter(id for it in self.partitions().values() for id in it.replicas)
+        return [counts[str(node.id)] for node in self.nodes]
+
+    def leaders(self) -> list[int]:
+        counts = Counter(it.leader for it in self.partitions().values())
+        return [counts[str(node.id)] for node in self.nodes]
+
+    def wait_until_in_sync(self) -> None:
+        self.wait("all in sync", lambda: all(set(it.isr) == set(it.replicas) for it in self.partitions().values()))
+
+    def moving(self) -> list[str]:
+        return re.findall(r"(?m)^(\S+): replicas: ", self.tool("kafka-reassign-partitions --list"))
+
+    def throttles(self) -> set[tuple[str, str, str]]:
+        """Each rate and each list that is set, with its owner."""
+        each = (f"brokers --entity-name {node.id}" for node in self.running())
+        found, owner = set(), ""
+        for entity in ("topics", "brokers --entity-default", *each):
+            for line in self.tool(f"kafka-configs --describe --entity-type {entity}").splitlines():
+                if head := re.match(r"\w+ configs for (.*) are:", line):
+                    owner = head[1]
+                elif entry := re.match(r"\s+(\w+)\.replication\.throttled\.\w+=(\S*) ", line):
+                    found.add((owner, entry[1], entry[2]))
+        return found
+
+    def configure(self, entity: str, setting: str) -> None:
+        self.tool(f"kafka-configs --alter --entity-type {entity} --add-config {setting}")
+
+
+def on_three(count: int, first: int = 0) -> list[list[int]]:
+    return [[1 + (first + index + step) % 3 for step in range(3)] for index in range(count)]
+
+
+def copies(case: Case) -> None:
+    """240 replicas: a fourth broker gets 60, and gives them back."""
+    with Stage(case, 4, STEADY) as stage:
+        for number in range(4):
+            stage.place(f"topic-{number}", on_three(20, number))
+        stage.configure("brokers --entity-default", "leader.replication.throttled.rate=987654321")
+        users = {("brokers in the cluster", "leader", "987654321")}
+        stage.comes("the user's default rate is set", stage.throttles, users)
+        before = stage.partitions()
+        stage.says("a new broker takes 60 copies", "", 0, "Plan: 60 copies")
+        case.check("without --execute nothing changes", (stage.partitions(), stage.throttles()) == (before, users))
+        stage.balance("they are made", "--execute", 0, "60 of 60 moves done", "Done.")
+        stage.comes("replicas and leaders are even", lambda: stage.replicas() + stage.leaders(), [60] * 4 + [20] * 4)
+        stage.comes("only the user's rate is left", stage.throttles, users)
+        stage.says("an even cluster takes none", "", 0, "Plan: 0 copies (0 B) in 0 moves, 0 new leaders.")
+        stage.says("a drain that cannot be complete says so", "--drain 3 --drain 4", INCOMPLETE, "cannot be drained")
+        stage.says("a broker that does not exist is refused", "--drain 9 --execute", 1, "names no broker")
+        plan = stage.directory / "plan.json"
+        stage.says("a drain takes 60 copies", f"--drain 4 --reassignment-json-file {plan}", 0, "Plan: 60 copies")
+        words = ["--bootstrap-server", stage.bootstrap, "--execute", "--reassignment-json-file", str(plan)]
+        java = stage.node(1).java("org.apache.kafka.tools.reassign.ReassignPartitionsCommand")
+        cache.command(
+            [*(java if case.target == KAFKA else [nodes.ottla_binary(), "kafka-reassign-partitions"]), *words]
+        )
+        stage.wait("the reassignments begin", lambda: stage.moving() or stage.replicas()[3] == 0)
+        stage.balance("someone else's moves are waited for", "--drain 4 --execute", 0, "Broker 4 has 0 replicas.")
+        stage.comes("the file drains the broker", stage.replicas, [80, 80, 80, 0])
+
+
+def faults(case: Case) -> None:
+    """Under load, the command is interrupted, superseded and killed, and brokers are killed."""
+    with Stage(case, 4, SMALL_FETCHES) as stage, contextlib.ExitStack() as stack:
+        for topic, count, options in [
+            ("bulk", 6, ""),
+            ("doomed", 4, ""),
+            ("plain", 3, ""),
+            ("compacted", 3, COMPACTION),
+        ]:
+            stage.place(topic, on_three(count), options)
+        stage.place("starred", on_three(4))
+        for topic in ("bulk", "doomed"):
+            stage.tool(f"kafka-producer-perf-test --topic {topic} {BULK}")
+        stage.configure("brokers --entity-name 1", "leader.replication.throttled.rate=123456789")
+        stage.configure("topics --entity-name bulk", "follower.replication.throttled.replicas=[0:1,0:4]")
+        stage.configure("topics --entity-name starred", "follower.replication.throttled.replicas=*")
+        users = {
+            ("broker 1", "leader", "123456789"),
+            ("topic bulk", "follower", "0:1,0:4"),
+            ("topic starred", "follower", "*"),
+        }
+        stage.comes("the user's throttles are set", stage.throttles, users)
+        counter = stack.enter_context(counting(stage))
+
+        interrupt(stage, users)
+        supersede_and_kill(stage)
+        stage.balance("a run after kill -9 finishes", "--execute", 0, "Taking over", "Done.")
+        stage.comes("it leaves only the user's throttles", stage.throttles, users)
+        stage.comes("replicas and leaders are even", lambda: is_even_or_balanced_again(stage), True)
+
+        stage.wait_until_in_sync()
+        stage.node(4).kill()
+        stage.balance("a killed broker is drained", "--drain 4 --execute", 0, "Broker 4 has 0 replicas.")
+        stage.comes("no partition names it", lambda: stage.replicas()[3], 0)
+        stage.start(stage.node(4))
+        stage.comes("it returns without a throttle", stage.throttles, users)
+
+        verdict = json.loads(" ".join(counter.ask("judge", seconds=600)))
+        for rule in ("every record is acknowledged, with its offset", "no record is lost, there twice or out of order"):
+            case.check(rule, not verdict[rule], verdict[rule][:5])
+
+
+@contextlib.contextmanager
+def counting(stage: Stage) -> Iterator[programs.Client]:
+    """Writes numbers to `plain` and `compacted`, with acks=all."""
+    python = clients.python("librdkafka")[0]
+    command = [python, cache.COMPAT / "live-move" / "counter.py", json.dumps({"bootstrap.servers": stage.bootstrap})]
+    with open(stage.directory / "clients.log", "a", buffering=1) as log:
+        counter = programs.Client("counter", command, log)
+        try:
+            stage.wait("records are acknowledged", lambda: min(map(int, counter.ask("progress"))) > 20)
+            stage.wait("the topic of offsets", lambda: ("__consumer_offsets", "0") in stage.partitions())
+            yield counter
+        finally:
+            counter.kill()
+
+
+def begin_slowly(stage: Stage) -> Run:
+    """Returns when the run is in charge, and a partition of `bulk` is being copied."""
+    run = stage.begin(*SLOWLY)
+    stage.wait(
+        "a copy of bulk",
+        lambda: " running, " in run.text() and any(name.startswith("bulk-") for name in stage.moving()),
+        run.text,
+    )
+    return run
+
+
+def interrupt(stage: Stage, users: set[tuple[str, str, str]]) -> None:
+    def bulk() -> dict[str, set[str]]:
+        return {index: set(it.replicas) for (topic, index), it in stage.partitions().items() if topic == "bulk"}
+
+    before = bulk()
+    run = begin_slowly(stage)
+    rates = {("brokers in the cluster", side, "001024") for side in ("leader", "follower")}
+    stage.comes("the rate is set", lambda: rates - stage.throttles(), set())
+    lists = [value for owner, side, value in stage.throttles() if (owner, side) == ("topic bulk", "follower")]
+    is_new_only = lists and re.fullmatch(r"0:1,0:4(,00\d:004)+", lists[0])
+    stage.case.check("only new replicas are added to the user's list", is_new_only, lists)
+    run.process.send_signal(signal.SIGINT)
+    stage.ends("Ctrl-C ends it", run, 130, "cancelled", "Interrupted.")
+    stage.comes("its moves are taken back", lambda: (stage.moving(), bulk()), ([], before))
+    stage.comes("its throttles are gone", stage.throttles, users)
+
+
+def supersede_and_kill(stage: Stage) -> None:
+    first = begin_slowly(stage)
+    second = begin_slowly(stage)
+    stage.ends("the earlier of two runs gives way", first, TAKEN_OVER, "has taken over")
+    stage.tool("kafka-topics --delete --if-exists --topic doomed")
+    stage.tool("kafka-topics --alter --topic bulk --partitions 8")
+    target = stage.node(4)
+    target.kill()
+    stage.wait(
+        "the reason for a wait", lambda: "broker 4, which is to get a copy, is down" in second.text(), second.text
+    )
+    stage.start(target)
+    controller = active_controller(stage)
+    controller.kill()
+    stage.wait("another controller", lambda: active_controller(stage) is not controller)
+    stage.start(controller)
+    stage.case.check("it outlives a target, a controller and a topic", second.process.poll() is None, second.text())
+    second.kill()
+    stage.comes("after kill -9 its moves go on", lambda: any(name.startswith("bulk-") for name in stage.moving()), True)
+
+
+def active_controller(stage: Stage) -> Node:
+    def leader() -> re.Match[str] | None:
+        return re.search(r"LeaderId:\s+(\d+)", stage.tool("kafka-metadata-quorum describe --status"))
+
+    return stage.node(int(stage.wait("an active controller", leader)[1]))
+
+
+def is_even_or_balanced_again(stage: Stage) -> bool:
+    """A stall of the machine may have fenced a broker during the last run."""
+    if all(max(counts) - min(counts) <= 1 for counts in (stage.replicas(), stage.leaders())):
+        return True
+    stage.attempt("balance --execute")
+    return False
+
+
+def permissions(case: Case) -> None:
+    authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+    settings = {
+        "authorizer.class.name": authorizer,
+        "allow.everyone.if.no.acl.found": "true",
+        "min.insync.replicas": "1",
+    }
+    with Stage(case, 2, STEADY | settings) as stage:
+        # More partitions than the command reads at once.
+        stage.place("large", [[2]] * 6 + [[1]] * 198 + [[2]] * 6)
+        stage.place("secret", [[2]])
+        stage.tool("kafka-acls --add --allow-principal User:ANONYMOUS --operation All --topic large")
+        stage.tool("kafka-acls --add --deny-principal User:ANONYMOUS --operation AlterConfigs --topic large")
+        stage.tool("kafka-acls --add --allow-principal User:other --operation All --topic secret")
+        stage.says(
+            "a hidden topic is no empty broker", "--drain 2", 1, "lacks Describe on all topics: it cannot see 1 topic"
+        )
+        stage.tool("kafka-acls --add --allow-principal User:ANONYMOUS --operation All --topic secret")
+        stage.says("with Describe there is a plan", "--drain 2", 0, "Plan: 13 copies")
+        stage.says("a missing permission is named", "--drain 2 --execute", 1, "lacks AlterConfigs on the topics large")
+        case.check("nothing has moved", stage.replicas() == [198, 13], stage.replicas())
+        stage.balance("without a throttle it is not needed", "--drain 2 --execute --no-throttle", 0, "13 of 13 moves")
+        stage.comes("the broker is empty", stage.replicas, [211, 0])
+        stage.configure("brokers --entity-name 2", "cordoned.log.dirs=*")
+        stage.says("a cordoned broker gets nothing", "", 0, "Plan: 0 copies")
+
+
+CASES: dict[str, Callable[[Case], None]] = {"copies": copies, "faults": faults, "permissions": permissions}
+
+
+def main(target: str, only: list[str] | None, is_full: bool) -> int:
+    report = summary.Report("balance")
+    for kind in [OTTLA, KAFKA] if is_full else [target]:
+        for name in chosen(only or list(CASES), CASES):
+            run_case(Case(f"{name} on {kind}", kind, report), CASES[name])
+    return report.close()
