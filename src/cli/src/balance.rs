@@ -10,7 +10,7 @@ const AFTER_HELP: &str = "\
 Exit codes:
   0         the plan is complete; with --execute it is carried out
   1, 2      a failure; wrong options
-  3         a drain cannot be complete, or a move was given up
+  3         a drain cannot be complete, a disk is too full, or a move was given up
   4         a later run has taken over
   130, 143  Ctrl-C; SIGTERM. Running moves are cancelled, and the throttles removed";
 
@@ -56,10 +56,10 @@ pub struct BalanceArguments {
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = value_parser!(u16).range(1..=1000))]
     max_moves_per_broker: u16,
 
-    /// No copy is planned that fills a broker's disks above this.
-    #[arg(long, value_name = "PERCENT", default_value_t = balance::DISK_PERCENT_MAX_DEFAULT)]
-    #[arg(value_parser = value_parser!(u8).range(1..=100))]
-    max_disk_percent: u8,
+    /// No copy is planned that fills a broker's disks above this. By default 80, and more for small logs on a volume
+    /// that other files have filled.
+    #[arg(long, value_name = "PERCENT", value_parser = value_parser!(u8).range(1..=100))]
+    max_disk_percent: Option<u8>,
 
     /// A move that stands still for so long is given up.
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = value_parser!(u32).range(1..))]

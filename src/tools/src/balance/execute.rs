@@ -307,6 +307,7 @@ impl Run<'_> {
     /// Judges the cluster as it was last read, for which `rest` is the plan. Returns the exit code.
     fn conclude(&self, rest: &Proposal) -> u8 {
         let mut is_complete = self.left.values().all(|why| *why == Left::Changed) && rest.tasks.is_empty();
+        is_complete &= rest.is_complete(&self.options.drain);
         print(&report::shortfalls(&self.snapshot, rest, &self.options.drain));
         if !rest.tasks.is_empty() {
             outln!("After {PLANS_MAX} plans there is work for {}.", counted(rest.tasks.len(), "partition"));

@@ -16,8 +16,6 @@ mod snapshot;
 mod throttles;
 mod words;
 
-pub use plan::DISK_PERCENT_MAX_DEFAULT;
-
 use crate::failure::Exception;
 use crate::{connect, properties};
 use ottla_client::{Client, Error, Result};
@@ -46,7 +44,8 @@ pub struct Options {
     pub throttle: Option<u64>,
     pub moves_max: usize,
     pub moves_per_broker_max: usize,
-    pub disk_percent_max: u8,
+    /// `None`: 80, and more on a volume that others have filled.
+    pub disk_percent_max: Option<u8>,
     pub stall_timeout: Duration,
 }
 
@@ -83,7 +82,7 @@ async fn main(options: &Options) -> Result<u8> {
         true => outln!("There is nothing to move."),
         false => outln!("Nothing was changed. --execute carries this out."),
     }
-    Ok(if proposal.undrained.is_empty() { 0 } else { INCOMPLETE })
+    Ok(if proposal.is_complete(&options.drain) { 0 } else { INCOMPLETE })
 }
 
 async fn client_for(options: &Options) -> std::result::Result<Client, Exception> {

@@ -99,6 +99,9 @@ pub fn shortfalls(snapshot: &Snapshot, proposal: &Proposal, drain: &BTreeSet<i32
     for (reason, partitions) in &proposal.few_racks {
         lines.push(format!("Too few racks for {}: {reason}.", some_of(partitions)));
     }
+    for id in &proposal.too_full {
+        lines.push(format!("Broker {id} gets less than its share: it has no room below --max-disk-percent."));
+    }
     for (id, broker) in snapshot.brokers.iter().filter(|(id, _)| !drain.contains(*id)) {
         let state = match broker.is_alive {
             false => "is down, and keeps its replicas",

@@ -54,6 +54,8 @@ pub struct Proposal {
     pub undrained: BTreeMap<(i32, String), Vec<TopicPartition>>,
     /// For each reason, the partitions that are in too few racks.
     pub few_racks: BTreeMap<String, Vec<TopicPartition>>,
+    /// The brokers that get less than their share for lack of room.
+    pub too_full: BTreeSet<i32>,
 }
 
 impl Broker {
@@ -70,20 +72,33 @@ impl Broker {
         self.volumes.iter().filter(|it| it.dir.error.is_none() && !it.is_cordoned)
     }
 
-    /// Directories of one size may share a volume, which nothing tells. Their room counts as far as it differs.
-    fn disk(&self, coming_bytes: u64) -> Option<plan::Disk> {
+    /// The size and the free bytes of the directories that take replicas, if the broker tells them.
+    fn space(&self) -> Option<(u64, u64)> {
         let mut rooms: Vec<(u64, u64)> =
             self.open_volumes().map(|it| it.total_bytes.zip(it.usable_bytes)).collect::<Option<_>>()?;
         rooms.sort_unstable();
-        rooms.dedup_by(|a, b| a.0 == b.0 && a.1.abs_diff(b.1) < SAME_VOLUME_BYTES);
-        let (total_bytes, free_bytes) =
-            rooms.into_iter().reduce(|a, b| (a.0.saturating_add(b.0), a.1.saturating_add(b.1)))?;
-        (total_bytes > 0).then(|| plan::Disk { total_bytes, free_bytes: free_bytes.saturating_sub(coming_bytes) })
+        // Nothing tells whether two directories share a volume. Equal figures do, except for new disks of one size.
+        rooms.dedup_by(|a, b| a.0 == b.0 && a.1.abs_diff(b.1) < SAME_VOLUME_BYTES && a.1 < a.0 / 10 * 9);
+        let together = rooms.into_iter().reduce(|a, b| (a.0.saturating_add(b.0), a.1.saturating_add(b.1)));
+        together.filter(|(total_bytes, _)| *total_bytes > 0)
+    }
+
+    /// How many more bytes it may get; negative above the limit. Its logs have `log_bytes`.
+    fn room(&self, percent_max: Option<u8>, log_bytes: u64) -> Option<i128> {
+        let (total, free) = self.space().map(|(total, free)| (i128::from(total), i128::from(free)))?;
+        let room = total * i128::from(percent_max.unwrap_or(plan::DISK_PERCENT_MAX_DEFAULT)) / 100 - (total - free);
+        if percent_max.is_some() || free < SHARED_FREE_BYTES_MIN {
+            return Some(room);
+        }
+        // On a workstation, other files may fill the volume above the limit and still leave plenty for small logs.
+        Some(room.max((free + i128::from(log_bytes)) / 4 - i128::from(log_bytes)))
     }
 }
 
 /// So much may be written to a volume between the looks at two of its directories.
 const SAME_VOLUME_BYTES: u64 = 16 << 20;
+/// With less, a volume is full whoever has filled it.
+const SHARED_FREE_BYTES_MIN: i128 = 1 << 30;
 
 impl Partition {
     /// As they are when a running reassignment has ended.
@@ -111,7 +126,7 @@ impl Snapshot {
     pub fn propose(
         &self,
         drain: &BTreeSet<i32>,
-        disk_percent_max: u8,
+        disk_percent_max: Option<u8>,
         left: &BTreeMap<TopicPartition, Left>,
     ) -> Proposal {
         let held: Vec<Option<String>> = self.partitions.iter().map(|it| self.why_held(it, drain, left)).collect();
@@ -124,8 +139,10 @@ impl Snapshot {
             size_bytes: it.size_bytes(),
         };
         let partitions: Vec<_> = self.partitions.iter().zip(&held).map(for_planner).collect();
-        let plan = plan::plan(&self.brokers_for_planner(drain), &partitions, disk_percent_max);
-        let mut proposal = Proposal::default();
+        let rooms = self.rooms(disk_percent_max);
+        let plan = self.plan(&partitions, drain, &rooms);
+        let too_full = self.too_full(partitions.clone(), &plan.changes, drain, rooms);
+        let mut proposal = Proposal { too_full, ..Proposal::default() };
         for problem in &plan.problems {
             let reason = held[problem.partition].clone().unwrap_or_else(|| problem.reason.to_string());
             let names = match problem.unmet {
@@ -171,22 +188,76 @@ impl Snapshot {
         })
     }
 
-    fn brokers_for_planner(&self, drain: &BTreeSet<i32>) -> Vec<plan::Broker> {
-        let mut coming_bytes: BTreeMap<i32, u64> = BTreeMap::new();
+    /// The room of each broker that tells it, when the running reassignments have ended.
+    fn rooms(&self, percent_max: Option<u8>) -> BTreeMap<i32, i128> {
+        let (mut log_bytes, mut coming_bytes) = (BTreeMap::<i32, u64>::new(), BTreeMap::<i32, u64>::new());
         for it in &self.partitions {
+            it.sizes.iter().for_each(|(id, size)| *log_bytes.entry(*id).or_default() += size);
             for id in it.reassignment.iter().flat_map(|it| &it.adding) {
                 *coming_bytes.entry(*id).or_default() += it.size_bytes().saturating_sub(it.size_on(*id).unwrap_or(0));
             }
         }
+        let room = |(id, it): (&i32, &Broker)| {
+            let room = it.room(percent_max, log_bytes.get(id).copied().unwrap_or(0))?;
+            Some((*id, room - i128::from(coming_bytes.get(id).copied().unwrap_or(0))))
+        };
+        self.brokers.iter().filter_map(room).collect()
+    }
+
+    /// A broker that is not in `rooms` has no limit.
+    fn plan(&self, partitions: &[plan::Partition], drain: &BTreeSet<i32>, rooms: &BTreeMap<i32, i128>) -> plan::Plan {
+        // The planner gets a disk of which half may be filled, and which has just this room below that.
+        let disk = |room: &i128| match u64::try_from(*room) {
+            Ok(room) => plan::Disk { total_bytes: room.saturating_mul(2), free_bytes: room.saturating_mul(2) },
+            Err(_) => plan::Disk { total_bytes: 2, free_bytes: 0 },
+        };
         let broker = |(id, it): (&i32, &Broker)| plan::Broker {
             id: *id,
             rack: it.rack.clone(),
             alive: it.is_alive,
             cordoned: !it.volumes.is_empty() && it.open_volumes().next().is_none(),
             drain: drain.contains(id),
-            disk: it.disk(coming_bytes.get(id).copied().unwrap_or(0)),
+            disk: rooms.get(id).map(disk),
         };
-        self.brokers.iter().map(broker).collect()
+        plan::plan(&Vec::from_iter(self.brokers.iter().map(broker)), partitions, 50)
+    }
+
+    /// The brokers that would get more after these changes, if they had room.
+    fn too_full(
+        &self,
+        mut partitions: Vec<plan::Partition>,
+        changes: &[plan::Change],
+        drain: &BTreeSet<i32>,
+        mut rooms: BTreeMap<i32, i128>,
+    ) -> BTreeSet<i32> {
+        for change in changes {
+            let it = &mut partitions[change.partition];
+            for id in change.replicas.iter().filter(|id| !it.replicas.contains(*id)) {
+                rooms.entry(*id).and_modify(|room| *room -= i128::from(it.size_bytes));
+            }
+            it.replicas.clone_from(&change.replicas);
+        }
+        let largest = partitions.iter().map(|it| i128::from(it.size_bytes)).max().unwrap_or(0);
+        if rooms.values().all(|room| *room >= largest) {
+            return BTreeSet::new();
+        }
+        let mut full = BTreeSet::new();
+        for change in self.plan(&partitions, drain, &BTreeMap::new()).changes {
+            let it = &partitions[change.partition];
+            for id in change.replicas.into_iter().filter(|id| !it.replicas.contains(id)) {
+                let room = rooms.entry(id).or_insert(i128::MAX);
+                *room -= i128::from(it.size_bytes);
+                full.extend((*room < 0).then_some(id));
+            }
+        }
+        full
+    }
+}
+
+impl Proposal {
+    /// Whether it does what was asked: a drain, or else an even cluster.
+    pub fn is_complete(&self, drain: &BTreeSet<i32>) -> bool {
+        self.undrained.is_empty() && (self.too_full.is_empty() || !drain.is_empty())
     }
 }
 
@@ -228,8 +299,31 @@ mod tests {
         let cordoned = Volume { is_cordoned: true, ..volume(700, 700) };
         let volumes = vec![volume(100, 40), offline, volume(100, 40), cordoned, volume(100, 70)];
         let broker = Broker { volumes, ..Broker::default() };
-        assert_eq!(broker.disk(10 * GIB), Some(plan::Disk { total_bytes: 200 * GIB, free_bytes: 100 * GIB }));
+        assert_eq!(broker.space(), Some((200 * GIB, 110 * GIB)));
         assert_eq!((broker.is_cordoned(), broker.offline_dirs()), (false, 1));
+        let new = Broker { volumes: vec![volume(100, 95); 3], ..Broker::default() };
+        assert_eq!(new.space(), Some((300 * GIB, 285 * GIB)));
+    }
+
+    #[test]
+    fn a_volume_that_others_have_filled_takes_small_logs_unless_a_limit_is_named() {
+        let room = |usable_gib, percent_max, log_gib: u64| {
+            let broker = Broker { volumes: vec![volume(100, usable_gib)], ..Broker::default() };
+            broker.room(percent_max, log_gib * GIB).unwrap() / i128::from(GIB)
+        };
+        assert_eq!([room(70, None, 30), room(12, None, 88), room(0, None, 0)], [50, -8, -20]);
+        assert_eq!([room(12, None, 0), room(10, None, 2), room(12, Some(80), 0)], [3, 1, -8]);
+    }
+
+    #[test]
+    fn a_broker_that_is_too_full_for_its_share_is_named() {
+        let mut snapshot = cluster(&[&[1][..]; 12]);
+        let (none, left) = (BTreeSet::new(), BTreeMap::new());
+        assert!(snapshot.propose(&none, Some(80), &left).is_complete(&none));
+        snapshot.brokers.get_mut(&4).unwrap().volumes = vec![volume(100, 21)];
+        let proposal = snapshot.propose(&none, Some(80), &left);
+        assert_eq!(proposal.tasks.iter().filter(|it| it.to == [4]).count(), 1);
+        assert_eq!((proposal.is_complete(&none), proposal.too_full), (false, [4].into()));
     }
 
     #[test]
@@ -237,7 +331,7 @@ mod tests {
         let mut snapshot = cluster(&[&[1, 2, 3]]);
         snapshot.partitions[0].reassignment =
             Some(Reassignment { replicas: vec![1, 2, 3], adding: vec![2], removing: vec![3] });
-        let proposal = snapshot.propose(&[3].into(), 80, &BTreeMap::new());
+        let proposal = snapshot.propose(&[3].into(), None, &BTreeMap::new());
         let tasks: Vec<_> = proposal.tasks.into_iter().map(|it| (it.from, it.to)).collect();
         assert_eq!(tasks, [(vec![1, 2], vec![1, 2])]);
         assert!(proposal.undrained.is_empty());
@@ -248,7 +342,7 @@ mod tests {
         let mut snapshot = cluster(&[&[1, 2], &[1, 3], &[1, 4]]);
         snapshot.brokers.get_mut(&2).unwrap().volumes[0].is_cordoned = true;
         let left = BTreeMap::from([(TopicPartition::new("t", 1), Left::Changed)]);
-        let proposal = snapshot.propose(&[1].into(), 80, &left);
+        let proposal = snapshot.propose(&[1].into(), None, &left);
         assert_eq!(Vec::from_iter(proposal.tasks.iter().map(|it| it.partition.partition)), [2]);
         let reasons: Vec<_> = proposal.undrained.keys().map(|(_, reason)| reason).collect();
         assert!(reasons[0].contains("someone else") && reasons[1].contains("cordoned broker 2"), "{reasons:?}");
