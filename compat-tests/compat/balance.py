@@ -198,6 +198,8 @@ def faults(case: Case) -> None:
         ]:
             stage.place(topic, on_three(count), options)
         stage.place("starred", on_three(4))
+        # New partitions get as many replicas as partition 0 has, which is one more while it moves.
+        stage.place("growing", [[1, 2]])
         for topic in ("bulk", "doomed"):
             stage.tool(f"kafka-producer-perf-test --topic {topic} {BULK}")
         stage.configure("brokers --entity-name 1", "leader.replication.throttled.rate=123456789")
@@ -277,7 +279,7 @@ def supersede_and_kill(stage: Stage) -> None:
     second = begin_slowly(stage)
     stage.ends("the earlier of two runs gives way", first, TAKEN_OVER, "has taken over")
     stage.tool("kafka-topics --delete --if-exists --topic doomed")
-    stage.tool("kafka-topics --alter --topic bulk --partitions 8")
+    stage.tool("kafka-topics --alter --topic growing --partitions 4")
     target = stage.node(4)
     target.kill()
     stage.wait(

@@ -201,7 +201,11 @@ impl Run<'_> {
                 moves.stop();
             }
             let before = moves.unfinished();
-            match self.round(&mut moves).await {
+            let round = self.round(&mut moves).await;
+            if stop.is_none() && round == Ok(Claim::Held) {
+                ticker.lines(&moves, self.now_ms()).iter().for_each(|line| self.tell(line));
+            }
+            match round {
                 Ok(Claim::Lost) => return Err(Stop::TakenOver),
                 Ok(Claim::Asked) => {}
                 Ok(Claim::Held) => (self.is_moving, failing_since) = (!moves.is_done(), None),
@@ -227,9 +231,6 @@ impl Run<'_> {
                     stop = Some(Stop::Failed(error));
                     moves.stop();
                 }
-            }
-            if stop.is_none() {
-                ticker.lines(&moves, self.now_ms()).iter().for_each(|line| self.tell(line));
             }
             pause = if moves.unfinished() == before { PAUSE_MAX.min(pause * 2) } else { PAUSE_MIN };
             time::sleep(pause).await;

@@ -20,6 +20,7 @@ use crate::failure::Exception;
 use crate::{connect, properties};
 use ottla_client::{Client, Error, Result};
 use ottla_os::signal::{Listener, Signal};
+use parking_lot::Mutex;
 use snapshot::{Proposal, Snapshot};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -90,7 +91,22 @@ async fn client_for(options: &Options) -> std::result::Result<Client, Exception>
     let mut properties = properties::load_if(options.command_config.as_deref())?;
     connect::bootstrap(&mut properties, Some(&options.bootstrap_server), None)?;
     properties.entry("client.id".into()).or_insert_with(|| "ottla-balance".into());
-    connect::admin(properties).await
+    let mut config = connect::admin_config(&properties)?;
+    config.warn = warn_once;
+    connect::with_config(config).await
+}
+
+/// A dead broker is asked for again and again, which would bury the progress.
+fn warn_once(_logger: &str, text: &str) {
+    const REMEMBERED_MAX: usize = 1000;
+    static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let mut told = TOLD.lock();
+    if told.len() >= REMEMBERED_MAX {
+        told.clear();
+    }
+    if told.insert(text.to_owned()) {
+        errln!("ottla balance: {}", text.split_once("] ").map_or(text, |(_, sentence)| sentence));
+    }
 }
 
 /// This command stands for no tool of Kafka's, so its failures have no Java classes.

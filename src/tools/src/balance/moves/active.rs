@@ -230,18 +230,20 @@ impl Active {
             // A broker that could not create its replica tells no size.
             let copied_bytes = round.view.copied(&self.task.partition, &behind).unwrap_or(0);
             let missing_bytes = size.saturating_mul(behind.len() as u64).saturating_sub(copied_bytes);
-            self.judge(Sample { at_ms: round.now_ms, copied_bytes, missing_bytes }, first);
+            self.judge(Sample { at_ms: round.now_ms, copied_bytes, missing_bytes }, first, round.advanced_ms);
         }
         self.trend
     }
 
-    fn judge(&mut self, now: Sample, broker: i32) {
+    fn judge(&mut self, now: Sample, broker: i32, advanced_ms: u64) {
         let then = *self.sample.get_or_insert(now);
         if now.at_ms - then.at_ms < TREND_MS {
             return;
         }
         self.sample = Some(now);
-        self.trend = if now.copied_bytes == then.copied_bytes {
+        // Under a low rate, copies take turns.
+        let is_outrun = now.missing_bytes > then.missing_bytes && advanced_ms > then.at_ms;
+        self.trend = if now.copied_bytes == then.copied_bytes && !is_outrun {
             Some(Wait::Stalled(broker))
         } else {
             (now.missing_bytes >= then.missing_bytes).then_some(Wait::FallsBehind)

@@ -111,7 +111,9 @@ impl fmt::Display for Wait {
             Wait::FallsBehind => {
                 write!(f, "producers write faster than it is copied; run this again with a higher --throttle")
             }
-            Wait::Stalled(id) => write!(f, "the copy on broker {id} does not grow; see that broker's log and throttle"),
+            Wait::Stalled(id) => {
+                write!(f, "the copy on broker {id} does not grow; the throttle may be used up, or see its log")
+            }
             Wait::OutOfSync(id) => write!(f, "the replica on broker {id} is not in sync"),
         }
     }
