@@ -4,11 +4,13 @@
 use crate::admin_listener::get;
 use crate::client::Client;
 use crate::fixture::*;
-use crate::moves;
+use crate::{features, moves};
 use bytes::{BufMut, BytesMut};
-use kafka_protocol::messages::ApiVersionsResponse;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
+use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
+use kafka_protocol::messages::{ApiVersionsResponse, BrokerRegistrationRequest};
 use kafka_protocol::protocol::Encodable;
+use ottla_base::ids::Uuid;
 use ottla_base::storage::{DiskStorage, Storage, SyncMode};
 use ottla_broker::boot::{Options, Pod, RunningNode, start_in_pod};
 use ottla_security::{JavaOptions, Keys, tls};
@@ -258,6 +260,85 @@ fn the_only_controller_does_not_begin_anew_beside_its_partitions() {
     place.assert_refused("would begin without topics");
 }
 
+#[test]
+fn a_controller_does_not_choose_between_two_metadata_logs() {
+    let place = Place::new();
+    place.fill();
+    // All volumes are replaced by mistake, and the old one is put back.
+    place.configure(&[1], "");
+    place.run(|_| ());
+    for volumes in [[1, 0], [0, 1]] {
+        place.configure(&volumes, "");
+        place.assert_refused("have a metadata log");
+    }
+    place.configure(&[0], "");
+    place.assert_filled();
+}
+
+#[test]
+fn a_metadata_log_that_begins_with_a_snapshot_moves_to_a_new_volume() {
+    let place = Place::new();
+    place.give("metadata.version", "4.4");
+    place.fill();
+    place.configure(&[1, 0], "");
+    place.assert_filled();
+}
+
+#[test]
+fn the_metadata_log_of_a_dynamic_quorum_stays_where_it_is() {
+    let place = Place::new();
+    place.fill();
+    place.run(|client| wait_for("kraft.version 1", || features::update(client, &[("kraft.version", 1, 1)]).0 == 0));
+    place.configure(&[1, 0], "");
+    place.assert_refused("with kraft.version 1");
+    place.configure(&[0, 1], "");
+    place.assert_filled();
+}
+
+#[test]
+fn a_broker_that_was_killed_before_it_knew_a_leader_does_not_pass_for_a_killed_kafka() {
+    let place = Place::new();
+    place.fill();
+    place.pass_for_kafkas();
+    let absent = reserved_address();
+    let alone = format!(
+        "process.roles=broker\nlisteners=PLAIN-9092://127.0.0.1:0\ncontroller.quorum.voters=1@{absent}\n\
+         initial.broker.registration.timeout.ms=100"
+    );
+    place.configure(&[0], &alone);
+    let first = place.start_with(&[]).unwrap_err();
+    assert!(first.contains("regist"), "{first}");
+    let _ = std::fs::remove_file(place.volume(0).join(".kafka_cleanshutdown"));
+    let second = place.start_with(&[]).unwrap_err();
+    assert!(second.contains("regist"), "{second}");
+}
+
+#[test]
+fn the_volumes_of_a_kafka_before_4_3_are_refused() {
+    let place = Place::new();
+    place.give("metadata.version", "4.2-IV1");
+    place.configure(&[0], &format!("process.roles=controller\nlisteners=CONTROLPLANE-9090://{}", place.controller));
+    let node = place.start_with(&[]).unwrap();
+    let range = |(name, max)| {
+        Feature::default().with_name(s(name)).with_min_supported_version(0).with_max_supported_version(max)
+    };
+    let features = ["group", "eligible.leader.replicas", "share", "streams", "kraft"].map(|it| format!("{it}.version"));
+    let others = features.iter().map(|name| (name.as_str(), 1));
+    let listener = Listener::default().with_name(s("PLAIN-9092")).with_host(s("127.0.0.1")).with_port(1);
+    let request = BrokerRegistrationRequest::default()
+        .with_cluster_id(s(CLUSTER_ID))
+        .with_listeners(vec![listener])
+        .with_log_dirs(vec![Uuid::from_u128(1 << 100)])
+        .with_incarnation_id(Uuid::from_u128(1))
+        .with_features(others.chain([("metadata.version", 29), ("transaction.version", 2)]).map(range).collect());
+    let mut client = Client::connect(place.controller);
+    wait_for("the registration of broker 0", || client.call(&request, 4).error_code == 0);
+    node.stop().unwrap();
+    place.pass_for_kafkas();
+    place.configure(&[0], "");
+    place.assert_refused("node 0 last ran a Kafka before 4.3");
+}
+
 /// Answers one ApiVersions as a controller of Apache Kafka does: with Vote.
 fn answer_as_kafka(listener: &TcpListener) {
     let mut peer = Client::on(listener.accept().unwrap().0);
@@ -280,7 +361,11 @@ fn a_controller_does_not_start_beside_one_of_kafka_neither_on_its_volume_nor_on_
         let kafka = TcpListener::bind("127.0.0.1:0").unwrap();
         let (own, absent, other) = (place.controller, reserved_address(), kafka.local_addr().unwrap());
         place.configure(&[0], &format!("controller.quorum.voters=0@{own},1@{absent},2@{other}"));
-        std::thread::spawn(move || answer_as_kafka(&kafka));
+        std::thread::spawn(move || {
+            // The first connection fails, as under a network policy that does not know the pod yet.
+            drop(kafka.accept());
+            answer_as_kafka(&kafka);
+        });
         place.assert_refused(&format!("controller 2 at {other} runs Apache Kafka"));
     }
 }
@@ -300,5 +385,9 @@ fn kafkas_volumes_are_taken_over_as_they_are_and_after_a_clean_stop() {
     place.start_with(&[("OTTLA_ACCEPT_KILLED_KAFKA", "true")]).unwrap().stop().unwrap();
     // After a kill of Ottla nobody is asked.
     std::fs::remove_file(place.volume(0).join(".kafka_cleanshutdown")).unwrap();
+    place.assert_filled();
+    // Nor after a power cut, which can leave this file empty.
+    std::fs::remove_file(place.volume(0).join(".kafka_cleanshutdown")).unwrap();
+    std::fs::write(place.volume(0).join(METADATA).join("quorum-state"), "").unwrap();
     place.assert_filled();
 }

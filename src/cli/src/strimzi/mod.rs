@@ -6,6 +6,7 @@ use clap::Args;
 use ottla_broker::boot::{Pod, run_in_pod};
 use std::fs::OpenOptions;
 use std::io::Write;
+use std::net::{Ipv6Addr, TcpListener};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -15,13 +16,13 @@ pub struct PodArguments {
     #[arg(value_name = "DIR")]
     config_dir: PathBuf,
 
-    /// Answers /v1/broker-state.
-    #[arg(long, value_name = "HOST:PORT", default_value = "0.0.0.0:8443")]
-    agent_listener: String,
+    /// Answers /v1/broker-state. By default on port 8443 of every address.
+    #[arg(long, value_name = "HOST:PORT")]
+    agent_listener: Option<String>,
 
-    /// The admin listener, if the Kafka resource asks for metrics.
-    #[arg(long, value_name = "HOST:PORT", default_value = "0.0.0.0:9404")]
-    metrics_listener: String,
+    /// The admin listener, if the Kafka resource asks for metrics. By default on port 9404 of every address.
+    #[arg(long, value_name = "HOST:PORT")]
+    metrics_listener: Option<String>,
 
     /// A file that gets the reason of a failure, if it exists. `kubectl describe` shows it.
     #[arg(long, value_name = "PATH")]
@@ -30,6 +31,8 @@ pub struct PodArguments {
 
 pub fn run(arguments: PodArguments) -> ExitCode {
     let PodArguments { config_dir, agent_listener, metrics_listener, termination_log } = arguments;
+    let agent_listener = agent_listener.unwrap_or_else(|| everywhere(8443));
+    let metrics_listener = metrics_listener.unwrap_or_else(|| everywhere(9404));
     let pod = Pod { config_dir, agent_listener, metrics_listener };
     crate::run_by(&Default::default(), crate::scripts::options(), |options| {
         if std::env::var_os("OTTLA_LOG").is_none_or(|levels| levels.is_empty()) {
@@ -42,4 +45,25 @@ pub fn run(arguments: PodArguments) -> ExitCode {
             }
         })
     })
+}
+
+/// A pod may have only an address of IPv6. That family's wildcard serves both, but a kernel may lack it.
+fn everywhere(port: u16) -> String {
+    let host = if TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok() { "[::]" } else { "0.0.0.0" };
+    format!("{host}:{port}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::TcpStream;
+
+    #[test]
+    fn the_default_listeners_serve_each_family_that_the_machine_has() {
+        let listener = TcpListener::bind(everywhere(0)).unwrap();
+        let port = listener.local_addr().unwrap().port();
+        for host in ["127.0.0.1", "::1"].into_iter().filter(|host| TcpListener::bind((*host, 0)).is_ok()) {
+            assert!(TcpStream::connect((host, port)).is_ok(), "{host}");
+        }
+    }
 }

@@ -102,6 +102,7 @@ impl Pod {
         takeover::check(node, &volumes)?;
         volumes.check()?;
         volumes.arrange(&self.read("metadata.version")?, node.now, rng)?;
+        takeover::mark(node);
         Ok(agent)
     }
 

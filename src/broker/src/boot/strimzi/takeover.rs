@@ -3,14 +3,14 @@
 //! The operator replaces one pod after the other, but controllers of Kafka and of Ottla form no quorum together. Worse,
 //! two of Ottla's on empty volumes would form one of their own. So a controller starts only when no other is Kafka's.
 //!
-//! Invariant: nothing is written, so the pod can go back to Kafka's image.
+//! Invariant: [`check`] writes nothing, so the pod can go back to Kafka's image.
 
-use super::Starting;
 use super::volumes::Volumes;
+use super::{LOGGER, Starting};
 use crate::boot::check::{self, KAFKA_4_3};
 use crate::boot::error::{StartError, failed};
 use crate::client::{Dialer, diagnosis};
-use crate::time::Instant;
+use crate::time::{self, Instant};
 use ottla_base::storage::Storage;
 use ottla_client::{Node, Session};
 use ottla_controller::raft::format::metadata_partition_dir;
@@ -22,10 +22,16 @@ use ottla_storage::log_dirs::scan_log_dir;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use tracing::warn;
 
 /// Lets a broker start on the logs of a Kafka that was killed.
 const UNCLEAN_VARIABLE: &str = "OTTLA_ACCEPT_KILLED_KAFKA";
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
+/// Ottla starts so fast that a network policy may not know its pod yet, and would hide the other controllers.
+const ASKING_TIME: Duration = Duration::from_secs(3);
+const ASKING_PAUSE: Duration = Duration::from_millis(200);
+/// The second line of `quorum-state` until the node signs that file, which a broker does only when it knows a leader.
+const MARK: &str = "admitted to a pod of Ottla";
 
 pub(super) fn check(node: &Starting<'_>, volumes: &Volumes<'_>) -> Result<(), StartError> {
     let writer = volumes.metadata_holder().map_or(Writer::Nobody, |dir| last_writer(node.storage, dir));
@@ -39,20 +45,50 @@ pub(super) fn check(node: &Starting<'_>, volumes: &Volumes<'_>) -> Result<(), St
     Ok(())
 }
 
+/// Notes that the volumes have passed [`check`]. Else a node that is killed soon would pass for a Kafka that was killed,
+/// and be refused for good. The note is in `quorum-state` because that file is gone whenever Kafka starts.
+pub(super) fn mark(node: &Starting<'_>) {
+    let (storage, log_dir) = (node.storage, Path::new(&node.config.metadata_log_dir));
+    let dir = metadata_partition_dir(log_dir);
+    // A new controller signs the file with its first vote. The lack of `dir` also tells it a volume of ZooKeeper's time.
+    let is_new_controller = node.config.roles.controller && !storage.exists(&dir);
+    if is_new_controller || matches!(last_writer(storage, log_dir), Writer::Ottla | Writer::Admitted) {
+        return;
+    }
+    let path = dir.join(quorum_state::FILE_NAME);
+    let write = || {
+        let found = if storage.exists(&path) { storage.read(&path)? } else { Vec::new() };
+        let marked = format!("{}\n{MARK}\n", String::from_utf8_lossy(&found).lines().next().unwrap_or_default());
+        storage.create_dir_all(&dir)?;
+        storage.write_atomically(&path, marked.as_bytes())
+    };
+    if let Err(error) = write() {
+        warn!(target: LOGGER, "{} cannot be written: {error}", path.display());
+    }
+}
+
 /// Who has last used a metadata log.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Writer {
     Nobody,
     Kafka,
+    /// Ottla, which may not have reached the other nodes yet.
+    Admitted,
     Ottla,
 }
 
 /// Strimzi's script removes `quorum-state` before each start of Kafka, so a log without it is Kafka's.
 fn last_writer(storage: &dyn Storage, log_dir: &Path) -> Writer {
     let dir = metadata_partition_dir(log_dir);
-    let state = storage.read(&dir.join(quorum_state::FILE_NAME)).unwrap_or_default();
-    if quorum_state::is_ottlas(&String::from_utf8_lossy(&state)) {
+    let found = storage.read(&dir.join(quorum_state::FILE_NAME)).ok();
+    let state = String::from_utf8_lossy(found.as_deref().unwrap_or_default());
+    if quorum_state::is_ottlas(&state) {
         return Writer::Ottla;
+    }
+    // Kafka syncs this file, and a controller of Ottla's does not. So only Ottla's is blank after a power cut.
+    let is_blank = found.is_some() && state.trim_matches('\0').is_empty();
+    if is_blank || state.lines().nth(1) == Some(MARK) {
+        return Writer::Admitted;
     }
     let files = storage.read_dir(&dir).unwrap_or_default();
     if files.iter().any(|file| file.name.ends_with(".log") && file.len > 0) { Writer::Kafka } else { Writer::Nobody }
@@ -77,10 +113,24 @@ fn check_other_controllers(node: &Starting<'_>) -> Result<(), String> {
 
 /// False also for a controller that does not answer: all are down when they change together.
 async fn is_kafka(dialer: Arc<Dialer>, host: String, port: u16) -> bool {
+    if let Some(answer) = ask_once(&dialer, &host, port).await {
+        return answer;
+    }
+    let end = Instant::now() + ASKING_TIME;
+    loop {
+        time::sleep(ASKING_PAUSE).await;
+        match ask_once(&dialer, &host, port).await {
+            None if Instant::now() < end => {}
+            answer => return answer == Some(true),
+        }
+    }
+}
+
+async fn ask_once(dialer: &Dialer, host: &str, port: u16) -> Option<bool> {
     let deadline = Instant::now() + ANSWER_TIME_MAX;
-    let Ok(connection) = dialer.open(&host, port, "takeover", ANSWER_TIME_MAX).await else { return false };
-    let session = Session::over(Node::new(-1, &host, port.into(), None), connection, deadline).await;
-    session.is_ok_and(|session| diagnosis::is_kafka(&session.api_versions))
+    let connection = dialer.open(host, port, "takeover", ANSWER_TIME_MAX).await.ok()?;
+    let session = Session::over(Node::new(-1, host, port.into(), None), connection, deadline).await.ok()?;
+    Some(diagnosis::is_kafka(&session.api_versions))
 }
 
 fn check_kafkas_data(node: &Starting<'_>, volumes: &Volumes<'_>) -> Result<(), String> {
@@ -95,7 +145,7 @@ fn check_kafkas_data(node: &Starting<'_>, volumes: &Volumes<'_>) -> Result<(), S
     if !verdict.can_move() {
         return Err(format!("the volumes of Apache Kafka cannot be taken over: {}", verdict.obstacles().join("; ")));
     }
-    check_release(node)?;
+    volumes.metadata_holder().map_or(Ok(()), |holder| check_release(node, holder))?;
     let was_killed = |dir: &&Path| {
         scan_log_dir(node.storage, dir)
             .is_ok_and(|scan| scan.clean_shutdown == CleanShutdown::No && !scan.logs.is_empty())
@@ -120,8 +170,8 @@ fn read_only(storage: &dyn Storage, dir: &Path) -> Option<PathBuf> {
 }
 
 /// The node's last registration says which release it has run.
-fn check_release(node: &Starting<'_>) -> Result<(), String> {
-    let found = Inspection::of(node.storage, Path::new(&node.config.metadata_log_dir)).map_err(|e| e.to_string())?;
+fn check_release(node: &Starting<'_>, log_dir: &Path) -> Result<(), String> {
+    let found = Inspection::of(node.storage, log_dir).map_err(|e| e.to_string())?;
     let (image, id) = (found.image(), node.config.node_id);
     let features = match node.config.roles.broker {
         true => image.broker(id).map(|broker| &broker.supported_features),

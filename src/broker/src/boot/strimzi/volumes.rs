@@ -59,6 +59,15 @@ impl<'a> Volumes<'a> {
     pub fn check(&self) -> Result<(), StartError> {
         let removed = self.removed();
         let Some(holder) = self.metadata_holder() else { return self.check_without_metadata(&removed) };
+        let other = self.dirs().find(|dir| *dir != holder && self.storage.exists(&metadata_partition_dir(dir)));
+        // A broker's log is only a copy. A controller that took the wrong one would forget topics, and have them deleted.
+        if let Some(other) = other.filter(|_| self.config.roles.controller) {
+            return Err(failed(format!(
+                "both {} and {} have a metadata log. Take the volume with the outdated one out of the node pool",
+                holder.display(),
+                other.display()
+            )));
+        }
         let moves = holder != self.metadata_dir();
         if removed.is_empty() && !moves {
             return Ok(());
