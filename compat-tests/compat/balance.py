@@ -52,8 +52,8 @@ class Run:
 
 
 class Stage(CheckedCluster):
-    def __init__(self, case: Case, count: int, settings: Settings) -> None:
-        super().__init__([case.target] * count, [], {**nodes.CLUSTER_SETTINGS, **settings})
+    def __init__(self, case: Case, count: int, settings: Settings, controllers: int = 0) -> None:
+        super().__init__([case.target] * count, [case.target] * controllers, {**nodes.CLUSTER_SETTINGS, **settings})
         self.case = case
         self.runs: list[Run] = []
 
@@ -126,11 +126,11 @@ class Stage(CheckedCluster):
 
     def replicas(self) -> list[int]:
         counts = Counter(id for it in self.partitions().values() for id in it.replicas)
-        return [counts[str(node.id)] for node in self.nodes]
+        return [counts[str(node.id)] for node in self.brokers]
 
     def leaders(self) -> list[int]:
         counts = Counter(it.leader for it in self.partitions().values())
-        return [counts[str(node.id)] for node in self.nodes]
+        return [counts[str(node.id)] for node in self.brokers]
 
     def wait_until_in_sync(self) -> None:
         self.wait("all in sync", lambda: all(set(it.isr) == set(it.replicas) for it in self.partitions().values()))
@@ -317,7 +317,8 @@ def permissions(case: Case) -> None:
         "allow.everyone.if.no.acl.found": "true",
         "min.insync.replicas": "1",
     }
-    with Stage(case, 2, STEADY | settings) as stage:
+    # Without a super user, several controllers of Kafka could not elect one.
+    with Stage(case, 2, STEADY | settings, controllers=int(case.target == KAFKA)) as stage:
         # More partitions than the command reads at once.
         stage.place("large", [[2]] * 6 + [[1]] * 198 + [[2]] * 6)
         stage.place("secret", [[2]])
