@@ -221,7 +221,7 @@ impl Run<'_> {
                     }
                 }
                 Err(error) if stop.is_some() => {
-                    // After a failure, the rounds that cancel may fail in the same way, though their requests get through.
+                    // The rounds that cancel may fail in the same way, after their cancellations have got through.
                     self.is_moving = !moves.is_done();
                     if failing_since.get_or_insert_with(Instant::now).elapsed() >= self.client.config().api_timeout {
                         return Err(error.into());

@@ -4,7 +4,7 @@
 //! carries it out: `moves` decides each round, and `throttles` writes what `marks` can tell from the user's values.
 //! Only `read`, `throttles` and `execute` send requests.
 //!
-//! Invariant: without `--execute` nothing in the cluster changes. With it, all that a later run needs is in the cluster.
+//! Invariant: without `--execute` nothing in the cluster changes. With it, a later run needs only the cluster.
 
 mod execute;
 mod marks;

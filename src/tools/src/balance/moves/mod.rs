@@ -5,7 +5,7 @@
 //!
 //! Invariants
 //! - A partition is assigned only in the round in which it was seen with the replicas that the plan began from, and
-//!   without a reassignment. Kafka has no conditional assignment, so only a change within that round can be overwritten.
+//!   without a reassignment. Kafka has no conditional assignment, so a change within that round can be overwritten.
 //! - A move adds as many replicas as it removes, and the controller completes it when all new ones are in sync. So it
 //!   never shrinks the in-sync set, and it is not cancelled where that would.
 //! - A view may be behind the controller. What contradicts a request counts only when it lasts.
