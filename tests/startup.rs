@@ -406,6 +406,22 @@ fn a_controller_without_a_majority_stays_and_registers_when_there_is_one() {
     first.stop().unwrap();
 }
 
+#[test]
+fn a_sole_controller_registers_although_nobody_asks_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let [port] = reserved_ports();
+    let mut options = one_of_two(1, [port, port], dir.path());
+    options.overrides.extend([
+        "process.roles=controller".to_owned(),
+        format!("controller.quorum.voters=1@127.0.0.1:{port}"),
+        format!("listeners=CONTROLLER://127.0.0.1:{port}"),
+        format!("advertised.listeners=CONTROLLER://127.0.0.1:{port}"),
+    ]);
+    let controller = start(options).unwrap();
+    wait_for("it is registered", || controller.node().metadata.image().controllers().count() == 1);
+    controller.stop().unwrap();
+}
+
 const STARTING_IN: &str = "OTTLA_STARTING_IN";
 
 /// Not a test: a node that waits for a majority, when the next test starts this binary as a child.

@@ -74,6 +74,11 @@ fn missing_registration(image: &MetadataImage, node: &Node, registration: &Regis
 /// Registers again whenever the metadata lacks a registration. Ends when that can no longer happen.
 pub async fn keep_registered(node: Arc<Node>, registration: Registration) {
     let timeout_ms = node.config.controller.initial_registration_timeout_ms;
+    // A sole voter publishes no metadata until it is asked, and serves only super users until it is registered. Without
+    // a broker in its process, nobody might ever ask.
+    if !node.config.roles.broker && node.controller.is_own_active() {
+        node.controller.describe_quorum().await;
+    }
     let mut is_registered = false;
     loop {
         let image = node.metadata.image_full();
