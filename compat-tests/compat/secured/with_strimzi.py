@@ -36,7 +36,8 @@ BY_ASKING = {
     "introspection.endpoint.uri": "$URL/introspect",
     "client.id": "kafka",
     "client.secret": SECRET,
-    "read.timeout.seconds": "600",
+    # A connection has 10 s, whatever the time-outs say.
+    "http.retries": "2",
 }
 NAMES = {
     "username.claim": "name",
@@ -174,7 +175,8 @@ class Provider:
 
     def module(self, options: Settings) -> Settings:
         trust = stores.usual().store("truststore", "trust.p12" if "client.secret" in options else "ca.crt")
-        named = {f"oauth.{name}": value.replace("$URL", self.url) for name, value in {**trust, **options}.items()}
+        options = {"read.timeout.seconds": "600", **trust, **options}
+        named = {f"oauth.{name}": value.replace("$URL", self.url) for name, value in options.items()}
         return {"sasl.jaas.config": jaas("OAUTHBEARER", unsecuredLoginStringClaim_sub="unused", **named)}
 
     def client(self, options: Settings) -> Settings:

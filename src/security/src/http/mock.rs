@@ -1,4 +1,4 @@
-//! An HTTP server on loopback for tests. It answers one request for each connection, and ends when it is dropped.
+//! An HTTP server on loopback for tests. It answers one request for each connection, until it is dropped.
 
 use parking_lot::Mutex;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -33,6 +33,8 @@ impl Mock {
                     None => serve(socket, answer),
                 };
             }
+            // A thread that renews keys may still call. It must not reach another test's server at this port.
+            std::mem::forget(listener);
         });
         Ok(mock)
     }

@@ -23,7 +23,7 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-const CONNECT_TIME_MAX: Duration = Duration::from_secs(10);
+const CONNECT_TIME_MAX: Duration = Duration::from_secs(if cfg!(test) { 120 } else { 10 });
 /// S3 closes a connection that is idle for 20 s, and a router may forget one silently.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(15);
 

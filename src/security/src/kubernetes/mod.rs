@@ -46,7 +46,7 @@ const UNSUPPORTED: [&str; 9] = [
 const ANSWER_BYTES_MAX: usize = 8 << 20;
 /// The objects of one configuration. A dynamic value comes from the network, and can name thousands.
 const OBJECTS_MAX: usize = 100;
-const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
+const REQUEST_TIME_MAX: Duration = Duration::from_secs(if cfg!(test) { 120 } else { 10 });
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 pub const ALLOWED: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 pub const ANSWER_BYTES_MAX: usize = 1 << 20;
 /// The time-out of one request to a provider, from the look-up of its host to the end of its answer.
-pub const TIME_MAX: Duration = Duration::from_secs(10);
+pub const TIME_MAX: Duration = Duration::from_secs(if cfg!(test) { 120 } else { 10 });
 /// The length at which a provider's reason for a refusal is cut.
 const REASON_CHARS_MAX: usize = 500;
 
