@@ -87,7 +87,8 @@ def settings(service: str, login: str, brokers: int) -> Settings:
         "listener.name.controller.gssapi.sasl.jaas.config": login,
         "min.insync.replicas": "2",
         "default.replication.factor": str(brokers),
-        "broker.session.timeout.ms": "3000",
+        # A pair must keep its leader: while the KDC is down, a broker that has never followed gets no ticket.
+        "broker.session.timeout.ms": "3000" if brokers == 3 else "120000",
         "broker.heartbeat.interval.ms": "500",
     }
 

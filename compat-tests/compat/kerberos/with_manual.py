@@ -44,6 +44,7 @@ def refusals(stage: Stage, realm: Realm, directory: Path, variables: dict[str, s
         ("a keytab of RC4", with_rc4, "arcfour-hmac (RC4)"),
         ("another's keytab", good.replace("kafka.keytab", "alice.keytab"), "key for kafka/localhost@EXAMPLE.COM"),
         ("no keytab", good.replace("kafka.keytab", "none.keytab"), "none.keytab cannot be read"),
+        ("no login at other nodes", good.replace("storeKey", "isInitiator=false storeKey"), "isInitiator=false allows"),
         ("a wrong rule", f"{good}sasl.kerberos.principal.to.local.rules=RULE:[one]\n", "Invalid rule: RULE:[one]"),
     ):
         (directory / "wrong.properties").write_text(properties)

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 /// For one question to one server: the default of `resolv.conf`, which also has at most three servers.
-const TIMEOUT: Duration = Duration::from_secs(5);
+pub const TIMEOUT: Duration = Duration::from_secs(5);
 const SERVERS_MAX: usize = 3;
 /// A large domain has hundreds of controllers, and each one that is silent costs time.
 const KDCS_MAX: usize = 16;
@@ -18,19 +18,20 @@ const SRV: [u8; 4] = [0, 33, 0, 1];
 const HEADER_BYTES: usize = 12;
 
 /// Hosts and ports, the preferred ones first.
-pub fn kdcs(realm: &str, servers: &[SocketAddr]) -> Vec<(String, u16)> {
+pub fn kdcs(realm: &str, servers: &[SocketAddr], limit: Duration) -> Vec<(String, u16)> {
     let of_protocol = |protocol| {
         let query = query(crate::random(), &format!("_kerberos.{protocol}.{realm}"))?;
-        servers.iter().take(SERVERS_MAX).find_map(|server| ask(*server, &query)).filter(|found| !found.is_empty())
+        let found = servers.iter().take(SERVERS_MAX).find_map(|server| ask(*server, &query, limit));
+        found.filter(|found| !found.is_empty())
     };
     ["_udp", "_tcp"].into_iter().find_map(of_protocol).unwrap_or_default()
 }
 
-fn ask(server: SocketAddr, query: &[u8]) -> Option<Vec<(String, u16)>> {
+fn ask(server: SocketAddr, query: &[u8], limit: Duration) -> Option<Vec<(String, u16)>> {
     const TRUNCATED: u8 = 2;
-    let mut answer = sockets::over_udp(server, query, TIMEOUT).ok()?;
+    let mut answer = sockets::over_udp(server, query, limit).ok()?;
     if answer.get(2)? & TRUNCATED != 0 {
-        answer = sockets::over_tcp::<2>(server, query, TIMEOUT).ok()?;
+        answer = sockets::over_tcp::<2>(server, query, limit).ok()?;
     }
     targets(query, &answer)
 }

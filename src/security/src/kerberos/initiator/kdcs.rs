@@ -2,13 +2,13 @@
 //!
 //! As in Java, a request goes by UDP unless it is longer than `udp_preference_limit`, and by TCP if the reply is too
 //! big for that. As in MIT's library, TCP is also tried where UDP fails, and all KDCs get a short time before any gets
-//! the whole `kdc_timeout`. The way that has worked last comes first.
+//! the whole `kdc_timeout`. The way that has worked last comes first for a while.
 
 use super::{dns, sockets};
 use crate::kerberos::asn1::Asn1;
 use crate::kerberos::config::Config;
 use crate::kerberos::errors::ErrorCode;
-use crate::kerberos::messages::KrbError;
+use crate::kerberos::messages::{AsRep, KrbError, TgsRep};
 use ottla_base::config::ConfigError;
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -18,13 +18,15 @@ use std::time::Duration;
 const PORT: u16 = 88;
 /// The time of the first try. It grows fourfold with each further one.
 const FIRST_TRY: Duration = Duration::from_secs(1);
-/// The realms whose last way is remembered.
-const REALMS_MAX: usize = 64;
+/// For so long a way that has worked comes first. Then the configured order counts again: the KDC that has stood in may
+/// be a replica that lacks new keys.
+pub const PREFERRED_MS: u64 = 60_000;
 
 pub struct Kdcs {
     config: Config,
     looks_up: bool,
-    last_good: BTreeMap<String, Way>,
+    /// Each realm's way, and when it has taken the first place.
+    last_good: BTreeMap<String, (Way, u64)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,14 +47,16 @@ impl Kdcs {
         Ok(Kdcs { looks_up: config.looks_up_kdcs()?, config, last_good: BTreeMap::new() })
     }
 
-    pub fn ask(&mut self, realm: &str, request: &[u8]) -> Result<Vec<u8>, String> {
+    pub fn ask(&mut self, realm: &str, request: &[u8], mono_ms: impl Fn() -> u64) -> Result<Vec<u8>, String> {
         let sentence = |error: ConfigError| error.0;
         let timeout = self.config.kdc_timeout(realm).map_err(sentence)?;
         let tries = self.config.kdc_tries(realm).map_err(sentence)?;
         let fits_udp = request.len() <= self.config.udp_bytes_max(realm).map_err(sentence)?;
         let mut ways = self.ways(realm)?;
         ways.retain(|way| fits_udp || way.transport == Transport::Tcp);
-        ways.sort_by_key(|way| self.last_good.get(realm) != Some(way));
+        self.last_good.retain(|_, (_, since_ms)| mono_ms() < *since_ms + PREFERRED_MS);
+        let preferred = self.last_good.get(realm).map(|(way, _)| way.clone());
+        ways.sort_by_key(|way| preferred.as_ref() != Some(way));
         let mut failures = BTreeMap::new();
         for number in 1..=tries {
             let short = FIRST_TRY.saturating_mul(4_u32.saturating_pow(number - 1));
@@ -60,7 +64,9 @@ impl Kdcs {
             for way in std::mem::take(&mut ways) {
                 let error = match way.ask(request, limit) {
                     Ok(reply) => {
-                        self.remember(realm, way);
+                        if preferred.as_ref() != Some(&way) {
+                            self.last_good.insert(realm.to_owned(), (way, mono_ms()));
+                        }
                         return Ok(reply);
                     }
                     Err(error) => error,
@@ -78,23 +84,16 @@ impl Kdcs {
         Err(format!("no KDC of {} can be reached ({})", realm.escape_debug(), failures.join("; ")))
     }
 
-    fn remember(&mut self, realm: &str, way: Way) {
-        if self.last_good.len() == REALMS_MAX {
-            self.last_good.clear();
-        }
-        self.last_good.insert(realm.to_owned(), way);
-    }
-
     fn ways(&self, realm: &str) -> Result<Vec<Way>, String> {
         let listed = self.config.kdcs(realm);
         let mut found: Vec<(String, u16)> = listed.iter().filter_map(|kdc| host_and_port(kdc)).collect();
         if listed.is_empty() && self.looks_up {
-            found = dns::kdcs(realm, &ottla_os::resolver::name_servers());
+            found = dns::kdcs(realm, &ottla_os::resolver::name_servers(), dns::TIMEOUT);
         }
         if found.is_empty() {
             let why = match listed.first() {
                 Some(kdc) => format!("kdc = {kdc} is no host with a port, and proxies are not supported"),
-                None if self.looks_up => "DNS has no SRV record for it".into(),
+                None if self.looks_up => "DNS gives no SRV record for it".into(),
                 None => "dns_lookup_kdc is off".into(),
             };
             let (realm, file) = (realm.escape_debug(), self.config.source());
@@ -132,6 +131,9 @@ fn ask_at(address: SocketAddr, transport: Transport, request: &[u8], limit: Dura
             ask_at(address, Transport::Tcp, request, limit)
         }
         Some(code @ ErrorCode::SVC_UNAVAILABLE) => Err(io::Error::other(code.to_string())),
+        None if AsRep::decode(&reply).is_none() && TgsRep::decode(&reply).is_none() => {
+            Err(io::Error::other("its reply is not Kerberos"))
+        }
         _ => Ok(reply),
     }
 }

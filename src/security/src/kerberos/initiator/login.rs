@@ -71,6 +71,10 @@ impl Login {
         user_id: u32,
         read: impl Fn(&str) -> io::Result<Vec<u8>>,
     ) -> crate::Result<Login> {
+        if !options.is_initiator {
+            let why = "isInitiator=false allows no login at another node: remove it, and name a principal";
+            return Err(ConfigError(format!("Krb5LoginModule: {why}")));
+        }
         let usual = cache::default_path(user_id);
         let name = options.ticket_cache.as_deref();
         let cache = options.uses_ticket_cache.then(|| match cache::path(name.unwrap_or(&usual), user_id) {
@@ -154,9 +158,6 @@ impl Login {
     }
 
     fn obtain(&mut self, env: &mut impl Environment) -> Result<Credential, String> {
-        if !self.options.is_initiator {
-            return Err("the JAAS options have isInitiator=false, which allows no login at another node".into());
-        }
         let cached = self.cache.clone().map(|path| self.cached(&path?, env));
         match (cached, self.options.keytab.clone().zip(self.options.principal.clone())) {
             (Some(Ok(tgt)), _) => Ok(tgt),

@@ -49,14 +49,14 @@ pub struct Initiator {
     shared: Arc<Shared>,
     /// Wakes the thread, which ends when this is dropped.
     wake: SyncSender<()>,
-    /// What the thread takes over at the first login.
-    unstarted: Mutex<Option<(Login, Kdcs, Receiver<()>)>>,
+    has_thread: Mutex<bool>,
 }
 
-#[derive(Default)]
 struct Shared {
     clock: SystemClock,
     tickets: Mutex<Tickets>,
+    /// What the thread takes over. It stays here for the next login if the system has no thread to spare.
+    unstarted: Mutex<Option<(Login, Kdcs, Receiver<()>)>>,
 }
 
 /// One login at one host.
@@ -73,7 +73,9 @@ impl Initiator {
         let kdcs = Kdcs::new(options.config.clone())?;
         let login = Login::new(options, Renewal::new(keys)?, ottla_os::process::user_id(), crate::read_file)?;
         let (wake, wishes) = sync_channel(1);
-        Ok(Initiator { shared: Arc::default(), wake, unstarted: Mutex::new(Some((login, kdcs, wishes))) })
+        let unstarted = Mutex::new(Some((login, kdcs, wishes)));
+        let shared = Arc::new(Shared { clock: SystemClock::default(), tickets: Mutex::default(), unstarted });
+        Ok(Initiator { shared, wake, has_thread: Mutex::new(false) })
     }
 
     /// `None` while the host's ticket is being fetched. It does not block.
@@ -88,10 +90,12 @@ impl Initiator {
 
     /// Returns whether the thread runs.
     fn wake(&self) -> bool {
-        if let Some((login, kdcs, wishes)) = self.unstarted.lock().take() {
+        let mut has_thread = self.has_thread.lock();
+        if !*has_thread {
             let shared = Arc::clone(&self.shared);
             let thread = std::thread::Builder::new().name("kerberos".into());
-            return thread.spawn(move || shared.keep_fresh(login, kdcs, &wishes)).is_ok();
+            *has_thread = thread.spawn(move || shared.keep_fresh()).is_ok();
+            return *has_thread;
         }
         !matches!(self.wake.try_send(()), Err(TrySendError::Disconnected(())))
     }
@@ -124,7 +128,8 @@ fn unique_micros(wall_ms: i64) -> i64 {
 }
 
 impl Shared {
-    fn keep_fresh(&self, mut login: Login, kdcs: Kdcs, wishes: &Receiver<()>) {
+    fn keep_fresh(&self) {
+        let Some((mut login, kdcs, wishes)) = self.unstarted.lock().take() else { return };
         let mut machine = Machine { clock: &self.clock, kdcs };
         loop {
             let next = self.tickets.lock().next(self.clock.now());
@@ -162,7 +167,7 @@ struct Machine<'a> {
 
 impl Environment for Machine<'_> {
     fn ask(&mut self, realm: &str, request: &[u8]) -> std::result::Result<Vec<u8>, String> {
-        self.kdcs.ask(realm, request)
+        self.kdcs.ask(realm, request, || self.clock.now().mono_ms)
     }
 
     fn read(&self, path: &str) -> io::Result<Vec<u8>> {

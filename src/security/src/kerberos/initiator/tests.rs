@@ -3,7 +3,7 @@
 use super::credential::{Credential, granting_realm, name, ticket_granting_service};
 use super::exchanges::{Environment, hierarchy};
 use super::handshake::Handshake;
-use super::kdcs::{Kdcs, host_and_port};
+use super::kdcs::{Kdcs, PREFERRED_MS, host_and_port};
 use super::login::Login;
 use super::renewal::Renewal;
 use super::tickets::{HOSTS_MAX, Next, Tickets};
@@ -331,6 +331,13 @@ fn a_refusal_of_the_kdc_is_named() {
 }
 
 #[test]
+fn options_that_allow_no_login_are_refused_at_once() {
+    let acceptor = Options { is_initiator: false, ..options("") };
+    let refused = Login::new(acceptor, RENEWAL, 7, |path| World::new().read(path));
+    assert_fails(refused.map(drop).map_err(|error| error.0), "isInitiator=false allows no login");
+}
+
+#[test]
 fn the_key_before_the_newest_serves_until_the_kdc_has_that() {
     for needs_timestamp in [true, false] {
         let mut world = World { needs_timestamp, ..World::new() };
@@ -568,6 +575,9 @@ fn serve(over_udp: fn(&[u8]) -> Vec<u8>, prefix: usize, over_tcp: fn(&[u8]) -> V
     address
 }
 
+/// No request is sent twice, however slow the machine is.
+const PATIENT: &str = "max_retries = 1\nkdc_timeout = 120s";
+
 fn kdcs(settings: &str, addresses: &[SocketAddr]) -> Kdcs {
     let listed: String = addresses.iter().map(|address| format!("kdc = {address}\n")).collect();
     let text = format!("[libdefaults]\ndns_lookup_kdc = false\n{settings}\n[realms]\nA = {{\n{listed}}}");
@@ -578,13 +588,36 @@ fn kdcs(settings: &str, addresses: &[SocketAddr]) -> Kdcs {
 fn a_request_goes_on_to_the_next_kdc_and_to_tcp() {
     let unavailable = serve(|_| error(ErrorCode::SVC_UNAVAILABLE), 4, |_| error(ErrorCode::SVC_UNAVAILABLE));
     let echo = serve(|_| error(ErrorCode::RESPONSE_TOO_BIG), 4, <[u8]>::to_vec);
-    assert_eq!(kdcs("max_retries = 1", &[unavailable, echo]).ask("A", b"request").unwrap(), b"request");
+    let no_kdc = serve(|_| b"what?".to_vec(), 4, |_| Vec::new());
+    let request = error(ErrorCode::SKEW);
+    assert_eq!(kdcs(PATIENT, &[unavailable, no_kdc, echo]).ask("A", &request, || 0).unwrap(), request);
 
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = silent.local_addr().unwrap();
     let mut hasty = kdcs("kdc_timeout = 10\nudp_preference_limit = 1", &[address]);
-    assert_fails(hasty.ask("A", b"request"), &format!("no KDC of A can be reached ({address}: "));
-    assert_fails(hasty.ask("B", b"request"), "dns_lookup_kdc is off. Name one with kdc =");
+    assert_fails(hasty.ask("A", b"request", || 0), &format!("no KDC of A can be reached ({address}: "));
+    assert_fails(hasty.ask("B", b"request", || 0), "dns_lookup_kdc is off. Name one with kdc =");
+}
+
+#[test]
+fn a_kdc_that_has_stood_in_gives_way_to_the_first_one_again() {
+    let answering = |codes: Vec<ErrorCode>| {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        std::thread::spawn(move || {
+            for reply in codes.into_iter().map(error) {
+                let mut stream = listener.accept().unwrap().0;
+                stream.read_exact(&mut [0; 4 + 7]).unwrap();
+                stream.write_all(&[&(reply.len() as u32).to_be_bytes()[..], &reply].concat()).unwrap();
+            }
+        });
+        address
+    };
+    let (current, outdated) = (ErrorCode::PREAUTH_REQUIRED, ErrorCode::PREAUTH_FAILED);
+    let addresses = [answering(vec![ErrorCode::SVC_UNAVAILABLE, current]), answering(vec![outdated; 3])];
+    let mut kdcs = kdcs(&format!("{PATIENT}\nudp_preference_limit = 1"), &addresses);
+    let replies = [0, PREFERRED_MS - 1, PREFERRED_MS].map(|mono_ms| kdcs.ask("A", b"request", || mono_ms).unwrap());
+    assert_eq!(replies, [outdated, outdated, current].map(error));
 }
 
 /// Two SRV records, whose targets end with a pointer to the realm in the question.
@@ -598,7 +631,8 @@ fn srv_answer(query: &[u8]) -> Vec<u8> {
 #[test]
 fn kdcs_are_found_by_srv_records() {
     let server = serve(|query| [&query[..2], &[0x83, 0x80]].concat(), 2, srv_answer);
-    assert_eq!(dns::kdcs("A.TEST", &[server]), [("a.A.TEST".into(), 88), ("b.A.TEST".into(), 88)]);
+    let found = dns::kdcs("A.TEST", &[server], Duration::from_secs(120));
+    assert_eq!(found, [("a.A.TEST".into(), 88), ("b.A.TEST".into(), 88)]);
     assert_eq!(dns::query([0, 0], "a..b"), None);
 }
 
