@@ -130,12 +130,13 @@ class Stage(BaseStage):
             "plain.sasl.jaas.config": jaas("PLAIN", user_alice=PASSWORDS["alice"]),
             "scram-sha-256.sasl.jaas.config": jaas("SCRAM"),
         }
+        without_effect = {"gssapi.sasl.kerberos.principal.to.local.rules": "RULE:[1:$1]"}
         return {
             # This one has the JAAS file's login, and Kafka's defaults.
             "FILE": {},
             "TLS": serving(SERVICE) | stores.usual().of_broker() | beside,
             "RULES": serving(SERVICE) | {"sasl.kerberos.principal.to.local.rules": ",".join(RULES)},
-            "SESSION": serving(SERVICE) | {"gssapi.connections.max.reauth.ms": str(SESSION_MS)},
+            "SESSION": serving(SERVICE) | {"gssapi.connections.max.reauth.ms": str(SESSION_MS)} | without_effect,
             "SHORT": serving(SERVICE) | {"gssapi.connections.max.reauth.ms": str(SHORT_SESSION_MS)},
             "OLD": serving("old/localhost"),
             "ROTATED": serving(f"{self.target}-rotated/localhost"),

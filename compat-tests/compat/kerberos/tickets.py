@@ -19,6 +19,7 @@ RC4, DES3 = 23, 16
 KEY_BYTES = {17: 16, 18: 32, 19: 16, 20: 32, RC4: 16}
 KERBEROS_OID = bytes.fromhex("06092a864886f712010202")
 TICKET_USAGE, AUTHENTICATOR_USAGE, ACCEPTOR_WRAP_USAGE, INITIATOR_WRAP_USAGE = 2, 11, 22, 24
+IF_RELEVANT, PAC = 1, 128
 INVALID_FLAG = 1 << 24
 SEQUENCE_NUMBER = 7
 
@@ -102,6 +103,7 @@ class Ticket:
     presented_at: int = 0
     session: Key = field(default_factory=Key.random)
     altered: str = ""
+    pac_bytes: int = 0
 
     def token(self) -> bytes:
         """The first token of a client that does not ask for mutual authentication, as Java's."""
@@ -114,7 +116,8 @@ class Ticket:
         session = fields(integer(self.session.kind), der(4, self.session.secret))
         transited = fields(integer(1), der(4, b""))
         times = moment(min(self.start, 0)), moment(self.start), moment(self.end)
-        return der(0x63, fields(bits(self.flags), session, *names(self.client), transited, *times))
+        pac = authorization(IF_RELEVANT, authorization(PAC, bytes(self.pac_bytes))) if self.pac_bytes else None
+        return der(0x63, fields(bits(self.flags), session, *names(self.client), transited, *times, None, None, pac))
 
     def authenticator(self) -> bytes:
         # The checksum has no channel bindings, and asks for confidentiality and integrity.
@@ -152,6 +155,10 @@ def der(tag: int, content: bytes) -> bytes:
 def fields(*values: bytes | None) -> bytes:
     """A sequence whose fields are tagged by their positions."""
     return der(0x30, b"".join(der(0xA0 + at, value) for at, value in enumerate(values) if value is not None))
+
+
+def authorization(kind: int, data: bytes) -> bytes:
+    return der(0x30, fields(integer(kind), der(4, data)))
 
 
 def integer(value: int) -> bytes:

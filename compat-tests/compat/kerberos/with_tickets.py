@@ -48,6 +48,10 @@ def tickets(stage: Stage, single: Single, good: Ticket) -> None:
             replace(good, key=of_http, service=f"HTTP/localhost@{NAME}"),
             INVALID,
         ),
+        "a ticket with the service's name in capitals": (replace(good, service=f"{SERVICE.upper()}@{NAME}"), ALICE),
+        "a ticket for another name with the service's key": (replace(good, service=f"kafka/alias@{NAME}"), ALICE),
+        "a ticket with a large PAC": (replace(good, pac_bytes=65_000), ALICE),
+        "a ticket of a read-only controller": (replace(good, key=replace(good.key, version=0xFFFE0001)), ALICE),
         "a ticket for another host": (replace(good, key=Key.random(), service=f"kafka/other@{NAME}"), INVALID),
         "a ticket for another realm": (replace(good, key=Key.random(), service=f"{SERVICE}@{OTHER}"), INVALID),
     }
@@ -78,6 +82,8 @@ def rules(stage: Stage, single: Single, good: Ticket) -> None:
         ("FILE", f"alice@{OTHER}", CLOSED),
         ("FILE", f"alice@{NAME.lower()}", CLOSED),
         ("FILE", f"alice/b/c@{NAME}", CLOSED),
+        ("FILE", f"alice/@{NAME}", CLOSED),
+        ("SESSION", f"alice@{OTHER}", CLOSED),
         ("RULES", f"alice@{NAME}", ALICE),
         ("RULES", f"alice@{OTHER}", "sees alice-guest"),
         ("RULES", f"alice/host@{OTHER}", CLOSED),
@@ -88,7 +94,7 @@ def rules(stage: Stage, single: Single, good: Ticket) -> None:
     ]
     for listener, principal, wanted in cases:
         found = outcome(single.addresses[listener], replace(good, client=principal))
-        stage.expect(f"{principal} under {'the rules' if listener == 'RULES' else 'DEFAULT'}", found, wanted)
+        stage.expect(f"{principal} at the listener {listener}", found, wanted)
 
 
 def sessions(stage: Stage, single: Single, good: Ticket) -> None:

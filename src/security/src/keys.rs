@@ -65,6 +65,10 @@ impl Keys {
         Keys { mechanism: Some(mechanism.to_lowercase()), ..self.clone() }
     }
 
+    pub(crate) fn without_mechanism(&self) -> Keys {
+        Keys { mechanism: None, ..self.clone() }
+    }
+
     pub(crate) fn listener(&self) -> Option<&str> {
         self.listener.as_deref()
     }

@@ -3,7 +3,8 @@
 //! 1. The client sends its ticket and an authenticator. If it wants mutual authentication, as librdkafka does, it gets
 //!    an AP-REP and answers with an empty token. Java does not want it.
 //! 2. The service offers "no security layer" in a Wrap token.
-//! 3. The client agrees in a Wrap token, which proves that it has the ticket's key.
+//! 3. The client agrees in a Wrap token. Nothing in it comes from the service, so only the replay cache stops a
+//!    recorded login.
 //!
 //! The checks are those of Java's `KrbApReq` and `GssKrb5Server`. Like Kafka, the acceptor ignores a ticket's
 //! addresses, transited realms and authorization data, delegated credentials, and the client's authorization id.
@@ -167,13 +168,21 @@ impl Service<'_> {
         Ok(Accepted { context, client: principal, reply })
     }
 
+    /// As in Java, the key decides whom a ticket is for. The name on it is not protected, and Active Directory gives
+    /// all names of an account one key, in whichever case the client has spelled them.
     fn open(&self, ticket: &Ticket) -> Result<EncTicketPart, Refusal> {
+        self.decrypt(ticket).map_err(|refusal| {
+            let addressee = ticket.sname.in_realm(&ticket.realm);
+            if addressee == *self.name {
+                return refusal;
+            }
+            let detail = format!("it is for {}, and this service is {}", short(&addressee), self.name);
+            Refusal::coded(ErrorCode::NOT_US, format!("{detail} ({})", refusal.why))
+        })
+    }
+
+    fn decrypt(&self, ticket: &Ticket) -> Result<EncTicketPart, Refusal> {
         let name = self.name;
-        let addressee = ticket.sname.in_realm(&ticket.realm);
-        if addressee != *name {
-            let detail = format!("it is for {}, and this service is {name}", short(&addressee));
-            return Err(Refusal::coded(ErrorCode::NOT_US, detail));
-        }
         let etype = ticket.enc_part.etype;
         if EncryptionType::from_number(etype).is_none() {
             return Err(unsupported("ticket", etype));

@@ -8,6 +8,9 @@ use der::asn1::{AnyRef, GeneralizedTime};
 use der::{DateTime, Decode, Encode, Reader, SliceReader, Tag, TagNumber, Tagged};
 use std::time::Duration;
 
+/// The longest SEQUENCE OF. Real ones have a few items, and an empty item takes far more memory than input.
+const ITEMS_MAX: usize = 256;
+
 /// A type with an encoding in DER.
 pub trait Asn1: Sized {
     fn read(element: AnyRef) -> Option<Self>;
@@ -130,6 +133,9 @@ impl<T: Asn1> Asn1 for Vec<T> {
         let mut reader = SliceReader::new(content(element, Tag::Sequence)?).ok()?;
         let mut items = Vec::new();
         while !reader.is_finished() {
+            if items.len() == ITEMS_MAX {
+                return None;
+            }
             items.push(T::read(AnyRef::decode(&mut reader).ok()?)?);
         }
         Some(items)

@@ -3,6 +3,8 @@
 //! Invariants
 //! - No authenticator is accepted twice. When the cache is full it refuses; it never makes room by forgetting early.
 //!   What is as old as something forgotten is refused too, so neither a clock that is set back nor a wider skew helps.
+//! - Nothing is forgotten while a hundredth of the room holds it all. A node whose clock was ahead for a while has seen
+//!   few logins then, and so takes everybody as soon as its clock is right.
 //! - A client holds no more entries than are still free. One client alone therefore leaves half of the room to the
 //!   others.
 //!
@@ -58,8 +60,8 @@ impl ReplayCache {
         ReplayCache { entries_max, seen: Mutex::new(seen) }
     }
 
-    /// Remembers an authenticator, and forgets those made before `earliest_ms`. `sealed` is its cipher text, in which
-    /// nobody can change a byte without the session key.
+    /// Remembers an authenticator, and may forget those made before `earliest_ms`. `sealed` is its cipher text, in
+    /// which nobody can change a byte without the session key.
     pub(super) fn insert(
         &self,
         client: &Principal,
@@ -70,7 +72,7 @@ impl ReplayCache {
         let key = (made_ms, short_digest(sealed));
         let client = short_digest(client.to_string().as_bytes());
         let mut seen = self.seen.lock();
-        seen.forget_before(earliest_ms);
+        seen.forget_before(earliest_ms, self.entries_max / 100);
         if made_ms <= seen.newest_forgotten_ms {
             return Err(Unfit::Forgotten);
         }
@@ -88,8 +90,8 @@ impl ReplayCache {
 }
 
 impl Seen {
-    fn forget_before(&mut self, earliest_ms: i64) {
-        for _ in 0..REMOVALS_PER_LOGIN_MAX {
+    fn forget_before(&mut self, earliest_ms: i64, entries_kept: usize) {
+        for _ in 0..self.authenticators.len().saturating_sub(entries_kept).min(REMOVALS_PER_LOGIN_MAX) {
             let Some(oldest) = self.authenticators.first_entry().filter(|oldest| oldest.key().0 < earliest_ms) else {
                 return;
             };
@@ -132,7 +134,16 @@ mod tests {
 
         assert_eq!(cache.insert(&client(0), b"later", 30, 21), Ok(()));
         let seen = cache.seen.lock();
-        assert_eq!((seen.authenticators.len(), seen.counts.len()), (1, 1));
+        assert_eq!((seen.authenticators.len(), seen.counts.len()), (2, 2));
+    }
+
+    #[test]
+    fn a_clock_that_was_ahead_keeps_nobody_out_once_it_is_right() {
+        let cache = ReplayCache::new();
+        for now_ms in [1_000, 2_000, 3_000, 10] {
+            assert_eq!(cache.insert(&client(0), b"login", now_ms, now_ms - 5), Ok(()));
+        }
+        assert_eq!(cache.insert(&client(0), b"login", 1_000, 995), Err(Unfit::Seen));
     }
 
     #[test]

@@ -63,7 +63,8 @@ impl Rules {
     pub fn user_of(&self, principal: &Principal) -> Result<String, String> {
         let Principal { components, realm } = principal;
         let is_simple = |text: &String| !text.contains(['/', '@']);
-        if !matches!(components.len(), 1 | 2) || !components.iter().chain([realm]).all(is_simple) {
+        let are_parts_valid = components.iter().chain([realm]).all(|part| !part.is_empty() && is_simple(part));
+        if !matches!(components.len(), 1 | 2) || !are_parts_valid || realm.contains('\0') {
             return Err(format!("Malformed Kerberos name: {principal}"));
         }
         for (text, rule) in &self.rules {
@@ -176,6 +177,14 @@ mod tests {
         let rules = rules("RULE:[2:$1],DEFAULT").unwrap();
         assert_eq!(rules.user_of(&Principal::new(&["kafka", "a"], "R")).unwrap(), "kafka");
         assert!(rules.user_of(&Principal::new(&["kafka/a"], "R")).unwrap_err().starts_with("Malformed"));
+    }
+
+    #[test]
+    fn a_name_that_java_does_not_read_has_no_user() {
+        let rules = rules("RULE:[1:$1],RULE:[2:$1]").unwrap();
+        for (components, realm) in [(&[""][..], "R"), (&["kafka", ""], "R"), (&["kafka"], ""), (&["kafka"], "R\0")] {
+            assert!(rules.user_of(&Principal::new(components, realm)).unwrap_err().starts_with("Malformed"));
+        }
     }
 
     #[test]

@@ -3,7 +3,8 @@
 //! Owner: a thread of its own reads the file, since that may hang. It sleeps until a login begins.
 //!
 //! Invariants
-//! - A file that is missing, cut short or without a key for the listener never takes the place of good keys.
+//! - A file that is missing, cut short within an entry or without a key for the listener never takes the place
+//!   of good keys.
 //! - Logins that begin together share one look at the file, and an unchanged file is read once a second at most.
 
 use super::keytab::Keytab;

@@ -5,6 +5,7 @@
 use super::server::{Identity, Refusal, Step};
 use crate::jaas::Module;
 use crate::kerberos::acceptor::{self, Acceptor, Service};
+use crate::kerberos::config::Config;
 use crate::kerberos::crypto::EncryptionType;
 use crate::kerberos::gss::{self, TokenId};
 use crate::kerberos::keytab::{Entry, Keytab};
@@ -71,12 +72,7 @@ impl Listener {
             None => return Err(incomplete()),
         };
         let config = &options.config;
-        let rules = Rules::parse(&keys.list(RULES_KEY), config.default_realm());
-        let rules = rules.map_err(|why| keys.invalid(RULES_KEY, why))?;
-        if rules.lack_default_realm() {
-            let why = format!("it takes the users of the default realm, and {} has no default_realm", config.source());
-            return Err(keys.invalid(RULES_KEY, why));
-        }
+        let rules = rules(keys, config)?;
         let checked = own.clone();
         Ok(Listener {
             own,
@@ -115,6 +111,26 @@ impl Listener {
     }
 }
 
+/// Kafka does not read the rules under a mechanism's prefix. To read them there would give its users other names.
+fn rules(of_mechanism: &Keys, config: &Config) -> Result<Rules> {
+    let keys = of_mechanism.without_mechanism();
+    let (ignored, read) = (of_mechanism.name(RULES_KEY), keys.own_name(RULES_KEY));
+    if of_mechanism.get(RULES_KEY) != keys.get(RULES_KEY) {
+        tracing::warn!(target: "kafka.server.KafkaConfig", "{ignored} has no effect, as in Kafka: set {read}");
+    }
+    let rules = Rules::parse(&keys.list(RULES_KEY), config.default_realm());
+    let rules = rules.map_err(|why| keys.invalid(RULES_KEY, why))?;
+    if rules.lack_default_realm() {
+        let why = format!("it takes the users of the default realm, and {} has no default_realm", config.source());
+        return Err(keys.invalid(RULES_KEY, why));
+    }
+    Ok(rules)
+}
+
+fn is_of_service(principal: &Principal, service: &str) -> bool {
+    principal.components.first().is_some_and(|first| first.eq_ignore_ascii_case(service))
+}
+
 impl Own {
     /// The principal that judges a client's first token.
     fn principal_for(&self, token: &[u8], keytab: &Keytab) -> Principal {
@@ -122,9 +138,7 @@ impl Own {
             Own::Principal(principal) => principal.clone(),
             Own::Service(service) => gss::unframe::<ApReq>(TokenId::ApReq, token)
                 .map(|request| request.ticket.sname.in_realm(&request.ticket.realm))
-                .filter(|addressee| {
-                    addressee.components.first() == Some(service) && !keytab.entries_of(addressee).is_empty()
-                })
+                .filter(|addressee| is_of_service(addressee, service) && !keytab.entries_of(addressee).is_empty())
                 .unwrap_or_else(|| Principal::new(&[service, "*"], "*")),
         }
     }
@@ -134,7 +148,7 @@ impl Own {
         let (name, entries): (String, Vec<&Entry>) = match self {
             Own::Principal(principal) => (principal.to_string(), keytab.entries_of(principal)),
             Own::Service(service) => {
-                let is_own = |entry: &&Entry| entry.principal.components.first() == Some(service);
+                let is_own = |entry: &&Entry| is_of_service(&entry.principal, service);
                 (format!("the service {service}"), keytab.entries.iter().filter(is_own).collect())
             }
         };
@@ -224,6 +238,17 @@ mod tests {
     }
 
     #[test]
+    fn rules_count_under_a_listeners_prefix_and_not_under_a_mechanisms() {
+        let stranger = mint("alice@OTHER", "kafka/host@R");
+        let files = Files::new(&stranger.keytab());
+        let is_let_in = ["listener.name.x", "listener.name.x.gssapi"].map(|prefix| {
+            let keys = files.keys(OWN, &[(&format!("{prefix}.{RULES_KEY}"), "RULE:[1:$1]")]);
+            log_in(&Server::new(&keys).unwrap(), &stranger).is_ok()
+        });
+        assert_eq!(is_let_in, [true, false]);
+    }
+
+    #[test]
     fn listeners_of_a_node_share_what_they_have_seen() {
         let alice = mint("alice@R", "kafka/host@R");
         let (files, replays) = (Files::new(&alice.keytab()), Replays::default());
@@ -239,6 +264,7 @@ mod tests {
         let options = "storeKey=true principal=\"*\" isInitiator=false serviceName=kafka";
         let server = Server::new(&Files::new(&keytab::file(&entries)).keys(options, &[])).unwrap();
         assert_eq!(mints.each_ref().map(|mint| log_in(&server, mint).is_ok()), [true, true, false]);
+        assert!(log_in(&server, &mint("alice@R", "KAFKA/A@R")).is_ok());
     }
 
     #[test]

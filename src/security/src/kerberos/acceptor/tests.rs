@@ -124,13 +124,28 @@ fn times_may_be_off_by_the_skew_and_no_more() {
 #[test]
 fn a_ticket_for_another_service_or_realm_is_refused_even_if_the_keytab_has_its_key() {
     for other in ["HTTP/host@R", "kafka/other@R", "kafka/host@S", "kafka@R", r"kafka\/host@R"] {
-        let mint = changed(|mint| mint.service = Principal::parse(other, None).unwrap());
+        let service_key = Key::from_random(EncryptionType::Aes256Sha1, [8; 32]);
+        let mint = Mint { service: Principal::parse(other, None).unwrap(), service_key, ..mint() };
         let mut node = Node::new(&self::mint());
         node.keytab.entries.extend(Keytab::parse(&mint.keytab()).unwrap().entries);
         assert_final(node.login(&mint), &format!("it is for {other}, and this service is kafka/host@R"));
     }
-    let refusal = login(|mint| mint.service.realm = "\n".repeat(100_000)).unwrap_err();
-    assert!(refusal.why.len() < 300 && !refusal.why.contains('\n'));
+    let mut long = Mint::new("alice@R", "kafka/host@R", EncryptionType::Aes128Sha1, NOW_MS);
+    long.service.realm = "\n".repeat(100_000);
+    let refusal = Node::new(&mint()).login(&long).unwrap_err();
+    assert!(refusal.why.len() < 500 && !refusal.why.contains('\n'));
+}
+
+#[test]
+fn a_ticket_under_our_key_may_have_another_name_of_the_account() {
+    for alias in ["kafka/HOST@R", "KAFKA/host@r", "kafka/balancer@R"] {
+        assert_eq!(login(|mint| mint.service = Principal::parse(alias, None).unwrap()), Ok(alice()), "{alias}");
+    }
+}
+
+#[test]
+fn a_name_of_countless_components_is_not_read() {
+    assert_final(login(|mint| mint.service.components = vec![String::new(); 257]), "the token is no AP-REQ");
 }
 
 #[test]
@@ -197,7 +212,7 @@ fn the_checksum_is_that_of_gss_and_may_have_bindings_and_more() {
 #[test]
 fn a_replay_is_refused_for_as_long_as_it_could_pass() {
     let early = changed(|mint| mint.authenticator.ctime = Time(NOW + 300));
-    let mut node = Node::new(&early);
+    let mut node = Node { replays: ReplayCache::with_room(4), ..Node::new(&early) };
     assert_eq!(node.login(&early), Ok(alice()));
     let mut disguised = early.request();
     disguised.ap_options = MUTUAL_REQUIRED;
