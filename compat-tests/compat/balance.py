@@ -4,6 +4,7 @@ Each case has a cluster of its own. A broker may be behind the controller, so wh
 """
 
 import contextlib
+import itertools
 import json
 import re
 import signal
@@ -20,10 +21,12 @@ from .transactions import programs
 INCOMPLETE, TAKEN_OVER = 3, 4
 # No stall of the machine fences a broker, which would change the plan.
 STEADY = {"broker.session.timeout.ms": "120000"}
+# A killed broker is fenced soon, and one that stalls for ten seconds is not.
+PATIENT = {"broker.session.timeout.ms": "15000"}
 # A throttled follower gets one fetch for each 11 s at least. With these, a partition of `bulk` takes ten minutes.
 SMALL_FETCHES = {"replica.fetch.max.bytes": "16384", "log.cleaner.backoff.ms": "500"}
 BULK = "--num-records 6000 --record-size 1000 --throughput -1"
-SLOWLY = ["--execute", "--throttle", "1K", "--stall-timeout", "3600", "--max-moves-per-broker", "20"]
+SLOWLY = ["--execute", "--stall-timeout", "3600", "--max-moves-per-broker", "20"]
 COMPACTION = "--config cleanup.policy=compact --config segment.ms=3000 --config min.cleanable.dirty.ratio=0.01"
 PARTITION = r"Topic: (\S+)\s+Partition: (\d+)\s+Leader: (\S+)\s+Replicas: (\S+)\s+Isr: ([\d,]*)"
 
@@ -56,6 +59,7 @@ class Stage(CheckedCluster):
         super().__init__([case.target] * count, [case.target] * controllers, {**nodes.CLUSTER_SETTINGS, **settings})
         self.case = case
         self.runs: list[Run] = []
+        self.marks = itertools.count(1_000_000)
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         for run in self.runs:
@@ -153,6 +157,13 @@ class Stage(CheckedCluster):
     def configure(self, entity: str, setting: str) -> None:
         self.tool(f"kafka-configs --alter --entity-type {entity} --add-config {setting}")
 
+    def catch_up(self) -> None:
+        """Returns when each broker knows all that was done before: it shows a harmless setting that came after it."""
+        mark = f"max.connections.per.ip={next(self.marks)}"
+        self.configure("brokers --entity-default", mark)
+        lines = [f"kafka-configs --describe --all --entity-type brokers --entity-name {it.id}" for it in self.running()]
+        self.wait(f"all brokers show {mark}", lambda: all(mark in self.tool(line) for line in lines))
+
 
 def on_three(count: int, first: int = 0) -> list[list[int]]:
     return [[1 + (first + index + step) % 3 for step in range(3)] for index in range(count)]
@@ -166,11 +177,13 @@ def copies(case: Case) -> None:
         stage.configure("brokers --entity-default", "leader.replication.throttled.rate=987654321")
         users = {("brokers in the cluster", "leader", "987654321")}
         stage.comes("the user's default rate is set", stage.throttles, users)
+        stage.catch_up()
         before = stage.partitions()
         stage.says("a new broker takes 60 copies", "", 0, "Plan: 60 copies")
         case.check("without --execute nothing changes", (stage.partitions(), stage.throttles()) == (before, users))
         stage.balance("they are made", "--execute", 0, "60 of 60 moves done", "Done.")
         stage.comes("replicas and leaders are even", lambda: stage.replicas() + stage.leaders(), [60] * 4 + [20] * 4)
+        stage.catch_up()
         stage.comes("only the user's rate is left", stage.throttles, users)
         stage.says("an even cluster takes none", "", 0, "Plan: 0 copies (0 B) in 0 moves, 0 new leaders.")
         stage.says("a drain that cannot be complete says so", "--drain 3 --drain 4", INCOMPLETE, "cannot be drained")
@@ -182,14 +195,14 @@ def copies(case: Case) -> None:
         cache.command(
             [*(java if case.target == KAFKA else [nodes.ottla_binary(), "kafka-reassign-partitions"]), *words]
         )
-        stage.wait("the reassignments begin", lambda: stage.moving() or stage.replicas()[3] == 0)
+        stage.catch_up()
         stage.balance("someone else's moves are waited for", "--drain 4 --execute", 0, "Broker 4 has 0 replicas.")
         stage.comes("the file drains the broker", stage.replicas, [80, 80, 80, 0])
 
 
 def faults(case: Case) -> None:
     """Under load, the command is interrupted, superseded and killed, and brokers are killed."""
-    with Stage(case, 4, SMALL_FETCHES) as stage, contextlib.ExitStack() as stack:
+    with Stage(case, 4, PATIENT | SMALL_FETCHES) as stage, contextlib.ExitStack() as stack:
         for topic, count, options in [
             ("bulk", 6, ""),
             ("doomed", 4, ""),
@@ -213,9 +226,14 @@ def faults(case: Case) -> None:
         stage.comes("the user's throttles are set", stage.throttles, users)
         counter = stack.enter_context(counting(stage))
 
-        interrupt(stage, users)
+        interrupt(stage, users, signal.SIGINT)
+        interrupt(stage, users, signal.SIGTERM)
         supersede_and_kill(stage)
-        stage.balance("a run after kill -9 finishes", "--execute", 0, "Taking over", "Done.")
+        # Under this, the killed run's rate would hold the copies up although they are no longer listed.
+        stage.configure("topics --entity-name bulk", "leader.replication.throttled.replicas=*")
+        users.add(("topic bulk", "leader", "*"))
+        stage.catch_up()
+        stage.balance("a run after kill -9 finishes", "--execute --no-throttle", 0, "Taking over", "Done.")
         stage.comes("it leaves only the user's throttles", stage.throttles, users)
         stage.comes("replicas and leaders are even", lambda: is_even_or_balanced_again(stage), True)
 
@@ -246,40 +264,53 @@ def counting(stage: Stage) -> Iterator[programs.Client]:
             counter.kill()
 
 
-def begin_slowly(stage: Stage) -> Run:
+def begin_slowly(stage: Stage, rate: int = 1024) -> Run:
     """Returns when the run is in charge, and a partition of `bulk` is being copied."""
-    run = stage.begin(*SLOWLY)
+    stage.catch_up()
+    run = stage.begin(*SLOWLY, "--throttle", str(rate))
     stage.wait(
         "a copy of bulk",
         lambda: " running, " in run.text() and any(name.startswith("bulk-") for name in stage.moving()),
         run.text,
     )
+    rates = {("brokers in the cluster", side, f"00{rate}") for side in ("leader", "follower")}
+    stage.comes("the rate is set", lambda: rates - stage.throttles(), set())
     return run
 
 
-def interrupt(stage: Stage, users: set[tuple[str, str, str]]) -> None:
+def interrupt(stage: Stage, users: set[tuple[str, str, str]], sent: signal.Signals) -> None:
     def bulk() -> dict[str, set[str]]:
         return {index: set(it.replicas) for (topic, index), it in stage.partitions().items() if topic == "bulk"}
 
     before = bulk()
     run = begin_slowly(stage)
-    rates = {("brokers in the cluster", side, "001024") for side in ("leader", "follower")}
-    stage.comes("the rate is set", lambda: rates - stage.throttles(), set())
+    stage.catch_up()
     lists = [value for owner, side, value in stage.throttles() if (owner, side) == ("topic bulk", "follower")]
     is_new_only = lists and re.fullmatch(r"0:1,0:4(,00\d:004)+", lists[0])
     stage.case.check("only new replicas are added to the user's list", is_new_only, lists)
-    run.process.send_signal(signal.SIGINT)
-    stage.ends("Ctrl-C ends it", run, 130, "cancelled", "Interrupted.")
+    run.process.send_signal(sent)
+    if sent == signal.SIGTERM:
+        # As `timeout` does.
+        stage.wait("the signal arrives", lambda: "Stopping" in run.text(), run.text)
+        run.process.send_signal(sent)
+    stage.ends(f"{sent.name} ends it", run, 128 + sent, "moves cancelled", "Interrupted.")
+    stage.catch_up()
     stage.comes("its moves are taken back", lambda: (stage.moving(), bulk()), ([], before))
     stage.comes("its throttles are gone", stage.throttles, users)
 
 
 def supersede_and_kill(stage: Stage) -> None:
     first = begin_slowly(stage)
-    second = begin_slowly(stage)
+    second = begin_slowly(stage, 2048)
     stage.ends("the earlier of two runs gives way", first, TAKEN_OVER, "has taken over")
     stage.tool("kafka-topics --delete --if-exists --topic doomed")
-    stage.tool("kafka-topics --alter --topic growing --partitions 4")
+
+    def has_grown() -> bool:
+        # The tool fails if an attempt whose answer was lost has done it.
+        stage.attempt("kafka-topics --alter --topic growing --partitions 4")
+        return ("growing", "3") in stage.partitions()
+
+    stage.wait("more partitions", has_grown)
     target = stage.node(4)
     target.kill()
     stage.wait(
@@ -329,6 +360,7 @@ def permissions(case: Case) -> None:
             "a hidden topic is no empty broker", "--drain 2", 1, "lacks Describe on all topics: it cannot see 1 topic"
         )
         stage.tool("kafka-acls --add --allow-principal User:ANONYMOUS --operation All --topic secret")
+        stage.catch_up()
         stage.says("with Describe there is a plan", "--drain 2", 0, "Plan: 13 copies")
         stage.says("a missing permission is named", "--drain 2 --execute", 1, "lacks AlterConfigs on the topics large")
         case.check("nothing has moved", stage.replicas() == [198, 13], stage.replicas())

@@ -219,8 +219,11 @@ def a_cluster_is_restored_and_loses_a_node_for_good(home: Path) -> None:
                 )
                 == "orders\nsecond"
             )
-            assert a.run(BLOCKS["balance"]).endswith("Done.")
-            assert "Broker 3 has 0 replicas." in a.run(BLOCKS["move"])
+            # A stall of the machine may fence a broker, which then takes no replicas.
+            assert eventually(lambda: a.spawn(BLOCKS["balance"], "out").wait(2 * PATIENCE) == 0), a.read("out")
+            assert a.read("out").endswith("Done.\n")
+            assert eventually(lambda: a.spawn(BLOCKS["move"], "out").wait(2 * PATIENCE) == 0), a.read("out")
+            assert "Broker 3 has 0 replicas." in a.read("out")
             a.run(BLOCKS["dismiss"])
         a.run(BLOCKS["unregister"])
         # What the next upgrade waits for.

@@ -23,9 +23,14 @@ pub enum ReplicationFactor {
 impl Client {
     /// All that are under way.
     pub async fn list_reassignments(&self) -> Result<BTreeMap<TopicPartition, Reassignment>> {
+        self.list_reassignments_at(To::Controller).await
+    }
+
+    /// Kafka's brokers ask their controller, unless they use ZooKeeper. Ottla's answer from their own metadata.
+    pub async fn list_reassignments_at(&self, to: To<'_>) -> Result<BTreeMap<TopicPartition, Reassignment>> {
         let timeout_ms = millis(self.limit(self.deadline()));
         let request = |_| ListPartitionReassignmentsRequest::default().with_topics(None).with_timeout_ms(timeout_ms);
-        let call = self.call("listPartitionReassignments", To::Controller);
+        let call = self.call("listPartitionReassignments", to);
         let answer = call.send_with(&request, &|answer| answer.error_code).await?;
         Error::check(answer.error_code, answer.error_message.as_deref())?;
         let mut found = BTreeMap::new();

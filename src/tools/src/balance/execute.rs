@@ -26,6 +26,11 @@ const PLANS_MAX: usize = 5;
 const PAUSE_MIN: Duration = Duration::from_millis(25);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 const SIZES_EVERY_MS: u64 = 1_000;
+/// A claim that brokers have not shown for so long will not come.
+const ASKED_FOR_MAX: Duration = Duration::from_secs(60);
+/// A broker that is behind shows a move that has ended with its old and new replicas, and a plan would keep that many.
+/// Where the controller cannot be told to refuse this, nothing is assigned until the broker has had so long.
+const CATCH_UP_MS: u64 = 3_000;
 
 /// Why a run ends before its work is done.
 #[derive(Debug)]
@@ -50,6 +55,7 @@ struct Run<'a> {
     signal: &'a Cell<Option<u8>>,
     began: Instant,
     snapshot: Snapshot,
+    snapshot_ms: u64,
     throttles: Throttles,
     left: BTreeMap<TopicPartition, Left>,
     /// Moves of this run may be running.
@@ -72,6 +78,7 @@ pub async fn execute(client: &Client, options: &Options, snapshot: Snapshot, sig
         signal,
         began,
         snapshot,
+        snapshot_ms: 0,
         throttles,
         left,
         is_moving: false,
@@ -163,7 +170,11 @@ impl Run<'_> {
     async fn take_over(&mut self) -> std::result::Result<(), Stop> {
         let (deadline, mut backoff) = (self.client.deadline(), Backoff::new(self.client.config()));
         loop {
-            match self.throttles.claim().await {
+            let mut claim = self.throttles.claim().await;
+            if claim == Ok(Claim::Held) {
+                claim = self.throttles.take_over_rates(&self.snapshot.live()).await.map(|()| Claim::Held);
+            }
+            match claim {
                 Ok(Claim::Held) => break,
                 Ok(Claim::Lost) => return Err(Stop::TakenOver),
                 Err(error) if !may_pass(&error) => return Err(error.into()),
@@ -178,6 +189,7 @@ impl Run<'_> {
 
     async fn plan_again(&mut self) -> Result<Proposal> {
         self.snapshot = read::snapshot(self.client).await?;
+        self.snapshot_ms = self.now_ms();
         self.throttles.read_all(&self.snapshot).await?;
         let proposal = self.snapshot.propose(&self.options.drain, self.options.disk_percent_max, &self.left);
         check_permissions(&self.snapshot, &proposal, self.options)?;
@@ -193,7 +205,7 @@ impl Run<'_> {
         };
         let mut moves = Moves::new(tasks, limits, self.now_ms());
         let (mut ticker, mut pause) = (Ticker::default(), PAUSE_MIN);
-        let (mut stop, mut failing_since) = (None, None);
+        let (mut stop, mut failing_since, mut asked_since) = (None, None, None);
         self.is_moving = true;
         while self.is_moving {
             if let (None, Some(code)) = (&stop, self.signal.get()) {
@@ -204,6 +216,10 @@ impl Run<'_> {
             let round = self.round(&mut moves).await;
             if stop.is_none() && round == Ok(Claim::Held) {
                 ticker.lines(&moves, self.now_ms()).iter().for_each(|line| self.tell(line));
+            }
+            asked_since = (round == Ok(Claim::Asked)).then(|| asked_since.unwrap_or_else(Instant::now));
+            if asked_since.is_some_and(|since| since.elapsed() >= ASKED_FOR_MAX) {
+                return Err(Error::timeout("the brokers do not show this run's entry in the throttled replicas").into());
             }
             match round {
                 Ok(Claim::Lost) => return Err(Stop::TakenOver),
@@ -248,7 +264,8 @@ impl Run<'_> {
         if claim != Claim::Held {
             return Ok(claim);
         }
-        let watched = moves.watched(self.now_ms());
+        let now_ms = self.now_ms();
+        let watched = moves.watched(now_ms);
         let mut view = read::view(self.client, &self.snapshot, watched, self.throttles.marked()).await?;
         // Sizes are of the round before: a broker that hangs must not come between a look and its assignment.
         view.sizes = std::mem::take(&mut self.sizes);
@@ -263,6 +280,10 @@ impl Run<'_> {
             let targets: Vec<_> = actions.assign.iter().map(|(it, replicas)| (it, Some(replicas.as_slice()))).collect();
             let failures = match self.client.alter_reassignments(&targets, ReplicationFactor::Stays).await {
                 Err(error) if error.code == codes::UNSUPPORTED_VERSION => {
+                    if now_ms < self.snapshot_ms + CATCH_UP_MS {
+                        // The moves take the request for lost, and repeat it where the replicas are still the same.
+                        return Ok(Claim::Held);
+                    }
                     self.client.alter_reassignments(&targets, ReplicationFactor::MayChange).await?
                 }
                 failures => failures?,

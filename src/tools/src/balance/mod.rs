@@ -119,7 +119,7 @@ fn plain(exception: Exception) -> Error {
     Error { cause: exception.cause.map(|cause| Box::new(plain(*cause))), ..Error::kafka(message) }
 }
 
-/// The first signal lets the run take its moves back. The second ends it at once.
+/// The first signal lets the run take its moves back. A Ctrl-C after that ends it at once.
 async fn execute_until_signal(client: &Client, options: &Options, snapshot: Snapshot) -> Result<u8> {
     let (mut interrupt, mut terminate) = (Signal::INT.listen()?, Signal::TERM.listen()?);
     // Under `nohup`, the run outlives its terminal.
@@ -130,8 +130,8 @@ async fn execute_until_signal(client: &Client, options: &Options, snapshot: Snap
         let signal = tokio::select! {
             outcome = &mut work => return outcome,
             () = interrupt.arrived() => Signal::INT,
-            () = terminate.arrived() => Signal::TERM,
-            // A terminal that closes may send this twice.
+            // These may come twice: from `timeout`, which signals its process group too, and a terminal that closes.
+            () = terminate.arrived(), if arrived.get().is_none() => Signal::TERM,
             () = arrival(hang_up.as_mut()), if arrived.get().is_none() => Signal::HUP,
         };
         let code = 128 + signal.number() as u8;
@@ -139,7 +139,7 @@ async fn execute_until_signal(client: &Client, options: &Options, snapshot: Snap
             outln!("Moves may be running, and keep their throttles. Run this again to finish them and remove those.");
             return Ok(code);
         }
-        outln!("Stopping: running moves are cancelled, and the throttles removed. A second signal leaves both.");
+        outln!("Stopping: running moves are cancelled, and the throttles removed. Ctrl-C now leaves both.");
     }
 }
 

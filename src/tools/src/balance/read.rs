@@ -11,7 +11,7 @@ use ottla_client::admin::cluster::Fenced;
 use ottla_client::admin::configs::Kind;
 use ottla_client::admin::log_dirs::Volume;
 use ottla_client::admin::topics::{PartitionInfo, TopicDescription};
-use ottla_client::{Backoff, Client, Error, Result, TopicPartition, codes};
+use ottla_client::{Backoff, Client, Error, Result, To, TopicPartition, codes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -39,9 +39,9 @@ async fn attempt(client: &Client) -> Result<Snapshot> {
     }
     let (mut brokers, is_kafka_4) = brokers(client).await?;
     // A reassignment that begins or ends while the topics are read is in one of the two lists.
-    let mut reassignments = client.list_reassignments().await?;
+    let mut reassignments = client.list_reassignments_at(lister(is_kafka_4)).await?;
     let described = client.describe_all_topics().await?;
-    reassignments.extend(client.list_reassignments().await?);
+    reassignments.extend(client.list_reassignments_at(lister(is_kafka_4)).await?);
     let mut sizes: BTreeMap<TopicPartition, Vec<(i32, u64)>> = BTreeMap::new();
     for (id, broker) in &mut brokers {
         for replica in broker.volumes.iter_mut().flat_map(|it| std::mem::take(&mut it.dir.replicas)) {
@@ -66,6 +66,12 @@ async fn attempt(client: &Client) -> Result<Snapshot> {
     let snapshot = Snapshot { brokers, topics, partitions, authorized, is_kafka_4 };
     check_none_hidden(client, &snapshot, sizes.into_keys().map(|it| it.topic).collect()).await?;
     Ok(snapshot)
+}
+
+/// Who lists the reassignments: if it can, the broker that describes the topics. Another may be behind that one or
+/// ahead, and a partition in the middle of a move would then seem to have a higher replication factor.
+fn lister(is_kafka_4: bool) -> To<'static> {
+    if is_kafka_4 { To::Any } else { To::Controller }
 }
 
 /// With their directories, and whether fenced ones are among them.
@@ -138,7 +144,7 @@ async fn hidden(client: &Client, names: &[String]) -> Result<usize> {
     Ok(errors.filter(|error| error.code == codes::TOPIC_AUTHORIZATION_FAILED).count())
 }
 
-/// A view without sizes, of the watched partitions and of those that an earlier run moves.
+/// A view without sizes, of the watched partitions and of all that are being reassigned.
 pub async fn view(
     client: &Client,
     snapshot: &Snapshot,
@@ -146,8 +152,9 @@ pub async fn view(
     marked: BTreeSet<(TopicPartition, i32)>,
 ) -> Result<View> {
     let live = client.describe_cluster(Fenced::Omit).await?.nodes.iter().map(|node| node.id).collect();
-    let mut view = View { live, reassignments: client.list_reassignments().await?, marked, ..View::default() };
-    watched.extend(view.marked_reassignments().cloned());
+    let reassignments = client.list_reassignments_at(lister(snapshot.is_kafka_4)).await?;
+    watched.extend(reassignments.keys().cloned());
+    let mut view = View { live, reassignments, marked, ..View::default() };
     view.partitions = watched.iter().map(|it| (it.clone(), None)).collect();
     for topic in describe(client, snapshot, &watched).await? {
         let topic = match topic {

@@ -13,18 +13,22 @@ use ottla_base::rng::Rng;
 use ottla_client::admin::acls::Operation;
 use ottla_client::admin::configs::{Change, Entry, Kind, Resource};
 use ottla_client::{Client, Result, TopicPartition, codes};
+use ottla_net::time::Instant;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 const TOPICS_PER_REQUEST: usize = 500;
 /// A sweep reads again until it finds nothing, because a broker may be behind the controller.
 const SWEEPS_MAX: usize = 5;
+/// A claim that is missing for less may only be unknown to a broker that is behind.
+const SWEPT_FOR: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Claim {
     Held,
     /// It is written, and not yet read back.
     Asked,
-    /// A later run is in charge.
+    /// A later run is in charge, or has been.
     Lost,
 }
 
@@ -42,6 +46,9 @@ pub struct Throttles {
     /// The runs whose claims were there before this one's.
     earlier: BTreeSet<i32>,
     has_seen_own_claim: bool,
+    /// The list that has got this run's claim.
+    claimed: Option<(String, Side)>,
+    swept_since: Option<Instant>,
     /// For these the rates were last checked.
     rated: BTreeSet<Throttled>,
 }
@@ -59,6 +66,8 @@ impl Throttles {
             run: Rng::from_entropy().below(i32::MAX as u64) as i32,
             earlier: BTreeSet::new(),
             has_seen_own_claim: false,
+            claimed: None,
+            swept_since: None,
             rated: BTreeSet::new(),
         };
         throttles.read_all(snapshot).await?;
@@ -111,7 +120,12 @@ impl Throttles {
             self.lists = self.read(&self.topics).await?;
         }
         if let Some(claim) = self.holder() {
+            self.swept_since = None;
             return Ok(claim);
+        }
+        if self.is_swept().await? {
+            let is_certain = self.swept_since.get_or_insert_with(Instant::now).elapsed() >= SWEPT_FOR;
+            return Ok(if is_certain { Claim::Lost } else { Claim::Asked });
         }
         let claimed = self.lists.iter().find(|(_, list)| list.claims().next().is_some()).map(|(at, _)| at.clone());
         let mut places = self.topics.iter().flat_map(|topic| Side::BOTH.map(|side| (topic.clone(), side)));
@@ -119,7 +133,24 @@ impl Throttles {
         // Without a list that takes an entry, runs cannot learn of each other.
         let Some((topic, side)) = claimed.or_else(free) else { return Ok(Claim::Held) };
         self.change_list(&topic, side, Change::Append(vec![marks::claim(self.run)])).await?;
+        self.claimed = Some((topic, side));
         Ok(Claim::Asked)
+    }
+
+    /// Whether a later run has come and gone between two looks, so that this one would undo its work. Other tools may
+    /// clear a list too, but they leave the rate.
+    async fn is_swept(&self) -> Result<bool> {
+        let list = self.claimed.as_ref().and_then(|at| self.lists.get(at));
+        if !self.has_seen_own_claim || list.is_none_or(List::is_all) {
+            return Ok(false);
+        }
+        let brokers = self.rated.iter().map(|it| it.broker).filter(|_| !self.has_default_rates).collect();
+        for holder in self.holders(&brokers) {
+            if self.rates_of(&holder).await?.values().any(|value| marks::is_own_rate(value)) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// `None` while this run has to make its claim.
@@ -185,25 +216,38 @@ impl Throttles {
         Ok(())
     }
 
+    /// Puts this run's rate, or none, in place of an earlier run's. That holds for what the user has listed too, so it
+    /// matters even if this run lists nothing.
+    pub async fn take_over_rates(&self, live: &BTreeSet<i32>) -> Result<()> {
+        let change = self.rate.map_or(Change::Delete, |rate| Change::Set(marks::rate(rate)));
+        self.change_own_rates(live, &change).await.map(drop)
+    }
+
+    /// Returns whether some run had set a rate.
+    async fn change_own_rates(&self, live: &BTreeSet<i32>, change: &Change) -> Result<bool> {
+        let none = BTreeSet::new();
+        let mut has_found = false;
+        for holder in self.holders(if self.has_default_rates { &none } else { live }) {
+            let own = self.rates_of(&holder).await?.into_iter().filter(|(_, value)| marks::is_own_rate(value));
+            let changes: Vec<_> = own.map(|(side, _)| (side.rate_key(), change.clone())).collect();
+            if !changes.is_empty() {
+                self.client.change_configs(&holder, &changes).await?;
+                has_found = true;
+            }
+        }
+        Ok(has_found)
+    }
+
     /// Removes all that any run has written, unless a later run is in charge. Returns whether there was something.
     pub async fn sweep(&mut self, live: &BTreeSet<i32>) -> Result<bool> {
-        let none = BTreeSet::new();
         for sweep in 0..SWEEPS_MAX {
             self.lists = self.read(&self.topics).await?;
             let last = self.lists.values().flat_map(List::claims).last();
             if last.is_some_and(|run| run != self.run && !self.earlier.contains(&run)) {
                 return Ok(false);
             }
-            let mut has_found = false;
             // The rates go first, so that a claim tells of them if this run is killed.
-            for holder in self.holders(if self.has_default_rates { &none } else { live }) {
-                let own = self.rates_of(&holder).await?.into_iter().filter(|(_, value)| marks::is_own_rate(value));
-                let changes: Vec<_> = own.map(|(side, _)| (side.rate_key(), Change::Delete)).collect();
-                if !changes.is_empty() {
-                    self.client.change_configs(&holder, &changes).await?;
-                    has_found = true;
-                }
-            }
+            let mut has_found = self.change_own_rates(live, &Change::Delete).await?;
             let changes: Vec<_> =
                 self.lists.iter().filter_map(|(at, list)| Some((at.clone(), list.sweep()?))).collect();
             for ((topic, side), change) in changes {

@@ -1,11 +1,9 @@
 //! One partition from its request to its end: a move, its cancellation, or an election. Pure.
 
 use super::view::{Seen, Task, View, Wait, target_of};
-use super::{Actions, Left, Limits, Side, Throttled};
+use super::{Actions, LAG_MS, Left, Limits, Side, Throttled};
 use ottla_client::TopicPartition;
 
-/// How long a broker may show the state from before a request that the controller has accepted.
-const LAG_MS: u64 = 30_000;
 /// After so long, a request that has shown no effect is sent again.
 const RESEND_MS: u64 = 3_000;
 /// A throttled copy pauses for up to the 11 s over which brokers measure a rate, so a trend takes longer to show.
@@ -127,6 +125,10 @@ impl Active {
         self.task.copies() && matches!(self.phase, Phase::Sent | Phase::Running | Phase::Cancelling(_))
     }
 
+    pub fn is_restoring(&self) -> bool {
+        matches!(self.phase, Phase::Restoring(_))
+    }
+
     pub fn wait(&self) -> Option<Wait> {
         self.wait.map(|(wait, _)| wait)
     }
@@ -197,7 +199,7 @@ impl Active {
         if matches!(self.phase, Phase::Cancelling(_)) && !self.is_time_to_resend(now_ms) {
             return None;
         }
-        if !self.can_cancel(seen) {
+        if !self.can_cancel(seen, round.is_stopping) {
             return Some(End::Left(Left::GoesOn));
         }
         (self.phase, self.sent_ms) = (Phase::Cancelling(left), now_ms);
@@ -206,9 +208,14 @@ impl Active {
     }
 
     /// Without an old replica in sync, a cancellation is refused, or is an unclean election.
-    fn can_cancel(&self, seen: &Seen) -> bool {
+    ///
+    /// A new replica that is in sync in place of an old one may be what `min.insync.replicas` needs. It is given up
+    /// only for a move that cannot end, and never if that leaves a single copy.
+    fn can_cancel(&self, seen: &Seen, is_stopping: bool) -> bool {
         let staying = seen.isr.iter().filter(|id| self.task.from.contains(*id)).count();
-        seen.leader.is_some() && staying > 0 && (staying == seen.isr.len() || staying >= self.in_sync)
+        let costs_nothing = staying == seen.isr.len() || staying == self.task.from.len();
+        let is_as_before = staying >= self.in_sync.max(2);
+        seen.leader.is_some() && staying > 0 && (costs_nothing || (is_as_before && !is_stopping))
     }
 
     fn why_it_waits(&mut self, seen: &Seen, round: &Round) -> Option<Wait> {

@@ -24,8 +24,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const LIGHT_TASKS_MAX: usize = 200;
 /// How long a partition that could not begin is not looked at.
 const RETRY_MS: u64 = 1_000;
-/// The list of reassignments comes from Kafka's controller, and a broker's metadata may be behind it for so long.
-const DOUBT_MS: u64 = 3_000;
+/// How long a broker may show the state from before a change that the controller has made.
+const LAG_MS: u64 = 30_000;
 
 #[derive(Clone, Debug)]
 pub struct Limits {
@@ -116,8 +116,8 @@ pub struct Moves {
     /// Only what has ended.
     progress: Progress,
     is_stopping: bool,
-    /// The bytes that each reassignment of the cluster has copied, and when any last came further.
-    copied: BTreeMap<TopicPartition, u64>,
+    /// The bytes of the new replicas of all reassignments, and when any last came further.
+    copied: Sizes,
     advanced_ms: u64,
 }
 
@@ -157,10 +157,14 @@ impl Moves {
     pub fn watched(&self, now_ms: u64) -> BTreeSet<TopicPartition> {
         let mut watched: BTreeSet<_> = self.active.keys().cloned().collect();
         let mut slots = self.slots();
-        for Queued { task, wait, not_before_ms, .. } in &self.queue {
-            let is_due = *not_before_ms <= now_ms && matches!(wait, None | Some((Wait::NoLeader, _)));
-            if is_due && slots.has_room(task, &self.limits) && watched.insert(task.partition.clone()) {
-                slots.take(task);
+        for Queued { task, wait, differs_since_ms, .. } in self.queue.iter().filter(|it| it.not_before_ms <= now_ms) {
+            match (wait, differs_since_ms) {
+                // These are unlikely to begin, so they must not take the places of others.
+                (Some((Wait::NoLeader, _)), _) | (None, Some(_)) => drop(watched.insert(task.partition.clone())),
+                (None, None) if slots.has_room(task, &self.limits) && watched.insert(task.partition.clone()) => {
+                    slots.take(task);
+                }
+                _ => {}
             }
         }
         watched
@@ -201,6 +205,8 @@ impl Moves {
                 None => self.active.get_mut(partition).into_iter().for_each(Active::accepted),
                 // The next views tell whether the topic is gone, or the request is to be sent again.
                 Some(error) if error.is_retriable() || error.code == codes::UNKNOWN_SERVER_ERROR => {}
+                // Only the order stays other than it was, as with a replica on a cordoned broker.
+                Some(_) if self.active.get(partition).is_some_and(Active::is_restoring) => {}
                 Some(error) => self.end(partition.clone(), End::Left(Left::Refused(error.message.clone()))),
             }
         }
@@ -223,7 +229,7 @@ impl Moves {
     pub fn progress(&self) -> Progress {
         let mut progress = self.progress;
         for active in self.active.values().filter(|it| it.is_copying()) {
-            let copied = self.copied.get(&active.task.partition).copied().unwrap_or(0);
+            let copied = self.copied.get(&active.task.partition).map_or(0, |sizes| sizes.values().sum::<u64>());
             progress.running += 1;
             progress.bytes_copied += copied.min(active.task.bytes());
             progress.bytes_total += active.task.bytes();
@@ -245,8 +251,12 @@ impl Moves {
         let mut has_advanced = self.copied.len() < before;
         for (partition, reassignment) in &view.reassignments {
             let known = self.copied.entry(partition.clone()).or_default();
-            if let Some(copied) = view.copied(partition, &reassignment.adding) {
-                has_advanced |= std::mem::replace(known, copied) != copied;
+            let seen = view.partitions.get(partition).and_then(Option::as_ref);
+            for id in &reassignment.adding {
+                let Some(size) = view.size(partition, *id) else { continue };
+                let has_changed = known.insert(*id, size).unwrap_or(0) != size;
+                // A replica that is in sync grows with each write, also while its move stands still.
+                has_advanced |= has_changed && !seen.is_some_and(|seen| seen.isr.contains(id));
             }
         }
         if has_advanced {
@@ -328,7 +338,7 @@ impl Moves {
             return None;
         }
         if seen.replicas != task.from {
-            if now_ms - *queued.differs_since_ms.get_or_insert(now_ms) >= DOUBT_MS {
+            if now_ms - *queued.differs_since_ms.get_or_insert(now_ms) >= LAG_MS {
                 self.left.insert(queued.task.partition, Left::Changed);
                 return None;
             }

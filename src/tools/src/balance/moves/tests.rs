@@ -128,10 +128,11 @@ impl Cluster {
         view.marked = followers.map(|it| (it.partition.clone(), it.broker)).collect();
         for (partition, it) in &self.partitions {
             view.reassignments.extend(it.reassignment().map(|running| (partition.clone(), running)));
-            let size = |id: &i32| (*id, if it.adding.contains(id) { it.copied_bytes } else { it.size_bytes });
+            let behind = without(&it.adding, &it.seen.isr);
+            let size = |id: &i32| (*id, if behind.contains(id) { it.copied_bytes } else { it.size_bytes });
             view.sizes.insert(partition.clone(), it.seen.replicas.iter().map(size).collect());
         }
-        watched.extend(view.marked_reassignments().cloned());
+        watched.extend(view.reassignments.keys().cloned());
         for partition in watched {
             let seen = self.partitions.get(&partition).map(|it| it.seen.clone());
             view.partitions.insert(partition, seen);
@@ -296,6 +297,74 @@ fn a_move_is_not_cancelled_where_that_leaves_fewer_in_sync_than_there_were() {
 }
 
 #[test]
+fn a_new_replica_that_stands_in_for_a_dead_one_survives_a_stop_and_never_leaves_a_single_copy() {
+    for (dead, is_stopped, isr) in [
+        (&[2, 3][..], true, &[1, 4][..]),
+        (&[2, 3][..], false, &[1, 4][..]),
+        (&[3][..], true, &[1, 2, 4][..]),
+        (&[3][..], false, &[1, 2][..]),
+    ] {
+        let mut cluster = Cluster { rate_bytes: 0, ..Cluster::new(&[vec![1, 2, 3]]) };
+        cluster.live.retain(|id| !dead.contains(id));
+        let mut moves = cluster.run(&[vec![1, 4, 5]], dead);
+        cluster.rounds(&mut moves, 2);
+        cluster.at(0).seen.isr.push(4);
+        cluster.live.remove(&5);
+        if is_stopped {
+            moves.stop();
+        }
+        cluster.finish(&mut moves);
+        assert_eq!(cluster.at(0).seen.isr, isr, "{dead:?} {is_stopped}");
+    }
+}
+
+#[test]
+fn writes_to_a_new_replica_that_is_in_sync_do_not_hide_that_another_stands_still() {
+    for is_foreign in [false, true] {
+        let (mut cluster, mut moves) = begun(&[1, 2, 3], &[1, 4, 5]);
+        if is_foreign {
+            cluster.throttled.clear();
+            moves = cluster.run(&[vec![1, 4, 5]], &[]);
+        }
+        cluster.at(0).seen.isr.push(4);
+        cluster.written_bytes = 20;
+        cluster.finish(&mut moves);
+        let wait = if is_foreign { Wait::Reassignment } else { Wait::Stalled(5) };
+        assert_eq!(moves.left()[&name(0)], Left::GivenUp(wait));
+    }
+}
+
+#[test]
+fn partitions_that_have_lost_their_leader_or_were_changed_do_not_hold_up_the_others() {
+    let mut cluster = Cluster::new(&[vec![1], vec![1], vec![2], vec![2], vec![3]]);
+    let mut moves = cluster.run(&vec![vec![4]; 5], &[]);
+    cluster.live.remove(&1);
+    for index in [2, 3] {
+        cluster.at(index).seen = Seen { leader: Some(5), replicas: vec![5], isr: vec![5], ..Seen::default() };
+    }
+    cluster.rounds(&mut moves, 10);
+    assert_eq!((cluster.at(4).seen.replicas.clone(), waits(&moves)), (vec![4], vec![Wait::NoLeader]));
+}
+
+#[test]
+fn a_cancelled_move_may_be_planned_anew_although_its_order_cannot_be_put_back() {
+    let (mut cluster, mut moves) = begun(&[1, 2], &[3, 2]);
+    cluster.live.remove(&3);
+    let restoring = (0..1000).find_map(|_| {
+        let actions = cluster.step(&mut moves);
+        if !actions.assign.is_empty() {
+            return Some(actions);
+        }
+        cluster.apply(&actions);
+        None
+    });
+    let refusal = Error::with(codes::INVALID_REPLICA_ASSIGNMENT, "broker 1 is cordoned");
+    moves.answered(&restoring.unwrap(), &[(name(0), refusal)].into());
+    cluster.finish(&mut moves);
+    assert_eq!((moves.progress().cancelled, moves.left().len()), (1, 0));
+}
+
+#[test]
 fn the_leader_is_not_throttled_while_an_old_replica_catches_up() {
     let (mut cluster, mut moves) = begun(&[1, 2, 3], &[1, 2, 4]);
     let throttled = |moves: &Moves| Vec::from_iter(moves.throttled().into_iter().map(|it| (it.side, it.broker)));
@@ -379,6 +448,19 @@ fn a_broker_that_is_behind_does_not_end_a_move() {
     cluster.rate_bytes = SIZE_BYTES;
     cluster.finish(&mut moves);
     assert_eq!((cluster.at(0).seen.leader, moves.left().len()), (Some(3), 0));
+}
+
+#[test]
+fn a_broker_that_is_behind_does_not_make_a_move_that_has_ended_look_like_a_change() {
+    let mut cluster = Cluster::new(&[vec![3, 2]]);
+    let mut moves = cluster.run(&[vec![4, 2]], &[]);
+    let behind = Cluster::new(&[vec![3, 2, 1]]).view([name(0)].into());
+    for now_ms in [0, 20_000] {
+        cluster.now_ms = now_ms;
+        assert_eq!(moves.step(&behind, now_ms), Actions::default());
+    }
+    cluster.finish(&mut moves);
+    assert_eq!((cluster.at(0).seen.replicas.clone(), moves.left().len()), (vec![4, 2], 0));
 }
 
 #[test]
