@@ -105,6 +105,8 @@ class Realm:
             "PATH": f"{programs()}/usr/sbin:{programs()}/usr/bin:{os.environ['PATH']}",
             "LD_LIBRARY_PATH": f"{libraries()}:{programs()}/lib/{libraries().name}",
             "SASL_PATH": f"{libraries()}/sasl2",
+            # These programs look up the machine's own name, which /etc/hosts may lack. With this, glibc asks no server.
+            "RES_OPTIONS": "attempts:0",
             "KRB5_CONFIG": str(self.config),
             "KRB5CCNAME": f"FILE:{ticket_cache or self.directory / 'no-cache'}",
         }
