@@ -1,6 +1,7 @@
 //! What the command prints and writes: a plan, Kafka's JSON for it, and the lines of its progress. Pure.
 
 use super::moves::{Left, Moves, Progress, Task, Wait};
+use super::plan::Note;
 use super::snapshot::{Broker, Proposal, Snapshot};
 use super::words::{bytes, counted, some_of};
 use ottla_client::TopicPartition;
@@ -83,11 +84,27 @@ pub fn summary(snapshot: &Snapshot, proposal: &Proposal) -> Vec<String> {
         counted(tasks.iter().filter(|it| it.copies()).count(), "move"),
         counted(leaders, "new leader"),
     )];
+    lines.extend(proposal.notes.iter().map(note));
     let running = snapshot.partitions.iter().filter(|it| it.reassignment.is_some()).count();
     if running > 0 {
         lines.push(format!("It begins from the result of {}.", counted(running, "running reassignment")));
     }
     lines
+}
+
+fn note(note: &Note) -> String {
+    match note {
+        Note::MixedRacks { lacking } => format!(
+            "Only some brokers have a broker.rack (not {}). No partition gets more racks, so counts may stay uneven.",
+            some_of(lacking)
+        ),
+        Note::ForRacks { copies } => format!("To spread partitions over more racks: {}.", counted(*copies, "copy")),
+        Note::ForTopics { copies, topics } => format!(
+            "To even out single topics, with no effect on the totals: {}. Uneven now: {}.",
+            counted(*copies, "copy"),
+            some_of(topics)
+        ),
+    }
 }
 
 /// What stays undone, and why.

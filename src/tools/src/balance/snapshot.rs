@@ -56,6 +56,7 @@ pub struct Proposal {
     pub few_racks: BTreeMap<String, Vec<TopicPartition>>,
     /// The brokers that get less than their share for lack of room.
     pub too_full: BTreeSet<i32>,
+    pub notes: Vec<plan::Note>,
 }
 
 impl Broker {
@@ -142,7 +143,7 @@ impl Snapshot {
         let rooms = self.rooms(disk_percent_max);
         let plan = self.plan(&partitions, drain, &rooms);
         let too_full = self.too_full(partitions.clone(), &plan.changes, drain, rooms);
-        let mut proposal = Proposal { too_full, ..Proposal::default() };
+        let mut proposal = Proposal { too_full, notes: plan.notes.clone(), ..Proposal::default() };
         for problem in &plan.problems {
             let reason = held[problem.partition].clone().unwrap_or_else(|| problem.reason.to_string());
             let names = match problem.unmet {

@@ -12,6 +12,8 @@ pub(super) struct Cluster<'a> {
     pub brokers: Vec<Broker>,
     /// Sorted by topic and index.
     pub partitions: Vec<Numbered<'a>>,
+    /// The ids of the counted brokers without a rack, if another counted one has a rack.
+    pub lacking_rack: Vec<i32>,
     rack_of: Vec<usize>,
     /// The racks with a broker that takes new replicas.
     open_racks: BTreeSet<usize>,
@@ -24,8 +26,8 @@ pub(super) struct Numbered<'a> {
     /// Where it stands in the input.
     pub position: usize,
     pub given: &'a Partition,
-    topic: usize,
-    replicas: Vec<usize>,
+    pub topic: usize,
+    pub replicas: Vec<usize>,
 }
 
 fn is_counted(broker: &Broker) -> bool {
@@ -48,14 +50,23 @@ impl<'a> Cluster<'a> {
         let racks = Vec::from_iter(brokers.iter().map(|broker| &broker.rack).collect::<BTreeSet<_>>());
         let rack_of: Vec<usize> = brokers.iter().map(|it| racks.partition_point(|&rack| *rack < it.rack)).collect();
         let open = || (0..brokers.len()).filter(|&broker| is_open(&brokers[broker]));
+        let counted = || brokers.iter().filter(|broker| is_counted(broker));
+        let is_any_in_rack = counted().any(|broker| broker.rack.is_some());
         Cluster {
             partitions: number(partitions, &ids),
+            lacking_rack: counted().filter(|it| is_any_in_rack && it.rack.is_none()).map(|it| it.id).collect(),
             open_racks: open().map(|broker| rack_of[broker]).collect(),
             open_broker_count: open().count(),
             has_racks: racks.iter().any(|rack| rack.is_some()),
             rack_of,
             brokers,
         }
+    }
+
+    /// Where only some brokers have a rack, one was forgotten or racks are being introduced. A broker that differs
+    /// from all others would be a rack of its own, and get a replica of every partition.
+    pub fn mends_racks(&self) -> bool {
+        self.has_racks && self.lacking_rack.is_empty()
     }
 
     pub fn replica_layout(&self, disk_percent_max: u8) -> Layout {
@@ -132,14 +143,15 @@ impl<'a> Cluster<'a> {
         let racks = self.known_racks(after.iter().map(|replica| replica.broker));
         let has_other_rack = self.open_racks.iter().any(|rack| !racks.contains(rack));
         let is_crowded = after.iter().any(|it| it.neighbours > 0 && (!it.is_pinned || !given.has_leader));
-        if has_other_rack && is_crowded {
+        let has_lost_rack = racks.len() < self.known_racks(before.iter().copied()).len();
+        if has_other_rack && is_crowded && (self.mends_racks() || has_lost_rack) {
             add(Unmet::Racks, Reason::NoRoom);
-        } else if racks.len() < self.known_racks(before.iter().copied()).len() {
+        } else if has_lost_rack {
             add(Unmet::Racks, Reason::TooFewRacks);
         }
     }
 
-    fn known_racks(&self, brokers: impl Iterator<Item = usize>) -> BTreeSet<usize> {
+    pub fn known_racks(&self, brokers: impl Iterator<Item = usize>) -> BTreeSet<usize> {
         brokers.filter(|&broker| !self.has_unknown_rack(broker)).map(|broker| self.rack_of[broker]).collect()
     }
 }

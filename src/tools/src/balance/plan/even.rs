@@ -10,11 +10,13 @@ use std::ops::Range;
 use super::flow::{Label, Link, Network};
 use super::layout::Layout;
 
-pub(super) fn even_out(layout: &mut Layout) {
+/// If finding the fewest new replicas takes more than `effort_max`, the layout is as even, but has more of them.
+pub(super) fn even_out(layout: &mut Layout, effort_max: usize) {
     let mut network = Network::new(layout);
     level_topics(&mut network);
     level_totals(&mut network);
     let levelled = network.layout.clone();
+    network.effort_left = effort_max;
     if !minimise_copies(&mut network) {
         *layout = levelled;
     }
@@ -162,7 +164,7 @@ impl Span {
 }
 
 /// The primal-dual method: undoes every move that the labels allow, and sends the excess that this leaves along the
-/// cheapest paths. Returns false if some of it finds no path, which only a lack of room can cause.
+/// cheapest paths. Returns false if some of it finds no path, which only a lack of room or effort causes.
 fn minimise_copies(network: &mut Network) -> bool {
     let mut has_excess = false;
     for replica in 0..network.layout.replicas.len() {

@@ -27,6 +27,8 @@ pub(super) struct Network<'a> {
     pub links: Vec<Link>,
     /// What a new replica costs: 0 while only evenness counts, then 1.
     pub copy_cost: i32,
+    /// What `saturate` may still do. Each of its phases takes one for every node.
+    pub effort_left: usize,
     /// For each topic, the broker and the node of its cells, sorted.
     cells: Vec<Vec<(usize, usize)>>,
     /// For each topic, the brokers of its cells.
@@ -104,6 +106,7 @@ impl<'a> Network<'a> {
             labels: vec![Label::default(); root + 1],
             links: vec![Link::Closed; root + 1],
             copy_cost: 0,
+            effort_left: usize::MAX,
             cells: vec![Vec::new(); topic_count],
             has_cell: BrokerSets::new(topic_count, root),
             cell_of_replica: vec![None; layout.replicas.len()],
@@ -194,11 +197,13 @@ impl<'a> Network<'a> {
     }
 
     /// Sends as much as it can from the nodes with an excess to those with a deficit. Returns false if it has left
-    /// paths whose steps have room on their disks one by one, but not together.
+    /// paths whose steps have room on their disks one by one, but not together, or if no effort is left.
     pub fn saturate(&mut self) -> bool {
         // The first phase takes only the shortest paths, which move the replicas that are best to move.
         let mut reach = Reach::NearestDeficits;
         while let Some(Phase { layers, mut deficit }) = self.measure_depths(reach) {
+            let Some(effort_left) = self.effort_left.checked_sub(self.nodes.len()) else { return false };
+            self.effort_left = effort_left;
             self.prune(&layers);
             let deficit_before = deficit;
             for &(_, source) in &layers[0] {

@@ -7,15 +7,15 @@ use std::cmp::Reverse;
 use super::Broker;
 use super::layout::Layout;
 
-/// Returns when no replica can leave a drained broker, and none can move to a rack with fewer of its partition.
-pub(super) fn mend(layout: &mut Layout, brokers: &[Broker]) {
-    let has_racks = layout.rack_of.iter().any(|&rack| rack != 0);
+/// Returns when no replica can leave a drained broker, and, if `mends_racks`, none can move to a rack with fewer of its
+/// partition.
+pub(super) fn mend(layout: &mut Layout, brokers: &[Broker], mends_racks: bool) {
     // The largest go first, while there is room for them.
     let mut partitions: Vec<usize> = (0..layout.partitions.len()).collect();
     partitions.sort_by_key(|&partition| Reverse(layout.partitions[partition].size_bytes));
     loop {
         let mut has_moved = move_all(layout, &partitions, |layout, partition| off_drained(layout, brokers, partition));
-        has_moved |= has_racks && move_all(layout, &partitions, to_emptier_rack);
+        has_moved |= mends_racks && move_all(layout, &partitions, to_emptier_rack);
         // A new replica that moved on has given its room back, which another may have waited for.
         if !has_moved {
             return;

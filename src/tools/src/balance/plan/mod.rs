@@ -10,11 +10,13 @@
 //!
 //! Goals, each only as far as it costs none before it
 //! 1. Drained brokers, dead ones too, are empty.
-//! 2. Each partition is spread over racks as evenly as it can be. Only a drain can make that worse.
+//! 2. Each partition is spread over racks as evenly as it can be. Only a drain can make that worse. If only some
+//!    brokers have a rack, the spread is kept and not improved: a broker that differs would get every partition.
 //! 3. The replicas of each topic are even over the brokers.
 //! 4. All replicas are even over the brokers.
 //! 5. The fewest copies. Small partitions and followers are tried first, but the bytes are not a minimum.
 //! 6. Preferred leaders are even by topic, then in total, with the fewest changes. That only reorders replica lists.
+//!    The search for the fewest is bounded, which only large clusters notice.
 //!
 //! "Even" is the least sum of squared counts over the brokers that are alive and not drained. So counts differ by one
 //! at most where that is possible, and are as near as racks and cordons allow elsewhere. A cordoned broker is counted:
@@ -27,6 +29,7 @@
 //! to an end. But it may not be the best, and the next plan may do more, as with room that this one has freed.
 //!
 //! `cluster` turns the input into a `layout`. `mend` reaches goals 1 and 2, and `even` the others, by a `flow`.
+//! `notes` explains the result.
 
 mod broker_sets;
 mod cluster;
@@ -34,6 +37,7 @@ mod even;
 mod flow;
 mod layout;
 mod mend;
+mod notes;
 mod room;
 #[cfg(test)]
 mod tests;
@@ -83,6 +87,18 @@ pub struct Plan {
     pub changes: Vec<Change>,
     /// Sorted by topic and index. A partition may have a change too, which does the part that can be done.
     pub problems: Vec<Problem>,
+    pub notes: Vec<Note>,
+}
+
+/// What the brokers' totals before and after a plan do not explain.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Note {
+    /// These brokers have no rack while others have one, so nothing is copied for the sake of racks.
+    MixedRacks { lacking: Vec<i32> },
+    /// These copies bring partitions into more racks, and drain no broker.
+    ForRacks { copies: usize },
+    /// So many other copies go to a broker that loses a replica for each. The plan evens out these topics.
+    ForTopics { copies: usize, topics: Vec<String> },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -134,20 +150,24 @@ impl std::fmt::Display for Reason {
     }
 }
 
+/// About a quarter of a second. Where hundreds of brokers pass leaders on from neighbour to neighbour, the fewest
+/// changes would take minutes to find. The search saves a tenth of them or less, and each costs only an election.
+const LEADER_EFFORT_MAX: usize = 1_000_000;
+
 /// Plans the changes. The order of `brokers` and of `partitions` has no effect.
 pub fn plan(brokers: &[Broker], partitions: &[Partition], disk_percent_max: u8) -> Plan {
     let cluster = Cluster::new(brokers, partitions);
     let mut replicas = cluster.replica_layout(disk_percent_max);
-    mend::mend(&mut replicas, &cluster.brokers);
-    even::even_out(&mut replicas);
+    mend::mend(&mut replicas, &cluster.brokers, cluster.mends_racks());
+    even::even_out(&mut replicas, usize::MAX);
     // Evening out may have freed room that a drain or a rack lacked.
-    mend::mend(&mut replicas, &cluster.brokers);
+    mend::mend(&mut replicas, &cluster.brokers, cluster.mends_racks());
 
     let lists: Vec<_> = (0..cluster.partitions.len()).map(|index| cluster.replica_list(&replicas, index)).collect();
     let mut leaders = cluster.leader_layout(&lists);
-    even::even_out(&mut leaders);
+    even::even_out(&mut leaders, LEADER_EFFORT_MAX);
 
-    let mut plan = Plan::default();
+    let mut plan = Plan { notes: notes::notes(&cluster, &lists), ..Plan::default() };
     for (index, (partition, mut list)) in cluster.partitions.iter().zip(lists).enumerate() {
         list.sort_by_key(|&broker| broker != leaders.replicas[index].broker);
         let ids = list.iter().map(|&broker| cluster.brokers[broker].id);

@@ -31,11 +31,43 @@ fn a_fourth_broker_costs_60_copies_to_add_or_to_drain_and_an_even_cluster_none()
     println!("copies of 240 replicas to add a fourth broker, to drain it, and when even: {:?}", copies[0]);
 }
 
+#[test]
+fn a_new_cluster_needs_copies_unless_its_topics_fill_whole_rounds_of_brokers() {
+    for sizes in [&[1][..], &[3], &[6], &[12], &[50], &[1, 3, 6, 12, 50]] {
+        let mut percents = Vec::new();
+        for (broker_count, factor) in (3..=12).flat_map(|count| [(count, 2), (count, 3)]) {
+            let rng = &mut Rng::from_seed(1);
+            let mut case = Case::new(broker_count, &[]);
+            for &size in sizes.iter().cycle().take(20) {
+                case.add_striped(broker_count as usize, size, factor, rng);
+            }
+            let plan = case.plan();
+            let copies = case.copies(&plan.changes);
+            assert!(copies == 0 || sizes.iter().any(|size| size % broker_count != 0));
+            let totals = case.after(&plan.changes).replica_counts().into_iter().zip(case.replica_counts());
+            let for_totals: usize = totals.map(|(after, before)| after.saturating_sub(before)).sum();
+            if let [Note::ForTopics { copies: for_topics, .. }] = plan.notes[..] {
+                assert_eq!(for_totals + for_topics, copies);
+            } else {
+                assert_eq!(for_totals, copies, "the plan must explain its copies");
+            }
+            percents.push(100.0 * copies as f64 / (case.partitions.len() as f64 * f64::from(factor)));
+        }
+        percents.sort_by(f64::total_cmp);
+        let [least, median, most] = [0, percents.len() / 2, percents.len() - 1].map(|place| percents[place]);
+        println!("new topics of {sizes:?} partitions: {least:.0} to {most:.0} % are copied, median {median:.0} %");
+    }
+}
+
 /// A name, the brokers that have replicas, all brokers, and what else is the matter.
 const CLUSTERS: &[(&str, usize, i32, fn(&mut Broker))] = &[
     ("3 to 4 brokers", 3, 4, |_| ()),
     ("4 to 3 brokers", 4, 4, |broker| broker.drain = broker.id == 4),
     ("30 to 36, 3 racks", 30, 36, |broker| broker.rack = rack(broker.id % 3)),
+    ("30 to 36, cordons, full disks", 30, 36, |broker| {
+        broker.cordoned = broker.id % 7 == 0;
+        broker.disk = room(broker.id as u64 % 10 * 40_000);
+    }),
     ("3 to 500", 3, 500, |_| ()),
     ("500, none new", 500, 500, |_| ()),
     ("400 to 500, 3 racks", 400, 500, |broker| broker.rack = rack(broker.id % 3)),

@@ -157,10 +157,65 @@ fn leaders_are_evened_without_a_copy() {
 }
 
 #[test]
+fn leaders_are_as_even_if_the_search_for_the_fewest_changes_is_given_up() {
+    let rng = &mut Rng::from_seed(1);
+    let mut case = Case::new(30, &[]);
+    (0..100).for_each(|_| case.add_striped(30, 3, 3, rng));
+    let cluster = Cluster::new(&case.brokers, &case.partitions);
+    let lists: Vec<_> = cluster.partitions.iter().map(|partition| partition.replicas.clone()).collect();
+    let [bounded, best] = [0, usize::MAX].map(|effort_max| {
+        let mut leaders = cluster.leader_layout(&lists);
+        even::even_out(&mut leaders, effort_max);
+        let mut counts = [0; 30];
+        leaders.replicas.iter().for_each(|leader| counts[leader.broker] += 1);
+        counts.sort_unstable();
+        (counts, leaders.replicas.iter().filter(|leader| leader.is_new).count())
+    });
+    assert_eq!(bounded.0, best.0);
+    assert!(bounded.1 > best.1, "{bounded:?} {best:?}");
+}
+
+#[test]
 fn each_topic_is_evened_though_the_totals_are_even() {
     let mut case = Case::new(2, &[&[1], &[1]]);
     case.add_topic([vec![2], vec![2]]);
     assert_eq!(case.copies(&case.plan().changes), 2);
+    assert_eq!(case.plan().notes, [Note::ForTopics { copies: 2, topics: vec!["t0".into(), "t2".into()] }]);
+}
+
+#[test]
+fn copies_that_the_totals_explain_get_no_note_and_those_for_racks_do() {
+    let case = Case::new(3, &[&[1, 2][..]; 6]);
+    assert_eq!(case.plan().notes, []);
+    assert_eq!(case.clone().with_racks("aab").with(2, drain).plan().notes, []);
+    assert_eq!(case.with_racks("aab").plan().notes, [Note::ForRacks { copies: 6 }]);
+}
+
+#[test]
+fn a_broker_that_alone_has_a_rack_or_lacks_one_does_not_get_every_partition() {
+    let lists: [&[i32]; 4] = [&[1, 2], &[2, 3], &[3, 4], &[4, 1]];
+    let only_note = |lacking: &[i32]| {
+        let notes = vec![Note::MixedRacks { lacking: lacking.to_vec() }];
+        Plan { notes, ..Plan::default() }
+    };
+    assert_eq!(Case::new(4, &lists).with_racks("a").plan(), only_note(&[2, 3, 4]));
+    assert_eq!(Case::new(4, &lists).with_racks("aaa").plan(), only_note(&[4]));
+    let case = Case::new(4, &[&[1, 2, 3][..]; 4]).with_racks("abc");
+    assert_eq!(case.planned().replica_counts(), [3; 4]);
+    assert_eq!(case.with(1, drain).planned().replica_counts(), [0, 4, 4, 4]);
+}
+
+#[test]
+fn extreme_numbers_and_contradictions_are_planned_for() {
+    let disk = |total_bytes, free_bytes| Some(Disk { total_bytes, free_bytes });
+    let mut case = Case::new(4, &[&[1, 1], &[1, i32::MIN], &[1, i32::MAX], &[1]]).with(1, drain);
+    case.partitions.iter_mut().for_each(|partition| partition.size_bytes = u64::MAX);
+    case.brokers[1].disk = disk(0, u64::MAX);
+    case.brokers[2].disk = disk(u64::MAX, u64::MAX);
+    let plan = plan(&case.brokers, &case.partitions, u8::MAX);
+    let mut arrivals: Vec<i32> = plan.changes.iter().flat_map(|change| case.arrivals(change)).collect();
+    arrivals.sort_unstable();
+    assert_eq!((arrivals, plan.problems), (vec![3, 4, 4, 4, 4], Vec::new()));
 }
 
 #[test]

@@ -90,6 +90,32 @@ fn with_full_disks_the_rules_hold_and_a_plan_that_copies_improves_a_goal() {
     });
 }
 
+#[test]
+fn where_only_some_brokers_have_a_rack_the_rules_hold_and_only_a_drain_changes_the_spread() {
+    Seeds::at_least(300).run(|seed| {
+        let rng = &mut Rng::from_seed(seed);
+        let mut case = random_case(rng, 8, 40);
+        case.brokers[0] = Broker { id: 1, alive: true, ..Broker::default() };
+        case.brokers[1] = Broker { id: 2, alive: true, rack: Some("0".into()), ..Broker::default() };
+        if rng.one_in(2) {
+            case = with_disks(case, rng);
+        }
+        let plan = case.plan();
+        check_rules(&case, &plan);
+        assert!(matches!(plan.notes[0], Note::MixedRacks { .. }));
+        for change in &plan.changes {
+            let before = &case.partitions[change.partition].replicas;
+            let is_drained = before.iter().any(|&id| case.broker(id).drain);
+            assert!(is_drained || rack_count(&case, before) == rack_count(&case, &change.replicas));
+        }
+        Ok(())
+    });
+}
+
+fn rack_count(case: &Case, list: &[i32]) -> usize {
+    BTreeSet::from_iter(list.iter().map(|&id| &case.broker(id).rack)).len()
+}
+
 /// The two problems that a plan solves, each with the plan's solution.
 fn assignments<'a>(before: &'a Case, after: &'a Case) -> [(Assignment<'a>, Vec<&'a [i32]>); 2] {
     let leaders = after.lists().iter().map(|list| &list[..1]).collect();
@@ -102,10 +128,11 @@ fn random_case(rng: &mut Rng, brokers_max: u64, partitions_max: u64) -> Case {
     let rack_count = rng.below(5);
     let rarity = [4, 10, 1000][rng.below(3) as usize];
     for broker in &mut case.brokers {
-        broker.rack = (rack_count > 0 && !rng.one_in(20)).then(|| rng.below(rack_count).to_string());
         broker.alive = !rng.one_in(rarity);
         broker.cordoned = rng.one_in(rarity);
         broker.drain = rng.one_in(rarity);
+        let has_rack = rack_count > 0 && (is_counted(broker) || !rng.one_in(4));
+        broker.rack = has_rack.then(|| rng.below(rack_count).to_string());
     }
     let used = if rng.one_in(2) { case.brokers.len() as u64 } else { 1 + rng.below(case.brokers.len() as u64) };
     let total = 1 + rng.below(partitions_max);
@@ -161,11 +188,11 @@ pub(super) fn check_rules(case: &Case, plan: &Plan) {
         }
         assert!(before.iter().all(|id| after.contains(id) || !is_awaited(case.broker(*id))));
         assert!(after[0] == before[0] || (is_counted(case.broker(after[0])) && !is_awaited(case.broker(before[0]))));
-        let racks = |list: &[i32]| BTreeSet::from_iter(list.iter().map(|&id| &case.broker(id).rack)).len();
-        if racks(after) < racks(before) {
+        if rack_count(case, after) < rack_count(case, before) {
             assert!(before.iter().any(|&id| case.broker(id).drain));
             let is_told = plan.problems.iter().any(|it| it.partition == change.partition && it.unmet == Unmet::Racks);
-            assert!(is_told || before.iter().any(|&id| case.broker(id).rack.is_none()));
+            let is_unknown = |broker: &Broker| !broker.alive && broker.rack.is_none();
+            assert!(is_told || before.iter().any(|&id| is_unknown(case.broker(id))));
         }
     }
     let fits = |id: i32, bytes: u64| {
