@@ -229,8 +229,15 @@ fn volumes_come_and_go_and_one_with_the_only_copy_must_stay() {
     place.configure(&[1, 0], "");
     let node = place.start_with(&[]).unwrap();
     let client = &mut Client::connect(node.address().unwrap());
+    let assigned = || {
+        let image = node.node().metadata.image();
+        image.topic("t").unwrap().partitions.values().next().unwrap().directory(0)
+    };
+    let before = assigned();
     assert_eq!(moves::alter(client, &place.volume(1), "t", 0), 0);
     moves::wait_until_in(client, "t", &place.volume(1));
+    // A start goes by the metadata, and the controller learns of a move only after its end.
+    wait_for("the assignment", || assigned() != before);
     node.stop().unwrap();
     place.configure(&[1], "");
     place.assert_filled();
