@@ -173,6 +173,22 @@ pub trait Storage: Send + Sync + Debug {
     }
 }
 
+/// Copies a file to a new one, and syncs that. Its directory is not synced.
+pub fn copy_file(storage: &dyn Storage, from: &Path, to: &Path) -> io::Result<()> {
+    const CHUNK_BYTES: u64 = 1 << 20;
+    let from = storage.open(from, OpenMode::Read)?;
+    let to = storage.open(to, OpenMode::CreateNew)?;
+    let len = from.len()?;
+    let mut position = 0;
+    while position < len {
+        let mut bytes = vec![0; usize::try_from(CHUNK_BYTES.min(len - position)).map_err(io::Error::other)?];
+        from.read_exact_at(&mut bytes, position)?;
+        to.write_all_at(&bytes, position)?;
+        position += bytes.len() as u64;
+    }
+    to.sync()
+}
+
 /// What a sync that failed tells its caller. The kernel forgets what it could not write, so the next sync succeeds: a lack of memory, after
 /// which other calls are made again, must not look like one here.
 pub(crate) fn sync_error(error: io::Error) -> io::Error {

@@ -28,7 +28,7 @@ use crate::raft::voters::{ControlState, VoterSet};
 use ottla_base::clock::Now;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_base::rng::Rng;
-use ottla_base::storage::{OpenMode, Storage};
+use ottla_base::storage::{Storage, copy_file};
 use ottla_metadata::partition::NO_LEADER;
 use ottla_metadata::{MetadataImage, PartitionRegistration};
 use ottla_record::generated::metadata::{AbortTransactionRecord, MetadataRecord};
@@ -49,7 +49,6 @@ pub const PARTITION_EPOCH_MARGIN: i32 = 100_000;
 pub const PRODUCER_ID_MARGIN: i64 = 1_000_000_000;
 /// The name of the backup until it is complete. Ottla and Kafka skip directories named after the metadata topic.
 const PARTIAL_COPY: &str = "__cluster_metadata-0.partial-delete";
-const COPY_BYTES: u64 = 1 << 20;
 
 /// The contents of a stopped node's metadata directory.
 #[derive(Debug)]
@@ -237,18 +236,4 @@ fn leaderless(partition: &PartitionRegistration, image: &MetadataImage) -> Parti
         next.last_known_elr = if in_sync.len() > 1 { in_sync } else { Vec::new() };
     }
     next
-}
-
-fn copy_file(storage: &dyn Storage, from: &Path, to: &Path) -> io::Result<()> {
-    let from = storage.open(from, OpenMode::Read)?;
-    let to = storage.open(to, OpenMode::CreateNew)?;
-    let len = from.len()?;
-    let mut position = 0;
-    while position < len {
-        let mut bytes = vec![0; usize::try_from(COPY_BYTES.min(len - position)).map_err(io::Error::other)?];
-        from.read_exact_at(&mut bytes, position)?;
-        to.write_all_at(&bytes, position)?;
-        position += bytes.len() as u64;
-    }
-    to.sync()
 }

@@ -3,7 +3,7 @@
 //! Invariant: after a crash at any point, at most one directory has the log's name, and [`settle`] leaves exactly one.
 
 use crate::boot::reserve;
-use ottla_base::storage::{OpenMode, Storage};
+use ottla_base::storage::{Storage, copy_file};
 use ottla_controller::raft::format::metadata_partition_dir;
 use ottla_storage::log_manager::recreated;
 use std::io;
@@ -13,7 +13,6 @@ use std::path::Path;
 const COPY: &str = "__cluster_metadata-0.copy-delete";
 /// The original while the copy takes its name.
 const ORIGINAL: &str = "__cluster_metadata-0.original-stray";
-const CHUNK_BYTES: u64 = 1 << 20;
 
 /// Moves the log from the log directory `from` to `to`. Precondition: [`settle`] has run.
 pub(super) fn run(storage: &dyn Storage, from: &Path, to: &Path) -> io::Result<()> {
@@ -62,18 +61,4 @@ pub(super) fn settle(storage: &dyn Storage, dirs: &[&Path]) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-fn copy_file(storage: &dyn Storage, from: &Path, to: &Path) -> io::Result<()> {
-    let from = storage.open(from, OpenMode::Read)?;
-    let to = storage.open(to, OpenMode::CreateNew)?;
-    let len = from.len()?;
-    let mut position = 0;
-    while position < len {
-        let mut bytes = vec![0; usize::try_from(CHUNK_BYTES.min(len - position)).map_err(io::Error::other)?];
-        from.read_exact_at(&mut bytes, position)?;
-        to.write_all_at(&bytes, position)?;
-        position += bytes.len() as u64;
-    }
-    to.sync()
 }
