@@ -21,14 +21,19 @@ def main(only: str) -> int:
             report.check(case.__name__, True)
         except AssertionError as failure:
             report.check(case.__name__, False, str(failure))
+    return finish_on_kubernetes(report, only, __name__)
+
+
+def finish_on_kubernetes(report: summary.Report, only: str, package: str) -> int:
+    """Closes the report, and runs the `__main__` of `package` beside a Kubernetes, if this machine can have one."""
     why = engine.missing() if shutil.which("micromamba") else "there is no micromamba to install Kubernetes with"
     if why:
         report.cannot_run("on Kubernetes", why)
-    return max(int(report.close()), 0 if why else abs(on_kubernetes(only)))
+    return max(int(report.close()), 0 if why else abs(on_kubernetes(only, package)))
 
 
-def on_kubernetes(only: str) -> int:
+def on_kubernetes(only: str, package: str) -> int:
     python = clients.virtual_environment("librdkafka", clients.CLIENTS / "librdkafka" / "requirements.txt")
-    with tempfile.TemporaryDirectory(prefix="ottla-chart-") as directory:
+    with tempfile.TemporaryDirectory(prefix=f"ottla-{package.rpartition('.')[2]}-") as directory:
         engine.build_image(Path(directory, engine.ARCHIVE))
-        return kubernetes.isolated(python, Path(directory), only)
+        return kubernetes.isolated(python, Path(directory), only, package=package)
