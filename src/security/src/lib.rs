@@ -1,8 +1,8 @@
 //! TLS and SASL as Kafka's keys configure them, for listeners and for whoever connects.
 //!
 //! In reading order: [`keys`] and `java` (what is configured), [`jaas`], [`tls`] (stores, trust, names), [`sasl`] (the
-//! mechanisms), [`http`] (the HTTP client), [`kubernetes`] (Secrets, for config providers). The frames and sockets of
-//! Kafka's protocol are the callers' matter.
+//! mechanisms), [`kerberos`] (tickets, for GSSAPI), [`http`] (the HTTP client), [`kubernetes`] (Secrets, for config
+//! providers). The frames and sockets of Kafka's protocol are the callers' matter.
 //!
 //! Whatever reads a configuration may block: it reads files, and perhaps an address.
 //!

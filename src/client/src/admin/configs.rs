@@ -104,7 +104,7 @@ impl Client {
         self.describe_config_keys(resources, None).await
     }
 
-    /// Of these keys, or all.
+    /// Describes the configuration of each resource: only `keys`, or all keys if that is `None`.
     pub async fn describe_config_keys(&self, resources: &[Resource], keys: Option<&[&str]>) -> Vec<Result<Vec<Entry>>> {
         let mut results = Vec::new();
         for together in resources.chunk_by(|a, b| a.owner() == b.owner()) {

@@ -24,7 +24,7 @@ use std::time::Duration;
 /// Anybody can send a name of any length, and a refusal goes to the log.
 const NAME_CHARS_MAX: usize = 200;
 
-/// Who accepts tickets, and on which terms.
+/// The service that accepts tickets, and the terms on which it does.
 #[derive(Clone, Copy, Debug)]
 pub struct Service<'a> {
     pub name: &'a Principal,

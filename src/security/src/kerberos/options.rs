@@ -11,7 +11,7 @@ use ottla_base::config::ConfigError;
 use std::path::Path;
 
 const SERVICE_KEY: &str = "sasl.kerberos.service.name";
-/// It overrides the option `principal`.
+/// Java's system property that overrides the JAAS option `principal`.
 const PRINCIPAL_OPTION: &str = "sun.security.krb5.principal";
 
 /// What a login with GSSAPI is configured with. There is a keytab, a ticket cache, or both.

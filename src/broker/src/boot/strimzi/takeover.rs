@@ -67,7 +67,7 @@ pub(super) fn mark(node: &Starting<'_>) {
     }
 }
 
-/// Who has last used a metadata log.
+/// The program that has last used a metadata log.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Writer {
     Nobody,

@@ -7,8 +7,9 @@ use std::cmp::Reverse;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// For one question to one server: the default of `resolv.conf`, which also has at most three servers.
+/// The time-out of one question to one name server. It is the default of `resolv.conf`.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
+/// The most name servers that are asked, as in `resolv.conf`.
 const SERVERS_MAX: usize = 3;
 /// A large domain has hundreds of controllers, and each one that is silent costs time.
 const KDCS_MAX: usize = 16;

@@ -314,7 +314,7 @@ fn timestamp(key: &Key, env: &mut impl Environment) -> PaData {
     PaData { padata_type: PA_ENC_TIMESTAMP, padata_value: sealed.encode() }
 }
 
-/// Of 31 bits, because some KDCs read it with a sign.
+/// A request's nonce has 31 bits, because some KDCs read it with a sign.
 fn nonce(env: &mut impl Environment) -> u32 {
     (u128::from_be_bytes(env.random()) >> 97) as u32
 }

@@ -138,7 +138,8 @@ fn ask_at(address: SocketAddr, transport: Transport, request: &[u8], limit: Dura
     }
 }
 
-/// Of `host`, `host:port`, `[address]:port` or a bare address of IPv6. Heimdal's `tcp/` and `udp/` are passed over.
+/// Splits the address of a KDC: `host`, `host:port`, `[address]:port` or a bare address of IPv6. Heimdal's prefixes
+/// `tcp/` and `udp/` are passed over.
 pub fn host_and_port(kdc: &str) -> Option<(String, u16)> {
     let kdc = kdc.strip_prefix("tcp/").or(kdc.strip_prefix("udp/")).unwrap_or(kdc);
     let (host, port) = match kdc.rsplit_once(':') {

@@ -68,7 +68,7 @@ pub struct Attempt {
 }
 
 impl Initiator {
-    /// It reads the keytab, and asks no KDC.
+    /// Making an initiator reads the keytab, and asks no KDC.
     pub fn new(keys: &Keys, options: Options) -> Result<Initiator> {
         let kdcs = Kdcs::new(options.config.clone())?;
         let login = Login::new(options, Renewal::new(keys)?, ottla_os::process::user_id(), crate::read_file)?;
