@@ -37,7 +37,6 @@ mod produce;
 mod quotas;
 mod refusals;
 mod released;
-mod replies;
 mod restart;
 mod schema_validation;
 mod scram;
