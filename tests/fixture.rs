@@ -14,6 +14,7 @@ use kafka_protocol::messages::*;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::ids::Uuid;
 use ottla_broker::boot::{Options, RunningNode};
+use ottla_broker::limits::waits::WAIT_MS_MIN_VARIABLE;
 use ottla_protocol::generated::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use ottla_record::batch::{BatchBuilder, BatchError, Record, for_each_record, stored_batches};
 use socket2::{Domain, Socket, Type};
@@ -26,6 +27,9 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Fewer partitions of the offsets topic start faster.
 const ALWAYS: &[&str] = &["offsets.topic.num.partitions=2", "group.initial.rebalance.delay.ms=0"];
+
+/// A `max_wait_ms` that no test outlasts. If the fetch waits that long, the client's read timeout fails the test.
+pub const ENDLESS_WAIT_MS: i32 = 3_600_000;
 
 /// A combined node that forms a quorum of one.
 const COMBINED: &str = "process.roles=broker,controller
@@ -74,8 +78,9 @@ impl Broker {
         Broker::of(Broker::options(dir, settings))
     }
 
-    /// One of ours with these options.
-    pub fn of(options: Options) -> Broker {
+    /// One of ours with these options, and with [`raise_waits`].
+    pub fn of(mut options: Options) -> Broker {
+        raise_waits(&mut options);
         let node = ottla_broker::boot::start(options).unwrap();
         let controller = node.addresses_of("CONTROLLER").first().copied();
         let address = node.address().unwrap();
@@ -150,6 +155,17 @@ impl Drop for Broker {
     fn drop(&mut self) {
         self.end();
     }
+}
+
+/// Makes a node wait out a stalled machine instead of returning a retriable error. The limit stays below the 30 s after which the
+/// admin listener closes a connection.
+pub fn raise_waits(options: &mut Options) {
+    options.environment.push((WAIT_MS_MIN_VARIABLE.to_owned(), "25000".to_owned()));
+}
+
+/// For a test in which a wait must expire. It overrides [`raise_waits`], because the first entry of a variable counts.
+pub fn keep_default_waits(options: &mut Options) {
+    options.environment.insert(0, (WAIT_MS_MIN_VARIABLE.to_owned(), "0".to_owned()));
 }
 
 /// Waits for a condition; fails after two minutes.
@@ -434,7 +450,7 @@ pub fn end_offset(client: &mut Client, topic: &str) -> i64 {
 }
 
 /// Waits until the coordinator of `group_id` serves. Kafka says "not yet" while the offsets topic is made, and so does
-/// Ottla if that takes seconds.
+/// a node without [`raise_waits`] if that takes seconds.
 pub fn find_coordinator(client: &mut Client, group_id: &str) {
     const COORDINATOR_NOT_AVAILABLE: i16 = 15;
     let request = FindCoordinatorRequest::default().with_key(s(group_id));

@@ -8,6 +8,7 @@ use crate::followers::{Follower, replicated_on};
 use bytes::Bytes;
 use kafka_protocol::messages::ProduceRequest;
 use ottla_base::ids::Uuid;
+use ottla_broker::boot::Options;
 use ottla_record::batch::Record;
 use ottla_record::compression::Compression;
 use serde_json::{Value, json};
@@ -42,12 +43,17 @@ struct Registered {
 
 impl Validating {
     fn start() -> Validating {
+        Validating::with(|_| ())
+    }
+
+    fn with(change: fn(&mut Options)) -> Validating {
         let dir = tempfile::tempdir().unwrap();
         let mut options = Broker::options(dir.path(), &["broker.session.timeout.ms=600000"]);
         options.schema_registry = Some("0".into());
         options.schema_registry_file = Some(dir.path().join("registry"));
         options.admin_listener = Some("0".into());
         options.admin_file = Some(dir.path().join("admin"));
+        change(&mut options);
         let broker = Broker::of(options);
         let address = |file: &str| {
             let url = std::fs::read_to_string(dir.path().join(file)).unwrap();
@@ -72,13 +78,9 @@ impl Validating {
         Registered { id: framed(answer["id"].as_i64().unwrap() as i32), guid: [&[1][..], guid.as_bytes()].concat() }
     }
 
-    /// The indexes and the texts of the refused records. Retries as a producer does, in case the machine is slow.
+    /// The indexes and the texts of the refused records.
     fn refusals(&mut self, topic: &str, records: &Bytes) -> Vec<(i32, String)> {
-        let mut response = None;
-        wait_for("a verdict", || {
-            response.insert(produce(&mut self.client, topic, records.clone())).error_code != NOT_ENOUGH_REPLICAS
-        });
-        let response = response.unwrap();
+        let response = produce(&mut self.client, topic, records.clone());
         assert_eq!(response.error_code, if response.record_errors.is_empty() { 0 } else { INVALID_RECORD });
         let errors = response.record_errors.into_iter();
         errors.map(|error| (error.batch_index, error.batch_index_error_message.unwrap().to_string())).collect()
@@ -151,7 +153,6 @@ fn only_schemas_of_the_topics_subjects_pass_and_a_refused_batch_leaves_nothing()
         record(None, Some(&[]), &[]),
         record(None, Some(&value.id[..4]), &[]),
     ];
-    let mut refused_batches = 2.0;
     for compression in [Compression::None, Compression::Snappy] {
         let batch = |records: &[Record<'_>]| {
             build(|batch| {
@@ -160,13 +161,7 @@ fn only_schemas_of_the_topics_subjects_pass_and_a_refused_batch_leaves_nothing()
             })
         };
         let end = end_offset(&mut node.client, "t");
-        let mut refusals = Vec::new();
-        // A batch that is refused anyway does not name the records whose look-up took too long.
-        wait_for("all refusals", || {
-            refusals = node.refusals("t", &batch(&[&good[..], &bad].concat()));
-            refused_batches += 1.0;
-            refusals.len() >= bad.len()
-        });
+        let refusals = node.refusals("t", &batch(&[&good[..], &bad].concat()));
         assert_eq!(indexes(&refusals), [3, 4, 5, 6, 7, 8]);
         assert!(refusals[0].1.starts_with("The value has no schema id"), "{refusals:?}");
         assert_eq!(refusals[1].1, "The value has the schema id 1, which is not registered under the subject t-value");
@@ -174,7 +169,7 @@ fn only_schemas_of_the_topics_subjects_pass_and_a_refused_batch_leaves_nothing()
         assert_eq!(node.refusals("t", &batch(&good)), []);
         assert_eq!(end_offset(&mut node.client, "t"), end + 3);
     }
-    assert_eq!(node.count("ottla_schema_validation_refused_batches_total{topic=\"t\"}"), refused_batches);
+    assert_eq!(node.count("ottla_schema_validation_refused_batches_total{topic=\"t\"}"), 4.0);
 
     assert_eq!(alter(&mut node.client, "t", &[(VALUES.0, 1, None)]).0, 0);
     assert_eq!(node.refusal("t", b"plain text"), None);
@@ -274,7 +269,7 @@ fn a_deleted_schema_is_refused_soon_and_a_reset_one_at_once() {
 
 #[test]
 fn a_producer_retries_in_order_while_the_registry_does_not_answer() {
-    let mut node = Validating::start();
+    let mut node = Validating::with(keep_default_waits);
     let _silent = Follower::join(&node.broker);
     replicated_on(&mut node.client, "_schemas", 1, [2, 1]);
     // Broker 2 never fetches, so the topic that is validated needs acks=1.
@@ -305,14 +300,10 @@ fn a_batch_that_waits_for_the_registry_keeps_its_place_on_the_connection() {
     create(&mut node.client, "t", 1, &[VALUES]);
     let id = node.register("t-value", &avro("Order")).id;
     let tombstone = build(|batch| _ = batch.append_kv(now_ms(), Some(b"k"), None));
-    wait_for("both batches", || {
-        node.client.send(&produce_request("t", 0, of_values(&[&id]), -1), 12);
-        node.client.send(&produce_request("t", 0, tombstone.clone(), -1), 12);
-        let mut offset = || node.client.receive::<ProduceRequest>(12).responses[0].partition_responses[0].base_offset;
-        let [first, second] = [offset(), offset()];
-        assert!(first < second, "{first} {second}");
-        first >= 0
-    });
+    node.client.send(&produce_request("t", 0, of_values(&[&id]), -1), 12);
+    node.client.send(&produce_request("t", 0, tombstone.clone(), -1), 12);
+    let mut offset = || node.client.receive::<ProduceRequest>(12).responses[0].partition_responses[0].base_offset;
+    assert_eq!([offset(), offset()], [0, 1]);
 }
 
 #[test]

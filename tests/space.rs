@@ -4,7 +4,7 @@ use crate::client::Client;
 use crate::configs::alter;
 use crate::fixture::*;
 use crate::groups::{commit, commit_request};
-use crate::transactions::{COMMIT, PATIENT, Producer};
+use crate::transactions::{COMMIT, Producer};
 use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -132,12 +132,14 @@ impl Small {
             "log.segment.delete.delay.ms=3600000",
         ];
         let overrides = always.iter().chain(settings).map(|it| (*it).to_owned()).collect();
-        let node = start_on(Options { overrides, environment, ..Options::default() }, Arc::new(volume.clone()));
+        let mut options = Options { overrides, environment, ..Options::default() };
+        raise_waits(&mut options);
+        let node = start_on(options, Arc::new(volume.clone()));
         Small { node: Some(node.unwrap()), volume, _dir: dir }
     }
 
     fn alone() -> Small {
-        let settings = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", PATIENT];
+        let settings = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"];
         Small::start(3 * MIB, &settings, Vec::new())
     }
 

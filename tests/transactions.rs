@@ -9,7 +9,7 @@ use kafka_protocol::messages::*;
 use ottla_broker::boot::Options;
 use std::time::Duration;
 
-/// However busy the machine is, markers are written within this.
+/// Raises the wait for markers in a released binary, which [`raise_waits`] has no effect on.
 pub const PATIENT: &str = "add.partitions.to.txn.retry.backoff.max.ms=30000";
 pub const COMMIT: bool = true;
 pub const ABORT: bool = false;
@@ -71,17 +71,6 @@ impl Producer {
         self.client.call(&request, 12).responses[0].partition_responses[0].error_code
     }
 
-    /// Sends the record again while its leader finds no coordinator, which a producer is told as NOT_ENOUGH_REPLICAS.
-    pub fn write_with_retries(&mut self) -> i16 {
-        const NOT_ENOUGH_REPLICAS: i16 = 19;
-        let (request, mut code) = (self.record(), 0);
-        wait_for("a coordinator", || {
-            code = self.client.call(&request, 12).responses[0].partition_responses[0].error_code;
-            code != NOT_ENOUGH_REPLICAS
-        });
-        code
-    }
-
     pub fn end(&mut self, committed: bool) -> i16 {
         let request = EndTxnRequest::default().with_transactional_id(id()).with_committed(committed);
         let told = self.client.call(&request.with_producer_id(ProducerId(self.id)).with_producer_epoch(self.epoch), 5);
@@ -110,7 +99,7 @@ impl Producer {
 
 #[test]
 fn transactions_follow_each_other_without_a_retry() {
-    let broker = Broker::with(&[PATIENT]);
+    let broker = Broker::start();
     let mut producer = Producer::first(&broker);
     for round in 0..100 {
         for request in [producer.record(), producer.record(), producer.record()] {
@@ -127,7 +116,7 @@ fn transactions_follow_each_other_without_a_retry() {
 
 #[test]
 fn a_successor_aborts_what_is_open_and_fences_its_producer() {
-    let broker = Broker::with(&[PATIENT]);
+    let broker = Broker::start();
     let mut zombie = Producer::first(&broker);
     assert_eq!((zombie.write(), zombie.stable()), (0, (0, vec![])));
     let mut successor = Producer::next(&broker);
@@ -138,12 +127,12 @@ fn a_successor_aborts_what_is_open_and_fences_its_producer() {
 #[test]
 fn an_open_transaction_outlives_a_kill_and_ends_as_its_producer_says() {
     let dir = tempfile::tempdir().unwrap();
-    let broker = Broker::on(dir.path(), &[PATIENT]);
+    let broker = Broker::on(dir.path(), &[]);
     let mut before = Producer::first(&broker);
     assert_eq!([before.write(), before.end(ABORT), before.write()], [0; 3]);
     for (result, aborted) in [(COMMIT, vec![0]), (ABORT, vec![0, 2])] {
         let copy = crashed_copy(dir.path());
-        let broker = Broker::on(copy.path(), &[PATIENT]);
+        let broker = Broker::on(copy.path(), &[]);
         let mut producer = Producer { client: broker.connect(), ..before };
         assert_eq!(producer.stable(), (2, vec![0]));
         assert_eq!([producer.write(), producer.end(result)], [0; 2]);
@@ -153,7 +142,7 @@ fn an_open_transaction_outlives_a_kill_and_ends_as_its_producer_says() {
 
 #[test]
 fn a_transaction_times_out_and_its_id_expires() {
-    let settings = [NEVER_IDLE, PATIENT, "transactional.id.expiration.ms=7200000"];
+    let settings = [NEVER_IDLE, "transactional.id.expiration.ms=7200000"];
     with_clock(&settings, |broker, clock| {
         let mut producer = Producer::first(broker);
         assert_eq!(producer.write(), 0);
@@ -175,7 +164,7 @@ fn a_transaction_times_out_and_its_id_expires() {
 
 #[test]
 fn a_producer_whose_epochs_are_used_up_goes_on_with_a_new_id() {
-    let broker = Broker::with(&[PATIENT]);
+    let broker = Broker::start();
     let mut producer = Producer::first(&broker);
     for _ in 0..i16::MAX - 1 {
         assert_eq!(producer.end(ABORT), 0);
@@ -192,7 +181,7 @@ fn a_producer_whose_epochs_are_used_up_goes_on_with_a_new_id() {
 #[test]
 fn an_open_transaction_shows_in_the_metrics_until_it_ends() {
     let (dir, address) = (tempfile::tempdir().unwrap(), reserved_address());
-    let options = Broker::options(dir.path(), &[PATIENT, "transaction.state.log.num.partitions=1"]);
+    let options = Broker::options(dir.path(), &["transaction.state.log.num.partitions=1"]);
     let broker = Broker::of(Options { admin_listener: Some(address.to_string()), ..options });
     let mut producer = Producer::first(&broker);
     produce(&mut broker.connect(), "t", batch(&["before"]));

@@ -8,6 +8,11 @@ from pathlib import Path
 
 from . import bench_flags, cache, workspace
 
+# In these suites no cluster loses a node and no case needs an internal wait to expire. So their nodes wait out a stalled machine
+# instead of returning a retriable error (src/broker/src/limits/waits.rs). The limit stays below the clients' request timeout of 30 s.
+SUITES_WITH_RAISED_WAITS = {"as-version", "clients", "foreign", "frameworks", "resets", "schema-clients", "uses"}
+RAISED_WAIT_MS = 25_000
+
 
 def main():
     parser = argparse.ArgumentParser(prog="scripts/compat", description=__doc__)
@@ -172,6 +177,9 @@ def main():
         bench_flags.settle(bench, args)
         # The figures of a debug build say nothing about the product.
         os.environ["OTTLA_BIN"] = os.environ.get("OTTLA_BIN") or str(workspace.newest_binary(only_optimised=True))
+
+    if args.suite in SUITES_WITH_RAISED_WAITS:
+        os.environ.setdefault("OTTLA_TEST_WAIT_MS_MIN", str(RAISED_WAIT_MS))
 
     # Brokers and JVMs are ended by their context managers: a SIGTERM must unwind like Ctrl-C.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))

@@ -36,7 +36,8 @@ class Process:
 
     def __init__(self, home: Path, words: list[str], variables: Settings) -> None:
         self.home, self.words = home, words
-        self.variables = {"PATH": os.environ["PATH"], "TMPDIR": str(home), **variables}
+        inherited = {name: os.environ[name] for name in ("PATH", "OTTLA_TEST_WAIT_MS_MIN") if name in os.environ}
+        self.variables = {**inherited, "TMPDIR": str(home), **variables}
         self.running: subprocess.Popen[bytes] | None = None
 
     def launch(self) -> Self:

@@ -1,7 +1,7 @@
 //! The records that the page is given. The page itself is in the suite `page`.
 
 use super::*;
-use crate::transactions::{PATIENT, Producer};
+use crate::transactions::Producer;
 use ottla_record::compression::Compression;
 
 fn text_of(field: &Value) -> String {
@@ -26,13 +26,8 @@ fn a_cursor_gives_each_record_once_and_a_search_only_those_that_have_the_text() 
     let all = |mut from: Value, search: &str| {
         let mut found = Vec::new();
         loop {
-            let query = json!({ "topic": "t", "from": from, "limit": 4, "search": search });
-            let mut page = Value::Null;
-            // A page leaves out the partitions that answer too late, and `more` does not count them.
-            wait_for("a page of all partitions", || {
-                page = node.ask("records", query.clone());
-                page["unavailable"] == json!([])
-            });
+            let page = node.ask("records", json!({ "topic": "t", "from": from, "limit": 4, "search": search }));
+            assert_eq!(page["unavailable"], json!([]));
             found.extend(page["records"].as_array().unwrap().iter().map(|it| text_of(&it["value"])));
             if page["more"] == false {
                 found.sort();
@@ -76,7 +71,7 @@ fn a_large_record_is_cut_in_a_list_and_whole_by_itself() {
 
 #[test]
 fn a_record_is_marked_by_its_transaction_wherever_reading_begins() {
-    let node = Controlled::with(&[PATIENT]);
+    let node = Controlled::with(&[]);
     let mut producer = Producer::first(&node.broker);
     assert_eq!(
         [

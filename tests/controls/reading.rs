@@ -5,12 +5,11 @@ use crate::client::Client;
 use crate::consumer_groups::{beat, joining, standing};
 use crate::groups::{commit, commit_request};
 use crate::security::{SETTINGS, acl, connect_at};
-use crate::transactions::{PATIENT, Producer};
+use crate::transactions::Producer;
 use kafka_protocol::messages::{CreateAclsRequest, ShareGroupHeartbeatRequest};
 use ottla_metadata::acl::{Operation, Permission, ResourceType};
 use ottla_protocol::generated::StreamsGroupHeartbeatRequest;
 use ottla_protocol::generated::streams_group_heartbeat_request::{Subtopology, TopicInfo, Topology};
-use std::time::{Duration, Instant};
 
 /// A partition and an offset.
 type Place = (i64, i64);
@@ -63,7 +62,7 @@ fn the_latest_records_are_those_of_the_latest_times_even_behind_a_late_one() {
 
 #[test]
 fn pages_have_each_record_once_with_times_out_of_order_gaps_and_transactions() {
-    let node = Controlled::with(&[PATIENT]);
+    let node = Controlled::with(&[]);
     let mut client = node.broker.connect();
     create(&mut client, "t", 3, &[("cleanup.policy", "compact"), ("segment.ms", "86400000")]);
     let mut wanted = Vec::new();
@@ -132,13 +131,8 @@ fn a_page_waits_for_a_store_that_is_slower_than_a_fetch() {
     wait_for("the local segments are gone", || client.call(&earliest_local, 9).topics[0].partitions[0].offset == 6);
     let wanted: Vec<_> = (0..6).map(|offset| (0, offset)).collect();
     for from in ["latest", "earliest"] {
-        wait_for("the whole page", || {
-            let begun = Instant::now();
-            let page = node.ask("records", json!({ "topic": "t", "from": from }));
-            // On a loaded machine the query may use up its patience.
-            assert!(places(&page) == wanted || begun.elapsed() >= Duration::from_secs(3), "{page}");
-            places(&page) == wanted
-        });
+        let page = node.ask("records", json!({ "topic": "t", "from": from }));
+        assert_eq!(places(&page), wanted, "{page}");
     }
 }
 

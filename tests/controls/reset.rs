@@ -2,18 +2,24 @@
 
 use super::*;
 use crate::groups::{commit, commit_request, fetch_offsets};
-use crate::transactions::{PATIENT, Producer};
+use crate::transactions::Producer;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::*;
 use ottla_base::scram::ScramMechanism;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 #[test]
+fn a_snapshot_is_rejected_while_a_transaction_stays_open() {
+    let node = Controlled::of(&[], keep_default_waits);
+    assert_eq!(Producer::first(&node.broker).write(), 0);
+    assert!(node.refusal("/control/snapshots", json!({ "name": "s" })).1.contains("a transaction is open, as in t-0"));
+}
+
+#[test]
 fn a_snapshot_brings_back_offsets_gaps_and_aborted_transactions() {
-    let node = Controlled::with(&[PATIENT, "log.segment.delete.delay.ms=3600000"]);
+    let node = Controlled::with(&["log.segment.delete.delay.ms=3600000"]);
     let (mut producer, mut client) = (Producer::first(&node.broker), node.broker.connect());
     assert_eq!([producer.write(), producer.end(false), producer.write()], [0; 3]);
-    assert!(node.refusal("/control/snapshots", json!({ "name": "s" })).1.contains("a transaction is open, as in t-0"));
     assert_eq!(producer.end(true), 0);
     create(&mut client, "compacted", 1, &[("cleanup.policy", "compact"), ("segment.ms", "1000000")]);
     let _ = ["a", "b", "a"].map(|key| produce(&mut client, "compacted", keyed(key, key)));

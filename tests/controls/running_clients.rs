@@ -127,16 +127,16 @@ fn a_restore_is_a_truncation_under_a_higher_epoch_and_can_keep_other_topics() {
 
 #[test]
 fn a_transactional_producer_goes_on_unless_its_transaction_was_open() {
-    let node = Controlled::with(&[crate::transactions::PATIENT]);
+    let node = Controlled::with(&[]);
     let mut producer = Producer::first(&node.broker);
     for _ in 0..2 {
-        assert_eq!([producer.write_with_retries(), producer.end(true)], [0; 2]);
+        assert_eq!([producer.write(), producer.end(true)], [0; 2]);
         node.control("reset", json!({ "keep_topics": true }));
         node.control("reset", json!({ "keep_topics": true }));
     }
-    assert_eq!(producer.write_with_retries(), 0);
+    assert_eq!(producer.write(), 0);
     node.control("reset", json!({ "keep_topics": true }));
-    assert_eq!([producer.write_with_retries(), producer.end(true)], [INVALID_PRODUCER_ID_MAPPING; 2]);
+    assert_eq!([producer.write(), producer.end(true)], [INVALID_PRODUCER_ID_MAPPING; 2]);
 }
 
 #[test]

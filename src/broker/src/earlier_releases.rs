@@ -22,15 +22,13 @@ use parking_lot::Mutex;
 use std::pin::Pin;
 use std::time::Duration;
 
-/// How long another broker may take to answer ApiVersions.
-const VERSIONS_WAIT: Duration = Duration::from_secs(2);
-
 /// Finds out whether all brokers support an API, before a coordinator writes records that any of them may have to load.
 /// Feature levels do not tell, for a release may register levels that it does not serve. So each broker is asked.
 #[derive(Debug)]
 pub struct ApiSupport {
     node_id: i32,
     brokers: Box<dyn BrokerVersions>,
+    response_wait: Duration,
     /// The keys of the APIs that all brokers supported when they were asked.
     supported: Mutex<Vec<i16>>,
 }
@@ -51,8 +49,8 @@ pub enum Unsupported {
 }
 
 impl ApiSupport {
-    pub(crate) fn over(node_id: i32, brokers: Box<dyn BrokerVersions>) -> ApiSupport {
-        ApiSupport { node_id, brokers, supported: Mutex::default() }
+    pub(crate) fn over(node_id: i32, brokers: Box<dyn BrokerVersions>, response_wait: Duration) -> ApiSupport {
+        ApiSupport { node_id, brokers, response_wait, supported: Mutex::default() }
     }
 
     /// Refuses `feature` while a broker of the cluster lacks an API.
@@ -72,7 +70,7 @@ impl ApiSupport {
         }
         let mut result = Ok(());
         for broker in self.brokers.alive().into_iter().filter(|id| *id != self.node_id) {
-            match time::timeout(VERSIONS_WAIT, self.brokers.api_versions(broker)).await {
+            match time::timeout(self.response_wait, self.brokers.api_versions(broker)).await {
                 Ok(Some(versions)) if versions.api_keys.iter().any(|api| api.api_key == api_key) => {}
                 Ok(Some(_)) => return Err(Unsupported::Lacking(broker)),
                 Ok(None) | Err(_) => result = Err(Unsupported::Unknown),

@@ -3,6 +3,7 @@
 use super::error::{StartError, failed};
 use super::options::Options;
 use crate::limits::connection_limits::ConnectionLimits;
+use crate::limits::waits::{WAIT_MS_MIN_VARIABLE, Waits};
 use crate::node::config::NodeConfig;
 use crate::remote::RemoteLogManager;
 use ottla_base::config::explain::{Explained, explain};
@@ -26,7 +27,14 @@ pub(super) fn load_config(options: &Options, ephemeral_dir: Option<&Path>) -> Re
             Notice::Remark(text) => info!(target: "kafka.server.KafkaConfig", "{text}"),
         }
     }
-    Ok(NodeConfig::new(broker))
+    Ok(NodeConfig { waits: waits(options)?, ..NodeConfig::new(broker) })
+}
+
+fn waits(options: &Options) -> Result<Waits, StartError> {
+    let Some(value) = options.variable(WAIT_MS_MIN_VARIABLE) else { return Ok(Waits::default()) };
+    let invalid =
+        |_| failed(format!("{WAIT_MS_MIN_VARIABLE} is {value:?}, but must be a number from 0 to {}", u16::MAX));
+    value.parse().map(Waits::at_least).map_err(invalid)
 }
 
 /// Every value that a start with these options would use, and what it would warn about.
@@ -104,6 +112,19 @@ pub(super) fn remote_store(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_variable_raises_the_waits_and_never_lowers_them() {
+        let with = |value: &str| {
+            let environment = vec![(WAIT_MS_MIN_VARIABLE.to_owned(), value.to_owned())];
+            let waits =
+                load_config(&Options { environment, ..Options::default() }, None).map_err(|it| it.message)?.waits;
+            Ok::<_, String>([waits.markers_min, waits.topic_creation, waits.metadata_apply].map(|it| it.as_millis()))
+        };
+        assert_eq!(with(""), Ok([0, 2_000, 5_000]));
+        assert_eq!(with("3000"), Ok([3_000, 3_000, 5_000]));
+        assert_eq!(with("3s").unwrap_err(), r#"OTTLA_TEST_WAIT_MS_MIN is "3s", but must be a number from 0 to 65535"#);
+    }
 
     #[test]
     fn a_controller_is_alone_only_if_the_one_server_is_itself() {

@@ -190,7 +190,7 @@ impl Wiring<'_> {
     ) -> Result<Node, StartError> {
         let id = config.node_id;
         let metadata = MetadataCache::new();
-        let controller = Arc::new(ControllerHandle::new(
+        let controller = ControllerHandle::new(
             id,
             &self.dirs.cluster_id,
             source.own(),
@@ -198,12 +198,14 @@ impl Wiring<'_> {
             Arc::clone(&metadata),
             Arc::clone(&self.security.controllers),
             self.security.authorizer_settings(),
-        ));
+        );
+        let controller = Arc::new(controller.with_waits(config.waits));
         let host = Host {
             clock: self.skipping_clock(Skipped::after),
             metadata: Arc::clone(&metadata),
             runtime: self.data.clone(),
             dialer: Arc::clone(&self.security.brokers),
+            waits: config.waits,
         };
         let remote = self.remote.take().map(|(store, runtime)| {
             let host = Host { runtime, ..host.clone() };

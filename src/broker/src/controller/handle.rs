@@ -11,6 +11,7 @@ use super::metadata_log::MetadataLogReader;
 use super::observers::Observers;
 use super::request::{ControllerRequest, Outcome};
 use crate::client::{Dialer, is_hang_up};
+use crate::limits::waits::Waits;
 use crate::time::{self, Instant};
 use bytes::Bytes;
 use ottla_base::errors::{ApiError, KafkaError};
@@ -22,9 +23,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
-
-/// How long the answer to a client waits for this node to apply what was decided.
-const APPLY_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// How long a description of the quorum may take.
 pub(crate) const DESCRIBE_QUORUM_TIMEOUT_MS: i32 = 5_000;
@@ -73,6 +71,7 @@ pub struct ControllerHandle {
     dialer: Arc<Dialer>,
     metadata: Arc<MetadataCache>,
     broker_epoch: AtomicI64,
+    waits: Waits,
 }
 
 impl ControllerHandle {
@@ -98,7 +97,14 @@ impl ControllerHandle {
             dialer,
             metadata,
             broker_epoch: AtomicI64::new(-1),
+            waits: Waits::default(),
         }
+    }
+
+    /// Replaces the default time limits.
+    #[must_use]
+    pub fn with_waits(self, waits: Waits) -> ControllerHandle {
+        ControllerHandle { waits, ..self }
     }
 
     /// This node's own controller, active or not.
@@ -247,12 +253,12 @@ impl ControllerHandle {
         let applied = async {
             let offset = match offset {
                 Some(offset) => offset,
-                None => self.last_decided(APPLY_TIME_MAX).await.unwrap_or(-1),
+                None => self.last_decided(self.waits.metadata_apply).await.unwrap_or(-1),
             };
             self.metadata.wait_applied(offset).await
         };
         // Applying is this node's own work, and the decision stands: no reason to report a failure.
-        let _ = time::timeout(APPLY_TIME_MAX, applied).await;
+        let _ = time::timeout(self.waits.metadata_apply, applied).await;
     }
 
     /// The decision, and its offset if the controller tells it.

@@ -130,7 +130,7 @@ impl Brokers {
 impl ApiSupport {
     pub fn new(config: &BrokerConfig, host: &Host) -> ApiSupport {
         let brokers = Brokers::new(config, host, format!("broker-{}-versions", config.node_id));
-        ApiSupport::over(config.node_id, Box::new(brokers))
+        ApiSupport::over(config.node_id, Box::new(brokers), host.waits.api_versions)
     }
 }
 

@@ -21,7 +21,6 @@ use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
-const WRITE_TIMEOUT_MS: u64 = 5000;
 const LOAD_BUFFER_BYTES: u32 = 1 << 20;
 
 pub type Schemas = Shards<SchemaKind>;
@@ -68,7 +67,7 @@ impl Schemas {
     pub fn for_schemas(config: RegistryConfig, is_wanted: bool, host: Host, rng: Rng) -> Arc<Schemas> {
         let log = LogUse {
             compression: Compression::None,
-            write_timeout_ms: WRITE_TIMEOUT_MS,
+            write_timeout_ms: host.waits.schema_write.as_millis() as u64,
             load_buffer_bytes: LOAD_BUFFER_BYTES,
         };
         let kind =

@@ -13,6 +13,7 @@
 
 use crate::controller::MetadataCache;
 use crate::errors;
+use crate::limits::waits::Waits;
 use crate::replica::Replica;
 use crate::replica::blocking::DiskMutex;
 use crate::time;
@@ -36,8 +37,6 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
 
-/// How long a request waits for a coordinator that is being loaded: clients would ask again after 100 ms and more.
-const LOAD_WAIT: Duration = Duration::from_secs(2);
 /// Partitions that are larger are loaded in the background, one after the other.
 const LOAD_INLINE_BYTES: u64 = 256 << 10;
 
@@ -115,6 +114,7 @@ pub struct Host {
     pub metadata: Arc<MetadataCache>,
     pub runtime: Handle,
     pub dialer: Arc<crate::client::Dialer>,
+    pub waits: Waits,
 }
 
 /// How a coordinator uses its topic.
@@ -449,7 +449,7 @@ impl<K: Kind> Shards<K> {
             if !matches!(found, Err(KafkaError::CoordinatorLoadInProgress)) {
                 return found;
             }
-            let deadline = *deadline.get_or_insert_with(|| time::Instant::now() + LOAD_WAIT);
+            let deadline = *deadline.get_or_insert_with(|| time::Instant::now() + self.host.waits.coordinator_load);
             if time::timeout_at(deadline, loaded).await.is_err() {
                 return found;
             }

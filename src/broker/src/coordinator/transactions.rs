@@ -99,6 +99,7 @@ impl Transactions {
         let number = |key| u32::try_from(config.values.of::<i32>(key)).unwrap_or(0);
         let ms = |key| u64::from(number(key));
         let markers_wait_ms = ms(keys::ADD_PARTITIONS_TO_TXN_RETRY_BACKOFF_MAX_MS).min(ms(keys::REQUEST_TIMEOUT_MS));
+        let markers_wait_ms = markers_wait_ms.max(host.waits.markers_min.as_millis() as u64);
         let settings = TransactionConfig {
             abort_interval_ms: ms(keys::TRANSACTION_ABORT_TIMED_OUT_TRANSACTION_CLEANUP_INTERVAL_MS),
             id_expiration_ms: number(keys::TRANSACTIONAL_ID_EXPIRATION_MS).into(),

@@ -4,6 +4,7 @@
 
 use super::fields::{invalid, unknown};
 use super::{Answer, Fields, Refusal, serializer};
+use crate::limits::waits::timeout_ms;
 use crate::node::Node;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -23,7 +24,6 @@ pub const FIELDS: [&str; 9] =
 pub const PRODUCE_VERSION: i16 = 9;
 
 const FORMATS: [&str; 3] = ["text", "base64", "schema"];
-const ACK_TIMEOUT_MS: i32 = 2500;
 
 #[derive(Debug)]
 pub struct NewRecord {
@@ -59,7 +59,7 @@ impl NewRecord {
         let batch = BatchBuilder::new(0).append(record).build();
         let data = PartitionProduceData::default().with_index(partition).with_records(batch.ok());
         let topic = TopicProduceData::default().with_name(text(name).into()).with_partition_data(vec![data]);
-        let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(ACK_TIMEOUT_MS);
+        let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(timeout_ms(node.config.waits.record_ack));
         Ok(NewRecord { partition, leader, request: request.with_topic_data(vec![topic]) })
     }
 }

@@ -1,5 +1,6 @@
 //! The settings that the node needs at hand, derived once.
 
+use crate::limits::waits::Waits;
 use ottla_base::config::{BrokerConfig, Origin, RACK_AWARE_SELECTOR, keys};
 use std::ops::Deref;
 use std::time::Duration;
@@ -22,6 +23,7 @@ pub struct NodeConfig {
     pub fetch_max_bytes: i32,
     /// `replica.selector.class` names Kafka's selector by racks: consumers are sent to replicas near them (KIP-392).
     pub reads_from_near_replicas: bool,
+    pub waits: Waits,
 }
 
 const NEVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
@@ -49,6 +51,7 @@ impl NodeConfig {
             max_request_partition_size_limit: broker.fetch.request_partitions_max,
             fetch_max_bytes: broker.fetch.bytes_max,
             reads_from_near_replicas: broker.values.of(keys::REPLICA_SELECTOR_CLASS) == RACK_AWARE_SELECTOR,
+            waits: Waits::default(),
             broker,
         }
     }

@@ -9,6 +9,7 @@ use crate::controller::ControllerHandle;
 use crate::controller::envelope::Sender;
 use crate::coordinator::ShareCoordinators;
 use crate::coordinator::persister::Home;
+use crate::limits::waits::timeout_ms;
 use crate::time::{self, Instant};
 use ottla_base::config::keys;
 use ottla_base::errors::{ApiError, KafkaError};
@@ -22,13 +23,8 @@ use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 use tokio::sync::watch;
 
-/// How long a request waits for a topic that it makes: clients would ask again after 100 ms and more.
-const WAIT_MS: i32 = 2_000;
-/// The same while the controller has not answered the last one: enough for one that is back.
-const SHORT_WAIT_MS: i32 = 100;
 /// How long a controller is asked to make an internal topic, whoever waits for it.
 const ATTEMPT_MS: i32 = 30_000;
 
@@ -70,8 +66,11 @@ impl Node {
             return results;
         }
         let asked: Vec<String> = topics.iter().map(|t| t.name.clone()).collect();
-        let wait_ms = if self.creating.is_unanswered.load(Ordering::Relaxed) { SHORT_WAIT_MS } else { WAIT_MS };
-        match self.creating.create_topics(&self.controller, sender, topics, wait_ms).await {
+        let wait = match self.creating.is_unanswered.load(Ordering::Relaxed) {
+            true => self.config.waits.topic_creation_after_timeout,
+            false => self.config.waits.topic_creation,
+        };
+        match self.creating.create_topics(&self.controller, sender, topics, timeout_ms(wait)).await {
             Ok(Response::CreateTopics(created)) => {
                 for topic in created {
                     let error = match topic.error.error {
@@ -151,7 +150,7 @@ impl Node {
             // Nobody may be waiting any more.
             let _ = sender.send(Some(made));
         });
-        Attempt { deadline: Instant::now() + Duration::from_millis(WAIT_MS.unsigned_abs().into()), result }
+        Attempt { deadline: Instant::now() + self.config.waits.topic_creation, result }
     }
 
     fn offsets_topic(&self) -> CreatableTopic {

@@ -15,12 +15,9 @@ use ottla_metadata::MetadataImage;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 
-/// Bounds each of the two rounds of requests. Prometheus gives a scrape 10 seconds.
-const ASK_TIME_MAX: Duration = Duration::from_secs(2);
 const SUMMARIES_AT_ONCE: usize = 32;
 /// Bounds the text of one metric. A line repeats its group's name, which may have 32 KiB.
 const TEXT_BYTES_MAX: usize = 16 << 20;
@@ -99,7 +96,7 @@ async fn add_share_groups(
     shared: Vec<(SharePartitionKey, Arc<str>)>,
     node: &Arc<Node>,
 ) -> usize {
-    let deadline = Instant::now() + ASK_TIME_MAX;
+    let deadline = Instant::now() + node.config.waits.lag_round;
     let mut unanswered = shared.len();
     let mut waiting = shared.into_iter();
     let mut asked = JoinSet::new();
@@ -143,7 +140,8 @@ async fn ends(positions: &[Position], node: &Arc<Node>, image: &MetadataImage) -
     for (leader, topics) in by_leader {
         let node = Arc::clone(node);
         let topics = Vec::from_iter(topics);
-        asked.spawn(async move { time::timeout(ASK_TIME_MAX, node.groups.end_offsets_at(leader, &topics)).await });
+        let wait = node.config.waits.lag_round;
+        asked.spawn(async move { time::timeout(wait, node.groups.end_offsets_at(leader, &topics)).await });
     }
     while let Some(answers) = asked.join_next().await {
         let Ok(Ok(Ok(answers))) = answers else { continue };

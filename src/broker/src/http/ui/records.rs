@@ -27,10 +27,7 @@ use std::time::Duration;
 
 /// After this a search begins no further fetch, once it has read from each partition. The page then shows progress.
 const SEARCH_TIME: Duration = Duration::from_millis(500);
-/// After this no query begins a further fetch.
-const TIME_MAX: Duration = Duration::from_secs(5);
-/// A fetch has no records while they are loaded from remote storage. It is repeated for so long, with this pause.
-const EMPTY_TIME_MAX: Duration = Duration::from_secs(3);
+/// A fetch has no records while they are loaded from remote storage. It is repeated with this pause.
 const EMPTY_PAUSE: Duration = Duration::from_millis(20);
 const RECORDS_MAX: i64 = 5000;
 const TEXT_BYTES_MAX: usize = 1000;
@@ -184,7 +181,8 @@ async fn cursors(
 }
 
 async fn read(node: &Arc<Node>, topic: &TopicImage, mut scan: Scan) -> Answer<Scan> {
-    let time = if scan.content.selects_all() { TIME_MAX } else { SEARCH_TIME };
+    let time_max = node.config.waits.records_query;
+    let time = if scan.content.selects_all() { time_max } else { SEARCH_TIME };
     let begun = Instant::now();
     let mut moved = begun;
     loop {
@@ -195,19 +193,19 @@ async fn read(node: &Arc<Node>, topic: &TopicImage, mut scan: Scan) -> Answer<Sc
         let responses = ask_each(node, requests(topic, &scan, &wanted), 12).await.into_iter().flatten();
         let fetched: Vec<_> = responses.flat_map(|it| it.responses).flat_map(|topic| topic.partitions).collect();
         let scanning = tokio::task::spawn_blocking(move || {
-            let has_moved = scan.consume(&wanted, fetched, time, begun + TIME_MAX);
+            let has_moved = scan.consume(&wanted, fetched, time, begun + time_max);
             (scan, wanted, has_moved)
         });
         let (scanned, wanted, has_moved) = scanning.await.map_err(|_| Refusal::stopping())?;
         scan = scanned;
         if has_moved {
             moved = Instant::now();
-        } else if Instant::now() >= moved + EMPTY_TIME_MAX {
+        } else if Instant::now() >= moved + node.config.waits.records_progress {
             scan.give_up(&wanted);
         } else {
             time::sleep(EMPTY_PAUSE).await;
         }
-        if Instant::now() >= begun + if scan.has_read_each() { time } else { TIME_MAX } {
+        if Instant::now() >= begun + if scan.has_read_each() { time } else { time_max } {
             return Ok(scan);
         }
     }

@@ -10,13 +10,10 @@ use ottla_registry::call::{Call, Reply};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use std::sync::Arc;
-use std::time::Duration;
-
-const ASK_TIME_MAX: Duration = Duration::from_secs(3);
 
 pub async fn ask(node: &Arc<Node>, target: String) -> Answer<Reply> {
     let call = Call::get(target);
-    let reply = time::timeout(ASK_TIME_MAX, calls::answer(node, &call, None)).await;
+    let reply = time::timeout(node.config.waits.schema_lookup, calls::answer(node, &call, None)).await;
     reply.map_err(|_| Refusal::unavailable("the leader of _schemas does not answer"))
 }
 

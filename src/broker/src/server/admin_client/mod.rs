@@ -24,9 +24,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// Bounds the wait for a frozen broker, which is fenced only later.
-const TIME_MAX: Duration = Duration::from_secs(5);
-
 pub async fn ask<R: Request>(
     node: &Arc<Node>,
     broker: i32,
@@ -34,7 +31,8 @@ pub async fn ask<R: Request>(
     version: i16,
 ) -> Result<R::Response, KafkaError> {
     if broker != node.id {
-        let asking = time::timeout(TIME_MAX, Box::pin(node.admin_brokers.ask(broker, request, version..=version)));
+        let wait = node.config.waits.admin_request;
+        let asking = time::timeout(wait, Box::pin(node.admin_brokers.ask(broker, request, version..=version)));
         return asking.await.unwrap_or(Err(KafkaError::RequestTimedOut));
     }
     let mut body = BytesMut::new();

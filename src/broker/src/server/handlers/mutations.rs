@@ -4,15 +4,13 @@
 //! controller twice where somebody is limited: what would be done, and then what the quota leaves of it. Topics that are made by
 //! being used count for who uses them. A request that a broker forwards is counted where it arrives, at the active controller.
 
+use crate::limits::waits::timeout_ms;
 use crate::server::context::RequestContext;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::is_internal_topic;
 use ottla_controller::topics::validate_topic_name;
 use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
 use std::collections::BTreeSet;
-
-/// How long a request waits for what the quota leaves of it.
-const WAIT_MS: i32 = 2_000;
 
 /// `Errors.THROTTLING_QUOTA_EXCEEDED.message()`.
 pub(super) const EXCEEDED: &str = "The throttling quota has been exceeded.";
@@ -71,7 +69,8 @@ impl<'a> Mutations<'a> {
         let Some(mut quota) = quota else { return BTreeSet::new() };
         let request = Request::CreateTopics(CreateTopics { topics, validate_only: true });
         let mut refused = BTreeSet::new();
-        if let Ok(Response::CreateTopics(results)) = context.node().controller.request(request, WAIT_MS).await {
+        let wait_ms = timeout_ms(context.node().config.waits.topic_creation);
+        if let Ok(Response::CreateTopics(results)) = context.node().controller.request(request, wait_ms).await {
             for result in results.into_iter().filter(|r| !r.error.is_failure()) {
                 if let Err(error) = quota.record(usize::try_from(result.num_partitions).unwrap_or(0)) {
                     let topic = &result.name;

@@ -16,11 +16,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
-/// How long a request waits for the registry. The five requests that a producer has in flight wait one after the other,
-/// and together stay below its `request.timeout.ms`.
-const WAIT_TIME_MAX: Duration = Duration::from_secs(3);
 /// Bounds the text of a verdict, which is cached and repeated for each record.
 const TEXT_BYTES_MAX: usize = 500;
 
@@ -36,7 +32,7 @@ pub async fn verdict(node: &Arc<Node>, question: &Question, arrived: Instant) ->
             Known::Pending(since, ended) => (since, ended),
         };
         // Behind a look-up that is overdue, a request fails at once and does not hold up its connection.
-        if time::timeout_at(since.min(arrived) + WAIT_TIME_MAX, ended.changed()).await.is_err() {
+        if time::timeout_at(since.min(arrived) + node.config.waits.schema_lookup, ended.changed()).await.is_err() {
             return no_answer();
         }
     }

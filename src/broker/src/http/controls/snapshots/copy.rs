@@ -15,11 +15,8 @@ use ottla_record::batch::stored_batches;
 use ottla_storage::log::{LogSnapshot, ReadError};
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 const CHUNK_BYTES: u32 = 1 << 20;
-/// A commit returns before its markers are written, and acks=1 before followers have the records.
-const SETTLING_TIME_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub struct NodeCopy {
@@ -49,7 +46,7 @@ impl NodeCopy {
         let image = node.metadata.image_full();
         let mut led = node.replicas.all();
         led.retain(|replica| replica.is_leader() && !is_internal_topic(&replica.topic));
-        let deadline = Instant::now() + SETTLING_TIME_MAX;
+        let deadline = Instant::now() + node.config.waits.snapshot_settling;
         let mut views = Vec::new();
         for replica in led {
             let mut view = replica.view();
