@@ -166,7 +166,7 @@ fn join(client: &mut Client, group_id: &str, session_timeout_ms: i32) -> i16 {
     let request = JoinGroupRequest::default()
         .with_group_id(group(group_id))
         .with_session_timeout_ms(session_timeout_ms)
-        .with_rebalance_timeout_ms(1_000)
+        .with_rebalance_timeout_ms(60_000)
         .with_protocol_type(s("consumer"))
         .with_protocols(vec![protocol]);
     client.call(&request, 3).error_code

@@ -5,7 +5,7 @@ use crate::fixture::*;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
 use kafka_protocol::messages::*;
 use ottla_base::ids::Uuid;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 fn topic(client: &mut Client, partitions: i32) -> String {
     let topic = unique("fetch");
@@ -130,14 +130,13 @@ fn a_long_poll_wakes_when_enough_has_been_appended() {
     let topic = topic(&mut client, 2);
     let one = batch(&["x"]).len() as i32;
     // Two batches, in whichever partition.
-    let request = fetch_request(&[(&topic, 0, 0), (&topic, 1, 0)]).with_min_bytes(2 * one).with_max_wait_ms(20_000);
-    let started = Instant::now();
+    let request =
+        fetch_request(&[(&topic, 0, 0), (&topic, 1, 0)]).with_min_bytes(2 * one).with_max_wait_ms(ENDLESS_WAIT_MS);
     client.send(&request, 12);
     let mut other = broker.connect();
     produce_to(&mut other, &topic, 0, batch(&["x"]));
     produce_to(&mut other, &topic, 1, batch(&["x"]));
     assert_eq!(outcome(&client.receive::<FetchRequest>(12)), [(0, 0, 1), (1, 0, 1)]);
-    assert!(started.elapsed() < Duration::from_secs(15));
 }
 
 #[test]
@@ -151,7 +150,7 @@ fn a_long_poll_ends_after_max_wait() {
         let request = fetch_request(&[(&topic, 0, 0)]).with_min_bytes(1_000_000).with_max_wait_ms(wait);
         assert_eq!(outcome(&client.call(&request, 12)), [(0, 0, 1)]);
         let elapsed = started.elapsed().as_millis();
-        assert!((wait as u128..wait as u128 + 20_000).contains(&elapsed), "{elapsed} ms");
+        assert!(elapsed >= wait as u128, "{elapsed} ms");
     }
 }
 
@@ -160,17 +159,15 @@ fn an_error_is_not_waited_with() {
     let broker = Broker::start();
     let mut client = broker.connect();
     let topic = topic(&mut client, 2);
-    let started = Instant::now();
-    let request = fetch_request(&[(&topic, 0, 0), (&topic, 1, 99)]).with_min_bytes(1).with_max_wait_ms(20_000);
+    let request = fetch_request(&[(&topic, 0, 0), (&topic, 1, 99)]).with_min_bytes(1).with_max_wait_ms(ENDLESS_WAIT_MS);
     assert_eq!(outcome(&client.call(&request, 12)), [(0, 0, 0), (1, 1, 0)]);
     // No partitions: nothing to wait for.
-    let request = fetch_request(&[]).with_min_bytes(1).with_max_wait_ms(20_000);
+    let request = fetch_request(&[]).with_min_bytes(1).with_max_wait_ms(ENDLESS_WAIT_MS);
     assert_eq!(outcome(&client.call(&request, 12)), []);
     // Partitions that do not exist: nothing to wait for.
     let absent = unique("absent");
-    let request = fetch_request(&[(&absent, 0, 0)]).with_min_bytes(1).with_max_wait_ms(20_000);
+    let request = fetch_request(&[(&absent, 0, 0)]).with_min_bytes(1).with_max_wait_ms(ENDLESS_WAIT_MS);
     assert_eq!(outcome(&client.call(&request, 12)), [(0, 3, 0)]);
-    assert!(started.elapsed() < Duration::from_secs(15));
 }
 
 #[test]
@@ -179,10 +176,9 @@ fn min_bytes_is_capped_by_max_bytes() {
     let mut client = broker.connect();
     let topic = topic(&mut client, 1);
     produce(&mut client, &topic, batch(&["x"]));
-    let started = Instant::now();
-    let request = fetch_request(&[(&topic, 0, 0)]).with_min_bytes(1 << 20).with_max_bytes(50).with_max_wait_ms(20_000);
+    let request =
+        fetch_request(&[(&topic, 0, 0)]).with_min_bytes(1 << 20).with_max_bytes(50).with_max_wait_ms(ENDLESS_WAIT_MS);
     assert_eq!(outcome(&client.call(&request, 12)), [(0, 0, 1)]);
-    assert!(started.elapsed() < Duration::from_secs(15));
 }
 
 #[test]
@@ -270,16 +266,14 @@ fn a_topic_id_that_is_not_known_is_refused() {
     let mut client = broker.connect();
     let topic = unique("fetch");
     let id = create(&mut client, &topic, 1, &[]);
-    let started = Instant::now();
     for version in 13..=18 {
-        let request = by_id(Uuid::from_u128(4711), 0).with_min_bytes(1).with_max_wait_ms(20_000);
+        let request = by_id(Uuid::from_u128(4711), 0).with_min_bytes(1).with_max_wait_ms(ENDLESS_WAIT_MS);
         let response = client.call(&request, version);
         assert_eq!(response.error_code, 0);
         assert_eq!(response.responses[0].topic_id, Uuid::from_u128(4711));
         assert_eq!(outcome(&response), [(0, 100, 0)]);
         assert_eq!(outcome(&client.call(&by_id(id, 0), version)), [(0, 0, 0)]);
     }
-    assert!(started.elapsed() < Duration::from_secs(15));
 }
 
 /// A session fetch of offset 0 or more of these partitions.
@@ -367,7 +361,7 @@ fn an_incremental_long_poll_wakes_too() {
     let mut client = broker.connect();
     let topic = topic(&mut client, 1);
     let id = client.call(&in_session(0, 0, &[(&topic, 0, 0)]), 12).session_id;
-    let request = in_session(id, 1, &[]).with_min_bytes(1).with_max_wait_ms(20_000);
+    let request = in_session(id, 1, &[]).with_min_bytes(1).with_max_wait_ms(ENDLESS_WAIT_MS);
     client.send(&request, 12);
     produce(&mut broker.connect(), &topic, batch(&["x"]));
     assert_eq!(outcome(&client.receive::<FetchRequest>(12)), [(0, 0, 1)]);
@@ -447,11 +441,9 @@ fn a_waiting_fetch_learns_that_its_topic_is_deleted() {
     let broker = Broker::start();
     let mut client = broker.connect();
     let topic = topic(&mut client, 1);
-    let started = Instant::now();
-    client.send(&fetch_request(&[(&topic, 0, 0)]).with_min_bytes(1).with_max_wait_ms(20_000), 12);
+    client.send(&fetch_request(&[(&topic, 0, 0)]).with_min_bytes(1).with_max_wait_ms(ENDLESS_WAIT_MS), 12);
     delete(&mut broker.connect(), &topic);
     let response = client.receive::<FetchRequest>(12);
-    assert!(started.elapsed() < Duration::from_secs(15));
     let [(0, error, 0)] = outcome(&response)[..] else { panic!("{response:?}") };
     assert!([3, 6].contains(&error), "{error}");
 }

@@ -243,12 +243,14 @@ fn a_producer_above_its_quota_is_answered_and_then_not_read() {
     assert_eq!(response.responses[0].partition_responses[0].error_code, 0, "what is too much is taken all the same");
     assert_eq!(throttle_ms, expected);
     assert!(throttle_ms > 1_500);
-    let answered = started.elapsed();
-    assert!(answered.as_millis() < throttle_ms as u128, "answered at once: {answered:?}");
     // Another connection is read; this one after its time.
     assert_eq!(end_offset(&mut broker.connect(), &topic), 2);
     assert_eq!(end_offset(&mut client, &topic), 2);
     assert!(started.elapsed().as_millis() >= throttle_ms as u128);
+
+    // The response does not wait for the throttle time, which is longer here than the client's read timeout.
+    set(&mut client, &[("client-id", Some("test"))], &[("producer_byte_rate", Some(10.0))]);
+    assert!(client.call(&request, 9).throttle_time_ms > 600_000);
 }
 
 #[test]

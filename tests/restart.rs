@@ -269,15 +269,15 @@ fn a_deleted_topic_leaves_nothing_behind() {
 }
 
 #[test]
-fn an_idle_stop_is_quick_with_clients_that_wait() {
+fn a_stop_does_not_wait_for_idle_or_waiting_clients() {
     let broker = Broker::start();
     let mut client = broker.connect();
     create(&mut client, "t", 1, &[]);
-    client.send(&fetch_request(&[("t", 0, 0)]).with_min_bytes(1).with_max_wait_ms(30_000), 12);
+    client.send(&fetch_request(&[("t", 0, 0)]).with_min_bytes(1).with_max_wait_ms(ENDLESS_WAIT_MS), 12);
     let idle = broker.connect();
-    let begun = std::time::Instant::now();
-    broker.stop();
-    assert!(begun.elapsed() < std::time::Duration::from_secs(20), "{:?}", begun.elapsed());
+    let stopping = std::thread::spawn(|| broker.stop());
+    wait_for("the stop", || stopping.is_finished());
+    stopping.join().unwrap();
     // Answered or not, the connection ends.
     assert!(client.is_closed() || client.is_closed());
     drop(idle);

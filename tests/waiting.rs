@@ -22,9 +22,8 @@ fn a_fetch_waits_for_min_bytes_at_either_isolation_level() {
         let request = fetch_request(&[(&topic, 0, 0)])
             .with_isolation_level(isolation_level)
             .with_min_bytes(wanted as i32)
-            .with_max_wait_ms(20_000);
+            .with_max_wait_ms(ENDLESS_WAIT_MS);
         let mut consumer = broker.connect();
-        let begun = Instant::now();
         consumer.send(&request, 12);
         for _ in 0..10 {
             // Each of them wakes the reader, and all but the last are too little.
@@ -32,7 +31,6 @@ fn a_fetch_waits_for_min_bytes_at_either_isolation_level() {
         }
         let response = consumer.receive::<FetchRequest>(12);
         assert_eq!(bytes_of(&response), wanted, "isolation level {isolation_level}");
-        assert!(begun.elapsed() < Duration::from_secs(10));
     }
 }
 
@@ -47,12 +45,10 @@ fn a_fetch_that_waits_is_answered_when_its_time_is_up_or_its_topic_goes() {
     let waiting = |ms| fetch_request(&[(&topic, 0, 0)]).with_min_bytes(1 << 20).with_max_wait_ms(ms);
     let mut consumer = broker.connect();
     assert_eq!(bytes_of(&consumer.call(&waiting(50), 12)), small.len(), "what there is");
-    let begun = Instant::now();
-    consumer.send(&waiting(20_000), 12);
+    consumer.send(&waiting(ENDLESS_WAIT_MS), 12);
     delete(&mut producer, &topic);
     let response = consumer.receive::<FetchRequest>(12);
     assert_ne!(response.responses[0].partitions[0].error_code, 0);
-    assert!(begun.elapsed() < Duration::from_secs(10));
 }
 
 #[test]
@@ -98,11 +94,10 @@ fn a_fetch_does_not_wait_for_what_one_read_cannot_yield() {
     }
     let cut = (3, 900, 1000);
     for (from, min_bytes, partition_max_bytes) in [behind, cut] {
-        let mut request = fetch_request(&[(&topic, 0, from)]).with_min_bytes(min_bytes).with_max_wait_ms(20_000);
+        let mut request =
+            fetch_request(&[(&topic, 0, from)]).with_min_bytes(min_bytes).with_max_wait_ms(ENDLESS_WAIT_MS);
         request.topics[0].partitions[0].partition_max_bytes = partition_max_bytes;
-        let begun = Instant::now();
-        assert!(bytes_of(&client.call(&request, 12)) > 0);
-        assert!(begun.elapsed() < Duration::from_secs(10), "from {from}");
+        assert!(bytes_of(&client.call(&request, 12)) > 0, "from {from}");
     }
     // What is there does not do.
     let request = fetch_request(&[(&topic, 0, 3)]).with_min_bytes(5_000).with_max_wait_ms(300);

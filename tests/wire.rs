@@ -214,7 +214,7 @@ fn a_slow_request_holds_back_those_behind_it_on_its_connection_only() {
     let topic = &unique("slow");
     let mut client = broker.connect();
     create(&mut client, topic, 1, &[]);
-    let waiting = fetch_request(&[(topic, 0, 0)]).with_min_bytes(1).with_max_wait_ms(20_000);
+    let waiting = fetch_request(&[(topic, 0, 0)]).with_min_bytes(1).with_max_wait_ms(ENDLESS_WAIT_MS);
     client.send(&waiting, 12);
     client.send(&MetadataRequest::default().with_topics(Some(vec![])), 12);
     let mut other = broker.connect();
