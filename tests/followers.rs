@@ -434,21 +434,24 @@ fn clients_are_sent_to_any_broker_that_is_alive_as_the_controller() {
 
 #[test]
 fn a_smaller_isr_counts_together_with_the_floor_that_it_was_agreed_on_by() {
-    let broker = Broker::with(&[
-        "broker.session.timeout.ms=600000",
-        "replica.lag.time.max.ms=200",
-        "replica.fetch.wait.max.ms=100",
-    ]);
+    // The node never finds a follower lagging by itself. Proposals are sent one request at a time, so an earlier one could block the
+    // one under test.
+    const LAG_MS_MAX: u64 = 3_600_000;
+    let broker = Broker::with(&["broker.session.timeout.ms=600000", &format!("replica.lag.time.max.ms={LAG_MS_MAX}")]);
     let node = broker.node().unwrap().node();
     let mut follower = Follower::join(&broker);
-    let (mut client, mut producer) = (broker.connect(), broker.connect());
+    let mut client = broker.connect();
     let (first, second) = (unique("a"), unique("b"));
     for topic in [&first, &second] {
         replicated(&mut client, topic, 1);
     }
     follower.fetch(&second, &[(0, 0, 0)]);
+    // Only the leader gets this record.
+    let response = client.call(&produce_request(&second, 0, batch(&["v"]), -1).with_timeout_ms(1), 12);
+    assert_eq!(response.responses[0].partition_responses[0].error_code, 7, "REQUEST_TIMED_OUT");
     let replica = |topic| node.find_replica(topic, 0).unwrap();
     let (held, replica) = (replica(&first), replica(&second));
+    wait_for("the record", || replica.view().log.log_end_offset == 1);
     let (holding, is_held) = channel();
     let (release, is_released) = channel::<()>();
     std::thread::scope(|scope| {
@@ -469,18 +472,16 @@ fn a_smaller_isr_counts_together_with_the_floor_that_it_was_agreed_on_by() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let last_decided = || runtime.block_on(node.controller.last_decided(Duration::from_secs(120))).unwrap();
         let before = last_decided();
-        producer.send(&produce_request(&second, 0, batch(&["v"]), -1).with_timeout_ms(3_000), 12);
-        // The follower does not get the record in time, and is taken out of the ISR.
-        // An earlier proposal can be stuck behind the held partition. Then this one is sent only after the release.
-        let begin = std::time::Instant::now();
-        wait_for("the controller's decision", || {
-            replica.with_partition(|partition, now| partition.maybe_shrink_isr(now));
-            last_decided() > before || begin.elapsed() > Duration::from_secs(2)
-        });
+        replica.with_partition(|partition, now| partition.maybe_shrink_isr(now.plus_ms(2 * LAG_MS_MAX)));
+        wait_for("the controller's decision", || last_decided() > before);
+        // The controller has agreed to the smaller ISR by the new floor, while the leader still has the old one.
+        assert_eq!(replica.settings().min_insync_replicas, 1);
         drop(release);
     });
-    let response = producer.receive::<ProduceRequest>(12);
-    assert_ne!(response.responses[0].partition_responses[0].error_code, 0, "the leader alone has it");
+    wait_for("the smaller ISR and the new floor at the leader", || {
+        replica.with_partition(|partition, _| partition.check_min_isr().is_err())
+    });
+    assert_eq!(replica.view().log.high_watermark, 0, "a record that only the leader has was committed");
     // It may lead all the same, by the new floor.
     let partition = || node.metadata.image_full().partition(replica.topic_id, 0).cloned().unwrap();
     wait_for("the smaller ISR", || partition().isr[..] == [1]);
