@@ -7,6 +7,7 @@ import java.util.*;
 import java.util.concurrent.*;
 import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.clients.producer.*;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.*;
 
 /** The producers and listeners of an application that keeps running. See compat/resets.py. */
@@ -94,21 +95,25 @@ public class Running {
         void listen(Map<String, Object> settings, String topic) {
             var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
             try {
-                consumer.subscribe(List.of(topic));
-                while (isOpen) poll(consumer);
+                if (settings.get("group.protocol").equals("classic")) consumer.subscribe(List.of(topic));
+                else consumer.subscribe(List.of(topic), new EmptyRebalanceListener());
+                while (isOpen) consumer.poll(Duration.ofMillis(100)).forEach(record -> received.add(record.value()));
             } catch (RuntimeException error) {
                 received.add(error + " " + Arrays.toString(error.getStackTrace()));
             }
             consumer.close(CloseOptions.timeout(Duration.ZERO));
         }
+    }
 
-        void poll(KafkaConsumer<String, String> consumer) {
-            try {
-                consumer.poll(Duration.ofMillis(100)).forEach(record -> received.add(record.value()));
-            } catch (IllegalStateException error) {
-                // With group.protocol=consumer, the client's other thread may take a partition away amid a poll.
-                if (!error.getMessage().startsWith("No current assignment")) throw error;
-            }
-        }
+    /**
+     * Without a listener, the background thread of a fenced member drops its partitions at once, and a concurrent poll can throw.
+     * With one, it first waits for the polling thread to run the callback. docs/controls.md recommends this.
+     */
+    static class EmptyRebalanceListener implements ConsumerRebalanceListener {
+        @Override
+        public void onPartitionsAssigned(Collection<TopicPartition> partitions) {}
+
+        @Override
+        public void onPartitionsRevoked(Collection<TopicPartition> partitions) {}
     }
 }
