@@ -1,8 +1,6 @@
 //! A broker to test, and short ways to say what tests ask of it.
 //!
-//! The broker is a node in this process, in a temporary directory of its own. To record [`crate::replies`] from Apache
-//! Kafka, `OTTLA_ORACLE` names a command that starts it instead: `$OTTLA_ORACLE DIR key=value…` must print
-//! `bootstrap=HOST:PORT`, `controller=HOST:PORT` and `pid=N`.
+//! The broker is a node in this process, in a temporary directory of its own.
 
 use crate::client::Client;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -21,7 +19,6 @@ use socket2::{Domain, Socket, Type};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -49,7 +46,6 @@ share.coordinator.state.topic.min.isr=1
 /// A broker that serves, stopped when dropped.
 pub struct Broker {
     node: Option<RunningNode>,
-    oracle_pid: Option<u32>,
     pub address: SocketAddr,
     /// Of its controller's listener, where that is known.
     controller: Option<SocketAddr>,
@@ -72,9 +68,6 @@ impl Broker {
 
     /// One that keeps its data in `dir`.
     pub fn on(dir: &Path, settings: &[&str]) -> Broker {
-        if let Some(command) = std::env::var_os("OTTLA_ORACLE") {
-            return Broker::oracle(command.as_ref(), dir, settings);
-        }
         Broker::of(Broker::options(dir, settings))
     }
 
@@ -84,11 +77,10 @@ impl Broker {
         let node = ottla_broker::boot::start(options).unwrap();
         let controller = node.addresses_of("CONTROLLER").first().copied();
         let address = node.address().unwrap();
-        Broker { address, controller, node: Some(node), oracle_pid: None, _dir: None }
+        Broker { address, controller, node: Some(node), _dir: None }
     }
 
-    /// Options of a node whose data lies in `dir`: a properties file with what an oracle is started with too, and
-    /// `settings` on the command line.
+    /// Options of a node whose data lies in `dir`: a properties file for a combined node, and `settings` on the command line.
     pub fn options(dir: &Path, settings: &[&str]) -> Options {
         let file = dir.join("server.properties");
         let data = dir.join("data");
@@ -96,24 +88,6 @@ impl Broker {
         std::fs::write(&file, own).unwrap();
         let overrides = ALWAYS.iter().chain(settings).map(|s| (*s).to_owned()).collect();
         Options { properties: Some(file), overrides, ..Options::default() }
-    }
-
-    fn oracle(command: &Path, dir: &Path, settings: &[&str]) -> Broker {
-        let out = Command::new(command).arg(dir).args(ALWAYS).args(settings).output().expect("the oracle's command");
-        let out = String::from_utf8_lossy(&out.stdout).into_owned();
-        let word = |key: &str| out.split_whitespace().find_map(|w| w.strip_prefix(key)).expect("an oracle that runs");
-        Broker {
-            node: None,
-            oracle_pid: Some(word("pid=").parse().unwrap()),
-            address: word("bootstrap=").parse().unwrap(),
-            controller: Some(word("controller=").parse().unwrap()),
-            _dir: None,
-        }
-    }
-
-    /// Whether this is Apache Kafka.
-    pub fn is_oracle(&self) -> bool {
-        self.oracle_pid.is_some()
     }
 
     /// The node, if it is ours.
@@ -142,11 +116,6 @@ impl Broker {
     fn end(&mut self) {
         if let Some(node) = self.node.take() {
             node.stop().unwrap();
-        }
-        if let Some(pid) = self.oracle_pid.take() {
-            let alive = || Path::new(&format!("/proc/{pid}/stat")).exists();
-            let _ = Command::new("kill").arg(pid.to_string()).status();
-            wait_for("the oracle's end", || !alive());
         }
     }
 }
@@ -350,16 +319,10 @@ pub fn create_request(topic: &str, partitions: i32, configs: &[(&str, &str)]) ->
     CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000)
 }
 
-/// Creates a topic and returns its id. Kafka answers before it serves: there this waits.
+/// Creates a topic and returns its id.
 pub fn create(client: &mut Client, topic: &str, partitions: i32, configs: &[(&str, &str)]) -> Uuid {
     let response = client.call(&create_request(topic, partitions, configs), 7);
     assert_eq!(response.topics[0].error_code, 0, "{:?}", response.topics[0].error_message);
-    if std::env::var_os("OTTLA_ORACLE").is_some() {
-        wait_for("a leader", || {
-            let asked = (0..partitions).map(|p| (p, -1)).collect::<Vec<_>>();
-            list_offsets(client, topic, &asked).iter().all(|p| p.error_code == 0)
-        });
-    }
     response.topics[0].topic_id
 }
 
@@ -449,8 +412,8 @@ pub fn end_offset(client: &mut Client, topic: &str) -> i64 {
     list_offsets(client, topic, &[(0, -1)])[0].offset
 }
 
-/// Waits until the coordinator of `group_id` serves. Kafka says "not yet" while the offsets topic is made, and so does
-/// a node without [`raise_waits`] if that takes seconds.
+/// Waits until the coordinator of `group_id` serves. A node without [`raise_waits`] says "not yet" if creating the offsets
+/// topic takes seconds.
 pub fn find_coordinator(client: &mut Client, group_id: &str) {
     const COORDINATOR_NOT_AVAILABLE: i16 = 15;
     let request = FindCoordinatorRequest::default().with_key(s(group_id));
@@ -460,21 +423,12 @@ pub fn find_coordinator(client: &mut Client, group_id: &str) {
         code != COORDINATOR_NOT_AVAILABLE
     });
     assert_eq!(code, 0);
-    if std::env::var_os("OTTLA_ORACLE").is_none() {
-        return;
-    }
-    let probe = DescribeGroupsRequest::default().with_groups(vec![group(group_id)]);
-    wait_for("a coordinator's state", || client.call(&probe, 5).groups[0].error_code == 0);
 }
 
 /// A fresh producer id and its epoch.
 pub fn producer_id(client: &mut Client) -> (i64, i16) {
     let request = InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
-    let mut response = client.call(&request, 5);
-    while response.error_code == 14 && std::env::var_os("OTTLA_ORACLE").is_some() {
-        // Kafka fetches the next block of ids.
-        response = client.call(&request, 5);
-    }
+    let response = client.call(&request, 5);
     assert_eq!(response.error_code, 0);
     (response.producer_id.0, response.producer_epoch)
 }
