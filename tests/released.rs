@@ -4,14 +4,18 @@
 //! three, each stopped cleanly and killed. `scripts/keep-release` makes such an archive: it runs the ignored test below, which has the
 //! binary serve and fills it by [`fill`]. [`check`] knows what has to be there. All releases but the first also have
 //! the directories of [`secured`]. Since format version 3 there are those of [`schemas`] and [`tiered`], and a cluster that has taken
-//! over Kafka's metadata logs. [`peer`] holds the bytes between nodes, and [`notes`] those of short-lived files.
+//! over Kafka's metadata logs. Version 4 adds those of [`damaged`] and [`controls`], and a cluster after `ottla recover-quorum`.
+//! [`peer`] holds the bytes between nodes, and [`notes`] those of short-lived files.
 
+mod controls;
+mod damaged;
 mod notes;
 mod peer;
 mod schemas;
 mod secured;
 mod tiered;
 
+use crate::admin_listener::send;
 use crate::client::Client;
 use crate::fixture::*;
 use crate::quotas;
@@ -26,6 +30,7 @@ use ottla_broker::time::MovableClock;
 use ottla_protocol::generated::{OffsetCommitRequest, OffsetFetchRequest, offset_commit_request, offset_fetch_request};
 use ottla_record::batch::{BatchError, batches, for_each_record};
 use ottla_record::compression::{Compression, CompressionType};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -40,6 +45,7 @@ const KEPT: (&str, &str) = ("retention.ms", "-1");
 const FIRST_RELEASE: &str = "a032c6e.tar.gz";
 /// The last one that let a topic have `remote.storage.enable=true` without a store. Its archive has the directory `tiered`.
 pub const LAST_WITH_TIERED_TOPICS: &str = "18550c9.tar.gz";
+const LAST_OF_FORMAT_3: &str = "aee1a35.tar.gz";
 const NODES: [usize; 3] = [1, 2, 3];
 
 fn value(codec: CompressionType, index: usize) -> String {
@@ -109,6 +115,18 @@ fn committed(client: &mut Client, group: &str, topic: &str) -> Option<i64> {
     let request = OffsetFetchRequest { group_id: s(group), topics: Some(vec![topic]), ..Default::default() };
     let response = client.call(&request, 7);
     (response.error_code == 0).then(|| response.topics[0].partitions[0].committed_offset)
+}
+
+/// Sends a request to the HTTP port whose URL is in `url_file`. Returns the status, and the body or null.
+fn call(url_file: &Path, method: &str, path: &str, body: Option<&Value>) -> (u16, Value) {
+    let url = std::fs::read_to_string(url_file).unwrap();
+    let address = url.trim().strip_prefix("http://").unwrap();
+    let body = body.map(Value::to_string).unwrap_or_default();
+    let headers = format!("Host: {address}\r\nContent-Type: application/json\r\nContent-Length: {}", body.len());
+    let response = send(address.parse().unwrap(), &format!("{method} {path} HTTP/1.0\r\n{headers}\r\n\r\n{body}"));
+    let (head, body) = response.split_once("\r\n\r\n").unwrap();
+    let body = if body.is_empty() { Value::Null } else { serde_json::from_str(body).unwrap() };
+    (head.split(' ').nth(1).unwrap().parse().unwrap(), body)
 }
 
 /// Newest value of each key.
@@ -323,6 +341,16 @@ fn has_format_3(archive: &Path) -> bool {
     !archive.ends_with(FIRST_RELEASE) && !archive.ends_with(LAST_WITH_TIERED_TOPICS)
 }
 
+fn has_format_4(archive: &Path) -> bool {
+    has_format_3(archive) && !archive.ends_with(LAST_OF_FORMAT_3)
+}
+
+fn unpack_format_4() -> Vec<tempfile::TempDir> {
+    let dirs: Vec<_> = archives().iter().filter(|archive| has_format_4(archive)).map(|it| unpack(it)).collect();
+    assert!(!dirs.is_empty());
+    dirs
+}
+
 pub fn unpack(archive: &Path) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     assert!(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status().unwrap().success());
@@ -388,16 +416,28 @@ fn start_three_times(home: &Path, options: impl Fn() -> Options, check: impl Fn(
 
 #[test]
 fn a_cluster_of_every_release_opens_whole() {
-    for archive in archives() {
-        let dir = unpack(&archive);
-        let inherited = ["inherited-stopped", "inherited-killed"].into_iter().filter(|_| has_format_3(&archive));
-        for end in ["cluster-stopped", "cluster-killed"].into_iter().chain(inherited) {
-            for _ in 0..2 {
-                let brokers = start_cluster(NODES.map(|id| dir.path().join(end).join(format!("{id}"))));
-                check_cluster(&brokers);
-                let stopping: Vec<_> = brokers.into_iter().map(|b| std::thread::spawn(move || b.stop())).collect();
-                stopping.into_iter().for_each(|thread| thread.join().unwrap());
-            }
+    archives().iter().for_each(|archive| check_clusters(unpack(archive).path(), "cluster"));
+}
+
+#[test]
+fn a_cluster_that_a_release_has_taken_over_opens() {
+    let archives = archives().into_iter().filter(|archive| has_format_3(archive));
+    archives.for_each(|archive| check_clusters(unpack(&archive).path(), "inherited"));
+}
+
+#[test]
+fn a_cluster_whose_quorum_a_release_has_recovered_opens() {
+    unpack_format_4().iter().for_each(|dir| check_clusters(dir.path(), "recovered"));
+}
+
+/// Starts the stopped and the killed cluster of this name, each twice.
+fn check_clusters(dir: &Path, name: &str) {
+    for end in ["stopped", "killed"] {
+        for _ in 0..2 {
+            let brokers = start_cluster(NODES.map(|id| dir.join(format!("{name}-{end}/{id}"))));
+            check_cluster(&brokers);
+            let stopping: Vec<_> = brokers.into_iter().map(|b| std::thread::spawn(move || b.stop())).collect();
+            stopping.into_iter().for_each(|thread| thread.join().unwrap());
         }
     }
 }
@@ -453,6 +493,11 @@ impl Released {
         if let Some((port, file)) = options.schema_registry.zip(options.schema_registry_file) {
             command.args(["--schema-registry", &port, "--schema-registry-file"]).arg(file);
         }
+        if let Some((port, file)) = options.admin_listener.zip(options.admin_file) {
+            command.args(["--admin-listener", &port, "--admin-file"]).arg(file);
+        }
+        command.args(options.admin_peers.iter().map(|(id, address)| format!("--admin-peer={id}@{address}")));
+        command.args(options.test_controls.then_some("--test-controls"));
         let process = command.stdout(Stdio::null()).spawn().unwrap();
         let mut address = None;
         wait_for("the release's node", || {
@@ -503,6 +548,9 @@ fn keep_a_release() {
         if has_format_3(Path::new(&archive)) {
             keep_format_3(&binary, dir.path(), end, signal);
         }
+        if has_format_4(Path::new(&archive)) {
+            keep_format_4(&binary, dir.path(), end, signal);
+        }
     }
     if archive.ends_with(LAST_WITH_TIERED_TOPICS) {
         let settings = ["remote.log.storage.system.enable=true".to_owned()];
@@ -514,9 +562,12 @@ fn keep_a_release() {
         }
         node.end("-TERM");
     }
+    make_reserves_sparse(dir.path());
     // Sparse: the indexes of a killed node are mostly holes.
     let mut tar = Command::new("tar");
-    tar.arg("-C").arg(dir.path()).args(["--exclude=server.properties", "--exclude", schemas::URL_FILE]);
+    tar.arg("-C")
+        .arg(dir.path())
+        .args(["server.properties", schemas::URL_FILE, controls::URL_FILE].map(|name| format!("--exclude={name}")));
     assert!(tar.args(["-Sczf", &archive, "."]).status().unwrap().success());
 }
 
@@ -544,4 +595,51 @@ fn keep_format_3(binary: &str, dir: &Path, end: &str, signal: &'static str) {
         std::fs::remove_file(data(home, "__cluster_metadata-0/quorum-state")).unwrap();
     }
     Released::end_cluster(Released::start_cluster(binary, &homes), signal);
+}
+
+fn keep_format_4(binary: &str, dir: &Path, end: &str, signal: &'static str) {
+    let home = &dir.join(format!("schemas-{end}"));
+    let node = Released::of(binary, home, options_with_registry(home));
+    schemas::fill_contexts(home);
+    node.end(signal);
+
+    let home = &dir.join(format!("damaged-{end}"));
+    damaged::fill(home, || Released::start(binary, home, &[])).end(signal);
+
+    controls::fill(binary, &dir.join(format!("controls-{end}"))).end(signal);
+
+    let homes = NODES.map(|id| dir.join(format!("recovered-{end}/{id}")));
+    let nodes = Released::start_cluster(binary, &homes);
+    fill_cluster(&mut Client::connect(nodes[0].address));
+    Released::end_cluster(nodes, "-TERM");
+    recover_quorum(binary, &homes);
+    // One of the two clusters stays as the command has left it, so that a later build is the first to start it.
+    if end == "killed" {
+        Released::end_cluster(Released::start_cluster(binary, &homes), signal);
+    }
+}
+
+/// Removes the metadata of all nodes but the first, and recovers the quorum from that one.
+fn recover_quorum(binary: &str, [survivor, others @ ..]: &[PathBuf; 3]) {
+    for home in others {
+        std::fs::remove_dir_all(data(home, "__cluster_metadata-0")).unwrap();
+    }
+    let options = options(survivor, &of_cluster(1, reserved_ports()));
+    let mut command = Command::new(binary);
+    command.args(["recover-quorum", "--accept-metadata-loss"]).arg(options.properties.unwrap());
+    let done = command.args(options.overrides.iter().map(|setting| format!("--override={setting}"))).output().unwrap();
+    assert!(done.status.success(), "{done:?}");
+}
+
+/// Turns the zeros of each `ottla-reserve` into a hole. Otherwise every test would unpack 6 MiB for each node.
+fn make_reserves_sparse(dir: &Path) {
+    for path in std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.is_dir() {
+            make_reserves_sparse(&path);
+        } else if path.ends_with("ottla-reserve") {
+            let bytes = std::fs::read(&path).unwrap();
+            assert!(bytes.iter().all(|byte| *byte == 0), "{}", path.display());
+            std::fs::File::create(&path).unwrap().set_len(bytes.len() as u64).unwrap();
+        }
+    }
 }

@@ -3,12 +3,14 @@
 //! The names of Rust's fields and variants are part of these bytes. `peer.txt` has a line for each message: a name, and the bytes in
 //! hexadecimal. `OTTLA_REGENERATE=1 cargo test -p ottla-tests released::peer` appends the lines of new samples, and changes no other.
 
+use crate::fixture::{Broker, find_coordinator};
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_base::errors::ApiError;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::Uuid;
 use ottla_broker::controller::envelope;
 use ottla_broker::controller::peers::FromPeer;
+use ottla_broker::coordinator::VERIFIER_CLIENT_ID;
 use ottla_broker::server::handlers::delegated;
 use ottla_controller::raft::checkpoint::SnapshotId;
 use ottla_controller::raft::snapshot;
@@ -19,11 +21,12 @@ use ottla_controller::wire::{
     Answer, Greeting, OwnFields, Question, QuorumDescription, QuorumLeader, QuorumReplica, VoterRequest,
 };
 use ottla_metadata::acl::{Acl, Operation, PatternType, Permission, Principal, ResourceType};
+use ottla_metadata::log_report::{LogEnd, LogReport, LogReports};
 use ottla_metadata::notes::{Note, NoteKind};
 use ottla_metadata::requests::*;
 use ottla_metadata::{ConfigResource, Endpoint, VersionRange};
 use ottla_protocol::audit::Side;
-use ottla_protocol::messages::BrokerHeartbeatRequest;
+use ottla_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use ottla_protocol::own_tag;
 use ottla_registry::call::{Call, Reply, Sender};
 use raft::eraftpb::{Entry, EntryType};
@@ -71,6 +74,14 @@ fn acls() -> Vec<Acl> {
     Operation::VALUES[..16].iter().enumerate().map(acl).collect()
 }
 
+/// One report has every field, and the other has only those that are always written.
+fn log_reports() -> LogReports {
+    let end = Some(LogEnd { offset: 9, epochs: vec![(1, 0), (2, 5)], committed: 7, uncommitted: 8 });
+    let all =
+        LogReport { leader_epoch: 2, lost: 3, is_repairing: true, is_in_sync: true, refuses_truncation: true, end };
+    LogReports::from([((TOPIC_ID, 0), all), ((TOPIC_ID, 1), LogReport::default())])
+}
+
 fn requests_of_nodes() -> Vec<(&'static str, Request)> {
     let listeners = vec![(text("SSL"), Endpoint { host: text("host"), port: 9092, security_protocol: 1 })];
     let features = vec![(text("metadata.version"), VersionRange { min: 7, max: 33 })];
@@ -98,6 +109,8 @@ fn requests_of_nodes() -> Vec<(&'static str, Request)> {
         cordoned_log_dirs: Some(vec![DIRECTORY, TOPIC_ID]),
         log_reports: None,
     };
+    let with_reports =
+        BrokerHeartbeat { short_log_dirs: vec![DIRECTORY], log_reports: Some(log_reports()), ..heartbeat.clone() };
     let partitions = vec![AlterPartitionData {
         topic_id: TOPIC_ID,
         partition: 3,
@@ -115,6 +128,7 @@ fn requests_of_nodes() -> Vec<(&'static str, Request)> {
     vec![
         ("RegisterBroker", Request::RegisterBroker(broker)),
         ("BrokerHeartbeat", Request::BrokerHeartbeat(heartbeat)),
+        ("BrokerHeartbeat/reports", Request::BrokerHeartbeat(with_reports)),
         ("FenceRefusingBroker", Request::FenceRefusingBroker { broker_id: 1, broker_epoch: 2 }),
         ("RegisterController", Request::RegisterController(controller)),
         ("AllocateProducerIds", Request::AllocateProducerIds { broker_id: 1, broker_epoch: 2 }),
@@ -181,6 +195,9 @@ fn requests_about_security() -> Vec<(&'static str, Request)> {
         salted_password: Bytes::from_static(b"salted"),
         keys: None,
     };
+    let keys = Some((Bytes::from_static(b"stored"), Bytes::from_static(b"server")));
+    let upsertions = vec![ScramUpsertion { keys, salted_password: Bytes::new(), ..upsertion.clone() }];
+    let with_keys = AlterUserScramCredentials { deletions: Vec::new(), upsertions };
     let scram = AlterUserScramCredentials { deletions: vec![(text("bob"), 2)], upsertions: vec![upsertion] };
     let filter = Acl::coded([2, 2, 3, 1], [Some(text("name")), None, Some(text("*"))]);
     let token = CreateToken {
@@ -190,16 +207,19 @@ fn requests_about_security() -> Vec<(&'static str, Request)> {
         lifetime_ms_max: 1,
     };
     let note = Note { kind: NoteKind::Topic, name: text("topic"), text: Some(text("2 1")) };
+    let removals = NoteKind::ALL.map(|kind| Note { kind, name: text("name"), text: None }).to_vec();
     let change =
         |change| Request::ChangeToken(ChangeToken { change, principal: text("User:ann"), hmac: hmac(), period_ms: 1 });
     vec![
         ("AlterUserScramCredentials", Request::AlterUserScramCredentials(scram)),
+        ("AlterUserScramCredentials/keys", Request::AlterUserScramCredentials(with_keys)),
         ("CreateAcls", Request::CreateAcls(acls())),
         ("DeleteAcls", Request::DeleteAcls(vec![filter])),
         ("CreateToken", Request::CreateToken(token)),
         ("ChangeToken/Renew", change(TokenChange::Renew)),
         ("ChangeToken/Expire", change(TokenChange::Expire)),
         ("Reset", Request::Reset(Reset { deleted_topics: vec![TOPIC_ID], notes: vec![note] })),
+        ("Reset/removals", Request::Reset(Reset { deleted_topics: Vec::new(), notes: removals })),
     ]
 }
 
@@ -229,6 +249,7 @@ fn responses() -> Vec<(&'static str, Response)> {
         should_shut_down: false,
         compares_logs: false,
     };
+    let compares_logs = BrokerHeartbeatReply { compares_logs: true, ..heartbeat };
     let created = CreatableTopicResult {
         name: text("topic"),
         topic_id: TOPIC_ID,
@@ -248,6 +269,7 @@ fn responses() -> Vec<(&'static str, Response)> {
         ("Done", Response::Done),
         ("BrokerRegistered", Response::BrokerRegistered { broker_epoch: 1 }),
         ("BrokerHeartbeat", Response::BrokerHeartbeat(heartbeat)),
+        ("BrokerHeartbeat/compares_logs", Response::BrokerHeartbeat(compares_logs)),
         ("CreateTopics", Response::CreateTopics(vec![created])),
         ("DeleteTopics", Response::DeleteTopics(vec![deleted])),
         ("CreatePartitions", Response::CreatePartitions(vec![(text("topic"), refusal())])),
@@ -330,10 +352,15 @@ fn raft_messages() -> Vec<(String, PeerMessage)> {
     };
     let requests = [Append, RequestVote, RequestPreVote, Heartbeat, Snapshot];
     let responses = [AppendResponse, RequestVoteResponse, RequestPreVoteResponse, HeartbeatResponse];
-    requests.into_iter().chain(responses).enumerate().map(message).collect()
+    // In a member's request, `reject` marks the survivor of `ottla recover-quorum`.
+    let of_survivor = PeerMessage { reject: true, ..message((0, RequestVote)).1 };
+    // In a rejection, a `commit_term` of 1 asks for a snapshot.
+    let wants_snapshot = PeerMessage { commit_term: 1, ..message((0, AppendResponse)).1 };
+    let special = [(text("RequestVote/survivor"), of_survivor), (text("AppendResponse/snapshot"), wants_snapshot)];
+    requests.into_iter().chain(responses).enumerate().map(message).chain(special).collect()
 }
 
-fn own_fields() -> [(&'static str, OwnFields); 2] {
+fn own_fields() -> [(&'static str, OwnFields); 3] {
     let all = OwnFields {
         authorizer: Some(text("settings")),
         has_same_authorizer: true,
@@ -344,7 +371,29 @@ fn own_fields() -> [(&'static str, OwnFields); 2] {
         message: Some(text("why")),
         ..OwnFields::default()
     };
-    [("tag/all", all), ("tag/default", OwnFields::default())]
+    let reports =
+        OwnFields { short_log_dirs: vec![DIRECTORY], log_reports: Some(log_reports()), ..OwnFields::default() };
+    [("tag/all", all), ("tag/default", OwnFields::default()), ("tag/reports", reports)]
+}
+
+fn response_fields() -> OwnFields {
+    OwnFields { compares_logs: true, ..OwnFields::default() }
+}
+
+/// The body of a BrokerHeartbeat's response with [`response_fields`] in Ottla's tag.
+fn tagged_response() -> Bytes {
+    let body = bytes_of(|to| BrokerHeartbeatResponse::default().encode(to, 2).unwrap());
+    own_tag::with(BrokerHeartbeatRequest::API_KEY, 2, Side::Response, &body, &response_fields().encode())
+        .unwrap()
+        .freeze()
+}
+
+/// The header of an ApiVersions request by which a node announces that the connection is a node's.
+fn header_of_node() -> Bytes {
+    bytes_of(|to| {
+        to.put_slice(b"\0\x12\0\x03\0\0\0\x01\0\x02id");
+        own_tag::put_in_header(to);
+    })
 }
 
 /// The body of a BrokerHeartbeat with these fields in Ottla's tag.
@@ -402,6 +451,10 @@ fn written() -> BTreeMap<String, Bytes> {
     all.extend(answers().into_iter().map(answer));
     all.extend(raft_messages().into_iter().map(raft));
     all.extend(own_fields().map(|(name, fields)| (text(name), tagged_heartbeat(&fields))));
+    all.insert(text("tag/response"), tagged_response());
+    all.insert(text("tag/header"), header_of_node());
+    // A transaction coordinator recognizes the requests of partition leaders by it.
+    all.insert(text("client_id/verifier"), VERIFIER_CLIENT_ID.into());
     all.extend(schema_calls().map(|(name, (sender, call))| (name, call.encode(sender).into())));
     all.insert(text("delegated/DeleteGroups"), delegated_request());
     all.insert(text("schemas/reply"), bytes_of(|to| schema_reply().encode(to)));
@@ -448,10 +501,24 @@ fn every_message_of_the_release_is_read_as_what_it_was() {
         let tag = own_tag::find(BrokerHeartbeatRequest::API_KEY, 2, Side::Request, &recorded[name]).unwrap();
         assert_eq!(OwnFields::decode(tag), Ok(fields), "{name}");
     }
+    let tag = own_tag::find(BrokerHeartbeatRequest::API_KEY, 2, Side::Response, &recorded["tag/response"]).unwrap();
+    assert_eq!(OwnFields::decode(tag), Ok(response_fields()));
+    assert!(own_tag::is_in_header(&recorded["tag/header"]));
     for (name, call) in schema_calls() {
         assert_eq!(Call::decode(&recorded[&name]), Some(call), "{name}");
     }
     assert_eq!(Reply::decode(recorded["schemas/reply"].clone()), Some(schema_reply()));
+}
+
+#[test]
+fn a_request_that_the_release_delegates_gets_the_response_that_it_expects() {
+    let broker = Broker::start();
+    let mut client = broker.connect();
+    find_coordinator(&mut client, "g");
+    client.send_body(ottla_protocol::api::PEER, 0, &recorded()["delegated/DeleteGroups"]);
+    // After the correlation id comes an Envelope's response. It holds a header, and GROUP_ID_NOT_FOUND for the group.
+    let envelope = b"\x11\0\0\0\0\0\0\0\0\0\x02\x02g\0\x45\0\0\0\0\0";
+    assert_eq!(client.receive_frame().unwrap()[4..], envelope[..]);
 }
 
 #[test]

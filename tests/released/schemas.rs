@@ -1,9 +1,9 @@
 //! The directory of a node with a schema registry: each type of schema, references, settings, and both kinds of deletion.
+//! Since format version 4 it also has contexts.
 //!
 //! `answers.json` beside the data has what the release answered. Records name their schema by id or GUID, so these and the
 //! schemas' texts must never change.
 
-use crate::admin_listener::send;
 use crate::fixture::wait_for;
 use serde_json::{Map, Value, json};
 use std::path::Path;
@@ -14,25 +14,18 @@ const ANSWERS_FILE: &str = "answers.json";
 /// The id of the schema that was deleted permanently. No schema has a higher one.
 const HIGHEST_ID: i32 = 8;
 
-/// The status and the body of the answer.
 fn call(home: &Path, method: &str, path: &str, body: Option<&Value>) -> (u16, Value) {
-    let url = std::fs::read_to_string(home.join(URL_FILE)).unwrap();
-    let address = url.trim().strip_prefix("http://").unwrap();
-    let body = body.map(Value::to_string).unwrap_or_default();
-    let headers = format!("Host: {address}\r\nContent-Type: application/json\r\nContent-Length: {}", body.len());
-    let answer = send(address.parse().unwrap(), &format!("{method} {path} HTTP/1.0\r\n{headers}\r\n\r\n{body}"));
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-    (head.split(' ').nth(1).unwrap().parse().unwrap(), serde_json::from_str(body).unwrap())
+    super::call(&home.join(URL_FILE), method, path, body)
 }
 
-fn ok(home: &Path, method: &str, path: &str, body: Option<&Value>) -> Value {
+pub fn ok(home: &Path, method: &str, path: &str, body: Option<&Value>) -> Value {
     let (status, answer) = call(home, method, path, body);
-    assert_eq!(status, 200, "{method} {path}: {answer}");
+    assert!((200..300).contains(&status), "{method} {path}: {answer}");
     answer
 }
 
 /// Returns the schema's id.
-fn register(home: &Path, subject: &str, schema: &Value) -> Value {
+pub fn register(home: &Path, subject: &str, schema: &Value) -> Value {
     ok(home, "POST", &format!("/subjects/{subject}/versions"), Some(schema))["id"].take()
 }
 
@@ -85,10 +78,31 @@ pub fn fill(home: &Path) {
     std::fs::write(home.join(ANSWERS_FILE), Value::from(answers).to_string()).unwrap();
 }
 
+/// Adds a context with its own ids and settings, and one that was deleted. Precondition: [`fill`] has run.
+pub fn fill_contexts(home: &Path) {
+    for subject in [":.team:orders-value", ":.gone:orders-value"] {
+        assert_eq!(register(home, subject, &avro("Other", json!([]))), 1);
+    }
+    for path in ["/subjects/:.gone:orders-value", "/subjects/:.gone:orders-value?permanent=true", "/contexts/.gone"] {
+        ok(home, "DELETE", path, None);
+    }
+    ok(home, "PUT", "/config/:.team:", Some(&json!({ "compatibility": "FORWARD" })));
+
+    let mut answers = answers(home);
+    for path in ["/contexts", "/config/:.team:", "/contexts/.team/schemas/ids/1", "/contexts/.team/subjects"] {
+        answers.insert(path.to_owned(), ok(home, "GET", path, None));
+    }
+    std::fs::write(home.join(ANSWERS_FILE), Value::from(answers).to_string()).unwrap();
+}
+
+fn answers(home: &Path) -> Map<String, Value> {
+    serde_json::from_slice(&std::fs::read(home.join(ANSWERS_FILE)).unwrap()).unwrap()
+}
+
 /// Checks that everything of [`fill`] is there, and that the registry goes on. `round` counts the earlier calls.
 pub fn check(home: &Path, round: i32) {
     wait_for("the registry", || call(home, "GET", "/subjects", None).0 == 200);
-    let answers: Map<String, Value> = serde_json::from_slice(&std::fs::read(home.join(ANSWERS_FILE)).unwrap()).unwrap();
+    let answers = answers(home);
     assert!(answers.len() > HIGHEST_ID as usize);
     for (path, released) in answers {
         let mut today = ok(home, "GET", &path, None);

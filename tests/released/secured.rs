@@ -241,16 +241,27 @@ fn acquire(client: &mut Client, topic_id: Uuid, share_session_epoch: i32) -> Vec
     fetched.acquired_records.iter().flat_map(|range| range.first_offset..=range.last_offset).collect()
 }
 
+/// Returns the id of the topic that the member is assigned.
+pub fn join_share_group(client: &mut Client) -> Uuid {
+    let mut answer = client.call(&share_heartbeat(0).with_subscribed_topic_names(Some(vec![name("queue")])), 1);
+    let mut topic_id = None;
+    wait_for("an assignment", || {
+        topic_id = answer.assignment.as_ref().and_then(|it| Some(it.topic_partitions.first()?.topic_id));
+        answer = client.call(&share_heartbeat(answer.member_epoch), 1);
+        topic_id.is_some()
+    });
+    topic_id.unwrap()
+}
+
+pub fn leave_share_group(client: &mut Client) {
+    assert_eq!(client.call(&share_heartbeat(-1), 1).error_code, 0);
+}
+
 /// Of five records, 0 and 1 are accepted and 3 is rejected.
-fn fill_share_group(client: &mut Client, topic_id: Uuid) {
+pub fn fill_share_group(client: &mut Client, topic_id: Uuid) {
     const GROUP: i8 = 32;
     super::set_config(client, GROUP, "share", "share.auto.offset.reset", "earliest");
-    let mut answer = client.call(&share_heartbeat(0).with_subscribed_topic_names(Some(vec![name("queue")])), 1);
-    wait_for("an assignment", || {
-        let is_assigned = answer.assignment.as_ref().is_some_and(|it| !it.topic_partitions.is_empty());
-        answer = client.call(&share_heartbeat(answer.member_epoch), 1);
-        is_assigned
-    });
+    assert_eq!(join_share_group(client), topic_id);
     assert_eq!(acquire(client, topic_id, 0), [0, 1, 2, 3, 4]);
     let batch = |(first_offset, last_offset, kind)| share_acknowledge_request::AcknowledgementBatch {
         first_offset,
@@ -276,7 +287,11 @@ fn check_share_group(client: &mut Client) {
     let [member] = &share.members[..] else { panic!("{share:?}") };
     let answer = client.call(&share_heartbeat(member.member_epoch), 1);
     assert_eq!((answer.error_code, answer.member_epoch), (0, member.member_epoch));
-    let topic_id = member.assignment.topic_partitions[0].topic_id;
+    check_unacknowledged(client, member.assignment.topic_partitions[0].topic_id);
+}
+
+/// Checks that the member gets only the records that [`fill_share_group`] has left.
+pub fn check_unacknowledged(client: &mut Client, topic_id: Uuid) {
     let mut acquired = acquire(client, topic_id, 0);
     if !acquired.contains(&4) {
         // A fetch may end at a record that is done with.
