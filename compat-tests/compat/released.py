@@ -1,6 +1,7 @@
 """Proves each entry of released.toml: what scripts rely on since the first release. Run by the suite `process`."""
 
 import glob
+import http.client
 import os
 import re
 import signal
@@ -9,12 +10,15 @@ import subprocess
 import tempfile
 import time
 import tomllib
+import urllib.parse
 from pathlib import Path
 
 from . import nodes
 
 TABLE = Path(__file__).parent.parent / "released.toml"
 SECONDS = 60
+# The files in which a node names its addresses, by the placeholders that stand for the first address of each.
+ADDRESS_FILES = {"$READY": "ready", "$ADMIN": "admin", "$REGISTRY": "registry"}
 
 
 class Run:
@@ -25,8 +29,10 @@ class Run:
         self.scratch = tempfile.TemporaryDirectory(prefix="ottla-released-")
         self.dir = Path(self.scratch.name)
         self.port = str(free_port())
+        # $EACH comes first, because its values may have other placeholders.
+        self.values = {"$EACH": "", "$DIR": str(self.dir), "$PORT": self.port, "$NEXT_PORT": str(int(self.port) + 1), "$BINARY": str(nodes.ottla_binary())}
         inherited = {k: v for k, v in os.environ.items() if not k.startswith(("KAFKA_", "OTTLA_", "CLUSTER_ID"))}
-        self.env = {**inherited, "TMPDIR": str(self.dir), **entry.get("env", {})}
+        self.env = {**inherited, "TMPDIR": str(self.dir), **{k: self.fill(v) for k, v in entry.get("env", {}).items()}}
         for name, text in {**files, **entry.get("files", {})}.items():
             (self.dir / name).write_text(self.fill(text))
 
@@ -37,13 +43,51 @@ class Run:
         self.scratch.cleanup()
 
     def fill(self, text):
-        return text.replace("$DIR", str(self.dir)).replace("$PORT", self.port)
+        for placeholder, value in self.values.items():
+            text = text.replace(placeholder, value)
+        return text
 
     def command(self, args):
         return [str(nodes.ottla_binary()), *map(self.fill, args)]
 
     def call(self, args):
-        return subprocess.run(self.command(args), cwd=self.dir, env=self.env, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=SECONDS)
+        return self.execute(self.command(args))
+
+    def execute(self, command):
+        return subprocess.run(command, cwd=self.dir, env=self.env, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=SECONDS)
+
+    def request(self, step):
+        """Returns the response like a command's result: the status is its code, and the body its output."""
+        method, url = self.fill(step["http"]).split(" ")
+        url = urllib.parse.urlsplit(url)
+        connection = http.client.HTTPConnection(url.netloc, timeout=SECONDS)
+        try:
+            headers = {"Content-Type": "application/json", **step.get("headers", {})}
+            target = urllib.parse.urlunsplit(("", "", url.path, url.query, ""))
+            connection.request(method, target, self.fill(step.get("body", "")).encode(), headers)
+            response = connection.getresponse()
+            return subprocess.CompletedProcess(url, response.status, response.read().decode(), "")
+        finally:
+            connection.close()
+
+    def wrong_step(self, step):
+        if "http" in step:
+            return self.wrong_result({"code": 200, **step}, self.request(step))
+        if "sh" in step:
+            return self.wrong_result(step, self.execute(["sh", "-ec", self.fill(step["sh"])]))
+        return self.wrong_result(step, self.call(step["args"]))
+
+    def wrong_steps(self, steps):
+        """Takes the steps in their order, and describes the first one that fails."""
+        for step in steps:
+            for value in step.get("each", [""]):
+                self.values["$EACH"] = value
+                deadline = time.monotonic() + SECONDS
+                while (wrong := self.wrong_step(step)) and step.get("eventually") and time.monotonic() < deadline:
+                    time.sleep(0.02)
+                if wrong:
+                    return f"{self.fill(str(step.get('http') or step.get('sh') or step['args']))}: {wrong}"
+        return None
 
     def start(self, args, log):
         return subprocess.Popen(self.command(args), cwd=self.dir, env=self.env, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
@@ -85,7 +129,7 @@ def command(run):
         done = run.call(args)
         if done.returncode:
             return f"{args}: {done.stderr}"
-    return run.wrong_result(run.entry, run.call(run.entry["args"])) or run.wrong_files()
+    return run.wrong_steps([run.entry]) or run.wrong_files()
 
 
 def text_of(path: Path) -> str | None:
@@ -100,7 +144,7 @@ def node(run):
     entry, ready = run.entry, run.dir / "ready"
     stale = text_of(ready)
     with open(run.dir / "output", "wb") as log:
-        process = run.start([*entry["args"], "--ready-file", str(ready)], log)
+        process = run.start([*entry["args"], *([] if "OTTLA_READY_FILE" in run.env else ["--ready-file", str(ready)])], log)
         try:
             deadline = time.monotonic() + SECONDS
             while (told := text_of(ready)) in (None, stale):
@@ -110,22 +154,29 @@ def node(run):
             if not re.fullmatch(run.fill(entry["ready"]), told):
                 return f"the ready file says {told!r}"
             for address in told.strip().split(","):
-                host, port = address.rsplit(":", 1)
+                host, port = address.removeprefix("http://").rsplit(":", 1)
                 socket.create_connection((host, int(port)), 5).close()
-            for question in entry.get("asked", []):
-                if wrong := run.wrong_result(question, run.call(question["args"])):
-                    return wrong
-            process.send_signal(getattr(signal, entry.get("signal", "SIGTERM")))
+            for placeholder, name in ADDRESS_FILES.items():
+                if addresses := text_of(run.dir / name):
+                    run.values[placeholder] = addresses.strip().split(",")[0]
+            if wrong := run.wrong_steps(entry.get("asked", [])):
+                return wrong
+            if name := entry.get("signal", "SIGTERM"):
+                process.send_signal(getattr(signal, name))
             code = process.wait(SECONDS)
         finally:
-            if process.poll() is None:
+            # SIGTERM comes first, so that `ottla run` ends its command.
+            process.terminate()
+            try:
+                process.wait(SECONDS)
+            except subprocess.TimeoutExpired:
                 process.kill()
                 process.wait()
     said = (run.dir / "output").read_text()
     if code:
         return f"exit code {code}: {said[-3000:]}"
     loud = [pattern for pattern in entry.get("silent", []) if re.search(pattern, said)]
-    return f"{loud} is in {said}" if loud else run.wrong_lines(entry.get("log", []), said) or run.wrong_files()
+    return f"{loud} is in {said}" if loud else run.wrong_lines(entry.get("log", []), said) or run.wrong_files() or run.wrong_steps(entry.get("after", []))
 
 
 def starting(run):
