@@ -12,25 +12,14 @@ const FOLDERS: &[(&str, &str)] = &[
     ("base", "java"),
     ("base", "pattern"),
     ("broker", "boot"),
-    ("broker", "client"),
-    ("broker", "controller"),
     ("broker", "http"),
     ("broker", "http/controls"),
     ("broker", "http/controls/snapshots"),
     ("broker", "http/metrics"),
     ("broker", "http/schema_registry"),
     ("broker", "http/ui"),
-    ("broker", "limits"),
-    ("broker", "node"),
-    ("broker", "remote"),
-    ("broker", "replica"),
-    ("broker", "security"),
     ("broker", "seed"),
     ("broker", "server"),
-    ("broker", "server/handlers"),
-    ("broker", "server/handlers/support"),
-    ("broker", "share"),
-    ("broker", "telemetry"),
     ("cli", "scripts"),
     ("client", "admin"),
     ("client", "consumer"),
@@ -39,6 +28,18 @@ const FOLDERS: &[(&str, &str)] = &[
     ("coordinator", "transaction"),
     ("metadata", "acl"),
     ("metadata", "quota"),
+    ("server", "client"),
+    ("server", "controller"),
+    ("server", "limits"),
+    ("server", "node"),
+    ("server", "remote"),
+    ("server", "replica"),
+    ("server", "security"),
+    ("server", "server"),
+    ("server", "server/handlers"),
+    ("server", "server/handlers/support"),
+    ("server", "share"),
+    ("server", "telemetry"),
     ("storage", "log_dirs"),
     ("storage", "log_manager"),
 ];
@@ -148,7 +149,7 @@ fn the_files_of_a_folder_use_each_other_in_one_direction() {
 fn paths_are_read_in_all_their_forms() {
     let code = "use super::{a::{b, c}, d};\nuse super::super::e;\nlet f = super::g::h(not_super::i);";
     assert_eq!(names_after(code, "super::"), ["a", "d", "super", "g"]);
-    let controller = uses_in("broker", "controller");
+    let controller = uses_in("server", "controller");
     assert!(controller["failure_detection"].contains("handle"), "through a re-export");
     assert!(controller["event_loop"].contains("inbox"));
 }

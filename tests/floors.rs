@@ -23,6 +23,11 @@ const FLOORS: [&str; 17] = [
     "time",
 ];
 
+/// The sources of the two crates that have the floors.
+fn roots() -> [PathBuf; 2] {
+    ["broker", "server"].map(|name| Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../src/{name}/src")))
+}
+
 /// Modules of the crate that a line of code names.
 fn used(line: &str) -> Vec<&str> {
     let is_of_name = |c: char| c.is_alphanumeric() || c == '_';
@@ -42,8 +47,8 @@ fn check(path: &Path, floor: usize, seen: &mut usize, wrong: &mut Vec<String>) {
     let mut previous = "";
     for (number, line) in text.lines().enumerate() {
         // The one exception: a hidden re-export keeps a path that was exported before its module moved up.
-        let is_former_path = previous == "#[doc(hidden)]" && line.starts_with("pub use crate::http::");
-        previous = line;
+        let is_former_path = previous == "#[doc(hidden)]" && line.trim_start().starts_with("pub use crate::http::");
+        previous = line.trim_start();
         for module in used(line).into_iter().filter(|_| !is_former_path) {
             let at = FLOORS.iter().position(|name| *name == module);
             *seen += 1;
@@ -57,9 +62,8 @@ fn check(path: &Path, floor: usize, seen: &mut usize, wrong: &mut Vec<String>) {
 #[test]
 fn no_module_of_the_broker_uses_one_above_it() {
     assert_eq!(used("use crate::node::Node; other_crate::server; // crate::boot"), ["node"]);
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../src/broker/src");
     let (mut seen, mut wrong) = (0, Vec::new());
-    for entry in std::fs::read_dir(&root).unwrap() {
+    for entry in roots().iter().flat_map(|root| std::fs::read_dir(root).unwrap()) {
         let path = entry.unwrap().path();
         let name = path.file_stem().unwrap().to_str().unwrap();
         if name != "lib" {
@@ -67,7 +71,7 @@ fn no_module_of_the_broker_uses_one_above_it() {
             check(&path, floor.unwrap_or_else(|| panic!("{name} has no floor")), &mut seen, &mut wrong);
         }
     }
-    for path in sources(&root) {
+    for path in roots().iter().flat_map(|root| sources(root)) {
         let text = std::fs::read_to_string(&path).unwrap();
         let former = ["crate::server::http", "crate::server::admin::", "super::http", "super::admin::"];
         let found = former.into_iter().filter(|former| text.contains(former));
@@ -163,11 +167,13 @@ fn only_the_crate_os_names_the_operating_system() {
 
 #[test]
 fn http_is_served_only_behind_the_guard_and_nodes_are_reached_only_by_the_dialer() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../src/broker/src");
     let files_with = |code: &str| {
         let has_it = |path: &PathBuf| std::fs::read_to_string(path).unwrap().contains(code);
-        let found = sources(&root).into_iter().filter(has_it);
-        let mut names = Vec::from_iter(found.map(|path| path.strip_prefix(&root).unwrap().display().to_string()));
+        let mut names = Vec::new();
+        for root in roots() {
+            let found = sources(&root).into_iter().filter(has_it);
+            names.extend(found.map(|path| path.strip_prefix(&root).unwrap().display().to_string()));
+        }
         names.sort();
         names
     };

@@ -23,8 +23,9 @@ fn files_with(text: &str, path: &Path) -> Vec<String> {
 
 #[test]
 fn the_broker_takes_its_messages_from_one_place() {
-    let broker = Path::new(env!("CARGO_MANIFEST_DIR")).join("../src/broker/src");
-    assert!(files_with("ottla_protocol::messages", &broker).len() > 50);
-    let wrong = files_with("kafka_protocol::messages", &broker);
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../src");
+    let in_broker = |text| ["broker/src", "server/src"].map(|folder| files_with(text, &root.join(folder))).concat();
+    assert!(in_broker("ottla_protocol::messages").len() > 50);
+    let wrong = in_broker("kafka_protocol::messages");
     assert!(wrong.is_empty(), "import from ottla_protocol::messages instead: {wrong:#?}");
 }

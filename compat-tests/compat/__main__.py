@@ -9,7 +9,7 @@ from pathlib import Path
 from . import bench_flags, cache, workspace
 
 # In these suites no cluster loses a node and no case needs an internal wait to expire. So their nodes wait out a stalled machine
-# instead of returning a retriable error (src/broker/src/limits/waits.rs). The limit stays below the clients' request timeout of 30 s.
+# instead of returning a retriable error (src/server/src/limits/waits.rs). The limit stays below the clients' request timeout of 30 s.
 SUITES_WITH_RAISED_WAITS = {"as-version", "clients", "foreign", "frameworks", "resets", "schema-clients", "uses"}
 RAISED_WAIT_MS = 25_000
 

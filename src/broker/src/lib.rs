@@ -1,29 +1,18 @@
-//! The broker: shells around the pure cores, and what ties them into a node.
+//! A complete node: what starts the parts of `ottla-server`, and what uses them from above.
 //!
 //! Floors, from the top; each uses only those below it (`tests/floors.rs`): [`boot`] (starts and stops a node),
-//! [`http`] (the HTTP ports), [`seed`] (declared topics and records),
-//! [`server`] (sockets to handlers), [`share`] (share groups at leaders), [`node`] (what
-//! handlers share), [`remote`] (tiered storage), `security` (TLS, logins and ACLs), [`coordinator`], [`replica`]
-//! (partitions), [`controller`] (metadata and controller), `earlier_releases` (rolling upgrades), [`limits`] (memory,
-//! connections, quotas), [`client`] (connections to other nodes), [`telemetry`], [`errors`], [`time`] (the clock).
+//! [`http`] (the HTTP ports), [`seed`] (declared topics and records), [`server`] (the table of APIs, and the node's own
+//! requests). The floors below them are re-exported from `ottla-server`.
 //!
-//! `docs/dev/architecture.md` lists the threads and the order of locks.
+//! A release optimises this crate for size, so nothing here may run for each batch. That includes the body of an
+//! `async fn` or a generic function of `ottla-server` that is called from here: it is compiled with its caller.
 
 pub mod boot;
-pub mod client;
-pub mod controller;
-pub mod coordinator;
-pub mod earlier_releases;
-pub mod errors;
 pub mod http;
-pub mod limits;
-pub mod node;
-pub mod remote;
-pub mod replica;
-pub mod security;
 pub mod seed;
 pub mod server;
-pub mod share;
-pub mod telemetry;
 
-pub use ottla_net::time;
+pub use ottla_server::{
+    client, controller, coordinator, earlier_releases, errors, limits, node, remote, replica, security, share,
+    telemetry, time,
+};

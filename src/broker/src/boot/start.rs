@@ -44,6 +44,7 @@ use crate::replica::watched::{Disks, WatchedStorage};
 use crate::security::Security;
 use crate::seed;
 use crate::server::listeners::{Bound, Listeners};
+use crate::server::registry::APIS;
 use crate::telemetry::metrics::Metrics;
 use crate::time;
 use ottla_base::clock::Clock;
@@ -191,7 +192,7 @@ fn start_with(
     reserve::release(&dirs.metadata_dir);
     let socket_options =
         SocketOptions { backlog: config.listen_backlog, receive_buffer_bytes: config.receive_buffer_bytes };
-    let listeners = Listeners::new(socket_options, control.handle().clone(), data.handle().clone());
+    let listeners = Listeners::new(APIS, socket_options, control.handle().clone(), data.handle().clone());
     let bound = bind(&mut config, socket_options, options.port == Some(0))?;
     let registration = new_registration(&config, &bound, &dirs, &mut rng);
 

@@ -13,7 +13,7 @@ use crate::controller::observer::ObserverThread;
 use crate::controller::thread::{ControllerThread, QuorumStart};
 use crate::controller::{ControllerHandle, MetadataCache, Notice};
 use crate::coordinator::{
-    ApiSupport, Brokers, Coordinators, GroupCoordinators, Host, Schemas, ShareCoordinators, Transactions,
+    ApiSupport, Brokers, GroupCoordinators, Host, Schemas, ShareCoordinators, Transactions, in_load_order,
 };
 use crate::limits::budget::Budget;
 use crate::limits::connection_limits::{ConnectionCounts, ConnectionLimits};
@@ -233,9 +233,7 @@ impl Wiring<'_> {
             Arc::clone(&api_support),
             self.rng.fork(),
         );
-        // Groups are loaded first: transactions send them markers.
-        let coordinators: Vec<Arc<dyn Coordinators>> =
-            vec![groups.clone(), transactions.shards.clone(), share_coordinators.clone(), schemas.clone()];
+        let coordinators = in_load_order(&groups, &transactions, &share_coordinators, &schemas);
         let budget_bytes = usize::try_from(config.sockets.memory_budget_bytes).unwrap_or(usize::MAX);
         let session_partitions_max = FETCH_SESSION_PARTITIONS_MAX.min(budget_bytes / FETCH_SESSION_PARTITION_BYTES);
         Ok(Node {

@@ -1,23 +1,20 @@
-//! The one table of APIs. Dispatch, ApiVersions, the compatibility page and the golden tests derive from it.
+//! The one table of APIs. Dispatch, ApiVersions, the compatibility page and the tests of every version derive from it.
 //!
-//! The table stands above the handlers, and none imports it: ApiVersions and Envelope read [`ConnectionInfo::apis`].
-//! An API that is not in the table is not advertised and closes the connection, as in Kafka.
+//! The table stands above the handlers, and none imports it: connections get it as
+//! [`ConnectionInfo::apis`](super::context::ConnectionInfo::apis). An API that is not in the table is not advertised and
+//! closes the connection, as in Kafka.
+//!
+//! The table is in this crate so that handlers and their codecs are compiled here, for size, unless they are marked
+//! `#[frequent]` (`handlers/support/macros.rs`).
 
-use super::context::ConnectionInfo;
 #[doc(hidden)]
 pub use super::context::Permissions as Rights;
 pub use super::context::{API_VERSIONS_KEY, AWAITED_KEYS, Api, ENVELOPE_KEY, FETCH_KEY, PRODUCE_KEY, WAITING_KEYS};
 pub use super::dispatch::{Found, lacks, refused, typed};
 pub use super::reply::{HandlerFuture, Reply};
+pub use super::routing::{api_versions_fallback, find};
 use super::{dispatch, handlers};
-use bytes::{BufMut, BytesMut};
-use ottla_base::errors::KafkaError;
 use ottla_metadata::acl::{Operation, ResourceType};
-use ottla_protocol::api::PEER;
-use ottla_protocol::frame::finish_frame;
-use ottla_protocol::header::RequestHeader;
-use ottla_protocol::messages::ApiVersionsResponse;
-use ottla_protocol::messages::api_versions_response::ApiVersion;
 
 /// Every API that is implemented, by key.
 pub static APIS: &[Api] = &[
@@ -118,31 +115,6 @@ pub fn names_right(key: i16, operation: Operation, resource_type: ResourceType) 
 
 pub fn by_key(key: i16) -> Option<&'static Api> {
     dispatch::by_key(APIS, key)
-}
-
-/// Finds the API of a request.
-pub fn find(header: &RequestHeader, connection: &ConnectionInfo) -> Found {
-    match header.api_key {
-        PEER if connection.is_controller => Found::Api(&handlers::peer::API),
-        PEER => Found::Api(&handlers::schema_call::API),
-        _ => dispatch::find(APIS, header, connection),
-    }
-}
-
-/// The answer to an ApiVersions request of an unknown version: version 0, error 35, ApiVersions' own range (KIP-511).
-pub fn api_versions_fallback(header: &RequestHeader, connection: &ConnectionInfo) -> Reply {
-    let (min_version, max_version) =
-        handlers::api_versions::API.advertised(connection.as_version(header)).unwrap_or_default();
-    let api_keys = vec![ApiVersion { api_key: API_VERSIONS_KEY, min_version, max_version }];
-    let response =
-        ApiVersionsResponse { error_code: KafkaError::UnsupportedVersion.code(), api_keys, ..Default::default() };
-    let mut out = BytesMut::with_capacity(32);
-    out.put_i32(0);
-    out.put_i32(header.correlation_id);
-    match response.encode(&mut out, 0).ok().and_then(|()| finish_frame(out)) {
-        Some(frame) => Reply::Frame(frame),
-        None => Reply::Close("response cannot be encoded"),
-    }
 }
 
 /// The table of docs/reference/apis.md: every API of Kafka, where it is served, and what of it is served here.

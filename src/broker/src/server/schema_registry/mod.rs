@@ -1,9 +1,0 @@
-//! The schema registry as handlers and HTTP routes use it: [`calls`] takes a call to the leader of `_schemas`, and
-//! [`lookup`] makes the calls of schema validation. The crate `ottla_registry` decides, and `coordinator/schemas.rs`
-//! runs it.
-
-pub mod calls;
-pub mod lookup;
-
-#[doc(hidden)]
-pub use crate::http::schema_registry::{LEVEL_VARIABLE, VARIABLE, bind, front, open};

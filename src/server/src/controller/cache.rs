@@ -1,0 +1,120 @@
+//! The published metadata image.
+
+use super::deleted_topics::DeletedTopics;
+use crate::time;
+use arc_swap::{ArcSwap, Guard};
+use ottla_metadata::image::MetadataImage;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI16, Ordering};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// The cluster's metadata as handlers see it.
+#[derive(Debug)]
+pub struct MetadataCache {
+    image: ArcSwap<MetadataImage>,
+    latest: ArcSwap<MetadataImage>,
+    applied: watch::Sender<i64>,
+    kraft_version: AtomicI16,
+    pub deleted_topics: DeletedTopics,
+}
+
+impl MetadataCache {
+    pub fn new() -> Arc<MetadataCache> {
+        Arc::new(MetadataCache {
+            image: ArcSwap::from_pointee(MetadataImage::empty()),
+            latest: ArcSwap::from_pointee(MetadataImage::empty()),
+            applied: watch::Sender::new(-1),
+            kraft_version: AtomicI16::new(0),
+            deleted_topics: DeletedTopics::default(),
+        })
+    }
+
+    /// The image in force.
+    pub fn image(&self) -> Guard<Arc<MetadataImage>> {
+        self.image.load()
+    }
+
+    /// The image in force, for a caller that keeps it.
+    pub fn image_full(&self) -> Arc<MetadataImage> {
+        self.image.load_full()
+    }
+
+    /// The image in force, or the next one while this node is applying it. Replicas may have changed their roles by
+    /// that one already, so answers that name a new leader use it.
+    pub fn latest(&self) -> Guard<Arc<MetadataImage>> {
+        self.latest.load()
+    }
+
+    /// Returns once the latest image is in force, and in any case after `wait`.
+    pub async fn wait_for_latest(&self, wait: Duration) {
+        let offset = self.latest().last_offset();
+        if offset > self.applied() {
+            // After a time-out the caller goes on with the image in force.
+            let _ = time::timeout(wait, self.wait_applied(offset)).await;
+        }
+    }
+
+    pub fn kraft_version(&self) -> i16 {
+        self.kraft_version.load(Ordering::Relaxed)
+    }
+
+    /// Offset of the last record that this node has applied.
+    pub fn applied(&self) -> i64 {
+        *self.applied.borrow()
+    }
+
+    /// A channel with the offset of the last record that this node has applied.
+    pub fn subscribe(&self) -> watch::Receiver<i64> {
+        self.applied.subscribe()
+    }
+
+    /// Returns when this node has applied the record at `offset`. False when the node stops before.
+    pub async fn wait_applied(&self, offset: i64) -> bool {
+        self.applied.subscribe().wait_for(|applied| *applied >= offset).await.is_ok()
+    }
+
+    /// Makes `image` the latest one: this node begins to apply it.
+    pub fn announce(&self, image: Arc<MetadataImage>) {
+        self.latest.store(image);
+    }
+
+    /// Puts an image in force that this node has applied.
+    pub fn publish(&self, image: Arc<MetadataImage>, kraft_version: i16) {
+        let offset = image.last_offset();
+        self.kraft_version.store(kraft_version, Ordering::Relaxed);
+        self.image.store(image);
+        self.applied.send_replace(offset);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ottla_metadata::loader::MetadataLoader;
+
+    #[tokio::test]
+    async fn whoever_waits_for_the_latest_image_goes_on_when_it_is_in_force() {
+        let cache = MetadataCache::new();
+        let mut loader = MetadataLoader::new(MetadataImage::empty());
+        loader.advance(7, 1, 0);
+        let image = Arc::new(loader.image().clone());
+        let minute = Duration::from_secs(60);
+        cache.wait_for_latest(minute).await;
+        cache.announce(Arc::clone(&image));
+        assert_eq!((cache.latest().last_offset(), cache.image().last_offset()), (7, -1));
+        cache.wait_for_latest(Duration::ZERO).await;
+        assert_eq!(cache.applied(), -1, "its time was over");
+        let waiting = tokio::spawn({
+            let cache = Arc::clone(&cache);
+            async move {
+                cache.wait_for_latest(minute).await;
+                cache.image().last_offset()
+            }
+        });
+        tokio::task::yield_now().await;
+        assert!(!waiting.is_finished());
+        cache.publish(image, 1);
+        assert_eq!(waiting.await.unwrap(), 7);
+    }
+}

@@ -1,0 +1,164 @@
+//! A node: what handlers share.
+//!
+//! In reading order: this file (the shared state), [`config`], [`configs`] (as DescribeConfigs tells them), [`lifecycle`] (the broker at its
+//! controller), [`progress`] (whether it should lead), [`shares`] (of share consumers), `topics` (those that come into
+//! being by being used), `streams_topics` (those that streams groups ask for), [`controls`], [`consumers`] and
+//! [`as_version`] (for tests), [`schema_verdicts`] (the cache of schema validation), [`declared`] (what `--topic` and
+//! `--seed` ask for).
+
+pub mod as_version;
+pub mod config;
+pub mod configs;
+pub mod consumers;
+pub mod controls;
+pub mod declared;
+pub mod lifecycle;
+pub mod progress;
+pub mod schema_verdicts;
+pub mod shares;
+mod streams_topics;
+pub mod topics;
+
+use crate::controller::{ControllerHandle, MetadataCache};
+use crate::coordinator::{
+    ApiSupport, Brokers, Coordinators, GroupCoordinators, Schemas, ShareCoordinators, Transactions,
+};
+use crate::limits::budget::Budget;
+use crate::limits::connection_limits::ConnectionCounts;
+use crate::limits::quotas::Quotas;
+use crate::remote::{RemoteLogManager, Source};
+use crate::replica::{Replica, ReplicaManager};
+use crate::security::Security;
+use crate::telemetry::failed_requests;
+use crate::telemetry::metrics::Metrics;
+use crate::telemetry::request_log::RequestLog;
+use config::NodeConfig;
+use lifecycle::SharedLifecycle;
+use ottla_base::clock::{Clock, Now, Skipped};
+use ottla_base::errors::KafkaError;
+use ottla_base::rng::Rng;
+use ottla_replication::fetch_session::FetchSessions;
+use ottla_storage::log::LogSnapshot;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+/// The state that every request may use. One value per node.
+#[derive(Debug)]
+pub struct Node {
+    pub id: i32,
+    pub cluster_id: String,
+    pub config: NodeConfig,
+    pub clock: Arc<dyn Clock>,
+    /// The time that tests have skipped. Logs and coordinators have clocks that count this in.
+    pub skipped: Arc<Skipped>,
+    /// Present with `--test-controls`.
+    pub controls: Option<controls::Controls>,
+    /// Present with `--ui`.
+    pub request_log: Option<RequestLog>,
+    /// The web UI may make changes: with `--ui-write`, or with `--ui` and `--test-controls`.
+    pub ui_writes: bool,
+    pub as_version: Option<&'static as_version::Release>,
+    /// Bytes that requests may hold.
+    pub budget: Arc<Budget>,
+    /// Another one, for Fetches and for what nodes ask each other: they must not wait for Produces that wait for them.
+    pub peer_budget: Arc<Budget>,
+    /// Open connections of clients and brokers.
+    pub connections: Arc<ConnectionCounts>,
+    /// Open connections to controller listeners, which have limits of their own.
+    pub controller_connections: Arc<ConnectionCounts>,
+    pub security: Arc<Security>,
+    pub quotas: Arc<Quotas>,
+    /// The cluster as this node knows it.
+    pub metadata: Arc<MetadataCache>,
+    pub replicas: Arc<ReplicaManager>,
+    pub remote: Option<Arc<RemoteLogManager>>,
+    /// The way to the controller.
+    pub controller: Arc<ControllerHandle>,
+    pub groups: Arc<GroupCoordinators>,
+    pub transactions: Arc<Transactions>,
+    pub share_coordinators: Arc<ShareCoordinators>,
+    pub schemas: Arc<Schemas>,
+    pub schema_verdicts: schema_verdicts::SchemaVerdicts,
+    /// The way to the leaders of dead-letter topics.
+    pub dead_letter_leaders: Brokers,
+    /// The way of the admin listener and the schema registry to other brokers.
+    pub admin_brokers: Brokers,
+    pub api_support: Arc<ApiSupport>,
+    /// The shards of all four.
+    pub coordinators: Vec<Arc<dyn Coordinators>>,
+    /// Incremental fetch sessions.
+    pub fetch_sessions: Mutex<FetchSessions<std::sync::Weak<crate::replica::Replica>>>,
+    pub shares: shares::Shares,
+    /// The source of random ids.
+    pub rng: Mutex<Rng>,
+    pub metrics: Arc<Metrics>,
+    pub seeding: declared::Seeding,
+    /// The start is over.
+    pub serves: AtomicBool,
+    /// The broker's registration, heartbeats and shutdown.
+    pub lifecycle: SharedLifecycle,
+    /// The watchdog's findings, which may keep the node from leading.
+    pub progress: progress::Progress,
+    /// When a client was last told that another broker leads, on the monotonic clock in ms.
+    pub redirected_ms: AtomicU64,
+    /// Topics that are being made because somebody uses them.
+    pub creating: Arc<topics::Creating>,
+}
+
+impl Node {
+    /// The time of records, groups, transactions and share locks. Connections and other nodes keep that of `clock`.
+    pub fn data_time(&self) -> Now {
+        self.skipped.after(self.clock.now())
+    }
+
+    /// Whether somebody watches the requests of clients: the test controls, the web UI, or the request logger.
+    #[inline]
+    pub fn is_tapped(&self) -> bool {
+        self.controls.is_some() || self.request_log.is_some() || failed_requests::are_logged()
+    }
+
+    /// See [`controls::Controls::has_forgotten_clients`].
+    pub fn has_forgotten_clients(&self) -> bool {
+        self.controls.as_ref().is_some_and(|controls| controls.has_forgotten_clients.load(Ordering::Relaxed))
+    }
+
+    /// Whether the broker's session has ended, as far as it can tell itself.
+    pub fn is_cut_off(&self) -> bool {
+        self.lifecycle.with(|lifecycle| lifecycle.is_cut_off(self.clock.now()))
+    }
+
+    /// A client is told that another broker leads what it asked for.
+    pub fn sends_on(&self) {
+        self.redirected_ms.store(self.clock.now().mono_ms, Ordering::Relaxed);
+    }
+
+    /// Where a reader who takes `max_bytes` at a time finds the records of `log`, a view of `replica`, from `offset` on.
+    pub fn source(
+        &self,
+        replica: &Arc<Replica>,
+        log: &LogSnapshot,
+        offset: i64,
+        max_bytes: u32,
+        is_committed: bool,
+    ) -> Source {
+        match &self.remote {
+            Some(remote) if log.is_remote(offset) => {
+                remote.source(replica, log, offset, max_bytes as usize, is_committed)
+            }
+            _ => Source::Local(offset),
+        }
+    }
+
+    /// A local replica by its topic's name: UNKNOWN_TOPIC_OR_PARTITION, or why it is not here.
+    pub fn find_replica(&self, topic: &str, index: i32) -> Result<Arc<Replica>, KafkaError> {
+        let image = self.metadata.image();
+        let topic = image.topic(topic).ok_or(KafkaError::UnknownTopicOrPartition)?;
+        let registration = topic.partition(index).ok_or(KafkaError::UnknownTopicOrPartition)?;
+        match self.replicas.get(topic.id, index) {
+            Some(replica) => Ok(replica),
+            None if registration.replicas.contains(&self.id) => Err(self.replicas.why_absent(topic.id, index)),
+            None => Err(KafkaError::NotLeaderOrFollower),
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! Writes the checkpoints of log directories: while the node runs, before logs are truncated, and at a clean stop.
+//!
+//! `ottla_storage::log_manager` decides the order; this file has the locks, and the threads that truncate and close many
+//! logs in parallel. Runs on the blocking pool, and on the thread that stops the node.
+
+use super::ReplicaManager;
+use crate::replica::Replica;
+use ottla_base::clock::Now;
+use ottla_replication::partition::FetchPosition;
+use ottla_storage::log::{Damage, Log, StorageError};
+use ottla_storage::log_dirs::checkpoints::Offsets;
+use ottla_storage::log_manager::{ByDirectory, Checkpoint, KnownLog, Logs};
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Threads that close or truncate logs at once.
+const CLOSERS: usize = 16;
+
+impl ReplicaManager {
+    /// Writes `replication-offset-checkpoint` where it changed.
+    pub fn checkpoint_high_watermarks(&self) {
+        self.checkpoint(&[Checkpoint::HighWatermark]);
+    }
+
+    /// Writes `recovery-point-offset-checkpoint` where it changed, after `log-start-offset-checkpoint`.
+    pub fn checkpoint_recovery_points(&self) {
+        self.checkpoint(&[Checkpoint::LogStart, Checkpoint::RecoveryPoint]);
+    }
+
+    /// Writes `log-start-offset-checkpoint` where it changed.
+    pub fn checkpoint_log_starts(&self) {
+        self.checkpoint(&[Checkpoint::LogStart]);
+    }
+
+    fn checkpoint(&self, which: &[Checkpoint]) {
+        let failed = self.logs.lock().checkpoint(&*self.storage, which, |checkpoint| self.offsets(checkpoint));
+        failed.iter().for_each(|(directory, error)| self.checkpoint_failed(*directory, error));
+    }
+
+    /// Makes sure that the checkpointed recovery point of `replica` has reached `offset`. False if it has not.
+    pub(in crate::replica) fn checkpoint_recovery_point_of(&self, replica: &Replica, offset: i64) -> bool {
+        let directory = self.directories.index_of(replica.directory());
+        let is_written = || {
+            let written =
+                self.logs.lock().of(directory).get(&*self.storage, Checkpoint::RecoveryPoint, &name_of(replica));
+            matches!(written, Ok(Some(written)) if written >= offset)
+        };
+        if !is_written() {
+            self.checkpoint_recovery_points();
+        }
+        is_written()
+    }
+
+    /// Truncates the logs of followers, in parallel because each waits for the disk. False if nothing may be truncated
+    /// yet.
+    pub fn truncate(self: &Arc<Self>, cuts: &[(Arc<Replica>, FetchPosition, i64)]) -> bool {
+        let lower_cleaned = || {
+            let lowered = self.lower_cleaned(cuts.iter().map(|(replica, _, offset)| (&**replica, *offset)));
+            lowered.inspect_err(|error| tracing::warn!("logs are not cut yet, or may be taken for compacted: {error}"))
+        };
+        // The lock is held until the logs are truncated, so that no checkpoint brings back the offsets that were
+        // lowered.
+        let logs = &mut *self.logs.lock();
+        if lower_cleaned().is_err() {
+            return false;
+        }
+        let mut offsets = ByDirectory::<Offsets>::new();
+        for (replica, _, offset) in cuts {
+            let directory = self.directories.index_of(replica.directory());
+            offsets.entry(directory).or_default().insert(name_of(replica), *offset);
+        }
+        if offsets.keys().any(|directory| self.directories.is_offline(*directory)) {
+            // The replicas of an offline directory are about to leave service.
+            return false;
+        }
+        let truncation = match logs.begin_truncation(&*self.storage, offsets) {
+            Ok(truncation) => truncation,
+            Err((directory, error)) => {
+                self.checkpoint_failed(directory, &error);
+                return false;
+            }
+        };
+        let unsynced = Mutex::new(BTreeSet::new());
+        side_by_side(cuts, |(replica, asked, offset)| {
+            let is_committed = *offset < replica.view().log.high_watermark;
+            self.metrics().truncations_set_aside.mark(is_committed.into());
+            if let Err(error) = replica.truncate(asked, *offset) {
+                tracing::error!(topic = %replica.topic, partition = replica.index, %error, "the log cannot be truncated");
+                unsynced.lock().insert(name_of(replica));
+            }
+        });
+        // A compaction may have ended before its log was truncated, and a truncation may go back to the start of a
+        // batch.
+        let _ = lower_cleaned();
+        let mut unsynced = unsynced.into_inner();
+        // The logs are synced in turn: the first sync writes what all have in common.
+        for (replica, ..) in cuts {
+            if let Err(error) = replica.with_partition(|partition, _| partition.log_mut().sync_truncation()) {
+                tracing::error!(topic = %replica.topic, partition = replica.index, %error, "a truncation does not reach the disk");
+                self.report(replica, &error);
+                unsynced.insert(name_of(replica));
+            }
+        }
+        for error in logs.end_truncation(&*self.storage, truncation, &unsynced).values() {
+            tracing::warn!("the next start has more to sync: {error}");
+        }
+        true
+    }
+
+    /// The offsets that `checkpoint` should have now, for each directory in service.
+    fn offsets(&self, checkpoint: Checkpoint) -> ByDirectory<Offsets> {
+        let in_service = (0..self.directories.all().len()).filter(|directory| !self.directories.is_offline(*directory));
+        let mut out: ByDirectory<Offsets> = in_service.map(|directory| (directory, Offsets::new())).collect();
+        let mut say = |directory: usize, name: (String, i32), value: i64| {
+            if let Some(offsets) = out.get_mut(&directory) {
+                offsets.insert(name, value);
+            }
+        };
+        // Logs that are not open keep their entries.
+        for (name, known) in self.found.lock().iter() {
+            say(known.directory, name.clone(), known.says(checkpoint));
+        }
+        for ((_, index), failed) in self.failed.read().iter() {
+            say(failed.known.directory, (failed.topic.to_string(), *index), failed.known.says(checkpoint));
+        }
+        for replica in self.all() {
+            // The published view can be read without locking the partition.
+            let value = match checkpoint {
+                Checkpoint::LogStart => replica.view().log.log_start_offset,
+                Checkpoint::HighWatermark => replica.view().log.high_watermark,
+                Checkpoint::RecoveryPoint => replica.with_partition(|partition, _| checkpoint.of(partition.log())),
+            };
+            say(self.directories.index_of(replica.directory()), name_of(&replica), value);
+        }
+        out
+    }
+
+    fn checkpoint_failed(&self, directory: usize, error: &StorageError) {
+        tracing::warn!("a checkpoint cannot be written: {error}");
+        if error.damage() == Damage::None {
+            // Marking a change makes the periodic work try the checkpoint again.
+            self.effects.changes.mark();
+        }
+        self.directory_failed(directory, error);
+    }
+
+    /// Stops cleanly: syncs and closes all logs, then writes the checkpoints and the markers of a clean stop.
+    pub fn shut_down(&self, broker_epoch: i64) {
+        self.stop_cleaning();
+        let mut unclean: BTreeSet<usize> = self.stop_moving().into_iter().collect();
+        unclean.extend((0..self.directories.all().len()).filter(|directory| self.directories.is_offline(*directory)));
+        let mut unserved: Vec<KnownLog> = self.failed.read().values().map(|failed| failed.known).collect();
+        unserved.extend(self.found.lock().values());
+        let mut closing = Closing { manager: self, replicas: self.all() };
+        let failed = self.logs.lock().stop(&*self.storage, &mut closing, unclean, &unserved, broker_epoch);
+        for error in failed.values() {
+            tracing::error!("a log directory is not closed cleanly: {error}");
+        }
+    }
+}
+
+/// The replicas of a node that stops.
+struct Closing<'a> {
+    manager: &'a ReplicaManager,
+    replicas: Vec<Arc<Replica>>,
+}
+
+impl Logs for Closing<'_> {
+    fn count(&self) -> usize {
+        self.replicas.len()
+    }
+
+    fn offsets(&mut self, checkpoint: Checkpoint) -> ByDirectory<Offsets> {
+        self.manager.offsets(checkpoint)
+    }
+
+    fn each(&mut self, act: &(dyn Fn(&mut Log, Now) -> Result<(), StorageError> + Sync)) -> BTreeSet<usize> {
+        let failed = Mutex::new(BTreeSet::new());
+        side_by_side(&self.replicas, |replica| {
+            if let Err(error) = replica.retire(|partition, now| act(partition.log_mut(), now)) {
+                tracing::error!(topic = %replica.topic, partition = replica.index, %error, "the log cannot be closed cleanly");
+                failed.lock().insert(self.manager.directories.index_of(replica.directory()));
+            }
+        });
+        failed.into_inner()
+    }
+}
+
+/// Runs `act` on all items, on up to [`CLOSERS`] threads. A disk serves several syncs at once.
+fn side_by_side<T: Sync>(all: &[T], act: impl Fn(&T) + Sync) {
+    std::thread::scope(|scope| {
+        for share in all.chunks(all.len().div_ceil(CLOSERS).max(1)) {
+            let act = &act;
+            scope.spawn(move || share.iter().for_each(act));
+        }
+    });
+}
+
+fn name_of(replica: &Replica) -> (String, i32) {
+    (replica.topic.to_string(), replica.index)
+}

@@ -1,0 +1,661 @@
+//! One client connection: frames in, responses out, in order.
+//!
+//! Owner: one task of the data runtime per connection. It is one hand-written state machine, so that nothing that it
+//! waits for keeps it from the rest: it reads, starts what can start, takes answers and writes them, each when it can.
+//!
+//! Invariants
+//! - Responses leave in the order of the requests. Those of before a fault leave before the connection is closed.
+//! - A request starts only when every earlier one is answered, except that a Produce may start while earlier Produces
+//!   still wait for durability: their batches are in their partitions' inboxes in order by then.
+//! - Memory is reserved from the node's budget: the bytes of a frame before they are read (`super::input`), what decoding it takes
+//!   before it is decoded.
+//! - Produces hold memory until other replicas have fetched what they bring. So Fetches, and whatever nodes tell each other, have a
+//!   budget of their own.
+//! - Nothing is started, and nothing read, while a response waits for a peer that does not read.
+//! - Produces that have been read together are appended together (see [`Cork`](super::context::Cork)).
+//! - A connection without a byte in either direction for `connections.max.idle.ms` is closed, whatever it waits for, as in Kafka.
+//! - A client that exceeds a quota is answered first; then nothing of its connection is read until its time is over.
+//! - On a listener with SASL every frame goes through `Login` first.
+//! - Malformed bytes close the connection, as Kafka does; nothing from the network panics here.
+//!
+//! Deliberately absent: any knowledge of what an API does, but for the pipelining of Produces and for which APIs wait.
+
+use crate::controller::peers::{FRAME_MAX, FromPeer};
+use crate::limits::budget::{Budget, Reservation};
+use crate::server::context::{self, Api, ConnectionInfo, RequestContext};
+#[doc(hidden)]
+pub use crate::server::dispatch::memory_to_handle;
+use crate::server::dispatch::{Found, WORK_FACTOR};
+use crate::server::input::{FREE_BYTES, FrameSize, Input};
+use crate::server::login::{Login, Taken};
+use crate::server::output::{Output, Part};
+use crate::server::reply::{HandlerFuture, Reply};
+use crate::server::request_time::{Counted, Timed};
+use crate::server::{routing, tap};
+use crate::time::{self, Instant, Sleep};
+use kafka_protocol::protocol::StrBytes;
+use ottla_net::transport::Transport;
+use ottla_protocol::api::PEER;
+use ottla_protocol::header::{RequestHeader, parse_header};
+use ottla_protocol::own_tag;
+use ottla_protocol::repair::{self, Audited};
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tracing::debug;
+
+/// Produces of one connection that may wait for durability at once. Kafka's clients send at most five.
+const MAX_IN_FLIGHT: usize = 32;
+/// No further request is started while this many bytes wait to be written.
+const WRITE_GATHER: usize = 64 * 1024;
+/// The reserved bytes that a request may keep for free while it waits for others (see [`InFlight::waits`]).
+const FREE_WAITING_BYTES: usize = 64 * 1024;
+/// From this size on, a frame that waits is not kept for the sake of its client id.
+const PIN_MAX: usize = 1024;
+/// The interval of the check whether a peer keeps others from their memory.
+const STALL_CHECK: Duration = Duration::from_secs(10);
+/// The interval for the connection that overdraws the budget: all others wait for it, and the next may be as silent.
+const OVERDRAFT_CHECK: Duration = Duration::from_secs(2);
+/// The least that a peer must send, or take, while others wait for the memory that it holds.
+const STALL_BYTES_PER_MS: usize = 64;
+/// A peer that sends this fraction of an unfinished frame's memory between two checks has not stalled.
+const STALL_DIVISOR: usize = 8;
+/// How long a peer may take to accept the last responses once its connection is to be closed.
+const CLOSING_TIME: Duration = Duration::from_secs(5);
+/// How long a connection is served by a broker that may have been replaced without hearing of it.
+const STALE_TIME: Duration = Duration::from_secs(2);
+
+/// Why a connection ended, for the debug log.
+#[derive(Debug, thiserror::Error)]
+pub enum Closed {
+    #[error("closed by peer")]
+    Peer,
+    #[error("{0}")]
+    Io(#[from] io::Error),
+    /// The size of a frame is negative or above `socket.request.max.bytes`.
+    #[error("frame of {0} bytes is not allowed")]
+    FrameSize(i32),
+    /// The request could not be understood.
+    #[error("{0}")]
+    BadRequest(String),
+    /// No traffic for `connections.max.idle.ms`.
+    #[error("idle for too long")]
+    Idle,
+    /// The peer held memory that others waited for, and neither sent nor read enough.
+    #[error("too slow for the memory that it holds")]
+    TooSlow,
+    /// TLS or the login has failed.
+    #[error("{0}")]
+    Authentication(String),
+    /// The peer did not authenticate in time, or others needed its place.
+    #[error("not known in time")]
+    Unknown,
+    /// The peer did not re-authenticate in time.
+    #[error("its session has ended")]
+    SessionEnded,
+    /// The broker would name itself as leader for ever.
+    #[error("the broker may not hear who leads")]
+    StaleMetadata,
+    /// A handler asked for it (acks=0 and an error, for one).
+    #[error("{0}")]
+    Handler(&'static str),
+}
+
+/// Which budget a request is charged to: those of brokers have their own.
+fn budget_of(info: &ConnectionInfo, key: Option<i16>) -> &Arc<Budget> {
+    if let Some(unauthenticated) = info.unknown() {
+        return &unauthenticated.pool.budget;
+    }
+    let is_of_peers = info.is_controller || key.is_some_and(|key| context::AWAITED_KEYS.contains(&key));
+    if is_of_peers { &info.node.peer_budget } else { &info.node.budget }
+}
+
+fn frame_bytes_max(info: &ConnectionInfo, login: Option<&Login>) -> usize {
+    let configured = info.node.config.socket_request_max_bytes;
+    let usual = if info.is_controller { configured.max(FRAME_MAX) } else { configured };
+    login.and_then(Login::frame_bytes_max).unwrap_or(usual)
+}
+
+/// Serves one connection until it ends.
+pub async fn serve(stream: &mut Transport, info: &Arc<ConnectionInfo>) -> Closed {
+    let node = &info.node;
+    let now = Instant::now();
+    let login = info.guard.sasl.clone().map(|server| Box::new(Login::new(server)));
+    let mut connection = Connection {
+        stream,
+        input: Input::new(frame_bytes_max(info, login.as_deref())),
+        login,
+        next: None,
+        queue: VecDeque::new(),
+        pipelining: true,
+        out: Output::new(&node.budget),
+        ended: None,
+        idle: node.config.connections_max_idle,
+        active: now,
+        has_moved: false,
+        window: None,
+        timer: Box::pin(time::sleep(node.config.connections_max_idle)),
+        muted: None,
+        stale_since: None,
+        info: Arc::clone(info),
+    };
+    poll_fn(|cx| connection.poll(cx)).await
+}
+
+/// A whole frame, parsed and audited, that has not started.
+struct Next {
+    api: &'static Api,
+    header: RequestHeader,
+    body: Audited,
+    frame_bytes: usize,
+    /// The most memory that the decoded request takes beside its frame.
+    decoded_bytes: usize,
+}
+
+struct InFlight {
+    answer: Handling,
+    reservation: Option<Reservation>,
+    timed: Option<Box<Timed>>,
+    counted: Option<Counted>,
+}
+
+enum Handling {
+    Awaited(HandlerFuture),
+    Ready(Reply),
+}
+
+impl Handling {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Reply> {
+        match self {
+            Handling::Awaited(future) => future.as_mut().poll(cx),
+            Handling::Ready(reply) => Poll::Ready(std::mem::replace(reply, Reply::Nothing)),
+        }
+    }
+}
+
+impl InFlight {
+    /// The request waits for others (more records, the rest of a group): it may do so for minutes, and must not hold what
+    /// others need to make the very progress that it waits for. What the handler has kept is no slice of the frame.
+    fn waits(&mut self, decoded_bytes: usize) {
+        if decoded_bytes <= FREE_WAITING_BYTES {
+            self.reservation = None;
+        } else if let Some(reservation) = &mut self.reservation {
+            reservation.shrink_to(decoded_bytes);
+        }
+    }
+}
+
+struct Connection<'a> {
+    stream: &'a mut Transport,
+    info: Arc<ConnectionInfo>,
+    input: Input,
+    login: Option<Box<Login>>,
+    next: Option<Next>,
+    queue: VecDeque<InFlight>,
+    /// Everything in the queue is a Produce, so another Produce may start.
+    pipelining: bool,
+    out: Output,
+    /// No more is read or started; when what is in flight is answered and written, this is why the connection ended.
+    ended: Option<Closed>,
+    idle: Duration,
+    /// When the last byte came or went: the first of those that came or went in the same poll.
+    active: Instant,
+    /// Whether this poll has moved any.
+    has_moved: bool,
+    /// While the connection holds what others may need: since when, and how many bytes have come or gone since.
+    window: Option<(Instant, usize)>,
+    timer: Pin<Box<Sleep>>,
+    /// A quota was exceeded: until when nothing is read or started. What is answered is still written.
+    muted: Option<Pin<Box<Sleep>>>,
+    /// Since when its requests have found the broker sending clients on.
+    stale_since: Option<Instant>,
+}
+
+impl Connection<'_> {
+    /// Does what can be done until the connection has ended.
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Closed> {
+        loop {
+            // Each step either waits for something that wakes this task, or for another step's progress.
+            let progress = self.poll_start(cx) | self.poll_answers(cx);
+            let progress = match self.poll_write(cx) {
+                Ok(written) => progress | written,
+                // The peer is gone: nobody reads what is still in flight.
+                Err(error) => return Poll::Ready(self.ended.take().unwrap_or(Closed::Io(error))),
+            };
+            if progress | self.poll_read(cx) {
+                continue;
+            }
+            self.input.give_back_large_buffer();
+            if self.queue.is_empty()
+                && self.next.is_none()
+                && self.out.is_empty()
+                && let Some(closed) = self.ended.take()
+            {
+                return Poll::Ready(closed);
+            }
+            return self.poll_timer(cx);
+        }
+    }
+
+    /// No more is read or started.
+    fn end(&mut self, why: Closed) {
+        if !self.is_closing() {
+            if !matches!(why, Closed::Peer) {
+                self.timer.as_mut().reset(Instant::now() + CLOSING_TIME);
+            }
+            self.ended = Some(why);
+        }
+    }
+
+    /// Whether the connection ends through a fault. A peer that has only finished sending is still answered.
+    fn is_closing(&self) -> bool {
+        !matches!(self.ended, None | Some(Closed::Peer))
+    }
+
+    /// Starts the frames that are complete and whose turn it is.
+    fn poll_start(&mut self, cx: &mut Context<'_>) -> bool {
+        let progress = self.start_complete(cx);
+        self.info.cork.take_off();
+        progress
+    }
+
+    fn start_complete(&mut self, cx: &mut Context<'_>) -> bool {
+        let mut progress = false;
+        while self.out.len() < WRITE_GATHER && !self.is_closing() && !self.is_muted(cx) {
+            if self.queue.is_empty()
+                && let Some(login) = &mut self.login
+                && let Some(taken) = login.resume(&self.info)
+            {
+                self.input.set_frame_bytes_max(frame_bytes_max(&self.info, Some(login)));
+                self.answer_login(taken).unwrap_or_else(|why| self.end(why));
+                progress = true;
+                continue;
+            }
+            if self.next.is_none() {
+                match self.input.complete_frame() {
+                    Ok(Some(len)) if self.may_start() => match self.take_frame(len) {
+                        Ok(()) => {}
+                        Err(why) => self.end(why),
+                    },
+                    Ok(_) => break,
+                    Err(FrameSize(size)) if self.info.unknown().is_some() => {
+                        self.end(Closed::Authentication(format!("a frame of {size} bytes: the client may speak TLS")));
+                    }
+                    Err(FrameSize(size)) => self.end(Closed::FrameSize(size)),
+                }
+                progress = true;
+                continue;
+            }
+            let Poll::Ready(reservation) = self.poll_memory_of_next(cx) else { break };
+            if let Some(next) = self.next.take() {
+                self.start(next, reservation, cx);
+                progress = true;
+            }
+        }
+        progress
+    }
+
+    /// Whether a quota keeps this connection from being read.
+    fn is_muted(&mut self, cx: &mut Context<'_>) -> bool {
+        if self.info.throttle_ms.load(Ordering::Relaxed) > 0 {
+            let ms = self.info.throttle_ms.swap(0, Ordering::Relaxed);
+            let until = Instant::now() + Duration::from_millis(u64::from(ms));
+            match &mut self.muted {
+                Some(muted) if muted.deadline() >= until => {}
+                muted => *muted = Some(Box::pin(time::sleep_until(until))),
+            }
+        }
+        let is_muted = self.muted.as_mut().is_some_and(|muted| muted.as_mut().poll(cx).is_pending());
+        if !is_muted {
+            self.muted = None;
+        }
+        is_muted
+    }
+
+    /// Whether the frame at the head may start while the queue is as it is.
+    fn may_start(&self) -> bool {
+        if self.queue.is_empty() {
+            return true;
+        }
+        self.pipelining
+            && self.is_produce_next()
+            && self.queue.len() < MAX_IN_FLIGHT
+            && self.info.unordered.load(Ordering::Acquire) == 0
+    }
+
+    /// The frame at the head is a Produce, whether all of it is there or not.
+    fn is_produce_next(&self) -> bool {
+        self.input.next_key() == Some(context::PRODUCE_KEY)
+    }
+
+    /// Whether to hang up because the broker cannot hear who has taken over from it. A client would wait here for records that
+    /// never come; one that loses its connection asks for leaders and coordinators again, and soon asks another broker.
+    fn must_ask_elsewhere(&mut self, api_key: i16) -> bool {
+        let node = &self.info.node;
+        if self.info.is_controller || !(node.sends_clients_on() || node.wants_fence()) {
+            self.stale_since = None;
+            return false;
+        }
+        // Followers still copy what was acknowledged before.
+        node.wants_fence() && ![context::FETCH_KEY, context::API_VERSIONS_KEY].contains(&api_key)
+            || self.stale_since.get_or_insert_with(Instant::now).elapsed() > STALE_TIME
+    }
+
+    /// Takes the frame at the head from the input and finds out what it is.
+    fn take_frame(&mut self, frame_bytes: usize) -> Result<(), Closed> {
+        let frame = self.input.take_frame(frame_bytes);
+        if let Some(login) = &mut self.login {
+            let taken = login.take(&frame, &self.info);
+            if !matches!(taken, Taken::Request) {
+                self.input.set_frame_bytes_max(frame_bytes_max(&self.info, Some(login)));
+                return self.answer_login(taken);
+            }
+        }
+        let (header, body_at) = parse_header(&frame).map_err(|e| Closed::BadRequest(e.to_string()))?;
+        if self.must_ask_elsewhere(header.api_key) {
+            return Err(Closed::StaleMetadata);
+        }
+        if (self.is_tapped() || self.info.node.as_version.is_some()) && own_tag::is_in_header(&frame) {
+            self.info.announced_node.store(true, Ordering::Relaxed);
+        }
+        let api = match routing::find(&header, &self.info) {
+            Found::Api(api) => api,
+            Found::ApiVersionsFallback => {
+                self.answer(Handling::Ready(routing::api_versions_fallback(&header, &self.info)));
+                return Ok(());
+            }
+            Found::Refused(reason) => return Err(Closed::BadRequest(reason)),
+        };
+        let refused =
+            |e: &dyn std::fmt::Display| Closed::BadRequest(format!("{} v{}: {e}", api.name, header.api_version));
+        let body =
+            repair::audit(header.api_key, header.api_version, frame.slice(body_at..)).map_err(|e| refused(&e))?;
+        let decoded_bytes = match header.api_key {
+            PEER if self.info.is_controller => FromPeer::decoded_bytes(&frame.slice(body_at..)),
+            _ => body.decoded_bytes,
+        };
+        if memory_to_handle(&self.info, decoded_bytes).is_none()
+            || self.info.unknown().is_some() && decoded_bytes > FREE_BYTES
+        {
+            return Err(refused(&format_args!("{decoded_bytes} bytes when decoded are above the node's budget")));
+        }
+        self.next = Some(Next { api, header, body, frame_bytes, decoded_bytes });
+        Ok(())
+    }
+
+    fn is_tapped(&self) -> bool {
+        self.info.node.is_tapped() || self.info.node.seeding.is_pending()
+    }
+
+    /// Queues the answer to a frame that no handler gets.
+    fn answer(&mut self, answer: Handling) {
+        self.input.release();
+        self.queue.push_back(InFlight { answer, reservation: None, timed: None, counted: None });
+    }
+
+    fn answer_login(&mut self, taken: Taken) -> Result<(), Closed> {
+        match taken {
+            Taken::Request => {}
+            Taken::Answer(reply) => self.answer(Handling::Ready(reply)),
+            Taken::Awaited(reply) => self.answer(Handling::Awaited(reply.0)),
+            Taken::Later(inquiry) => {
+                // Nothing starts behind it, not even a Produce.
+                self.pipelining = false;
+                self.answer(Handling::Awaited(Box::pin(async move {
+                    inquiry.await;
+                    Reply::Nothing
+                })));
+            }
+            Taken::Expired => return Err(Closed::SessionEnded),
+            Taken::Failure(reply, why) => {
+                // The delay slows down the guessing of passwords.
+                let due = Instant::now() + self.info.guard.failure_delay;
+                self.answer(Handling::Awaited(Box::pin(async move {
+                    time::sleep_until(due).await;
+                    reply
+                })));
+                self.end(Closed::Authentication(why));
+                self.timer.as_mut().reset(due + CLOSING_TIME);
+            }
+        }
+        Ok(())
+    }
+
+    /// The memory that `next` needs (none if it is small), when there is as much.
+    fn poll_memory_of_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Reservation>> {
+        let wanted = self.next.as_ref().map_or(0, |next| next.frame_bytes + WORK_FACTOR * next.decoded_bytes);
+        if wanted <= FREE_BYTES && self.queue.is_empty() {
+            self.input.release();
+            return Poll::Ready(None);
+        }
+        let key = self.next.as_ref().map(|next| next.header.api_key);
+        self.input.poll_reservation(wanted, budget_of(&self.info, key), cx)
+    }
+
+    fn start(&mut self, next: Next, reservation: Option<Reservation>, cx: &mut Context<'_>) {
+        let Next { api, mut header, body, frame_bytes, decoded_bytes } = next;
+        let is_produce = header.api_key == context::PRODUCE_KEY;
+        if !is_produce && frame_bytes > PIN_MAX {
+            header.client_id = header.client_id.map(|id| StrBytes::from_string(id.as_str().to_owned()));
+        }
+        if is_produce && self.is_produce_next() && matches!(self.input.complete_frame(), Ok(Some(_))) {
+            // Should it not be able to start after all, the cork comes off all the same.
+            self.info.cork.set();
+        }
+        let context = RequestContext::new(&self.info, header, frame_bytes);
+        let mut timed = Timed::of(&context);
+        let counted = Counted::of(&context, api);
+        let was_empty = self.queue.is_empty();
+        let (answer, polled) = Timed::measure(&mut timed, || {
+            let body = body.repaired();
+            let started = if self.is_tapped() { tap::start(api, context, body) } else { api.start(context, body) };
+            let mut answer = Handling::Awaited(started);
+            let polled = answer.poll(cx);
+            (answer, polled)
+        });
+        let mut request = match polled {
+            Poll::Ready(reply) if was_empty => return self.finish(reply, timed, counted),
+            Poll::Ready(reply) => InFlight { answer: Handling::Ready(reply), reservation, timed, counted },
+            Poll::Pending => InFlight { answer, reservation, timed, counted },
+        };
+        if !matches!(request.answer, Handling::Ready(_)) {
+            self.pipelining = is_produce && (self.pipelining || was_empty);
+            if context::WAITING_KEYS.contains(&api.key) {
+                request.waits(decoded_bytes);
+            }
+        }
+        self.queue.push_back(request);
+    }
+
+    /// Takes answers in order.
+    fn poll_answers(&mut self, cx: &mut Context<'_>) -> bool {
+        let mut progress = false;
+        while let Some(head) = self.queue.front_mut() {
+            let Poll::Ready(reply) = Timed::measure(&mut head.timed, || head.answer.poll(cx)) else { break };
+            let timed = head.timed.take();
+            let counted = head.counted.take();
+            self.queue.pop_front();
+            if self.queue.is_empty() {
+                self.pipelining = true;
+            }
+            self.finish(reply, timed, counted);
+            progress = true;
+        }
+        progress
+    }
+
+    fn finish(&mut self, mut reply: Reply, timed: Option<Box<Timed>>, counted: Option<Counted>) {
+        if let Some(counted) = counted {
+            counted.answered(&self.info, &reply);
+        }
+        if let Some(timed) = timed {
+            timed.settle(&mut reply);
+        }
+        match reply {
+            Reply::Frame(frame) => self.out.push(Part::Bytes(frame)),
+            Reply::Parts(parts) => parts.into_iter().for_each(|part| self.out.push(part)),
+            Reply::Nothing => {}
+            Reply::Close(reason) => {
+                // What came after it is not answered; what came before has been.
+                self.queue.clear();
+                self.next = None;
+                self.ended = None;
+                self.end(Closed::Handler(reason));
+            }
+        }
+    }
+
+    fn poll_write(&mut self, cx: &mut Context<'_>) -> io::Result<bool> {
+        let mut progress = false;
+        while !self.out.is_empty() {
+            let written = match self.stream {
+                Transport::Plain(socket) => self.out.poll_send(cx, socket),
+                Transport::Tls(_) => self.out.poll_write(cx, self.stream),
+            };
+            match written {
+                Poll::Ready(n) => {
+                    self.moved(n?);
+                    progress = true;
+                }
+                Poll::Pending => return Ok(progress),
+            }
+        }
+        Ok(progress)
+    }
+
+    /// Reads once, if there is use for it.
+    fn poll_read(&mut self, cx: &mut Context<'_>) -> bool {
+        if self.ended.is_some() || self.next.is_some() || !self.out.is_empty() || self.is_muted(cx) {
+            return false;
+        }
+        let may_start = self.queue.is_empty() || self.pipelining && self.queue.len() < MAX_IN_FLIGHT;
+        let budgets = (budget_of(&self.info, self.input.next_key()), budget_of(&self.info, None));
+        let mut read = self.input.poll_read(self.stream, may_start, budgets, cx);
+        // In a buffer of a fixed size, bytes that wait would keep the peer from sending.
+        if read.is_pending()
+            && self.info.node.config.receive_buffer_bytes.is_none()
+            && let Err(error) = self.input.adjust_low_water(self.stream)
+        {
+            read = Poll::Ready(Err(error));
+        }
+        match read {
+            Poll::Pending => false,
+            Poll::Ready(Ok(0)) => {
+                // Half-closed perhaps: what is complete or in flight is still answered.
+                self.end(Closed::Peer);
+                true
+            }
+            Poll::Ready(Ok(n)) => {
+                if let Some(unauthenticated) = self.info.unknown() {
+                    unauthenticated.received(n);
+                }
+                self.moved(n);
+                true
+            }
+            Poll::Ready(Err(error)) => {
+                // Nobody is there to read answers.
+                self.queue.clear();
+                self.end(Closed::Io(error));
+                true
+            }
+        }
+    }
+
+    fn moved(&mut self, n: usize) {
+        if !std::mem::replace(&mut self.has_moved, true) {
+            self.active = Instant::now();
+            self.info.activity.touch(self.active);
+        }
+        if let Some((_, moved)) = &mut self.window {
+            *moved += n;
+        }
+    }
+
+    /// Ends the connection when its time is up.
+    fn poll_timer(&mut self, cx: &mut Context<'_>) -> Poll<Closed> {
+        self.has_moved = false;
+        loop {
+            match self.patience() {
+                None => self.window = None,
+                Some(patience) => {
+                    let (since, _) = *self.window.get_or_insert_with(|| (Instant::now(), 0));
+                    if since + patience < self.timer.deadline() {
+                        self.timer.as_mut().reset(since + patience);
+                    }
+                }
+            }
+            if self.timer.as_mut().poll(cx).is_pending() {
+                return Poll::Pending;
+            }
+            if self.is_closing() {
+                // The time to take the last responses is over.
+                return Poll::Ready(self.ended.take().unwrap_or(Closed::Peer));
+            }
+            // A slow peer is judged by all that it has sent.
+            match self.input.drop_low_water(self.stream) {
+                Ok(0) => {}
+                Ok(unseen) => self.moved(unseen),
+                Err(error) => return Poll::Ready(Closed::Io(error)),
+            }
+            let now = Instant::now();
+            let idle_until = self.active + self.idle;
+            if idle_until <= now {
+                return Poll::Ready(Closed::Idle);
+            }
+            let mut next = idle_until;
+            if let (Some((since, moved)), Some(patience)) = (self.window, self.patience()) {
+                let check = since + patience;
+                if check > now {
+                    next = next.min(check);
+                } else if self.holds_others_up(moved, now.duration_since(since)) {
+                    return Poll::Ready(Closed::TooSlow);
+                } else {
+                    self.window = None;
+                }
+            }
+            self.timer.as_mut().reset(next);
+        }
+    }
+
+    /// How long the peer may keep to itself the memory that others may need, and that it alone can set free. `None` when it holds none.
+    fn patience(&self) -> Option<Duration> {
+        match self.unfinished() {
+            Some((_, reading)) if reading.overdraws() => Some(OVERDRAFT_CHECK),
+            Some(_) => Some(STALL_CHECK),
+            None => (!self.out.is_empty()).then_some(STALL_CHECK),
+        }
+    }
+
+    /// Returns a frame's reserved bytes and its reservation, while the peer is free to send the rest of it.
+    fn unfinished(&self) -> Option<(usize, &Reservation)> {
+        let is_read = self.ended.is_none()
+            && self.next.is_none()
+            && self.out.is_empty()
+            && self.muted.is_none()
+            && self.may_start();
+        self.input.held().filter(|_| is_read)
+    }
+
+    /// Whether others suffer from memory that this connection's peer could have set free, had it sent or taken more than `moved` bytes in
+    /// `time`.
+    fn holds_others_up(&self, moved: usize, time: Duration) -> bool {
+        let least = usize::try_from(time.as_millis()).unwrap_or(usize::MAX).saturating_mul(STALL_BYTES_PER_MS);
+        match self.unfinished() {
+            Some((held, reading)) => moved < least.min(held / STALL_DIVISOR) && reading.is_waited_for(),
+            None => moved < least && !self.out.is_empty() && self.info.node.budget.is_outgoing_above_limit(),
+        }
+    }
+}
+
+impl Drop for Connection<'_> {
+    fn drop(&mut self) {
+        if !self.queue.is_empty() {
+            debug!(in_flight = self.queue.len(), "connection ended with requests in flight");
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! ListOffsets (key 2), versions 1–11.
+//!
+//! Behaviour
+//! - Special timestamps: −1 latest (by isolation), −2 earliest, −3 the record with the largest timestamp, −4 earliest
+//!   local, −5 latest tiered and −6 earliest pending upload (both −1 without tiering). One that the
+//!   version does not know is UNSUPPORTED_VERSION for its partition.
+//! - A partition that occurs twice in the request is INVALID_REQUEST, once.
+//! - A new leader whose high watermark has not reached its epoch's start: OFFSET_NOT_AVAILABLE (LEADER_NOT_AVAILABLE
+//!   below version 5).
+//! Versions
+//! - 2: isolation level. 4: leader epochs. 7: −3. 8: −4. 9: −5. 10: timeout for searches in remote storage. 11: −6.
+
+use super::{RequestContext, typed_api};
+use crate::remote::Search;
+use crate::server::faults::FaultTarget;
+use crate::time::Instant;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
+use ottla_protocol::messages::list_offsets_response::{
+    ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
+};
+use ottla_replication::partition::ReadBound;
+use ottla_storage::log::TimestampAndOffset;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+typed_api!(#[frequent] "ListOffsets", 1..=11, ListOffsetsRequest, handle; Describe Topic);
+
+const LATEST: i64 = -1;
+const EARLIEST: i64 = -2;
+const MAX_TIMESTAMP: i64 = -3;
+const EARLIEST_LOCAL: i64 = -4;
+const LATEST_TIERED: i64 = -5;
+const EARLIEST_PENDING_UPLOAD: i64 = -6;
+
+const DEBUGGING_REPLICA: i32 = -2;
+/// The client does not know the epoch. Any other value is compared, negative or not.
+const CONSUMER: i32 = -1;
+
+async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOffsetsResponse {
+    let mut times_asked: BTreeMap<(&str, i32), usize> = BTreeMap::new();
+    let mut refused = BTreeSet::new();
+    for topic in &request.topics {
+        for partition in &topic.partitions {
+            *times_asked.entry((&topic.name, partition.partition_index)).or_default() += 1;
+        }
+    }
+    let mut response = ListOffsetsResponse::default();
+    let mut searches = Vec::new();
+    let is_isolation_known = (0..=1).contains(&request.isolation_level);
+    for topic in request.topics.iter().filter(|t| !t.partitions.is_empty()) {
+        let allowed = context.authorize(Operation::Describe, Resource::Topic(&topic.name));
+        let mut partitions = Vec::with_capacity(topic.partitions.len());
+        for p in &topic.partitions {
+            let partition = (&*topic.name, p.partition_index);
+            let found =
+                match allowed.and_then(|()| context.injected(FaultTarget::Partition(&topic.name, p.partition_index))) {
+                    Err(error) => Err(error),
+                    Ok(()) if !is_isolation_known => Err(KafkaError::UnknownServerError),
+                    Ok(()) if times_asked.get(&partition).copied().unwrap_or(0) <= 1 => {
+                        let mut search = None;
+                        let found = look_up(&context, &request, &topic.name, p, &mut search);
+                        searches.extend(search.map(|search| (response.topics.len(), partitions.len(), search)));
+                        found
+                    }
+                    Ok(()) if refused.insert(partition) => Err(KafkaError::InvalidRequest),
+                    Ok(()) => continue,
+                };
+            partitions.push(answer(p.partition_index, found));
+        }
+        response.topics.push(ListOffsetsTopicResponse { name: topic.name.clone(), partitions });
+    }
+    if let Some(remote) = &context.node().remote {
+        let limit = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
+        let deadline = Instant::now() + limit.unwrap_or_else(|| remote.list_offsets_time_max());
+        for (topic, partition, (search, shown)) in searches {
+            let place = &mut response.topics[topic].partitions[partition];
+            *place = answer(place.partition_index, search.found_by(deadline).await.and_then(|found| shown.of(found)));
+        }
+    }
+    if context.version() < 4 {
+        for partition in response.topics.iter_mut().flat_map(|t| &mut t.partitions) {
+            partition.leader_epoch = -1;
+        }
+    }
+    response
+}
+
+fn answer(index: i32, found: Result<Option<TimestampAndOffset>, KafkaError>) -> ListOffsetsPartitionResponse {
+    let mut out = ListOffsetsPartitionResponse { partition_index: index, ..ListOffsetsPartitionResponse::default() };
+    match found {
+        Err(error) => out.error_code = error.code(),
+        Ok(None) => {}
+        Ok(Some(found)) => {
+            out.timestamp = found.timestamp;
+            out.offset = found.offset;
+            out.leader_epoch = found.leader_epoch.unwrap_or(-1);
+        }
+    }
+    out
+}
+
+fn is_supported(timestamp: i64, version: i16) -> bool {
+    match timestamp {
+        0.. | LATEST | EARLIEST => true,
+        MAX_TIMESTAMP => version >= 7,
+        EARLIEST_LOCAL => version >= 8,
+        LATEST_TIERED => version >= 9,
+        EARLIEST_PENDING_UPLOAD => version >= 11,
+        _ => false,
+    }
+}
+
+/// The bound on the offsets that a search may reveal.
+#[derive(Clone, Copy)]
+struct Shown {
+    below: i64,
+    /// The error if nothing is found there.
+    otherwise: Option<KafkaError>,
+}
+
+impl Shown {
+    fn of(self, found: Option<TimestampAndOffset>) -> Result<Option<TimestampAndOffset>, KafkaError> {
+        match found.filter(|found| found.offset < self.below) {
+            None => self.otherwise.map_or(Ok(None), Err),
+            found => Ok(found),
+        }
+    }
+}
+
+/// If that takes remote storage, it begins a `search`, whose result is the answer.
+fn look_up(
+    context: &RequestContext,
+    request: &ListOffsetsRequest,
+    topic: &str,
+    asked: &ListOffsetsPartition,
+    search: &mut Option<(Search, Shown)>,
+) -> Result<Option<TimestampAndOffset>, KafkaError> {
+    let version = context.version();
+    if !is_supported(asked.timestamp, version) {
+        return Err(KafkaError::UnsupportedVersion);
+    }
+    let node = context.node();
+    let replica = node.find_replica(topic, asked.partition_index)?;
+    let view = replica.view();
+    let only_from_leader = request.replica_id != DEBUGGING_REPLICA;
+    view.check_leader(asked.current_leader_epoch, only_from_leader)?;
+    let bound = match (request.replica_id, request.isolation_level) {
+        (CONSUMER, 1) => ReadBound::LastStableOffset,
+        (CONSUMER, _) => ReadBound::HighWatermark,
+        _ => ReadBound::LogEndOffset,
+    };
+    let last_fetchable = view.bound(bound);
+    // A new leader must not tell of offsets below what an earlier leader may have shown. (The last stable offset may lie below
+    // its epoch for as long as a transaction stays open.)
+    let not_available =
+        view.is_leader && bound != ReadBound::LogEndOffset && view.leader_start_offset > view.log.high_watermark;
+    let unavailable = if version >= 5 { KafkaError::OffsetNotAvailable } else { KafkaError::LeaderNotAvailable };
+    let shown = Shown { below: last_fetchable, otherwise: not_available.then_some(unavailable) };
+    if let Some(remote) = node.remote.as_ref().filter(|_| replica.settings().tiering.is_some()) {
+        match asked.timestamp {
+            EARLIEST_LOCAL => return Ok(Some(view.log.with_epoch(view.log.local_start_offset))),
+            LATEST_TIERED => return shown.of(Some(remote.with_tiered(&replica, &view.log, |it| it.latest_tiered()))),
+            EARLIEST_PENDING_UPLOAD => {
+                return shown.of(Some(remote.with_tiered(&replica, &view.log, |it| it.earliest_pending_upload())));
+            }
+            0.. if view.log.is_remote(view.log.log_start_offset) => {
+                *search = Some((remote.search(&replica, asked.timestamp), shown));
+                return Ok(None);
+            }
+            _ => {}
+        }
+    }
+    let found = match asked.timestamp {
+        LATEST if not_available => return Err(unavailable),
+        LATEST => {
+            return Ok(Some(TimestampAndOffset {
+                timestamp: -1,
+                offset: last_fetchable,
+                leader_epoch: Some(view.leader_epoch),
+            }));
+        }
+        EARLIEST | EARLIEST_LOCAL => return Ok(Some(view.log.earliest())),
+        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => {
+            return Ok(Some(TimestampAndOffset { timestamp: -1, offset: -1, leader_epoch: Some(-1) }));
+        }
+        MAX_TIMESTAMP => view.log.max_timestamp_offset(),
+        timestamp => view.log.offset_for_timestamp(timestamp),
+    };
+    shown.of(found.map_err(|error| node.replicas.report_read(&replica, &error))?)
+}

@@ -1,0 +1,96 @@
+//! OffsetCommit (key 8), versions 2–10.
+//!
+//! Behaviour
+//! - Topics that do not exist are answered here; the rest goes to the group's coordinator as one operation.
+//! Versions
+//! - 2–4: retention time. 6: leader epoch. 7: static members. 9: KIP-848 errors. 10: topic ids (UNKNOWN_TOPIC_ID).
+
+use super::{RequestContext, typed_api};
+use crate::server::faults::FaultTarget;
+use ottla_base::errors::KafkaError;
+use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_protocol::messages::offset_commit_request::OffsetCommitRequest;
+use ottla_protocol::messages::offset_commit_response::{
+    OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+};
+
+typed_api!(#[frequent] "OffsetCommit", 2..=10, OffsetCommitRequest, handle; Read Group, Read Topic);
+
+async fn handle(context: RequestContext, request: OffsetCommitRequest) -> OffsetCommitResponse {
+    let ask = async |asked: api::OffsetCommitRequest| {
+        let group_id = asked.group_id.clone();
+        context.node().groups.request(&group_id, GroupRequest::OffsetCommit(context.group_context(), asked)).await
+    };
+    commit(&context, request, context.version() >= 10, Ok(()), ask).await
+}
+
+/// Asks the coordinator about the partitions that exist and may be read, and answers for all. `allowed` is the result
+/// of the caller's own permission check.
+pub(super) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>>(
+    context: &RequestContext,
+    request: OffsetCommitRequest,
+    has_topic_ids: bool,
+    allowed: Result<(), KafkaError>,
+    ask: impl FnOnce(api::OffsetCommitRequest) -> F,
+) -> OffsetCommitResponse {
+    // An offset belongs to the topic that has the name: one that is just being made may have been read from already, on another node.
+    let image = context.node().metadata.latest();
+    let allowed = allowed.and_then(|()| context.authorize(Operation::Read, Resource::Group(&request.group_id)));
+    let mut response = OffsetCommitResponse::default();
+    let mut known = Vec::new();
+    for topic in request.topics.iter().filter(|topic| !topic.partitions.is_empty()) {
+        let found = if has_topic_ids { image.topic_by_id(topic.topic_id) } else { image.topic(&topic.name) };
+        let mut out =
+            OffsetCommitResponseTopic { name: topic.name.clone(), topic_id: topic.topic_id, ..Default::default() };
+        let name = if has_topic_ids { found.map(|found| &*found.name) } else { Some(&*topic.name) };
+        let allowed = allowed
+            .and_then(|()| name.map_or(Ok(()), |name| context.authorize(Operation::Read, Resource::Topic(name))));
+        let mut partitions = Vec::new();
+        for p in &topic.partitions {
+            let target = FaultTarget::Partition(name.unwrap_or_default(), p.partition_index);
+            let allowed = allowed.and_then(|()| context.injected(target));
+            let error = match found {
+                _ if let Err(denied) = allowed => denied,
+                Some(found) if found.partition(p.partition_index).is_some() => KafkaError::None,
+                None if has_topic_ids => KafkaError::UnknownTopicId,
+                _ => KafkaError::UnknownTopicOrPartition,
+            };
+            partitions.extend(error.is_none().then(|| api::OffsetCommitPartition {
+                partition: p.partition_index,
+                offset: p.committed_offset,
+                leader_epoch: p.committed_leader_epoch,
+                metadata: p.committed_metadata.as_ref().map(|m| m.to_string()),
+            }));
+            out.partitions
+                .push(OffsetCommitResponsePartition { partition_index: p.partition_index, error_code: error.code() });
+        }
+        if let Some(found) = found.filter(|_| !partitions.is_empty()) {
+            known.push(api::OffsetCommitTopic { name: found.name.to_string(), topic_id: found.id, partitions });
+        }
+        response.topics.push(out);
+    }
+    if allowed.is_err() || known.is_empty() && !request.topics.is_empty() {
+        return response;
+    }
+    let asked = api::OffsetCommitRequest {
+        group_id: request.group_id.to_string(),
+        generation_id: request.generation_id_or_member_epoch,
+        member_id: request.member_id.to_string(),
+        group_instance_id: request.group_instance_id.as_ref().map(|id| id.to_string()),
+        retention_time_ms: request.retention_time_ms,
+        topics: known,
+    };
+    let (done, failed) = match ask(asked).await {
+        Ok(GroupResponse::OffsetCommit(done)) => (done.topics, KafkaError::UnknownServerError),
+        other => (Vec::new(), other.err().unwrap_or(KafkaError::UnknownServerError)),
+    };
+    // The coordinator answers in the order of the request.
+    let mut errors = done.into_iter().flat_map(|topic| topic.partitions).map(|(_, error)| error);
+    // Kafka names first the topics of which the coordinator was asked nothing. The others keep their order.
+    response.topics.sort_by_key(|topic| topic.partitions.iter().any(|p| p.error_code == 0));
+    for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions).filter(|p| p.error_code == 0) {
+        partition.error_code = errors.next().unwrap_or(failed).code();
+    }
+    response
+}

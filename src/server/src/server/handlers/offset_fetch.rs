@@ -1,0 +1,263 @@
+//! OffsetFetch (key 9), versions 1–10.
+//!
+//! Behaviour
+//! - A group without committed offsets is answered with offset −1 and no error, never with "unknown".
+//! - What was committed for an earlier topic of the same name is none, also for who asks by name (Kafka gives it then, if the
+//!   coordinator was away when that topic was deleted).
+//! - The id of a topic that a reset of the test controls has removed is known. franz-go would give its partitions up.
+//! - While such a reset waits for members, their ids are not checked. Java's `poll` would throw UNKNOWN_MEMBER_ID.
+//! Versions
+//! - 1: one group. 2: null topics mean all; group-level error. 5: leader epochs. 7: require_stable. 8: several groups.
+//!   9: member id and epoch. 10: topic ids (UNKNOWN_TOPIC_ID).
+
+use super::{RequestContext, ResponseBudget, typed_api};
+use kafka_protocol::protocol::StrBytes;
+use ottla_base::errors::KafkaError;
+use ottla_base::ids::{Uuid, ZERO_UUID};
+use ottla_coordinator::group::api::{self, FetchedTopic, GroupRequest, GroupResponse, INVALID_OFFSET};
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use ottla_protocol::messages::offset_fetch_response::{
+    OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
+    OffsetFetchResponseTopic, OffsetFetchResponseTopics,
+};
+use std::collections::BTreeMap;
+use std::sync::OnceLock;
+
+typed_api!(#[frequent] "OffsetFetch", 1..=10, OffsetFetchRequest, handle; Describe Group, Describe Topic);
+
+async fn handle(context: RequestContext, request: OffsetFetchRequest) -> OffsetFetchResponse {
+    let version = context.version();
+    let mut response = OffsetFetchResponse::default();
+    if version >= 8 {
+        let mut budget = ResponseBudget::new(&context);
+        let former_names = OnceLock::new();
+        for group in &request.groups {
+            if !budget.is_left().await {
+                response.groups.push(OffsetFetchResponseGroup {
+                    group_id: group.group_id.clone(),
+                    error_code: KafkaError::InvalidRequest.code(),
+                    ..Default::default()
+                });
+                continue;
+            }
+            let fetched = fetch_group(&context, group, request.require_stable, &former_names).await;
+            for topic in &fetched.topics {
+                let texts: usize = topic.partitions.iter().filter_map(|p| p.metadata.as_ref()).map(|m| m.len()).sum();
+                budget.use_up(128 + topic.name.len() + 128 * topic.partitions.len() + texts);
+            }
+            response.groups.push(fetched);
+        }
+        return response;
+    }
+    let topics = request
+        .topics
+        .map(|topics| topics.into_iter().map(|t| topic_of_name(&context, &t.name, t.partition_indexes)).collect());
+    let asked = api::OffsetFetchRequest {
+        group_id: request.group_id.to_string(),
+        member_id: None,
+        member_epoch: -1,
+        topics: topics.clone(),
+    };
+    let fetched = fetch(&context, asked, request.require_stable).await;
+    if fetched.error != KafkaError::None && version < 2 {
+        // Version 1 has no error for the group: every partition carries it.
+        for topic in topics.unwrap_or_default() {
+            response.topics.push(OffsetFetchResponseTopic {
+                name: StrBytes::from_string(topic.name),
+                partitions: topic
+                    .partitions
+                    .into_iter()
+                    .map(|p| old_partition(p, INVALID_OFFSET, -1, String::new(), fetched.error, version))
+                    .collect(),
+            });
+        }
+        return response;
+    }
+    response.error_code = fetched.error.code();
+    for topic in fetched.topics {
+        response.topics.push(OffsetFetchResponseTopic {
+            name: StrBytes::from_string(topic.name),
+            partitions: topic
+                .partitions
+                .into_iter()
+                .map(|p| old_partition(p.partition, p.offset, p.leader_epoch, p.metadata, p.error, version))
+                .collect(),
+        });
+    }
+    response
+}
+
+fn old_partition(
+    index: i32,
+    offset: i64,
+    epoch: i32,
+    metadata: String,
+    error: KafkaError,
+    version: i16,
+) -> OffsetFetchResponsePartition {
+    OffsetFetchResponsePartition {
+        partition_index: index,
+        committed_offset: offset,
+        committed_leader_epoch: if version >= 5 { epoch } else { -1 },
+        metadata: Some(StrBytes::from_string(metadata)),
+        error_code: error.code(),
+    }
+}
+
+/// The topic that has this name now, or is about to.
+fn topic_of_name(context: &RequestContext, name: &str, partitions: Vec<i32>) -> api::OffsetFetchTopic {
+    let topic_id = context.node().metadata.latest().topic_id(name).unwrap_or_default();
+    api::OffsetFetchTopic { name: name.to_owned(), topic_id, partitions }
+}
+
+/// Leaves out what was committed for earlier topics of the same names, and has each name once.
+fn drop_earlier_topics(context: &RequestContext, fetched: Vec<FetchedTopic>) -> Vec<FetchedTopic> {
+    let image = context.node().metadata.latest();
+    let mut topics: Vec<FetchedTopic> = Vec::with_capacity(fetched.len());
+    for topic in fetched {
+        let is_earlier =
+            topic.topic_id != ZERO_UUID && image.topic_id(&topic.name).is_some_and(|id| id != topic.topic_id);
+        match topics.last_mut() {
+            _ if is_earlier => {}
+            Some(last) if last.name == topic.name => last.partitions.extend(topic.partitions),
+            _ => topics.push(topic),
+        }
+    }
+    topics
+}
+
+async fn fetch(
+    context: &RequestContext,
+    mut asked: api::OffsetFetchRequest,
+    require_stable: bool,
+) -> api::OffsetFetchResponse {
+    let groups = &context.node().groups;
+    let group_id = asked.group_id.clone();
+    let is_for_all = asked.topics.is_none();
+    if let Err(error) = context.authorize(Operation::Describe, Resource::Group(&group_id)) {
+        return api::OffsetFetchResponse { group_id, error, topics: Vec::new() };
+    }
+    let authorize = |name: &str| context.authorize(Operation::Describe, Resource::Topic(name));
+    let denied = asked
+        .topics
+        .as_mut()
+        .map(|topics| super::take_denied(topics, |topic| authorize(&topic.name)))
+        .unwrap_or_default();
+    let result = if require_stable {
+        match groups.request(&group_id, GroupRequest::OffsetFetchStable(asked)).await {
+            Ok(GroupResponse::OffsetFetch(fetched)) => Ok(fetched),
+            Ok(_) => Err(KafkaError::UnknownServerError),
+            Err(error) => Err(error),
+        }
+    } else {
+        groups.offset_fetch(asked).await
+    };
+    let mut fetched = result.unwrap_or_else(|error| api::OffsetFetchResponse { group_id, error, topics: Vec::new() });
+    if is_for_all {
+        fetched.topics = drop_earlier_topics(context, fetched.topics);
+        fetched.topics.retain(|topic| authorize(&topic.name).is_ok());
+    }
+    for (topic, error) in denied.into_iter().filter(|_| fetched.error.is_none()) {
+        let none = |partition| api::FetchedOffset {
+            partition,
+            offset: INVALID_OFFSET,
+            leader_epoch: -1,
+            metadata: String::new(),
+            error,
+        };
+        let partitions = topic.partitions.into_iter().map(none).collect();
+        fetched.topics.push(FetchedTopic { name: topic.name, topic_id: topic.topic_id, partitions });
+    }
+    fetched
+}
+
+async fn fetch_group(
+    context: &RequestContext,
+    group: &OffsetFetchRequestGroup,
+    require_stable: bool,
+    former_names: &OnceLock<BTreeMap<Uuid, String>>,
+) -> OffsetFetchResponseGroup {
+    let version = context.version();
+    let image = context.node().metadata.image();
+    let mut unknown = Vec::new();
+    let topics = group.topics.as_ref().map(|topics| {
+        topics
+            .iter()
+            .filter_map(|t| {
+                let partitions = t.partition_indexes.clone();
+                if version < 10 {
+                    return Some(topic_of_name(context, &t.name, partitions));
+                }
+                let former_name = || former_names.get_or_init(|| image.former_topic_names()).get(&t.topic_id).cloned();
+                match image.topic_by_id(t.topic_id).map(|found| found.name.to_string()).or_else(former_name) {
+                    Some(name) => Some(api::OffsetFetchTopic { name, topic_id: t.topic_id, partitions }),
+                    None => {
+                        unknown.push((t.topic_id, partitions));
+                        None
+                    }
+                }
+            })
+            .collect()
+    });
+    let checks_member = version >= 9 && context.fetch_pause().is_none();
+    let asked = api::OffsetFetchRequest {
+        group_id: group.group_id.to_string(),
+        member_id: group.member_id.as_ref().filter(|_| checks_member).map(|id| id.to_string()),
+        member_epoch: if checks_member { group.member_epoch } else { -1 },
+        topics,
+    };
+    let fetched = fetch(context, asked, require_stable).await;
+    let mut out = OffsetFetchResponseGroup {
+        group_id: group.group_id.clone(),
+        error_code: fetched.error.code(),
+        ..Default::default()
+    };
+    if fetched.error != KafkaError::None {
+        return out;
+    }
+    for topic in fetched.topics {
+        // When all topics were asked for, the coordinator knows names only.
+        let asked_id = group.topics.is_some().then_some(topic.topic_id);
+        let id = if version >= 10 { asked_id.or_else(|| image.topic_id(&topic.name)) } else { None };
+        if version >= 10 && id.is_none() {
+            continue;
+        }
+        out.topics.push(OffsetFetchResponseTopics {
+            name: if version < 10 { StrBytes::from_string(topic.name) } else { StrBytes::default() },
+            topic_id: id.unwrap_or_default(),
+            partitions: topic
+                .partitions
+                .into_iter()
+                .map(|p| partition(p.partition, p.offset, p.leader_epoch, p.metadata, p.error))
+                .collect(),
+        });
+    }
+    for (topic_id, partitions) in unknown {
+        out.topics.push(OffsetFetchResponseTopics {
+            name: StrBytes::default(),
+            topic_id,
+            partitions: partitions
+                .into_iter()
+                .map(|p| partition(p, INVALID_OFFSET, -1, String::new(), KafkaError::UnknownTopicId))
+                .collect(),
+        });
+    }
+    out
+}
+
+fn partition(
+    index: i32,
+    offset: i64,
+    epoch: i32,
+    metadata: String,
+    error: KafkaError,
+) -> OffsetFetchResponsePartitions {
+    OffsetFetchResponsePartitions {
+        partition_index: index,
+        committed_offset: offset,
+        committed_leader_epoch: epoch,
+        metadata: Some(StrBytes::from_string(metadata)),
+        error_code: error.code(),
+    }
+}

@@ -1,0 +1,64 @@
+//! WriteTxnMarkers (key 27), versions 1–2: from transaction coordinators, and from `kafka-transactions abort`.
+//!
+//! Behaviour
+//! - Answered when the in-sync replicas have the markers. UNKNOWN_TOPIC_OR_PARTITION where this node has no replica.
+//! Versions
+//! - 2: the transaction version, which says how strictly the epoch is checked (KIP-1228).
+
+use super::{RequestContext, typed_api};
+use ottla_coordinator::entries::Marker;
+use ottla_coordinator::runtime::TransactionResult;
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_protocol::messages::write_txn_markers_response::{
+    WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
+};
+use ottla_protocol::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
+use ottla_storage::log::Producer;
+use std::collections::BTreeMap;
+
+typed_api!(#[frequent] "WriteTxnMarkers", 1..=2, WriteTxnMarkersRequest, handle; Alter Cluster, ClusterAction Cluster);
+
+/// The most markers in flight. A request names each in four bytes.
+const AT_ONCE: usize = 1024;
+
+async fn handle(context: RequestContext, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
+    let transactions = &context.node().transactions;
+    let mut markers = Vec::new();
+    let mut errors = Vec::new();
+    let allowed = match context.may(Operation::Alter, Resource::Cluster) {
+        true => Ok(()),
+        false => context.authorize(Operation::ClusterAction, Resource::Cluster),
+    };
+    for asked in request.markers.iter().filter(|_| allowed.is_ok()) {
+        let marker = Marker {
+            producer: Producer { id: asked.producer_id, epoch: asked.producer_epoch },
+            result: if asked.transaction_result { TransactionResult::Commit } else { TransactionResult::Abort },
+            coordinator_epoch: asked.coordinator_epoch,
+            transaction_version: asked.transaction_version.into(),
+        };
+        for topic in &asked.topics {
+            for index in &topic.partition_indexes {
+                markers.push((marker, topic.name.as_str(), *index));
+                if markers.len() == AT_ONCE {
+                    errors.extend(transactions.write_markers(&std::mem::take(&mut markers)).await);
+                }
+            }
+        }
+    }
+    errors.extend(transactions.write_markers(&markers).await);
+    let mut codes = errors.into_iter().chain(allowed.err().into_iter().cycle()).map(|error| error.code());
+    let partition = |(partition_index, error_code)| WritableTxnMarkerPartitionResult { partition_index, error_code };
+    // Kafka's coordinator looks for one entry of each producer.
+    let mut results: BTreeMap<i64, Vec<_>> = BTreeMap::new();
+    for asked in request.markers {
+        for topic in asked.topics.into_iter().filter(|topic| !topic.partition_indexes.is_empty()) {
+            let partitions = topic.partition_indexes.into_iter().zip(&mut codes).map(partition).collect();
+            results
+                .entry(asked.producer_id)
+                .or_default()
+                .push(WritableTxnMarkerTopicResult { name: topic.name, partitions });
+        }
+    }
+    let markers = results.into_iter().map(|(producer_id, topics)| WritableTxnMarkerResult { producer_id, topics });
+    WriteTxnMarkersResponse { markers: markers.collect() }
+}

@@ -1,0 +1,183 @@
+//! Accepting connections.
+//!
+//! Owner: one task per listener on the control runtime, which never writes partition data, so no disk holds it up; each accepted
+//! socket is handed to the data runtime, within the limits of `connection_limits`.
+
+use super::admission;
+use super::context::{Api, ConnectionInfo};
+use crate::controller::failure_detection;
+use crate::limits::unauthenticated::UnauthenticatedPool;
+use crate::node::Node;
+use crate::time;
+use ottla_os::limits::{descriptor_number, next_descriptor_number, open_files_max};
+use ottla_os::socket::{Remembered, configure_accepted};
+use std::net::TcpListener;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tracing::{debug, info, warn};
+
+/// The node keeps its last descriptors for its own files: one in `KEPT_SHARE`, and at most `KEPT_MAX`.
+const KEPT_SHARE: u64 = 8;
+const KEPT_MAX: u64 = 1024;
+
+/// Whether a new descriptor is one of those that clients are to leave. Where it is logs that have the others, clients get as many as are kept.
+fn is_kept(descriptor: u64, limit: u64, connections: usize) -> bool {
+    let kept = (limit / KEPT_SHARE).min(KEPT_MAX);
+    descriptor >= limit - kept && connections as u64 >= kept
+}
+
+/// Returns when there are descriptors enough for another client. `new` is one that was just opened: the lowest number that is free is given
+/// first, so it tells how many are in use.
+async fn wait_for_descriptors(new: &tokio::net::TcpStream, listener: &str, connections: impl Fn() -> usize) {
+    let Some(limit) = open_files_max() else { return };
+    let is_kept = |number: u64| is_kept(number, limit, connections());
+    let mut number = descriptor_number(new);
+    if is_kept(number) {
+        warn!(
+            "listener {listener} takes no more connections for now: of {limit} open files the last ones are kept for the node itself"
+        );
+    }
+    while is_kept(number) {
+        time::sleep(PAUSE).await;
+        number = next_descriptor_number(new).unwrap_or(u64::MAX);
+    }
+}
+
+/// The pause between checks for free descriptors.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Accepts on `listener` until `stop` turns true.
+pub async fn accept_loop(
+    listener: TcpListener,
+    name: Arc<str>,
+    apis: &'static [Api],
+    unauthenticated_pool: Arc<UnauthenticatedPool>,
+    node: Arc<Node>,
+    data: Handle,
+    mut stop: watch::Receiver<bool>,
+) {
+    let is_controller = node.config.is_controller_listener(&name);
+    let listener = match tokio::net::TcpListener::from_std(listener) {
+        Ok(listener) => listener,
+        Err(error) => {
+            warn!(%error, "listener {name} cannot be registered");
+            return;
+        }
+    };
+    loop {
+        let accepted = tokio::select! {
+            _ = stop.wait_for(|stopped| *stopped) => return,
+            accepted = listener.accept() => accepted,
+        };
+        let (stream, peer) = match accepted {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                // Out of descriptors, mostly: wait for some to be closed instead of spinning.
+                warn!(%error, "a connection to listener {name} could not be accepted");
+                time::sleep(PAUSE).await;
+                continue;
+            }
+        };
+        if !is_controller {
+            tokio::select! {
+                _ = stop.wait_for(|stopped| *stopped) => return,
+                () = wait_for_descriptors(&stream, &name, || node.connections.open()) => {}
+            }
+        }
+        let ip = peer.ip().to_canonical();
+        let connections = if is_controller { &node.controller_connections } else { &node.connections };
+        let pause = connections.accepted(&name, node.clock.now().mono_ms);
+        let slot = tokio::select! {
+            _ = stop.wait_for(|stopped| *stopped) => return,
+            slot = async {
+                if !pause.is_zero() {
+                    time::sleep(pause).await;
+                }
+                connections.open_slot(&name, ip).await
+            } => slot,
+        };
+        if let Some(held) = connections.throttled_by_quota(ip, node.clock.now().mono_ms) {
+            debug!("connection from /{ip} is above its quota and closed after {:?}", held.time);
+            drop(slot);
+            let mut stop = stop.clone();
+            tokio::spawn(async move {
+                tokio::select! {
+                    _ = stop.wait_for(|stopped| *stopped) => {}
+                    () = time::sleep(held.time) => {}
+                }
+                drop(stream);
+            });
+            continue;
+        }
+        let Some(slot) = slot else {
+            info!(
+                target: "kafka.network.DataPlaneAcceptor",
+                "Rejected connection from /{ip}, address already has the configured maximum of {} connections.",
+                connections.limit_of(ip)
+            );
+            continue;
+        };
+        let send_buffer_bytes = node.config.send_buffer_bytes;
+        let std_stream = match configure_accepted(&stream, send_buffer_bytes).and_then(|()| stream.into_std()) {
+            Ok(stream) => stream,
+            Err(error) => {
+                debug!(%error, "connection from {peer} was gone at once");
+                continue;
+            }
+        };
+        let Some(guard) = node.security.of_listener(&name) else { continue };
+        let info = Arc::new(ConnectionInfo {
+            apis,
+            is_controller,
+            unauthenticated: (guard.tls.is_some() || guard.sasl.is_some()).then(|| unauthenticated_pool.enter()),
+            ..ConnectionInfo::new(&node, Arc::clone(&name), peer, guard, Arc::clone(&slot.activity))
+        });
+        if !is_controller && let Ok(socket) = Remembered::of(&std_stream, peer) {
+            node.progress.connection_opened(info.number, socket, node.clock.now().mono_ms);
+        }
+        let node = Arc::clone(&node);
+        let mut stop = stop.clone();
+        data.spawn(async move {
+            let stream = match tokio::net::TcpStream::from_std(std_stream) {
+                Ok(stream) => stream,
+                Err(error) => {
+                    warn!(%error, "connection from {peer} cannot be registered");
+                    return node.progress.connection_closed(info.number);
+                }
+            };
+            let closed = tokio::select! {
+                closed = admission::serve(stream, &info) => Some(closed),
+                () = slot.evicted() => None,
+                _ = stop.wait_for(|stopped| *stopped) => return node.progress.connection_closed(info.number),
+            };
+            node.progress.connection_closed(info.number);
+            if info.shares.load(Ordering::Relaxed) {
+                crate::share::partitions::on_disconnected(&node, info.share_id());
+            }
+            let Some(closed) = closed else {
+                return debug!(%peer, "connection closed: there are more than max.connections");
+            };
+            debug!(%peer, reason = %closed, "connection closed");
+            let follower = info.follower.load(Ordering::Relaxed);
+            if follower >= 0 {
+                let listener = &node.config.inter_broker_listener;
+                failure_detection::probe_broker(follower, listener, &node.metadata, &node.controller).await;
+            }
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_leave_the_last_descriptors_to_the_node() {
+        assert!(!is_kept(223, 256, 200) && is_kept(224, 256, 200) && is_kept(255, 256, 32));
+        assert!(!is_kept(255, 256, 31), "logs have them");
+        assert!(!is_kept(64_000, 65_536, 60_000) && is_kept(64_512, 65_536, 60_000));
+    }
+}

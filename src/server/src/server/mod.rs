@@ -1,0 +1,31 @@
+//! The network side of a node: from a socket to a handler and back.
+//!
+//! From the top; no file uses one above it:
+//! - [`listeners`] open and close, [`listener`] accepts, `admission` and `login` authenticate.
+//! - [`connection`] orders the requests between `input` and [`output`]. [`request_time`] measures them, and [`tap`]
+//!   shows them to the test controls and the web UI.
+//! - [`routing`] finds a request's API, and [`handlers`] has one file for each. [`schema_registry`] reaches `_schemas`.
+//! - [`dispatch`] starts a request, here or at the controller. [`context`] is what a request knows, and an API's entry.
+//!
+//! The table of APIs is `server::registry` of `ottla-broker`, which passes it to the listeners.
+//!
+//! Runs on the data runtime (tokio, multi-thread), except `listener`, which runs on the control runtime.
+
+mod admission;
+pub mod connection;
+pub mod context;
+pub mod dispatch;
+mod faults;
+pub mod handlers;
+mod input;
+pub mod listener;
+pub mod listeners;
+mod logged;
+mod login;
+pub mod output;
+mod own_fields;
+pub mod reply;
+pub mod request_time;
+pub mod routing;
+pub mod schema_registry;
+pub mod tap;

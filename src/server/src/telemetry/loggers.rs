@@ -1,0 +1,426 @@
+//! Loggers and their levels, by Kafka's names (`LoggingController`): what BROKER_LOGGER resources describe and alter.
+//!
+//! A logger's name is the target of its events where that is Kafka's own; events of our modules belong to the logger of the
+//! class that does the same in Kafka (`LOGGERS`). Names are a hierarchy by dots, with [`ROOT`] above all; a logger without a
+//! level of its own has its nearest ancestor's.
+//!
+//! One value per process, as in Kafka: nodes that share a process share their log. Levels are forgotten at the end of the
+//! process. Whoever writes the log asks [`Loggers::is_enabled`]; called from any thread.
+//! Deliberately absent: appenders, and loggers that come into being by being named.
+
+use ottla_base::errors::KafkaError;
+use parking_lot::RwLock;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tracing::level_filters::LevelFilter;
+
+/// Kafka's name of the logger above all others.
+pub const ROOT: &str = "root";
+/// Logs each failed request at DEBUG.
+pub const REQUESTS: &str = "kafka.request.logger";
+
+/// `LogLevelConfig.VALID_LOG_LEVELS` and `OFF`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Level {
+    Off,
+    /// Nothing here is worse than an error, so this silences a logger.
+    Fatal,
+    Error,
+    Warn,
+    Info,
+    Debug,
+    Trace,
+}
+
+impl Level {
+    /// log4j's spelling.
+    pub fn name(self) -> &'static str {
+        match self {
+            Level::Off => "OFF",
+            Level::Fatal => "FATAL",
+            Level::Error => "ERROR",
+            Level::Warn => "WARN",
+            Level::Info => "INFO",
+            Level::Debug => "DEBUG",
+            Level::Trace => "TRACE",
+        }
+    }
+
+    /// A level that Kafka lets an administrator set: exactly these texts.
+    pub fn settable(text: &str) -> Option<Level> {
+        [Level::Fatal, Level::Error, Level::Warn, Level::Info, Level::Debug, Level::Trace]
+            .into_iter()
+            .find(|level| level.name() == text)
+    }
+
+    /// A level of `OTTLA_LOG`, in any case.
+    fn parse(text: &str) -> Option<Level> {
+        if text.eq_ignore_ascii_case("off") {
+            return Some(Level::Off);
+        }
+        Level::settable(&text.to_ascii_uppercase())
+    }
+
+    fn filter(self) -> LevelFilter {
+        match self {
+            Level::Off | Level::Fatal => LevelFilter::OFF,
+            Level::Error => LevelFilter::ERROR,
+            Level::Warn => LevelFilter::WARN,
+            Level::Info => LevelFilter::INFO,
+            Level::Debug => LevelFilter::DEBUG,
+            Level::Trace => LevelFilter::TRACE,
+        }
+    }
+}
+
+/// Modules by the logger that their events belong to; the longest match holds. Names of Kafka's that our events carry
+/// themselves stand here with an empty module.
+const LOGGERS: &[(&str, &str)] = &[
+    ("kafka.Kafka$", ""),
+    ("kafka.coordinator.group.GroupCoordinator", "ottla_broker::coordinator"),
+    ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_broker::coordinator::brokers"),
+    ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_broker::coordinator::transactions"),
+    ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_core::coordinator::transaction"),
+    ("kafka.log.LogManager", "ottla_core::log_dirs"),
+    ("kafka.network.DataPlaneAcceptor", "ottla_broker::server::listener"),
+    ("kafka.network.Processor", "ottla_broker::server::connection"),
+    ("kafka.network.RequestChannel", "ottla_broker::limits::budget"),
+    ("kafka.server.BrokerLifecycleManager", ""),
+    ("kafka.server.BrokerServer", "ottla_broker::node"),
+    ("kafka.server.ControllerServer", "ottla_broker::controller"),
+    ("kafka.server.KafkaApis", "ottla_broker::server"),
+    ("kafka.server.KafkaConfig", "ottla_base::config"),
+    ("kafka.server.KafkaRaftServer", ""),
+    ("kafka.server.LogDirFailureChannel", "ottla_broker::replica::directories"),
+    ("kafka.server.ReplicaFetcherThread", "ottla_broker::replica::fetchers"),
+    ("kafka.server.ReplicaManager", "ottla_broker::replica"),
+    ("kafka.server.metadata.BrokerMetadataPublisher", "ottla_broker::boot::publisher"),
+    ("org.apache.kafka.common.utils.AppInfoParser", ""),
+    ("org.apache.kafka.common.utils.LoggingSignalHandler", ""),
+    ("org.apache.kafka.controller.EventPerformanceMonitor", ""),
+    ("org.apache.kafka.controller.QuorumController", "ottla_core::controller"),
+    ("org.apache.kafka.coordinator.group.GroupMetadataManager", "ottla_core::coordinator"),
+    ("org.apache.kafka.image.loader.MetadataLoader", "ottla_core::metadata"),
+    ("org.apache.kafka.raft.KafkaRaftClient", "ottla_core::raft"),
+    ("org.apache.kafka.raft.KafkaRaftClient", "raft"),
+    ("org.apache.kafka.server.log.remote.storage.RemoteLogManager", "ottla_broker::remote"),
+    ("org.apache.kafka.server.logger.LoggingController", "ottla_broker::telemetry"),
+    ("org.apache.kafka.storage.internals.log.UnifiedLog", "ottla_core::log"),
+    // Kafka's own log4j2.yaml declares these, and so runbooks set their levels.
+    ("kafka", ""),
+    ("kafka.authorizer.logger", ""),
+    (REQUESTS, ""),
+    ("org.apache.kafka", ""),
+    ("org.apache.kafka.controller", ""),
+    ("org.apache.kafka.storage.internals.log.LogCleaner", "ottla_broker::replica::cleaner"),
+    ("org.apache.kafka.storage.internals.log.LogCleaner", "ottla_core::log::cleaner"),
+    ("state.change.logger", "ottla_core::partition"),
+];
+
+/// Modules that have moved, each with its former path; the first match holds. Operators set levels by these names, so
+/// [`LOGGERS`] and the log keep the former paths.
+const FORMER_PATHS: &[(&str, &str)] = &[
+    ("ottla_broker::http", "ottla_broker::server::http"),
+    ("ottla_broker::replica::manager::cleaned", "ottla_broker::replica::cleaner"),
+    ("ottla_controller::raft", "ottla_core::raft"),
+    ("ottla_controller::storage_tool", "ottla_core::storage_tool"),
+    ("ottla_controller", "ottla_core::controller"),
+    ("ottla_coordinator", "ottla_core::coordinator"),
+    ("ottla_metadata::acl", "ottla_core::acl"),
+    ("ottla_metadata::quota", "ottla_core::quota"),
+    ("ottla_metadata", "ottla_core::metadata"),
+    ("ottla_replication", "ottla_core"),
+    ("ottla_server::replica::manager::cleaned", "ottla_broker::replica::cleaner"),
+    ("ottla_server", "ottla_broker"),
+    ("ottla_storage", "ottla_core"),
+];
+
+/// The rest of `path` if it is `module` or lies within it.
+fn within<'a>(path: &'a str, module: &str) -> Option<&'a str> {
+    path.strip_prefix(module).filter(|rest| !module.is_empty() && (rest.is_empty() || rest.starts_with("::")))
+}
+
+/// The logger that an event with this target belongs to.
+pub fn logger_of(target: &str) -> Cow<'_, str> {
+    let former = FORMER_PATHS.iter().find_map(|(now, former)| Some(format!("{former}{}", within(target, now)?)));
+    let path = former.map_or(Cow::Borrowed(target), Cow::Owned);
+    let loggers = LOGGERS.iter().filter(|(_, module)| within(&path, module).is_some());
+    match loggers.max_by_key(|(_, module)| module.len()) {
+        Some((name, _)) => Cow::Borrowed(name),
+        None if path.contains("::") => Cow::Owned(path.replace("::", ".")),
+        None => path,
+    }
+}
+
+/// The loggers of this process.
+pub static PROCESS: LazyLock<Loggers> = LazyLock::new(Loggers::new);
+
+/// Loggers with their levels.
+#[derive(Debug)]
+pub struct Loggers {
+    state: RwLock<State>,
+    /// Follows the level of [`REQUESTS`]. Every request asks for it, and must not search a table under a lock.
+    logs_requests: AtomicBool,
+}
+
+#[derive(Debug)]
+struct State {
+    root: Level,
+    /// Levels that were set, by name.
+    own: BTreeMap<String, Level>,
+    /// Names whose events have been met, beyond the table.
+    met: BTreeSet<String>,
+}
+
+impl State {
+    fn level(&self, logger: &str) -> Level {
+        let mut name = logger;
+        loop {
+            if let Some(level) = self.own.get(name) {
+                return *level;
+            }
+            match name.rsplit_once('.') {
+                Some((parent, _)) => name = parent,
+                None => return self.root,
+            }
+        }
+    }
+
+    fn exists(&self, logger: &str) -> bool {
+        logger == ROOT
+            || LOGGERS.iter().any(|(name, _)| *name == logger)
+            || self.met.contains(logger)
+            || self.own.contains_key(logger)
+    }
+}
+
+impl Loggers {
+    fn new() -> Loggers {
+        let state = State { root: Level::Info, own: BTreeMap::new(), met: BTreeSet::new() };
+        Loggers { state: RwLock::new(state), logs_requests: AtomicBool::new(false) }
+    }
+
+    /// Whether [`REQUESTS`] logs at DEBUG.
+    #[inline]
+    pub fn logs_requests(&self) -> bool {
+        self.logs_requests.load(Ordering::Relaxed)
+    }
+
+    fn note_levels(&self, state: &State) {
+        self.logs_requests.store(state.level(REQUESTS).filter() >= LevelFilter::DEBUG, Ordering::Relaxed);
+    }
+
+    /// Takes over `level` and `target=level` entries, separated by commas: `OTTLA_LOG`. False if some were not understood;
+    /// those are left out.
+    pub fn configure(&self, spec: &str) -> bool {
+        let mut understood = true;
+        let mut state = self.state.write();
+        for entry in spec.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
+            match entry.split_once('=') {
+                None => match Level::parse(entry) {
+                    Some(level) => state.root = level,
+                    None => understood = false,
+                },
+                Some((target, level)) => match Level::parse(level.trim()) {
+                    Some(level) => {
+                        state.own.insert(logger_of(target.trim()).into_owned(), level);
+                    }
+                    None => understood = false,
+                },
+            }
+        }
+        self.note_levels(&state);
+        understood
+    }
+
+    /// As [`Loggers::configure`], in place of all levels so far, and while the process logs.
+    pub fn replace(&self, spec: &str) -> bool {
+        let new = Loggers::new();
+        let understood = new.configure(spec);
+        let State { root, own, .. } = new.state.into_inner();
+        let mut state = self.state.write();
+        state.root = root;
+        state.own = own;
+        self.note_levels(&state);
+        drop(state);
+        tracing::callsite::rebuild_interest_cache();
+        understood
+    }
+
+    /// Every logger with the level in force, sorted by name.
+    pub fn list(&self) -> BTreeMap<String, Level> {
+        let state = self.state.read();
+        let names = LOGGERS.iter().map(|(name, _)| *name);
+        let others = state.met.iter().chain(state.own.keys()).map(String::as_str);
+        let mut all: BTreeMap<String, Level> =
+            names.chain(others).map(|name| (name.to_owned(), state.level(name))).collect();
+        all.insert(ROOT.to_owned(), state.root);
+        all
+    }
+
+    /// `RuntimeLoggerManager.validateLogLevelConfigs` and then, unless only that is asked, `alterLogLevelConfigs`:
+    /// (logger, operation, level) triples, operations by their numbers. Nothing changes if one is refused.
+    pub fn alter(&self, changes: &[(&str, i8, Option<&str>)], validate_only: bool) -> Result<(), Refused> {
+        let mut state = self.state.write();
+        let mut new = Vec::with_capacity(changes.len());
+        for (logger, op, level) in changes {
+            let exists = || {
+                let text = format!("Logger {logger} does not exist!");
+                if state.exists(logger) { Ok(()) } else { Err(Refused(KafkaError::InvalidConfig, text)) }
+            };
+            match op {
+                0 => {
+                    exists()?;
+                    let text = level.unwrap_or("null");
+                    let level = Level::settable(text).ok_or_else(|| {
+                        Refused(
+                            KafkaError::InvalidConfig,
+                            format!(
+                                "Cannot set the log level of {logger} to {text} as it is not a supported log level. Valid \
+                                 log levels are DEBUG, ERROR, FATAL, INFO, TRACE, WARN"
+                            ),
+                        )
+                    })?;
+                    new.push((*logger, Some(level)));
+                }
+                1 => {
+                    exists()?;
+                    if *logger == ROOT {
+                        return Err(invalid("Removing the log level of the root logger is not allowed"));
+                    }
+                    new.push((*logger, None));
+                }
+                2 => return Err(invalid("APPEND operation is not allowed for the BROKER_LOGGER resource")),
+                3 => return Err(invalid("SUBTRACT operation is not allowed for the BROKER_LOGGER resource")),
+                _ => return Err(Refused(KafkaError::UnknownServerError, String::new())),
+            }
+        }
+        if validate_only {
+            return Ok(());
+        }
+        for (logger, level) in new {
+            match level {
+                Some(level) if logger == ROOT => state.root = level,
+                Some(level) => {
+                    state.own.insert(logger.to_owned(), level);
+                }
+                None => {
+                    // Still there for those who look, though it has no level of its own any more.
+                    state.own.remove(logger);
+                    state.met.insert(logger.to_owned());
+                }
+            }
+        }
+        self.note_levels(&state);
+        drop(state);
+        // What was decided about each place that logs is decided anew.
+        tracing::callsite::rebuild_interest_cache();
+        Ok(())
+    }
+
+    /// Whether an event is logged. Remembers its logger.
+    pub fn is_enabled(&self, metadata: &tracing::Metadata<'_>) -> bool {
+        let logger = logger_of(metadata.target());
+        let state = self.state.read();
+        let enabled = *metadata.level() <= state.level(&logger).filter();
+        let known = state.exists(&logger);
+        drop(state);
+        if !known {
+            self.state.write().met.insert(logger.into_owned());
+        }
+        enabled
+    }
+
+    /// The most that any logger logs.
+    pub fn max_level(&self) -> LevelFilter {
+        let state = self.state.read();
+        state.own.values().map(|level| level.filter()).fold(state.root.filter(), LevelFilter::max)
+    }
+}
+
+/// Why levels stay as they are.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refused(pub KafkaError, pub String);
+
+fn invalid(text: &str) -> Refused {
+    Refused(KafkaError::InvalidRequest, text.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn events_of_our_modules_belong_to_kafkas_loggers() {
+        for (target, logger) in [
+            ("ottla_core::log::roll", "org.apache.kafka.storage.internals.log.UnifiedLog"),
+            ("ottla_storage::log::roll", "org.apache.kafka.storage.internals.log.UnifiedLog"),
+            ("ottla_storage::log_manager::stop", "ottla_core.log_manager.stop"),
+            ("ottla_controller::raft::node", "org.apache.kafka.raft.KafkaRaftClient"),
+            ("ottla_core::log_dirs::scan", "kafka.log.LogManager"),
+            ("ottla_broker::replica::manager", "kafka.server.ReplicaManager"),
+            ("ottla_broker::replica::directories", "kafka.server.LogDirFailureChannel"),
+            ("ottla_broker::server::handlers::fetch", "kafka.server.KafkaApis"),
+            ("ottla_server::server::handlers::fetch", "kafka.server.KafkaApis"),
+            ("ottla_server::replica::manager::cleaned", "org.apache.kafka.storage.internals.log.LogCleaner"),
+            ("ottla_server::share::partitions", "ottla_broker.share.partitions"),
+            ("raft", "org.apache.kafka.raft.KafkaRaftClient"),
+            ("kafka.server.BrokerServer", "kafka.server.BrokerServer"),
+            ("some_crate::module", "some_crate.module"),
+        ] {
+            assert_eq!(logger_of(target), logger, "{target}");
+        }
+    }
+
+    #[test]
+    fn a_logger_without_a_level_has_its_nearest_ancestors() {
+        let loggers = Loggers::new();
+        assert!(loggers.configure("warn,kafka.server=debug, ottla_core::raft=trace"));
+        let all = loggers.list();
+        assert_eq!(all["root"], Level::Warn);
+        assert_eq!(all["kafka.server.ReplicaManager"], Level::Debug);
+        assert_eq!(all["kafka.log.LogManager"], Level::Warn);
+        assert_eq!(all["org.apache.kafka.raft.KafkaRaftClient"], Level::Trace);
+        loggers.alter(&[("kafka.server.ReplicaManager", 0, Some("ERROR")), ("root", 0, Some("INFO"))], false).unwrap();
+        assert_eq!(loggers.list()["kafka.server.ReplicaManager"], Level::Error);
+        assert_eq!(loggers.list()["kafka.log.LogManager"], Level::Info);
+        loggers.alter(&[("kafka.server.ReplicaManager", 1, None)], false).unwrap();
+        assert_eq!(loggers.list()["kafka.server.ReplicaManager"], Level::Debug);
+        assert_eq!(loggers.max_level(), LevelFilter::TRACE);
+        assert!(!loggers.configure("loud"));
+    }
+
+    #[test]
+    fn requests_are_logged_while_their_logger_or_its_ancestor_is_at_debug() {
+        let loggers = Loggers::new();
+        assert!(!loggers.logs_requests());
+        loggers.configure("kafka=trace");
+        assert!(loggers.logs_requests());
+        loggers.alter(&[(REQUESTS, 0, Some("INFO"))], false).unwrap();
+        assert!(!loggers.logs_requests());
+    }
+
+    #[test]
+    fn refusals_change_nothing() {
+        let loggers = Loggers::new();
+        let before = loggers.list();
+        let raft = "org.apache.kafka.raft.KafkaRaftClient";
+        for (changes, code, text) in [
+            (vec![(raft, 0, Some("DEBUG")), ("no.such", 0, Some("INFO"))], 40, "Logger no.such does not exist!"),
+            (vec![("root", 1, None)], 42, "Removing the log level of the root logger is not allowed"),
+            (vec![(raft, 2, Some("INFO"))], 42, "APPEND operation is not allowed for the BROKER_LOGGER resource"),
+            (
+                vec![(raft, 0, Some("debug"))],
+                40,
+                "Cannot set the log level of org.apache.kafka.raft.KafkaRaftClient to debug as it is not a supported log level. Valid log levels are DEBUG, ERROR, FATAL, INFO, TRACE, WARN",
+            ),
+        ] {
+            let Refused(error, told) = loggers.alter(&changes, false).unwrap_err();
+            assert_eq!((error.code(), told.as_str()), (code, text));
+        }
+        loggers.alter(&[("root", 0, Some("TRACE"))], true).unwrap();
+        assert_eq!(loggers.list(), before);
+    }
+}
