@@ -14,6 +14,7 @@ use crate::time;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_controller::wire::Decided;
 use ottla_metadata::requests::{Request, Response};
+use ottla_net::task::boxed;
 use ottla_replication::broker_lifecycle::{Directories, End, Limits, Phase, Question, Step};
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -104,10 +105,10 @@ async fn register(node: &Arc<Node>, registration: &Registration) -> Result<(), S
         }
     }
     node.lifecycle.with(|lifecycle| lifecycle.start(node.clock.now()));
-    tokio::spawn(run(Arc::clone(node), registration.clone()));
-    tokio::spawn(super::log_reports::run(Arc::clone(node)));
-    tokio::spawn(assignments::run(Arc::clone(node)));
-    tokio::spawn(assignments::step_aside_when_full(Arc::clone(node)));
+    tokio::spawn(boxed(run(Arc::clone(node), registration.clone())));
+    tokio::spawn(boxed(super::log_reports::run(Arc::clone(node))));
+    tokio::spawn(boxed(assignments::run(Arc::clone(node))));
+    tokio::spawn(boxed(assignments::step_aside_when_full(Arc::clone(node))));
     node.lifecycle.reaches(Phase::Running).await;
     match node.lifecycle.with(|lifecycle| lifecycle.end().cloned()) {
         Some(End::Refused(error)) => Err(refused("the registration as broker", &error)),

@@ -14,6 +14,7 @@ use crate::node::Node;
 use crate::replica::Replica;
 use crate::time;
 use bytes::Bytes;
+use ottla_net::task::boxed;
 use ottla_replication::partition::{FetchPosition, Fetched, Follow};
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -48,7 +49,7 @@ pub async fn run(node: Arc<Node>) {
         for (leader, followers) in followers {
             let node = Arc::clone(&node);
             let link = links.remove(&leader);
-            rounds.spawn(async move { (leader, round(node, leader, link, &followers).await) });
+            rounds.spawn(boxed(async move { (leader, round(node, leader, link, &followers).await) }));
         }
         links.clear();
         while let Some(Ok((leader, result))) = rounds.join_next().await {

@@ -53,6 +53,7 @@ use ottla_base::ids::{CLUSTER_METADATA_TOPIC, random_uuid};
 use ottla_base::rng::Rng;
 use ottla_base::storage::lock::{DirLock, LockError};
 use ottla_base::storage::{DiskStorage, Storage, SyncMode};
+use ottla_net::task::boxed;
 use ottla_os::socket::SocketOptions;
 use ottla_registry::settings::CompatibilityLevel;
 use ottla_storage::log_dirs::names::log_dir_name;
@@ -80,7 +81,7 @@ fn run(options: Options, pod: Option<&Pod>) -> Result<(), StartError> {
     let signals = control.block_on(async { Signals::new() }).map_err(failed)?;
     let (serves, served) = oneshot::channel();
     let ephemeral = ephemeral_dir(&options);
-    let starting = control.spawn(signals.end_process_until(served, ephemeral.clone()));
+    let starting = control.spawn(boxed(signals.end_process_until(served, ephemeral.clone())));
     let running = boot(options, pod, ephemeral, storage, control)?;
     // Signals must stop the node cleanly from the moment it is announced.
     let _ = serves.send(());
@@ -244,18 +245,18 @@ fn start_with(
     }
     // A controller without a broker has written nothing yet, and has no logs that fill its disk.
     let reserve = (node.config.roles.broker && ephemeral.is_none()).then(|| Reserve::take(&dirs.metadata_dir));
-    control.spawn(space::run(Arc::clone(node), reserve));
+    control.spawn(boxed(space::run(Arc::clone(node), reserve)));
     if !declared.is_empty() {
         node.seeding.begin();
     }
     addresses.extend(listeners.open(node, of_broker).map_err(failed)?);
     spawn_background_tasks(&wired, &registration, release_rounds, control.handle(), data.handle());
-    control.spawn(watchdog::run(
+    control.spawn(boxed(watchdog::run(
         Arc::clone(node),
         data.handle().clone(),
         spare_worker.releaser(),
         wired.notices.clone(),
-    ));
+    )));
 
     // A stop waits for the publisher, which ends only when no sender of notices is left.
     drop(wired.notices);
@@ -298,7 +299,7 @@ fn apply_declared(node: &Arc<Node>, declared: Declared, data: &Handle) -> Result
     if node.controls.is_some() {
         node.seeding.declared.get_or_init(|| Arc::clone(&declared));
     }
-    let applying = data.spawn(seed::at_start(Arc::clone(node), declared, is_alone));
+    let applying = data.spawn(boxed(seed::at_start(Arc::clone(node), declared, is_alone)));
     data.block_on(applying).map_err(failed)?.map_err(failed)?;
     node.seeding.finish();
     Ok(())
@@ -386,20 +387,20 @@ fn spawn_background_tasks(
     data: &Handle,
 ) {
     let node = &wired.node;
-    control.spawn(housekeeping::run(Arc::clone(node)));
-    control.spawn(memory::run(Arc::clone(&node.connections), data.clone(), release_rounds));
-    control.spawn(crate::replica::cleaner::run(Arc::clone(&node.replicas)));
-    control.spawn(crate::replica::moves::run(Arc::clone(&node.replicas)));
-    data.spawn(super::log_starts::run(Arc::clone(node)));
-    control.spawn(crate::replica::scrub::run(Arc::clone(&node.replicas)));
-    control.spawn(housekeeping::probes(Arc::clone(node), wired.notices.clone()));
-    control.spawn(housekeeping::watch_metadata_disk(Arc::clone(node), wired.metadata_source.is_disk_full()));
-    control.spawn(crate::replica::isr::run(node.id, Arc::clone(&node.replicas), Arc::clone(&node.controller)));
-    control.spawn(crate::replica::isr::look_out(Arc::clone(&node.replicas), node.replicas.peers().lag_ms_max()));
-    control.spawn(registration::keep_registered(Arc::clone(node), registration.clone()));
-    data.spawn(Arc::clone(&wired.effects).run_removals());
+    control.spawn(boxed(housekeeping::run(Arc::clone(node))));
+    control.spawn(boxed(memory::run(Arc::clone(&node.connections), data.clone(), release_rounds)));
+    control.spawn(boxed(crate::replica::cleaner::run(Arc::clone(&node.replicas))));
+    control.spawn(boxed(crate::replica::moves::run(Arc::clone(&node.replicas))));
+    data.spawn(boxed(super::log_starts::run(Arc::clone(node))));
+    control.spawn(boxed(crate::replica::scrub::run(Arc::clone(&node.replicas))));
+    control.spawn(boxed(housekeeping::probes(Arc::clone(node), wired.notices.clone())));
+    control.spawn(boxed(housekeeping::watch_metadata_disk(Arc::clone(node), wired.metadata_source.is_disk_full())));
+    control.spawn(boxed(crate::replica::isr::run(node.id, Arc::clone(&node.replicas), Arc::clone(&node.controller))));
+    control.spawn(boxed(crate::replica::isr::look_out(Arc::clone(&node.replicas), node.replicas.peers().lag_ms_max())));
+    control.spawn(boxed(registration::keep_registered(Arc::clone(node), registration.clone())));
+    data.spawn(boxed(Arc::clone(&wired.effects).run_removals()));
     node.coordinators.iter().cloned().for_each(Coordinators::keep_time);
-    data.spawn(coordinators_follow_replication(Arc::clone(node)));
+    data.spawn(boxed(coordinators_follow_replication(Arc::clone(node))));
     node.remote.iter().for_each(|remote| remote.start());
 }
 

@@ -8,6 +8,7 @@ use crate::controller::Notice;
 use crate::node::Node;
 use crate::replica::blocking::regular_workers;
 use crate::time;
+use ottla_net::task::boxed;
 use ottla_replication::progress::{Pace, SAMPLE_INTERVAL_MS, Sample, Verdict, Watchdog};
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
@@ -42,7 +43,7 @@ pub(super) async fn run(node: Arc<Node>, data: Handle, release_spare_worker: imp
         }
         if !is_calm && ping.is_none() {
             // The task also wakes a parked worker, which takes over the sockets and timers from one that is caught.
-            ping = Some(data.spawn(async {}));
+            ping = Some(data.spawn(boxed(async {})));
         }
         if directories.set_hung(&verdict) {
             // The publisher is gone only when the node stops.

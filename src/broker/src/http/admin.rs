@@ -15,6 +15,7 @@ use crate::time;
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
+use ottla_net::task::boxed;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -77,7 +78,7 @@ pub fn open(
     let logins = login::Logins::default();
     let queries = Arc::new(Semaphore::new(QUERIES_MAX));
     let admin = Admin { node: Arc::clone(node), hosts, data, metrics, controls, ui, logins, queries };
-    tokio::spawn(accept(TcpListener::from_std(listener)?, Arc::new(admin)));
+    tokio::spawn(boxed(accept(TcpListener::from_std(listener)?, Arc::new(admin))));
     Ok(())
 }
 
@@ -115,7 +116,7 @@ async fn accept(listener: TcpListener, admin: Arc<Admin>) {
             open.remove(oldest.unwrap_or(0)).1.abort();
         }
         let connection = Arc::new(Connection { local, peer, runs_control: AtomicBool::new(false) });
-        open.push((Arc::clone(&connection), tokio::spawn(serve(stream, connection, Arc::clone(&admin)))));
+        open.push((Arc::clone(&connection), tokio::spawn(boxed(serve(stream, connection, Arc::clone(&admin))))));
     }
 }
 
@@ -192,7 +193,7 @@ impl Admin {
                 let _permit = permit;
                 controls.handle(&user, &head.method, &path, body).await
             };
-            let done = self.data.spawn(working).await;
+            let done = self.data.spawn(boxed(working)).await;
             connection.runs_control.store(false, Ordering::Relaxed);
             return Ok(http::json(StatusCode::OK, format!("{}\n", done.map_err(stops)??).into()));
         }
@@ -204,6 +205,6 @@ impl Admin {
             let answer = ui.answer(&user, path.trim_start_matches("/api/"), body).await?;
             Ok(http::json(StatusCode::OK, http::with_slot(answer.to_string(), slot)))
         };
-        self.data.spawn(answering).await.map_err(stops)?
+        self.data.spawn(boxed(answering)).await.map_err(stops)?
     }
 }

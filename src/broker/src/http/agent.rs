@@ -13,6 +13,7 @@ use crate::time;
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
+use ottla_net::task::boxed;
 use ottla_net::transport::Transport;
 use ottla_replication::broker_lifecycle::Phase;
 use ottla_security::tls;
@@ -42,7 +43,7 @@ impl Agent {
     /// Starts serving on the current runtime.
     pub fn open(bound: Bound, tls: Option<tls::Server>, is_broker: bool) -> io::Result<Arc<Agent>> {
         let agent = Arc::new(Agent { hosts: bound.hosts, tls, is_broker, node: OnceLock::new() });
-        tokio::spawn(accept(TcpListener::from_std(bound.listener)?, Arc::clone(&agent)));
+        tokio::spawn(boxed(accept(TcpListener::from_std(bound.listener)?, Arc::clone(&agent))));
         Ok(agent)
     }
 
@@ -106,7 +107,9 @@ async fn accept(listener: TcpListener, agent: Arc<Agent>) {
             oldest.abort();
         }
         let agent = Arc::clone(&agent);
-        open.push_back(tokio::spawn(async move { time::timeout(CONNECTION_TIME_MAX, serve(stream, agent)).await }));
+        open.push_back(tokio::spawn(boxed(
+            async move { time::timeout(CONNECTION_TIME_MAX, serve(stream, agent)).await },
+        )));
     }
 }
 

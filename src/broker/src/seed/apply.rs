@@ -16,6 +16,7 @@ use ottla_metadata::requests::{
     AlterConfigOp, CreatableTopic, CreateTopics, IncrementalAlterConfigs, OpType, Request, Response,
 };
 use ottla_metadata::{ConfigResource, MetadataImage, TopicImage};
+use ottla_net::task::boxed;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,7 +55,7 @@ pub async fn at_start(node: Arc<Node>, declared: Arc<Declared>, is_alone: bool) 
             Err(failure) if is_alone && !is_optional => return Err(failure.to_string()),
             Err(failure) => {
                 warn!("The node serves without some of what is declared, and adds it when it can: {failure}");
-                tokio::spawn(in_background(Arc::clone(&node), Arc::clone(&declared)));
+                tokio::spawn(boxed(in_background(Arc::clone(&node), Arc::clone(&declared))));
                 return Ok(());
             }
         }

@@ -4,6 +4,7 @@
 use super::{Connection, diagnosis};
 use crate::time::Instant;
 use arc_swap::ArcSwap;
+use ottla_net::task::boxed;
 use ottla_security::Credentials;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -104,13 +105,13 @@ impl Dialer {
         let dialer = Arc::clone(self);
         let address = (host.to_owned(), port);
         let cluster_id = cluster_id.to_owned();
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             let cause = diagnosis::of_hang_up(&address.0, port, &dialer.credentials.load_full(), &cluster_id).await;
             if let Some(outage) = dialer.outages.lock().get_mut(&address).filter(|it| it.stage == Stage::Asking) {
                 log(&address.0, port, Stage::Asking, &cause);
                 outage.cause = cause;
             }
-        });
+        }));
     }
 
     /// Returns the cause for each address that was unreachable at the last attempt.

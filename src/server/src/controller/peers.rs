@@ -16,6 +16,7 @@ use ottla_base::wire::{CLASSIC, Reader, Sink, Source};
 use ottla_controller::raft::voters::VoterSet;
 use ottla_controller::raft::wire::PeerMessage;
 use ottla_controller::wire::Question;
+use ottla_net::task::boxed;
 use ottla_protocol::api::PEER;
 use std::collections::HashMap;
 use std::io;
@@ -154,13 +155,13 @@ impl RaftTransport {
                 None => {
                     let (queue, waiting) = mpsc::channel(QUEUE_CAPACITY);
                     let controller = self.controller.clone();
-                    self.runtime.spawn(deliver(
+                    self.runtime.spawn(boxed(deliver(
                         (self.node_id, Arc::clone(&self.cluster_id)),
                         key.0,
                         address.clone(),
                         waiting,
                         controller,
-                    ));
+                    )));
                     Peer { address, queue }
                 }
             };

@@ -30,6 +30,7 @@ use ottla_controller::raft::voters::{Voter, VoterSet};
 use ottla_controller::voters::VoterChanges;
 use ottla_controller::wire::{Greeting, QuorumLeader};
 use ottla_metadata::MetadataImage;
+use ottla_net::task::boxed;
 use ottla_storage::log_dirs::MetaPropertiesEnsemble;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -239,6 +240,13 @@ fn start_leader_discovery(
     let greeting = Greeting { voter: identity.voter(&quorum.endpoints), joins: config.quorum.auto_join };
     let questions = Channel::new(&quorum.cluster_id, Arc::clone(inbox.dialer()), None);
     let limit = Duration::from_millis(quorum.request_timeout_ms);
-    runtime.spawn(discover_leader(greeting, bootstrap_servers(config), questions, limit, receiver, inbox.clone()));
+    runtime.spawn(boxed(discover_leader(
+        greeting,
+        bootstrap_servers(config),
+        questions,
+        limit,
+        receiver,
+        inbox.clone(),
+    )));
     sender
 }

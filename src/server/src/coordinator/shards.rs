@@ -25,6 +25,7 @@ use ottla_coordinator::entries::{Entries, Record};
 use ottla_coordinator::loading::{LoadError, Loading};
 use ottla_coordinator::runtime::{Appended, Outcome, RequestToken, STEPS_LARGE, Shard, StateMachine};
 use ottla_metadata::{Changes, MetadataImage};
+use ottla_net::task::boxed;
 use ottla_record::compression::Compression;
 use ottla_replication::partition::{Acks, PartitionAppend};
 use ottla_storage::log::AppendOrigin;
@@ -660,7 +661,7 @@ impl<K: Kind> Shards<K> {
             Ok(Some(loading)) => {
                 let this = Arc::clone(self);
                 let replica = Arc::clone(replica);
-                self.host.runtime.spawn(async move {
+                self.host.runtime.spawn(boxed(async move {
                     while !loading.is_ready(replica.view().log.high_watermark, this.host.clock.now()) {
                         if !this.is_loading(index, number) {
                             return;
@@ -668,7 +669,7 @@ impl<K: Kind> Shards<K> {
                         time::sleep(REPLICATION_CHECK).await;
                     }
                     this.serve(&replica, number, Some(loading));
-                });
+                }));
             }
             Err(error) => {
                 let passes = error.passes();
@@ -685,14 +686,14 @@ impl<K: Kind> Shards<K> {
                 }
                 let this = Arc::clone(self);
                 let replica = Arc::clone(replica);
-                self.host.runtime.spawn(async move {
+                self.host.runtime.spawn(boxed(async move {
                     time::sleep(LOAD_RETRY).await;
                     if this.is_loading(index, number) {
                         let again = move || this.load_one(&replica, epoch, number);
                         // Nobody needs it when the node stops.
                         let _ = tokio::task::spawn_blocking(again).await;
                     }
-                });
+                }));
             }
         }
         tracing::debug!(partition = index, ms = self.host.clock.now().mono_ms - begin.mono_ms, "{} is read", K::TOPIC);
@@ -899,7 +900,7 @@ impl<K: Kind> Coordinators for Shards<K> {
     }
 
     fn keep_time(self: Arc<Self>) {
-        self.host.runtime.clone().spawn(self.run_timers());
+        self.host.runtime.clone().spawn(boxed(self.run_timers()));
     }
 }
 

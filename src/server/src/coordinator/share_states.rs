@@ -11,6 +11,7 @@ use ottla_coordinator::share_state::{
     ShareStateResponse,
 };
 use ottla_metadata::MetadataImage;
+use ottla_net::task::boxed;
 use ottla_record::compression::{Compression, CompressionType};
 use std::sync::Arc;
 
@@ -38,7 +39,7 @@ impl Kind for ShareKind {
     fn call(&self, index: i32, Prune(offset): Prune) {
         let topic_id = self.host.metadata.latest().topic_id(Self::TOPIC);
         if let Some(replica) = topic_id.and_then(|id| self.replicas.get(id, index)) {
-            self.host.runtime.spawn(async move { replica.prune(offset).await });
+            self.host.runtime.spawn(boxed(async move { replica.prune(offset).await }));
         }
     }
 }

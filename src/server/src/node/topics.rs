@@ -17,6 +17,7 @@ use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTI
 use ottla_client::Request as _;
 use ottla_controller::topics::validate_topic_name;
 use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
+use ottla_net::task::boxed;
 use ottla_protocol::messages::WriteShareGroupStateRequest;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -145,11 +146,11 @@ impl Node {
         let (sender, result) = watch::channel(None);
         let creating = Arc::clone(&self.creating);
         let controller = Arc::clone(&self.controller);
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             let made = creating.make_internal_topic(&controller, topic).await;
             // Nobody may be waiting any more.
             let _ = sender.send(Some(made));
-        });
+        }));
         Attempt { deadline: Instant::now() + self.config.waits.topic_creation, result }
     }
 

@@ -7,6 +7,7 @@ use crate::time;
 use ottla_base::config::keys;
 use ottla_base::ids::REMOTE_LOG_METADATA_TOPIC as TOPIC;
 use ottla_metadata::MetadataImage;
+use ottla_net::task::boxed;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,7 +33,7 @@ async fn reason_to_keep(image: &MetadataImage, remote: Option<&Arc<RemoteLogMana
     let remote = remote?;
     let reader = Arc::clone(remote);
     let read = async move { time::timeout(READ_TIME_MAX, reader.metadata.catch_up_with_all()).await };
-    if !matches!(remote.runtime.spawn(read).await, Ok(Ok(Ok(())))) {
+    if !matches!(remote.runtime.spawn(boxed(read)).await, Ok(Ok(Ok(())))) {
         return Some(format!("it cannot be read now, and may name segments. Try again, {GIVE_UP}"));
     }
     let left = remote.metadata.all_segments().into_iter().find_map(|(_, segments)| segments.all().next().cloned())?;

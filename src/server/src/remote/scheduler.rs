@@ -7,6 +7,7 @@ use super::manager::{CONFIRM, COPY, DELETE, READ, RemoteLogManager, key_of};
 use super::metadata::RemoteLogMetadata;
 use crate::replica::{Key, Replica};
 use crate::time::{self, Instant};
+use ottla_net::task::boxed;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,8 +36,8 @@ impl RemoteLogManager {
     /// Runs rounds until the runtime ends. The node must be serving.
     pub fn start(self: &Arc<Self>) {
         tracing::info!("Tiered storage is on, with the remote storage {}", self.store);
-        self.runtime.spawn(Arc::clone(self).run());
-        self.runtime.spawn(Arc::clone(self).probe());
+        self.runtime.spawn(boxed(Arc::clone(self).run()));
+        self.runtime.spawn(boxed(Arc::clone(self).probe()));
     }
 
     /// Reports an unusable store at the start. The first segment may close only after a week.
@@ -82,7 +83,7 @@ impl RemoteLogManager {
         let Some(topic) = self.metadata.topic() else { return };
         for (index, _) in topic.partitions.iter().filter(|(_, partition)| partition.leader == self.node_id) {
             if running.sweeps.get(index).is_none_or(JoinHandle::is_finished) {
-                running.sweeps.insert(*index, tokio::spawn(Arc::clone(self).sweep(*index, None)));
+                running.sweeps.insert(*index, tokio::spawn(boxed(Arc::clone(self).sweep(*index, None))));
             }
         }
     }
@@ -103,7 +104,7 @@ impl RemoteLogManager {
         }
         for (index, replicas) in replicas {
             if running.rounds.get(&index).is_none_or(JoinHandle::is_finished) {
-                running.rounds.insert(index, tokio::spawn(Arc::clone(self).start_tasks(index, replicas)));
+                running.rounds.insert(index, tokio::spawn(boxed(Arc::clone(self).start_tasks(index, replicas))));
             }
         }
         self.start_sweeps(running);
@@ -112,7 +113,7 @@ impl RemoteLogManager {
             left.entry(index_of(key)).or_default().push(key);
         }
         for (index, keys) in left {
-            tokio::spawn(Arc::clone(self).sweep(index, Some(keys)));
+            tokio::spawn(boxed(Arc::clone(self).sweep(index, Some(keys))));
         }
     }
 
@@ -125,18 +126,20 @@ impl RemoteLogManager {
             if let Err(error) = self.reconcile(&replica) {
                 self.failed_for(READ, &replica, &error);
             }
-            tokio::spawn(Arc::clone(&self).confirm_and_replace(Arc::clone(&replica)));
+            tokio::spawn(boxed(Arc::clone(&self).confirm_and_replace(Arc::clone(&replica))));
             if !replica.is_leader() {
                 continue;
             }
             self.update_stats(&replica);
             let this = Arc::clone(&self);
             let led = Arc::clone(&replica);
-            tokio::spawn(async move { this.copy(&led).await.inspect_err(|error| this.failed_for(COPY, &led, error)) });
+            tokio::spawn(boxed(async move {
+                this.copy(&led).await.inspect_err(|error| this.failed_for(COPY, &led, error))
+            }));
             let this = Arc::clone(&self);
-            tokio::spawn(
-                async move { this.expire(&replica).await.inspect_err(|it| this.failed_for(DELETE, &replica, it)) },
-            );
+            tokio::spawn(boxed(async move {
+                this.expire(&replica).await.inspect_err(|it| this.failed_for(DELETE, &replica, it))
+            }));
         }
     }
 

@@ -9,6 +9,7 @@ use crate::replica::Replica;
 use crate::replica::fetchers::RemoteStart;
 use crate::telemetry::metrics::TopicMeter;
 use ottla_base::errors::KafkaError;
+use ottla_net::task::boxed;
 use ottla_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use ottla_protocol::messages::{BrokerId, OffsetForLeaderEpochRequest, TopicName};
 use ottla_replication::partition::FetchPosition;
@@ -29,7 +30,7 @@ impl RemoteStart for RemoteLogManager {
 
     fn begin(self: Arc<Self>, replica: Arc<Replica>, asked: FetchPosition) {
         let Ok(running) = Arc::clone(&self.tasks_of(&replica).following).try_lock_owned() else { return };
-        self.runtime.clone().spawn(async move {
+        self.runtime.clone().spawn(boxed(async move {
             let limits = self.limits.load_full();
             let _held = (running, limits.followers.acquire().await);
             if replica.fetch_position() == Some(asked) {
@@ -38,7 +39,7 @@ impl RemoteStart for RemoteLogManager {
                     self.failed_for(FOLLOW, &replica, &error);
                 }
             }
-        });
+        }));
     }
 }
 

@@ -7,6 +7,7 @@ use super::manager::{READ, RemoteLogManager, no_segment};
 use crate::replica::Replica;
 use crate::time::{self, Instant};
 use ottla_base::errors::KafkaError;
+use ottla_net::task::boxed;
 use ottla_storage::log::TimestampAndOffset;
 use ottla_storage::remote_log::{Part, TieredLog};
 use ottla_store::{Index, Result};
@@ -36,7 +37,7 @@ impl RemoteLogManager {
     pub fn search(self: &Arc<Self>, replica: &Arc<Replica>, timestamp: i64) -> Search {
         let this = Arc::clone(self);
         let replica = Arc::clone(replica);
-        Search(self.runtime.spawn(async move {
+        Search(self.runtime.spawn(boxed(async move {
             loop {
                 match this.search_once(&replica, timestamp).await {
                     Ok(found) => return found,
@@ -44,7 +45,7 @@ impl RemoteLogManager {
                 }
                 time::sleep(FAILURE_PAUSE).await;
             }
-        }))
+        })))
     }
 
     async fn search_once(&self, replica: &Arc<Replica>, timestamp: i64) -> Result<Found> {

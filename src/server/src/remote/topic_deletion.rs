@@ -12,6 +12,7 @@ use super::manager::{DELETE, RemoteLogManager, is_enabled};
 use crate::replica::Key;
 use ottla_base::config::keys;
 use ottla_base::ids::Uuid;
+use ottla_net::task::boxed;
 use ottla_storage::remote_log::{Event, SegmentKey, State};
 use ottla_store::{Error, Result};
 use std::sync::Arc;
@@ -55,7 +56,9 @@ impl RemoteLogManager {
         };
         match swept.await {
             // Delete in other tasks: the store may be slow, and the next sweep has to mark new deletions.
-            Ok(marked) => marked.into_iter().for_each(|key| drop(tokio::spawn(Arc::clone(&self).delete_marked(key)))),
+            Ok(marked) => {
+                marked.into_iter().for_each(|key| drop(tokio::spawn(boxed(Arc::clone(&self).delete_marked(key)))))
+            }
             Err(error) => self
                 .warn("sweep", format_args!("Segments of deleted topics may stay in remote storage for now: {error}")),
         }

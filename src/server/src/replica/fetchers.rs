@@ -22,6 +22,7 @@ use crate::time::{self, Instant};
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::errors::KafkaError;
 use ottla_metadata::changes::LocalReplicaChanges;
+use ottla_net::task::boxed;
 use ottla_replication::partition::fetcher::{Delays, Obstacle, Remedy, RemoteRecords, next_backoff_ms};
 use ottla_replication::partition::{FetchPosition, Fetched, Follow, FollowError};
 use ottla_storage::log::OffsetAndEpoch;
@@ -142,7 +143,7 @@ impl Fetchers {
             remote,
             state: Mutex::new(State { per_leader: per_leader(config), ..State::default() }),
         });
-        fetchers.runtime.spawn(Arc::clone(&fetchers).follow_moves());
+        fetchers.runtime.spawn(boxed(Arc::clone(&fetchers).follow_moves()));
         fetchers
     }
 
@@ -252,7 +253,7 @@ impl Fetchers {
                 session: Session::default(),
                 backoff_ms: 0,
             };
-            self.runtime.spawn(fetcher.run());
+            self.runtime.spawn(boxed(fetcher.run()));
             wanted
         };
         Arc::clone(state.fetchers.entry(place).or_insert_with(start))
@@ -526,7 +527,7 @@ impl Fetcher {
                 Ok(Follow::Wait) => self.delay(key, error),
                 Ok(Follow::Repair) => {
                     self.look(key);
-                    self.shared.runtime.spawn(Arc::clone(&self.shared).repair(replica, asked));
+                    self.shared.runtime.spawn(boxed(Arc::clone(&self.shared).repair(replica, asked)));
                 }
                 Ok(Follow::Truncate(offset)) => cuts.push((key, (replica, asked, offset))),
                 Err(error) => {

@@ -10,6 +10,7 @@ use crate::limits::unauthenticated::UnauthenticatedPool;
 use crate::node::Node;
 use crate::time::Instant;
 use ottla_base::config::{BrokerConfig, Endpoint};
+use ottla_net::task::boxed;
 use ottla_os::socket::{SocketOptions, is_unavailable, listen};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -172,7 +173,7 @@ impl Listeners {
         let (stop, stopped) = watch::channel(false);
         let unauthenticated_pool = UnauthenticatedPool::new();
         for socket in bound.sockets {
-            self.control.spawn(listener::accept_loop(
+            self.control.spawn(boxed(listener::accept_loop(
                 socket,
                 Arc::clone(&name),
                 self.apis,
@@ -180,7 +181,7 @@ impl Listeners {
                 Arc::clone(node),
                 self.data.clone(),
                 stopped.clone(),
-            ));
+            )));
         }
         state.open.insert(name.to_string(), stop);
     }

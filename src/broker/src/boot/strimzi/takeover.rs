@@ -17,6 +17,7 @@ use ottla_controller::raft::format::metadata_partition_dir;
 use ottla_controller::raft::inspection::Inspection;
 use ottla_controller::raft::quorum_state;
 use ottla_metadata::features::METADATA_VERSION;
+use ottla_net::task::boxed;
 use ottla_storage::log_dirs::checkpoints::CleanShutdown;
 use ottla_storage::log_dirs::scan_log_dir;
 use std::path::{Path, PathBuf};
@@ -96,8 +97,9 @@ fn last_writer(storage: &dyn Storage, log_dir: &Path) -> Writer {
 
 fn check_other_controllers(node: &Starting<'_>) -> Result<(), String> {
     let others = node.config.quorum.voters.iter().filter(|voter| voter.node_id != node.config.node_id);
-    let ask =
-        |host: &str, port| node.data.spawn(is_kafka(Arc::clone(&node.security.controllers), host.to_owned(), port));
+    let ask = |host: &str, port| {
+        node.data.spawn(boxed(is_kafka(Arc::clone(&node.security.controllers), host.to_owned(), port)))
+    };
     let asked: Vec<_> = others.map(|voter| (voter, ask(&voter.host, voter.port))).collect();
     for (voter, answer) in asked {
         if node.data.block_on(answer).map_err(|error| error.to_string())? {

@@ -9,6 +9,7 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::StatusCode;
 use hyper::header::{AUTHORIZATION, HOST, HeaderValue};
 use hyper_util::rt::TokioIo;
+use ottla_net::task::boxed;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -155,7 +156,7 @@ impl Nodes {
         let mut tasks = JoinSet::new();
         for id in ids.filter(|id| !self.unreached.contains(id)) {
             let answer = run_at(self.clone(), id, step.clone());
-            tasks.spawn(async move { (id, answer.await) });
+            tasks.spawn(boxed(async move { (id, answer.await) }));
         }
         let mut answers = BTreeMap::new();
         while let Some(joined) = tasks.join_next().await {

@@ -12,6 +12,7 @@ use crate::time::{self, Instant};
 use ottla_coordinator::group::meters::Progress;
 use ottla_coordinator::share_state::SharePartitionKey;
 use ottla_metadata::MetadataImage;
+use ottla_net::task::boxed;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
@@ -141,7 +142,7 @@ async fn ends(positions: &[Position], node: &Arc<Node>, image: &MetadataImage) -
         let node = Arc::clone(node);
         let topics = Vec::from_iter(topics);
         let wait = node.config.waits.lag_round;
-        asked.spawn(async move { time::timeout(wait, node.groups.end_offsets_at(leader, &topics)).await });
+        asked.spawn(boxed(async move { time::timeout(wait, node.groups.end_offsets_at(leader, &topics)).await }));
     }
     while let Some(answers) = asked.join_next().await {
         let Ok(Ok(Ok(answers))) = answers else { continue };

@@ -8,6 +8,7 @@ use crate::time::{self, Instant};
 use hyper::HeaderMap;
 use ottla_client::connection::Connection;
 use ottla_client::{Config, Session};
+use ottla_net::task::boxed;
 use ottla_protocol::api::PEER;
 use ottla_registry::call::{Call, REPLY_BYTES_MAX, Reply, Sender};
 use ottla_registry::errors::{Code, Error};
@@ -41,7 +42,7 @@ enum Failure {
 /// Starts serving, and returns once a broker answers. The error is a sentence.
 pub async fn open(Bound { listener, hosts, .. }: Bound, config: Config) -> io::Result<()> {
     let front = Arc::new(Front { config, permits: Semaphore::new(CONNECTIONS_MAX), idle: Mutex::default() });
-    tokio::spawn(port::accept(tokio::net::TcpListener::from_std(listener)?, hosts, Arc::clone(&front)));
+    tokio::spawn(boxed(port::accept(tokio::net::TcpListener::from_std(listener)?, hosts, Arc::clone(&front))));
     let mut next_log = Instant::now();
     let mut hang_ups = 0;
     loop {

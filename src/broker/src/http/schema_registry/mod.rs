@@ -14,6 +14,7 @@ use crate::security::listeners::Guard;
 use crate::server::schema_registry::calls;
 use hyper::{HeaderMap, StatusCode};
 use ottla_metadata::acl::{Operation, Resource};
+use ottla_net::task::boxed;
 use ottla_registry::call::{Call, Reply};
 use ottla_registry::errors::{Code, Error};
 use ottla_registry::request::Request;
@@ -45,7 +46,7 @@ pub fn open(Bound { listener, hosts, url }: Bound, node: &Arc<Node>) -> io::Resu
         tracing::warn!("The schema registry takes nobody: {}", http::login::ONLY_KERBEROS);
     }
     let service = NodeService { node: Arc::clone(node), logins: Logins::default() };
-    tokio::spawn(port::accept(tokio::net::TcpListener::from_std(listener)?, hosts, service));
+    tokio::spawn(boxed(port::accept(tokio::net::TcpListener::from_std(listener)?, hosts, service)));
     Ok(url)
 }
 

@@ -10,6 +10,7 @@ use hyper::body::{Body, Incoming};
 use hyper::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use hyper::{HeaderMap, Request, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use ottla_net::task::boxed;
 use ottla_net::transport::Transport;
 use ottla_registry::call::{BODY_BYTES_MAX, Call, Reply};
 use ottla_registry::errors::{Code, Error};
@@ -81,7 +82,7 @@ pub async fn accept<S: Service>(listener: TcpListener, hosts: Hosts, service: S)
             open.remove(idle).1.abort();
         }
         let is_busy = Arc::<AtomicBool>::default();
-        open.push((Arc::clone(&is_busy), tokio::spawn(Arc::clone(&port).serve(stream, address, is_busy))));
+        open.push((Arc::clone(&is_busy), tokio::spawn(boxed(Arc::clone(&port).serve(stream, address, is_busy)))));
     }
 }
 
@@ -130,7 +131,10 @@ impl<S: Service> Port<S> {
         let _held = if is_small { None } else { Some(slot().await.map_err(|_| busy())?) };
         let read = time::timeout(IO_TIMEOUT, http::read_body(&mut body, BODY_BYTES_MAX)).await;
         let body = read.map_err(|_| Code::BadRequest.says("The body has not come in time"))?.map_err(|refusal| {
-            tokio::spawn(time::timeout(DRAIN_TIME, async move { while let Some(Ok(_)) = body.frame().await {} }));
+            tokio::spawn(boxed(time::timeout(
+                DRAIN_TIME,
+                async move { while let Some(Ok(_)) = body.frame().await {} },
+            )));
             refused(refusal)
         })?;
         is_busy.store(true, Ordering::Relaxed);

@@ -5,6 +5,7 @@
 use super::schemas;
 use crate::node::Node;
 use ottla_base::ids::Uuid;
+use ottla_net::task::boxed;
 use ottla_record::batch::RecordView;
 use ottla_registry::call::Reply;
 use ottla_registry::errors::Code;
@@ -70,11 +71,11 @@ impl Decoder {
         let registry = has_registry.then(|| {
             let (registry, mut questions) = mpsc::channel::<Question>(1);
             let node = Arc::clone(node);
-            tokio::spawn(async move {
+            tokio::spawn(boxed(async move {
                 while let Some((route, answer)) = questions.recv().await {
                     _ = answer.send(schemas::ask(&node, route).await.ok());
                 }
-            });
+            }));
             registry
         });
         Decoder { topic: Arc::clone(topic), registry, known: BTreeMap::new(), schema_count: 0, has_failed: false }

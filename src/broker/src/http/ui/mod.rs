@@ -27,6 +27,7 @@ mod transactions;
 
 use super::{Answer, Refusal, User};
 use crate::node::Node;
+use ottla_net::task::boxed;
 use parking_lot::Mutex;
 use serde_json::Value;
 use std::sync::Arc;
@@ -46,7 +47,7 @@ impl Ui {
         let ui = Arc::new(Ui { node: Arc::clone(node), history: Mutex::default() });
         let sampler = Arc::clone(&ui);
         if node.config.roles.broker {
-            data.spawn(async move { history::sample(&sampler.node, &sampler.history).await });
+            data.spawn(boxed(async move { history::sample(&sampler.node, &sampler.history).await }));
         }
         ui
     }

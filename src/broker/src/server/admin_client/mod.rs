@@ -17,6 +17,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Request, StrBytes};
 use ottla_base::config::SecurityProtocol;
 use ottla_base::errors::KafkaError;
+use ottla_net::task::boxed;
 use ottla_protocol::header::RequestHeader;
 use std::io;
 use std::net::Ipv4Addr;
@@ -53,7 +54,7 @@ where
     let mut asked = JoinSet::new();
     for (broker, request) in requests {
         let node = Arc::clone(node);
-        asked.spawn(async move { ask(&node, broker, &request, version).await });
+        asked.spawn(boxed(async move { ask(&node, broker, &request, version).await }));
     }
     let mut answers = Vec::new();
     while let Some(answer) = asked.join_next().await {

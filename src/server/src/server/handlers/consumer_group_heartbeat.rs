@@ -16,6 +16,7 @@ use ottla_coordinator::group::consumer::api::{Heartbeat, HeartbeatResult, Resolv
 use ottla_coordinator::group::{GroupRequest, GroupResponse};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::features::GROUP_VERSION;
+use ottla_net::task::boxed;
 use ottla_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use ottla_protocol::messages::{ApiKey, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use std::sync::Arc;
@@ -39,7 +40,7 @@ async fn handle(context: RequestContext, request: ConsumerGroupHeartbeatRequest)
                 Assignment::default().with_topic_partitions(topics.into_iter().map(topic).collect())
             });
             if !regexes_to_resolve.is_empty() {
-                tokio::spawn(match_patterns(context, group_id, regexes_to_resolve));
+                tokio::spawn(boxed(match_patterns(context, group_id, regexes_to_resolve)));
             }
         }
     }

@@ -24,6 +24,7 @@ use ottla_controller::topics::validate_topic_name;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::image::{MetadataImage, TopicImage};
 use ottla_metadata::partition::PartitionRegistration;
+use ottla_net::task::boxed;
 use ottla_protocol::messages::metadata_request::MetadataRequestTopic;
 use ottla_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
@@ -174,11 +175,11 @@ fn defer_deleted(context: &RequestContext, mut missing: Vec<String>) -> Vec<Stri
     if !deferred.is_empty() {
         let node = Arc::clone(context.node());
         let sender = context.sender();
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             crate::time::sleep(RECREATION_DELAY).await;
             deferred.retain(|name| node.metadata.deleted_topics.take_asked(name));
             node.auto_create_topics(sender.as_ref(), &deferred).await;
-        });
+        }));
     }
     missing
 }

@@ -15,6 +15,7 @@ use ottla_coordinator::group::modern::Assigned;
 use ottla_coordinator::group::share::api::{Heartbeat, HeartbeatResult, Operation, OperationResult, Start};
 use ottla_coordinator::share_state::{StateSummary, UNINITIALIZED_START_OFFSET};
 use ottla_metadata::acl::{Operation as AclOperation, Resource};
+use ottla_net::task::boxed;
 use ottla_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
 use ottla_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use std::sync::Arc;
@@ -39,12 +40,17 @@ async fn handle(context: RequestContext, request: ShareGroupHeartbeatRequest) ->
             if heartbeat_result.checks_states {
                 let node = Arc::clone(context.node());
                 let group_id = request.group_id.to_string();
-                tokio::spawn(restore_lost_states(node, group_id, heartbeat_result.state_epoch));
+                tokio::spawn(boxed(restore_lost_states(node, group_id, heartbeat_result.state_epoch)));
             }
             if !heartbeat_result.to_initialize.is_empty() {
                 let node = Arc::clone(context.node());
                 let group_id = request.group_id.to_string();
-                tokio::spawn(initialize(node, group_id, heartbeat_result.state_epoch, heartbeat_result.to_initialize));
+                tokio::spawn(boxed(initialize(
+                    node,
+                    group_id,
+                    heartbeat_result.state_epoch,
+                    heartbeat_result.to_initialize,
+                )));
             }
         }
     }

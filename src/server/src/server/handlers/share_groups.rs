@@ -11,6 +11,7 @@ use ottla_coordinator::group::{GroupRequest, GroupResponse};
 use ottla_coordinator::share_state::{SharePartitionKey, StateSummary};
 use ottla_metadata::acl::{Operation as AclOperation, Resource};
 use ottla_metadata::features::SHARE_VERSION;
+use ottla_net::task::boxed;
 use ottla_protocol::messages::ApiKey;
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -76,7 +77,7 @@ pub(super) async fn run(
         {
             let node = Arc::clone(node);
             let key = SharePartitionKey { group_id: Arc::clone(&group_id), topic_id, partition };
-            running.spawn(async move { (at, request.run(&node, &key).await) });
+            running.spawn(boxed(async move { (at, request.run(&node, &key).await) }));
         }
         let Some(Ok((at, result))) = running.join_next().await else { return results };
         // The persister has been patient already, and would be so again for each of the rest.

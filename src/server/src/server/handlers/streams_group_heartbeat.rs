@@ -23,6 +23,7 @@ use ottla_coordinator::group::streams::topology::{
 use ottla_coordinator::group::{GroupRequest, GroupResponse};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
+use ottla_net::task::boxed;
 use ottla_protocol::messages::{
     StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, streams_group_heartbeat_request as wire_request,
     streams_group_heartbeat_response as wire_response,
@@ -116,7 +117,7 @@ fn begin_to_create(mut context: RequestContext, topics: Vec<CreatableTopic>, pau
     if !topics.is_empty() {
         // The client id is a slice of the frame, which the task must not pin.
         context.header.client_id = context.header.client_id.map(|id| text(id.as_str()));
-        tokio::spawn(create(context, topics, pause));
+        tokio::spawn(boxed(create(context, topics, pause)));
     }
     let (shown, more) = failures.split_at(failures.len().min(FAILURES_SHOWN));
     let more = if more.is_empty() { String::new() } else { format!(" and {} more", more.len()) };

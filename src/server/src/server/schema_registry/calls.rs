@@ -15,6 +15,7 @@ use crate::node::Node;
 use crate::node::controls::Controls;
 use crate::time::{self, Instant};
 use ottla_base::errors::KafkaError;
+use ottla_net::task::boxed;
 use ottla_protocol::api::PEER;
 use ottla_protocol::messages::ListGroupsRequest;
 use ottla_registry::TOPIC;
@@ -223,7 +224,7 @@ async fn broker_without_contexts(node: &Node) -> Option<i32> {
 async fn other_registry(node: &Arc<Node>) -> Result<Option<String>, GroupsUnknown> {
     let mut listings = JoinSet::new();
     for broker in node.metadata.image().alive_brokers() {
-        listings.spawn(registry_group(Arc::clone(node), broker.id));
+        listings.spawn(boxed(registry_group(Arc::clone(node), broker.id)));
     }
     let mut groups = Vec::new();
     let mut failure = None;

@@ -9,6 +9,7 @@ use crate::node::Node;
 use crate::node::schema_verdicts::{Known, Lookup, Question, Verdict};
 use crate::time::{self, Instant};
 use ottla_base::config::schema_validation::SubjectNameStrategy;
+use ottla_net::task::boxed;
 use ottla_registry::call::Call;
 use ottla_registry::validation::{SchemaId, record_names};
 use ottla_registry::{TOPIC, names};
@@ -25,7 +26,7 @@ pub async fn verdict(node: &Arc<Node>, question: &Question, arrived: Instant) ->
     loop {
         let (known, lookup) = node.schema_verdicts.get(question, arrived, Instant::now());
         if let Some(lookup) = lookup {
-            tokio::spawn(look_up(Arc::clone(node), question.clone(), lookup));
+            tokio::spawn(boxed(look_up(Arc::clone(node), question.clone(), lookup)));
         }
         let (since, mut ended) = match known {
             Known::Verdict(verdict) => return verdict,

@@ -13,6 +13,7 @@ use ottla_coordinator::group::api::{
     DEFAULT_RETENTION_TIME_MS, OffsetCommitPartition, OffsetCommitRequest, OffsetCommitTopic,
 };
 use ottla_coordinator::group::{GroupRequest, GroupResponse, Requester};
+use ottla_net::task::boxed;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +30,7 @@ pub async fn set_locally(
     let mut missing = BTreeSet::from_iter(offsets.iter().map(|(topic, ..)| topic.clone()));
     missing.retain(|topic| node.metadata.image().topic(topic).is_none());
     if !missing.is_empty() {
-        state.consumers.tasks.lock().spawn(rebalance_for(Arc::clone(node), group, missing));
+        state.consumers.tasks.lock().spawn(boxed(rebalance_for(Arc::clone(node), group, missing)));
     }
     Ok(())
 }
