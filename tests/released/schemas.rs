@@ -20,7 +20,8 @@ fn call(home: &Path, method: &str, path: &str, body: Option<&Value>) -> (u16, Va
 
 pub fn ok(home: &Path, method: &str, path: &str, body: Option<&Value>) -> Value {
     let (status, answer) = call(home, method, path, body);
-    assert!((200..300).contains(&status), "{method} {path}: {answer}");
+    let expected = if method == "DELETE" && path.starts_with("/contexts/") { 204 } else { 200 };
+    assert_eq!(status, expected, "{method} {path}: {answer}");
     answer
 }
 

@@ -34,7 +34,12 @@ fn waits(options: &Options) -> Result<Waits, StartError> {
     let Some(value) = options.variable(WAIT_MS_MIN_VARIABLE) else { return Ok(Waits::default()) };
     let invalid =
         |_| failed(format!("{WAIT_MS_MIN_VARIABLE} is {value:?}, but must be a number from 0 to {}", u16::MAX));
-    value.parse().map(Waits::at_least).map_err(invalid)
+    let min_ms = value.parse().map_err(invalid)?;
+    info!(
+        target: "kafka.server.KafkaConfig",
+        "{WAIT_MS_MIN_VARIABLE} is set, so a request waits at least {min_ms} ms for unfinished work before it fails. This is meant for tests."
+    );
+    Ok(Waits::at_least(min_ms))
 }
 
 /// Every value that a start with these options would use, and what it would warn about.

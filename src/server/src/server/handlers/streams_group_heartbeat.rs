@@ -31,7 +31,7 @@ use ottla_protocol::messages::{
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-typed_api!("StreamsGroupHeartbeat", 0..=1, StreamsGroupHeartbeatRequest, handle; Read Group, Describe Topic, Create Cluster, Create Topic);
+typed_api!(#[frequent] "StreamsGroupHeartbeat", 0..=1, StreamsGroupHeartbeatRequest, handle; Read Group, Describe Topic, Create Cluster, Create Topic);
 
 /// How long the controller is asked to make topics.
 const CREATE_MS: i32 = 30_000;
