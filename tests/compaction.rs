@@ -139,7 +139,7 @@ fn a_throttled_cleaner_takes_its_time_until_it_is_let_go() {
     // A cleaning first syncs what it will clean, and records that.
     wait_for("the cleaning to begin", || {
         let points = std::fs::read_to_string(data(dir.path(), "recovery-point-offset-checkpoint")).unwrap_or_default();
-        points.lines().filter_map(|line| line.strip_prefix("slow 0 ")).any(|offset| offset != "0")
+        points.lines().filter_map(|line| line.strip_prefix("slow 0 ")).any(|offset| offset.trim_end() != "0")
     });
     node_with_a_cleaned_topic(|_| ()).stop();
     assert_eq!(read_all(&mut client, "slow").len(), 200, "at one byte a second this takes an hour");

@@ -563,7 +563,7 @@ fn a_process_without_descriptors_flushes_when_it_has_some() {
     world.disk.break_below(&log, Fault::Descriptors);
     let recovery_point = || {
         let checkpoint = std::fs::read_to_string(dir.join("recovery-point-offset-checkpoint")).unwrap_or_default();
-        checkpoint.lines().any(|line| line == format!("{topic} 0 1"))
+        checkpoint.lines().any(|line| line.trim_end() == format!("{topic} 0 1"))
     };
     // On a loaded machine the flush may have come before the fault.
     wait_for("an attempt to flush", || world.disk.has_met_fault(&log) || recovery_point());

@@ -73,7 +73,9 @@ fn with_checkpoints(dir: &Path, settings: &[&str]) -> (Broker, Client) {
 }
 
 fn wait_for_checkpoint(dir: &Path, file: &str, line: &str) {
-    wait_for(file, || std::fs::read_to_string(data(dir, file)).is_ok_and(|text| text.lines().any(|l| l == line)));
+    wait_for(file, || {
+        std::fs::read_to_string(data(dir, file)).is_ok_and(|text| text.lines().any(|l| l.trim_end() == line))
+    });
 }
 
 #[test]

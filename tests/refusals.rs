@@ -46,7 +46,7 @@ fn a_tiered_topic_is_offline_and_keeps_its_start() {
     broker.stop();
     assert_eq!(files_in(&log), before);
     let starts = std::fs::read_to_string(data(&home, "log-start-offset-checkpoint")).unwrap_or_default();
-    assert!(starts.lines().all(|line| !line.starts_with("tiered ") || line == "tiered 0 0"), "{starts}");
+    assert!(starts.lines().all(|line| !line.starts_with("tiered ") || line.trim_end() == "tiered 0 0"), "{starts}");
 }
 
 #[test]

@@ -171,7 +171,7 @@ class Node(nodes.Kafka):
 
     def epochs(self, topic: str) -> list[str]:
         """Each leader epoch with its first offset."""
-        return (self.data / f"{topic}-0" / "leader-epoch-checkpoint").read_text().splitlines()[2:]
+        return (self.data / f"{topic}-0" / "leader-epoch-checkpoint").read_text().rstrip().splitlines()[2:]
 
     def get(self, path: str) -> tuple[int, str]:
         """Asks Ottla's admin listener."""

@@ -76,7 +76,8 @@ fn acls() -> Vec<Acl> {
 
 /// One report has every field, and the other has only those that are always written.
 fn log_reports() -> LogReports {
-    let end = Some(LogEnd { offset: 9, epochs: vec![(1, 0), (2, 5)], committed: 7, uncommitted: 8 });
+    let end =
+        Some(LogEnd { in_sync_epoch: None, offset: 9, epochs: vec![(1, 0), (2, 5)], committed: 7, uncommitted: 8 });
     let all =
         LogReport { leader_epoch: 2, lost: 3, is_repairing: true, is_in_sync: true, refuses_truncation: true, end };
     LogReports::from([((TOPIC_ID, 0), all), ((TOPIC_ID, 1), LogReport::default())])

@@ -1,11 +1,17 @@
 """Fixed cases: orders of events that once lost records, and what happens when no whole replica is there."""
 
+import shlex
+import subprocess
 from collections.abc import Callable
 
+from confluent_kafka import Producer
+from confluent_kafka.admin import NewTopic
+
+from .. import nodes
 from . import faults, segments
-from .load import LEDGER, NUMBERS
-from .plan import CONTROLLER, Step, step
-from .stage import Stage, staged, until
+from .load import LEDGER, NUMBERS, PATIENCE_SECONDS, PRODUCER, STATE, send
+from .plan import BROKERS, CONTROLLER, Step, step
+from .stage import OFFSETS, SEGMENT_BYTES, Stage, staged, until
 
 NUMBERED = [f"{NUMBERS}-{index}" for index in range(3)]
 
@@ -106,7 +112,7 @@ def a_partition_waits_for_an_absent_replica_until_an_unclean_election() -> None:
         # Brokers hear of it one after the other. A wrong leader would stay, so waiting hides none.
         until(lambda: (id := leader(stage)) != -1 and f"broker {id} leads, although broker 1 may have more")
 
-        said = stage.elect("unclean", "--topic", NUMBERS, "--partition", "0")
+        said = run_as_logged(stage.cluster.node(CONTROLLER).lines(waits)[-1]).stdout
         until(lambda: (id := leader(stage)) != 3 and f"the leader is {id}, although broker 3 has more, after: {said}")
         until(lambda: (count := readable(stage)) != end_offset and f"{count} records instead of {end_offset}")
 
@@ -140,6 +146,87 @@ def a_single_node_refuses_lost_offsets_and_names_them() -> None:
         stage.load.write_numbers()
 
 
+def offsets_that_no_replica_has_are_given_up_by_the_logged_command() -> None:
+    with staged(has_controller_apart=True) as stage:
+        stage.play([step("write"), *(step("stop", id) for id in BROKERS)])
+        lost = {topic: corrupt_everywhere(stage, f"{topic}-0") for topic in (NUMBERS, STATE, OFFSETS)}
+        stage.play(starts(*BROKERS))
+        for topic, offsets in lost.items():
+            give_up(stage, topic, offsets)
+        until(lambda: stage.out_of_sync() or stage.failing_probes())
+        stage.load.fence()
+
+        for offset in lost[NUMBERS]:
+            del stage.load.acknowledged[NUMBERS, 0][offset]
+        for offset in lost[STATE]:
+            stage.load.acknowledged[STATE, 0].pop(offset, None)
+        for id in BROKERS:
+            stage.play([step("stop", id), step("start", id), step("rejoin")])
+            until(stage.load.lacks)
+            until(stage.load.check_offsets)
+        stage.play([step("write")])
+
+
+def corrupt_everywhere(stage: Stage, partition: str) -> range:
+    """Flips a bit in the second batch of records that all replicas have. Returns its offsets."""
+    logs = [log(stage, id, partition) for id in BROKERS]
+    data = [batch for batch in logs[0] if batch.count and not batch.attributes & segments.CONTROL]
+    if partition.startswith(OFFSETS):
+        # The last two transactions are aborted and open, so no group misses this commit.
+        data = data[-3:]
+    batch = next(batch for batch in data[1:] if all(batch in other for other in logs))
+    for id in BROKERS:
+        for segment in segments.files(stage.replica(id, partition)):
+            if (position := segment.read_bytes().find(batch.content)) >= 0:
+                faults.flip(segment, position + segments.HEADER.size + 2, 0)
+    return range(batch.base_offset, batch.end_offset)
+
+
+def give_up(stage: Stage, topic: str, offsets: range) -> None:
+    way_out = f"ottla accept-loss .* --topic {topic} "
+    until(lambda: [f"broker {node.id} names no way out" for node in stage.brokers if not node.lines(way_out)])
+    line = stage.brokers[0].lines(way_out)[-1]
+    # A compaction gap beside the batch counts as lost too.
+    named = f"offsets {offsets.start} to {offsets[-1]} of {topic}-0" if topic == NUMBERS else f" of {topic}-0: up to"
+    until(lambda: named not in (asked := run_as_logged(line, "no")).stdout and asked)
+    declined = run_as_logged(line, "no")
+    assert (declined.returncode, named in declined.stdout) == (3, True), declined
+    until(lambda: (accepted := run_as_logged(line, "yes")).returncode and accepted)
+
+
+def run_as_logged(line: str, typed: str = "") -> subprocess.CompletedProcess[str]:
+    """Runs the command that a log line quotes."""
+    command = [str(nodes.ottla_binary()), *shlex.split(line.split("`")[1])[1:]]
+    return subprocess.run(command, input=typed, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+
+
+def a_backup_that_has_missed_a_tombstone_does_not_bring_the_key_back() -> None:
+    with staged(has_controller_apart=True) as stage:
+        config = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.01", "delete.retention.ms": "1"}
+        table = NewTopic("table", 1, replica_assignment=[[*BROKERS]], config={SEGMENT_BYTES: "1024", **config})
+        admin = stage.load.admin()
+        admin.create_topics([table], request_timeout=PATIENCE_SECONDS)["table"].result()
+        until(lambda: stage.out_of_sync(["table"]))
+        producer = Producer(stage.load.settings | PRODUCER)
+
+        def has_key(id: int) -> bool:
+            send(producer, [(("table", 0), (b"filler", stage.load.value() * 3))])
+            try:
+                return any(b"deleted" in path.read_bytes() for path in segments.files(stage.replica(id, "table-0")))
+            except FileNotFoundError:
+                return True
+
+        send(producer, [(("table", 0), (b"deleted", b"a value"))])
+        stage.play([step("back_up", 3), step("rejoin")])
+        send(producer, [(("table", 0), (b"deleted", None))])
+        until(lambda: [f"broker {id} keeps the tombstone" for id in BROKERS if has_key(id)])
+        stage.play([step("stop", 3), step("restore", 3)])
+        assert has_key(3), "the backup does not have the key"
+        stage.play(starts(3))
+        until(lambda: not stage.cluster.node(3).lines("table-0 is copied again") and "broker 3 does not copy the log")
+        until(lambda: stage.out_of_sync(["table"]) or (has_key(3) and "broker 3 still has the deleted key"))
+
+
 def check_refusal(stage: Stage, index: int, offsets: range) -> None:
     def lacks_error() -> str:
         reading = stage.load.read(1, [(NUMBERS, index)])
@@ -170,7 +257,7 @@ def cut(stage: Stage, id: int, partition: str, kept_segments: int) -> int:
 def has_checkpointed(stage: Stage, id: int) -> bool:
     checkpoint = stage.replica(id, "replication-offset-checkpoint")
     line = f"{NUMBERS} 0 {len(stage.load.acknowledged[NUMBERS, 0])}"
-    return checkpoint.exists() and line in checkpoint.read_text().splitlines()
+    return checkpoint.exists() and line in checkpoint.read_text().rstrip().splitlines()
 
 
 def leader(stage: Stage) -> int:
@@ -186,5 +273,7 @@ ALONE: dict[str, Callable[[], None]] = {
     for case in (
         a_partition_waits_for_an_absent_replica_until_an_unclean_election,
         a_single_node_refuses_lost_offsets_and_names_them,
+        offsets_that_no_replica_has_are_given_up_by_the_logged_command,
+        a_backup_that_has_missed_a_tombstone_does_not_bring_the_key_back,
     )
 }

@@ -111,6 +111,21 @@ def lost_txnindex(replica: Path, draw: Random) -> str:
     return f"removed {index.name}"
 
 
+def bit_in_any_file(replica: Path, draw: Random) -> str:
+    """Picks from the directory listings, with equal chances for each kind of file beside the segments.
+
+    As in Kafka, a node does not start with a corrupt meta.properties.
+    """
+    listed = [path for path in sorted([*replica.iterdir(), *replica.parent.iterdir()]) if path.is_file()]
+    listed = [path for path in listed if path.stat().st_size and path.suffix not in (".log", ".properties")]
+    kind = draw.choice(sorted({path.suffix or path.name for path in listed}))
+    path = draw.choice([path for path in listed if kind in (path.suffix, path.name)])
+    size = len(path.read_bytes().rstrip(b" \t\n")) or 1
+    # The last entry of a file matters most, and a low bit keeps a digit a digit.
+    position = size - 1 - draw.randrange(draw.choice([min(size, 12), size]))
+    return flip(path, position, draw.randrange(draw.choice([3, 8])))
+
+
 def bit_in_last_segment(replica: Path, _: Random) -> str:
     return flip(segments.files(replica)[-1], segments.HEADER.size + 2, 0)
 
@@ -137,6 +152,7 @@ FAULTS: dict[str, Fault] = {
     "bit in a leader epoch": bit_in_field(segments.LEADER_EPOCH, 4),
     "zeroed page": zeroed_page,
     "lost .txnindex": lost_txnindex,
+    "bit in any file": bit_in_any_file,
 }
 # Only fixed cases use these.
 AIMED_FAULTS: dict[str, Fault] = {

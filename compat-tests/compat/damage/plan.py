@@ -74,4 +74,5 @@ def draw_damage(draw: Random, node: int, disk: str | None, partitions: list[str]
     if disk:
         return [step("replace_disk" if disk == "new disk" else "restore", node)]
     chosen = draw.sample(partitions, draw.randint(1, len(partitions)))
-    return [step("damage", node, partition, draw.choice(list(FAULTS))) for partition in chosen]
+    faults = [*FAULTS, *["bit in any file"] * 5]
+    return [step("damage", node, partition, draw.choice(faults)) for partition in chosen]

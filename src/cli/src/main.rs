@@ -5,10 +5,11 @@
 //! `ottla format` and its like take the arguments
 //! of `kafka-storage`. `ottla cluster` runs several nodes for development, and `ottla run` a broker for the time of one command.
 //! `ottla recover-quorum` makes a quorum from the one controller that has kept its disk.
-//! `ottla balance` evens out a cluster's replicas and leaders.
+//! `ottla balance` evens out a cluster's replicas and leaders, and `ottla accept-loss` gives up offsets that no replica has.
 //! Exit code 1, with one sentence on standard error, when a node cannot start or its configuration is not
 //! valid. Under the name of one of Kafka's scripts it is that script ([`scripts`]).
 
+mod accept_loss;
 mod balance;
 mod cluster;
 mod declared;
@@ -115,6 +116,8 @@ enum Command {
     Check(Configuration),
     /// Evens out replicas and leaders with the fewest copies, and drains brokers. Works on Apache Kafka too.
     Balance(balance::BalanceArguments),
+    /// Gives up the lost offsets of a partition that no replica can restore, so that readers skip them.
+    AcceptLoss(accept_loss::AcceptLossArguments),
     /// Makes a quorum from one stopped controller, when a majority of them has lost its disks.
     RecoverQuorum(recover_quorum::RecoverArguments),
     /// Runs several nodes on this machine, for development.
@@ -223,6 +226,7 @@ fn main() -> ExitCode {
         Some(Command::Strimzi(given)) => strimzi::run(given),
         Some(Command::Run(given)) => run::run(&given),
         Some(Command::Cluster(given)) => cluster::run(given),
+        Some(Command::AcceptLoss(given)) => accept_loss::run(given),
         Some(Command::Balance(given)) => balance::run(given),
         Some(Command::RecoverQuorum(given)) => recover_quorum::run(given),
         Some(Command::Config(configuration)) => print_config(&configuration.options()),

@@ -9,6 +9,7 @@ use crate::session::{ALL_VERSIONS, ANSWER_BYTES_MAX, Session, Versions, decode, 
 use crate::{Client, Config, Error, Node, Request, Result, To, codes};
 use bytes::{Bytes, BytesMut};
 use ottla_net::time::{self, Instant};
+use ottla_protocol::api::PEER;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -118,6 +119,14 @@ impl Call<'_> {
         code: &(dyn Fn(&R::Response) -> i16 + Sync),
     ) -> Result<R::Response> {
         self.exchange::<R>(&|version| encode(&request(version), version), code).await
+    }
+
+    /// Sends a request of Ottla's own API, once. Apache Kafka closes the connection.
+    pub async fn send_own(self, request: &[u8]) -> Result<Bytes> {
+        let mut session = self.run(None).await?;
+        let response = session.connection.call(PEER, 0, request, ANSWER_BYTES_MAX, left_until(self.deadline)).await?;
+        self.client.give_back(session);
+        Ok(response)
     }
 
     /// Who would be asked.

@@ -2,15 +2,17 @@
 //!
 //! The highest last leader epoch wins, then the highest end offset, then the fewest lost offsets. Damage ranks last,
 //! because followers truncate what the winner lacks at its end, whereas it can refetch earlier offsets from them. The
-//! election waits for every replica: any of them may have been restored from an older disk image without knowing it.
+//! election waits for every replica: any of them may have been restored from an older disk image without knowing it. Only
+//! a stopped replica is left out whose committed records another log provably has.
 
 use ottla_metadata::log_report::{LogEnd, LogReport};
+use ottla_metadata::partition::PartitionRegistration;
 use std::cmp::Reverse;
 
 /// The controller's knowledge of one replica's log.
 #[derive(Clone, Copy, Debug)]
 pub enum Knowledge<'a> {
-    /// The broker has been unregistered.
+    /// The broker has been unregistered, or another log has all of its committed records.
     Gone,
     /// No report has arrived yet.
     Awaited,
@@ -38,6 +40,28 @@ struct Candidate {
 }
 
 impl Candidates<'_> {
+    /// Stops waiting for the stopped replicas that had left the ISR when a reported log was still in it.
+    pub fn without_outdated(mut self, partition: &PartitionRegistration) -> Self {
+        let ends = || {
+            self.replicas.iter().filter_map(|(_, known)| match known {
+                Knowledge::Reported(_, end) => Some(*end),
+                _ => None,
+            })
+        };
+        // A log that has lost its end unnoticed may have been in the ISR since, without the committed records.
+        let is_complete = |end: &&LogEnd| ends().all(|other| other.committed <= common_end(end, other));
+        let epochs = ends().filter(is_complete).filter_map(|end| end.in_sync_epoch);
+        // A higher epoch is from metadata that the controllers have lost.
+        let covered = epochs.filter(|epoch| *epoch <= partition.partition_epoch).max();
+        for (id, known) in &mut self.replicas {
+            let is_outdated = partition.out_of_sync.since(*id).is_some_and(|since| Some(since) <= covered);
+            if is_outdated && matches!(known, Knowledge::Awaited | Knowledge::Silent) && !(self.is_acceptable)(*id) {
+                *known = Knowledge::Gone;
+            }
+        }
+        self
+    }
+
     /// Returns the replica with the best log; `None` while that is unknown or cannot lead.
     pub fn best(&self) -> Option<i32> {
         if let [(only, _)] = self.replicas.as_slice() {
@@ -140,14 +164,21 @@ fn without_impossible_epochs(end: &LogEnd, leader_epoch: i32) -> LogEnd {
     end
 }
 
-/// Returns the offset up to which two reported logs agree. Logs with the same epoch at an offset agree up to it.
+/// Returns the offset up to which two reported logs agree: to the end of the last epoch that both have. They may not
+/// start it at the same offset, because a copy of a compacted log starts an epoch at its first surviving batch.
 fn common_end(a: &LogEnd, b: &LogEnd) -> i64 {
+    let end_of = |log: &LogEnd, epoch: i32| {
+        let at = log.epochs.iter().position(|it| it.0 == epoch && it.1 < log.offset)?;
+        Some(log.epochs.get(at + 1).map_or(log.offset, |(_, start)| log.offset.min(*start)))
+    };
+    let shared_end = a.epochs.iter().rev().find_map(|(epoch, _)| Some(end_of(a, *epoch)?.min(end_of(b, *epoch)?)));
+    // Below its first epoch a log has deleted its records, or has not reported the epochs.
     let mut end = a.offset.min(b.offset);
     loop {
         let last = |log: &LogEnd| log.epochs.iter().copied().rfind(|(_, start)| *start < end);
         match (last(a), last(b)) {
             (Some(a), Some(b)) if a.0 != b.0 => end = a.max(b).1,
-            _ => return end,
+            _ => return end.max(shared_end.unwrap_or(end)),
         }
     }
 }
@@ -162,7 +193,7 @@ mod tests {
     /// The best of replicas 1, 2, … of which `last` led last. `None` stands for one that has not reported.
     fn best(last: i32, logs: &[Option<Told>]) -> Option<i32> {
         let report = |(epochs, offset, committed, lost): Told| {
-            let end = LogEnd { offset, epochs: epochs.to_vec(), committed, uncommitted: offset };
+            let end = LogEnd { in_sync_epoch: None, offset, epochs: epochs.to_vec(), committed, uncommitted: offset };
             (LogReport { lost, ..LogReport::default() }, end)
         };
         let reports: Vec<_> = logs.iter().map(|log| log.map(report)).collect();
@@ -223,5 +254,13 @@ mod tests {
         assert_eq!(best(1, &[Some((&[(0, 0), (65_536, 90)], 100, 0, 0)), Some((&[(0, 0)], 3000, 0, 0))]), Some(2));
         let damaged: Told = (&[(0, 0), (1025, 6)], 7, 7, 0);
         assert_eq!(best(1, &[Some(damaged), Some((&[(0, 0), (1, 6)], 7, 6, 0))]), Some(2));
+    }
+
+    #[test]
+    fn an_old_backup_of_the_last_leader_does_not_outdo_a_log_that_was_copied_after_compaction() {
+        let backup: Told = (&[(0, 0), (1, 14)], 27, 27, 0);
+        let copied: Told = (&[(0, 0), (1, 57), (2, 108)], 125, 117, 0);
+        let shorter: Told = (&[(0, 0), (1, 14), (2, 108)], 124, 123, 0);
+        assert_eq!(best(1, &[Some(backup), Some(copied), Some(shorter)]), Some(2));
     }
 }

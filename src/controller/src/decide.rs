@@ -247,7 +247,13 @@ impl Controller {
                 if is_waiting_line_due {
                     log_reports::log_waits(&ctx, r.broker_id);
                 }
-                cluster::broker_heartbeat(&ctx, &mut self.heartbeats, r, now)
+                let mut decision = cluster::broker_heartbeat(&ctx, &mut self.heartbeats, r, now)?;
+                // Each record is made from the image, so a partition must not change twice.
+                if decision.records.is_empty() && self.logs.has_healed(r.broker_id) {
+                    decision.records = log_reports::complete_reassignments(&ctx, r.broker_id);
+                    self.logs.forget_healed(r.broker_id);
+                }
+                Ok(decision)
             }
             Request::FenceRefusingBroker { broker_id, broker_epoch } => {
                 cluster::fence_refusing_broker(&ctx, &mut self.heartbeats, *broker_id, *broker_epoch)

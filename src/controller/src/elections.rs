@@ -89,6 +89,7 @@ pub(crate) fn change(
     };
     let default_dir = |broker| default_dir(ctx.image, broker);
     let logs = |broker| ctx.logs.knowledge(ctx.image, broker, (topic.id, index), partition.leader_epoch);
+    let is_intact = |broker| ctx.logs.is_intact(ctx.image, broker, (topic.id, index));
     let mut builder = PartitionChange::new(
         partition,
         topic.id,
@@ -100,6 +101,7 @@ pub(crate) fn change(
         ctx.image.is_elr_enabled(),
     );
     builder.logs = &logs;
+    builder.is_intact = &is_intact;
     set_targets(&mut builder);
     builder.build()
 }

@@ -1,5 +1,6 @@
 //! Keeps the brokers' log reports ([`LogReport`]) and acts on them: elects the best log, removes a replica from the ISR
-//! while it is repaired, and replaces a leader that is damaged or lacks committed records.
+//! while it is repaired, replaces a leader that is damaged or lacks committed records, and completes the reassignments
+//! that have waited for a repair.
 //!
 //! Soft state of the active controller. Each heartbeat has all reports of its broker, so a new controller needs no
 //! history.
@@ -29,6 +30,8 @@ pub(crate) struct ReportedLogs {
     brokers: BTreeMap<i32, (i64, Option<LogReports>)>,
     /// When to warn next about each broker's waiting partitions.
     waiting_line_ms: BTreeMap<i32, u64>,
+    /// The brokers of which more logs are known to be intact than when their reassignments were last checked.
+    healed: BTreeSet<i32>,
 }
 
 impl ReportedLogs {
@@ -44,7 +47,30 @@ impl ReportedLogs {
                 && report.end.as_ref().is_none_or(|end| end.epochs.len() <= EPOCHS_MAX)
         };
         let valid = |all: &LogReports| all.iter().filter(is_valid).map(|(key, it)| (*key, it.clone())).collect();
-        self.brokers.insert(id, (epoch, heartbeat.log_reports.as_ref().map(valid)));
+        let reports: Option<LogReports> = heartbeat.log_reports.as_ref().map(valid);
+        let has_healed = |(key, before): (&(Uuid, i32), &LogReport)| {
+            before.lost > 0 && reports.as_ref().and_then(|all| all.get(key)).is_none_or(|report| report.lost == 0)
+        };
+        if self.of_broker(image, id).is_none_or(|before| before.into_iter().flatten().any(has_healed)) {
+            self.healed.insert(id);
+        }
+        self.brokers.insert(id, (epoch, reports));
+    }
+
+    /// Whether [`complete_reassignments`] is due for broker `id`.
+    pub fn has_healed(&self, id: i32) -> bool {
+        self.healed.contains(&id)
+    }
+
+    pub fn forget_healed(&mut self, id: i32) {
+        self.healed.remove(&id);
+    }
+
+    /// Whether `replica` has reported no lost offsets. False before its first heartbeat, and `None` if it is
+    /// unregistered.
+    pub fn is_intact(&self, image: &MetadataImage, replica: i32, key: (Uuid, i32)) -> Option<bool> {
+        image.broker(replica)?;
+        Some(self.of_broker(image, replica).is_some() && self.lost(image, replica, key) == 0)
     }
 
     /// Returns a broker's reports; `None` before the first heartbeat of its current epoch.
@@ -77,7 +103,10 @@ impl ReportedLogs {
 
     /// Whether it is time to warn about the waiting partitions of broker `id`.
     pub fn is_waiting_line_due(&mut self, image: &MetadataImage, id: i32, now: Now) -> bool {
-        if !self.of_broker(image, id).flatten().is_some_and(|all| all.values().any(|report| report.end.is_some())) {
+        let waits = |((topic, index), report): (&(Uuid, i32), &LogReport)| {
+            report.end.is_some() || image.partition(*topic, *index).is_some_and(|it| holds_reassignment(id, it, report))
+        };
+        if !self.of_broker(image, id).flatten().is_some_and(|all| all.iter().any(waits)) {
             self.waiting_line_ms.remove(&id);
             return false;
         }
@@ -90,8 +119,26 @@ impl ReportedLogs {
     }
 }
 
-/// Logs which brokers the leaderless partitions reported by broker `id` wait for.
+/// Whether the report of broker `id` keeps a reassignment from removing replicas.
+fn holds_reassignment(id: i32, partition: &PartitionRegistration, report: &LogReport) -> bool {
+    report.lost > 0 && partition.isr.contains(&id) && partition.removing_replicas.iter().any(|removed| *removed != id)
+}
+
+/// Logs what the partitions reported by broker `id` wait for.
 pub(crate) fn log_waits(ctx: &Context<'_>, id: i32) {
+    let endpoint = ctx.image.broker(id).and_then(|broker| broker.listeners.values().next());
+    let address = endpoint.map_or_else(|| "HOST:PORT".to_owned(), |it| host_and_port(&it.host, it.port));
+    let mut held =
+        current_reports(ctx, id).filter(|(_, _, partition, report)| holds_reassignment(id, partition, report));
+    if let Some((topic, index, partition, _)) = held.next() {
+        tracing::warn!(
+            "The reassignment of {name}-{index} does not complete: broker {id} has lost offsets that the \
+             replicas to be removed, {:?}, may have. Start those brokers. If the records are gone for good, give them up \
+             with `ottla accept-loss --bootstrap-server {address} --topic {name} --partition {index}`",
+            partition.removing_replicas,
+            name = topic.name
+        );
+    }
     let mut count = 0;
     let mut first = None;
     let mut brokers = BTreeSet::new();
@@ -101,15 +148,18 @@ pub(crate) fn log_waits(ctx: &Context<'_>, id: i32) {
         change(ctx, topic, index, partition, &|b| ctx.is_active(b), |builder| awaited = builder.awaited());
         if !awaited.is_empty() {
             count += 1;
-            first.get_or_insert_with(|| format!("{}-{index}", topic.name));
+            first.get_or_insert((&topic.name, index));
             brokers.extend(awaited);
         }
     }
-    let Some(first) = first else { return };
+    let Some((name, index)) = first else { return };
+    let which =
+        if count == 1 { format!("--topic {name} --partition {index}") } else { "--all-topic-partitions".into() };
     tracing::warn!(
-        "{count} partitions of broker {id} have no leader, {first} is one of them. No running replica is known to be complete, \
-         so they wait for brokers {:?}, which may have more records and are stopped or cannot open their logs. If those do not \
-         come back, kafka-leader-election --election-type unclean makes the best log lead that is there.",
+        "{count} partitions of broker {id} have no leader, {name}-{index} is one of them. No running replica is known to be \
+         complete, so they wait for brokers {:?}, which may have more records and are stopped or cannot open their logs. If \
+         those do not come back, give up what only they have, and elect the best remaining log with \
+         `ottla kafka-leader-election --bootstrap-server {address} --election-type unclean {which}`",
         Vec::from_iter(brokers)
     );
 }
@@ -118,6 +168,22 @@ pub(crate) fn log_waits(ctx: &Context<'_>, id: i32) {
 pub(crate) fn act_on_reports(ctx: &Context<'_>, id: i32) -> Vec<VersionedRecord> {
     let act = |(topic, index, partition, report)| act_on_report(ctx, id, topic, index, partition, report);
     current_reports(ctx, id).filter_map(act).collect()
+}
+
+fn host_and_port(host: &str, port: u16) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
+/// Completes the reassignments of broker `id` that have only waited for its logs to be intact.
+pub(crate) fn complete_reassignments(ctx: &Context<'_>, id: i32) -> Vec<VersionedRecord> {
+    let mut records = Vec::new();
+    for topic in ctx.image.topics() {
+        let is_removing = |it: &PartitionRegistration| !it.removing_replicas.is_empty() && it.isr.contains(&id);
+        for (index, partition) in topic.partitions.iter().filter(|(_, partition)| is_removing(partition)) {
+            records.extend(change(ctx, topic, *index, partition, &|broker| ctx.is_active(broker), |_| {}));
+        }
+    }
+    records
 }
 
 fn current_reports<'a>(
@@ -161,7 +227,12 @@ fn act_on_report(
     let can_lead =
         |other: &i32| is_active(*other) && !ctx.logs.is_repairing(ctx.image, *other, key, partition.leader_epoch);
     let lost = |other: i32| ctx.logs.lost(ctx.image, other, key);
-    let least = partition.isr.iter().copied().filter(can_lead).map(lost).min().filter(|least| *least < report.lost)?;
+    let least = partition.isr.iter().copied().filter(can_lead).map(lost).min().filter(|least| *least < report.lost);
+    let Some(least) = least else {
+        // The broker that a reassignment has waited for may have been unregistered.
+        let is_held = holds_reassignment(id, partition, report);
+        return is_held.then(|| change(ctx, topic, index, partition, &is_active, |_| {})).flatten();
+    };
     let is_successor = |other: i32| can_lead(&other) && lost(other) == least;
     tracing::warn!(
         "Broker {id} has lost {} offsets of {name}-{index}, and hands over to a better replica.",

@@ -41,6 +41,8 @@ pub struct PartitionChange<'a> {
     pub unclean_shutdown_replicas: Vec<i32>,
     /// Returns a replica's log report.
     pub logs: &'a dyn Fn(i32) -> Knowledge<'a>,
+    /// Whether a registered replica is known to have lost no offsets; `None` if its broker is unregistered.
+    pub is_intact: &'a dyn Fn(i32) -> Option<bool>,
     /// The ISR names a replica only because it cannot be empty without an ELR.
     is_isr_in_doubt: bool,
     target_elr: Vec<i32>,
@@ -89,6 +91,7 @@ impl<'a> PartitionChange<'a> {
             directories: BTreeMap::new(),
             unclean_shutdown_replicas: Vec::new(),
             logs: &|_| Knowledge::Silent,
+            is_intact: &|_| Some(true),
             is_isr_in_doubt: !partition.has_leader()
                 && partition.leader_recovery_state == LeaderRecoveryState::Recovering,
             target_elr: partition.elr.clone(),
@@ -199,10 +202,25 @@ impl<'a> PartitionChange<'a> {
         if self.target_adding.len() < self.target_removing.len() && !contains_all(&isr, &replicas) {
             return;
         }
+        if self.may_remove_last_copy(&isr) {
+            return;
+        }
         self.target_isr = isr;
         self.target_replicas = replicas;
         self.target_removing.clear();
         self.target_adding.clear();
+    }
+
+    /// Whether a replica that is to be removed may have records that those in `staying` are missing. A new replica
+    /// skips what its leader has lost, and joins the ISR before it has reported that.
+    fn may_remove_last_copy(&self, staying: &[i32]) -> bool {
+        let is_incomplete = |replica: &i32| (self.is_intact)(*replica) == Some(false);
+        let leader = self.partition.leader;
+        // New replicas of a corrupt leader have copied all that it has.
+        let is_copied = staying.iter().all(|replica| self.target_adding.contains(replica) || !is_incomplete(replica));
+        let may_have_more =
+            |replica: &i32| (self.is_intact)(*replica).is_some_and(|it| it || *replica != leader || !is_copied);
+        staying.iter().chain([&leader]).any(is_incomplete) && self.target_removing.iter().any(may_have_more)
     }
 
     fn populate_target_elr(&mut self) {
@@ -268,6 +286,7 @@ impl<'a> PartitionChange<'a> {
             leader_epoch: self.partition.leader_epoch,
             is_acceptable: self.is_acceptable_leader,
         }
+        .without_outdated(self.partition)
     }
 
     fn try_election(&mut self, record: &mut PartitionChangeRecord) {

@@ -321,6 +321,7 @@ fn new_partition(
         leader_recovery_state: LeaderRecoveryState::Recovered,
         leader_epoch: former.map_or(0, |former| former.next_leader_epoch),
         partition_epoch: 0,
+        out_of_sync: Default::default(),
     }
 }
 

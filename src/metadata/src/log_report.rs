@@ -46,6 +46,9 @@ pub struct LogEnd {
     pub committed: i64,
     /// If this replica was the last leader, nothing from here on is committed.
     pub uncommitted: i64,
+    /// The log has every record that was committed up to this partition epoch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub in_sync_epoch: Option<i32>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

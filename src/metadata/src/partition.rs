@@ -44,6 +44,28 @@ impl LeaderRecoveryState {
     }
 }
 
+/// Each replica outside the ISR, with a partition epoch since which it has not been in it. No record stores this: it is
+/// derived by replay, and less exact after a snapshot. So it takes no part in comparisons.
+#[derive(Clone, Debug, Default, Eq)]
+pub struct OutOfSync(Box<[(i32, i32)]>);
+
+impl PartialEq for OutOfSync {
+    fn eq(&self, _: &OutOfSync) -> bool {
+        true
+    }
+}
+
+impl OutOfSync {
+    pub fn since(&self, replica: i32) -> Option<i32> {
+        self.0.iter().find(|(id, _)| *id == replica).map(|(_, epoch)| *epoch)
+    }
+
+    fn after(&self, replicas: &[i32], isr: &[i32], partition_epoch: i32) -> OutOfSync {
+        let outside = replicas.iter().filter(|replica| !isr.contains(replica));
+        OutOfSync(outside.map(|replica| (*replica, self.since(*replica).unwrap_or(partition_epoch))).collect())
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionRegistration {
     /// Assigned brokers, the preferred leader first.
@@ -66,6 +88,7 @@ pub struct PartitionRegistration {
     pub leader_epoch: i32,
     /// Grows with every change.
     pub partition_epoch: i32,
+    pub out_of_sync: OutOfSync,
 }
 
 impl PartitionRegistration {
@@ -85,6 +108,7 @@ impl PartitionRegistration {
             leader_recovery_state: state,
             leader_epoch: record.leader_epoch,
             partition_epoch: record.partition_epoch,
+            out_of_sync: OutOfSync::default().after(&record.replicas, &record.isr, record.partition_epoch),
         })
     }
 
@@ -121,6 +145,7 @@ impl PartitionRegistration {
         }
         self.leader_recovery_state = state;
         self.partition_epoch = self.partition_epoch.saturating_add(1);
+        self.out_of_sync = self.out_of_sync.after(&self.replicas, &self.isr, self.partition_epoch);
         Ok(())
     }
 

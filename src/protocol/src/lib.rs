@@ -1,7 +1,7 @@
 //! Kafka's protocol as bytes: frames, headers, the audit of what arrives, and the messages.
 //!
 //! Modules in reading order: [`frame`] (sizes of frames), [`header`], [`api`] (facts about each API), [`audit`], [`messages`]
-//! (every request and response: kafka-protocol's, or ours where that lacks a version), [`generated`], [`own_tag`],
+//! (every request and response: kafka-protocol's, or ours where that lacks a version), [`generated`], [`own_tag`], [`lost_offsets`],
 //! [`repair`] (strings that are not UTF-8).
 //! Pure functions; runs on whatever thread calls it.
 //!
@@ -15,6 +15,7 @@ pub mod audit;
 pub mod frame;
 pub mod generated;
 pub mod header;
+pub mod lost_offsets;
 pub mod own_tag;
 pub mod repair;
 

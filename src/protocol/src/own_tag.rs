@@ -1,4 +1,5 @@
-//! The one tagged field that Ottla's nodes add to Kafka's messages, at their top level or in a header. Kafka skips it.
+//! The one tagged field that Ottla's nodes add to Kafka's messages, at their top level, in a header, or in a
+//! partition of a Fetch response. Kafka skips it.
 //!
 //! Pure functions on encoded bodies, so no codec needs to know of it. What it holds is the broker's matter.
 
@@ -8,7 +9,7 @@ use bytes::{BufMut, BytesMut};
 use ottla_base::wire::{Reader, Sink, Source};
 
 /// Above every tag that Kafka may come to use, so it is the last one.
-const TAG: u32 = 0x4f74;
+pub const TAG: u32 = 0x4f74;
 
 /// The body with `value` in Ottla's tag. `None` if it is not valid, or of a version without tagged fields.
 pub fn with(api_key: i16, version: i16, side: Side, body: &[u8], value: &[u8]) -> Option<BytesMut> {

@@ -5,6 +5,7 @@
 //!
 //! Pure and synchronous: an input and `Now` go in, effects come out.
 
+mod checksum;
 pub mod log;
 pub mod log_dirs;
 pub mod log_manager;

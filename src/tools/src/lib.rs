@@ -7,6 +7,7 @@
 #[macro_use]
 pub mod output;
 
+pub mod accept_loss;
 pub mod argparse;
 pub mod balance;
 pub mod connect;
@@ -36,6 +37,7 @@ mod librdkafka;
 mod log_dirs;
 mod metadata_quorum;
 mod operations;
+mod own_command;
 mod perf;
 mod reassign_partitions;
 mod share_groups;

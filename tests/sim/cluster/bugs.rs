@@ -92,8 +92,6 @@ pub enum Bug {
     AbortLostAtRoll,
     /// Compaction goes beyond the last stable offset: a record gives way to one that is aborted later.
     OpenTransactionCleaned,
-    /// Compaction removes markers at once. A replica that was away never gets them, and ends their records with the next marker.
-    MarkersCleanedEarly,
     /// A start takes the lost end of a segment for a hole that compaction has made.
     LossTakenForCompaction,
 
@@ -113,6 +111,22 @@ pub enum Bug {
     FollowerGivesWay,
     /// A leader sends bytes again without a check, although a follower has refused them.
     ResentUnchecked,
+    /// A follower of a compacted log catches up although its leader has removed tombstones and markers that it never got.
+    StaleFollowerAppends,
+    /// A leader removes tombstones and markers that a follower is about to copy.
+    DeletionsNotHeld,
+    /// A startup believes the offset checkpoints, whatever their checksums say.
+    CheckpointsBelieved,
+    /// A startup believes a log's leader epochs, whatever their checksum says.
+    EpochsBelieved,
+    /// Retention deletes a segment by its time index alone.
+    TimeIndexBelieved,
+    /// Recovery takes corruption amid committed records for a torn write, and truncates the log there.
+    CorruptCommitTruncated,
+    /// A reassignment removes the old replica although the new one has lost offsets.
+    MovesWithoutRecords,
+    /// A log claims to have every committed record of the current partition epoch, so no election waits for a stopped one.
+    InSyncClaimed,
 }
 
 impl Bug {
@@ -121,65 +135,72 @@ impl Bug {
         (Bug::AckBeforeReplication, 0),
         (Bug::RaisedBeforeTruncation, 0),
         (Bug::TruncatesToHighWatermark, 2),
-        (Bug::EpochsKept, 1),
-        (Bug::HighWatermarkLeftBehind, 0),
-        (Bug::EpochLostByEmptyFetch, 0),
+        (Bug::EpochsKept, 3),
+        (Bug::HighWatermarkLeftBehind, 1),
+        (Bug::EpochLostByEmptyFetch, 1),
         (Bug::LeadsWhileLeaving, 1),
-        (Bug::JoinsBeforeEpochStart, 3),
-        (Bug::FormerLifeCounts, 649),
-        (Bug::CommittedIsrOnly, 11),
+        (Bug::JoinsBeforeEpochStart, 2),
+        (Bug::FormerLifeCounts, 1740),
+        (Bug::CommittedIsrOnly, 277),
         (Bug::CleanShutdownKept, 2),
         (Bug::DecidesAlone, 1),
-        (Bug::AppliesTooEarly, 43),
-        (Bug::LateAnswersTaken, 2),
+        (Bug::AppliesTooEarly, 23),
+        (Bug::LateAnswersTaken, 20),
         (Bug::WaitsForSilentController, 0),
         (Bug::LeadsWhileHeldUp, 4),
         (Bug::FollowsEmptyQuorum, 1488),
-        (Bug::OffsetsInherited, 36),
-        (Bug::WaitsForSilentLeader, 470),
+        (Bug::OffsetsInherited, 6),
+        (Bug::WaitsForSilentLeader, 179),
         (Bug::FullForGood, 5),
-        (Bug::FullUntold, 1673),
-        (Bug::OpenedOnce, 155),
-        (Bug::HungUntold, 1673),
+        (Bug::FullUntold, 3),
+        (Bug::OpenedOnce, 5),
+        (Bug::HungUntold, 3),
         (Bug::HungForGood, 3),
         (Bug::LeadsCutOff, 3),
         (Bug::EvictsAll, 3),
     ];
 
     /// The same, with seeds of transactions.
-    pub const OF_TRANSACTIONS: [(Bug, u64); 20] = [
-        (Bug::OlderCoordinatorHeard, 37),
-        (Bug::RepeatedMarkerTaken, 3),
-        (Bug::WriteUnverified, 0),
-        (Bug::OffsetsUnverified, 101),
-        (Bug::GuardIgnored, 18),
+    pub const OF_TRANSACTIONS: [(Bug, u64); 19] = [
+        (Bug::OlderCoordinatorHeard, 26),
+        (Bug::RepeatedMarkerTaken, 6),
+        (Bug::WriteUnverified, 4),
+        (Bug::OffsetsUnverified, 131),
+        (Bug::GuardIgnored, 13),
         (Bug::InitAmidPrepare, 1),
         (Bug::CommitLostInFailover, 0),
-        (Bug::RepeatedCommitFenced, 12),
-        (Bug::EpochOverflows, 0),
+        (Bug::RepeatedCommitFenced, 26),
+        (Bug::EpochOverflows, 1),
         (Bug::DecisionUnreplicated, 0),
         (Bug::MarkerUnreplicated, 0),
         (Bug::MarkerGivenUp, 0),
         (Bug::MarkerPassesGroups, 3),
         (Bug::AbortedOffsetsCount, 2),
-        (Bug::UnstableOffsetTold, 4),
+        (Bug::UnstableOffsetTold, 0),
         (Bug::UnstableRecordsRead, 0),
         (Bug::AbortLostAtRoll, 1),
-        (Bug::OpenTransactionCleaned, 49),
-        (Bug::MarkersCleanedEarly, 59),
-        (Bug::LossTakenForCompaction, 38),
+        (Bug::OpenTransactionCleaned, 2),
+        (Bug::LossTakenForCompaction, 31),
     ];
 
     /// The same, with seeds of damage.
-    pub const OF_DAMAGE: [(Bug, u64); 8] = [
-        (Bug::RetriesAtOnce, 47),
-        (Bug::LogsUnreported, 0),
-        (Bug::ShortLogUntold, 1),
+    pub const OF_DAMAGE: [(Bug, u64); 16] = [
+        (Bug::RetriesAtOnce, 39),
+        (Bug::LogsUnreported, 2),
+        (Bug::ShortLogUntold, 109),
         (Bug::LossForgotten, 0),
-        (Bug::FollowerExpires, 2),
-        (Bug::DamagedLeaderStays, 6),
-        (Bug::FollowerGivesWay, 8),
-        (Bug::ResentUnchecked, 1563),
+        (Bug::FollowerExpires, 0),
+        (Bug::DamagedLeaderStays, 18),
+        (Bug::FollowerGivesWay, 64),
+        (Bug::ResentUnchecked, 1748),
+        (Bug::StaleFollowerAppends, 57),
+        (Bug::DeletionsNotHeld, 523),
+        (Bug::CheckpointsBelieved, 68),
+        (Bug::EpochsBelieved, 490),
+        (Bug::TimeIndexBelieved, 1754),
+        (Bug::CorruptCommitTruncated, 30),
+        (Bug::MovesWithoutRecords, 110),
+        (Bug::InSyncClaimed, 2),
     ];
 
     /// The bugs of all three lists.

@@ -3,12 +3,12 @@
 use super::bugs::Bug;
 use super::network::Key;
 use super::world::World;
-use super::{Run, Stop, ensure};
+use super::{Load, Run, Stop, ensure};
 use ottla_base::clock::Now;
 use ottla_storage::log::cleaner::{Candidate, CleanError, CleanerConfig, Cleaning};
 use ottla_storage::log_manager::Checkpoint;
 
-/// `delete.retention.ms`. No replica is away for so long, and no clock jumps so far.
+/// `delete.retention.ms`. It passes only in [`World::clean_for_good`]: no clock jumps so far.
 pub const DELETE_RETENTION_MS: i64 = 10 * 86_400_000;
 
 impl World {
@@ -18,7 +18,8 @@ impl World {
         if self.machine(id).lacks_until >= at {
             return Ok(());
         }
-        if self.bug == Some(Bug::MarkersCleanedEarly) {
+        // Replicas that are away, and backups, then miss tombstones and markers.
+        if self.rng.one_in(if self.load == Load::Damage { 2 } else { 8 }) {
             return self.clean_for_good(id);
         }
         for key in self.compacted(id)? {
@@ -95,6 +96,9 @@ impl World {
         let (Some(candidate), Some(replica)) = (candidate, self.process(id)?.replicas.get_mut(&key)) else {
             return Ok(None);
         };
-        Ok(replica.partition.log_mut().begin_cleaning(candidate, CleanerConfig::default(), seed, now)?)
+        if bug == Some(Bug::DeletionsNotHeld) {
+            return Ok(replica.partition.log_mut().begin_cleaning(candidate, CleanerConfig::default(), seed, now)?);
+        }
+        Ok(replica.partition.begin_cleaning(candidate, CleanerConfig::default(), seed, now)?)
     }
 }

@@ -4,8 +4,9 @@
 use super::machine::{Machine, WALL_MS};
 use super::network::{Ask, Call, Key, Message, Purpose, Reply, Wish};
 use super::transactions::JOURNAL;
+use super::truth::Committed;
 use super::world::{CLIENTS, Event, Task, World};
-use super::{Run, Stop, TOPICS, ensure};
+use super::{Load, Run, Stop, TOPICS, ensure};
 use crate::model::{key_of, read_batches};
 use bytes::Bytes;
 use ottla_base::errors::ApiError;
@@ -294,6 +295,7 @@ impl World {
                 self.administrate("preferred leaders elected", request);
             }
             1 if !self.is_calm => self.reassign(),
+            3 | 4 if !self.is_calm && self.load == Load::Damage => self.reassign(),
             2 if !self.is_calm => self.delete_records()?,
             _ => {}
         }
@@ -310,6 +312,11 @@ impl World {
         }
         ids.truncate(topic.replicas as usize);
         let replicas = (!self.rng.one_in(5)).then_some(ids);
+        let is_moving = |it: &Committed| it.topic == topic.name && it.registration.is_reassigning();
+        if self.load == Load::Damage && self.truth.partitions.values().any(is_moving) {
+            // This would remove the new replica, which may be the intact one, on the operator's orders.
+            return;
+        }
         let request = Request::AlterPartitionReassignments(AlterPartitionReassignments {
             topics: vec![(topic.name.into(), vec![(0, replicas)])],
             allow_replication_factor_change: true,
@@ -329,7 +336,7 @@ impl World {
     fn delete_records(&mut self) -> Run {
         let Some(image) = self.ask_for_metadata() else { return Ok(()) };
         let n = self.rng.below(TOPICS.len() as u64) as usize;
-        let topic = if self.has_transactions { JOURNAL } else { TOPICS[n].name };
+        let topic = if self.has_transactions { JOURNAL } else { self.topics_of_load()[n].name };
         let Some((key, leader)) = leader_of(&image, topic) else { return Ok(()) };
         let Some(replica) = self.machine(leader).replica(key) else { return Ok(()) };
         if !replica.partition.is_leader() || self.machine(leader).paused_until > self.now {

@@ -230,6 +230,7 @@ impl World {
         if self.machine(id).process.is_some() || self.damage.keeps_down(id) {
             return Ok(());
         }
+        self.forge_checksums(id)?;
         if !self.is_calm && self.rng.one_in(12) {
             let ops = self.rng.below(30);
             let disk = &self.machine(id).disk;
@@ -467,6 +468,7 @@ impl World {
             }
         }
         self.checkpoint(id, &[Checkpoint::HighWatermark])?;
+        self.process(id)?.replicas.values_mut().for_each(|replica| replica.partition.note_in_sync());
         match self.rng.below(4) {
             0 => self.checkpoint(id, &[Checkpoint::LogStart, Checkpoint::RecoveryPoint])?,
             1 => {
@@ -481,7 +483,11 @@ impl World {
 
     pub fn apply_retention(&mut self, id: i32, key: Key) -> Run {
         let is_heedless = self.bug == Some(Bug::FollowerExpires);
+        let believed_start = self.expired_by_index(id, key);
         let deleted = self.with(id, key, |partition, now| {
+            if let Some(start) = believed_start.filter(|start| *start <= partition.log().high_watermark()) {
+                partition.log_mut().increment_log_start_offset(start)?;
+            }
             if is_heedless {
                 partition.log_mut().delete_old_segments(now)?;
             }

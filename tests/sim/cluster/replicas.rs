@@ -190,7 +190,8 @@ impl World {
         let (disk, directory) = (self.machine(id).disk.clone(), self.machine(id).directory_id);
         let name = (change.topic.to_string(), change.index);
         let config = self.log_config(&change.topic);
-        let is_replicated = change.partition.replicas.len() > 1 && self.bug != Some(Bug::LossTakenForCompaction);
+        let bug = self.bug;
+        let is_replicated = change.partition.replicas.len() > 1 && bug != Some(Bug::LossTakenForCompaction);
         let process = self.process(id)?;
         let is_first = process.image.last_offset() < 0;
         let params = |rng| OpenParams {
@@ -203,10 +204,15 @@ impl World {
         };
         let anew = KnownLog { is_new: true, was_missing: is_first, ..KnownLog::default() };
         let had_failed = process.failed.get(&key).map(|failed| failed.known);
-        let known = had_failed.or(process.found.remove(&name)).unwrap_or(anew);
+        let mut known = had_failed.or(process.found.remove(&name)).unwrap_or(anew);
+        let high_watermark = known.high_watermark;
+        if bug == Some(Bug::CorruptCommitTruncated) {
+            known.high_watermark = 0;
+        }
         // Unlike a broker, which overlooks a lost end of a segment before a compacted log has its first recovery
-        // point (docs/dev/differences.md).
-        let compact = config.compact && known.recovery_point > 0;
+        // point (docs/guarantees.md).
+        let is_replaced = !damage::files::paths(&disk, &name.0, ".swap").is_empty();
+        let compact = config.compact && (known.recovery_point > 0 || is_replaced);
         let mut place = Place {
             name: &name,
             topic_id: change.topic_id,
@@ -235,7 +241,10 @@ impl World {
             }
         };
         log.set_config(config);
-        let bug = self.bug;
+        self.note_recovered(id, key, log.log_end_offset(), high_watermark);
+        if bug == Some(Bug::CorruptCommitTruncated) {
+            log.set_high_watermark(high_watermark);
+        }
         if bug == Some(Bug::LossForgotten) {
             log.forget_lost(0..i64::MAX);
         }
@@ -280,6 +289,7 @@ impl World {
     fn remove_replica(&mut self, id: i32, key: Key, name: (String, i32), kind: DirKind) -> Run {
         let away = suffixed_dir_name(&name.0, name.1, kind, &mut self.rng);
         self.machine(id).histories.remove(&key);
+        self.note_removed(key);
         self.unload_coordinator(id, key)?;
         let disk = self.machine(id).disk.clone();
         self.process(id)?.places.remove(&key);
@@ -290,7 +300,7 @@ impl World {
         let Some(mut replica) = self.process(id)?.replicas.remove(&key) else { return Ok(()) };
         self.process(id)?.flushes.retain(|(of, _)| *of != key);
         let done = replica.partition.go_offline();
-        replica.partition.log_mut().rename_dir_unsynced(&away)?;
+        replica.partition.log_mut().remove_replica(key.0, &away)?;
         let (path, directory) = (replica.partition.log().dir(), replica.directory);
         drop(replica);
         let errors = settle_gone(&mut self.process(id)?.logs, &disk, directory, &name, false);

@@ -151,9 +151,18 @@ impl World {
                 LogEffect::DeleteFiles { paths, due_mono_ms } => process.deletions.push((due_mono_ms, paths)),
             }
         }
+        let registration = process.image.partition(key.0, key.1);
+        let is_moving = registration.is_some_and(|it| it.is_reassigning());
         let is_mute = bug == Some(Bug::DamagedLeaderStays) && replica.partition.is_leader();
         let has_lost = !replica.partition.log().lost().is_empty();
-        let report = replica.partition.report().filter(|_| !is_mute);
+        let mut report = replica.partition.report().filter(|_| !is_mute);
+        match (bug, &mut report) {
+            (Some(Bug::MovesWithoutRecords), Some(report)) if is_moving => report.lost = 0,
+            (Some(Bug::InSyncClaimed), Some(LogReport { end: Some(end), .. })) => {
+                end.in_sync_epoch = registration.map(|it| it.partition_epoch);
+            }
+            _ => {}
+        }
         let has_news = std::mem::replace(&mut replica.reported, report.clone()) != report;
         if has_news {
             process.life.log_is(key, report.clone());
@@ -687,7 +696,8 @@ impl World {
             None => return Ok(Err(KafkaError::NotLeaderOrFollower)),
         };
         let high_watermark = view.high_watermark_for(parts_at.map_or(asked.fetch_offset, |_| i64::MAX));
-        let fetched = Fetched { records, high_watermark, log_start_offset, diverging: parts_at };
+        let purged_end = view.purged_end().map(|end| if self.bug == Some(Bug::StaleFollowerAppends) { 0 } else { end });
+        let fetched = Fetched { records, high_watermark, log_start_offset, diverging: parts_at, purged_end };
         Ok(Ok((FetchedPartition { fetched, history }, end)))
     }
 

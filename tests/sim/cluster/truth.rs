@@ -66,6 +66,8 @@ pub struct Committed {
     begins_after: Option<u32>,
     /// Replicas that had everything when the last leader went away.
     whole: BTreeSet<i32>,
+    /// Replicas that were in the ISR or the ELR when the last batch was committed, or have joined since.
+    pub answerable: BTreeSet<i32>,
     /// Those who were in sync last, when all of them have lost their logs.
     orphaned_by: BTreeSet<i32>,
     /// Who has restarted uncleanly since the last election, and could stay eligible: whoever does so was not avoided then.
@@ -177,6 +179,7 @@ impl Committed {
             topic,
             elected: BTreeMap::from([(registration.leader_epoch, registration.leader)]),
             whole: eligible(&registration),
+            answerable: eligible(&registration),
             orphaned_by: BTreeSet::new(),
             spared: BTreeSet::new(),
             registration,
@@ -196,6 +199,7 @@ impl Committed {
     /// Goes on to what the controllers have agreed on now. True when a leader was elected that may lack something.
     fn change(&mut self, after: Arc<PartitionRegistration>, losses: &Losses, min_isr: usize, now: u64) -> Run<bool> {
         let before = std::mem::replace(&mut self.registration, after.clone());
+        self.answerable.extend(&after.isr);
         let is_new_epoch = after.leader_epoch != before.leader_epoch;
         if is_new_epoch {
             ensure!(after.leader_epoch > before.leader_epoch, "the leader epoch of {} goes back", self.topic);
@@ -350,6 +354,7 @@ impl Committed {
                 );
             }
         }
+        self.answerable = eligible(&self.registration);
         self.end = batch.last + 1;
         self.batches.insert(batch.base, Arc::new(batch));
         Ok(())
@@ -647,6 +652,9 @@ impl World {
     pub fn check_leader(&mut self, id: i32, key: Key) -> Run {
         let _unhindered = self.machine(id).unhindered();
         let (is_harmed, is_unaware) = (self.damage.is_harmed(id, key), self.damage.is_unaware(id, key));
+        if self.machine(id).replica(key).is_some_and(|replica| replica.partition.is_leader()) {
+            self.note_leading(id, key);
+        }
         let World { machines, truth, .. } = self;
         let machine = &mut machines[id as usize - 1];
         let Some(process) = &mut machine.process else { return Ok(()) };
@@ -712,6 +720,7 @@ impl World {
         let history = self.history_of(id, key);
         let committed = self.truth.partitions.get(&key).map(|committed| committed.history);
         let is_harmed = self.damage.is_harmed(id, key);
+        self.check_keeps_committed(id, key, offset)?;
         let Some(replica) = self.process(id)?.replicas.get_mut(&key) else { return Ok(()) };
         let mark = replica.partition.log().high_watermark();
         // The history of a deleted topic is forgotten, and with it an unclean election that explains the cut.

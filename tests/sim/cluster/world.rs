@@ -12,6 +12,7 @@ use super::truth::Truth;
 use super::{Load, Run, Stop, TOPICS, Topic, ensure};
 use ottla_base::clock::Now;
 use ottla_base::rng::Rng;
+use ottla_base::storage::SimStorage;
 use ottla_base::storage::sim::Bounds;
 use ottla_controller::ControllerCore;
 use ottla_controller::raft::node::NodeSync;
@@ -156,6 +157,8 @@ pub struct World {
     pub group: Group,
     pub txn: Transactions,
     pub damage: Damage,
+    /// Copies of each broker's disk of any age, in runs with damage.
+    pub backups: BTreeMap<i32, Vec<SimStorage>>,
     pub stalls: Stalls,
     seen: BTreeMap<&'static str, u64>,
     trace: u64,
@@ -198,6 +201,7 @@ impl World {
             group: Group::default(),
             txn: Transactions::default(),
             damage: Damage::default(),
+            backups: BTreeMap::new(),
             stalls: Stalls::of(seed),
             seen: BTreeMap::new(),
             trace: seed,
@@ -502,7 +506,9 @@ impl World {
         let result = match self.load {
             Load::Plain => self.try_to_run(),
             Load::Transactions => self.run_transactions(),
-            Load::Damage => self.run_damage(),
+            Load::Damage => {
+                self.run_damage().or_else(|stop| if self.damage.is_beyond_promise { Ok(()) } else { Err(stop) })
+            }
         };
         result.map_err(|stop| {
             let what = match stop {

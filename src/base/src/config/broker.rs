@@ -144,6 +144,8 @@ pub struct LogManagerConfig {
     pub flush_scheduler_interval_ms: i64,
     pub recovery_point_checkpoint_interval_ms: i64,
     pub start_offset_checkpoint_interval_ms: i64,
+    /// `log.dir.margin.bytes`, if it is set.
+    pub margin_bytes: Option<u64>,
     pub high_watermark_checkpoint_interval_ms: i64,
     pub initial_task_delay_ms: i64,
     pub producer_id_expiration_ms: i64,

@@ -321,10 +321,13 @@ impl Settings {
     }
 }
 
+/// Ottla's own setting for the bytes that users' topics leave free on each volume.
+pub const LOG_DIR_MARGIN: &str = "log.dir.margin.bytes";
+
 /// Whether a key may stand in a broker's file: one of the table, one of a listener, or one of a plug-in's.
 pub fn is_known(key: &str) -> bool {
     table::find(Scope::Broker, key).is_some()
-        || ["super.users", "allow.everyone.if.no.acl.found"].contains(&key)
+        || ["super.users", "allow.everyone.if.no.acl.found", LOG_DIR_MARGIN].contains(&key)
         || listener_base_key(key).is_some()
         || ["config.providers.", "rsm.config.", "rlmm.config."].iter().any(|prefix| key.starts_with(prefix))
 }

@@ -5,7 +5,7 @@ use super::broker::{
     QuorumConfig, Roles, SocketConfig, TopicCreation,
 };
 use super::def::{ConfigDef, Scope};
-use super::layers::{Settings, locate};
+use super::layers::{LOG_DIR_MARGIN, Settings, locate};
 use super::listeners::{Endpoint, Ports, ProtocolMap, SecurityProtocol, parse_csv_map, parse_listeners};
 use super::topic::{TopicDefaults, TopicSettings};
 use super::validate;
@@ -141,6 +141,7 @@ impl BrokerConfig {
                 flush_scheduler_interval_ms: values.long("log.flush.scheduler.interval.ms"),
                 recovery_point_checkpoint_interval_ms: values.long("log.flush.offset.checkpoint.interval.ms"),
                 start_offset_checkpoint_interval_ms: values.long("log.flush.start.offset.checkpoint.interval.ms"),
+                margin_bytes: margin_bytes(&settings).map_err(at(&[LOG_DIR_MARGIN]))?,
                 high_watermark_checkpoint_interval_ms: values.long("replica.high.watermark.checkpoint.interval.ms"),
                 initial_task_delay_ms: values.long("log.initial.task.delay.ms"),
                 producer_id_expiration_ms: values.long("producer.id.expiration.ms"),
@@ -162,6 +163,14 @@ impl BrokerConfig {
             settings,
         })
     }
+}
+
+fn margin_bytes(settings: &Settings) -> Result<Option<u64>, ConfigError> {
+    let Some(value) = settings.get(LOG_DIR_MARGIN).map(|setting| setting.value.trim()) else { return Ok(None) };
+    let invalid = |_| {
+        format!("Invalid value {value} for configuration {LOG_DIR_MARGIN}: it must be a number of bytes, 0 or more")
+    };
+    value.parse().map(Some).map_err(invalid).map_err(ConfigError)
 }
 
 /// `AbstractKafkaConfig.populateSynonyms`.

@@ -57,6 +57,7 @@ pub async fn run(node: Arc<Node>) {
         }),
         after_writes(millis(logs.high_watermark_checkpoint_interval_ms), &node, |node| {
             node.replicas.checkpoint_high_watermarks();
+            node.replicas.note_in_sync();
         }),
     );
 }

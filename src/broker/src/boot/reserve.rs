@@ -4,7 +4,7 @@
 //! A running node releases a third of the reserve. It keeps the rest for its next start, because the other program may
 //! take whatever is released.
 
-use ottla_storage::log_dirs::space::resume_bytes;
+use ottla_storage::log_dirs::space::Volume;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
@@ -25,6 +25,8 @@ pub(super) fn release(metadata_dir: &Path) {
 #[derive(Debug)]
 pub(super) struct Reserve {
     metadata_dir: PathBuf,
+    /// The configured margin, if any.
+    margin_bytes: Option<u64>,
     state: State,
 }
 
@@ -41,9 +43,9 @@ enum State {
 impl Reserve {
     /// Reserves [`BYTES`], or as much of that as is free, before clients can fill the disk. A file system that cannot
     /// preallocate has no reserve.
-    pub(super) fn take(metadata_dir: &Path) -> Reserve {
+    pub(super) fn take(metadata_dir: &Path, margin_bytes: Option<u64>) -> Reserve {
         let state = if allocate(metadata_dir).is_ok() { State::Whole } else { State::Partial };
-        Reserve { metadata_dir: metadata_dir.to_owned(), state }
+        Reserve { metadata_dir: metadata_dir.to_owned(), margin_bytes, state }
     }
 
     /// Whether [`Reserve::restore`] has nothing to do.
@@ -79,7 +81,9 @@ impl Reserve {
     pub(super) fn restore(&mut self) {
         let Ok(space) = ottla_os::file::space(&self.metadata_dir) else { return };
         let held = std::fs::metadata(self.metadata_dir.join(FILE_NAME)).map_or(0, |file| file.len());
-        if space.usable_bytes >= resume_bytes(space) + BYTES.saturating_sub(held) {
+        if space.usable_bytes
+            >= Volume::of(space, self.margin_bytes).resume_bytes().saturating_add(BYTES.saturating_sub(held))
+        {
             // What fails in spite of the space would fail again.
             let _ = allocate(&self.metadata_dir);
             self.state = State::Whole;

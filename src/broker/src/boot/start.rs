@@ -244,7 +244,8 @@ fn start_with(
         return Err(error);
     }
     // A controller without a broker has written nothing yet, and has no logs that fill its disk.
-    let reserve = (node.config.roles.broker && ephemeral.is_none()).then(|| Reserve::take(&dirs.metadata_dir));
+    let reserve = (node.config.roles.broker && ephemeral.is_none())
+        .then(|| Reserve::take(&dirs.metadata_dir, node.config.logs.margin_bytes));
     control.spawn(boxed(space::run(Arc::clone(node), reserve)));
     if !declared.is_empty() {
         node.seeding.begin();

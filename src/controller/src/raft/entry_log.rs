@@ -84,6 +84,8 @@ pub struct Recovered {
     pub joining: bool,
     /// Entries that follow the marker, without gaps.
     pub entries: Vec<Entry>,
+    /// The intact entries after the first bad record. They do not count, but show how far the file went.
+    pub unreachable: Vec<Entry>,
     /// The file records that its directory entry is synced.
     is_named: bool,
 }
@@ -105,6 +107,8 @@ pub struct EntryLog {
     /// The length when the file was created.
     begun_len: u64,
     buffer: BytesMut,
+    /// The file is longer than `len`. It is truncated before the first write, so a startup that fails keeps it.
+    has_torn_tail: bool,
     /// The recovered contents may be unsynced: the previous process may have ended before a sync.
     found_unsynced: bool,
     /// The file's directory entry may be unsynced, so that a crash could lose the whole file.
@@ -158,8 +162,6 @@ impl EntryLog {
                 let bytes = storage.read(&path)?;
                 if let Some((recovered, len)) = decode(&bytes) {
                     let file = storage.open(&path, OpenMode::ReadWrite)?;
-                    // Cut the torn tail: it would be read as entries once the gap is filled.
-                    file.set_len(len)?;
                     let log = EntryLog {
                         storage: storage.clone(),
                         dir: dir.to_owned(),
@@ -168,6 +170,7 @@ impl EntryLog {
                         len,
                         begun_len: 0,
                         buffer: BytesMut::new(),
+                        has_torn_tail: len < bytes.len() as u64,
                         found_unsynced: true,
                         name_unsynced: !recovered.is_named,
                         syncs: 0,
@@ -205,6 +208,7 @@ impl EntryLog {
             len: 0,
             begun_len: 0,
             buffer: BytesMut::new(),
+            has_torn_tail: false,
             found_unsynced: false,
             name_unsynced: true,
             syncs: 0,
@@ -248,6 +252,11 @@ impl EntryLog {
 
     /// Writes the buffer to the page cache.
     pub fn write(&mut self) -> io::Result<()> {
+        if self.has_torn_tail {
+            // It would be read as entries once the gap is filled.
+            self.file.set_len(self.len)?;
+            self.has_torn_tail = false;
+        }
         if !self.buffer.is_empty() {
             let buffer = self.buffer.split();
             self.file.write_all_at(&buffer, self.len)?;
@@ -331,6 +340,7 @@ impl EntryLog {
             len: 0,
             begun_len: 0,
             buffer: BytesMut::new(),
+            has_torn_tail: false,
             found_unsynced: false,
             name_unsynced: false,
             syncs: self.syncs,
@@ -419,7 +429,7 @@ fn decode(bytes: &[u8]) -> Option<(Recovered, u64)> {
             (Ok(Record::Marker(marker)), None) => {
                 let vote = marker.vote;
                 let joining = marker.joining;
-                recovered = Some(Recovered { marker, vote, joining, entries: Vec::new(), is_named: false });
+                recovered = Some(Recovered { marker, vote, joining, ..Recovered::default() });
             }
             (Ok(Record::Named), Some(recovered)) => recovered.is_named = true,
             (Ok(Record::Joining(joining)), Some(recovered)) => recovered.joining = joining,
@@ -440,7 +450,21 @@ fn decode(bytes: &[u8]) -> Option<(Recovered, u64)> {
         }
         good = (bytes.len() - rest.len()) as u64;
     }
-    recovered.map(|recovered| (recovered, good))
+    let unreachable = entries_in(bytes.get(good as usize..)?);
+    recovered.map(|recovered| (Recovered { unreachable, ..recovered }, good))
+}
+
+/// Searches bytes that do not start with a valid record for entries.
+fn entries_in(mut rest: &[u8]) -> Vec<Entry> {
+    let mut entries = Vec::new();
+    while let Some(kind) = rest.get(8) {
+        match (*kind == ENTRY).then(|| take_record(&mut rest)).flatten().map(decode_record) {
+            Some(Ok(Record::Entry(entry))) => entries.push(entry),
+            Some(_) => {}
+            None => rest = rest.get(1..).unwrap_or_default(),
+        }
+    }
+    entries
 }
 
 fn take_record<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {

@@ -22,6 +22,7 @@ use ottla_metadata::features::KRAFT_VERSION_RANGE;
 use ottla_metadata::{ApplyError, MetadataLoader, Provenance};
 use ottla_record::batch::BatchHeader;
 use ottla_storage::log::MAX_OFFSET;
+use raft::eraftpb::Entry;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -65,6 +66,12 @@ pub enum RecoveryError {
          what a start has cut from the log is kept beside it"
     )]
     Damaged(i64),
+    /// A sole voter's raft file is corrupt, and its metadata log has lost its unsynced end.
+    #[error(
+        "the *.raft file is corrupt, and has changes that are missing in the metadata log, which ends at offset {0}. Restore a \
+         backup of their directory, or remove the *.raft file to give these last changes up"
+    )]
+    BothIncomplete(i64),
     /// A snapshot of a leader or a file ends at an offset that no log can have.
     #[error("a metadata snapshot ends at offset {0}, but offsets go from 0 to {MAX_OFFSET}")]
     SnapshotOutOfRange(i64),
@@ -337,8 +344,10 @@ pub fn recover(
             let store = Store::new(found.marker, vote, found.entries, conf);
             return Ok(Recovery { replayed, snapshot, store, applied, entry_log, joining, control, static_voters });
         }
-        tracing::info!("The metadata log was written by another program since: raft starts behind it.");
+        tracing::info!("The metadata log does not match the *.raft file: raft starts at the end of the log.");
         if is_sole {
+            // The file may be the only synced copy of the log's end.
+            log.flush(now)?;
             // Its name may sort behind the new one's, and the newest name counts.
             entry_log.remove()?;
         } else {
@@ -392,6 +401,14 @@ fn applied_alone(found: &Recovered, end: SnapshotId, told_epoch: Option<u64>) ->
         return Ok(None);
     }
     match applied_index(found, end)? {
+        None if !is_written_since && end_offset_after(&found.entries).max(found.marker.end_offset) < end.end_offset => {
+            if end_offset_after(&found.unreachable) > end.end_offset {
+                return Err(RecoveryError::BothIncomplete(end.end_offset));
+            }
+            // The replay has checked every batch of the metadata log, and a sole voter has made no promise to others.
+            tracing::warn!("The *.raft file is corrupt or short. It is rebuilt from the metadata log.");
+            Ok(None)
+        }
         None if !is_written_since => Err(RecoveryError::Damaged(end.end_offset)),
         applied => Ok(applied),
     }
@@ -417,6 +434,12 @@ fn applied_among(
         Err(_) if may_be_kafkas && (is_inherited || term_of(end.epoch) > last_term) => Ok(None),
         applied => applied,
     }
+}
+
+/// Returns where the metadata log ends after `entries`; 0 if they have no batch.
+fn end_offset_after(entries: &[Entry]) -> i64 {
+    let last = entries.iter().rev().filter_map(batch_of).find_map(|batch| BatchHeader::parse(batch).ok());
+    last.map_or(0, |header| header.next_offset())
 }
 
 fn term_of(epoch: i32) -> u64 {

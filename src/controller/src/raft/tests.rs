@@ -470,6 +470,37 @@ fn metadata_that_is_there_twice_outlives_a_flipped_bit() {
     }
 }
 
+#[test]
+fn a_sole_voter_starts_from_its_metadata_log_when_its_raft_file_is_corrupt() {
+    let (schema, dir) = (schema(), metadata_partition_dir(&log_dir()));
+    let lived = || {
+        let (storage, mut answered) = (SimStorage::new(), Answered::default());
+        live(&storage, &schema, false, 0, 9, &mut answered).unwrap();
+        (storage, answered)
+    };
+    let file = lived().0.read_dir(&dir).unwrap().into_iter().find(|file| file.name.ends_with(".raft")).unwrap();
+    for at in (0..file.len).step_by(13) {
+        let (storage, mut answered) = lived();
+        storage.flip_bit(&dir.join(&file.name), at, 3).unwrap();
+        for life in [1, 2] {
+            let lived = live(&storage, &schema, false, life, 10, &mut answered);
+            assert!(lived.is_ok(), "life {life} after byte {at} of {}: {lived:?}", file.len);
+        }
+    }
+
+    // A power failure has also taken the last batch of the metadata log, which the raft file still has.
+    let (storage, mut answered) = lived();
+    let (log, raft) = (dir.join("00000000000000000000.log"), dir.join(&file.name));
+    let bytes = storage.read(&log).unwrap();
+    let (_, last) = ottla_record::batch::stored_batches(&bytes).flatten().last().unwrap();
+    storage.open(&log, ottla_base::storage::OpenMode::ReadWrite).unwrap().set_len(last.start as u64).unwrap();
+    storage.flip_bit(&raft, file.len / 3, 3).unwrap();
+    for life in [1, 2] {
+        let refusal = live(&storage, &schema, false, life, 10, &mut answered).unwrap_err().to_string();
+        assert!(refusal.contains("remove the *.raft file"), "{refusal}");
+    }
+}
+
 /// A header's offset and epoch are outside its checksum.
 #[test]
 fn a_damaged_header_makes_nobody_forget_what_was_committed() {

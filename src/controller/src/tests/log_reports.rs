@@ -14,7 +14,7 @@ impl Bench {
     }
 
     fn report_end(&mut self, id: i32, offset: i64) {
-        let end = LogEnd { offset, epochs: vec![(0, 0)], committed: 0, uncommitted: offset };
+        let end = LogEnd { in_sync_epoch: None, offset, epochs: vec![(0, 0)], committed: 0, uncommitted: offset };
         self.report(id, Some(LogReport { end: Some(end), ..LogReport::default() }));
     }
 
@@ -92,4 +92,66 @@ fn a_refused_truncation_has_the_logs_compared() {
         let partition = bench.partition();
         assert_eq!((partition.leader, partition.leader_recovery_state), (2, LeaderRecoveryState::Recovering));
     }
+}
+
+/// Broker 3 has left the ISR, and then the other two have crashed. Returns the partition epoch in which it left.
+fn crashed_without_third() -> (Bench, i32) {
+    let mut bench = Bench::reporting();
+    bench.stop(3);
+    let left_in = bench.partition().partition_epoch;
+    (1..=2).for_each(|id| bench.stop(id));
+    (bench, left_in)
+}
+
+#[test]
+fn an_election_waits_for_a_stopped_replica_unless_a_log_proves_that_it_has_nothing_more() {
+    for (epochs_later, leader) in [(None, -1), (Some(-1), -1), (Some(0), 1), (Some(1_000), -1)] {
+        let (mut bench, left_in) = crashed_without_third();
+        bench.register(1, &[0xd1], false);
+        let in_sync_epoch = epochs_later.map(|later| left_in + later);
+        let end = LogEnd { in_sync_epoch, offset: 200, epochs: vec![(0, 0)], committed: 0, uncommitted: 200 };
+        bench.report(1, Some(LogReport { end: Some(end), ..LogReport::default() }));
+        assert_eq!(bench.partition().leader, -1, "broker 2 was in the ISR longer");
+        bench.restart_uncleanly(2, 100);
+        assert_eq!(bench.partition().leader, leader, "{epochs_later:?}");
+    }
+}
+
+#[test]
+fn a_log_that_is_missing_committed_records_proves_nothing_about_a_stopped_replica() {
+    let (mut bench, left_in) = crashed_without_third();
+    for (id, offset, in_sync_epoch) in [(1, 10, Some(left_in)), (2, 100, None)] {
+        bench.register(id, &[0xd0 + id as u128], false);
+        let end = LogEnd { in_sync_epoch, offset, epochs: vec![(0, 0)], committed: offset, uncommitted: offset };
+        bench.report(id, Some(LogReport { end: Some(end), ..LogReport::default() }));
+    }
+    assert_eq!(bench.partition().leader, -1);
+}
+
+#[test]
+fn a_reassignment_keeps_the_old_replicas_until_the_remaining_ones_are_intact() {
+    let mut bench = Bench::with_brokers(&[1, 2, 3]);
+    bench.create(CreatableTopic { assignments: vec![(0, vec![1, 2])], ..topic("t", -1, -1) });
+    (1..=3).for_each(|id| bench.report(id, None));
+    bench.stop(2);
+    bench.report(1, lost(20));
+    assert_eq!(reassign(&mut bench, "t", 0, Some(&[1, 3]), false), ApiError::NONE);
+    let partition = bench.partition();
+    let joined = AlterPartitionData {
+        topic_id: bench.image().topic_id("t").unwrap(),
+        partition: 0,
+        leader_epoch: partition.leader_epoch,
+        new_isr: vec![(1, -1), (3, -1)],
+        leader_recovery_state: 0,
+        partition_epoch: partition.partition_epoch,
+    };
+    let broker_epoch = bench.image().broker(1).unwrap().epoch;
+    bench
+        .ask(Request::AlterPartition(AlterPartition { broker_id: 1, broker_epoch, partitions: vec![joined] }))
+        .unwrap();
+    bench.report(3, lost(20));
+    bench.report(1, None);
+    assert_eq!((bench.partition().isr, bench.partition().removing_replicas), (vec![1, 3], vec![2]));
+    bench.report(3, None);
+    assert_eq!(reassigned(&bench), (vec![1, 3], vec![], vec![], vec![1, 3], 1));
 }

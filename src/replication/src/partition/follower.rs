@@ -1,18 +1,14 @@
 //! How a follower handles fetch responses (`AbstractFetcherThread`, `ReplicaFetcherThread`).
 //!
 //! Divergence is detected in the fetch itself (KIP-595): the follower sends the epoch of its last record, the leader
-//! answers with its end offset for that epoch, and the follower truncates what lies beyond.
+//! answers with its end offset for that epoch, and the follower truncates what lies beyond ([`super::divergence`]).
 //!
 //! Invariants
 //! - The high watermark advances only over records that the leader has confirmed: a response with a diverging epoch
 //!   does not move it (KAFKA-14704).
-//! - A compacted log that ends below the leader's high watermark keeps what lies above its own only if the leader's
-//!   next batch is of the same epoch.
-//! - Committed records are not deleted just because a leader lacks them. The follower refuses while the controller may
-//!   still elect a better log, and otherwise keeps them aside.
 //! - A response applies only to the role, epoch and position of its request.
 
-use super::misfit::{LogEnd, first_misfit};
+use super::misfit::{LogEnd, first_misfit, with_true_offset};
 use super::{FetchWait, Partition, ReadBound, Role};
 use bytes::Bytes;
 use ottla_base::clock::Now;
@@ -43,6 +39,8 @@ pub struct Fetched {
     pub log_start_offset: i64,
     /// The leader's end offset of the last common epoch, if the logs diverge.
     pub diverging: Option<OffsetAndEpoch>,
+    /// The leader's [`LogSnapshot::purged_end`](ottla_storage::log::LogSnapshot::purged_end), if it sends that.
+    pub purged_end: Option<i64>,
 }
 
 /// A follower's next action.
@@ -86,8 +84,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         if leader < 0 || self.log.is_offline() || self.repair.is_replacing {
             return None;
         }
-        let repair_offset = self.repair_offset();
         let end = self.log.log_end_offset();
+        let repair_offset = self.repair_offset().or(self.repair.copy.is_comparing_tail().then_some(end - 1));
         // The epoch of a lost offset may not be known here.
         let is_settled =
             repair_offset.is_some() || self.repair.is_end_confirmed && self.log.lost().overlaps(end - 1..end);
@@ -104,17 +102,21 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     /// Applies the leader's response to a fetch from `asked`.
     pub fn on_fetched(&mut self, asked: &FetchPosition, fetched: &Fetched, now: Now) -> Result<Follow, FollowError> {
+        self.note_response(now);
         if self.fetch_position() != Some(*asked) {
             return Ok(Follow::On);
         }
         if self.repair_offset().is_some() {
             return self.on_repair_fetched(asked, fetched, now);
         }
+        if self.repair.copy.is_comparing_tail() {
+            return Ok(self.on_tail_fetched(asked, fetched));
+        }
         if let Some(theirs) = fetched.diverging {
             let offset = self.truncation_offset(theirs);
-            return Ok(self.plan_truncation(offset, fetched.log_start_offset, fetched.high_watermark));
+            return Ok(self.plan_truncation(asked, offset, fetched.log_start_offset, fetched.high_watermark));
         }
-        if let Some(follow) = self.check_compacted_tail(asked, fetched) {
+        if let Some(follow) = self.check_compacted(asked, fetched) {
             return Ok(follow);
         }
         self.repair.is_end_confirmed = true;
@@ -129,6 +131,7 @@ impl<P, F: FetchWait> Partition<P, F> {
                 self.repair.misfit = misfit;
             }
             appended?;
+            self.last_truncation = self.last_truncation.and_then(|last| last.after_append_from(asked.leader));
         }
         // The high watermark never goes back, although a new leader's may be lower than this replica's.
         let high_watermark = fetched.high_watermark.min(self.log.log_end_offset()).max(self.log.high_watermark());
@@ -143,27 +146,9 @@ impl<P, F: FetchWait> Partition<P, F> {
         Ok(Follow::On)
     }
 
-    /// Refetches the uncommitted tail of a compacted log if the leader may have missed a divergence. A leader that
-    /// replicated a compacted log takes an epoch to start at its first surviving batch, so it cannot see that the
-    /// previous epoch runs too far here. This is safe: a replica that ends below the leader's high watermark cannot be
-    /// elected.
-    fn check_compacted_tail(&self, asked: &FetchPosition, fetched: &Fetched) -> Option<Follow> {
-        let committed = self.log.high_watermark();
-        let end = asked.fetch_offset;
-        if !self.log.config().compact || committed == end || fetched.high_watermark <= end {
-            return None;
-        }
-        if fetched.records.is_empty() {
-            return Some(Follow::On);
-        }
-        let next = BatchHeader::parse_stored(&fetched.records).ok()?;
-        (next.partition_leader_epoch > asked.last_fetched_epoch?).then_some(Follow::Truncate(committed))
-    }
-
     /// Returns the records before the first suspect batch ([`super::misfit`]). `epoch` is that of the record before
     /// them.
     pub(super) fn trusted_prefix(&mut self, asked: &FetchPosition, fetched: &Fetched, epoch: Option<i32>) -> Bytes {
-        let records = &fetched.records;
         let start = self.log.log_start_offset().max(fetched.log_start_offset);
         let end = LogEnd {
             offset: asked.fetch_offset,
@@ -172,7 +157,19 @@ impl<P, F: FetchWait> Partition<P, F> {
             high_watermark: fetched.high_watermark,
             has_gaps: self.log.config().compact || self.repair.has_confirmed_gap,
         };
+        let is_resent = !end.has_gaps && self.repair.misfit.is_some_and(|it| it.is_refused_at(end.offset));
+        let corrected = is_resent.then(|| with_true_offset(&fetched.records, end.offset)).flatten();
+        let records = corrected.as_ref().unwrap_or(&fetched.records);
         let misfit = first_misfit(records, end, self.repair.misfit);
+        if corrected.is_some() && misfit.is_none_or(|(position, _)| position > 0) {
+            tracing::warn!(
+                "The leader of {}, broker {}, has a batch with a corrupt offset near offset {}. This replica takes the \
+                 true offset from the next batch. Check that broker's disk, and move the leadership.",
+                self.log.dir().display(),
+                asked.leader,
+                end.offset
+            );
+        }
         self.repair.misfit = misfit.map(|(_, misfit)| misfit).or(self.repair.misfit);
         let taken = records.slice(..misfit.map_or(records.len(), |(position, _)| position));
         self.repair.has_confirmed_gap |= BatchHeader::parse_stored(&taken).is_ok_and(|it| it.base_offset > end.offset);
@@ -204,45 +201,6 @@ impl<P, F: FetchWait> Partition<P, F> {
         Ok(())
     }
 
-    /// Returns the offset at which this log diverges from the leader's (`getOffsetTruncationState`). If this replica
-    /// does not know the leader's epoch either, the next fetch narrows it down.
-    fn truncation_offset(&self, theirs: OffsetAndEpoch) -> i64 {
-        let end = self.log.log_end_offset();
-        match self.log.end_offset_for_epoch(theirs.epoch) {
-            Some(ours) if ours.epoch == theirs.epoch => ours.offset.min(theirs.offset).min(end),
-            Some(ours) => ours.offset.min(end),
-            None => theirs.offset.min(end),
-        }
-    }
-
-    /// Decides how to truncate to `offset`. Below the local start offset, the log restarts at the leader's start
-    /// offset: restarting at `offset` (`UnifiedLog.truncateTo`) would let it lead without the leader's earlier records.
-    /// A log that ends at its start offset stays there: it may be in sync, and would otherwise reuse offsets as leader.
-    fn plan_truncation(&mut self, offset: i64, leader_start: i64, leader_high_watermark: i64) -> Follow {
-        let committed = self.log.high_watermark();
-        // An unclean leader was elected knowingly. Once a leader has committed other records here, one history has to
-        // give way.
-        let may_be_replaced = self.peers.controller_compares_logs()
-            && !self.membership.is_leader_unclean
-            && !self.allows_unclean_election
-            && leader_high_watermark <= offset;
-        let refuses = offset < committed && may_be_replaced;
-        if !std::mem::replace(&mut self.refuses_truncation, refuses) && refuses {
-            tracing::error!(
-                "Not truncating {} to offset {offset}: its leader lacks the committed records up to {committed}. The controller \
-                 is asked for another leader.",
-                self.log.dir().display()
-            );
-        }
-        if refuses {
-            return Follow::Wait;
-        }
-        self.repair.is_end_confirmed = false;
-        let offset = if offset < self.log.log_end_offset() { self.log.end_without_loss(offset) } else { offset };
-        let is_outside = offset < self.log.local_start_offset() && leader_start >= 0;
-        Follow::Truncate(if is_outside { offset.min(leader_start) } else { offset })
-    }
-
     /// Handles OFFSET_OUT_OF_RANGE. The leader's log spans `start` to `end`.
     pub fn on_out_of_range(
         &mut self,
@@ -256,12 +214,19 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
         if self.repair_offset().is_some() {
             // The leader has deleted the lost offsets, so this replica need not have them either.
+            if self.is_stale() {
+                self.log.set_high_watermark(start.max(self.log.high_watermark()));
+            }
             let has_moved = self.log.increment_log_start_offset(start.min(self.log.high_watermark()))?;
             return Ok(if has_moved { Follow::On } else { self.skip_repair(0..start.max(asked.fetch_offset + 1)) });
         }
+        if self.repair.copy.is_comparing_tail() {
+            self.repair.copy.keep_tail();
+            return Ok(Follow::On);
+        }
         if end < asked.fetch_offset {
             // Only an unclean leader can have less than its follower.
-            return Ok(self.plan_truncation(end, start, end));
+            return Ok(self.plan_truncation(asked, end, start, end));
         }
         if start > asked.fetch_offset {
             self.log.truncate_fully_and_start_at(start, None, now)?;
@@ -305,25 +270,6 @@ impl<P, F: FetchWait> Partition<P, F> {
             return Ok(());
         }
         self.log.start_behind_remote(remote, epochs, producers, now)?;
-        self.check_follower();
-        Ok(())
-    }
-
-    /// Carries out [`Follow::Truncate`], unless the role or the epoch has changed since.
-    pub fn truncate(&mut self, asked: &FetchPosition, offset: i64, now: Now) -> Result<(), FollowError> {
-        if self.fetch_position() != Some(*asked) {
-            return Ok(());
-        }
-        if offset < self.log.high_watermark() {
-            tracing::warn!(
-                "Truncating {} to offset {offset} below high watermark {}. The records are kept aside.",
-                self.log.dir().display(),
-                self.log.high_watermark()
-            );
-            self.log.truncate_keeping_aside(offset, now)?;
-        } else {
-            self.log.truncate_to(offset, now)?;
-        }
         self.check_follower();
         Ok(())
     }

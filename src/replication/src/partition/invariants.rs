@@ -9,6 +9,7 @@ impl<P, F: FetchWait> Partition<P, F> {
     pub fn check_invariants(&self) -> Result<(), Violation> {
         self.log.check_invariants()?;
         self.check_high_watermark()?;
+        self.check_repair()?;
         match &self.role {
             Role::Leader(leader) => self.check_leader(leader),
             Role::Follower { .. } | Role::Waiting => {
@@ -36,6 +37,18 @@ impl<P, F: FetchWait> Partition<P, F> {
         if !self.check_after_change() {
             self.go_offline();
         }
+    }
+
+    fn check_repair(&self) -> Result<(), Violation> {
+        let repair = &self.repair;
+        let is_repairing = repair.patch.is_some() || repair.is_replacing || repair.copy.is_stale;
+        let is_follower = matches!(self.role, Role::Follower { .. });
+        require!(is_follower || !is_repairing, "a replica that does not follow repairs its log: {repair:?}");
+        require!(
+            repair.patch.is_none() || repair.is_end_confirmed,
+            "a repair has begun before the leader confirmed the log's end: {repair:?}"
+        );
+        Ok(())
     }
 
     /// The check that also runs in a release.

@@ -353,6 +353,13 @@ impl LeaderState {
         found.into_iter().map(|(_, id)| id).collect()
     }
 
+    /// Returns the lowest offset that a follower has last fetched from, within the last `within_ms`.
+    pub fn lowest_fetch_offset(&self, within_ms: u64, now: Now) -> Option<i64> {
+        let has_fetched =
+            |it: &&Follower| it.log_end_offset >= 0 && now.mono_ms.saturating_sub(it.last_fetch_mono_ms) <= within_ms;
+        self.followers.values().filter(has_fetched).map(|follower| follower.log_end_offset).min()
+    }
+
     /// Returns the lowest log start offset of the leader and its live followers (`lowWatermarkIfLeader`).
     pub fn low_watermark(&self, local_start: i64, peers: &Peers) -> i64 {
         let alive = self.followers.iter().filter(|(id, _)| peers.is_active(**id));

@@ -1,8 +1,10 @@
 //! Detects fetched batches with a suspect base offset or leader epoch. No CRC covers those fields, and a replicated
 //! error would never be found, so a follower compares them with the neighbouring batches. It refetches a suspect batch
-//! once, which makes the leader check it, and then trusts the leader.
+//! once, which makes the leader check it, and then trusts the leader. Kafka checks nothing, so a batch that cannot be
+//! where it claims is never taken as it is.
 
-use ottla_record::batch::BatchHeader;
+use bytes::Bytes;
+use ottla_record::batch::{BatchHeader, stored_batches};
 use std::cmp::Ordering;
 
 /// The end of the log that fetched batches are to continue.
@@ -47,7 +49,9 @@ pub(super) fn first_misfit(records: &[u8], mut end: LogEnd, earlier: Option<Misf
         next = header_at(position + header.size_in_bytes());
         let refused = (position == 0).then_some((header.base_offset, header.partition_leader_epoch));
         let is_confirmed = refused.is_some() && earlier.is_some_and(|it| it.refused == refused);
-        if !is_confirmed && !fits(&header, &end, next.as_ref(), may_follow_gap) {
+        if !is_confirmed && !fits(&header, &end, next.as_ref(), may_follow_gap)
+            || is_impossible(&header, &end, next.as_ref())
+        {
             return Some((
                 position,
                 Misfit { offset: end.offset, refused, is_too_low: header.base_offset < end.offset },
@@ -59,6 +63,34 @@ pub(super) fn first_misfit(records: &[u8], mut end: LogEnd, earlier: Option<Misf
         may_follow_gap = true;
     }
     None
+}
+
+/// Whether a batch after a gap must have a corrupt offset: the next batch starts before it ends. Without a next one: the
+/// gap reaches beyond the leader's high watermark, in a log that is not compacted.
+fn is_impossible(header: &BatchHeader, end: &LogEnd, next: Option<&BatchHeader>) -> bool {
+    // `ottla accept-loss` leaves an empty batch after a gap.
+    let is_beyond_end = !end.has_gaps && header.record_count > 0 && header.base_offset > end.high_watermark;
+    header.base_offset > end.offset && next.map_or(is_beyond_end, |next| next.base_offset < header.next_offset())
+}
+
+/// Corrects a response whose first batch has an impossible offset, if the next batch shows the true one. Precondition:
+/// the log has no gaps.
+///
+/// Waiting would be worse: Kafka takes that offset for the follower's position, and adds the follower to the ISR.
+pub(super) fn with_true_offset(records: &Bytes, end_offset: i64) -> Option<Bytes> {
+    let first = BatchHeader::parse_stored(records).ok().filter(|first| !first.is_legacy())?;
+    let rest = records.get(first.size_in_bytes()..)?;
+    let next = BatchHeader::parse_stored(rest).ok()?;
+    if first.base_offset <= end_offset || next.base_offset >= first.next_offset() {
+        return None;
+    }
+    if next.base_offset == end_offset + i64::from(first.last_offset_delta) + 1 {
+        return Some([&end_offset.to_be_bytes(), &records[size_of::<i64>()..]].concat().into());
+    }
+    // Kafka's lookup stops at that batch for the offsets just after it, too.
+    let mut batches = stored_batches(rest).map_while(Result::ok);
+    let (_, wanted) = batches.find(|(header, _)| header.base_offset == end_offset)?;
+    Some(records.slice(first.size_in_bytes() + wanted.start..))
 }
 
 fn fits(header: &BatchHeader, end: &LogEnd, next: Option<&BatchHeader>, may_follow_gap: bool) -> bool {

@@ -12,8 +12,9 @@
 //!   the append, before the high watermark moves.
 //!
 //! In reading order: this file (roles, appends, the high watermark), [`leader`] (followers and the ISR), [`follower`]
-//! (fetch responses), [`fetcher`] (backoff), `repair` (of lost offsets), [`report`] (for the controller), `misfit`
-//! (suspect batches), `serving` (checks before a read), `space` (full disks), [`peers`], `invariants`.
+//! (fetch responses), `divergence` (truncation), `compacted` (stale followers), [`fetcher`] (backoff), `repair` and
+//! `accept_loss` (of lost offsets), [`report`] (for the controller), `misfit` (suspect batches), `serving` (checks before
+//! a read), `space` (full disks), [`peers`], `invariants`.
 //!
 //! Deliberately absent: sockets. Proposals for the controller and positions to fetch from are handed out; others carry
 //! them.
@@ -31,6 +32,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use thiserror::Error;
 
+mod accept_loss;
+mod compacted;
+#[cfg(test)]
+mod compacted_tests;
+mod divergence;
 pub mod fetcher;
 pub mod follower;
 #[cfg(test)]
@@ -55,6 +61,7 @@ pub use follower::{FetchPosition, Fetched, Follow, FollowError};
 pub use leader::{FollowerFetch, IsrProposal, ProposalFate};
 pub use peers::Peers;
 
+use divergence::LastTruncation;
 use leader::{LeaderState, LocalReplica};
 use repair::RepairState;
 use report::Membership;
@@ -213,6 +220,7 @@ pub struct Partition<P, F> {
     allows_unclean_election: bool,
     /// The leader has told this replica to cut off committed records.
     refuses_truncation: bool,
+    last_truncation: Option<LastTruncation>,
     /// The start offset of this replica's last leader epoch, unless another broker is known to have led since.
     led_from: Option<i64>,
     repair: RepairState,
@@ -225,10 +233,11 @@ impl<P, F: FetchWait> Partition<P, F> {
     pub fn new(
         topic_id: Uuid,
         local_id: i32,
-        log: Log,
+        mut log: Log,
         min_insync_replicas: usize,
         peers: Arc<Peers>,
     ) -> Partition<P, F> {
+        log.serve_as_replica();
         // Records found at startup count as synced, as in Kafka: recovery has read them.
         let log_end_offset = log.log_end_offset();
         Partition {
@@ -247,6 +256,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             membership: Membership::default(),
             allows_unclean_election: false,
             refuses_truncation: false,
+            last_truncation: None,
             led_from: None,
             repair: RepairState::default(),
             acknowledged_end: -1,
@@ -340,6 +350,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             self.proposal = None;
         }
         self.led_from = Some(start_offset);
+        self.last_truncation = None;
         self.refuses_truncation = false;
         self.repair = RepairState::default();
         self.role = Role::Leader(LeaderState::new(leadership, self.local_id, known, start_offset, now));

@@ -7,6 +7,7 @@
 //! - Offsets that the leader lacks too are not requested again in its epoch. The follower continues after them, and may
 //!   itself become leader.
 
+use super::compacted::CopyState;
 use super::misfit::Misfit;
 use super::{FetchPosition, FetchWait, Fetched, Follow, FollowError, Partition, Role};
 use ottla_base::clock::Now;
@@ -33,6 +34,9 @@ pub(super) struct RepairState {
     pub misfit: Option<Misfit>,
     /// The leader has confirmed a gap in its log.
     pub has_confirmed_gap: bool,
+    pub copy: CopyState,
+    /// A truncation waits, because no more records may be kept aside.
+    pub is_aside_full: bool,
     /// The offsets repaired last, when, and how many times in a row.
     last: Option<(LostOffsets, u64, u32)>,
 }
@@ -49,7 +53,7 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     /// The offset that a repair fetches next.
     pub(super) fn repair_offset(&self) -> Option<i64> {
-        if self.log.lost().is_empty() || !self.repair.is_end_confirmed {
+        if self.log.lost().is_empty() && !self.is_stale() || !self.repair.is_end_confirmed {
             return None;
         }
         let begun = self.repair.patch.as_ref().filter(|patch| self.log.takes(patch));
@@ -58,7 +62,7 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     /// The first offsets from `from` on that are to be fetched.
     fn next_lost(&self, from: i64) -> Option<Range<i64>> {
-        if self.log.lost().is_empty() {
+        if self.log.lost().is_empty() && !self.is_stale() {
             return None;
         }
         let mut wanted = self.log.lost().clone();
@@ -66,7 +70,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         let from = from.max(self.log.local_start_offset());
         if self.log.config().compact {
             // A part of another compacted log could bring back deleted keys, or records whose marker is gone here.
-            return Some(from..self.log.log_end_offset()).filter(|whole| !wanted.is_empty() && !whole.is_empty());
+            return Some(from..self.log.log_end_offset())
+                .filter(|whole| (!wanted.is_empty() || self.is_stale()) && !whole.is_empty());
         }
         wanted.first_from(from).map(|lost| lost.start.max(from)..lost.end)
     }
@@ -130,6 +135,14 @@ impl<P, F: FetchWait> Partition<P, F> {
         if self.fetch_position() != Some(*asked) {
             return Ok(Follow::On);
         }
+        if self.repair.copy.is_comparing_tail() {
+            self.repair.copy.keep_tail();
+            return Ok(Follow::On);
+        }
+        if self.is_stale() {
+            // Neither log can be completed from the other.
+            return Ok(Follow::Wait);
+        }
         let offset = asked.fetch_offset;
         let lost = lost.filter(|lost| lost.offset > offset && lost.epoch <= asked.leader_epoch);
         let lost_end = lost.map(|lost| lost.offset);
@@ -182,12 +195,31 @@ impl<P, F: FetchWait> Partition<P, F> {
             return Ok(false);
         }
         let fetched = replacement.fetched().clone();
+        let is_whole_log = replacement.is_whole_log();
         let is_replaced = self.log.apply_replacement(replacement, now)?;
         if is_replaced {
+            let dir = self.log.dir();
+            let label = dir.file_name().unwrap_or_default().display();
+            tracing::info!("[UnifiedLog partition={label}] Repaired offsets {fetched} with the leader's records");
+            if is_whole_log {
+                self.repair.copy.refresh();
+            }
             self.count_repair(fetched, now);
             self.check_follower();
         }
         Ok(is_replaced)
+    }
+
+    /// Returns the disk space that a copy of the whole log still needs, if the leader's log is as large as this one.
+    pub fn copy_bytes_left(&self) -> u64 {
+        let is_copying = self.log.config().compact && self.repair_offset().is_some();
+        let copied = self.repair.patch.as_ref().map_or(0, Patch::bytes);
+        if is_copying { self.log.size().saturating_sub(copied) } else { 0 }
+    }
+
+    /// Requests the lost offsets again that the leader did not have: an operator has given them up there.
+    pub fn retry_repair(&mut self) {
+        self.repair.skipped = LostOffsets::default();
     }
 
     /// Ends a [`Follow::Repair`], whether or not it succeeded.

@@ -48,6 +48,11 @@ impl Replica {
         self.partition = open(&self.disk, &self.config, clean_shutdown);
     }
 
+    fn clear(&mut self) {
+        self.partition.log_mut().set_high_watermark(0);
+        self.partition.log_mut().truncate_to(0, NOW).unwrap();
+    }
+
     fn segment(&self, base_offset: i64) -> PathBuf {
         Path::new(DIR).join(file_name(base_offset, ".log"))
     }
@@ -91,7 +96,8 @@ impl Replica {
             None => {
                 let plan = log.read(asked.fetch_offset, bytes_max, lost.map_or(END, |lost| lost.start), true);
                 let records = plan.and_then(|plan| plan.read_all().map_err(ReadError::from))?;
-                let fetched = Fetched { records, high_watermark: END, log_start_offset: 0, diverging: None };
+                let fetched =
+                    Fetched { purged_end: None, records, high_watermark: END, log_start_offset: 0, diverging: None };
                 self.partition.on_fetched(&asked, &fetched, now)?
             }
         };
@@ -198,7 +204,7 @@ fn a_compacted_log_takes_nothing_from_a_damaged_leader() {
 fn a_follower_goes_on_behind_what_its_leader_has_lost_and_knows_that_it_lacks_it() {
     let (mut leader, lost) = damaged(false, &mut Rng::from_seed(3));
     let mut follower = Replica::new(10, false);
-    follower.partition.log_mut().truncate_to(0, NOW).unwrap();
+    follower.clear();
     for second in 0..2 * END as u64 {
         follower.fetch(&mut leader, 300, Now { mono_ms: NOW.mono_ms + 1_000 * second, ..NOW }).unwrap();
     }
@@ -219,7 +225,7 @@ fn bits_that_flip_after_the_leaders_check_are_not_copied_and_the_leader_finds_th
                 .disk
                 .flip_bit(&leader.segment(20), (offset - 20) as u64 * batch(0).len() as u64 + byte, bit)
                 .unwrap();
-            follower.partition.log_mut().truncate_to(0, NOW).unwrap();
+            follower.clear();
             follower.partition.follow(2, 8);
             for _ in 0..END {
                 if let Err(error) = follower.fetch(&mut leader, bytes_max, NOW)
@@ -264,7 +270,16 @@ fn damaged_answers(offset: i64) -> [(usize, Fetched); 4] {
     [9, 13, 26, 70].map(|byte| {
         let mut records = [batch(offset), batch(offset + 1)].concat();
         records[byte] ^= 2;
-        (byte, Fetched { records: records.into(), high_watermark: END + 2, log_start_offset: 0, diverging: None })
+        (
+            byte,
+            Fetched {
+                purged_end: None,
+                records: records.into(),
+                high_watermark: END + 2,
+                log_start_offset: 0,
+                diverging: None,
+            },
+        )
     })
 }
 
@@ -307,9 +322,63 @@ fn a_follower_believes_a_gap_when_it_has_asked_twice() {
     let mut follower = Replica::new(10, false);
     for end in [END, END + 6] {
         let asked = follower.partition.fetch_position().unwrap();
-        let fetched = Fetched { records: batch(END + 5), high_watermark: END, log_start_offset: 0, diverging: None };
+        let fetched = Fetched {
+            purged_end: None,
+            records: batch(END + 5),
+            high_watermark: END + 6,
+            log_start_offset: 0,
+            diverging: None,
+        };
         assert_eq!(follower.partition.on_fetched(&asked, &fetched, NOW).unwrap(), Follow::On);
         assert_eq!(follower.partition.log().log_end_offset(), end);
+    }
+}
+
+#[test]
+fn a_follower_takes_a_batch_with_an_impossible_offset_only_if_the_next_one_shows_the_true_offset() {
+    let shifted = |offset: i64| Bytes::from([&(offset + 512).to_be_bytes(), &batch(offset)[8..]].concat());
+    let cases = [
+        (vec![shifted(END)], END),
+        (vec![shifted(END), batch(END + 3)], END),
+        (vec![shifted(END), batch(END + 1)], END + 2),
+        (vec![shifted(END - 2), batch(END - 1), batch(END), batch(END + 1)], END + 2),
+    ];
+    for (batches, end) in cases {
+        let (mut follower, records) = (Replica::new(100, false), batches.concat().into());
+        let fetched =
+            Fetched { records, high_watermark: END + 4, log_start_offset: 0, diverging: None, purged_end: None };
+        let mut asked = follower.partition.fetch_position().unwrap();
+        for _ in 0..5 {
+            follower.partition.on_fetched(&asked, &fetched, NOW).unwrap();
+            asked = follower.partition.fetch_position().filter(|it| it.fetch_offset == END).unwrap_or(asked);
+        }
+        let taken = follower.partition.view().log.read(END, 1 << 20, i64::MAX, true).unwrap().read_all().unwrap();
+        assert_eq!(taken, Vec::from_iter((END..end).flat_map(batch)), "{} batches", batches.len());
+    }
+}
+
+#[test]
+fn an_accepted_loss_costs_only_the_lost_offsets_and_reaches_the_followers() {
+    for (seed, compact) in (0..20).flat_map(|seed| [(seed, false), (seed, true)]) {
+        let [(mut leader, lost), (mut follower, _)] = [(); 2].map(|()| damaged(compact, &mut Rng::from_seed(seed)));
+        follower.repair_from(&mut leader, 300).unwrap();
+        let intact = leader.whole();
+        assert!(leader.partition.begin_accepting_loss(&lost, NOW).unwrap().is_none(), "only a leader gives up offsets");
+        let leadership = Leadership { epoch: 2, partition_epoch: 2, isr: vec![1], replicas: vec![1, 2] };
+        leader.partition.lead(&leadership, NOW).unwrap();
+        assert!(leader.partition.begin_accepting_loss(&(0..lost.start), NOW).unwrap().is_none(), "these are intact");
+        while let Some(mut replacement) = leader.partition.begin_accepting_loss(&(0..END), NOW).unwrap() {
+            replacement.write().unwrap();
+            assert!(leader.partition.finish_accepting_loss(replacement, NOW).unwrap().is_some());
+        }
+        follower.partition.retry_repair();
+        follower.repair_from(&mut leader, 300).unwrap();
+        for replica in [&mut leader, &mut follower] {
+            replica.disk.crash(&mut Rng::from_seed(seed));
+            replica.restart(false);
+            assert_eq!(replica.whole(), intact, "seed {seed}, compacted: {compact}");
+            assert!(replica.partition.log().lost().is_empty(), "seed {seed}, compacted: {compact}");
+        }
     }
 }
 
@@ -326,7 +395,8 @@ fn committed_records_are_cut_off_only_for_a_leader_with_its_own_and_then_kept_as
     let asked = follower.partition.fetch_position().unwrap();
     let diverging = Some(OffsetAndEpoch { offset: 25, epoch: 0 });
     let mut told = |high_watermark| {
-        let fetched = Fetched { records: Bytes::new(), high_watermark, log_start_offset: 0, diverging };
+        let fetched =
+            Fetched { purged_end: None, records: Bytes::new(), high_watermark, log_start_offset: 0, diverging };
         follower.partition.on_fetched(&asked, &fetched, NOW).unwrap()
     };
     assert_eq!((told(25), told(26)), (Follow::Wait, Follow::Truncate(25)));

@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 
 const WALL_MS: i64 = 1_700_000_000_000;
 
-fn at(ms: u64) -> Now {
+pub(super) fn at(ms: u64) -> Now {
     Now { mono_ms: ms, wall_ms: WALL_MS + ms as i64, ahead_ms: 0 }
 }
 
 #[derive(Debug)]
-struct Nobody;
+pub(super) struct Nobody;
 
 impl FetchWait for Nobody {
     fn on_readable(&self, _: u64) -> bool {
@@ -27,17 +27,17 @@ impl FetchWait for Nobody {
     }
 }
 
-struct Cluster {
+pub(super) struct Cluster {
     replicas: BTreeMap<i32, Partition<u32, Nobody>>,
-    peers: Arc<Peers>,
+    pub peers: Arc<Peers>,
     epoch: i32,
     partition_epoch: i32,
-    now: Now,
+    pub now: Now,
     _dir: tempfile::TempDir,
 }
 
 impl Cluster {
-    fn new(ids: &[i32], min_isr: usize) -> Cluster {
+    pub fn new(ids: &[i32], min_isr: usize) -> Cluster {
         let dir = tempfile::tempdir().unwrap();
         let peers = Arc::new(Peers::new(1_000));
         peers.set_active(ids.iter().map(|id| (*id, 100 + i64::from(*id))).collect());
@@ -57,12 +57,12 @@ impl Cluster {
         Cluster { replicas, peers, epoch: -1, partition_epoch: -1, now: at(0), _dir: dir }
     }
 
-    fn replica(&mut self, id: i32) -> &mut Partition<u32, Nobody> {
+    pub fn replica(&mut self, id: i32) -> &mut Partition<u32, Nobody> {
         self.replicas.get_mut(&id).unwrap()
     }
 
     /// The controller has elected `leader`, and everybody in `told` knows it.
-    fn elect(&mut self, leader: i32, isr: &[i32], told: &[i32]) {
+    pub fn elect(&mut self, leader: i32, isr: &[i32], told: &[i32]) {
         self.epoch += 1;
         self.partition_epoch += 1;
         let leadership = Leadership {
@@ -81,23 +81,25 @@ impl Cluster {
         }
     }
 
-    fn produce(&mut self, leader: i32, values: &[&str]) {
-        let now = self.now;
-        for value in values {
-            let bytes = BatchBuilder::new(0).append_kv(WALL_MS, None, Some(value.as_bytes())).build().unwrap();
-            let work = PartitionAppend {
-                batches: [AppendBatch::new(&bytes).unwrap()].into(),
-                origin: AppendOrigin::Client,
-                txn: TxnCheck::None,
-                acks: Acks::Leader,
-                token: 0,
-            };
-            assert!(self.replica(leader).append(vec![work], now)[0].1.is_ok());
-        }
+    pub fn produce(&mut self, leader: i32, values: &[&str]) {
+        values.iter().for_each(|value| self.produce_record(leader, None, Some(value)));
+    }
+
+    pub fn produce_record(&mut self, leader: i32, key: Option<&str>, value: Option<&str>) {
+        let (key, value, now) = (key.map(str::as_bytes), value.map(str::as_bytes), self.now);
+        let bytes = BatchBuilder::new(0).append_kv(WALL_MS, key, value).build().unwrap();
+        let work = PartitionAppend {
+            batches: [AppendBatch::new(&bytes).unwrap()].into(),
+            origin: AppendOrigin::Client,
+            txn: TxnCheck::None,
+            acks: Acks::Leader,
+            token: 0,
+        };
+        assert!(self.replica(leader).append(vec![work], now)[0].1.is_ok());
     }
 
     /// One fetch of a follower, and what it makes of the answer.
-    fn fetch(&mut self, follower: i32) -> Follow {
+    pub fn fetch(&mut self, follower: i32) -> Follow {
         let now = self.now;
         let asked = self.replica(follower).fetch_position().expect("it follows");
         let leader = self.replica(asked.leader);
@@ -132,15 +134,24 @@ impl Cluster {
             high_watermark: view.log.high_watermark,
             log_start_offset: view.log.log_start_offset,
             diverging,
+            purged_end: view.purged_end(),
         };
         let follow = self.replica(follower).on_fetched(&asked, &fetched, now).unwrap();
-        if let Follow::Truncate(offset) = follow {
-            self.replica(follower).truncate(&asked, offset, now).unwrap();
+        let follower = self.replica(follower);
+        match follow {
+            Follow::Truncate(offset) => follower.truncate(&asked, offset, now).unwrap(),
+            Follow::Repair => {
+                let mut replacement = follower.begin_replacement(now).unwrap().unwrap();
+                replacement.write().unwrap();
+                assert!(follower.finish_replacement(&asked, replacement, now).unwrap());
+                follower.resume_fetching();
+            }
+            _ => {}
         }
         follow
     }
 
-    fn content(&mut self, id: i32) -> Bytes {
+    pub fn content(&mut self, id: i32) -> Bytes {
         let view = self.replica(id).view();
         view.log.read(view.log.log_start_offset, 1 << 20, view.log.log_end_offset, true).unwrap().read_all().unwrap()
     }
@@ -163,7 +174,7 @@ impl Cluster {
     }
 }
 
-fn marks(cluster: &mut Cluster, id: i32) -> (i64, i64) {
+pub(super) fn marks(cluster: &mut Cluster, id: i32) -> (i64, i64) {
     let log = cluster.replica(id).log();
     (log.high_watermark(), log.log_end_offset())
 }
@@ -296,26 +307,52 @@ fn parted_in_a_hole() -> Cluster {
     c.elect(2, &[2], &[2, 3]);
     c.produce(2, &["compacted away", "b"]);
     let records = c.replica(2).view().log.read(2, 1 << 20, 3, true).unwrap().read_all().unwrap();
-    let (asked, now) = (c.replica(3).fetch_position().unwrap(), c.now);
-    let compacted = Fetched { records, high_watermark: 3, log_start_offset: 0, diverging: None };
-    assert_eq!(c.replica(3).on_fetched(&asked, &compacted, now).unwrap(), Follow::On);
+    let compacted = Fetched { purged_end: Some(0), records, high_watermark: 3, log_start_offset: 0, diverging: None };
+    // A batch after a gap is taken when it comes again.
+    for _ in 0..2 {
+        let (asked, now) = (c.replica(3).fetch_position().unwrap(), c.now);
+        assert_eq!(c.replica(3).on_fetched(&asked, &compacted, now).unwrap(), Follow::On);
+    }
     c.elect(3, &[3], &[1, 3]);
-    assert_eq!(marks(&mut c, 1), (1, 2));
+    assert_eq!([1, 3].map(|id| marks(&mut c, id)), [(1, 2), (3, 3)]);
     c
 }
 
 #[test]
 fn logs_that_part_where_the_leader_has_a_hole_are_brought_together() {
     let mut c = parted_in_a_hole();
-    assert_eq!((c.fetch(1), c.fetch(1)), (Follow::Truncate(1), Follow::On));
+    let follows = [(); 5].map(|()| c.fetch(1));
+    assert!(follows.iter().all(|it| matches!(it, Follow::On | Follow::Repair)), "{follows:?}");
     assert_eq!(c.content(1), c.content(3));
+}
+
+#[test]
+fn a_follower_does_not_truncate_the_same_records_twice_for_one_leader() {
+    let mut c = Cluster::new(&[1, 2], 2);
+    c.elect(1, &[1, 2], &[1, 2]);
+    c.produce(1, &["a", "b"]);
+    let reject = |c: &mut Cluster| {
+        let (asked, now) = (c.replica(2).fetch_position().unwrap(), c.now);
+        let diverging = Some(OffsetAndEpoch { epoch: 0, offset: 1 });
+        let fetched =
+            Fetched { records: Bytes::new(), high_watermark: 0, log_start_offset: 0, diverging, purged_end: None };
+        (asked, c.replica(2).on_fetched(&asked, &fetched, now).unwrap())
+    };
+    c.fetch(2);
+    let (asked, follow) = reject(&mut c);
+    assert_eq!(follow, Follow::Truncate(1));
+    c.replica(2).truncate(&asked, 1, at(0)).unwrap();
+    c.fetch(2);
+    assert_eq!((reject(&mut c).1, reject(&mut c).1, marks(&mut c, 2).1), (Follow::Wait, Follow::Wait, 2));
+    assert!(c.replica(2).refuses_truncation, "the controller is not asked for another leader");
 }
 
 #[test]
 fn an_empty_answer_commits_nothing_that_may_lie_in_a_hole_of_the_leader() {
     let mut c = parted_in_a_hole();
     let (asked, now) = (c.replica(1).fetch_position().unwrap(), c.now);
-    let throttled = Fetched { records: Bytes::new(), high_watermark: 3, log_start_offset: 0, diverging: None };
+    let throttled =
+        Fetched { purged_end: None, records: Bytes::new(), high_watermark: 3, log_start_offset: 0, diverging: None };
     assert_eq!(c.replica(1).on_fetched(&asked, &throttled, now).unwrap(), Follow::On);
     assert_eq!(marks(&mut c, 1), (1, 2));
 }
@@ -368,6 +405,7 @@ fn a_follower_that_has_nothing_of_its_leaders_log_gets_all_of_it() {
         c.replica(2).allow_unclean_election(true);
         c.replica(2).log_mut().increment_log_start_offset(3).unwrap();
         let now = c.now;
+        c.replica(1).log_mut().set_high_watermark(2);
         c.replica(1).log_mut().truncate_to(2, now).unwrap();
         c.elect(1, &[1], &[1, 2]);
         (0..produced_since).for_each(|_| c.produce(1, &["e"]));
@@ -507,7 +545,8 @@ fn an_answer_to_an_earlier_fetch_is_void() {
     let now = c.now;
     let diverging = Some(OffsetAndEpoch { epoch: 0, offset: 0 });
     for diverging in [None, diverging] {
-        let late = Fetched { records: records.clone(), high_watermark: 1, log_start_offset: 0, diverging };
+        let late =
+            Fetched { purged_end: None, records: records.clone(), high_watermark: 1, log_start_offset: 0, diverging };
         assert_eq!(c.replica(2).on_fetched(&asked, &late, now).unwrap(), Follow::On);
     }
     assert_eq!(marks(&mut c, 2), (0, 0));

@@ -3,6 +3,7 @@
 
 use super::{FetchWait, Partition, Role};
 use ottla_metadata::partition::{LeaderRecoveryState, NO_LEADER, PartitionRegistration};
+use ottla_storage::log::InSync;
 
 pub use ottla_metadata::log_report::{EPOCHS_MAX, LogEnd, LogReport, LogReports, REPORTS_MAX};
 
@@ -15,17 +16,38 @@ pub(super) struct Membership {
     pub is_eligible: bool,
     /// The leader was not known to have everything when it was elected, and no follower has caught up with it since.
     pub is_leader_unclean: bool,
+    /// What [`Partition::note_in_sync`] has yet to store.
+    unnoted: Option<InSync>,
 }
 
 impl<P, F: FetchWait> Partition<P, F> {
     /// Applies changed partition metadata. Call it before the replica is given its role.
     pub fn on_registration(&mut self, registration: &PartitionRegistration) {
+        self.log.forget_in_sync_after(registration.partition_epoch);
+        let is_in_sync = registration.isr.contains(&self.local_id);
+        let is_leader_unclean = registration.leader_recovery_state == LeaderRecoveryState::Recovering;
+        let is_degraded = registration.has_leader() && registration.isr.len() < registration.replicas.len();
+        let in_sync = InSync { partition_epoch: registration.partition_epoch, end_offset: self.log.log_end_offset() };
         self.membership = Membership {
+            unnoted: (is_in_sync && is_degraded).then_some(in_sync).or(self.membership.unnoted),
             is_replicated: registration.replicas.len() > 1,
-            is_in_sync: registration.isr.contains(&self.local_id),
+            is_in_sync,
             is_eligible: registration.elr.contains(&self.local_id),
-            is_leader_unclean: registration.leader_recovery_state == LeaderRecoveryState::Recovering,
+            is_leader_unclean,
         };
+    }
+
+    /// Whether [`Self::note_in_sync`] has anything to do.
+    pub fn has_unnoted_isr(&self) -> bool {
+        self.membership.unnoted.is_some()
+    }
+
+    /// Stores that this replica was in the ISR while another one was not. After a crash, that proves to the controller
+    /// that it need not wait for the other one. Call it with the periodic checkpoints, so that no failover waits for it.
+    pub fn note_in_sync(&mut self) {
+        if let Some(in_sync) = self.membership.unnoted.take() {
+            self.log.note_in_sync(in_sync);
+        }
     }
 
     /// Returns the report for the next heartbeat. A healthy partition has none.
@@ -62,6 +84,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             committed,
             // A leader knows which of its own records are uncommitted, but not which of those it inherited.
             uncommitted: self.led_from.map_or(offset, |start| start.max(committed).min(offset)),
+            in_sync_epoch: self.log.in_sync_epoch(),
         }
     }
 }

@@ -24,8 +24,9 @@ impl PartitionView {
         Ok(())
     }
 
-    /// Returns the high watermark to send to a follower at `fetch_offset`. A higher one may make it truncate and
-    /// refetch a compacted log, which must not happen while it holds offsets that are lost here.
+    /// Returns the high watermark to send to a follower at `fetch_offset`. A higher one may make a follower of an
+    /// earlier release truncate and refetch a compacted log, which must not happen while it holds offsets that are lost
+    /// here.
     pub fn high_watermark_for(&self, fetch_offset: i64) -> i64 {
         let high_watermark = self.log.high_watermark;
         if self.is_compacted && self.log.lost.overlaps(0..fetch_offset) {
@@ -33,6 +34,11 @@ impl PartitionView {
         } else {
             high_watermark
         }
+    }
+
+    /// Returns what a follower of a compacted log needs to tell whether it is stale.
+    pub fn purged_end(&self) -> Option<i64> {
+        self.is_compacted.then_some(self.log.purged_end)
     }
 
     /// Returns this log's end of the reader's last epoch, if the two logs diverge (KIP-595).

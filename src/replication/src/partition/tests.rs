@@ -26,6 +26,7 @@ impl FetchWait for Wait {
 
 pub(super) fn partition(dir: &tempfile::TempDir, min_isr: usize) -> Partition<u32, Wait> {
     let params = OpenParams {
+        high_watermark: 0,
         clean_shutdown: true,
         recovery_point: 0,
         log_start_offset: 0,

@@ -10,6 +10,7 @@ use ottla_base::wire::{FLEXIBLE, Reader, Source, WireError};
 use ottla_controller::raft::checkpoint::SnapshotId;
 use ottla_protocol::messages::ApiKey;
 use ottla_protocol::messages::FetchRequest;
+use ottla_protocol::own_tag;
 use ottla_storage::log::OffsetAndEpoch;
 use std::io;
 use std::time::Duration;
@@ -52,6 +53,8 @@ pub struct FetchedPartition {
     pub leader: Option<(i32, i32)>,
     /// The snapshot to read first: the metadata log does not go back as far.
     pub snapshot: Option<SnapshotId>,
+    /// Where the tombstones and markers end that the leader's compaction has removed. Only Ottla sends it.
+    pub purged_end: Option<i64>,
     /// Slices of the frame.
     pub records: Bytes,
 }
@@ -113,11 +116,16 @@ fn partition(body: &Bytes, topic: Uuid, r: &mut Reader<'_>) -> Result<FetchedPar
     let mut diverging = None;
     let mut leader = None;
     let mut snapshot = None;
+    let mut purged_end = None;
     r.get_tags(|tag, r| {
         match tag {
             0 => diverging = Some(OffsetAndEpoch { epoch: r.get_i32()?, offset: r.get_i64()? }),
             1 => leader = Some((r.get_i32()?, r.get_i32()?)),
             2 => snapshot = Some(SnapshotId { end_offset: r.get_i64()?, epoch: r.get_i32()? }),
+            own_tag::TAG => {
+                purged_end = Some(r.get_i64()?);
+                return Ok(true);
+            }
             _ => return Ok(false),
         }
         r.skip_tags().map(|()| true)
@@ -130,6 +138,7 @@ fn partition(body: &Bytes, topic: Uuid, r: &mut Reader<'_>) -> Result<FetchedPar
         diverging,
         leader,
         snapshot,
+        purged_end,
         records,
     })
 }
@@ -172,6 +181,7 @@ mod tests {
             high_watermark: 10,
             log_start_offset: 2,
             diverging: Some(OffsetAndEpoch { offset: 8, epoch: 3 }),
+            purged_end: None,
             leader: Some((1, -1)),
             snapshot: Some(SnapshotId { end_offset: 6, epoch: 2 }),
             records: Bytes::from_static(b"records"),

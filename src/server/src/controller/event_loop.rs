@@ -195,7 +195,7 @@ impl EventLoop {
                 let _ = sender.send(self.known_leader());
             }
             // The configuration says where everybody listens.
-            Message::LeaderFound(_) if is_static(self.core.node()) => {}
+            Message::LeaderFound(_) if is_static(self.core.node()) => self.core.node().quorum_exists()?,
             Message::LeaderFound(leader) => self.set_address(leader.id, Uuid::nil(), &leader.endpoints),
             Message::Peer(message) => self.core.step(message, now)?,
             Message::Unreachable(id) => self.core.unreachable(id),
@@ -229,7 +229,7 @@ impl EventLoop {
             self.transport.set_voters(self.core.node().voters());
             self.publish_log();
             self.publish_discovery();
-        } else if self.core.node().standing() == VoterStatus::Joining {
+        } else if self.core.node().standing() == VoterStatus::Joining || self.core.node().waits_to_found() {
             self.publish_discovery();
         }
         for message in outputs.messages {

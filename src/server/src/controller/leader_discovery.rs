@@ -2,7 +2,7 @@
 //! and endpoints, and the answer says who leads.
 //!
 //! Owner: a task of the control runtime, for as long as the controller runs. In a static quorum all voters know each
-//! other, and only one that has lost its disk greets.
+//! other, and only one without metadata greets: it has lost its disk, or is about to found a quorum.
 
 use super::channel::Channel;
 use super::inbox::ControllerInbox;

@@ -182,8 +182,7 @@ pub(super) fn look(manager: &Arc<ReplicaManager>) -> Look {
     let Some((_, replica, candidate)) = best else { return Look::Nothing { again } };
     let bounds = state.settings.borrow().bounds;
     let seed = manager.rng.lock().fork().next_u64();
-    let begun =
-        replica.with_partition(|partition, now| partition.log_mut().begin_cleaning(candidate, bounds, seed, now));
+    let begun = replica.with_partition(|partition, now| partition.begin_cleaning(candidate, bounds, seed, now));
     let key = (replica.topic_id, replica.index);
     match begun {
         Ok(Some(cleaning)) => {

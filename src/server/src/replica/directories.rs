@@ -75,7 +75,12 @@ pub struct Directories {
 
 impl Directories {
     /// All in service that could be used at start.
-    pub fn new(dirs: Vec<LogDir>, metadata_dir: PathBuf, storage: &Arc<dyn Storage>) -> Directories {
+    pub fn new(
+        dirs: Vec<LogDir>,
+        metadata_dir: PathBuf,
+        margin_bytes: Option<u64>,
+        storage: &Arc<dyn Storage>,
+    ) -> Directories {
         let id = |dir: &LogDir| dir.failed.is_none().then_some(dir.id);
         let mut state = LogDirs::new(dirs.iter().map(|d| (d.scan.path.clone(), id(d))));
         for dir in &dirs {
@@ -85,8 +90,9 @@ impl Directories {
             }
         }
         let changes = watch::Sender::new(0);
-        let space =
-            |dir: &LogDir| DirSpace::new(Arc::clone(storage), dir.scan.path.clone(), dirs.len(), changes.clone());
+        let space = |dir: &LogDir| {
+            DirSpace::new(Arc::clone(storage), dir.scan.path.clone(), dirs.len(), margin_bytes, changes.clone())
+        };
         Directories {
             spaces: dirs.iter().map(space).map(Arc::new).collect(),
             cordoned: dirs.iter().map(|_| AtomicBool::new(false)).collect(),

@@ -489,6 +489,7 @@ impl Fetcher {
                         high_watermark: partition.high_watermark,
                         log_start_offset: partition.log_start_offset,
                         diverging: partition.diverging,
+                        purged_end: partition.purged_end,
                     };
                     self.shared.replicas.effects.metrics.replication_bytes_in.mark(fetched.records.len());
                     replica.on_fetched(&asked, &fetched)

@@ -43,7 +43,7 @@ use ottla_replication::partition::report::LogReport;
 use ottla_storage::log::{StorageError, TailCache};
 use ottla_storage::log_dirs::checkpoints;
 use ottla_storage::log_dirs::names::log_dir_name;
-use ottla_storage::log_manager::{FailedLog, KnownLog, LogManager, RecreatedLogs};
+use ottla_storage::log_manager::{FailedLog, KnownLog, LogManager, RecreatedLogs, Strays};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::PathBuf;
@@ -95,6 +95,8 @@ pub struct ReplicaManager {
     throttles: Throttles,
     /// Logs found at start, until metadata claims them.
     found: Mutex<BTreeMap<(String, i32), KnownLog>>,
+    /// Stray logs found at start, until the first image is applied.
+    strays: Mutex<Strays>,
     recovery: Recovery,
     /// The first image has been applied: what comes now and has no directory is new.
     settled: AtomicBool,
@@ -149,7 +151,12 @@ impl ReplicaManager {
         let throttles = Throttles::new(parts.node_id, &parts.clock, &parts.config);
         let manager = Arc::new(ReplicaManager {
             node_id: parts.node_id,
-            directories: Directories::new(parts.dirs, parts.metadata_dir, &parts.storage),
+            directories: Directories::new(
+                parts.dirs,
+                parts.metadata_dir,
+                parts.config.logs.margin_bytes,
+                &parts.storage,
+            ),
             storage: parts.storage,
             clock: parts.clock,
             assignments: Latest::default(),
@@ -157,6 +164,7 @@ impl ReplicaManager {
             producer_id_expiration_ms: AtomicI64::new(parts.config.logs.producer_id_expiration_ms),
             defaults: RwLock::new(parts.config.topic_defaults.clone()),
             cleaner: CleanerState::new(&parts.config, found.cleaned, uncleaned),
+            strays: Mutex::new(found.strays),
             moves: Moves::new(&parts.config, found.futures),
             scrub: ScrubState::default(),
             throttles,

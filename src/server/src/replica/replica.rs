@@ -25,6 +25,7 @@ use ottla_replication::partition::{
     Leadership, Partition, PartitionAppend, PartitionView, ProposalFate, ReadBound,
 };
 use ottla_storage::log::moving::MoveError;
+use ottla_storage::log::repair::Replacement;
 use ottla_storage::log::{
     AppendError, AppendInfo, AppendOrigin, EpochCache, FlushToken, Log, LogEffect, LogError, OffsetAndEpoch, Producer,
     StorageError, TxnCheck,
@@ -34,7 +35,7 @@ use parking_lot::Mutex;
 use smallvec::SmallVec;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use tokio::sync::oneshot;
 
 /// Messages that may wait at one partition.
@@ -140,6 +141,21 @@ impl State {
     /// This refusal is not reported, because no write has failed.
     fn no_room(&self) -> StorageError {
         StorageError::DiskFull { path: self.partition.log().dir() }
+    }
+
+    /// A repair waits before producers have to. A copy of the whole log does not begin unless all of it will fit.
+    fn admit_repair(&self, fetched_bytes: u64) -> Result<(), FollowError> {
+        let bytes = self.partition.copy_bytes_left();
+        match self.space.admits_repair(bytes.max(fetched_bytes), self.may_use_margin) {
+            true => Ok(()),
+            false if bytes <= fetched_bytes => Err(AppendError::from(self.no_room()).into()),
+            false => Err(FollowError::Log(LogError::Refused(format!(
+                "{} has to be copied again, and the disk has no room for {bytes} more bytes. The replica stays out of the \
+                 ISR. Free disk space. Or, if the other replicas are intact and in sync, stop this broker, remove that \
+                 directory and start it again",
+                self.partition.log().dir().display()
+            )))),
+        }
     }
 
     fn report_log(&mut self, report: Option<LogReport>) {
@@ -351,6 +367,8 @@ pub struct Replica {
     settings: ArcSwap<TopicSettings>,
     pub meters: Arc<TopicMeters>,
     leader_high_watermark: AtomicI64,
+    /// [`Partition::has_unnoted_isr`], readable without the lock.
+    has_unnoted_isr: AtomicBool,
 }
 
 impl Replica {
@@ -399,6 +417,7 @@ impl Replica {
             settings: ArcSwap::from_pointee(settings),
             meters,
             leader_high_watermark: AtomicI64::new(0),
+            has_unnoted_isr: AtomicBool::new(false),
         }
     }
 
@@ -594,10 +613,8 @@ impl Replica {
             let now = state.clock.now();
             // An answer without records may raise the log start offset, which frees space.
             if !fetched.records.is_empty() {
-                // A repair may copy a whole log, so it waits before producers have to.
-                let is_copy = !state.may_use_margin && state.partition.fetches_for_repair();
-                if is_copy && !state.space.admits_copy(fetched.records.len() as u64) {
-                    return Err(AppendError::from(state.no_room()).into());
+                if state.partition.fetches_for_repair() {
+                    state.admit_repair(fetched.records.len() as u64)?;
                 }
                 state.admit(fetched.records.len(), AppendOrigin::Replication, now).map_err(AppendError::from)?;
             }
@@ -670,7 +687,30 @@ impl Replica {
 
     /// See [`Partition::on_registration`].
     pub fn on_registration(&self, registration: &PartitionRegistration) {
-        self.actor.with(|state| state.partition.on_registration(registration));
+        self.actor.with(|state| {
+            state.partition.on_registration(registration);
+            if state.partition.has_unnoted_isr() {
+                self.has_unnoted_isr.store(true, Ordering::Release);
+                state.effects.changes.mark();
+            }
+        });
+    }
+
+    /// See [`Partition::note_in_sync`].
+    pub fn note_in_sync(&self) {
+        if self.has_unnoted_isr.swap(false, Ordering::AcqRel) {
+            self.actor.with(|state| state.partition.note_in_sync());
+        }
+    }
+
+    /// See [`Partition::finish_accepting_loss`]. Returns whether the segments were replaced.
+    pub fn finish_accepting_loss(&self, replacement: Replacement) -> Result<bool, LogError> {
+        self.actor.with(|state| {
+            let now = state.clock.now();
+            let finished = state.partition.finish_accepting_loss(replacement, now);
+            state.publish();
+            Ok(finished?.map(|done| state.answer_flushed(done)).is_some())
+        })
     }
 
     /// Leads from now on, or goes on leading with a changed ISR.

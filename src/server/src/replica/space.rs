@@ -5,9 +5,10 @@
 //! full: then `boot/space.rs` does it.
 
 use super::blocking::DiskMutex;
-use ottla_base::storage::{Space, Storage};
+use ottla_base::config::LOG_DIR_MARGIN;
+use ottla_base::storage::Storage;
 use ottla_storage::log_dirs::Outcome;
-use ottla_storage::log_dirs::space::{self, Admission, MEASUREMENT_MS_MAX};
+use ottla_storage::log_dirs::space::{Admission, MEASUREMENT_MS_MAX, Volume};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -20,6 +21,8 @@ pub struct DirSpace {
     path: PathBuf,
     /// How many log directories the node has. They may all be on this volume.
     directories: usize,
+    /// The configured margin, if any.
+    margin_bytes: Option<u64>,
     /// A write has failed for lack of space: all appends are refused.
     is_full: AtomicBool,
     is_short: AtomicBool,
@@ -34,11 +37,18 @@ pub struct DirSpace {
 
 impl DirSpace {
     /// The first append measures.
-    pub fn new(storage: Arc<dyn Storage>, path: PathBuf, directories: usize, changes: watch::Sender<u64>) -> DirSpace {
+    pub fn new(
+        storage: Arc<dyn Storage>,
+        path: PathBuf,
+        directories: usize,
+        margin_bytes: Option<u64>,
+        changes: watch::Sender<u64>,
+    ) -> DirSpace {
         DirSpace {
             storage,
             path,
             directories,
+            margin_bytes,
             is_full: AtomicBool::new(false),
             is_short: AtomicBool::new(false),
             is_offline: AtomicBool::new(false),
@@ -93,23 +103,29 @@ impl DirSpace {
 
     /// Whether a move or a repair may copy `bytes` into the directory. Measures.
     pub fn admits_copy(&self, bytes: u64) -> bool {
-        !self.is_lacking() && self.measure().is_none_or(|space| space::admits_copy(space, bytes))
+        !self.is_lacking() && self.measure().is_none_or(|volume| volume.admits_copy(bytes))
+    }
+
+    /// As [`Self::admits_copy`]. The repair of an internal topic may also use half of what is left of the margin.
+    pub fn admits_repair(&self, bytes: u64, may_use_margin: bool) -> bool {
+        self.admits_copy(bytes) || may_use_margin && self.measure().is_none_or(|it| it.usable_bytes / 2 >= bytes)
     }
 
     /// Whether the compaction of a user's topic may go on. Measures.
     pub fn admits_compaction(&self) -> bool {
-        self.measure().is_none_or(|space| space::admits_compaction(space, self.is_short()))
+        self.measure().is_none_or(|volume| volume.admits_compaction(self.is_short()))
     }
 
     /// Measures the volume, and renews the credit. `None` if its size is not known.
-    pub fn measure(&self) -> Option<Space> {
+    pub fn measure(&self) -> Option<Volume> {
         self.measure_for(0).1
     }
 
-    fn measure_for(&self, bytes: u64) -> (Admission, Option<Space>) {
+    fn measure_for(&self, bytes: u64) -> (Admission, Option<Volume>) {
         let _alone = self.measuring.lock();
         // Some file systems in user space answer with zeros.
         let space = self.storage.space(&self.path).ok().filter(|space| space.total_bytes > 0);
+        let space = space.map(|space| Volume::of(space, self.margin_bytes));
         let was_short = self.is_short();
         let admission =
             space.map_or(Admission::UNMEASURED, |space| Admission::of(space, was_short, bytes, self.directories));
@@ -122,15 +138,17 @@ impl DirSpace {
         (admission, space)
     }
 
-    fn log_change(&self, short: Option<Space>) {
+    fn log_change(&self, short: Option<Volume>) {
         let path = self.path.display();
         match short {
             Some(space) => error!(
                 target: "kafka.server.LogDirFailureChannel",
                 "Log directory {path} is full, apart from {} bytes for metadata and internal topics: other topics are \
-                 read-only until {} bytes are free. Lower retention, or delete topics or records",
+                 read-only until {} bytes are free. Free disk space on that volume, lower retention, delete topics \
+                 or records, or restart with a smaller {LOG_DIR_MARGIN} than {}",
                 space.usable_bytes,
-                space::resume_bytes(space)
+                space.resume_bytes(),
+                space.margin_bytes
             ),
             None => info!(
                 target: "kafka.server.LogDirFailureChannel",

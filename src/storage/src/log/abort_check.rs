@@ -267,7 +267,7 @@ struct SeenTxns {
     open: BTreeMap<i64, i64>,
     /// The values of `open`.
     firsts: BTreeSet<i64>,
-    /// Producer → the marker of its last transaction.
+    /// Producer → its last marker.
     ended: BTreeMap<i64, i64>,
 }
 
@@ -282,10 +282,10 @@ impl SeenTxns {
         let producer_id = header.producer_id;
         let last_offset = header.base_offset;
         let first = self.open.remove(&producer_id);
-        let previous = self.ended.get(&producer_id).copied();
+        // A consumer takes any marker for the end of an aborted transaction that began before it.
+        let previous = self.ended.insert(producer_id, last_offset);
         if let Some(first) = first {
             self.firsts.remove(&first);
-            self.ended.insert(producer_id, last_offset);
         }
         if !marker.abort {
             return None;

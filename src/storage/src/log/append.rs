@@ -9,6 +9,7 @@ use super::segment::Segment;
 use super::tail::TailBatch;
 use super::txn_index::AbortedTxn;
 use super::{Log, LogEffect, TxnCheck};
+use crate::checksum::with_checksum;
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_record::batch::{
@@ -17,6 +18,7 @@ use ottla_record::batch::{
 };
 use smallvec::SmallVec;
 use std::io::IoSlice;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// A validated batch to be appended: its header (timestamps, codec and CRC final; offset and epoch are set here) and
@@ -245,6 +247,12 @@ impl Log {
         for batch in stage.batches.iter().filter(|b| b.header.has_producer_id()) {
             let payload = batch.bytes.get(RECORDS_OFFSET..).unwrap_or(&[]);
             self.producers.analyze(&base, &mut stage.pending, &batch.header, payload, check)?;
+        }
+        let mut next_offset = self.log_end_offset;
+        for header in stage.batches.iter().map(|batch| &batch.header) {
+            // The leader does not say which of the missing records were tombstones or markers.
+            self.purged_end = removed_offsets(next_offset, header).map_or(self.purged_end, |removed| removed.end);
+            next_offset = header.next_offset();
         }
         stage.end_offset = last_offset + 1;
         self.write_stage(&mut stage, now, &mut [])?;
@@ -568,7 +576,7 @@ impl Log {
     }
 
     pub(super) fn write_epochs(&mut self) -> Result<(), StorageError> {
-        let text = EpochCache::encode(&self.epochs);
+        let text = with_checksum(&EpochCache::encode(&self.epochs));
         self.epochs_unwritten = true;
         self.replace_file(super::files::LEADER_EPOCH_CHECKPOINT, text.as_bytes())?;
         self.epochs_unwritten = false;
@@ -582,6 +590,13 @@ impl Log {
             other => other,
         }
     }
+}
+
+/// Returns the offsets in which compaction has removed records, of those from `next_offset` through this batch.
+pub fn removed_offsets(next_offset: i64, header: &BatchHeader) -> Option<Range<i64>> {
+    let is_complete = header.is_legacy() || header.record_count > header.last_offset_delta;
+    let end = if is_complete { header.base_offset } else { header.next_offset() };
+    Some(next_offset..end).filter(|removed| !removed.is_empty())
 }
 
 /// The header of `batch`, which may have waited since it was validated: times of append follow the order of offsets.

@@ -77,6 +77,10 @@ impl Checked {
         self.old_end
     }
 
+    pub fn limit_old_end(&mut self, size: u64) {
+        self.old_end = self.old_end.min(size);
+    }
+
     /// Whether a view of this generation shows the bytes that the segment has now.
     pub fn is_shown_by(&self, generation: u64) -> bool {
         generation >= self.cut_in

@@ -32,6 +32,7 @@ mod transactions;
 pub use offset_map::{BYTES_PER_ENTRY, OffsetMap};
 
 use super::abort_check::{self, Correction};
+use super::deletion::{DeleteReason, Permit};
 use super::error::{Damage, ReadError, StorageError};
 use super::files::{DELETED_SUFFIX, LogFiles, SWAP_SUFFIX, lock};
 use super::flush::FlushRequest;
@@ -272,6 +273,10 @@ pub struct Cleaning {
     last_records: BTreeMap<i64, LastRecord>,
     now_ms: i64,
     end_offset: i64,
+    /// Tombstones and markers from this offset on are kept, however old they are.
+    purge_limit: i64,
+    /// One past the last tombstone or marker that was removed.
+    purged_end: i64,
     stats: CleanerStats,
     stage: Stage,
 }
@@ -321,6 +326,8 @@ impl Log {
             last_records: BTreeMap::new(),
             now_ms: now.wall_ms,
             end_offset: candidate.first_dirty_offset,
+            purge_limit: i64::MAX,
+            purged_end: 0,
             stats: CleanerStats::default(),
             stage: Stage::Flush(flush),
         }))
@@ -358,7 +365,13 @@ impl Log {
     }
 
     /// Puts `new` where `old` segments are, whose files become `.deleted`.
-    fn replace_segments(&mut self, new: &Arc<Segment>, old: &[Arc<Segment>], now: Now) -> Result<(), CleanError> {
+    fn replace_segments(
+        &mut self,
+        new: &Arc<Segment>,
+        old: &[Arc<Segment>],
+        _: &Permit,
+        now: Now,
+    ) -> Result<(), CleanError> {
         let first = old.first().and_then(|o| self.segments.iter().position(|s| Arc::ptr_eq(s, o)));
         let range = first.map(|first| first..first + old.len());
         let present = range.clone().and_then(|range| self.segments.get(range));
@@ -393,6 +406,11 @@ impl Cleaning {
     /// Where the next cleaning begins, once this one is done; for the checkpoint.
     pub fn end_offset(&self) -> i64 {
         self.end_offset
+    }
+
+    /// Keeps the tombstones and transaction markers from `offset` on, because a follower has not copied them yet.
+    pub fn keep_deletions_from(&mut self, offset: i64) {
+        self.purge_limit = offset;
     }
 
     pub fn stats(&self) -> CleanerStats {
@@ -480,7 +498,12 @@ impl Cleaning {
             }
             Stage::Swap(new) => {
                 let old = self.groups.pop_front().unwrap_or_default();
-                log.replace_segments(&new, &old, now)?;
+                let last_base = old.last().unwrap_or(&new).base_offset;
+                let end = log.segments.iter().map(|it| it.base_offset).find(|base| *base > last_base);
+                let permit = log.permit(new.base_offset..end.unwrap_or(last_base), DeleteReason::Compaction);
+                let permit = permit.map_err(|error| CleanError::Uncleanable(error.to_string()))?;
+                log.purged_end = log.purged_end.max(self.purged_end);
+                log.replace_segments(&new, &old, &permit, now)?;
                 *lock(&self.guard.pending) = None;
                 Stage::Placed(new)
             }
@@ -692,6 +715,7 @@ impl Cleaning {
             last_records: &self.last_records,
             high_watermark: self.log.high_watermark,
             now_ms: self.now_ms,
+            purge_limit: self.purge_limit,
             delete_retention_ms: self.config.delete_retention_ms,
         };
         let mut batches = Batches::open(&self.log, segment, segment.base_offset, self.guard.clone())?;
@@ -714,6 +738,9 @@ impl Cleaning {
                     count
                 }
             };
+            if written < header.record_count && filter.may_purge(&header) {
+                self.purged_end = header.next_offset();
+            }
             self.stats.messages_written += u64::try_from(written).unwrap_or(0);
         }
         self.stats.bytes_written = self.stats.bytes_written.saturating_add(writer.take_counted());

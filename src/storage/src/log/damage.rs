@@ -10,9 +10,12 @@ use ottla_record::batch::{
     BatchHeader, HEADER_SIZE_UP_TO_MAGIC, LENGTH_OFFSET, LOG_OVERHEAD, RECORD_BATCH_OVERHEAD, verify_stored_crc,
 };
 use std::io;
+use std::ops::Range;
 
 /// Bytes read at a time.
 const PIECE: usize = 1 << 20;
+/// The smallest unit that a disk writes.
+const SECTOR_BYTES: u64 = 512;
 /// The smallest message of any format.
 const LEAST_BATCH: u64 = 26;
 
@@ -113,6 +116,34 @@ pub(super) fn whole_batch_at(
     let mut batch = vec![0; header.size_in_bytes()];
     file.read_exact_at(&mut batch, position)?;
     Ok(verify_stored_crc(&batch).is_ok().then_some(header))
+}
+
+/// Whether a sector of `bytes`, or its part within them, is all zeros: the mark of a write that a power failure tore.
+pub(super) fn has_unwritten_sector(file: &dyn File, bytes: Range<u64>) -> io::Result<bool> {
+    let mut sector = [0; SECTOR_BYTES as usize];
+    let mut start = bytes.start;
+    while start < bytes.end {
+        let end = (start + 1).next_multiple_of(SECTOR_BYTES).min(bytes.end);
+        let part = &mut sector[..(end - start) as usize];
+        file.read_exact_at(part, start)?;
+        if part.iter().all(|byte| *byte == 0) {
+            return Ok(true);
+        }
+        start = end;
+    }
+    Ok(false)
+}
+
+/// The records from this offset on are synced in `aside-*` files.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct KeptAside {
+    pub from: i64,
+}
+
+/// Returns the size of a log's `aside-*` files; 0 if its directory cannot be listed.
+pub(super) fn aside_bytes(files: &LogFiles) -> u64 {
+    let entries = files.storage.read_dir(&files.dir()).unwrap_or_default();
+    entries.iter().filter(|entry| entry.name.starts_with("aside-")).map(|entry| entry.len).sum()
 }
 
 /// A name that is not in use yet.

@@ -1,7 +1,7 @@
 //! Which leader epoch starts at which offset (`LeaderEpochFileCache`), and its file `leader-epoch-checkpoint`.
 //!
 //! Immutable snapshots of it are shared with readers. The file is derived from the log's batches, except for epochs
-//! without data; a file that cannot be read is rebuilt.
+//! without data; a file that cannot be read, or whose checksum is wrong, is rebuilt.
 
 use std::fmt::Write;
 

@@ -14,6 +14,7 @@ impl Log {
         self.check_segments()?;
         self.check_epochs()?;
         self.check_transactions()?;
+        self.check_losses()?;
         self.check_snapshot()
     }
 
@@ -93,6 +94,29 @@ impl Log {
             require!(first < end, "the transaction of producer {id} begins at {first}, but the log ends at {end}");
             let known = self.producers.get(id).and_then(|producer| producer.current_txn_first_offset);
             require!(known == Some(first), "a transaction is open at {first}, but producer {id} has {known:?}");
+        }
+        Ok(())
+    }
+
+    /// What the checks of readers and of the scrubber have found, and what repairs have left of it.
+    fn check_losses(&self) -> Result<(), Violation> {
+        let Log { log_start_offset: start, log_end_offset: end, .. } = *self;
+        let mut previous_end = start - 1;
+        for lost in self.lost.ranges() {
+            let is_in_order = previous_end < lost.start && lost.start < lost.end && lost.end <= end;
+            require!(is_in_order, "offsets {} are lost in a log from {start} to {end}", self.lost);
+            previous_end = lost.end;
+        }
+        for segment in self.segments.iter().rev().take(NEWEST) {
+            let (checked, size) = (segment.checked(), segment.size());
+            let base = segment.base_offset;
+            require!(
+                checked.old_end() <= size,
+                "segment {base} has {size} bytes, of which {} are old",
+                checked.old_end()
+            );
+            let is_sorted = checked.damage.is_sorted_by_key(|damage| damage.bytes.start);
+            require!(is_sorted, "the corrupt ranges of segment {base} are out of order: {:?}", checked.damage);
         }
         Ok(())
     }

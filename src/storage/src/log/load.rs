@@ -3,7 +3,8 @@
 //!
 //! Flushed data is never truncated: after a clean stop that is everything, otherwise what lies below the recovery
 //! point. Damage there is stepped over, and costs only its batch. Above it, a bad batch is a torn write and ends the
-//! log; intact batches after it are set aside first (`damage`).
+//! log; intact batches after it are set aside first (`damage`). Only corruption amid the committed records of a
+//! replicated log is stepped over there too.
 //!
 //! Invariant: a start needs no disk space for derived files. Indexes that it cannot write stay in memory and have no
 //! files, so the next start rebuilds them. Rebuilding the indexes of a synced segment removes no producer snapshot.
@@ -18,10 +19,11 @@ use super::files::{
 };
 use super::missing::Suspicion;
 use super::producers::{ProducerStateManager, snapshot_offsets};
-use super::replay::{epochs_of_batches, restore_producer_state};
+use super::replay::{batches_confirm, epochs_of_batches, restore_producer_state};
 use super::segment::{Segment, SegmentEnd, SegmentFiles};
 use super::tail::TailCache;
 use super::{Active, EpochCache, Log, LogConfig, MAX_OFFSET};
+use crate::checksum::Checksum;
 use ottla_base::clock::Now;
 use ottla_base::ids::{METADATA_TOPIC_ID, Uuid};
 use ottla_base::rng::Rng;
@@ -41,6 +43,8 @@ pub struct OpenParams {
     pub recovery_point: i64,
     /// From `log-start-offset-checkpoint`; 0 if not there.
     pub log_start_offset: i64,
+    /// From `replication-offset-checkpoint`; 0 if not there. Recovery does not truncate corruption below it.
+    pub high_watermark: i64,
     /// From `cleaner-offset-checkpoint`; 0 if not there. Below it the log was compacted once, whatever its policy is
     /// now, and has holes that are no loss.
     pub cleaned_offset: i64,
@@ -63,6 +67,7 @@ impl Default for OpenParams {
             clean_shutdown: true,
             recovery_point: 0,
             log_start_offset: 0,
+            high_watermark: 0,
             cleaned_offset: 0,
             is_replicated: false,
             topic_id: None,
@@ -84,7 +89,7 @@ impl Log {
     ) -> Result<Log, LogError> {
         let files = Arc::new(LogFiles::new(storage, dir.to_path_buf()));
         let label = files.label();
-        // These come from checkpoint files, which have no checksum.
+        // These come from checkpoint files, which have no checksum if Kafka wrote them.
         let params = OpenParams {
             log_start_offset: params.log_start_offset.max(0),
             recovery_point: params.recovery_point.min(MAX_OFFSET),
@@ -143,6 +148,8 @@ impl Log {
             violation: None,
             cleaning: Weak::new(),
             cleaning_paused: false,
+            purged_end: loaded.log_end_offset,
+            is_replica: false,
             label: label.clone(),
             config: config.clone(),
         };
@@ -155,6 +162,8 @@ impl Log {
         if loaded.epochs_changed {
             log.write_epochs_if_room()?;
         }
+        // Recovery may have truncated a segment.
+        log.segments.iter().for_each(|segment| segment.checked().limit_old_end(segment.size()));
         if loader.is_watched() {
             log.judge(loader.suspicion, params.log_start_offset)?;
         } else {
@@ -360,7 +369,7 @@ impl Loader<'_> {
         let known = self.params.recovery_point;
         let is_doubtful = match &end.last {
             Some(batch) if self.params.clean_shutdown && end.next_offset != known => {
-                known >= last.base_offset || !last.is_whole(batch).map_err(log_error_of_read)?
+                known >= last.base_offset || self.has_no_gaps() || !last.is_whole(batch).map_err(log_error_of_read)?
             }
             _ => false,
         };
@@ -513,19 +522,29 @@ impl Loader<'_> {
         if exists {
             let path = self.files.path(LEADER_EPOCH_CHECKPOINT);
             let bytes = self.files.storage.read(&path).map_err(|e| StorageError::new(&path, e))?;
-            let parsed = std::str::from_utf8(&bytes).ok().and_then(EpochCache::parse);
+            let text = String::from_utf8_lossy(&bytes);
+            let checksum = Checksum::of(&text);
+            let parsed = EpochCache::parse(&text).filter(|cache| match checksum {
+                Checksum::Matches => true,
+                Checksum::Absent => batches_confirm(cache, &segments[..self.first_unflushed(segments)]),
+                Checksum::Differs => false,
+            });
+            if parsed.is_none() {
+                tracing::warn!("{} is corrupt, and is rebuilt from the log", path.display());
+            }
             if let Some(cache) = parsed.filter(|cache| !cache.entries().is_empty()) {
                 // The log's start may be back at an older checkpoint than the epochs.
                 let first = cache.earliest().map_or(i64::MAX, |e| e.start_offset);
                 let start = segments.first().map_or(i64::MAX, |s| s.base_offset).max(self.params.log_start_offset);
                 if first <= start {
-                    return Ok((cache, false));
+                    // With a checksum, the next startup need not read the batches.
+                    return Ok((cache, checksum == Checksum::Absent));
                 }
                 let mut whole = epochs_of_batches(segments, first.min(flushed_end));
                 for entry in cache.entries() {
                     whole.assign(entry.epoch, entry.start_offset);
                 }
-                let changed = whole != cache;
+                let changed = whole != cache || checksum == Checksum::Absent;
                 return Ok((whole, changed));
             }
         }

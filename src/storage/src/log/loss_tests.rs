@@ -658,3 +658,87 @@ fn a_tiered_log_has_lost_a_first_segment_only_if_that_was_not_copied() {
     world.log.set_copied_end(10);
     assert!(world.log.lost().is_empty() && world.log.snapshot().is_remote(0));
 }
+
+#[test]
+fn no_flipped_bit_in_a_time_index_expires_a_segment() {
+    let mut intact = World::filled(LogConfig { retention_ms: 86_400_000, ..plain() });
+    intact.restart(true, |_| {});
+    let index = path(0, ".timeindex");
+    let size = intact.disk.read(&index).unwrap().len() as u64;
+    for (byte, bit) in (size - 12..size).flat_map(|byte| (0..8).map(move |bit| (byte, bit))) {
+        let mut world = intact.restart(true, |disk| disk.flip_bit(&index, byte, bit).unwrap());
+        assert_eq!(world.log.delete_old_segments(now(5)).unwrap(), 0, "bit {bit} of byte {byte}");
+    }
+    assert_eq!(intact.restart(true, |_| {}).log.delete_old_segments(now(2 * 86_400_000)).unwrap(), 5);
+}
+
+#[test]
+fn corrupt_leader_epochs_are_rebuilt_with_and_without_a_checksum() {
+    let (mut intact, file) = (World::filled(plain()), Path::new(DIR).join("leader-epoch-checkpoint"));
+    let written = String::from_utf8(intact.restart(true, |_| {}).disk.read(&file).unwrap()).unwrap();
+    for text in [written.replace("3 0", "2 0"), "0\n1\n2 0\n".into(), "0\n2\n3 0\n4 20\n".into()] {
+        let world = intact.restart(true, |disk| disk.write_atomically(&file, text.as_bytes()).unwrap());
+        assert_eq!(world.log.epochs().entries(), intact.log.epochs().entries(), "{text:?}");
+    }
+}
+
+#[test]
+fn recovery_truncates_at_a_torn_write_but_not_at_corruption_amid_committed_records() {
+    let mut intact = World::filled(plain());
+    let size = intact.batch_size();
+    for (high_watermark, is_torn, end) in [(END, false, END), (41, false, 41), (END, true, 41)] {
+        let disk = intact.restart(true, |_| {}).disk;
+        let file = disk.open(&path(40, ".log"), OpenMode::ReadWrite).unwrap();
+        match is_torn {
+            true => file.write_all_at(&vec![0; size as usize], size).unwrap(),
+            false => disk.flip_bit(&path(40, ".log"), size + 70, 0).unwrap(),
+        }
+        let params = OpenParams { recovery_point: 40, high_watermark, is_replicated: true, ..OpenParams::default() };
+        let params = OpenParams { clean_shutdown: false, ..params };
+        let log = Log::open(Arc::new(disk), Path::new(DIR), plain(), params, now(4)).unwrap();
+        assert_eq!((log.log_end_offset(), log.lost().overlaps(41..42)), (end, end == END));
+    }
+}
+
+#[test]
+fn a_replica_deletes_no_committed_record_without_evidence() {
+    let deletions: [fn(&mut Log) -> bool; 3] = [
+        |log| log.truncate_to(20, now(5)).is_ok(),
+        |log| log.truncate_fully_and_start_at(20, None, now(5)).is_ok(),
+        |log| log.remove_replica(ottla_base::ids::Uuid::from_u128(1), "topic-0.1-delete").is_ok(),
+    ];
+    for delete in deletions {
+        let mut world = World::filled(plain());
+        world.log.serve_as_replica();
+        let files = world.disk.read_dir(Path::new(DIR)).unwrap().len();
+        assert!(!ottla_base::invariant::testing::as_in_release(|| delete(&mut world.log)));
+        assert_eq!((world.log.log_end_offset(), world.disk.read_dir(Path::new(DIR)).unwrap().len()), (END, files));
+    }
+}
+
+#[test]
+fn a_replica_without_a_recovery_point_does_not_believe_a_last_batch_after_a_gap() {
+    let mut intact = World::filled(plain());
+    let size = intact.batch_size();
+    // Offset 44 becomes 45.
+    let disk = intact.restart(true, |_| {}).disk;
+    disk.flip_bit(&path(40, ".log"), 4 * size + 7, 0).unwrap();
+    let params = OpenParams { is_replicated: true, ..OpenParams::default() };
+    let log = Log::open(Arc::new(disk), Path::new(DIR), plain(), params, now(4)).unwrap();
+    assert_eq!((log.log_end_offset(), log.lost().overlaps(44..45)), (END, true));
+}
+
+#[test]
+fn an_aborted_transaction_is_not_believed_to_start_before_an_earlier_marker_of_its_producer() {
+    let mut intact = World::new(plain());
+    intact.put("a key");
+    intact.put("a key");
+    intact.abort(7);
+    assert_eq!((intact.put_transactional(7), intact.abort(7)), (3, 4));
+    intact.roll();
+    // The entry's first offset 3 becomes 1.
+    let mut world = intact.restart(true, |disk| disk.flip_bit(&path(0, ".txnindex"), 17, 1).unwrap());
+    scrub(&mut world.log);
+    let aborted = world.log.snapshot().indexed_aborts(0, 5).unwrap();
+    assert_eq!(Vec::from_iter(aborted.iter().map(|txn| txn.first_offset)), [3]);
+}

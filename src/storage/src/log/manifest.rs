@@ -1,5 +1,6 @@
 //! The manifest of a log: a file in its directory that lists its closed segments and its lost offsets. With it a start
-//! finds missing and short segments without reading any ([`super::missing`]), also in a compacted log.
+//! finds missing and short segments without reading any ([`super::missing`]), also in a compacted log. It also
+//! holds the [`InSync`] note.
 //!
 //! The log's owner writes it. Its name ends with `.deleted`, so Kafka and earlier releases remove it when they open the
 //! log: it is never stale after they have had the directory.
@@ -25,6 +26,14 @@ pub(super) struct ListedSegment {
     pub offsets: Range<i64>,
 }
 
+/// The replica was in the ISR in this partition epoch. As long as its log reaches `end_offset`, it has every record that
+/// was committed until then.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct InSync {
+    pub partition_epoch: i32,
+    pub end_offset: i64,
+}
+
 /// The contents of the manifest.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Listing {
@@ -34,6 +43,7 @@ pub(super) struct Listing {
     /// `offsets` is legal.
     pub wanted: Vec<ListedSegment>,
     pub lost: Vec<Range<i64>>,
+    pub in_sync: Option<InSync>,
 }
 
 impl Listing {
@@ -50,6 +60,10 @@ impl Listing {
                     list.push(ListedSegment { base_offset, size: size.unsigned_abs(), offsets: start..end });
                 }
                 ("lost", &[start, end]) => listing.lost.push(start..end),
+                ("in-sync", &[epoch, end_offset]) => {
+                    listing.in_sync =
+                        epoch.try_into().ok().map(|partition_epoch| InSync { partition_epoch, end_offset });
+                }
                 _ => {}
             }
         }
@@ -63,7 +77,10 @@ impl Listing {
         let lost = self.lost.iter().map(|lost| format!("lost {} {}", lost.start, lost.end));
         let wanted = self.wanted.iter().map(|segment| line("wanted", segment));
         let mut out = String::new();
-        for text in lost.chain(wanted).chain(self.segments.iter().map(|segment| line("segment", segment))) {
+        let in_sync = self.in_sync.map(|it| format!("in-sync {} {}", it.partition_epoch, it.end_offset));
+        for text in
+            lost.chain(wanted).chain(self.segments.iter().map(|segment| line("segment", segment))).chain(in_sync)
+        {
             // Writing to a String cannot fail.
             let _ = writeln!(out, "{text} {}", checksum(&text));
         }
@@ -82,6 +99,7 @@ pub(super) struct Manifest {
     pub wanted: Vec<ListedSegment>,
     /// The last new segment of a swap in progress, with the offsets of the gap that it leaves.
     pub replacing: Option<ListedSegment>,
+    pub in_sync: Option<InSync>,
     /// The CRC of the file; 0 if there is none.
     pub written: u32,
     /// The last write has failed.
@@ -89,6 +107,26 @@ pub(super) struct Manifest {
 }
 
 impl Log {
+    /// Stores the note, without a sync. If it is lost, an election waits for more replicas.
+    pub fn note_in_sync(&mut self, in_sync: InSync) {
+        self.manifest.iter_mut().for_each(|manifest| manifest.in_sync = Some(in_sync));
+        self.update_manifest();
+    }
+
+    /// Drops a note from after `partition_epoch`, the current one: the controllers have lost that metadata.
+    pub fn forget_in_sync_after(&mut self, partition_epoch: i32) {
+        let is_later = |note: &mut InSync| note.partition_epoch > partition_epoch;
+        if self.manifest.as_mut().and_then(|manifest| manifest.in_sync.take_if(is_later)).is_some() {
+            self.update_manifest();
+        }
+    }
+
+    /// Returns the last partition epoch up to which this log is known to have every committed record.
+    pub fn in_sync_epoch(&self) -> Option<i32> {
+        let in_sync = self.manifest.as_ref()?.in_sync?;
+        (in_sync.end_offset <= self.log_end_offset).then_some(in_sync.partition_epoch)
+    }
+
     /// Updates the manifest after a change, or before listed segments are removed. If the write fails, removes the
     /// file, which needs no disk space; a later call writes it.
     pub(super) fn write_manifest(&mut self) -> Result<(), StorageError> {
@@ -133,7 +171,13 @@ impl Log {
             offsets: pair[0].base_offset..pair[1].base_offset,
         });
         let wanted = manifest.wanted.iter().chain(&manifest.replacing).cloned().collect();
-        let text = Listing { segments: closed.collect(), wanted, lost: self.lost.ranges().to_vec() }.encode();
+        let text = Listing {
+            segments: closed.collect(),
+            wanted,
+            lost: self.lost.ranges().to_vec(),
+            in_sync: manifest.in_sync,
+        }
+        .encode();
         let crc = crc32c::crc32c(text.as_bytes());
         manifest.is_behind = crc != manifest.written;
         if !manifest.is_behind {
@@ -176,13 +220,16 @@ mod tests {
     fn a_damaged_manifest_says_less_and_nothing_wrong() {
         let segment = |base_offset| ListedSegment { base_offset, size: 700, offsets: base_offset..base_offset + 10 };
         let segments = vec![segment(0), segment(20)];
-        let whole = Listing { segments, wanted: vec![segment(10)], lost: vec![10..20, 25..26] };
+        let in_sync = Some(InSync { partition_epoch: 7, end_offset: 30 });
+        let whole = Listing { in_sync, segments, wanted: vec![segment(10)], lost: vec![10..20, 25..26] };
         let bytes = whole.encode().into_bytes();
         assert_eq!(Listing::parse(&bytes), whole);
         for at in 0..bytes.len() {
             let mut flipped = bytes.clone();
             flipped[at] ^= 1;
-            for Listing { segments, wanted, lost } in [Listing::parse(&flipped), Listing::parse(&bytes[..at])] {
+            for Listing { segments, wanted, lost, in_sync } in [Listing::parse(&flipped), Listing::parse(&bytes[..at])]
+            {
+                assert!(in_sync.is_none() || in_sync == whole.in_sync, "byte {at}");
                 assert!(segments.iter().all(|it| whole.segments.contains(it)), "byte {at}");
                 assert!(wanted.iter().all(|it| whole.wanted.contains(it)), "byte {at}");
                 assert!(lost.iter().all(|it| whole.lost.contains(it)), "byte {at}");

@@ -80,7 +80,8 @@ impl Loader<'_> {
     pub(super) fn suspect(&mut self, segments: &[Arc<Segment>], orphans: &[(i64, bool)]) -> Result<(), LogError> {
         let size_at =
             |base: i64| segments.binary_search_by_key(&base, |s| s.base_offset).ok().map(|at| segments[at].size());
-        let Listing { segments: listed, mut wanted, lost } = std::mem::take(&mut self.suspicion.listing);
+        let Listing { segments: listed, mut wanted, lost, in_sync } = std::mem::take(&mut self.suspicion.listing);
+        self.suspicion.manifest.in_sync = in_sync;
         lost.into_iter().for_each(|lost| self.suspicion.add(lost));
         let returned = wanted.iter().filter(|it| size_at(it.base_offset) == Some(it.size));
         self.suspicion.returned = returned.map(|it| it.offsets.clone()).collect();
@@ -139,7 +140,7 @@ impl Loader<'_> {
         let is_hidden = |entry: &&EpochEntry| {
             let next = epochs.entries().iter().find(|it| it.start_offset > entry.start_offset);
             self.suspicion.offsets.overlaps(entry.start_offset..entry.start_offset.saturating_add(1))
-                && self.was_flushed(entry.start_offset)
+                && (self.was_flushed(entry.start_offset) || self.was_committed(entry.start_offset))
                 && epochs.epoch_for_offset(entry.start_offset) < Some(entry.epoch)
                 && next.is_none_or(|next| next.epoch >= entry.epoch)
         };
@@ -177,7 +178,8 @@ impl Log {
         wanted.retain(|segment| !manifest.wanted.contains(segment));
         wanted.extend(manifest.wanted);
         // Attach the manifest only now, so that it is never written with a part of the losses.
-        self.manifest = Some(Manifest { wanted, ..manifest });
+        let in_sync = manifest.in_sync.filter(|in_sync| in_sync.end_offset <= self.log_end_offset);
+        self.manifest = Some(Manifest { wanted, in_sync, ..manifest });
         self.update_manifest();
         if self.manifest.as_ref().is_some_and(|manifest| !manifest.is_behind) {
             for name in orphans.into_iter().flat_map(|base| INDEX_SUFFIXES.map(|suffix| file_name(base, suffix))) {

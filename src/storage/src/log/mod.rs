@@ -3,11 +3,12 @@
 //! Reading order
 //! - Parts: [`config`], [`error`], `files` (names), [`epochs`], [`producers`], `verification`, `index`, `txn_index`,
 //!   `segment`, `tail` (the newest batches in memory), [`snapshot`] (what readers see).
-//! - The log as its owner sees it: this file, `topic_id`, [`append`], `roll`, `flush`, `truncation`,
-//!   `retention`, `close`.
+//! - The log as its owner sees it: this file, `topic_id`, [`append`], `roll`, `flush`, `deletion` (the
+//!   evidence that every deletion needs), `truncation`, `retention`, `close`.
 //! - Opening: [`load`], `index_check`, `recovery` (batch by batch), `replay` and `last_batches` (producers and epochs).
 //! - Damage: `reader` and `walk` (stepping over it), `damage` (where a log goes on behind it), `damaged_markers` and
-//!   `abort_check` (transactions whose marker or index entry is damaged), [`repair`] (with another replica's batches).
+//!   `abort_check` (transactions whose marker or index entry is damaged), [`repair`] (with another replica's batches)
+//!   and its `new_segments`.
 //! - Finding loss: `lost` (the offsets), `manifest` and `missing` (at a start), `checked` and `check` (before a first
 //!   read), `scrub` (in the background), `findings` (from there to the owner).
 //! - [`cleaner`] (compaction), [`moving`] (to another log directory) and `tiering` (a log that begins in remote
@@ -40,6 +41,7 @@ pub mod config;
 mod damage;
 mod damaged_markers;
 mod deleted_markers;
+mod deletion;
 pub mod epochs;
 pub mod error;
 mod files;
@@ -54,6 +56,7 @@ mod lost;
 mod manifest;
 mod missing;
 pub mod moving;
+mod new_segments;
 pub mod producers;
 mod reader;
 mod recovery;
@@ -90,7 +93,7 @@ mod restart_tests;
 #[cfg(test)]
 mod tests;
 
-pub use append::{AppendBatch, AppendInfo, AppendRequest};
+pub use append::{AppendBatch, AppendInfo, AppendRequest, removed_offsets};
 pub use config::LogConfig;
 pub use epochs::{EpochCache, EpochEntry, OffsetAndEpoch};
 pub use error::{AppendError, Damage, LogError, ReadError, StorageError};
@@ -99,6 +102,7 @@ pub use findings::CheckCounts;
 pub use flush::{FlushRequest, FlushToken};
 pub use load::OpenParams;
 pub use lost::LostOffsets;
+pub use manifest::InSync;
 pub use producers::{AppendOrigin, BatchMetadata, ProducerStateEntry};
 pub use scrub::{Scrub, ScrubScope};
 pub use snapshot::{FetchPlan, LogSnapshot, PlanPart, TimestampAndOffset};
@@ -207,6 +211,10 @@ pub struct Log {
     cleaning: Weak<Guard>,
     /// No compaction may begin.
     cleaning_paused: bool,
+    /// See [`LogSnapshot::purged_end`].
+    purged_end: i64,
+    /// See [`Log::serve_as_replica`].
+    is_replica: bool,
 }
 
 impl Log {
@@ -283,6 +291,11 @@ impl Log {
         self.producers.get(producer_id)
     }
 
+    /// Bytes of all segments.
+    pub fn size(&self) -> u64 {
+        self.segments.iter().map(|segment| segment.size()).sum()
+    }
+
     /// Base offset of the segment that is being written.
     pub fn active_segment_base_offset(&self) -> i64 {
         self.segments.last().map_or(0, |s| s.base_offset)
@@ -332,6 +345,7 @@ impl Log {
             last_stable_offset: self.last_stable_offset(),
             epochs: self.epochs.clone(),
             lost: self.lost.clone(),
+            purged_end: self.purged_end,
             generation: self.generation,
         });
         self.snapshot = Some(snapshot.clone());

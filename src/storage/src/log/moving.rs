@@ -265,6 +265,8 @@ impl FutureLog {
         new.epochs = current.epochs.clone();
         new.config = current.config.clone();
         new.cache = current.cache.clone();
+        new.purged_end = current.purged_end;
+        new.is_replica = current.is_replica;
         // A flush of the old log says nothing of the new one.
         new.generation = new.generation.max(current.generation) + 1;
         new.set_high_watermark(current.high_watermark);

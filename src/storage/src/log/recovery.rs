@@ -5,7 +5,7 @@
 //! against the neighbouring batches ([`super::walk`]).
 
 use super::EpochCache;
-use super::damage::{copy_aside, header_at, rename_aside};
+use super::damage::{copy_aside, has_unwritten_sector, header_at, rename_aside};
 use super::damaged_markers::{end_transactions, was_marker};
 use super::error::{LogError, StorageError, log_error_of_read};
 use super::files::{
@@ -147,14 +147,40 @@ impl Loader<'_> {
     fn doubts_last_batch(&self, header: &BatchHeader, next_offset: i64) -> bool {
         let is_doubtful = match self.was_flushed(next_offset) {
             true => header.last_offset() >= self.params.recovery_point,
-            false => self.params.is_replicated && !self.config.compact,
+            false => self.has_no_gaps(),
         };
         !self.params.clean_shutdown && header.base_offset > next_offset && is_doubtful
+    }
+
+    /// Whether a gap in the log is a sign of corruption, and a leader can send the batch after it again.
+    pub(super) fn has_no_gaps(&self) -> bool {
+        self.params.is_replicated && !self.config.compact
     }
 
     /// Whether the data at `next_offset` had been synced.
     pub(super) fn was_flushed(&self, next_offset: i64) -> bool {
         self.params.clean_shutdown || (self.knows_recovery_point() && next_offset < self.params.recovery_point)
+    }
+
+    /// Whether other replicas have `offset`, and readers may have seen it.
+    pub(super) fn was_committed(&self, offset: i64) -> bool {
+        self.params.is_replicated && offset < self.params.high_watermark
+    }
+
+    /// Whether the bad batch at the walk's position is corruption amid committed records, and not a torn write. It is
+    /// repaired then. Truncating would also drop the records after it, which may be corrupt on the other replicas.
+    fn is_corrupt_commit(&self, segment: &Segment, walk: &Walk<'_>, is_closed: bool) -> Result<bool, StorageError> {
+        let position = walk.reader.position();
+        if !self.was_committed(walk.next_offset) {
+            return Ok(false);
+        }
+        let size = segment.size();
+        let header = header_at(walk.file.as_ref(), position, size).map_err(|e| segment.error(e))?;
+        let ends_segment = is_closed && header.is_some_and(|it| position + it.size_in_bytes() as u64 == size);
+        let Some(end) = walk.next_whole(position)?.or(ends_segment.then_some(size)) else { return Ok(false) };
+        // An intact batch starts with the zeros of its base offset, and often ends with one.
+        let telling = position + u64::from(walk.next_offset.leading_zeros() / 8)..end.saturating_sub(1);
+        Ok(!has_unwritten_sector(walk.file.as_ref(), telling).map_err(|e| segment.error(e))?)
     }
 
     /// Whether the recovery point is meaningful. One at the log's start is not: its checkpoint may be lost, and
@@ -171,7 +197,13 @@ impl Loader<'_> {
             let found = match walk.next()? {
                 Next::End => break,
                 Next::Bad(_) => None,
-                Next::Batch(found) => walk.misplaced(&found)?.is_none().then_some(found),
+                Next::Batch(found) => {
+                    // Without the recovery point, nothing confirms the offset of the last batch.
+                    let is_last = walk.reader.end_of_current() == Some(segment.size());
+                    let follows_gap = !is_damaged && found.header.base_offset > walk.next_offset;
+                    let is_unconfirmed = is_last && follows_gap && found.header.next_offset() != log_end;
+                    (!(is_unconfirmed && self.has_no_gaps()) && walk.misplaced(&found)?.is_none()).then_some(found)
+                }
             };
             is_damaged = found.is_none();
             match found {
@@ -210,6 +242,8 @@ impl Loader<'_> {
         let bad = loop {
             let next_offset = walk.next_offset;
             let is_flushed = self.was_flushed(next_offset);
+            // No torn write leaves a batch with a valid CRC and a wrong leader epoch.
+            let keeps_epoch = is_flushed || self.was_committed(next_offset);
             let found = match walk.next()? {
                 Next::End if unflushed && !is_damaged => break self.hole(next_offset, next_segment),
                 Next::End => break None,
@@ -227,18 +261,20 @@ impl Loader<'_> {
                         break None;
                     }
                     let epoch = header.partition_leader_epoch;
-                    // A torn write behind it is no witness of its offset.
-                    let is_last = next_segment.is_none() && walk.next_epoch()?.is_none();
+                    // A torn write after it does not confirm its offset. Corruption right before it explains its gap.
+                    let is_doubtful = next_segment.is_none()
+                        && !is_damaged
+                        && self.doubts_last_batch(header, next_offset)
+                        && walk.next_whole(found.position)?.is_none();
                     match walk.misplaced(&found)? {
                         Some(reason) => Err(reason),
-                        // Damage right before the last batch accounts for its gap.
-                        None if is_last && !is_damaged && self.doubts_last_batch(header, next_offset) => {
+                        None if is_doubtful => {
                             is_doubted = true;
                             Err(format!("offset {} where {next_offset} was expected", header.base_offset))
                         }
                         // A damaged epoch would make this log the best of its partition, although all behind it is cut.
                         None if self.params.is_replicated
-                            && !is_flushed
+                            && !keeps_epoch
                             && next_epoch(&mut walk)?
                                 .is_some_and(|next| (last_epoch.max(0)..epoch).contains(&next)) =>
                         {
@@ -248,7 +284,7 @@ impl Loader<'_> {
                             Err(format!("offset {} belongs to the next segment", header.base_offset))
                         }
                         // What a truncation had cut away may be back behind what was written after it.
-                        None if (0..last_epoch).contains(&epoch) && !is_flushed => {
+                        None if (0..last_epoch).contains(&epoch) && !keeps_epoch => {
                             Err(format!("leader epoch {epoch} after {last_epoch}"))
                         }
                         None => Ok(found),
@@ -258,7 +294,7 @@ impl Loader<'_> {
             let BatchPosition { header, position } = match found {
                 Ok(found) => found,
                 Err(reason) => {
-                    if !is_flushed {
+                    if !is_flushed && !self.is_corrupt_commit(segment, &walk, next_segment.is_some())? {
                         break Some(reason);
                     }
                     let position = walk.reader.position();
@@ -276,7 +312,7 @@ impl Loader<'_> {
                     }
                     // Only where more of the log follows, or the stop was clean, is it certain to be more than a torn
                     // tail. But a marker is not cut: no coordinator would write it again.
-                    let later = next_segment.is_some_and(|base| base <= self.params.recovery_point);
+                    let later = next_segment.is_some_and(|base| base <= self.params.recovery_point || !is_flushed);
                     if !later
                         && !self.params.clean_shutdown
                         && !was_marker(segment, position, next_offset, &aborts.indexed)?
@@ -295,11 +331,11 @@ impl Loader<'_> {
                 }
             };
             // Epochs do not go back, so one that is above that of the next batch is damaged.
-            let is_epoch_damaged = is_flushed
+            let is_epoch_damaged = keeps_epoch
                 && next_epoch(&mut walk)?
                     .is_some_and(|next| (last_epoch..header.partition_leader_epoch).contains(&next));
             let goes_back = header.partition_leader_epoch < last_epoch && !header.is_legacy();
-            if is_epoch_damaged || goes_back && is_flushed {
+            if is_epoch_damaged || goes_back && keeps_epoch {
                 self.suspicion.add(header.base_offset..header.next_offset());
             }
             if !is_epoch_damaged && header.partition_leader_epoch > last_epoch {

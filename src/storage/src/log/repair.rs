@@ -9,13 +9,15 @@
 //! - Offsets that stay lost lie between new segments. Where the other replica has no records either, the gap lies
 //!   within one.
 
+use super::deletion::{DeleteReason, Permit};
 use super::epochs::EpochEntry;
 use super::error::{AppendError, LogError, StorageError};
 use super::files::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, LogFiles, SWAP_SUFFIX,
-    file_name, remove_if_exists,
+    CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, SWAP_SUFFIX, file_name,
+    remove_if_exists,
 };
 use super::manifest::ListedSegment;
+use super::new_segments::{NewSegments, Scratch};
 use super::producers::decode_snapshot;
 use super::reader::{BatchReader, Next};
 use super::segment::Segment;
@@ -23,59 +25,38 @@ use super::walk::Walk;
 use super::{Log, LostOffsets, OpenParams};
 use bytes::Bytes;
 use ottla_base::clock::Now;
-use ottla_base::storage::{File, OpenMode};
-use ottla_record::batch::BatchHeader;
+use ottla_base::storage::File;
+use ottla_record::batch::BatchBuilder;
 use std::collections::BTreeMap;
-use std::io;
+use std::ops::Range;
 use std::sync::Arc;
+use std::{fmt, io};
 
-/// The write size for new segments.
-const WRITE_BYTES: usize = 1 << 20;
-
-/// A temporary file. It is removed on drop, or by its name at the next start.
+/// Where a [`Patch`] keeps its batches.
 #[derive(Debug)]
-struct Scratch {
-    files: Arc<LogFiles>,
-    name: String,
-    size: u64,
-}
-
-impl Scratch {
-    fn create(files: &Arc<LogFiles>, id: u64, purpose: &str) -> Result<(Scratch, Arc<dyn File>), StorageError> {
-        let name = format!("repair-{id:x}-{purpose}{DELETED_SUFFIX}");
-        let file = files.open(&name, OpenMode::Create).map_err(|e| files.error(&name, e))?;
-        Ok((Scratch { files: Arc::clone(files), name, size: 0 }, file))
-    }
-
-    fn append(&mut self, file: &dyn File, bytes: &[u8]) -> Result<(), StorageError> {
-        file.write_all_at(bytes, self.size).map_err(|e| self.error(e))?;
-        self.size += bytes.len() as u64;
-        Ok(())
-    }
-
-    fn error(&self, source: io::Error) -> StorageError {
-        self.files.error(&self.name, source)
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        if let Err(error) = remove_if_exists(self.files.storage.as_ref(), &self.files.path(&self.name)) {
-            tracing::warn!("{}: the next start removes it", self.error(error));
-        }
-    }
+enum Content {
+    /// In one file, to be merged with the log's intact batches.
+    Part(Scratch, Arc<dyn File>),
+    /// In the segments that will replace all of the log's, so that the copy needs its disk space only once.
+    WholeLog(NewSegments),
 }
 
 /// Batches from another replica, in the order of their offsets.
 #[derive(Debug)]
 pub struct Patch {
     id: u64,
-    scratch: Scratch,
-    file: Arc<dyn File>,
-    generation: u64,
-    is_whole_log: bool,
-    first_offset: i64,
+    content: Content,
+    bytes: u64,
     next_offset: i64,
+    origin: Origin,
+}
+
+/// The log that a patch was made for, and what the patch says of it.
+#[derive(Debug)]
+struct Origin {
+    generation: u64,
+    was_compacted: bool,
+    first_offset: i64,
     /// The offsets for which the other replica has sent every record that it has.
     fetched: LostOffsets,
     has_transactions: bool,
@@ -88,6 +69,15 @@ impl Patch {
         self.next_offset
     }
 
+    /// How many bytes came from the other replica.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    fn is_whole_log(&self) -> bool {
+        matches!(self.content, Content::WholeLog(_))
+    }
+
     /// Skips the offsets before `offset`: the log has them, or they stay lost.
     pub fn skip_to(&mut self, offset: i64) {
         self.next_offset = self.next_offset.max(offset);
@@ -95,46 +85,79 @@ impl Patch {
 }
 
 /// New segments to replace those that a [`Patch`] affects.
-#[derive(Debug)]
 pub struct Replacement {
-    patch: Patch,
+    /// The file of a patch that is merged with the old segments.
+    part: Option<(Scratch, Arc<dyn File>)>,
+    is_whole_log: bool,
+    fetched_bytes: u64,
+    origin: Origin,
     old: Vec<Arc<Segment>>,
     /// The base offset of the segment after the old ones.
     old_end: i64,
-    segment_bytes: u64,
     /// The lost offsets that the patch does not repair.
     lost: LostOffsets,
-    new: Vec<(i64, Scratch)>,
-    /// The file of the last new segment, and its write buffer.
-    open: Option<(Arc<dyn File>, Vec<u8>)>,
-    /// One past the last offset in the new segments.
-    next_offset: i64,
+    new: NewSegments,
+}
+
+impl fmt::Debug for Replacement {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let NewSegments { next_offset, is_synced, .. } = &self.new;
+        write!(f, "Replacement of {}, up to {next_offset}, synced: {is_synced}", self.origin.fetched)
+    }
 }
 
 impl Log {
+    /// Starts to collect another replica's batches from `first_offset` on. A compacted log needs all of them.
     pub fn begin_patch(&mut self, first_offset: i64) -> Result<Patch, LogError> {
+        self.new_patch(first_offset, self.config.compact)
+    }
+
+    fn new_patch(&mut self, first_offset: i64, is_whole_log: bool) -> Result<Patch, LogError> {
         self.check_online()?;
         let id = self.rng.next_u64();
-        let (scratch, file) = Scratch::create(&self.files, id, "fetched")?;
-        Ok(Patch {
-            id,
-            scratch,
-            file,
+        let content = if is_whole_log {
+            let base_offset = self.snapshot().segment_base_offset(first_offset).min(first_offset);
+            Content::WholeLog(NewSegments::new(&self.files, id, self.config.segment_bytes, base_offset))
+        } else {
+            let (scratch, file) = Scratch::create(&self.files, id, "fetched")?;
+            Content::Part(scratch, file)
+        };
+        let origin = Origin {
             generation: self.generation,
-            is_whole_log: self.config.compact,
+            was_compacted: self.config.compact,
             first_offset,
-            next_offset: first_offset,
             fetched: LostOffsets::default(),
             has_transactions: false,
             other_epochs: Vec::new(),
-        })
+        };
+        Ok(Patch { id, content, bytes: 0, next_offset: first_offset, origin })
+    }
+
+    /// Makes a patch that gives up lost `offsets`, which no replica has. It holds one empty batch, as compaction leaves
+    /// them, at the last offset: readers and followers get past the gap by it, even at the end of the log.
+    pub fn empty_patch(&mut self, offsets: Range<i64>) -> Result<Patch, LogError> {
+        let mut patch = self.new_patch(offsets.start, false)?;
+        let last = offsets.end - 1;
+        let epoch = self.epochs.epoch_for_offset(last).unwrap_or(0);
+        // A batch without a timestamp would let its segment age from now on.
+        let batch = BatchBuilder::new(last).partition_leader_epoch(epoch).last_offset(last).max_timestamp(1).build();
+        let refused = |error: &dyn fmt::Display| LogError::Refused(format!("{}: {error}", self.label));
+        match self.add_to_patch(&mut patch, &batch.map_err(|error| refused(&error))?, epoch, offsets.end) {
+            Ok(()) => Ok(patch),
+            Err(AppendError::Storage(error)) => Err(error.into()),
+            Err(error) => Err(refused(&error)),
+        }
     }
 
     /// Whether `patch` still applies: the log has not been truncated or moved, and has deleted none of its offsets.
     pub fn takes(&self, patch: &Patch) -> bool {
-        patch.generation == self.generation
-            && patch.is_whole_log == self.config.compact
-            && patch.first_offset >= self.local_start_offset()
+        self.is_origin(&patch.origin)
+    }
+
+    fn is_origin(&self, origin: &Origin) -> bool {
+        origin.generation == self.generation
+            && origin.was_compacted == self.config.compact
+            && origin.first_offset >= self.local_start_offset()
     }
 
     /// Whether offsets from `offset` on still belong in `patch`. A patch covers about one segment, which is then
@@ -142,7 +165,7 @@ impl Log {
     pub fn has_room_in(&self, patch: &Patch, offset: i64) -> bool {
         let segment_of = |offset: i64| self.segments.partition_point(|s| s.base_offset <= offset);
         let is_near = offset == patch.next_offset || segment_of(offset) == segment_of(patch.next_offset - 1);
-        patch.is_whole_log || is_near && patch.scratch.size < u64::from(self.config.segment_bytes)
+        patch.is_whole_log() || is_near && patch.bytes < u64::from(self.config.segment_bytes)
     }
 
     /// Appends the fetched batches that start below `end` to the patch.
@@ -155,56 +178,63 @@ impl Log {
     ) -> Result<(), AppendError> {
         let mut size = 0;
         let mut next_offset = patch.next_offset;
-        for batch in self.whole_batches(bytes, leader_epoch)? {
-            let header = &batch.header;
-            if header.last_offset() < next_offset {
-                return Err(AppendError::Corrupt(format!(
-                    "offset {} where {next_offset} was asked for",
-                    header.base_offset
-                )));
-            }
+        let batches = self.whole_batches(bytes, leader_epoch)?;
+        if let Some(first) = batches.first().map(|batch| &batch.header).filter(|it| it.last_offset() < next_offset) {
+            return Err(AppendError::Corrupt(format!(
+                "offset {} where {next_offset} was asked for",
+                first.base_offset
+            )));
+        }
+        for header in batches.iter().map(|batch| &batch.header) {
             // A copy of the whole log must reach the old end, or old segments would remain after it.
-            if next_offset >= end || header.base_offset >= end && !patch.is_whole_log {
+            if next_offset >= end || header.base_offset >= end && !patch.is_whole_log() {
                 next_offset = next_offset.max(end);
                 break;
             }
+            if let Content::WholeLog(new) = &mut patch.content {
+                new.append(header, &bytes[size..size + header.size_in_bytes()], &LostOffsets::default())?;
+            }
             size += header.size_in_bytes();
             next_offset = header.next_offset();
-            patch.has_transactions |= header.is_transactional();
+            patch.origin.has_transactions |= header.is_transactional();
             let on_record = self.epochs.epoch_for_offset(header.last_offset());
             let epoch = header.partition_leader_epoch;
-            let is_known = on_record == Some(epoch) || patch.other_epochs.last().is_some_and(|it| it.epoch == epoch);
+            let is_known =
+                on_record == Some(epoch) || patch.origin.other_epochs.last().is_some_and(|it| it.epoch == epoch);
             if !header.is_legacy() && !is_known {
-                patch.other_epochs.push(EpochEntry { epoch, start_offset: header.base_offset });
+                patch.origin.other_epochs.push(EpochEntry { epoch, start_offset: header.base_offset });
             }
         }
-        patch.scratch.append(patch.file.as_ref(), bytes.get(..size).unwrap_or(&[]))?;
-        patch.fetched.add(patch.next_offset..next_offset);
+        if let Content::Part(scratch, file) = &mut patch.content {
+            scratch.append(file.as_ref(), &bytes[..size])?;
+        }
+        patch.bytes += size as u64;
+        patch.origin.fetched.add(patch.next_offset..next_offset);
         patch.next_offset = next_offset;
         Ok(())
     }
 
     /// Starts to replace the segments that `patch` affects, rolling the active one if it is among them.
     pub fn begin_replacement(&mut self, patch: Patch, now: Now) -> Result<Replacement, LogError> {
-        let end = patch.fetched.ranges().last().map_or(patch.first_offset, |last| last.end);
+        let Patch { id, content, bytes, origin, .. } = patch;
+        let end = origin.fetched.ranges().last().map_or(origin.first_offset, |last| last.end);
         if end > self.active_segment_base_offset() {
             self.roll(None, now)?;
         }
-        let first = self.segments.partition_point(|s| s.base_offset <= patch.first_offset).saturating_sub(1);
+        let first = self.segments.partition_point(|s| s.base_offset <= origin.first_offset).saturating_sub(1);
         let behind = self.segments.partition_point(|s| s.base_offset < end).min(self.segments.len() - 1).max(first);
         let old = self.segments[first..behind].to_vec();
         let mut lost = self.lost().clone();
-        patch.fetched.ranges().iter().for_each(|fetched| lost.remove(fetched.clone()));
-        Ok(Replacement {
-            next_offset: old.first().map_or(i64::MAX, |first| first.base_offset).min(patch.first_offset),
-            patch,
-            old,
-            old_end: self.segments[behind].base_offset,
-            segment_bytes: u64::from(self.config.segment_bytes),
-            lost,
-            new: Vec::new(),
-            open: None,
-        })
+        origin.fetched.ranges().iter().for_each(|fetched| lost.remove(fetched.clone()));
+        let base_offset = old.first().map_or(i64::MAX, |first| first.base_offset).min(origin.first_offset);
+        let (part, new) = match content {
+            Content::WholeLog(new) => (None, new),
+            Content::Part(scratch, file) => {
+                (Some((scratch, file)), NewSegments::new(&self.files, id, self.config.segment_bytes, base_offset))
+            }
+        };
+        let old_end = self.segments[behind].base_offset;
+        Ok(Replacement { is_whole_log: part.is_none(), part, fetched_bytes: bytes, origin, old, old_end, lost, new })
     }
 
     /// Swaps the new segments in, and reopens the log. Returns false if the log has changed since the replacement
@@ -213,21 +243,25 @@ impl Log {
         self.check_online()?;
         self.abort_cleaning();
         let is_there = |old: &Arc<Segment>| self.segments.iter().any(|segment| Arc::ptr_eq(segment, old));
-        if !self.takes(&replacement.patch) || !replacement.old.iter().all(is_there) || self.cleaning.strong_count() > 0
+        if !self.is_origin(&replacement.origin)
+            || !replacement.old.iter().all(is_there)
+            || self.cleaning.strong_count() > 0
         {
             return Ok(false);
         }
         let mut still_lost = self.lost().clone();
-        let fetched = &replacement.patch.fetched;
+        let fetched = &replacement.origin.fetched;
         fetched.ranges().iter().for_each(|range| still_lost.remove(range.clone()));
-        if let Some((base_offset, last)) = replacement.new.last() {
+        if let Some((base_offset, last)) = replacement.new.list.last() {
+            let permit =
+                self.permit(replacement.origin.first_offset..replacement.old_end, DeleteReason::Repair(&replacement))?;
             self.close_clean(now)?;
             // Damage that only the merge has found leaves no trace in the new segments.
             for range in replacement.lost.ranges() {
                 self.note_lost(range.clone());
             }
             // The next opening judges the old segments' offsets by the files: what lies between two new ones is lost.
-            let offsets = replacement.next_offset..replacement.old_end;
+            let offsets = replacement.new.next_offset..replacement.old_end;
             let is_gap = !offsets.is_empty() && !replacement.lost.overlaps(offsets.clone());
             self.list_replacing(is_gap.then_some(ListedSegment {
                 base_offset: *base_offset,
@@ -238,7 +272,7 @@ impl Log {
                 self.list_replacing(None)?;
                 return Err(LogError::Refused(format!("{}: the manifest cannot be written", self.label)));
             }
-            if let Err(error) = self.swap_in(&replacement, now) {
+            if let Err(error) = self.swap_in(&replacement, &permit, now) {
                 self.offline = true;
                 self.lacked = error.passes();
                 return Err(error);
@@ -251,20 +285,20 @@ impl Log {
         for range in replacement.lost.ranges() {
             self.note_lost(range.clone());
         }
-        if !replacement.new.is_empty() {
+        if !replacement.new.list.is_empty() {
             // The leader may have sent a corrupt offset or leader epoch.
             self.note_damage();
         }
-        tracing::info!("[UnifiedLog partition={}] Repaired offsets {fetched} with the leader's records", self.label);
+        self.check_after_change();
         Ok(true)
     }
 
-    fn swap_in(&mut self, replacement: &Replacement, now: Now) -> Result<(), LogError> {
-        let Some(((first_base, first), later)) = replacement.new.split_first() else { return Ok(()) };
+    fn swap_in(&mut self, replacement: &Replacement, _: &Permit, now: Now) -> Result<(), LogError> {
+        let Some(((first_base, first), later)) = replacement.new.list.split_first() else { return Ok(()) };
         self.generation += 1;
         let old_end = replacement.old_end;
         let open_before = self.open_transactions_at(old_end);
-        match replacement.patch.other_epochs.as_slice() {
+        match replacement.origin.other_epochs.as_slice() {
             [] => {}
             _ if replacement.lost.is_empty() => self.remove_file(LEADER_EPOCH_CHECKPOINT)?,
             // The epochs of offsets that stay lost are in no batch, so the checkpoint cannot be rebuilt.
@@ -290,18 +324,18 @@ impl Log {
         };
         commit().map_err(|e| files.error(&first.name, e))?;
         // Readers that still see an old segment must not open the new one under its name.
-        for old in replacement.old.iter().filter(|old| old.base_offset < replacement.next_offset) {
+        for old in replacement.old.iter().filter(|old| old.base_offset < replacement.new.next_offset) {
             old.rename_files(DELETED_SUFFIX)?;
         }
-        self.reopen(self.log_end_offset.max(replacement.next_offset), now)?;
+        self.reopen(self.log_end_offset.max(replacement.new.next_offset), now)?;
         // A replay forgets an open transaction whose first batch is missing, even if a snapshot has it.
         let is_told_right = |open: &BTreeMap<i64, i64>| {
             open.values().all(|first| {
-                *first >= self.local_start_offset() && !replacement.patch.fetched.overlaps(*first..*first + 1)
+                *first >= self.local_start_offset() && !replacement.origin.fetched.overlaps(*first..*first + 1)
             })
         };
         let open_before = open_before.filter(is_told_right);
-        if replacement.patch.has_transactions
+        if replacement.origin.has_transactions
             && old_end < self.log_end_offset
             && (open_before.is_none() || open_before != self.open_transactions_at(old_end))
         {
@@ -347,6 +381,7 @@ impl Log {
         log.set_high_watermark(self.high_watermark);
         log.copied_end = self.copied_end;
         log.cleaning_paused = self.cleaning_paused;
+        log.is_replica = self.is_replica;
         log.effects.append(&mut self.effects);
         // The rebuilt indexes lie below the recovery point, where no start would look at them.
         log.close_clean(now)?;
@@ -376,39 +411,51 @@ impl Log {
 impl Replacement {
     /// The offsets that are repaired.
     pub fn fetched(&self) -> &LostOffsets {
-        &self.patch.fetched
+        &self.origin.fetched
     }
 
     /// Whether nothing of the old segments is kept.
     pub fn is_whole_log(&self) -> bool {
-        self.patch.is_whole_log
+        self.is_whole_log
     }
 
     /// How many bytes came from the other replica.
     pub fn fetched_bytes(&self) -> u64 {
-        self.patch.scratch.size
+        self.fetched_bytes
     }
 
-    /// Returns an upper bound on the total size of the new segments.
+    /// Returns an upper bound on the bytes that [`Self::write`] adds to the disk.
     pub fn bytes_max(&self) -> u64 {
-        let kept = self.old.iter().filter(|_| !self.patch.is_whole_log);
-        self.fetched_bytes() + kept.map(|segment| segment.size()).sum::<u64>()
+        let old_bytes: u64 = self.old.iter().map(|segment| segment.size()).sum();
+        if self.is_whole_log { 0 } else { self.fetched_bytes + old_bytes }
+    }
+
+    /// Whether the new segments are synced, and can take the place of `offsets`. Those of a merge have every intact
+    /// batch of the old ones; a copy of the whole log has to reach their end.
+    pub(super) fn replaces(&self, offsets: &Range<i64>) -> bool {
+        self.new.is_synced && (!self.is_whole_log || self.new.next_offset >= offsets.end)
     }
 
     /// Writes and syncs the new segments, blocking on the disk.
     pub fn write(&mut self) -> Result<(), LogError> {
-        let mut patch = BatchReader::from(Arc::clone(&self.patch.file), self.patch.scratch.size, 0);
-        let old = if self.patch.is_whole_log { Vec::new() } else { self.old.clone() };
-        for (index, segment) in old.iter().enumerate() {
-            let bound = old.get(index + 1).map_or(self.old_end, |next| next.base_offset);
-            self.merge(segment, bound, &mut patch)?;
+        if let Some((scratch, file)) = self.part.take() {
+            let mut patch = (BatchReader::from(file, scratch.size, 0), scratch);
+            let old = self.old.clone();
+            for (index, segment) in old.iter().enumerate() {
+                let bound = old.get(index + 1).map_or(self.old_end, |next| next.base_offset);
+                self.merge(segment, bound, &mut patch)?;
+            }
+            self.copy_patch(&mut patch, i64::MAX)?;
         }
-        self.copy_patch(&mut patch, i64::MAX)?;
-        Ok(self.close_segment()?)
+        if self.is_whole_log && self.new.next_offset > self.old_end {
+            // The copy replaces the active segment too. Recovery would doubt a last batch beyond the recovery point.
+            self.new.begin_segment(self.new.next_offset)?;
+        }
+        Ok(self.new.sync()?)
     }
 
     /// Merges the intact batches of `segment` that the patch lacks with the patch's batches.
-    fn merge(&mut self, segment: &Segment, bound: i64, patch: &mut BatchReader) -> Result<(), LogError> {
+    fn merge(&mut self, segment: &Segment, bound: i64, patch: &mut (BatchReader, Scratch)) -> Result<(), LogError> {
         if segment.size() == 0 {
             return Ok(());
         }
@@ -442,10 +489,10 @@ impl Replacement {
             if std::mem::take(&mut has_stepped) {
                 self.note_damage(walk.next_offset, header.base_offset);
             }
-            if !self.patch.fetched.overlaps(header.base_offset..header.next_offset()) {
+            if !self.origin.fetched.overlaps(header.base_offset..header.next_offset()) {
                 self.copy_patch(patch, header.base_offset)?;
-                if header.base_offset >= self.next_offset {
-                    self.append(&header, walk.reader.batch())?;
+                if header.base_offset >= self.new.next_offset {
+                    self.new.append(&header, walk.reader.batch(), &self.lost)?;
                 }
             }
             walk.accept(&header);
@@ -460,64 +507,23 @@ impl Replacement {
     /// Notes possibly new damage in the old segments, from `start` to `end`.
     fn note_damage(&mut self, start: i64, end: i64) {
         self.lost.add(start..end);
-        self.patch.fetched.ranges().iter().for_each(|fetched| self.lost.remove(fetched.clone()));
+        self.origin.fetched.ranges().iter().for_each(|fetched| self.lost.remove(fetched.clone()));
     }
 
-    fn copy_patch(&mut self, patch: &mut BatchReader, below: i64) -> Result<(), LogError> {
+    fn copy_patch(&mut self, (patch, scratch): &mut (BatchReader, Scratch), below: i64) -> Result<(), LogError> {
         loop {
-            match patch.next().map_err(|e| self.patch.scratch.error(e))? {
+            match patch.next().map_err(|e| scratch.error(e))? {
                 Next::Batch(found) if found.header.base_offset < below => {
                     // Only the first batch may begin before the offset that was asked for, and a kept one may be the
                     // same.
-                    if found.header.base_offset >= self.next_offset || self.new.is_empty() {
-                        self.append(&found.header, patch.batch())?;
+                    if found.header.base_offset >= self.new.next_offset || self.new.list.is_empty() {
+                        self.new.append(&found.header, patch.batch(), &self.lost)?;
                     }
                     patch.accept();
                 }
                 Next::Batch(_) | Next::End => return Ok(()),
-                Next::Bad(reason) => return Err(LogError::Refused(format!("{}: {reason}", self.patch.scratch.name))),
+                Next::Bad(reason) => return Err(LogError::Refused(format!("{}: {reason}", scratch.name))),
             }
         }
-    }
-
-    fn append(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), StorageError> {
-        if self.new.is_empty() {
-            self.next_offset = self.next_offset.min(header.base_offset);
-            self.begin_segment(self.next_offset)?;
-        }
-        let pending = self.open.as_ref().map_or(0, |(_, pending)| pending.len() as u64);
-        let (base, size) = self.new.last().map_or((0, 0), |(base, scratch)| (*base, scratch.size + pending));
-        let can_hold = |base: i64| header.last_offset() - base <= i64::from(i32::MAX);
-        if header.base_offset > self.next_offset
-            && (self.lost.overlaps(self.next_offset..header.base_offset) || !can_hold(self.next_offset))
-        {
-            self.begin_segment(header.base_offset)?;
-        } else if size > 0 && (size + batch.len() as u64 > self.segment_bytes || !can_hold(base)) {
-            self.begin_segment(self.next_offset)?;
-        }
-        self.next_offset = header.next_offset();
-        let (Some((file, pending)), Some((_, scratch))) = (&mut self.open, self.new.last_mut()) else { return Ok(()) };
-        pending.extend_from_slice(batch);
-        if pending.len() >= WRITE_BYTES {
-            scratch.append(file.as_ref(), pending)?;
-            pending.clear();
-        }
-        Ok(())
-    }
-
-    fn begin_segment(&mut self, base_offset: i64) -> Result<(), StorageError> {
-        self.close_segment()?;
-        let (scratch, file) = Scratch::create(&self.patch.scratch.files, self.patch.id, &base_offset.to_string())?;
-        self.new.push((base_offset, scratch));
-        self.open = Some((file, Vec::new()));
-        Ok(())
-    }
-
-    fn close_segment(&mut self) -> Result<(), StorageError> {
-        let (Some((file, pending)), Some((_, scratch))) = (self.open.take(), self.new.last_mut()) else {
-            return Ok(());
-        };
-        scratch.append(file.as_ref(), &pending)?;
-        file.sync().map_err(|e| scratch.error(e))
     }
 }

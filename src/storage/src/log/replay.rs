@@ -188,3 +188,17 @@ pub(super) fn epochs_of_batches(segments: &[Arc<Segment>], end: i64) -> EpochCac
     }
     cache
 }
+
+/// Whether the batches on both sides of each epoch's start, and the last one, have the epochs that `cache` gives them.
+pub(super) fn batches_confirm(cache: &EpochCache, segments: &[Arc<Segment>]) -> bool {
+    let batch_at = |offset: i64| {
+        let segment = segments.get(index_of(segments, offset))?;
+        segment.locate(offset, segment.size()).ok()?
+    };
+    let last = segments.iter().rfind(|segment| segment.size() > 0).and_then(|segment| segment.read_end().ok()?.last);
+    let around = cache.entries().iter().flat_map(|entry| [entry.start_offset - 1, entry.start_offset]);
+    around.filter_map(batch_at).chain(last).all(|batch| {
+        let epoch = batch.header.partition_leader_epoch;
+        epoch < 0 || cache.epoch_for_offset(batch.header.last_offset()).is_none_or(|cached| cached == epoch)
+    })
+}

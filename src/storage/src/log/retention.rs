@@ -3,10 +3,11 @@
 //! Of a log that is copied to remote storage only local segments go here, and its start stays: `remote_log` decides on
 //! that.
 
+use super::deletion::{DeleteReason, Permit};
 use super::error::{LogError, StorageError};
 use super::files::DELETED_SUFFIX;
 use super::segment::{Indexes, Segment};
-use super::{Log, LogEffect};
+use super::{Log, LogEffect, LogSnapshot};
 use ottla_base::clock::Now;
 use std::sync::Arc;
 
@@ -22,6 +23,11 @@ impl Log {
                 high_watermark: self.high_watermark,
             });
         }
+        let permit = self.permit(0..offset, DeleteReason::NewStartOffset)?;
+        self.raise_start(offset, &permit)
+    }
+
+    fn raise_start(&mut self, offset: i64, _: &Permit) -> Result<bool, LogError> {
         if offset <= self.log_start_offset {
             return Ok(false);
         }
@@ -73,7 +79,7 @@ impl Log {
         if self.log_start_offset < self.log_end_offset || self.cleaning.strong_count() > 0 {
             return Ok(0);
         }
-        let deleted = self.delete_while(now, |_, _| Ok(true));
+        let deleted = self.delete_while(DeleteReason::BelowStartOffset, now, |_, _| Ok(true));
         self.check_after_change();
         deleted
     }
@@ -89,9 +95,16 @@ impl Log {
         let rest_bytes: u64 = self.segments.iter().skip(1).map(|segment| segment.size()).sum();
         let bytes_max = self.config.retention_bytes;
         let ms_max = self.config.retention_ms;
-        let is_expired = u64::try_from(bytes_max).is_ok_and(|bytes_max| rest_bytes >= bytes_max)
-            || (ms_max >= 0 && now.wall_ms.saturating_sub(first.ages_from_ms()?) > ms_max);
-        if is_expired { self.increment_log_start_offset(self.high_watermark) } else { Ok(false) }
+        let reason = if u64::try_from(bytes_max).is_ok_and(|bytes_max| rest_bytes >= bytes_max) {
+            DeleteReason::RetentionSize
+        } else if ms_max >= 0 && first.is_older_than(ms_max, now.wall_ms)? {
+            DeleteReason::RetentionTime { wall_ms: now.wall_ms }
+        } else {
+            return Ok(false);
+        };
+        self.check_online()?;
+        let permit = self.permit(0..self.high_watermark, reason)?;
+        self.raise_start(self.high_watermark, &permit)
     }
 
     fn delete_by_retention(&mut self, start_max: i64, now: Now) -> Result<usize, LogError> {
@@ -101,10 +114,12 @@ impl Log {
             return Ok(0);
         }
         let start = self.log_start_offset;
-        let mut deleted = self.delete_while(now, |_, next| Ok(next.is_some_and(|base| base <= start)))?;
+        let is_below_start = |_: &Segment, next: Option<i64>| Ok(next.is_some_and(|base| base <= start));
+        let mut deleted = self.delete_while(DeleteReason::BelowStartOffset, now, is_below_start)?;
         if let Some(last) = self.lost().ranges().last().cloned().filter(|_| self.config.copying().is_some()) {
             // Readers find in remote storage what is lost here.
-            deleted += self.delete_while(now, |segment, _| Ok(segment.base_offset < last.end))?;
+            deleted +=
+                self.delete_while(DeleteReason::InRemoteStorage, now, |segment, _| Ok(segment.base_offset < last.end))?;
         }
         let (retention_bytes, retention_ms) = match self.config.copying() {
             Some(tiering) => (tiering.local_retention_bytes, tiering.local_retention_ms),
@@ -113,9 +128,8 @@ impl Log {
             None => return Ok(deleted),
         };
         let limit = u64::try_from(retention_bytes).ok();
-        let size: u64 = self.segments.iter().map(|s| s.size()).sum();
-        if let Some(mut excess) = limit.and_then(|limit| size.checked_sub(limit)) {
-            deleted += self.delete_while(now, |segment, _| {
+        if let Some(mut excess) = limit.and_then(|limit| self.size().checked_sub(limit)) {
+            deleted += self.delete_while(DeleteReason::RetentionSize, now, |segment, _| {
                 let fits = segment.size() <= excess;
                 if fits {
                     excess -= segment.size();
@@ -124,9 +138,8 @@ impl Log {
             })?;
         }
         if retention_ms >= 0 {
-            deleted += self.delete_while(now, |segment, _| {
-                Ok(now.wall_ms.saturating_sub(segment.ages_from_ms()?) > retention_ms)
-            })?;
+            let reason = DeleteReason::RetentionTime { wall_ms: now.wall_ms };
+            deleted += self.delete_while(reason, now, |segment, _| segment.is_older_than(retention_ms, now.wall_ms))?;
         }
         Ok(deleted)
     }
@@ -134,6 +147,7 @@ impl Log {
     /// Deletes the oldest segments while `condition` holds. It gets a segment and the base offset of the next one.
     fn delete_while(
         &mut self,
+        reason: DeleteReason<'_>,
         now: Now,
         mut condition: impl FnMut(&Segment, Option<i64>) -> Result<bool, StorageError>,
     ) -> Result<usize, LogError> {
@@ -183,13 +197,14 @@ impl Log {
             }
         }
         let Some(new_start) = self.segments.get(count).map(|s| s.base_offset) else { return Ok(0) };
+        let permit = self.permit(0..new_start, if is_copied { DeleteReason::InRemoteStorage } else { reason })?;
         // A stop may leave any of them the first.
         for index in (1..=count).filter(|_| is_copied) {
             self.keep_open_transactions(self.segments[index].base_offset)?;
         }
         // The log start offset moves first, so that no reader looks for records that are about to go.
-        if new_start > self.log_start_offset && !is_copied {
-            self.increment_log_start_offset(new_start)?;
+        if !is_copied {
+            self.raise_start(new_start, &permit)?;
         }
         self.forget_lost(0..new_start);
         // The log start offset does not say that these are gone, so after a power cut they would be taken for whole.
@@ -200,7 +215,7 @@ impl Log {
         let rest = segments.split_off(count);
         let removed = std::mem::replace(segments, rest);
         self.snapshot = None;
-        self.delete_segments(&removed, now)?;
+        self.delete_segments(&removed, &permit, now)?;
         if must_stay_away {
             self.files.storage.sync_dir(&self.files.dir()).map_err(|error| self.files.error("", error))?;
         }
@@ -211,7 +226,12 @@ impl Log {
 
     /// Renames the files of `removed` to `*.deleted`, and asks for their removal after `file.delete.delay.ms`. The
     /// caller has taken the segments out of the log.
-    pub(super) fn delete_segments(&mut self, removed: &[Arc<Segment>], now: Now) -> Result<(), StorageError> {
+    pub(super) fn delete_segments(
+        &mut self,
+        removed: &[Arc<Segment>],
+        _: &Permit,
+        now: Now,
+    ) -> Result<(), StorageError> {
         self.write_manifest()?;
         let mut paths = Vec::new();
         for segment in removed {
@@ -225,5 +245,14 @@ impl Log {
             self.effects.push(LogEffect::DeleteFiles { paths, due_mono_ms });
         }
         Ok(())
+    }
+}
+
+impl LogSnapshot {
+    /// Reads the batches that confirm the age of expired segments, so that the log's owner need not wait for the disk
+    /// when it deletes them. The owner meets any error again.
+    pub fn confirm_expired(&self, retention_ms: i64, wall_ms: i64) {
+        let is_expired = |segment: &Arc<Segment>| segment.is_older_than(retention_ms, wall_ms).unwrap_or(false);
+        let _ = retention_ms >= 0 && self.segments.iter().all(is_expired);
     }
 }

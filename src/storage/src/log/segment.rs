@@ -6,7 +6,7 @@
 use super::checked::Checked;
 use super::damage::{header_at, next_whole_batch, whole_batch_at};
 use super::damaged_markers::may_be_marker;
-use super::error::{ReadError, StorageError};
+use super::error::{Damage, ReadError, StorageError};
 use super::files::{
     CLEANED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, LogFiles, SWAP_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name,
     lock, remove_if_exists, rename_if_exists,
@@ -20,7 +20,7 @@ use ottla_base::storage::{Failure, File, OpenMode};
 use ottla_record::batch::{BatchError, BatchHeader, RECORD_BATCH_OVERHEAD, verify_stored_crc};
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 /// A timestamp and the last offset of the batch that has it.
@@ -62,6 +62,8 @@ pub(crate) struct Segment {
     log: Mutex<LogFile>,
     indexes: Mutex<Indexes>,
     checked: Mutex<Checked>,
+    /// The largest timestamp does not rest on a time index that another process wrote.
+    is_time_confirmed: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -91,6 +93,7 @@ impl Segment {
             ahead_ms: AtomicI64::new(0),
             log: Mutex::new(LogFile { open: None, suffix: "" }),
             checked: Mutex::new(Checked::new(found.log_len)),
+            is_time_confirmed: AtomicBool::new(found.log_len == 0),
             indexes: Mutex::new(Indexes {
                 offset: IndexFile::new(file_name(base_offset, INDEX_SUFFIX), found.index_len),
                 time: IndexFile::new(file_name(base_offset, TIME_INDEX_SUFFIX), found.time_index_len),
@@ -509,16 +512,52 @@ impl Segment {
 
     /// After a truncation: the largest timestamp of what is left, which may lie behind the last index entry.
     pub fn recompute_max_timestamp(&self) -> Result<(), ReadError> {
-        let mut max = self.max_timestamp()?;
+        let max = self.max_timestamp()?;
         let start = if max.timestamp < 0 { 0 } else { self.position_of(max.offset, self.size())?.unwrap_or(0) };
+        self.is_time_confirmed.store(false, Ordering::Release);
+        self.raise_max_timestamp(start).map(drop)
+    }
+
+    /// Raises the largest timestamp to that of the intact batches from `start` on. Returns whether it has changed.
+    fn raise_max_timestamp(&self, start: u64) -> Result<bool, ReadError> {
+        let mut max = self.max_timestamp()?;
         let mut scan = self.scan(start, self.size())?;
         while let Some(batch) = scan.next_whole()? {
-            if batch.header.max_timestamp > max.timestamp {
+            if batch.header.max_timestamp > max.timestamp && self.is_whole(&batch)? {
                 max = TimestampOffset { timestamp: batch.header.max_timestamp, offset: batch.header.last_offset() };
             }
         }
-        lock(&self.indexes).max_timestamp = Some(max);
+        // The owner may have appended meanwhile.
+        let known = &mut lock(&self.indexes).max_timestamp;
+        Ok(known.as_mut().filter(|known| known.timestamp < max.timestamp).map(|known| *known = max).is_some())
+    }
+
+    /// Makes sure that no batch is newer than the time index says: the index has no checksum, and retention deletes by
+    /// it. This usually reads one batch, the one that the last entry names, and only once.
+    pub fn confirm_max_timestamp(&self) -> Result<(), StorageError> {
+        if self.is_time_confirmed.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        let max = self.max_timestamp()?;
+        let named = self.locate(max.offset, self.size()).ok().flatten();
+        let named = named.filter(|batch| batch.header.max_timestamp == max.timestamp);
+        match self.raise_max_timestamp(named.map_or(0, |batch| batch.position)) {
+            Ok(true) => tracing::warn!(
+                "{} is corrupt. Retention goes by the timestamps of the records instead.",
+                self.files.path(&self.name(TIME_INDEX_SUFFIX)).display()
+            ),
+            // The records of a file that has vanished are lost already, and must not stop retention.
+            Err(ReadError::Storage(error)) if error.damage() != Damage::Log => return Err(error),
+            Ok(false) | Err(_) => {}
+        }
+        self.is_time_confirmed.store(true, Ordering::Release);
         Ok(())
+    }
+
+    /// Whether the newest record is more than `age_ms` old. The batches confirm a positive result.
+    pub fn is_older_than(&self, age_ms: i64, wall_ms: i64) -> Result<bool, StorageError> {
+        let is_old = || Ok(wall_ms.saturating_sub(self.ages_from_ms()?) > age_ms);
+        Ok(is_old()? && self.confirm_max_timestamp().and_then(|()| is_old())?)
     }
 
     /// The largest record timestamp, else when the file was last written.

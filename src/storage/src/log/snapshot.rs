@@ -40,6 +40,9 @@ pub struct LogSnapshot {
     pub epochs: Arc<EpochCache>,
     /// Offsets that cannot be read until they are repaired.
     pub lost: Arc<LostOffsets>,
+    /// Below this offset, compaction may have removed tombstones or transaction markers: here, or on the replica that
+    /// this log was copied from. It is not stored, so it is at least the offset at which the log was opened.
+    pub purged_end: i64,
     /// Changes with each truncation.
     pub(super) generation: u64,
 }

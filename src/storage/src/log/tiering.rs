@@ -31,6 +31,7 @@ pub struct ClosedSegment {
 impl ClosedSegment {
     /// Returns the largest timestamp of the records, or the file's modification time if they have none.
     pub fn max_timestamp(&self) -> Result<i64, StorageError> {
+        self.segment.confirm_max_timestamp()?;
         self.segment.largest_timestamp()
     }
 }
@@ -64,6 +65,13 @@ impl Log {
         if let Some(first) = self.segments.first() {
             self.forget_lost(0..offset.min(first.base_offset));
         }
+    }
+
+    /// Returns the lost offsets that are not known to be in remote storage.
+    pub fn lost_without_copy(&self) -> super::LostOffsets {
+        let mut lost = self.lost().clone();
+        lost.remove(0..self.copied_end);
+        lost
     }
 
     /// Prepends leader epochs that were lost with their checkpoint, and that are older than the local batches.
@@ -152,7 +160,7 @@ impl LogSnapshot {
     pub fn local_retention_end(&self, tiering: &Tiering, wall_ms: i64) -> i64 {
         let lost_end = self.lost.ranges().last().map_or(0, |lost| lost.end);
         let bytes_max = u64::try_from(tiering.local_retention_bytes).ok();
-        let is_old = |from_ms: i64| wall_ms.saturating_sub(from_ms) > tiering.local_retention_ms;
+        let is_old = |segment: &Segment| segment.is_older_than(tiering.local_retention_ms, wall_ms).unwrap_or(false);
         let mut later_bytes = self.size_from(0);
         let mut end = lost_end;
         for (index, pair) in self.segments.windows(2).enumerate() {
@@ -160,7 +168,7 @@ impl LogSnapshot {
             let is_due = pair[1].base_offset <= self.log_start_offset
                 || pair[0].base_offset < lost_end
                 || bytes_max.is_some_and(|bytes_max| later_bytes >= bytes_max)
-                || (tiering.local_retention_ms >= 0 && pair[0].ages_from_ms().is_ok_and(is_old));
+                || (tiering.local_retention_ms >= 0 && is_old(&pair[0]));
             if !is_due {
                 break;
             }

@@ -3,7 +3,8 @@
 //!
 //! A truncation that fails halfway takes the log offline: only opening it again can tell what its files hold.
 
-use super::damage::{copy_aside, rename_aside};
+use super::damage::{KeptAside, aside_bytes, copy_aside, rename_aside};
+use super::deletion::{DeleteReason, Permit};
 use super::error::{LogError, ReadError, StorageError, check_offset, log_error_of_read};
 use super::files::{
     INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, SNAPSHOT_SUFFIX, TIME_INDEX_SUFFIX, file_name, remove_if_exists,
@@ -11,13 +12,21 @@ use super::files::{
 use super::replay::restore_producer_state;
 use super::segment::{BatchPosition, Segment};
 use super::{EpochCache, Log};
+use crate::checksum::with_checksum;
 use ottla_base::clock::Now;
 use std::sync::Arc;
 
+/// The `aside-*` files of a log may always take this much.
+const ASIDE_BYTES_MIN: u64 = 1 << 30;
+
 impl Log {
     /// Cuts the log so that it ends at `offset`. If `offset` lies inside a batch, the whole batch goes. Returns false
-    /// if the log has nothing at or above `offset`.
+    /// if the log has nothing at or above `offset`. Precondition: in a replica, no committed record is among them.
     pub fn truncate_to(&mut self, offset: i64, now: Now) -> Result<bool, LogError> {
+        self.truncate(offset, DeleteReason::Uncommitted, now)
+    }
+
+    fn truncate(&mut self, offset: i64, reason: DeleteReason<'_>, now: Now) -> Result<bool, LogError> {
         self.check_online()?;
         if offset < 0 {
             return Err(LogError::NegativeOffset { dir: self.label.clone(), offset });
@@ -30,14 +39,14 @@ impl Log {
             }
             return Ok(false);
         }
+        let permit = self.permit(offset..self.log_end_offset, reason)?;
         self.note_damage();
         let offset = self.end_without_loss(offset);
         tracing::info!("[UnifiedLog partition={}] Truncating to offset {offset}", self.label);
-        if self.segments.first().is_none_or(|s| s.base_offset > offset) {
-            self.truncate_fully_and_start_at(offset, None, now)?;
-            return Ok(true);
-        }
-        let result = self.truncate_within(offset, now);
+        let result = match self.segments.first().is_none_or(|s| s.base_offset > offset) {
+            true => self.restart_at(offset, None, None, &permit, now),
+            false => self.truncate_within(offset, &permit, now),
+        };
         self.finish_truncation(&result);
         result.map(|()| true)
     }
@@ -64,7 +73,12 @@ impl Log {
         });
         let renamed = renamed.map_err(LogError::from);
         self.finish_truncation(&renamed);
-        renamed.and_then(|()| self.truncate_to(offset, now))
+        renamed.and_then(|()| self.truncate(offset, DeleteReason::KeptAside(KeptAside { from: offset }), now))
+    }
+
+    /// Whether more records may be kept aside: the existing `aside-*` files take less than 1 GiB, or less than the log.
+    pub fn may_keep_aside(&self) -> bool {
+        aside_bytes(&self.files) < self.size().max(ASIDE_BYTES_MIN)
     }
 
     /// Takes the log offline if a truncation has failed halfway, or has broken an invariant.
@@ -76,7 +90,7 @@ impl Log {
         self.check_after_change();
     }
 
-    fn truncate_within(&mut self, offset: i64, now: Now) -> Result<(), LogError> {
+    fn truncate_within(&mut self, offset: i64, permit: &Permit, now: Now) -> Result<(), LogError> {
         self.abort_cleaning();
         self.generation += 1;
         self.copied_end = 0;
@@ -106,7 +120,7 @@ impl Log {
         }
         self.lower_recovery_point(offset);
         segment.checked().cut(cut, self.generation);
-        self.delete_segments(&removed, now)?;
+        self.delete_segments(&removed, permit, now)?;
         segment.with_indexes(|indexes, files| indexes.truncate_to(files, segment.base_offset, offset))?;
         let file = segment.log_file().map_err(|e| segment.error(e))?;
         file.set_len(cut).map_err(|e| segment.error(e))?;
@@ -117,6 +131,7 @@ impl Log {
         segment.set_size(cut);
         self.start_active(now);
         self.log_end_offset = offset;
+        self.purged_end = self.purged_end.min(offset);
         self.forget_lost(offset..i64::MAX);
         segment.recompute_max_timestamp().map_err(log_error_of_read)?;
         self.epochs_unwritten |= Arc::make_mut(&mut self.epochs).truncate_from_end(offset);
@@ -160,6 +175,7 @@ impl Log {
     }
 
     /// Deletes all records. The log then ends at `offset`, and starts at `log_start_offset` or else at `offset`.
+    /// Precondition: in a replica, all committed records lie below one of the two.
     pub fn truncate_fully_and_start_at(
         &mut self,
         offset: i64,
@@ -180,10 +196,9 @@ impl Log {
     ) -> Result<(), LogError> {
         self.check_online()?;
         check_offset(&self.label, offset)?;
-        self.abort_cleaning();
-        self.generation += 1;
-        self.copied_end = 0;
-        let result = self.restart_at(offset, log_start_offset, below, now);
+        let reason = DeleteReason::Restart { offset: offset.max(log_start_offset.unwrap_or(0)) };
+        let permit = self.permit(0..self.log_end_offset, reason)?;
+        let result = self.restart_at(offset, log_start_offset, below, &permit, now);
         self.finish_truncation(&result);
         result
     }
@@ -193,8 +208,12 @@ impl Log {
         offset: i64,
         log_start_offset: Option<i64>,
         below: Option<(EpochCache, &[u8])>,
+        permit: &Permit,
         now: Now,
     ) -> Result<(), LogError> {
+        self.abort_cleaning();
+        self.generation += 1;
+        self.copied_end = 0;
         self.tail.clear();
         let mut removed = Arc::unwrap_or_clone(std::mem::take(&mut self.segments));
         self.forget_lost(0..i64::MAX);
@@ -202,7 +221,7 @@ impl Log {
             // What a stop leaves must not look as if its beginning were in remote storage.
             removed.reverse();
         }
-        self.delete_segments(&removed, now)?;
+        self.delete_segments(&removed, permit, now)?;
         // The old checkpoint would mislead, and the disk may have no room for a new one.
         let epochs = self.files.path(LEADER_EPOCH_CHECKPOINT);
         remove_if_exists(self.files.storage.as_ref(), &epochs).map_err(|e| StorageError::new(&epochs, e))?;
@@ -211,7 +230,7 @@ impl Log {
             let cleared = self.producers.truncate_fully_and_start_at(&self.files, offset);
             cleared.map_err(|e| self.files.error("producer snapshot", e))?;
             self.files.storage.sync_dir(&self.files.dir()).map_err(|e| self.files.error("", e))?;
-            let epochs = epochs.encode();
+            let epochs = with_checksum(&epochs.encode());
             let snapshot = file_name(offset, SNAPSHOT_SUFFIX);
             for (name, content) in [(LEADER_EPOCH_CHECKPOINT, epochs.as_bytes()), (&snapshot, producers)] {
                 let written = self.files.storage.write_atomically(&self.files.path(name), content);
@@ -226,6 +245,7 @@ impl Log {
         self.cut_unsynced = false;
         self.start_active(now);
         self.log_end_offset = offset;
+        self.purged_end = self.purged_end.min(offset);
         self.log_start_offset = log_start_offset.unwrap_or(offset);
         self.lower_recovery_point(offset);
         // Nothing is left that could be flushed.

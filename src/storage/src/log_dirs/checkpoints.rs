@@ -1,9 +1,10 @@
 //! A log directory's files about its logs: offset checkpoints (`recovery-point-offset-checkpoint` and its siblings),
 //! `.kafka_cleanshutdown`, and the truncation marker.
 //!
-//! A checkpoint is replaced as a whole: written aside, synced, renamed. One that cannot be read is an error; what that
-//! means is decided by the caller (for the recovery point: recover everything).
+//! A checkpoint is replaced as a whole: written aside, synced, renamed. One that cannot be read, or whose checksum is
+//! wrong, is an error; what that means is decided by the caller (for the recovery point: recover everything).
 
+use crate::checksum::{Checksum, with_checksum};
 use ottla_base::storage::{OpenMode, Storage};
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -41,6 +42,11 @@ pub enum CheckpointError {
     /// Fewer or more lines than announced.
     #[error("Expected [{expected}] entries in checkpoint file [{path}], but found only [{found}]")]
     Count { path: PathBuf, expected: usize, found: usize },
+    #[error(
+        "Checkpoint file [{path}] does not match its checksum. If you edit it, remove the white space at the end of its \
+         last line"
+    )]
+    Checksum { path: PathBuf },
 }
 
 /// Reads the checkpoint `name` of a log directory. A missing or empty file holds nothing.
@@ -57,6 +63,9 @@ pub fn read(storage: &dyn Storage, dir: &Path, name: &str) -> Result<Offsets, Ch
 /// Parses a checkpoint; `path` is for messages.
 pub fn parse(text: &str, path: &Path) -> Result<Offsets, CheckpointError> {
     let malformed = |line: &str| CheckpointError::Malformed { path: path.into(), line: line.into() };
+    if Checksum::of(text) == Checksum::Differs {
+        return Err(CheckpointError::Checksum { path: path.into() });
+    }
     let mut lines = text.lines();
     let Some(version) = lines.next() else { return Ok(Offsets::new()) };
     if version.parse::<i32>().map_err(|_| malformed(version))? != 0 {
@@ -92,7 +101,12 @@ pub fn encode(offsets: &Offsets) -> String {
 
 /// Atomically and durably replaces the checkpoint `name` of a log directory.
 pub fn write(storage: &dyn Storage, dir: &Path, name: &str, offsets: &Offsets) -> io::Result<()> {
-    storage.write_atomically(&dir.join(name), encode(offsets).as_bytes())
+    storage.write_atomically(&dir.join(name), with_checksum(&encode(offsets)).as_bytes())
+}
+
+/// Whether the checkpoint `name` of a log directory exists, and has no checksum.
+pub(crate) fn lacks_checksum(storage: &dyn Storage, dir: &Path, name: &str) -> bool {
+    storage.read(&dir.join(name)).is_ok_and(|bytes| Checksum::of(&String::from_utf8_lossy(&bytes)) == Checksum::Absent)
 }
 
 /// Removes partitions from the checkpoint `name` of a log directory. A corrupt file counts as empty, as it does when
@@ -101,9 +115,7 @@ pub fn retain(storage: &dyn Storage, dir: &Path, name: &str, keep: impl Fn(&(Str
     let mut offsets = match read(storage, dir, name) {
         Ok(offsets) => offsets,
         Err(CheckpointError::Io { source, .. }) => return Err(source),
-        Err(CheckpointError::Version { .. } | CheckpointError::Malformed { .. } | CheckpointError::Count { .. }) => {
-            return Ok(());
-        }
+        Err(_) => return Ok(()),
     };
     let known = offsets.len();
     offsets.retain(|partition, _| keep(partition));

@@ -14,7 +14,7 @@ use ottla_base::storage::Space;
 /// The margin of small volumes. Each partition that changes its leader takes a block or two.
 const MARGIN_BYTES_MIN: u64 = 4 << 20;
 /// The margin of large volumes. One that other programs have nearly filled still takes writes.
-const MARGIN_BYTES_MAX: u64 = 512 << 20;
+const MARGIN_BYTES_MAX: u64 = 128 << 20;
 /// The most that is written between two measurements. Other programs may write to the volume too.
 const CREDIT_BYTES_MAX: u64 = 64 << 20;
 /// How long a measurement holds, for the same reason.
@@ -25,14 +25,39 @@ pub fn may_use_margin(topic: &str) -> bool {
     is_internal_topic(topic) || topic == REMOTE_LOG_METADATA_TOPIC || topic == SCHEMAS_TOPIC
 }
 
-/// The bytes that users' topics leave free: 1 % of the volume, within bounds, and at most an eighth of a tiny one.
-pub fn margin_bytes(space: Space) -> u64 {
-    (space.total_bytes / 100).clamp(MARGIN_BYTES_MIN, MARGIN_BYTES_MAX).min(space.total_bytes / 8)
+/// One measurement of a volume, with the bytes that users' topics leave free on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Volume {
+    pub usable_bytes: u64,
+    pub margin_bytes: u64,
 }
 
-/// The free bytes from which a short directory takes users' records again.
-pub fn resume_bytes(space: Space) -> u64 {
-    margin_bytes(space) * 3 / 2
+impl Volume {
+    /// Unless it is configured, the margin is 1 % of the volume, within bounds, and at most an eighth of a tiny one.
+    pub fn of(space: Space, margin_bytes: Option<u64>) -> Volume {
+        let default = (space.total_bytes / 100).clamp(MARGIN_BYTES_MIN, MARGIN_BYTES_MAX).min(space.total_bytes / 8);
+        Volume {
+            usable_bytes: space.usable_bytes,
+            margin_bytes: margin_bytes.unwrap_or(default).min(space.total_bytes),
+        }
+    }
+
+    /// The free bytes from which a short directory takes users' records again.
+    pub fn resume_bytes(self) -> u64 {
+        self.margin_bytes.saturating_add(self.margin_bytes / 2)
+    }
+
+    /// Whether a move, a repair or a compaction may write `bytes` more. A copy can wait, so it stops before producers
+    /// are refused.
+    pub fn admits_copy(self, bytes: u64) -> bool {
+        self.usable_bytes.checked_sub(bytes) >= Some(self.margin_bytes.saturating_add(self.margin_bytes / 4))
+    }
+
+    /// Whether the compaction of a user's topic may go on. In a short directory it may borrow half of the margin, since
+    /// nothing else frees a disk that compacted topics have filled.
+    pub fn admits_compaction(self, is_short: bool) -> bool {
+        if is_short { self.usable_bytes >= self.margin_bytes / 2 } else { self.admits_copy(0) }
+    }
 }
 
 /// The verdict from one measurement of a volume.
@@ -52,26 +77,14 @@ impl Admission {
     pub const UNMEASURED: Admission = Admission { is_short: false, fits: true, credit_bytes: CREDIT_BYTES_MAX };
 
     /// Decides on a write of `bytes`. Up to `directories` log directories share the volume.
-    pub fn of(space: Space, was_short: bool, bytes: u64, directories: usize) -> Admission {
-        let left = space.usable_bytes.checked_sub(margin_bytes(space).saturating_add(bytes));
-        let is_short = space.usable_bytes < resume_bytes(space) && (was_short || left.is_none());
+    pub fn of(volume: Volume, was_short: bool, bytes: u64, directories: usize) -> Admission {
+        let left = volume.usable_bytes.checked_sub(volume.margin_bytes.saturating_add(bytes));
+        let is_short = volume.usable_bytes < volume.resume_bytes() && (was_short || left.is_none());
         let left = left.filter(|_| !is_short);
         // Half is kept back, for files take more than their records: whole blocks, and indexes.
         let share = left.unwrap_or(0) / 2 / directories.max(1) as u64;
         Admission { is_short, fits: left.is_some(), credit_bytes: share.min(CREDIT_BYTES_MAX) }
     }
-}
-
-/// Whether a move, a repair or a compaction may write `bytes` more. A copy can wait, so it stops before producers are
-/// refused.
-pub fn admits_copy(space: Space, bytes: u64) -> bool {
-    space.usable_bytes.saturating_sub(bytes) >= margin_bytes(space) * 5 / 4
-}
-
-/// Whether the compaction of a user's topic may go on. In a short directory it may borrow half of the margin, since
-/// nothing else frees a disk that compacted topics have filled.
-pub fn admits_compaction(space: Space, is_short: bool) -> bool {
-    if is_short { space.usable_bytes >= margin_bytes(space) / 2 } else { admits_copy(space, 0) }
 }
 
 #[cfg(test)]
@@ -81,15 +94,15 @@ mod tests {
     const MIB: u64 = 1 << 20;
     const GIB: u64 = 1 << 30;
 
-    fn space(total_bytes: u64, usable_bytes: u64) -> Space {
-        Space { total_bytes, usable_bytes }
+    fn space(total_bytes: u64, usable_bytes: u64) -> Volume {
+        Volume::of(Space { total_bytes, usable_bytes }, None)
     }
 
     #[test]
     fn the_margin_suits_tiny_and_huge_volumes() {
         let totals = [16 * MIB, 48 * MIB, 1_000 * MIB, 100 * GIB, 10_000 * GIB, u64::MAX];
-        let margins = [2, 4, 10, 512, 512, 512].map(|mib| mib * MIB);
-        assert_eq!(totals.map(|total| margin_bytes(space(total, 0))), margins);
+        let margins = [2, 4, 10, 128, 128, 128].map(|mib| mib * MIB);
+        assert_eq!(totals.map(|total| space(total, 0).margin_bytes), margins);
         for total in [14 * GIB, 100 * GIB, 10_000 * GIB] {
             assert!(Admission::of(space(total, total * 3 / 100), true, MIB, 1).fits, "97 % of {total} are used");
         }
@@ -112,7 +125,7 @@ mod tests {
             credits[directory] -= write;
             usable -= write;
         }
-        let margin = margin_bytes(space(total, 0));
+        let margin = space(total, 0).margin_bytes;
         assert!((margin..margin + write).contains(&usable), "{usable} are left");
         assert!(measurements < 300, "{measurements} measurements");
     }
@@ -126,6 +139,14 @@ mod tests {
     }
 
     #[test]
+    fn a_nearly_full_ci_machine_takes_records_and_a_fuller_one_does_with_a_smaller_margin() {
+        let fits = |usable_bytes, margin| {
+            Admission::of(Volume::of(Space { total_bytes: 60 * GIB, usable_bytes }, margin), true, 2, 1).fits
+        };
+        assert_eq!([fits(449 * MIB, None), fits(50 * MIB, None), fits(50 * MIB, Some(MIB))], [true, false, true]);
+    }
+
+    #[test]
     fn one_huge_write_is_refused_alone() {
         let admission = Admission::of(space(64 * MIB, 10 * MIB), false, 7 * MIB, 1);
         assert_eq!(admission, Admission { is_short: false, fits: false, credit_bytes: 0 });
@@ -133,8 +154,8 @@ mod tests {
 
     #[test]
     fn copies_leave_room_for_producers_and_compaction_borrows_half_of_the_margin() {
-        assert_eq!([6 * MIB - 1, 6 * MIB].map(|usable| admits_copy(space(64 * MIB, usable), MIB)), [false, true]);
-        let admits = |usable, is_short| admits_compaction(space(64 * MIB, usable), is_short);
+        assert_eq!([6 * MIB - 1, 6 * MIB].map(|usable| space(64 * MIB, usable).admits_copy(MIB)), [false, true]);
+        let admits = |usable, is_short| space(64 * MIB, usable).admits_compaction(is_short);
         assert_eq!([5 * MIB - 1, 5 * MIB].map(|usable| admits(usable, false)), [false, true]);
         assert_eq!([2 * MIB - 1, 2 * MIB].map(|usable| admits(usable, true)), [false, true]);
     }

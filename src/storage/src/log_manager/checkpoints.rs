@@ -61,6 +61,8 @@ pub struct LogCheckpoints {
     pub(super) has_logs: bool,
     /// Logs whose truncation may be unsynced.
     unsynced: BTreeSet<(String, i32)>,
+    /// The checkpoints that are known to have a checksum, if they have entries.
+    checksummed: Vec<Checkpoint>,
 }
 
 #[derive(Debug, Default)]
@@ -83,7 +85,14 @@ impl Written {
 impl LogCheckpoints {
     /// Creates the state for `dir`, which may hold a clean shutdown marker. Reads nothing yet.
     pub fn new(dir: impl Into<PathBuf>) -> LogCheckpoints {
-        LogCheckpoints { dir: dir.into(), written: None, is_untouched: true, has_logs: true, unsynced: BTreeSet::new() }
+        LogCheckpoints {
+            dir: dir.into(),
+            written: None,
+            is_untouched: true,
+            has_logs: true,
+            unsynced: BTreeSet::new(),
+            checksummed: Vec::new(),
+        }
     }
 
     /// Removes the clean shutdown marker. No log may be opened here until this has succeeded.
@@ -108,11 +117,7 @@ impl LogCheckpoints {
                     Ok(offsets) => offsets,
                     Err(CheckpointError::Io { path, source }) => return Err(StorageError::new(path, source)),
                     // A corrupt file counts as empty, as it does when logs are opened.
-                    Err(
-                        CheckpointError::Version { .. }
-                        | CheckpointError::Malformed { .. }
-                        | CheckpointError::Count { .. },
-                    ) => Offsets::new(),
+                    Err(_) => Offsets::new(),
                 };
             }
             self.written = Some(written);
@@ -135,6 +140,28 @@ impl LogCheckpoints {
         if *self.written(storage)?.of(checkpoint) == now {
             return Ok(());
         }
+        self.replace(storage, checkpoint, now)
+    }
+
+    /// As [`Self::write`], but also replaces an unchanged file that Kafka or an earlier release wrote without a checksum.
+    pub(super) fn update(
+        &mut self,
+        storage: &dyn Storage,
+        checkpoint: Checkpoint,
+        now: Offsets,
+    ) -> Result<(), StorageError> {
+        if self.checksummed.contains(&checkpoint) || now.is_empty() {
+            return self.write(storage, checkpoint, now);
+        }
+        match checkpoints::lacks_checksum(storage, &self.dir, checkpoint.name()) {
+            true => self.replace(storage, checkpoint, now)?,
+            false => self.write(storage, checkpoint, now)?,
+        }
+        self.checksummed.push(checkpoint);
+        Ok(())
+    }
+
+    fn replace(&mut self, storage: &dyn Storage, checkpoint: Checkpoint, now: Offsets) -> Result<(), StorageError> {
         if let Err(error) = checkpoints::write(storage, &self.dir, checkpoint.name(), &now) {
             // The file may have been replaced despite the error.
             self.written = None;

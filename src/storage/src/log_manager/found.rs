@@ -1,7 +1,7 @@
 //! The logs found at startup, and how one is opened when metadata assigns it to this broker.
 
 use super::checkpoints::{Checkpoint, LogCheckpoints};
-use super::{ByDirectory, LogManager};
+use super::{ByDirectory, LogManager, Strays};
 use crate::log::{Log, LogConfig, LogError, OpenParams, StorageError};
 use crate::log_dirs::LogDirScan;
 use crate::log_dirs::checkpoints::{self, CleanShutdown, Offsets};
@@ -80,6 +80,7 @@ impl KnownLog {
             clean_shutdown: self.clean,
             recovery_point: self.recovery_point,
             log_start_offset: self.log_start_offset,
+            high_watermark: self.high_watermark,
             ..params
         };
         let mut log = Log::open(storage, dir, config, params, now)?;
@@ -132,7 +133,7 @@ pub struct FoundFuture {
     pub clean: bool,
 }
 
-/// The logs found in the log directories at startup. Strays are left alone.
+/// The logs found in the log directories at startup.
 #[derive(Debug, Default)]
 pub struct Found {
     /// Logs, until metadata claims them.
@@ -141,6 +142,7 @@ pub struct Found {
     pub cleaned: Offsets,
     /// There may be several of a partition, where one was left behind.
     pub futures: BTreeMap<(String, i32), Vec<FoundFuture>>,
+    pub strays: Strays,
     /// Directories of deleted logs, still to be removed.
     pub deleted: Vec<PathBuf>,
     /// Directories whose checkpoints may still name deleted logs. Those are removed before logs of the same names are
@@ -171,7 +173,7 @@ impl Found {
                     let future = FoundFuture { directory, path: log.path.clone(), clean };
                     self.futures.entry(name).or_default().push(future);
                 }
-                DirKind::Stray => {}
+                DirKind::Stray => self.strays.add(log.name.partition, directory, log.path.clone()),
             }
         }
     }

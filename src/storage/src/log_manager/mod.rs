@@ -2,7 +2,7 @@
 //! deleted and closed.
 //!
 //! Reading order: [`checkpoints`] (what a directory says of its logs), this file, [`found`] (what a start finds, and
-//! how a log is opened), [`recreated`], [`failed`], [`truncation`], [`stop`].
+//! how a log is opened), [`recreated`], [`strays`], [`failed`], [`truncation`], [`stop`].
 //!
 //! Owner: one task, one call at a time. Synchronous. The logs themselves have other owners, which truncate and close
 //! many in parallel. A directory's error is returned with its index, and does not stop the others.
@@ -16,6 +16,7 @@ pub mod failed;
 pub mod found;
 pub mod recreated;
 pub mod stop;
+pub mod strays;
 pub mod truncation;
 
 #[cfg(test)]
@@ -26,6 +27,7 @@ pub use failed::{FailedLog, unopened};
 pub use found::{Found, FoundFuture, KnownLog, has_no_segment, open_or_replace, previous_broker_epoch};
 pub use recreated::{RecreatedLogs, would_lead_unchecked};
 pub use stop::Logs;
+pub use strays::Strays;
 pub use truncation::Truncation;
 
 use crate::log::StorageError;
@@ -86,7 +88,7 @@ impl LogManager {
         while let Some((checkpoint, of_directories)) = said.pop() {
             for (directory, offsets) in of_directories {
                 if !failed.contains_key(&directory)
-                    && let Err(error) = self.of(directory).write(storage, checkpoint, offsets)
+                    && let Err(error) = self.of(directory).update(storage, checkpoint, offsets)
                 {
                     failed.insert(directory, error);
                 }

@@ -264,3 +264,35 @@ fn a_log_that_was_cut_in_part_for_want_of_descriptors_or_room_is_opened_again_by
     }
     assert!(reopened > 10, "{reopened}");
 }
+
+#[test]
+fn a_log_start_offset_with_a_wrong_checksum_deletes_nothing() {
+    let (disk, file) = (disk(), Path::new(DIR).join(checkpoints::LOG_START_OFFSET));
+    let mut life = Life::start(&disk);
+    life.append(9);
+    for log in life.logs.values_mut() {
+        log.set_high_watermark(9);
+        log.increment_log_start_offset(1).unwrap();
+    }
+    assert!(life.stop().is_empty());
+    let starts = |disk: &SimStorage| Vec::from_iter(Life::start(disk).logs.values().map(Log::log_start_offset));
+    assert_eq!(starts(&disk.fork()), [1, 1]);
+    let text = String::from_utf8(disk.read(&file).unwrap()).unwrap();
+    disk.write_atomically(&file, text.replace("a 0 1", "a 0 9").as_bytes()).unwrap();
+    assert_eq!(starts(&disk), [0, 0]);
+}
+
+#[test]
+fn a_stray_log_is_taken_back_only_for_its_own_topic_id() {
+    let (disk, id) = (disk(), Uuid::from_u128(7));
+    let mut life = Life::start(&disk);
+    life.append(3);
+    assert!(life.stop().is_empty());
+    disk.rename(Path::new("/d/a-0"), Path::new("/d/a-0.0123456789abcdef0123456789abcdef-stray")).unwrap();
+    let scan = scan_log_dir(&disk, Path::new(DIR)).unwrap();
+    let mut strays = LogManager::start(&disk, [(Path::new(DIR), Some(&scan))]).unwrap().1.strays;
+    assert_eq!([(Uuid::from_u128(8), 0), (id, 1)].map(|partition| strays.take(&disk, partition)), [None, None]);
+    let (_, path) = strays.take(&disk, (id, 0)).unwrap();
+    strays::take_back(&disk, &path, "a", 0).unwrap();
+    assert_eq!(Life::start(&disk).ends(), [3, 3]);
+}

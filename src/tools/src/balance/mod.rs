@@ -16,11 +16,9 @@ mod snapshot;
 mod throttles;
 mod words;
 
-use crate::failure::Exception;
-use crate::{connect, properties};
+use crate::own_command;
 use ottla_client::{Client, Error, Result};
 use ottla_os::signal::{Listener, Signal};
-use parking_lot::Mutex;
 use snapshot::{Proposal, Snapshot};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,8 +26,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// Exit codes. 2 is the command line's, for wrong options.
-const FAILED: u8 = 1;
+const NAME: &str = "balance";
+
+/// Exit codes. 1 is a failure, and 2 is the command line's, for wrong options.
 const INCOMPLETE: u8 = 3;
 const TAKEN_OVER: u8 = 4;
 
@@ -52,23 +51,11 @@ pub struct Options {
 
 /// Runs the command to its end. Precondition: the caller is not inside a tokio runtime.
 pub fn run(options: &Options) -> ExitCode {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let outcome = runtime.map_err(Error::from).and_then(|runtime| {
-        let outcome = runtime.block_on(main(options));
-        // A name lookup may never end.
-        runtime.shutdown_background();
-        outcome
-    });
-    ExitCode::from(outcome.unwrap_or_else(|error| {
-        let causes = std::iter::successors(Some(&error), |error| error.cause.as_deref());
-        let messages: Vec<_> = causes.map(|error| error.message.trim_end().trim_end_matches('.')).collect();
-        errln!("ottla balance: {}", messages.join(": "));
-        FAILED
-    }))
+    own_command::run(NAME, main(options))
 }
 
 async fn main(options: &Options) -> Result<u8> {
-    let client = client_for(options).await.map_err(plain)?;
+    let client = own_command::connect(NAME, &options.bootstrap_server, options.command_config.as_deref(), warn).await?;
     let snapshot = read::snapshot(&client).await?;
     if let Some(id) = options.drain.iter().find(|id| !snapshot.brokers.contains_key(*id)) {
         let known = crate::java::join(snapshot.brokers.keys(), ", ");
@@ -86,37 +73,8 @@ async fn main(options: &Options) -> Result<u8> {
     Ok(if proposal.is_complete(&options.drain) { 0 } else { INCOMPLETE })
 }
 
-async fn client_for(options: &Options) -> std::result::Result<Client, Exception> {
-    connect::check_bootstrap_server(&options.bootstrap_server)?;
-    let mut properties = properties::load_if(options.command_config.as_deref())?;
-    connect::bootstrap(&mut properties, Some(&options.bootstrap_server), None)?;
-    properties.entry("client.id".into()).or_insert_with(|| "ottla-balance".into());
-    let mut config = connect::admin_config(&properties)?;
-    config.warn = warn_once;
-    connect::with_config(config).await
-}
-
-/// A dead broker is asked for again and again, which would bury the progress.
-fn warn_once(_logger: &str, text: &str) {
-    const REMEMBERED_MAX: usize = 1000;
-    static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    let mut told = TOLD.lock();
-    if told.len() >= REMEMBERED_MAX {
-        told.clear();
-    }
-    if told.insert(text.to_owned()) {
-        errln!("ottla balance: {}", text.split_once("] ").map_or(text, |(_, sentence)| sentence));
-    }
-}
-
-/// This command stands for no tool of Kafka's, so its failures have no Java classes.
-fn plain(exception: Exception) -> Error {
-    let message = match exception.class.as_str() {
-        "java.nio.file.NoSuchFileException" => format!("there is no file {}", exception.message),
-        "java.nio.file.AccessDeniedException" => format!("{} may not be read", exception.message),
-        _ => exception.message,
-    };
-    Error { cause: exception.cause.map(|cause| Box::new(plain(*cause))), ..Error::kafka(message) }
+fn warn(_logger: &str, text: &str) {
+    own_command::warn_once(NAME, text);
 }
 
 /// The first signal lets the run take its moves back. A Ctrl-C after that ends it at once.

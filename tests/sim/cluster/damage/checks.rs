@@ -2,6 +2,7 @@
 //!
 //! - A consumer gets the committed bytes without a gap, or an error from a harmed replica. A process that has checked or written
 //!   bytes may serve them after they have rotted, until its background pass finds that.
+//! - An intact replica truncates no committed record, even if it does not know that the record is committed.
 //! - No follower spins on an answer that it cannot use.
 //! - In the end no replica lacks anything, by its own account and by its files.
 
@@ -62,6 +63,28 @@ impl World {
         Ok(())
     }
 
+    /// A follower is about to truncate its log to `offset`.
+    pub fn check_keeps_committed(&mut self, id: i32, key: Key, offset: i64) -> Run {
+        if self.load != Load::Damage || self.damage.is_harmed(id, key) {
+            return Ok(());
+        }
+        let _unhindered = self.machine(id).unhindered();
+        let (committed, disk) = (&self.truth.partitions[&key], &self.machines[id as usize - 1].disk);
+        let leader = self.machines.iter().find(|machine| machine.id == committed.registration.leader);
+        let leaders_log = leader.and_then(|machine| Some((&machine.disk, machine.replica(key)?.partition.log())));
+        if let Some((disk, log)) = leaders_log.filter(|_| committed.is_compacted)
+            && log.lost().is_empty()
+            && log.high_watermark() > offset
+            && files::batch_at(disk, &committed.topic, offset).is_ok_and(|batch| batch.is_none())
+        {
+            // A leader that has copied a compacted log does not know the epochs of which no batch is left.
+            return Ok(());
+        }
+        let first = files::batch_at(disk, &committed.topic, offset)?;
+        ensure!(first.is_none_or(|it| !committed.has(&it)), "{id} truncates committed {offset} of {}", committed.topic);
+        Ok(())
+    }
+
     /// A follower has had an answer that did not move it.
     pub fn check_pace(&mut self, id: i32, key: Key, asked: &FetchPosition) -> Run {
         let (now, times) = (self.now, self.damage.fruitless.entry((id, key)).or_default());
@@ -69,6 +92,18 @@ impl World {
         times.push((now, *asked));
         ensure!(times.len() <= FRUITLESS_MAX, "{id} spins on what it fetches of {key:?}");
         Ok(())
+    }
+
+    /// Ends a round. Corruption below a log start offset is not repaired, and a crash may lower that offset again.
+    pub(super) fn forget_harm(&mut self) {
+        let mut harmed = std::mem::take(&mut self.damage).harmed;
+        harmed.retain(|(id, key)| {
+            let (disk, committed) = (&self.machines[*id as usize - 1].disk, &self.truth.partitions[key]);
+            let first = files::paths(disk, &committed.topic, ".log").into_iter().next();
+            let base = first.and_then(|path| path.file_stem()?.to_str()?.parse().ok());
+            base.is_some_and(|base| committed.flaw_of(disk, base).is_some())
+        });
+        self.damage.harmed = harmed;
     }
 
     /// A harmed replica that is not whole yet.
@@ -111,7 +146,7 @@ impl Committed {
     }
 
     /// How the segments on a disk differ from what is committed from `start` on.
-    fn flaw_of(&self, disk: &SimStorage, start: i64) -> Option<String> {
+    pub(super) fn flaw_of(&self, disk: &SimStorage, start: i64) -> Option<String> {
         let Ok(segments) = files::segments(disk, &self.topic) else { return Some("its disk has stopped".into()) };
         let mut held = segments.iter().flat_map(|segment| &segment.batches).map(|(_, batch)| batch);
         let is_live = |batch: &Batch| batch.last >= start;

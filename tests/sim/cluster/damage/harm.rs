@@ -40,6 +40,8 @@ pub enum Harm {
     FlippedBit,
     ZeroedPage,
     LostAbortIndexes,
+    /// Any file that the directory listing shows, so that no kind of file is forgotten.
+    AnyFile,
     /// The end of a log goes together with everything that tells of it. Only its followers can notice.
     CutWithoutTrace,
     /// A bit flips under a running process.
@@ -59,7 +61,7 @@ impl World {
         use Harm::*;
         let of_indexes = if self.has_transactions { LostAbortIndexes } else { ClockAhead };
         let others = [NewDisk, RestoredDisk, LostDirectory, ShortSegment, ZeroedPage, Rot, ClockAhead, HungDisk];
-        let all = [&others[..], &[LostSegment, FlippedBit].repeat(2), &[of_indexes]].concat();
+        let all = [&others[..], &[LostSegment, FlippedBit].repeat(2), &[AnyFile; 5], &[of_indexes]].concat();
         all[self.rng.below(all.len() as u64) as usize]
     }
 
@@ -74,6 +76,7 @@ impl World {
             Harm::HungDisk => self.hang_disk(id),
             Harm::NewDisk | Harm::RestoredDisk if !self.may_lose_writes(id) => {}
             Harm::CutWithoutTrace => self.truth.held_by(id).into_iter().try_for_each(|key| self.cut_log(id, key))?,
+            Harm::AnyFile => (0..4).try_for_each(|_| self.corrupt_any_file(id))?,
             Harm::NewDisk => self.replace_disk(id)?,
             Harm::RestoredDisk => self.restore_disk(id)?,
             _ => {
@@ -101,25 +104,30 @@ impl World {
         may
     }
 
-    fn is_whole_elsewhere(&self, id: i32, key: Key) -> bool {
+    pub(super) fn is_whole_elsewhere(&self, id: i32, key: Key) -> bool {
         let committed = &self.truth.partitions[&key];
         let Some((_, last)) = committed.batches.last_key_value() else { return false };
         let has_last = |other: i32| {
             let held = files::batch_at(&self.machines[other as usize - 1].disk, &committed.topic, last.base);
             held.ok().flatten().is_some_and(|held| held.epoch == last.epoch)
         };
-        let mut others = committed.registration.replicas.iter().copied().filter(|other| *other != id);
-        others.any(|other| !self.damage.is_harmed(other, key) && has_last(other))
+        // A reassignment cannot wait for corruption that nobody has found yet.
+        let registration = &committed.registration;
+        let is_replaced =
+            |other: &i32| registration.adding_replicas.contains(&id) && registration.removing_replicas.contains(other);
+        let mut others = registration.replicas.iter().copied().filter(|other| *other != id && !is_replaced(other));
+        others
+            .any(|other| committed.answerable.contains(&other) && !self.damage.is_harmed(other, key) && has_last(other))
     }
 
-    fn count_as_harmed(&mut self, id: i32, key: Key) {
+    pub(super) fn count_as_harmed(&mut self, id: i32, key: Key) {
         if self.damage.harmed.iter().any(|(other, of)| *other != id && *of == key) {
             self.saw("two replicas harmed");
         }
         self.damage.harmed.insert((id, key));
     }
 
-    fn did(&mut self, id: i32, what: &'static str, place: &Path) {
+    pub(super) fn did(&mut self, id: i32, what: &'static str, place: &Path) {
         self.note(id, || format!("is harmed: {what}, {}", place.display()));
         self.saw(what);
     }
@@ -144,6 +152,15 @@ impl World {
         self.did(id, "disk hung", Path::new(LOG_DIR));
     }
 
+    /// Adds a copy of each broker's disk to its backups.
+    pub(super) fn add_backups(&mut self) {
+        for id in self.shuffled_brokers() {
+            self.copy_disk(id);
+            let copy = self.machine(id).backup.take();
+            copy.into_iter().for_each(|copy| self.backups.entry(id).or_default().push(copy));
+        }
+    }
+
     fn replace_disk(&mut self, id: i32) -> Run {
         self.did(id, "disk replaced", Path::new(LOG_DIR));
         let is_needed = self.machines.iter().any(|other| other.is_voter() && other.id != id && !other.is_whole);
@@ -156,7 +173,8 @@ impl World {
 
     /// A voter keeps its metadata, as on a disk of its own: it must not forget what it has promised.
     fn restore_disk(&mut self, id: i32) -> Run {
-        let Some(copy) = self.machine(id).backup.take() else { return Ok(()) };
+        let Some(backups) = self.backups.get(&id) else { return Ok(()) };
+        let copy = backups[self.rng.below(backups.len() as u64) as usize].fork();
         self.did(id, "disk restored", Path::new(LOG_DIR));
         let machine = self.machine(id);
         machine.histories.clear();
@@ -170,7 +188,7 @@ impl World {
 
     // ---- logs ----
 
-    fn harm_log(&mut self, id: i32, key: Key, harm: Harm) -> Run {
+    pub(super) fn harm_log(&mut self, id: i32, key: Key, harm: Harm) -> Run {
         let disk = self.machine(id).disk.clone();
         let committed = &self.truth.partitions[&key];
         let (topic, end) = (committed.topic.clone(), committed.end);
@@ -223,6 +241,12 @@ impl World {
                 let file = disk.open(&segment.path, OpenMode::ReadWrite)?;
                 file.write_vectored_at(&[IoSlice::new(&zeros)], start as u64)?;
                 "page zeroed"
+            }
+            // It may go on as the only replica in the ISR, and recovery would take that corruption for a torn write.
+            Harm::Rot
+                if min_isr(self.truth.image(), &topic) < 2 && !is_checkpointed(&disk, &topic, segment, &batch) =>
+            {
+                return Ok(());
             }
             _ => self.flip_bit(id, key, segment, batch)?,
         };
@@ -343,6 +367,13 @@ fn copy_all_but_metadata(from: &SimStorage, to: &SimStorage, dir: &Path) -> Run 
     Ok(())
 }
 
-fn is_of_quorum(name: &str) -> bool {
+/// Whether the batch in these bytes of `segment` lies below the checkpointed high watermark.
+fn is_checkpointed(disk: &SimStorage, topic: &str, segment: &SegmentFile, bytes: &Range<usize>) -> bool {
+    let marks = checkpoints::read(disk, Path::new(LOG_DIR), REPLICATION_OFFSET).unwrap_or_default();
+    let mark = marks.get(&(topic.to_owned(), 0));
+    segment.batches.iter().any(|(at, batch)| *at == bytes.start && Some(&batch.last) < mark)
+}
+
+pub(super) fn is_of_quorum(name: &str) -> bool {
     name.starts_with(CLUSTER_METADATA_TOPIC) || name.starts_with("bootstrap")
 }

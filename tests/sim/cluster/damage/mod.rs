@@ -1,15 +1,19 @@
 //! Damaged replicas in a simulated cluster of three brokers. They have seeds of their own; every second one has transactions.
 //!
-//! In reading order: this file (a round), [`harm`] (what is done to a replica), [`finding`] (how it notices), [`files`]
-//! (what a disk holds), [`checks`].
+//! In reading order: this file (a round), [`harm`] and [`any_file`] (what is done to a replica), [`finding`] (how it notices), [`files`]
+//! (what a disk holds), [`checks`], [`limits`], [`credulous`] (planted bugs).
 //!
-//! A replica is harmed only while another one, which was not harmed in this round, has everything that is committed. So no loss
-//! has an excuse, whatever the controllers call an election.
+//! A replica is harmed only while another one, which was in sync and was not harmed in this round, has everything that is
+//! committed. So no loss
+//! has an excuse, whatever the controllers call an election, except for the documented [`limits`].
 
+mod any_file;
 mod checks;
-mod files;
+mod credulous;
+pub mod files;
 mod finding;
 mod harm;
+mod limits;
 
 use super::network::Key;
 use super::world::{HEALING_MS, World};
@@ -24,15 +28,19 @@ pub const RETENTION_MS: i64 = 7 * 86_400_000;
 const STOP_MS: u64 = 2_000;
 
 const PRODUCERS: &[(bool, Option<Acks>)] = &[(true, Some(Acks::All)), (true, Some(Acks::All))];
-pub const TOPICS: [Topic; 2] = [
+pub const TOPICS: [Topic; 3] = [
     Topic { name: "two-of-three", replicas: 3, min_isr: "2", may_be_unclean: false, producers: PRODUCERS },
     Topic { name: "one-of-three", replicas: 3, min_isr: "1", may_be_unclean: false, producers: PRODUCERS },
+    Topic { name: "moving", replicas: 2, min_isr: "1", may_be_unclean: false, producers: PRODUCERS },
 ];
 
 /// What is counted of damage; a full run in which one of these never happened fails.
 pub const EVERYTHING: &[&str] = &[
     "abort indexes lost",
     "all brokers down",
+    "any file: bit flipped",
+    "any file: removed",
+    "any file: shortened",
     "bit flipped: base offset",
     "bit flipped: leader epoch",
     "bit flipped: length",
@@ -41,6 +49,7 @@ pub const EVERYTHING: &[&str] = &[
     "disk hung",
     "disk replaced",
     "disk restored",
+    "each replica corrupt",
     "first segment lost",
     "follower's clock ahead",
     "healed",
@@ -67,6 +76,8 @@ pub struct Damage {
     unaware: BTreeSet<(i32, Key)>,
     /// When each replica has lately had an answer that did not move it.
     fruitless: BTreeMap<(i32, Key), Vec<(u64, FetchPosition)>>,
+    /// The round has met one of the [`limits`].
+    pub is_beyond_promise: bool,
     /// Machines that do not start.
     kept_down: BTreeSet<i32>,
 }
@@ -106,10 +117,12 @@ impl World {
 
     fn damage_and_heal(&mut self) -> Run {
         self.is_calm = false;
-        self.run_for(300, 1_000)?;
-        let brokers = self.shuffled_brokers();
-        brokers.iter().for_each(|id| self.copy_disk(*id));
+        for _ in 0..3 {
+            self.run_for(100, 500)?;
+            self.add_backups();
+        }
         self.run_for(600, 600)?;
+        let brokers = self.shuffled_brokers();
 
         let count = if self.rng.one_in(3) { 1 } else { 2 };
         let mut victims: Vec<(i32, Harm)> = brokers[..count].iter().map(|id| (*id, self.any_harm())).collect();
@@ -123,7 +136,12 @@ impl World {
             let harm = victims.iter().find(|(victim, _)| victim == id).map(|(_, harm)| harm);
             harm.map_or(stops_all, |harm| harm.needs_stop())
         });
-        self.stop_all(&stopped, cleanly_in)?;
+        if self.rng.one_in(12) {
+            victims.clear();
+            self.kill_and_corrupt_all(&brokers)?;
+        } else {
+            self.stop_all(&stopped, cleanly_in)?;
+        }
         for (id, harm) in victims {
             self.harm(id, harm)?;
         }
@@ -132,8 +150,9 @@ impl World {
             self.start(id)?;
             self.pause()?;
         }
-        // A replica that has not noticed its damage gets a chance to lead.
-        if self.rng.one_in(2) {
+        // A replica that has not noticed its damage gets a chance to lead. One that cannot notice it may have passed its
+        // followers' high watermarks by now, and then they do not refuse it (docs/guarantees.md).
+        if self.rng.one_in(2) && self.damage.unaware.is_empty() {
             self.run_for(200, 800)?;
             let id = self.shuffled_brokers()[0];
             self.stop_cleanly(id)?;
@@ -142,9 +161,19 @@ impl World {
 
         self.calm_down();
         self.be_whole(HEALING_MS)?;
-        self.damage = Damage::default();
+        self.forget_harm();
         self.saw("healed");
         Ok(())
+    }
+
+    fn kill_and_corrupt_all(&mut self, brokers: &[i32]) -> Run {
+        for &id in brokers {
+            self.damage.kept_down.insert(id);
+            self.exit(id);
+            self.machine(id).disk.calm();
+        }
+        let keys = Vec::from_iter(self.truth.partitions.keys().copied());
+        keys.into_iter().try_for_each(|key| self.corrupt_each_replica(key))
     }
 
     /// Stops machines in this order, at once or with pauses, and keeps them down. One of `cleanly_in` stops is clean.
@@ -190,7 +219,7 @@ impl World {
         Ok(())
     }
 
-    fn shuffled_brokers(&mut self) -> Vec<i32> {
+    pub(super) fn shuffled_brokers(&mut self) -> Vec<i32> {
         let mut ids: Vec<i32> = self.machines.iter().filter(|machine| machine.is_broker).map(|it| it.id).collect();
         for n in (1..ids.len()).rev() {
             ids.swap(n, self.rng.below(n as u64 + 1) as usize);

@@ -3,6 +3,7 @@
 //!
 //! What has to hold
 //! - They are shown every committed record that they pass, unless compaction has a later committed one with its key, and no other.
+//! - A key that was deleted stays deleted.
 //! - They pass nothing that is undecided: the last stable offset of no replica does.
 
 use super::super::bugs::Bug;
@@ -11,10 +12,10 @@ use super::super::world::{Event, World};
 use super::super::{Run, ensure};
 use super::ledger::marker_of;
 use super::{Act, COMPACTED, TOPICS};
-use crate::model::Batch;
+use crate::model::{Batch, read_batches};
 use ottla_coordinator::runtime::TransactionResult::{Abort, Commit};
 use ottla_storage::log::LogSnapshot;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -38,6 +39,21 @@ impl World {
             let Some(log) = self.log_of(id, topic) else { continue };
             let (to, _) = self.read_committed(id, topic, &log, 0, u64::MAX)?;
             ensure!(to == log.high_watermark, "a reader of {topic} on {id} is stuck at {to} of {}", log.high_watermark);
+            self.check_deleted_keys(id, topic, &log)?;
+        }
+        Ok(())
+    }
+
+    /// A log that has a record still has the last tombstone of its key, or a later record.
+    fn check_deleted_keys(&self, id: i32, topic: &str, log: &LogSnapshot) -> Run {
+        let Some(written) = self.txn.ledger.topics.get(topic) else { return Ok(()) };
+        let mut last = BTreeMap::new();
+        for batch in read_batches(log, log.log_start_offset, log.high_watermark, 1 << 20)? {
+            last.extend(batch.key_values()?.into_iter().map(|(offset, key, _)| (key, offset)));
+        }
+        for offset in written.tombstones.range(..log.high_watermark) {
+            let held = last.get(&written.records[offset].0);
+            ensure!(held.is_none_or(|held| held >= offset), "{id} has {held:?} of {topic}, deleted at {offset}");
         }
         Ok(())
     }

@@ -14,7 +14,7 @@ use bytes::{Buf, BufMut, Bytes};
 use ottla_base::storage::OpenMode;
 use ottla_metadata::{Changes, MetadataImage};
 use ottla_record::generated::metadata::MetadataRecord;
-use ottla_storage::log_dirs::space::resume_bytes;
+use ottla_storage::log_dirs::space::Volume;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -63,7 +63,7 @@ pub fn write(node: &Node, staged: &Path, image: &MetadataImage, sections: &[&[u8
 fn check_space(node: &Node, bytes: u64) -> io::Result<()> {
     // A volume that cannot be measured shows that it is full when a write fails.
     let Ok(space) = node.replicas.storage().space(node.replicas.directories().metadata_dir()) else { return Ok(()) };
-    let left = space.usable_bytes.saturating_sub(resume_bytes(space));
+    let left = space.usable_bytes.saturating_sub(Volume::of(space, node.config.logs.margin_bytes).resume_bytes());
     if bytes <= left {
         return Ok(());
     }

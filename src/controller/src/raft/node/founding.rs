@@ -5,6 +5,9 @@
 //! and the candidate then joins (`joining`). Both take one round trip, so a new cluster is not delayed. A voter that
 //! accepts connections but does not answer is given [`PATIENCE_MS`].
 //!
+//! A running controller whose list of voters is another one drops these pre-votes. So a waiting candidate also greets the
+//! silent ones, which every controller answers.
+//!
 //! The voter with the metadata is not elected by the empty ones: they may have committed more without it. The operator
 //! decides that (`raft/survivor.rs`).
 
@@ -54,6 +57,29 @@ impl RaftNode {
     /// Notes that a node refuses connections. Call [`RaftNode::tick`] next.
     pub fn absent(&mut self, node_id: i32, now: Now) {
         self.clear(node_id, now);
+    }
+
+    /// Whether this empty voter would found a quorum, if the silent voters were known to be empty too.
+    pub fn waits_to_found(&self) -> bool {
+        self.founding.uncounted_ms.is_some() && !self.joining && !self.has_entries()
+    }
+
+    /// Notes that another controller has answered a greeting with the quorum's leader. This voter then never
+    /// founds a quorum, also after a restart.
+    pub fn quorum_exists(&mut self) -> Result<(), RaftError> {
+        // A voter that has taken part in an election may be needed for the first commit of its leader.
+        if !self.waits_to_found() || self.term() > 0 {
+            return Ok(());
+        }
+        tracing::error!(
+            "This controller has no metadata, and another one of the same cluster runs already but does not answer its \
+             votes. So this one founds no cluster, and does not serve until that one takes it in. If controller.quorum.voters \
+             differs between them, undo that change and stop this controller: the voters of a static quorum cannot be changed."
+        );
+        self.joining = true;
+        self.entry_log.joining(true)?;
+        self.entry_log.write()?;
+        Ok(self.entry_log.sync()?)
     }
 
     /// Notes whether the sender of a message has metadata.

@@ -151,6 +151,21 @@ fn empty_voters_found_nothing_beside_a_voter_that_answers_late() {
 }
 
 #[test]
+fn empty_voters_found_nothing_beside_a_running_controller_that_ignores_their_votes() {
+    let mut quorum = Quorum::new();
+    let is_of_first = |message: &PeerMessage| message.from == 1 || message.to == 1;
+    quorum.run_losing(1_000, is_of_first);
+    for index in [1, 2] {
+        assert!(quorum.core(index).node().waits_to_found());
+        quorum.core(index).node().quorum_exists().unwrap();
+        quorum.start(index as i32 + 1);
+    }
+    quorum.cores[0] = None;
+    quorum.run(60_000);
+    assert_eq!((quorum.leader(), quorum.standings()), (None, vec![VoterStatus::Joining; 2]));
+}
+
+#[test]
 fn an_empty_voter_joins_a_member_that_speaks_to_its_former_directory() {
     let mut quorum = Quorum::dynamic();
     let (kind, standing) = (MessageKind::RequestPreVote, VoterStatus::Member);

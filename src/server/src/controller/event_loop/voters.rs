@@ -134,7 +134,7 @@ impl EventLoop {
         let is_needed = match is_static(node) {
             // A voter that has lost its disk cannot know whether the quorum has become dynamic. If it has, the leader
             // addresses only the voter's former directory.
-            true => leader.is_none() && node.standing() == VoterStatus::Joining,
+            true => leader.is_none() && (node.standing() == VoterStatus::Joining || node.waits_to_found()),
             false => leader.is_none() || !is_known,
         };
         let discovery = DiscoveryState { is_needed, others: others.collect() };

@@ -23,6 +23,12 @@ impl ReplicaManager {
         self.checkpoint(&[Checkpoint::HighWatermark]);
     }
 
+    /// Lets the replicas store that they are in the ISR while another one is not.
+    pub fn note_in_sync(&self) {
+        let is_in_service = |replica: &&Arc<Replica>| !self.directories.is_out_of_service(replica);
+        self.all().iter().filter(is_in_service).for_each(|replica| replica.note_in_sync());
+    }
+
     /// Writes `recovery-point-offset-checkpoint` where it changed, after `log-start-offset-checkpoint`.
     pub fn checkpoint_recovery_points(&self) {
         self.checkpoint(&[Checkpoint::LogStart, Checkpoint::RecoveryPoint]);

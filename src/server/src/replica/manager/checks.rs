@@ -50,8 +50,26 @@ impl ReplicaManager {
         }
     }
 
+    fn name_way_out(&self, replica: &Replica) {
+        let lost = Arc::clone(&replica.view().log.lost);
+        let endpoint = self.config.advertised_listeners.first();
+        let Some(endpoint) = endpoint.filter(|_| !lost.is_empty()) else { return };
+        let host = endpoint.host.as_deref().unwrap_or("localhost");
+        let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+        tracing::error!(
+            "Readers of {topic}-{index} get an error at offsets {lost}, until these are repaired from another replica. If \
+             none has them, give them up with `ottla accept-loss --bootstrap-server {host}:{} --topic {topic} --partition {index}`",
+            endpoint.port,
+            topic = replica.topic,
+            index = replica.index
+        );
+    }
+
     fn count_checks(&self, replica: &Replica) {
         let counts = replica.view().log.take_check_counts();
+        if counts.losses > 0 {
+            self.name_way_out(replica);
+        }
         let metrics = &self.effects.metrics;
         metrics.log_bytes_checked.mark(counts.bytes as usize);
         metrics.log_losses_found.mark(counts.losses as usize);

@@ -1,13 +1,15 @@
 //! Takes logs out of service for good: those of deleted topics are removed after a delay, and strays are renamed and
-//! kept.
+//! kept. A stray returns to service if its topic id does.
 //!
 //! Runs on the `metadata` thread.
 
 use super::ReplicaManager;
 use ottla_base::ids::Uuid;
-use ottla_storage::log::StorageError;
+use ottla_metadata::changes::LocalPartition;
+use ottla_storage::log::topic_id::read_topic_id;
+use ottla_storage::log::{LogError, StorageError};
 use ottla_storage::log_dirs::names::{DirKind, log_dir_name, suffixed_dir_name};
-use ottla_storage::log_manager::{ByDirectory, put_away};
+use ottla_storage::log_manager::{ByDirectory, FailedLog, KnownLog, Strays, put_away, strays};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -65,7 +67,7 @@ impl ReplicaManager {
         topic: &str,
         index: i32,
         kind: DirKind,
-    ) -> Option<(usize, Result<(PathBuf, u64), StorageError>)> {
+    ) -> Option<(usize, Result<(PathBuf, u64), LogError>)> {
         // The log cannot move to another directory after this.
         self.call_off(topic_id, index);
         for future in self.moves.take_found(topic, index) {
@@ -82,7 +84,7 @@ impl ReplicaManager {
             let directory = self.directories.index_of(replica.directory());
             let renamed = replica.retire(|partition, _| {
                 let delay_ms = partition.log().config().file_delete_delay_ms;
-                partition.log_mut().rename_dir_unsynced(&name).map(|()| (partition.log().dir(), delay_ms))
+                partition.log_mut().remove_replica(topic_id, &name).map(|()| (partition.log().dir(), delay_ms))
             });
             return Some((directory, renamed));
         }
@@ -92,7 +94,10 @@ impl ReplicaManager {
         }
         let directory = known.directory;
         let delay_ms = u64::try_from(self.config.topic_settings.file_delete_delay_ms).unwrap_or(0);
-        Some((directory, self.put_away(topic, index, directory, kind).map(|path| (path, delay_ms))))
+        Some((
+            directory,
+            self.put_away(topic, index, directory, kind).map(|path| (path, delay_ms)).map_err(LogError::from),
+        ))
     }
 
     /// Renames the log of a partition that is not open.
@@ -118,6 +123,7 @@ impl ReplicaManager {
     /// when the first image has been applied.
     pub fn set_strays_aside(&self) {
         self.settled.store(true, Ordering::Relaxed);
+        *self.strays.lock() = Strays::default();
         let mut gone = ByDirectory::<BTreeSet<_>>::new();
         let found = std::mem::take(&mut *self.found.lock());
         for ((topic, partition), known) in found {
@@ -131,6 +137,39 @@ impl ReplicaManager {
         self.settle_gone(&gone);
         let failed = self.failed.read();
         self.set_stray_futures_aside(|topic, index| failed.iter().any(|(key, f)| key.1 == index && &*f.topic == topic));
+    }
+
+    /// Puts a stray log back in place, if it has the partition's topic id and no live log has.
+    pub(super) fn take_back_stray(&self, change: &LocalPartition) {
+        let (topic, index) = (&*change.topic, change.index);
+        let Some((directory, stray)) = self.strays.lock().take(&*self.storage, (change.topic_id, index)) else {
+            return;
+        };
+        let name = (topic.to_owned(), index);
+        let live = self.found.lock().get(&name).map(|known| known.directory);
+        let id_in = |directory| {
+            read_topic_id(&*self.storage, &self.directories.path(directory).join(log_dir_name(topic, index)))
+        };
+        let is_elsewhere = self.out_of_reach(change).is_some() || self.moves.found_names().contains(&name);
+        if is_elsewhere || live.is_some_and(|live| id_in(live).is_none_or(|id| id == change.topic_id)) {
+            return;
+        }
+        let recovery_point = strays::recovery_point(&*self.storage, &stray);
+        let taken = live
+            .map_or(Ok(()), |live| self.set_aside(topic, index, live))
+            // The other replicas may have continued without this one.
+            .and_then(|()| self.note_recreated([name.clone()]))
+            .and_then(|()| strays::take_back(&*self.storage, &stray, topic, index));
+        let known = KnownLog { directory, recovery_point, was_missing: true, ..KnownLog::default() };
+        match taken {
+            Ok(()) => drop(self.found.lock().insert(name, known)),
+            // An empty log must not be created in its place.
+            Err(error) => {
+                tracing::error!("{} cannot be taken back, so the replica is offline: {error}", stray.display());
+                let failed = FailedLog { topic: Arc::clone(&change.topic), known, was_open: true, lacked: false };
+                self.failed.write().insert((change.topic_id, index), failed);
+            }
+        }
     }
 
     /// Renames one log to `*-stray`, so that a log of the same name can be created.

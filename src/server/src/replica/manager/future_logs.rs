@@ -120,6 +120,7 @@ impl ReplicaManager {
         let Future::Closed { clean } = *future else { return Ok(()) };
         let replica = &this.replica;
         let params = OpenParams {
+            high_watermark: 0,
             clean_shutdown: clean,
             recovery_point: 0,
             log_start_offset: 0,

@@ -1,12 +1,15 @@
-//! Puts in place what a follower has fetched for its lost offsets. `ottla_replication::partition` decides what that is.
+//! Puts in place what a follower has fetched for its lost offsets, and gives up the offsets that no replica has.
+//! `ottla_replication::partition` decides what that is.
 //!
 //! Runs on the blocking pool. The partition is locked to begin and to finish, not while the segments are written.
 
 use super::ReplicaManager;
 use crate::replica::Replica;
 use ottla_replication::partition::FetchPosition;
-use ottla_storage::log::LogError;
+use ottla_storage::log::repair::Replacement;
+use ottla_storage::log::{LogError, LostOffsets};
 use ottla_storage::log_dirs::space::may_use_margin;
+use std::ops::Range;
 use std::sync::Arc;
 
 impl ReplicaManager {
@@ -24,13 +27,7 @@ impl ReplicaManager {
         let Some(mut replacement) = replica.with_partition(|partition, now| partition.begin_replacement(now))? else {
             return Ok(());
         };
-        let needed = replacement.bytes_max();
-        let space = self.directories.space(self.directories.index_of(replica.directory()));
-        let leaves_half = || space.measure().is_none_or(|space| space.usable_bytes / 2 >= needed);
-        if !(space.admits_copy(needed) || may_use_margin(&replica.topic) && leaves_half()) {
-            return Err(LogError::Refused(format!("the new segments need up to {needed} bytes of free disk space")));
-        }
-        replacement.write()?;
+        self.write_replacement(replica, &mut replacement)?;
         if replacement.is_whole_log() {
             // The leader may have compacted less. A tombstone must not go while older values of its key are there.
             self.lower_cleaned(std::iter::once((replica, 0)))?;
@@ -41,5 +38,51 @@ impl ReplicaManager {
             self.metrics().repaired_bytes.mark(bytes);
         }
         Ok(())
+    }
+
+    /// Gives up those of `offsets` that are lost on a leader. A follower requests its lost offsets again instead.
+    pub fn accept_loss(self: &Arc<Self>, replica: &Arc<Replica>, offsets: &[Range<i64>]) -> Result<(), LogError> {
+        let before = Arc::clone(&replica.view().log.lost);
+        let accepted = offsets.iter().try_for_each(|offsets| self.give_up(replica, offsets));
+        let mut given_up = LostOffsets::clone(&before);
+        replica.view().log.lost.ranges().iter().for_each(|lost| given_up.remove(lost.clone()));
+        if !given_up.is_empty() {
+            tracing::warn!(
+                "Offsets {given_up} of {}-{} are given up. Readers skip them.",
+                replica.topic,
+                replica.index
+            );
+            self.checkpoint_log_starts();
+        }
+        replica.with_partition(|partition, _| partition.retry_repair());
+        accepted.inspect_err(|error| error.storage().into_iter().for_each(|error| self.report(replica, error)))
+    }
+
+    /// Deletes the corrupt local segments that are in remote storage, without waiting for the next retention check.
+    pub fn drop_lost_tiered_segments(self: &Arc<Self>, replica: &Arc<Replica>) {
+        if replica.settings().tiering.is_some() && !replica.view().log.lost.is_empty() {
+            self.enforce_retention_of(replica);
+        }
+    }
+
+    fn give_up(&self, replica: &Replica, offsets: &Range<i64>) -> Result<(), LogError> {
+        let mut left = offsets.clone();
+        while let Some(mut replacement) = replica.with_partition(|it, now| it.begin_accepting_loss(&left, now))? {
+            left.start = replacement.fetched().ranges().last().map_or(left.end, |last| last.end);
+            self.write_replacement(replica, &mut replacement)?;
+            if !replica.finish_accepting_loss(replacement)? {
+                return Err(LogError::Refused("the log or its leader has changed meanwhile".to_owned()));
+            }
+        }
+        Ok(())
+    }
+
+    fn write_replacement(&self, replica: &Replica, replacement: &mut Replacement) -> Result<(), LogError> {
+        let needed = replacement.bytes_max();
+        let space = self.directories.space(self.directories.index_of(replica.directory()));
+        if needed > 0 && !space.admits_repair(needed, may_use_margin(&replica.topic)) {
+            return Err(LogError::Refused(format!("the new segments need up to {needed} bytes of free disk space")));
+        }
+        replacement.write()
     }
 }

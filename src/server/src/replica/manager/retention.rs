@@ -44,6 +44,12 @@ impl ReplicaManager {
 
     /// Deletes what retention no longer keeps of one replica.
     pub(in crate::replica) fn enforce_retention_of(self: &Arc<Self>, replica: &Arc<Replica>) {
+        let (view, settings) = (replica.view(), replica.settings());
+        if view.is_leader && settings.delete && settings.tiering.is_none() {
+            view.log.confirm_expired(settings.retention_ms, self.clock.now().wall_ms);
+        }
+        // The view would keep deleted files open.
+        drop(view);
         let deleted = replica.with_partition(|partition, now| {
             partition.delete_old_segments(now)?;
             partition.expire_committed(now)

@@ -26,6 +26,9 @@ impl ReplicaManager {
             }
         }
         self.delete(&local.deletes, local.fate_of_deletes());
+        if !self.settled.load(Ordering::Relaxed) {
+            local.leaders.iter().chain(&local.followers).for_each(|change| self.take_back_stray(change));
+        }
         // Existing logs are opened in parallel. New ones are created in turn, each in the emptiest directory.
         let (known, new): (Vec<_>, Vec<_>) = local
             .leaders

@@ -113,6 +113,7 @@ impl Life {
     ) -> Option<Arc<Replica>> {
         let topic_id = id_of(topic_id);
         let partition = Arc::new(PartitionRegistration {
+            out_of_sync: Default::default(),
             replicas: replicas.to_vec(),
             directories: vec![Uuid::from_u128(directory); replicas.len()],
             isr: vec![1],
@@ -514,6 +515,7 @@ fn a_log_that_could_not_be_cut_without_descriptors_is_back_without_a_restart() {
     let cut = |replica: &Replica| {
         replica.with_partition(|partition, now| {
             partition.log_mut().release_idle();
+            partition.log_mut().set_high_watermark(1);
             partition.log_mut().truncate_to(1, now)
         })
     };

@@ -23,7 +23,10 @@ use ottla_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 typed_api!("DeleteTopics", 1..=6, DeleteTopicsRequest, handle, FORWARDING; Delete Cluster, Delete Topic, Describe Topic);
 
 const FORWARDING: Forwarding = Forwarding::PerRequest {
-    timeout_ms: |context, body| Some(peek::<DeleteTopicsRequest>(context, body)?.timeout_ms),
+    timeout_ms: |context, body| {
+        let request = peek::<DeleteTopicsRequest>(context, body)?;
+        (!needs_guard(context, &request)).then_some(request.timeout_ms)
+    },
     refuse: |context, body, error| {
         refused(context, body, |request| refusals::delete_topics(request, error.error.code()))
     },
@@ -31,6 +34,18 @@ const FORWARDING: Forwarding = Forwarding::PerRequest {
 
 /// From this version on clients are told that they exceed their quota.
 const STRICT_SINCE: i16 = 5;
+
+/// Whether this broker has to run the handler itself: a controller cannot read `__remote_log_metadata`.
+fn needs_guard(context: &RequestContext, request: &DeleteTopicsRequest) -> bool {
+    let node = context.node();
+    let id = node.metadata.latest().topic_id(REMOTE_LOG_METADATA_TOPIC);
+    let mut names = request.topic_names.iter().chain(request.topics.iter().filter_map(|topic| topic.name.as_ref()));
+    // Kafka's controllers take only the client's own request.
+    node.remote.is_some()
+        && !node.controller.is_kafka()
+        && (names.any(|name| name.as_str() == REMOTE_LOG_METADATA_TOPIC)
+            || request.topics.iter().any(|topic| Some(topic.topic_id) == id))
+}
 
 async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
     let version = context.version();

@@ -62,6 +62,7 @@ pub mod list_offsets;
 pub mod list_partition_reassignments;
 pub mod list_transactions;
 pub mod listings;
+mod lost_offsets;
 pub mod metadata;
 mod mutations;
 pub mod offset_commit;

@@ -4,9 +4,9 @@
 //! - The caller needs CLUSTER_ACTION, or READ and WRITE on `_schemas`, with which any client could do the same. A node
 //!   that passes a call on has authorized its user.
 //! - A broker's call goes no further. That of `ottla schema-registry` goes on to the leader.
-//! - A body that begins with the tag of `delegated` is no such call, and is handled there.
+//! - A body that begins with the tag of `delegated` or `lost_offsets` is no such call, and is handled there.
 
-use super::{delegated, permissions};
+use super::{delegated, lost_offsets, permissions};
 use crate::server::context::{Api, Forwarding, RequestContext};
 use crate::server::reply::{HandlerFuture, Reply};
 use crate::server::schema_registry::calls;
@@ -32,6 +32,9 @@ pub static API: Api = Api {
 fn handle(context: RequestContext, body: Bytes) -> HandlerFuture {
     if body.first() == Some(&delegated::TAG) {
         return Box::pin(delegated::handle(context, body.slice(1..)));
+    }
+    if body.first() == Some(&ottla_protocol::lost_offsets::TAG) {
+        return Box::pin(lost_offsets::handle(context, body.slice(1..)));
     }
     Box::pin(async move {
         let Some((sender, call)) = Call::decode(&body) else {

@@ -31,6 +31,8 @@ pub(super) struct Filter<'a> {
     /// The batch that ends here stays: without it readers would never get to the end.
     pub high_watermark: i64,
     pub now_ms: i64,
+    /// Tombstones and markers from this offset on are kept.
+    pub purge_limit: i64,
     pub delete_retention_ms: i64,
 }
 
@@ -94,7 +96,7 @@ impl Filter<'_> {
             transactions.on_batch(header.producer_id, header.last_offset(), header.is_transactional())
         };
         // Markers go by the same delay as tombstones, counted from when nothing was left of their transaction.
-        let is_over = horizon.is_some_and(|horizon| horizon <= self.now_ms);
+        let is_over = self.may_purge(header);
         let discard = can_discard && (!header.is_control() || is_over);
         let retain_empty = self.is_last_of_producer(header) || header.next_offset() == self.high_watermark;
         if discard && !retain_empty {
@@ -108,7 +110,7 @@ impl Filter<'_> {
             for record in records(header, &payload) {
                 let record = record.map_err(|e| e.to_string())?;
                 let offset = header.record_offset(record.offset_delta);
-                if header.is_control() || self.retains(offset, record.key, record.value, horizon) {
+                if header.is_control() || self.retains(offset, record.key, record.value, is_over) {
                     tombstones |= record.value.is_none();
                     kept.push((offset, header.record_timestamp(record.timestamp_delta), record));
                 } else {
@@ -136,6 +138,12 @@ impl Filter<'_> {
         builder.build().map(|bytes| Kept::Part(bytes, count)).map_err(|e| e.to_string())
     }
 
+    /// Whether the batch's tombstones, or its marker, need not be kept any longer.
+    pub fn may_purge(&self, header: &BatchHeader) -> bool {
+        header.delete_horizon_ms().is_some_and(|horizon| horizon <= self.now_ms)
+            && header.last_offset() < self.purge_limit
+    }
+
     /// Whether the batch holds the producer's last sequence, or the epoch that fences older ones.
     fn is_last_of_producer(&self, header: &BatchHeader) -> bool {
         let last = self.last_records.get(&header.producer_id).filter(|_| header.has_producer_id());
@@ -148,13 +156,12 @@ impl Filter<'_> {
         })
     }
 
-    fn retains(&self, offset: i64, key: Option<&[u8]>, value: Option<&[u8]>, horizon: Option<i64>) -> bool {
+    fn retains(&self, offset: i64, key: Option<&[u8]>, value: Option<&[u8]>, is_over: bool) -> bool {
         if offset > self.map.latest_offset() {
             return true;
         }
         let Some(key) = key else { return false };
-        let is_young = horizon.is_none_or(|horizon| self.now_ms < horizon);
-        offset >= self.map.get(key) && (value.is_some() || is_young)
+        offset >= self.map.get(key) && (value.is_some() || !is_over)
     }
 }
 

@@ -7,6 +7,7 @@ use crate::server::output::{FrameBuilder, Part};
 use bytes::{BufMut, BytesMut};
 use ottla_base::ids::Uuid;
 use ottla_base::wire::{FLEXIBLE, Sink, WireError};
+use ottla_protocol::own_tag;
 
 /// What a topic or a partition usually takes in a response, beside records.
 const ENTRY_BYTES: usize = 48;
@@ -27,6 +28,8 @@ pub struct Partition {
     pub snapshot_id: Option<(i64, i32)>,
     /// (leader id, leader epoch) with errors 6 and 74.
     pub current_leader: Option<(i32, i32)>,
+    /// For a follower of a compacted log, in Ottla's own tag: where removed tombstones and markers end.
+    pub purged_end: Option<i64>,
     /// (producer id, first offset); `None` for read_uncommitted.
     pub aborted: Option<Vec<(i64, i64)>>,
     /// −1: none.
@@ -47,6 +50,7 @@ impl Partition {
             diverging_epoch: None,
             snapshot_id: None,
             current_leader: None,
+            purged_end: None,
             aborted: None,
             preferred_read_replica: -1,
             records: Vec::new(),
@@ -168,7 +172,8 @@ fn encode_partition(p: Partition, frame: &mut FrameBuilder, version: i16) -> Res
     }
     if flexible {
         let out = frame.buf();
-        let tags = [p.diverging_epoch.is_some(), p.current_leader.is_some(), p.snapshot_id.is_some()];
+        let tags =
+            [p.diverging_epoch.is_some(), p.current_leader.is_some(), p.snapshot_id.is_some(), p.purged_end.is_some()];
         out.put_uvarint(tags.iter().map(|is_there| u32::from(*is_there)).sum());
         if let Some((epoch, end_offset)) = p.diverging_epoch {
             out.put_uvarint(0);
@@ -190,6 +195,11 @@ fn encode_partition(p: Partition, frame: &mut FrameBuilder, version: i16) -> Res
             out.put_i64(end_offset);
             out.put_i32(epoch);
             out.put_uvarint(0);
+        }
+        if let Some(offset) = p.purged_end {
+            out.put_uvarint(own_tag::TAG);
+            out.put_uvarint(8);
+            out.put_i64(offset);
         }
     }
     Ok(())

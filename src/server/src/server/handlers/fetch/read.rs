@@ -376,6 +376,7 @@ fn read_one(
             return Err(KafkaError::NotLeaderOrFollower);
         }
         out.high_watermark = view.high_watermark_for(asked.fetch_offset);
+        out.purged_end = view.purged_end();
     }
     out.last_stable_offset = view.log.last_stable_offset;
     Ok((out, found))

@@ -1,0 +1,137 @@
+//! Whether a follower truncates its log when its leader says that the logs diverge, and to where.
+//!
+//! Invariants
+//! - Committed records are not deleted just because a leader lacks them. The follower refuses while the controller may
+//!   still elect a better log, and otherwise keeps them aside.
+//! - No truncation repeats. A leader that rejects the very records which it has sent since has wrong leader epochs.
+
+use super::{FetchPosition, FetchWait, Follow, FollowError, Partition};
+use ottla_base::clock::Now;
+use ottla_storage::log::OffsetAndEpoch;
+
+/// The last truncation that a leader has asked for.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LastTruncation {
+    leader: i32,
+    offset: i64,
+    /// The leader epoch of the first record that was removed.
+    epoch: Option<i32>,
+    /// The follower has appended since.
+    is_refetched: bool,
+    /// The leader epoch in which the leader first asked for it again.
+    repeated_in: Option<i32>,
+}
+
+impl LastTruncation {
+    /// Another leader may have sent the same records rightly, so its records end the watch.
+    pub fn after_append_from(self, leader: i32) -> Option<LastTruncation> {
+        (leader == self.leader).then_some(LastTruncation { is_refetched: true, ..self })
+    }
+}
+
+impl<P, F: FetchWait> Partition<P, F> {
+    /// Returns the offset at which this log diverges from the leader's (`getOffsetTruncationState`). If this replica
+    /// does not know the leader's epoch either, the next fetch narrows it down.
+    pub(super) fn truncation_offset(&self, theirs: OffsetAndEpoch) -> i64 {
+        let end = self.log.log_end_offset();
+        match self.log.end_offset_for_epoch(theirs.epoch) {
+            Some(ours) if ours.epoch == theirs.epoch => ours.offset.min(theirs.offset).min(end),
+            Some(ours) => ours.offset.min(end),
+            None => theirs.offset.min(end),
+        }
+    }
+
+    /// Decides how to truncate to `offset`. Below the local start offset, the log restarts at the leader's start
+    /// offset: restarting at `offset` (`UnifiedLog.truncateTo`) would let it lead without the leader's earlier records.
+    /// A log that ends at its start offset stays there: it may be in sync, and would otherwise reuse offsets as leader.
+    pub(super) fn plan_truncation(
+        &mut self,
+        asked: &FetchPosition,
+        offset: i64,
+        leader_start: i64,
+        leader_high_watermark: i64,
+    ) -> Follow {
+        if self.is_repeated(asked, offset) || self.protects_committed(offset, leader_high_watermark) {
+            return Follow::Wait;
+        }
+        self.repair.is_end_confirmed = false;
+        let is_removing = offset < self.log.log_end_offset();
+        if is_removing {
+            let epoch = self.log.epochs().epoch_for_offset(offset);
+            self.last_truncation =
+                Some(LastTruncation { leader: asked.leader, offset, epoch, is_refetched: false, repeated_in: None });
+        }
+        let offset = if is_removing { self.log.end_without_loss(offset) } else { offset };
+        let is_outside = offset < self.log.local_start_offset() && leader_start >= 0;
+        Follow::Truncate(if is_outside { offset.min(leader_start) } else { offset })
+    }
+
+    /// Whether this leader has had the same records truncated before, and has sent them again.
+    fn is_repeated(&mut self, asked: &FetchPosition, offset: i64) -> bool {
+        let epoch = self.log.epochs().epoch_for_offset(offset);
+        let is_same = |last: &&mut LastTruncation| {
+            last.is_refetched && (last.leader, last.offset, last.epoch) == (asked.leader, offset, epoch)
+        };
+        let is_removing = offset < self.log.log_end_offset();
+        let Some(last) = self.last_truncation.as_mut().filter(is_same).filter(|_| is_removing) else { return false };
+        if last.repeated_in.is_none() {
+            tracing::error!(
+                "Not truncating {} to offset {offset} a second time: its leader, broker {}, rejects records that it has \
+                 sent itself. The replica stays out of the ISR. Move the leadership, or stop that broker and remove its \
+                 leader-epoch-checkpoint of this partition.",
+                self.log.dir().display(),
+                asked.leader
+            );
+        }
+        // The logs are compared once. If that elects the same broker, another comparison would too.
+        self.refuses_truncation = *last.repeated_in.get_or_insert(asked.leader_epoch) == asked.leader_epoch;
+        true
+    }
+
+    /// Whether committed records from `offset` on must stay in the log for now.
+    fn protects_committed(&mut self, offset: i64, leader_high_watermark: i64) -> bool {
+        let committed = self.log.high_watermark();
+        // An unclean leader was elected knowingly. Once a leader has committed other records here, one history has to
+        // give way.
+        let may_be_replaced = self.peers.controller_compares_logs()
+            && !self.membership.is_leader_unclean
+            && !self.allows_unclean_election
+            && leader_high_watermark <= offset;
+        let refuses = offset < committed && may_be_replaced;
+        if !std::mem::replace(&mut self.refuses_truncation, refuses) && refuses {
+            tracing::error!(
+                "Not truncating {} to offset {offset}: its leader lacks the committed records up to {committed}. The controller \
+                 is asked for another leader.",
+                self.log.dir().display()
+            );
+        }
+        let is_full = offset < committed && !refuses && !self.log.may_keep_aside();
+        if !std::mem::replace(&mut self.repair.is_aside_full, is_full) && is_full {
+            tracing::error!(
+                "Not truncating {} to offset {offset}: the committed records up to {committed} have to be kept aside, and \
+                 its aside-* files have reached their limit. The replica stays out of the ISR until you remove them.",
+                self.log.dir().display()
+            );
+        }
+        refuses || is_full
+    }
+
+    /// Carries out [`Follow::Truncate`], unless the role or the epoch has changed since.
+    pub fn truncate(&mut self, asked: &FetchPosition, offset: i64, now: Now) -> Result<(), FollowError> {
+        if self.fetch_position() != Some(*asked) {
+            return Ok(());
+        }
+        if offset < self.log.high_watermark() {
+            tracing::warn!(
+                "Truncating {} to offset {offset} below high watermark {}. The records are kept aside.",
+                self.log.dir().display(),
+                self.log.high_watermark()
+            );
+            self.log.truncate_keeping_aside(offset, now)?;
+        } else {
+            self.log.truncate_to(offset, now)?;
+        }
+        self.check_follower();
+        Ok(())
+    }
+}

@@ -1,0 +1,45 @@
+//! Recognises the combinations of failures that docs/guarantees.md lists as limits of the promise. Random faults can
+//! lead to them after any harm. About three runs in 10,000 then lose records, and that is no failure.
+
+use super::super::network::Key;
+use super::super::world::World;
+use super::files;
+
+impl World {
+    /// Recovery has left a log that ends at `end`. It may truncate at corruption above the checkpointed `high_watermark`.
+    pub fn note_recovered(&mut self, id: i32, key: Key, end: i64, high_watermark: i64) {
+        let Some(committed) = self.truth.partitions.get(&key).filter(|_| self.damage.is_harmed(id, key)) else {
+            return;
+        };
+        let was_alone = committed.answerable.iter().eq([&id]);
+        self.damage.is_beyond_promise |= was_alone && (high_watermark..committed.end).contains(&end);
+    }
+
+    /// A reassignment removes a replica. It does not wait for corruption that nobody has found.
+    pub fn note_removed(&mut self, key: Key) {
+        let Some(committed) = self.truth.partitions.get(&key) else { return };
+        let is_unnoticed = |id: &i32| {
+            let machine = &self.machines[*id as usize - 1];
+            let log = machine.replica(key).map(|replica| replica.partition.log());
+            self.damage.is_harmed(*id, key)
+                && log.is_some_and(|log| {
+                    log.lost().is_empty() && committed.flaw_of(&machine.disk, log.log_start_offset()).is_some()
+                })
+        };
+        let isr = &committed.registration.isr;
+        self.damage.is_beyond_promise |= !isr.is_empty() && isr.iter().all(is_unnoticed);
+    }
+
+    /// A replica leads. If it has lost its end unnoticed, only followers with a higher high watermark refuse it.
+    pub fn note_leading(&mut self, id: i32, key: Key) {
+        let log_of = |id: i32| Some(self.machines[id as usize - 1].replica(key)?.partition.log());
+        let Some(log) = log_of(id).filter(|_| self.damage.is_unaware(id, key)) else { return };
+        let (committed, end) = (&self.truth.partitions[&key], log.log_end_offset());
+        let follows = |other: &i32| {
+            let disk = &self.machines[*other as usize - 1].disk;
+            let has_more = files::batch_at(disk, &committed.topic, end).is_ok_and(|batch| batch.is_some());
+            *other != id && !has_more && log_of(*other).is_some_and(|log| log.high_watermark() <= end)
+        };
+        self.damage.is_beyond_promise |= end < committed.end && committed.registration.replicas.iter().any(follows);
+    }
+}
