@@ -395,16 +395,18 @@ pub(super) fn quorum_of(control: &ControlState, static_voters: &VoterSet) -> Con
 
 /// The index up to which a sole voter's metadata log holds the entries; `None` when another program has written since.
 fn applied_alone(found: &Recovered, end: SnapshotId, told_epoch: Option<u64>) -> Result<Option<u64>, RecoveryError> {
+    let is_corrupt = end_offset_after(&found.entries).max(found.marker.end_offset) < end.end_offset;
+    let is_rafts = found.unreachable.last().is_some_and(|last| term_of(end.epoch) <= last.term);
+    if is_corrupt && is_rafts && end_offset_after(&found.unreachable) > end.end_offset {
+        return Err(RecoveryError::BothIncomplete(end.end_offset));
+    }
     // Any other writer notes its epoch in `quorum-state` first. The epochs in the log may be damaged.
     let is_written_since = told_epoch.is_none_or(|told| told > found.vote.term);
     if is_written_since && told_epoch.unwrap_or(0).max(term_of(end.epoch)) > found.vote.term {
         return Ok(None);
     }
     match applied_index(found, end)? {
-        None if !is_written_since && end_offset_after(&found.entries).max(found.marker.end_offset) < end.end_offset => {
-            if end_offset_after(&found.unreachable) > end.end_offset {
-                return Err(RecoveryError::BothIncomplete(end.end_offset));
-            }
+        None if !is_written_since && is_corrupt => {
             // The replay has checked every batch of the metadata log, and a sole voter has made no promise to others.
             tracing::warn!("The *.raft file is corrupt or short. It is rebuilt from the metadata log.");
             Ok(None)

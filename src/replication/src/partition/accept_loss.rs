@@ -2,7 +2,7 @@
 //!
 //! It is a repair with an empty patch. Followers then repair their own logs from this one.
 //!
-//! Invariant: only offsets that are lost here, and are not in remote storage, are given up. Every intact record stays.
+//! Invariant: only offsets that are lost here, and are not known to be in remote storage, are given up. Every intact record stays.
 
 use super::{AppendResult, FetchWait, Partition, Role};
 use ottla_base::clock::Now;
@@ -19,7 +19,9 @@ impl<P, F: FetchWait> Partition<P, F> {
             if lost.is_empty() {
                 break;
             }
-            if lost.start > self.log.log_start_offset() || lost.end > self.log.high_watermark() {
+            // A store that cannot be reached may have the records, and a higher log start offset would delete them there.
+            let is_tiered = self.log.config().tiering.is_some();
+            if is_tiered || lost.start > self.log.log_start_offset() || lost.end > self.log.high_watermark() {
                 let patch = self.log.empty_patch(lost)?;
                 return self.log.begin_replacement(patch, now).map(Some);
             }

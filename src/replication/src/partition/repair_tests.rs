@@ -340,6 +340,7 @@ fn a_follower_takes_a_batch_with_an_impossible_offset_only_if_the_next_one_shows
     let cases = [
         (vec![shifted(END)], END),
         (vec![shifted(END), batch(END + 3)], END),
+        (vec![shifted(END), batch(END + 1), batch(END + 3)], END),
         (vec![shifted(END), batch(END + 1)], END + 2),
         (vec![shifted(END - 2), batch(END - 1), batch(END), batch(END + 1)], END + 2),
     ];
