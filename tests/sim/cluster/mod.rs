@@ -44,6 +44,9 @@ use super::{Run, Stop, ensure, kept};
 use bugs::Bug;
 use ottla_replication::partition::Acks;
 use ottla_seed_runner::{Seeds, catch, find_bugs};
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use world::World;
 
 /// Seeds of a plain test run.
@@ -56,6 +59,9 @@ const SEEDS_PER_BUG: u64 = 2_000;
 const SESSION_MS: u64 = 1_500;
 /// `replica.lag.time.max.ms`.
 const LAG_MS: u64 = 1_000;
+
+/// The event of a run that has lost records by a documented limit of the promise.
+const AT_LIMIT: &str = "lost records by a documented limit";
 
 /// What clients do. A seed makes another run with each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -185,13 +191,23 @@ fn run(load: Load, seed: u64, bug: Option<Bug>) -> Result<World, String> {
 fn explore(load: Load, count: u64, kept_file: &str, expected: &[&str]) {
     let seeds = Seeds::of_simulator(count).with_kept(kept(kept_file));
     let bug = seeds.planted(Bug::all());
+    let (runs, at_limit) = (AtomicUsize::new(0), Mutex::new(BTreeSet::new()));
     seeds.cover_exactly(expected, |seed| {
         let mut seen = run(load, seed, bug)?.seen();
+        runs.fetch_add(1, Ordering::Relaxed);
+        if seen.remove(AT_LIMIT).is_some() {
+            at_limit.lock().unwrap().insert(seed);
+        }
         // The other seeds answer for the faults.
         seen.retain(|what, _| load == Load::Plain || !EVERYTHING.contains(what));
         seen.retain(|what, _| load != Load::Damage || !transactions::EVERYTHING.contains(what));
         Ok(seen)
     });
+    let (runs, at_limit) = (runs.into_inner(), at_limit.into_inner().unwrap());
+    if load == Load::Damage {
+        println!("{} of {runs} runs {AT_LIMIT}: seeds {at_limit:?}", at_limit.len());
+        assert!(at_limit.len() <= 2 + runs / 100, "the limits hide too many losses");
+    }
 }
 
 #[test]

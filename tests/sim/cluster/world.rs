@@ -506,9 +506,13 @@ impl World {
         let result = match self.load {
             Load::Plain => self.try_to_run(),
             Load::Transactions => self.run_transactions(),
-            Load::Damage => {
-                self.run_damage().or_else(|stop| if self.damage.is_beyond_promise { Ok(()) } else { Err(stop) })
-            }
+            Load::Damage => match self.run_damage() {
+                Err(_) if self.damage.is_beyond_promise => {
+                    self.saw(super::AT_LIMIT);
+                    Ok(())
+                }
+                result => result,
+            },
         };
         result.map_err(|stop| {
             let what = match stop {

@@ -111,11 +111,7 @@ impl World {
             let held = files::batch_at(&self.machines[other as usize - 1].disk, &committed.topic, last.base);
             held.ok().flatten().is_some_and(|held| held.epoch == last.epoch)
         };
-        // A reassignment cannot wait for corruption that nobody has found yet.
-        let registration = &committed.registration;
-        let is_replaced =
-            |other: &i32| registration.adding_replicas.contains(&id) && registration.removing_replicas.contains(other);
-        let mut others = registration.replicas.iter().copied().filter(|other| *other != id && !is_replaced(other));
+        let mut others = committed.registration.replicas.iter().copied().filter(|other| *other != id);
         others
             .any(|other| committed.answerable.contains(&other) && !self.damage.is_harmed(other, key) && has_last(other))
     }
@@ -242,12 +238,6 @@ impl World {
                 file.write_vectored_at(&[IoSlice::new(&zeros)], start as u64)?;
                 "page zeroed"
             }
-            // It may go on as the only replica in the ISR, and recovery would take that corruption for a torn write.
-            Harm::Rot
-                if min_isr(self.truth.image(), &topic) < 2 && !is_checkpointed(&disk, &topic, segment, &batch) =>
-            {
-                return Ok(());
-            }
             _ => self.flip_bit(id, key, segment, batch)?,
         };
         if harm == Harm::Rot && self.machine(id).process.is_some() {
@@ -365,13 +355,6 @@ fn copy_all_but_metadata(from: &SimStorage, to: &SimStorage, dir: &Path) -> Run 
         }
     }
     Ok(())
-}
-
-/// Whether the batch in these bytes of `segment` lies below the checkpointed high watermark.
-fn is_checkpointed(disk: &SimStorage, topic: &str, segment: &SegmentFile, bytes: &Range<usize>) -> bool {
-    let marks = checkpoints::read(disk, Path::new(LOG_DIR), REPLICATION_OFFSET).unwrap_or_default();
-    let mark = marks.get(&(topic.to_owned(), 0));
-    segment.batches.iter().any(|(at, batch)| *at == bytes.start && Some(&batch.last) < mark)
 }
 
 pub(super) fn is_of_quorum(name: &str) -> bool {

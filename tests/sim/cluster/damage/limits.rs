@@ -1,5 +1,5 @@
 //! Recognises the combinations of failures that docs/guarantees.md lists as limits of the promise. Random faults can
-//! lead to them after any harm. About three runs in 10,000 then lose records, and that is no failure.
+//! lead to them after any harm. A run that then loses records is counted, and does not fail the test.
 
 use super::super::network::Key;
 use super::super::world::World;
@@ -30,7 +30,7 @@ impl World {
         self.damage.is_beyond_promise |= !isr.is_empty() && isr.iter().all(is_unnoticed);
     }
 
-    /// A replica leads. If it has lost its end unnoticed, only followers with a higher high watermark refuse it.
+    /// A replica leads. If it has lost its end unnoticed, only followers with a higher high watermark reject it.
     pub fn note_leading(&mut self, id: i32, key: Key) {
         let log_of = |id: i32| Some(self.machines[id as usize - 1].replica(key)?.partition.log());
         let Some(log) = log_of(id).filter(|_| self.damage.is_unaware(id, key)) else { return };

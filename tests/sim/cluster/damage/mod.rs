@@ -4,8 +4,7 @@
 //! (what a disk holds), [`checks`], [`limits`], [`credulous`] (planted bugs).
 //!
 //! A replica is harmed only while another one, which was in sync and was not harmed in this round, has everything that is
-//! committed. So no loss
-//! has an excuse, whatever the controllers call an election, except for the documented [`limits`].
+//! committed. So every loss fails the run, whatever the controllers call an election, except for the documented [`limits`].
 
 mod any_file;
 mod checks;
@@ -150,9 +149,8 @@ impl World {
             self.start(id)?;
             self.pause()?;
         }
-        // A replica that has not noticed its damage gets a chance to lead. One that cannot notice it may have passed its
-        // followers' high watermarks by now, and then they do not refuse it (docs/guarantees.md).
-        if self.rng.one_in(2) && self.damage.unaware.is_empty() {
+        // A replica that has not noticed its corruption gets a chance to lead.
+        if self.rng.one_in(2) {
             self.run_for(200, 800)?;
             let id = self.shuffled_brokers()[0];
             self.stop_cleanly(id)?;
