@@ -6,24 +6,30 @@ use crate::fixture::*;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteTopicsRequest};
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC as METADATA, ZERO_UUID};
+use ottla_broker::boot::Options;
 use ottla_broker::telemetry::metrics::TopicMeter;
 use ottla_metadata::requests::{DeleteTopics, Request};
 use std::path::{Path, PathBuf};
 
 const TOPIC: &str = "tiered";
 const RECORDS: i64 = 6;
+const POLICY_VIOLATION: i16 = 44;
 
 fn start(dir: &Path) -> Broker {
     start_with(dir, "store")
 }
 
 fn start_with(dir: &Path, store: &str) -> Broker {
+    Broker::of(options(dir, store))
+}
+
+fn options(dir: &Path, store: &str) -> Options {
     let store = format!("rsm.config.storage.url=file://{}/{store}", dir.display());
     let dirs = format!("log.dirs={0}/a,{0}/b", dir.display());
     let often =
         ["remote.log.manager.task.interval.ms=20", "log.retention.check.interval.ms=20", "log.initial.task.delay.ms=0"];
     let small = "rlmm.config.remote.log.metadata.topic.num.partitions=2";
-    Broker::on(dir, &[&often[..], &[&store, &dirs, small, "remote.fetch.max.wait.ms=50"]].concat())
+    Broker::options(dir, &[&often[..], &[&store, &dirs, small, "remote.fetch.max.wait.ms=50"]].concat())
 }
 
 fn offset(client: &mut Client, timestamp: i64) -> i64 {
@@ -298,7 +304,6 @@ fn cut(client: &mut Client, topic: &str) -> i16 {
 
 #[test]
 fn the_metadata_topic_is_neither_deleted_nor_cut_while_segments_depend_on_it() {
-    const POLICY_VIOLATION: i16 = 44;
     let dir = tempfile::tempdir().unwrap();
     let broker = start(dir.path());
     let (client, store, away) = (&mut broker.connect(), dir.path().join("store"), dir.path().join("away"));
@@ -319,4 +324,29 @@ fn the_metadata_topic_is_neither_deleted_nor_cut_while_segments_depend_on_it() {
     std::fs::rename(&away, &store).unwrap();
     wait_for("the topic may go", || client.call(&request, 5).responses[0].error_code == 0);
     assert_eq!(topic_folders(&store), [] as [PathBuf; 0]);
+}
+
+#[test]
+fn the_metadata_topic_is_guarded_with_a_separate_controller_too() {
+    let (dir, address) = (tempfile::tempdir().unwrap(), reserved_address());
+    let environment = vec![("CLUSTER_ID".to_owned(), "b3R0bGEtY29tcGF0LXRlcw".to_owned())];
+    let overrides = vec![
+        "process.roles=controller".into(),
+        "node.id=9".into(),
+        "remote.log.storage.system.enable=true".into(),
+        format!("listeners=CONTROLLER://{address}"),
+        format!("controller.quorum.voters=9@{address}"),
+        "controller.listener.names=CONTROLLER".into(),
+    ];
+    let of_controller = Options { overrides, environment: environment.clone(), ephemeral: true, ..Options::default() };
+    let controller = ottla_broker::boot::start(of_controller).unwrap();
+    let mut options = Options { environment, ..options(dir.path(), "store") };
+    options.overrides.extend(["process.roles=broker", "listeners=PLAINTEXT://127.0.0.1:0"].map(String::from));
+    options.overrides.push(format!("controller.quorum.bootstrap.servers={address}"));
+    let broker = Broker::of(options);
+    fill(&mut broker.connect());
+    let request = DeleteTopicsRequest::default().with_topic_names(vec![name(METADATA)]).with_timeout_ms(10_000);
+    assert_eq!(broker.connect().call(&request, 5).responses[0].error_code, POLICY_VIOLATION);
+    broker.stop();
+    controller.stop().unwrap();
 }

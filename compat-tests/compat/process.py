@@ -19,7 +19,7 @@ from pathlib import Path
 from tooling import probe
 from tooling.probe import *
 
-from . import cache, nodes, released, summary
+from . import cache, founding, nodes, released, summary
 from .waiting import eventually
 
 LINE = re.compile(r"^\[\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3}\] (TRACE|DEBUG|INFO|WARN|ERROR|FATAL) .* \(\S+\)$")
@@ -227,6 +227,7 @@ def main():
     one_file(report)
     cluster(report)
     mistaken_clusters(report)
+    founding.beside_a_running_one(report)
     released.prove(report)
     return report.close()
 

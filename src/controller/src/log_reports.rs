@@ -1,17 +1,18 @@
 //! Keeps the brokers' log reports ([`LogReport`]) and acts on them: elects the best log, removes a replica from the ISR
-//! while it is repaired, replaces a leader that is damaged or lacks committed records, and completes the reassignments
+//! while it is repaired, replaces a leader that is corrupt or misses committed records, and completes the reassignments
 //! that have waited for a repair.
 //!
 //! Soft state of the active controller. Each heartbeat has all reports of its broker, so a new controller needs no
 //! history.
 //!
-//! Invariant: damage moves leadership only to a replica with fewer lost offsets, so it does not circle.
+//! Invariant: corruption moves leadership only to a replica with fewer lost offsets, so it does not circle.
 
 use crate::best_log::Knowledge;
 use crate::decide::Context;
 use crate::elections::{change, unclean_election_enabled};
 use crate::requests::BrokerHeartbeat;
 use ottla_base::clock::Now;
+use ottla_base::config::host_and_port;
 use ottla_base::ids::Uuid;
 use ottla_metadata::log_report::{EPOCHS_MAX, LogReport, LogReports};
 use ottla_metadata::partition::PartitionRegistration;
@@ -168,10 +169,6 @@ pub(crate) fn log_waits(ctx: &Context<'_>, id: i32) {
 pub(crate) fn act_on_reports(ctx: &Context<'_>, id: i32) -> Vec<VersionedRecord> {
     let act = |(topic, index, partition, report)| act_on_report(ctx, id, topic, index, partition, report);
     current_reports(ctx, id).filter_map(act).collect()
-}
-
-fn host_and_port(host: &str, port: u16) -> String {
-    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// Completes the reassignments of broker `id` that have only waited for its logs to be intact.

@@ -76,7 +76,7 @@ async fn main(options: &Options) -> Result<u8> {
         let intact = without(&gone, &without(&gone, &held(log)));
         if !intact.is_empty() {
             outln!(
-                "- Broker {id} has offsets {} intact, but a compacted log is copied only as a whole. They are deleted there too: \
+                "- Broker {id} has offsets {} intact, but a compacted log is only copied completely. They are deleted there too: \
                  to keep them, copy its segment files first.",
                 list(&intact)
             );

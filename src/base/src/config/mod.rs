@@ -51,7 +51,7 @@ pub use broker::{BrokerConfig, RACK_AWARE_SELECTOR, STORAGE_URL};
 pub use def::{ConfigDef, Scope, Type};
 pub use effect::Effect;
 pub use layers::{LOG_DIR_MARGIN, Origin, Settings, Sources, VOLUME_VARIABLE};
-pub use listeners::{Endpoint, SecurityProtocol};
+pub use listeners::{Endpoint, SecurityProtocol, host_and_port};
 pub use topic::{TopicDefaults, TopicOverrides, TopicSettings};
 pub use value::{ConfigError, Value};
 pub use values::{Key, Values};

@@ -27,11 +27,7 @@ pub struct VoterEndpoint {
 impl fmt::Display for VoterEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let VoterEndpoint { listener, host, port } = self;
-        if host.contains(':') {
-            write!(f, "{listener}://[{host}]:{port}")
-        } else {
-            write!(f, "{listener}://{host}:{port}")
-        }
+        write!(f, "{listener}://{}", ottla_base::config::host_and_port(host, port))
     }
 }
 

@@ -179,6 +179,17 @@ impl EntryLog {
                     found = Some((log, recovered));
                     continue;
                 }
+                if !entries_in(&bytes).is_empty() {
+                    let aside = dir.join(format!("aside-{name}.corrupt"));
+                    tracing::warn!(
+                        "The first record of {} is corrupt, so the file is not used. If the metadata log has lost its end \
+                         too, the last changes of the metadata are missing. The file is kept as {}.",
+                        path.display(),
+                        aside.display()
+                    );
+                    storage.rename(&path, &aside)?;
+                    continue;
+                }
             }
             storage.remove_file(&path)?;
         }

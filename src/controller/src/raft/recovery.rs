@@ -397,7 +397,11 @@ pub(super) fn quorum_of(control: &ControlState, static_voters: &VoterSet) -> Con
 fn applied_alone(found: &Recovered, end: SnapshotId, told_epoch: Option<u64>) -> Result<Option<u64>, RecoveryError> {
     let is_corrupt = end_offset_after(&found.entries).max(found.marker.end_offset) < end.end_offset;
     let is_rafts = found.unreachable.last().is_some_and(|last| term_of(end.epoch) <= last.term);
-    if is_corrupt && is_rafts && end_offset_after(&found.unreachable) > end.end_offset {
+    // `quorum-state` is written after the sync of a term's vote, so an unreadable vote of that term was not torn.
+    let is_vote_lost = told_epoch
+        .zip(found.unreachable.last())
+        .is_some_and(|(told, last)| found.vote.term < told && told <= last.term);
+    if (is_corrupt || is_vote_lost) && is_rafts && end_offset_after(&found.unreachable) > end.end_offset {
         return Err(RecoveryError::BothIncomplete(end.end_offset));
     }
     // Any other writer notes its epoch in `quorum-state` first. The epochs in the log may be damaged.

@@ -1093,3 +1093,43 @@ fn endure_nonsense(mut quorum: Quorum, mut rng: Rng) -> VoterSet {
     }
     quorum.cores[leader].as_mut().unwrap().node().voters().clone()
 }
+
+#[test]
+fn a_sole_voter_keeps_a_corrupt_raft_file_that_has_newer_changes_of_a_later_term() {
+    let (schema, dir) = (schema(), metadata_partition_dir(&log_dir()));
+    let (log, raft) = (dir.join("00000000000000000000.log"), dir.join("00000000000000000000.raft"));
+    // The metadata log ends after the corrupt record, or before it.
+    for is_log_shorter in [false, true] {
+        let storage = SimStorage::new();
+        format_if_needed(&storage, false).unwrap();
+        // Too little is written for a snapshot or a new raft file.
+        let lead_a_term = || -> Result<(), ControllerError> {
+            let params = params(Arc::new(storage.clone()), &log_dir(), &schema, DIRECTORY);
+            let mut core = ControllerCore::open(params, now(0), Rng::from_seed(1))?;
+            drive(&mut core, now(1))?;
+            core.close(now(2))
+        };
+        lead_a_term().unwrap();
+        let [log_end, raft_end] = [&log, &raft].map(|path| storage.read(path).unwrap().len() as u64);
+        lead_a_term().unwrap();
+        lead_a_term().unwrap();
+
+        let bytes = storage.read(&log).unwrap();
+        let (_, last) = ottla_record::batch::stored_batches(&bytes).flatten().last().unwrap();
+        let (log_end, flipped) =
+            if is_log_shorter { (log_end, raft_end + 4) } else { (last.start as u64, raft_end - 1) };
+        storage.open(&log, ottla_base::storage::OpenMode::ReadWrite).unwrap().set_len(log_end).unwrap();
+        storage.flip_bit(&raft, flipped, 3).unwrap();
+        let corrupt = storage.read(&raft).unwrap();
+        for _ in 0..2 {
+            let error = lead_a_term().unwrap_err();
+            assert!(matches!(error, ControllerError::Recovery(recovery::RecoveryError::BothIncomplete(_))), "{error}");
+            assert_eq!(storage.read(&raft).unwrap(), corrupt);
+        }
+
+        storage.flip_bit(&raft, 4, 3).unwrap();
+        let corrupt = storage.read(&raft).unwrap();
+        lead_a_term().unwrap();
+        assert_eq!(storage.read(&dir.join("aside-00000000000000000000.raft.corrupt")).unwrap(), corrupt);
+    }
+}

@@ -1,7 +1,7 @@
 //! Whether a follower truncates its log when its leader says that the logs diverge, and to where.
 //!
 //! Invariants
-//! - Committed records are not deleted just because a leader lacks them. The follower refuses while the controller may
+//! - Committed records are not deleted just because a leader is missing them. The follower keeps them while the controller may
 //!   still elect a better log, and otherwise keeps them aside.
 //! - No truncation repeats. A leader that rejects the very records which it has sent since has wrong leader epochs.
 
@@ -100,8 +100,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         let refuses = offset < committed && may_be_replaced;
         if !std::mem::replace(&mut self.refuses_truncation, refuses) && refuses {
             tracing::error!(
-                "Not truncating {} to offset {offset}: its leader lacks the committed records up to {committed}. The controller \
-                 is asked for another leader.",
+                "Not truncating {} to offset {offset}: its leader is missing the committed records up to {committed}. The \
+                 controller is asked for another leader.",
                 self.log.dir().display()
             );
         }

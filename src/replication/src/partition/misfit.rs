@@ -83,7 +83,10 @@ pub(super) fn with_true_offset(records: &Bytes, end_offset: i64) -> Option<Bytes
     let next = BatchHeader::parse_stored(rest).ok()?;
     // The corrupt offset may be that of the next batch instead.
     let third = rest.get(next.size_in_bytes()..).and_then(|third| BatchHeader::parse_stored(third).ok());
-    let is_next_in_place = third.is_none_or(|third| third.base_offset == next.next_offset());
+    let is_next_in_place = third.is_none_or(|third| {
+        third.base_offset == next.next_offset()
+            || (next.next_offset()..first.next_offset()).contains(&third.base_offset)
+    });
     if first.base_offset <= end_offset || next.base_offset >= first.next_offset() || !is_next_in_place {
         return None;
     }

@@ -3,6 +3,7 @@
 use super::tests::{NOW, Wait};
 use super::*;
 use bytes::Bytes;
+use ottla_base::config::topic::Tiering;
 use ottla_base::rng::Rng;
 use ottla_base::storage::{OpenMode, SimStorage, Storage};
 use ottla_record::batch::BatchBuilder;
@@ -340,7 +341,8 @@ fn a_follower_takes_a_batch_with_an_impossible_offset_only_if_the_next_one_shows
     let cases = [
         (vec![shifted(END)], END),
         (vec![shifted(END), batch(END + 3)], END),
-        (vec![shifted(END), batch(END + 1), batch(END + 3)], END),
+        (vec![shifted(END), batch(END + 1), batch(END + 3)], END + 2),
+        (vec![shifted(END), batch(END + 1), shifted(END + 3)], END),
         (vec![shifted(END), batch(END + 1)], END + 2),
         (vec![shifted(END - 2), batch(END - 1), batch(END), batch(END + 1)], END + 2),
     ];
@@ -419,4 +421,25 @@ fn a_follower_expires_only_what_lies_below_its_leaders_start() {
     follower.partition.log_mut().increment_log_start_offset(25).unwrap();
     assert_eq!(follower.partition.delete_old_segments(later).unwrap(), 2);
     assert_eq!(follower.whole(), Vec::from_iter(25..END));
+}
+
+#[test]
+fn an_accepted_loss_does_not_raise_the_log_start_offset_of_a_tiered_log() {
+    let tiering =
+        Tiering { copies: true, local_retention_ms: -1, local_retention_bytes: -1, copy_lag_ms: 0, copy_lag_bytes: 0 };
+    let mut leader = Replica::new(10, false);
+    leader.config.tiering = Some(tiering);
+    leader.disk.remove_file(&leader.segment(0)).unwrap();
+    leader.restart(true);
+    // No copy is confirmed, as when the store cannot be reached.
+    leader.partition.log_mut().note_lost(0..10);
+    let leadership = Leadership { epoch: 2, partition_epoch: 2, isr: vec![1], replicas: vec![1, 2] };
+    leader.partition.lead(&leadership, NOW).unwrap();
+    while let Some(mut replacement) = leader.partition.begin_accepting_loss(&(0..END), NOW).unwrap() {
+        replacement.write().unwrap();
+        assert!(leader.partition.finish_accepting_loss(replacement, NOW).unwrap().is_some());
+    }
+    assert_eq!(leader.partition.log().log_start_offset(), 0, "the store's copies below the start would be deleted");
+    assert!(leader.partition.log().lost().is_empty(), "{}", leader.partition.log().lost());
+    assert_eq!(leader.whole(), Vec::from_iter(10..END));
 }

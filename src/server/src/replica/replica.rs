@@ -150,7 +150,7 @@ impl State {
             true => Ok(()),
             false if bytes <= fetched_bytes => Err(AppendError::from(self.no_room()).into()),
             false => Err(FollowError::Log(LogError::Refused(format!(
-                "{} has to be copied again, and the disk has no room for {bytes} more bytes. The replica stays out of the \
+                "{} has to be copied again, which needs {bytes} more bytes of disk space. The replica stays out of the \
                  ISR. Free disk space. Or, if the other replicas are intact and in sync, stop this broker, remove that \
                  directory and start it again",
                 self.partition.log().dir().display()

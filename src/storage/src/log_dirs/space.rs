@@ -48,12 +48,12 @@ impl Volume {
     }
 
     /// Whether a move, a repair or a compaction may write `bytes` more. A copy can wait, so it stops before producers
-    /// are refused.
+    /// are rejected.
     pub fn admits_copy(self, bytes: u64) -> bool {
         self.usable_bytes.checked_sub(bytes) >= Some(self.margin_bytes.saturating_add(self.margin_bytes / 4))
     }
 
-    /// Whether the compaction of a user's topic may go on. In a short directory it may borrow half of the margin, since
+    /// Whether the compaction of a user's topic may continue. In a short directory it may borrow half of the margin, since
     /// nothing else frees a disk that compacted topics have filled.
     pub fn admits_compaction(self, is_short: bool) -> bool {
         if is_short { self.usable_bytes >= self.margin_bytes / 2 } else { self.admits_copy(0) }

@@ -1,6 +1,7 @@
 //! Schedules checks of logs, looks for the cause of a failed read, and publishes what was found.
 
 use super::{Replica, ReplicaManager};
+use ottla_base::config::host_and_port;
 use ottla_storage::log::ReadError;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -54,12 +55,10 @@ impl ReplicaManager {
         let lost = Arc::clone(&replica.view().log.lost);
         let endpoint = self.config.advertised_listeners.first();
         let Some(endpoint) = endpoint.filter(|_| !lost.is_empty()) else { return };
-        let host = endpoint.host.as_deref().unwrap_or("localhost");
-        let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+        let address = host_and_port(endpoint.host.as_deref().unwrap_or("localhost"), endpoint.port);
         tracing::error!(
             "Readers of {topic}-{index} get an error at offsets {lost}, until these are repaired from another replica. If \
-             none has them, give them up with `ottla accept-loss --bootstrap-server {host}:{} --topic {topic} --partition {index}`",
-            endpoint.port,
+             none has them, give them up with `ottla accept-loss --bootstrap-server {address} --topic {topic} --partition {index}`",
             topic = replica.topic,
             index = replica.index
         );

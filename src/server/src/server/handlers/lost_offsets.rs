@@ -32,6 +32,14 @@ async fn answer(context: &RequestContext, request: LostOffsetsRequest) -> Result
     allowed.map_err(|error| ApiError::new(error, "the user needs the permission Alter on the cluster"))?;
     let node = context.node();
     let replica = node.find_replica(&request.topic, request.partition).map_err(ApiError::bare)?;
+    // The empty segment that takes their place would be uploaded, and hide the intact copy.
+    if let Some(offset) = node.remote.as_ref().and_then(|it| it.first_lost_with_upload(&replica, &request.give_up)) {
+        let text = format!(
+            "offset {offset} was uploaded to the remote storage, which has not confirmed its copy yet. Run the command \
+             again when the storage can be reached, or delete these records with kafka-delete-records"
+        );
+        return Err(ApiError::new(KafkaError::PolicyViolation, text));
+    }
     let manager = Arc::clone(&node.replicas);
     let coordinators = node.coordinators.iter().find(|it| it.topic() == request.topic).cloned();
     // The partition's owner may be waiting for its disk.

@@ -1,0 +1,34 @@
+"""Controllers that are added to a static quorum found no second cluster. This is a case of the suite `process`."""
+
+import contextlib
+import tempfile
+from pathlib import Path
+
+from . import harness, nodes, summary
+from .waiting import eventually
+
+
+def beside_a_running_one(report: summary.Report) -> None:
+    ports = dict(enumerate(nodes.free_ports(3), start=1))
+    with tempfile.TemporaryDirectory(prefix="ottla-founding-") as scratch, contextlib.ExitStack() as stack:
+
+        def launch(id: int, voters: list[int]) -> harness.Process:
+            home = Path(scratch, str(id))
+            home.mkdir()
+            settings = [
+                "process.roles=controller",
+                f"node.id={id}",
+                f"listeners=CONTROLLER://127.0.0.1:{ports[id]}",
+                "controller.listener.names=CONTROLLER",
+                "controller.quorum.voters=" + ",".join(f"{it}@127.0.0.1:{ports[it]}" for it in voters),
+            ]
+            words = ["--ephemeral", *(f"--override={it}" for it in settings)]
+            process = harness.Process(home, words, {"CLUSTER_ID": "b3R0bGEtY29tcGF0LXRlcw"}).launch()
+            stack.callback(process.kill)
+            return process
+
+        launch(1, [1]).ready()
+        added = [launch(id, [1, 2, 3]) for id in (2, 3)]
+        # Once one of them has found out, the other has no majority.
+        is_said = eventually(lambda: any("founds no cluster" in it.log() for it in added))
+        report.check("two added controllers found no second cluster", is_said, [it.log()[-500:] for it in added])
