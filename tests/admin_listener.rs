@@ -53,6 +53,22 @@ fn errors_are_counted_by_api_for_each_partition_that_has_one() {
 }
 
 #[test]
+fn every_metric_has_a_sentence_as_its_help() {
+    let address = reserved_address();
+    let node = start(options(&address.to_string())).unwrap();
+    let page = get(address, "/metrics");
+    let helps = Vec::from_iter(page.lines().filter_map(|line| line.strip_prefix("# HELP ")?.split_once(' ')));
+    assert_eq!(helps.len(), page.matches("\n# TYPE ").count());
+    for (name, help) in &helps {
+        let sentence = help.split(" In Kafka: ").next().unwrap();
+        assert!(sentence.contains(' ') && sentence.ends_with('.'), "{name} has the help {help:?}");
+    }
+    let help = "Partitions that this broker leads. In Kafka: kafka.server:ReplicaManager:LeaderCount";
+    assert!(helps.contains(&("kafka_server_replicamanager_leadercount", help)), "{page}");
+    node.stop().unwrap();
+}
+
+#[test]
 fn probes_are_answered_whatever_others_send_or_keep_back() {
     let address = reserved_address();
     let node = start(options(&address.to_string())).unwrap();

@@ -143,6 +143,10 @@ def main():
     security.add_argument("--only", action="append", choices=["stores", "clients", "tools", "cluster", "strimzi", "secrets"], help="a part; default: all")
     kerberos = suite("kerberos", "GSSAPI with MIT's KDC: stock clients, tools, clusters ($OTTLA_TEST_SIZE=full: beside Apache Kafka)")
     kerberos.add_argument("--only", action="append", choices=["clients", "tickets", "tools", "manual", "cluster"], help="a part; default: all")
+    examined = suites.add_parser("doctor", help="`ottla doctor`: its findings and exit codes for real faults, once on Apache Kafka")
+    examined.add_argument("--only", action="extend", nargs="+", metavar="NAME", help="these cases; default: all")
+    diagnosed = suites.add_parser("diagnoses", help="common mistakes, made with stock clients, get their diagnoses")
+    diagnosed.add_argument("--only", action="extend", nargs="+", metavar="NAME", help="these cases; default: all")
     suites.add_parser("seed", help="declared topics, schemas and records: `ottla run`, resets, clusters, a kill during the start")
     suite("as-version", "`--as-version`: ApiVersions of each older release, stock clients, the tools, a cluster")
     older = suites.add_parser("older-kafka", help="real brokers of Apache Kafka 2.8 to 4.3 answer ApiVersions as recorded")
@@ -326,6 +330,12 @@ def main():
     if args.suite == "kerberos":
         from .kerberos import suite as in_realm
         return in_realm.main(args.target, args.only)
+    if args.suite == "doctor":
+        from . import doctor
+        return doctor.main(args.only)
+    if args.suite == "diagnoses":
+        from . import diagnoses
+        return diagnoses.main(args.only)
     if args.suite == "seed":
         from . import seed
         return seed.main()

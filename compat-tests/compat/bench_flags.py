@@ -1,6 +1,11 @@
 """The command line of scripts/bench. Every suite loads this module, so it imports a benchmark only to run it."""
 
 import argparse
+import atexit
+import os
+import shlex
+import shutil
+import tempfile
 from pathlib import Path
 
 FULL_SPEED = ["write", "write-tls", "read", "read-tls", "commits", "transactions", "shares"]
@@ -30,6 +35,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     flag("--seconds", type=float, default=2.0, help="how long a round of a stream is; other rounds grow with it")
     flag("--scale", type=float, default=1.0, help="multiplies sizes, rates, times, clients and partitions")
     flag("--against", metavar="BINARY", help="another build, to compare with instead of Apache Kafka")
+    flag("--diagnoses", action="store_true", help="Ottla with diagnoses, beside the same build without them")
     flag("--only-ottla", action="store_true", help="without Apache Kafka, and without the pages")
     flag("--perf", type=Path, metavar="FILE", help="`perf record` of Ottla in a case's rounds; FILE.CASE for several")
     flag("--no-document", action="store_true", help="write neither a page of docs/ nor the figures of README.md")
@@ -51,6 +57,10 @@ def settle(parser: argparse.ArgumentParser, args: argparse.Namespace) -> None:
     for flag, value in (("--rounds", args.rounds), ("--seconds", args.seconds), ("--scale", args.scale)):
         if not value > 0:
             parser.error(f"{flag} {value} must be more than 0")
+    if args.diagnoses:
+        if args.against:
+            parser.error("--diagnoses does not go with --against")
+        args.against = without_diagnoses()
     if args.resources and args.against:
         print("--resources with --against measures the same as --costs")
         args.costs = True
@@ -72,6 +82,18 @@ def settle(parser: argparse.ArgumentParser, args: argparse.Namespace) -> None:
             args.stream = [*args.stream, *keys]
     if args.only:
         print(f"--only {args.only} has no effect")
+
+
+def without_diagnoses() -> str:
+    """Switches diagnoses on for the nodes, and returns a command that starts one without. Both count their metrics."""
+    from . import nodes
+
+    os.environ.update(OTTLA_DIAGNOSES="1", OTTLA_ADMIN_LISTENER="0")
+    script = Path(tempfile.mkdtemp(prefix="ottla-bench-"), "ottla")
+    atexit.register(shutil.rmtree, script.parent)
+    script.write_text(f'#!/bin/sh\nOTTLA_DIAGNOSES=0 exec {shlex.quote(str(nodes.ottla_binary()))} "$@"\n')
+    script.chmod(0o755)
+    return str(script)
 
 
 def run(args: argparse.Namespace) -> int:

@@ -1,6 +1,7 @@
 """The programs of docs/examples: each is copied out of the checkout, and its README is followed as it is printed.
 
 A README names its blocks after their language: ```sh set-up (if it has one), ```sh run and ```text output.
+The programs are correct, so `ottla run` must make no diagnosis.
 """
 
 import contextlib
@@ -34,6 +35,11 @@ PINS = {
     "pom.xml": ("frameworks/pom.xml", r"version>\d+\.[\d.]+<"),
 }
 PATIENCE_SECONDS = 400
+# The `ottla` on an example's PATH. It also covers an `ottla run` inside a script.
+STRICT_OTTLA = """#!/bin/sh
+if [ "$1" = run ]; then shift; set -- run --fail-on all "$@"; fi
+exec {binary} "$@"
+"""
 
 
 def main(only: list[str] | None) -> int:
@@ -99,7 +105,8 @@ def copy(name: str, folder: Path) -> None:
 
 def environment_of_a_user(home: Path) -> dict[str, str]:
     (home / "bin").mkdir()
-    (home / "bin" / "ottla").symlink_to(nodes.ottla_binary().resolve())
+    (home / "bin" / "ottla").write_text(STRICT_OTTLA.format(binary=shlex.quote(str(nodes.ottla_binary().resolve()))))
+    (home / "bin" / "ottla").chmod(0o755)
     return {
         **{key: value for key, value in os.environ.items() if not key.startswith(("OTTLA_", "KAFKA_", "PYTHONPATH"))},
         "PATH": f"{home}/bin:{os.environ['PATH']}",

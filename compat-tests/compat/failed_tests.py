@@ -1,8 +1,8 @@
 """What a failed test shows under each test runner, with the tests of compat-tests/packages/failing.
 
-Each test there has a Produce of the client `client-NAME` refused, on a broker with the unknown key `nonsense`. The test
-`passes` passes. The others fail: with a broker of their `own`, one that they have `stopped`, a `cluster`, and one that
-is `shared`.
+In each test there, the client `client-NAME` writes a record with acks=1, which is diagnosed, and has its next Produce
+rejected. The broker has the unknown setting `nonsense`. The test `passes` passes. The others fail: with a broker of
+their `own`, one that they have `stopped`, a `cluster`, and one that is `shared`.
 """
 
 import contextlib
@@ -49,7 +49,7 @@ class Runner:
         return done.stdout
 
 
-def a_failed_test_shows_warnings_and_failed_requests(runner: Runner) -> None:
+def a_failed_test_shows_diagnoses_warnings_and_failed_requests(runner: Runner) -> None:
     said = runner.output("")
     check_reports(said)
     assert "web UI" not in said, said
@@ -101,13 +101,15 @@ def the_web_ui_stays_until_enter(runner: Runner) -> None:
 def check_reports(said: str) -> None:
     refused = [line for line in said.splitlines() if "TOPIC_AUTHORIZATION_FAILED" in line]
     assert {name for line in refused for name in re.findall(r"client-(\w+)", line)} == set(FAILING), said
+    # A runner may put lines of its own between those of a report.
+    assert said.count("Diagnoses:") == said.count(" unsafe-producer: ") == len(FAILING), said
     assert said.count("Failed requests:") == len(FAILING), said
     assert len(re.findall(r"Warnings and errors:\n.* WARN .*nonsense", said)) == len(FAILING), said
     assert "] node 1 WARN" in said and "The test controls are on" not in said, said
 
 
 CASES = [
-    a_failed_test_shows_warnings_and_failed_requests,
+    a_failed_test_shows_diagnoses_warnings_and_failed_requests,
     without_a_terminal_the_web_ui_stays_for_its_time,
     a_bad_time_is_refused,
     the_web_ui_stays_until_enter,

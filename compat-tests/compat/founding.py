@@ -29,6 +29,7 @@ def beside_a_running_one(report: summary.Report) -> None:
 
         launch(1, [1]).ready()
         added = [launch(id, [1, 2, 3]) for id in (2, 3)]
-        # Once one of them has found out, the other has no majority.
-        is_said = eventually(lambda: any("founds no cluster" in it.log() for it in added))
+        # The response to a greeting or the leader's first message may come first. Then the other one has no majority.
+        lines = ["will not bootstrap", "The quorum has committed metadata before"]
+        is_said = eventually(lambda: any(line in it.log() for it in added for line in lines))
         report.check("two added controllers found no second cluster", is_said, [it.log()[-500:] for it in added])

@@ -149,7 +149,7 @@ def main():
         for wanted in (r"\[KafkaRaftServer nodeId=1\] Kafka Server started \(kafka\.server\.KafkaRaftServer\)",
                        r"\[BrokerLifecycleManager id=1\] .*Transitioning from STARTING to RECOVERY",
                        r"\[BrokerLifecycleManager id=1\] .*Transitioning from RECOVERY to RUNNING", r"Kafka version: ",
-                       r"Kafka commitId: ", r"Kafka startTimeMs: ", r"Ottla \d+\.\d+\.\d+, data in .*/ottla-logs ", r"Set are listeners=PLAINTEXT://127"):
+                       r"Kafka commitId: ", r"Kafka startTimeMs: ", r"Ottla \d+\.\d+\.\d+, data in .*/ottla-logs ", r"Configured settings: listeners=PLAINTEXT://127"):
             report.check(f"log line {wanted}", re.search(wanted, log), log[-800:])
         odd = [line for line in log.splitlines() if not LINE.match(line)]
         report.check("every line has Kafka's layout", not odd, odd[:3])
@@ -261,7 +261,7 @@ def old_level(report: summary.Report) -> None:
     with node, connect(node.bootstrap) as sock:
         served = auto_creates(sock, "t") and produce(sock, "t") == 0
         time.sleep(2.5)  # it would be tried every second
-        report.check("a node of an old level does not warn of directories", served and "could not be told" not in node.tail(100), node.tail())
+        report.check("a node of an old level does not warn of directories", served and "Cannot report the log directories" not in node.tail(100), node.tail())
 
 
 def too_few_brokers(report: summary.Report) -> None:
@@ -398,7 +398,7 @@ def mistaken_clusters(report):
                 process.address()
                 process.end()
                 told = process.log()
-            said = (home / "node-1" / "log").read_text().rsplit("Set are ", 1)[1]
+            said = (home / "node-1" / "log").read_text().rsplit("Configured settings: ", 1)[1]
             report.check(f"cluster: a node that is there already gets {wanted}", f" {wanted}," in said, said[:600])
         report.check("cluster: it says that it goes on with what is there", "goes on with the data" in told, told)
         done = subprocess.run([nodes.ottla_binary(), "cluster", "--dir", home / "node-1" / "log"], capture_output=True, text=True, timeout=30, check=False)

@@ -289,6 +289,36 @@ def the_version_names_the_commit_as_the_metrics_do(job: Job) -> None:
     assert found[2] != "unknown" or not (cache.ROOT / ".git").exists()
 
 
+def a_port_in_listeners_is_taken_unless_it_is_the_default(job: Job) -> None:
+    chosen = nodes.free_ports(1)[0]
+    for port in (chosen, 9092):
+        done = job.shell(
+            f"ottla run --override listeners=PLAINTEXT://127.0.0.1:{port} -- printenv KAFKA_BOOTSTRAP_SERVERS"
+        )
+        assert done.returncode == 0 and done.stdout.endswith(f":{port}\n") == (port == chosen), done
+
+
+def seeded_records_that_will_expire_are_announced_also_after_a_success(job: Job) -> None:
+    seed = "topics: [{name: old, records: [{value: x, timestamp: 2020-01-01T00:00:00Z}]}]"
+    (job.path / "seed.yaml").write_text(seed)
+    for count in (1, 3):
+        done = job.shell(f"ottla run --nodes {count} --seed seed.yaml -- true")
+        assert done.returncode == 0 and done.stderr.count("Seeded records will be deleted from topic old") == 1, done
+
+
+def dropped_writes_get_one_warning_and_a_count(job: Job) -> None:
+    producer = 'ottla kafka-console-producer --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS" --topic users'
+    command = f"for _ in 1 2 3; do echo no key | {producer} --request-required-acks 0; done"
+    # The writes get no response, so only the log shows when the broker has seen them.
+    wait = (
+        f"for _ in $(seq {PATIENCE * 20}); do [ $(grep -c DEBUG.*INVALID_RECORD log) = 3 ] && break; sleep 0.05; done"
+    )
+    done = job.shell(f"ottla run --log log --topic users:1:1:compact -- sh -c '{command}; {wait}'")
+    log = (job.path / "log").read_text()
+    assert len(re.findall(r"WARN Produce failed .*without key.*The records were dropped", log)) == 1, (done, log)
+    assert re.search(r"This happened 2 more times .*without key", log), log
+
+
 def main() -> int:
     report = summary.Report("run")
     for case in (
@@ -312,6 +342,9 @@ def main() -> int:
         a_second_ephemeral_cluster_with_the_same_id_leaves_the_first_alone,
         a_second_ephemeral_node_with_the_same_id_leaves_the_first_alone,
         the_version_names_the_commit_as_the_metrics_do,
+        a_port_in_listeners_is_taken_unless_it_is_the_default,
+        seeded_records_that_will_expire_are_announced_also_after_a_success,
+        dropped_writes_get_one_warning_and_a_count,
     ):
         with tempfile.TemporaryDirectory(prefix="ottla-run-") as path:
             job = Job(Path(path))

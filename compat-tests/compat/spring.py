@@ -116,6 +116,24 @@ def boot_3(suite: Suite) -> None:
         passes(project, f"mvn -B test {QUICK}", TESTS_OF_BOTH + TESTS_OF_OTTLA - 1)
 
 
+def oldest(suite: Suite) -> None:
+    project = suite.boot("Spring Boot 3.2 and 3.0")
+    pom = project.directory / "pom.xml"
+    replace(pom, "4.2.0", "3.2.12")
+    replace(pom, "boot</groupId><artifactId>spring-boot-starter-kafka", "kafka</groupId><artifactId>spring-kafka")
+    shutil.rmtree(project.directory / TESTS)
+    (project.directory / TESTS).mkdir()
+    test = suite.page[str(TESTS / "OrdersTest.java")].replace('broker, "test", false', '"test", "false", broker')
+    (project.directory / TESTS / "OrdersTest.java").write_text(test)
+    with project.case("the page's class passes with the oldest supported release"):
+        passes(project, f"mvn -B test {QUICK}", 2)
+    replace(pom, "3.2.12", "3.0.5")
+    shutil.rmtree(project.directory / "target")
+    with project.case("an older release is rejected with the least version and the alternative"):
+        rejection = r"needs spring-kafka-test 3\.1 .* 3\.0\.\d+\..*ottla run"
+        project.shell(f"mvn -B test {QUICK}", code=1, says=rejection, seconds=SECONDS_MAX)
+
+
 def embedded_kafka(suite: Suite) -> None:
     project = suite.boot_with_embedded_kafka()
     with project.case("the same tests pass"):
@@ -160,6 +178,7 @@ def replace(file: Path, old: str, new: str) -> None:
 CASES: dict[str, Callable[[Suite], None]] = {
     "boot": boot,
     "boot-3": boot_3,
+    "oldest": oldest,
     "embedded-kafka": embedded_kafka,
     "times": times,
     "quarkus": quarkus,

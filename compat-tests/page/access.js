@@ -34,26 +34,27 @@ async function secured(start) {
   return broker
 }
 
+async function logIn(tab, user, password) {
+  await tab.field('User').fill(user)
+  await tab.field('Password').fill(password)
+  await tab.page.keyboard.press('Enter')
+}
+
 module.exports = {
   async 'the page asks for a login, shows what the user may read, and forgets it at the logout'({ start, tab, page }) {
     const broker = await secured(start)
-    const logIn = async (user, password) => {
-      await tab.field('User').fill(user)
-      await tab.field('Password').fill(password)
-      await page.keyboard.press('Enter')
-    }
     tab.expected = /40[13]/
     await tab.visit(broker.url, 'topics/open')
-    await logIn('alice', 'wrong')
+    await logIn(tab, 'alice', 'wrong')
     await page.locator('.login .problem').waitFor()
-    await logIn(...ALICE)
+    await logIn(tab, ...ALICE)
     await tab.shows('Records', 'Value', ['for all'])
     await page.reload()
     await tab.click('link', 'Topics')
     await tab.shows('Topics', 'Topic', ['listed', 'open'])
     await tab.click('link', 'listed')
     await page.locator('.problem').waitFor()
-    assert.equal(await page.getByText(/secret|Produce|Controls/).count(), 0)
+    assert.equal(await page.getByText(/secret/).or(page.locator('a, button', { hasText: /Produce|Controls/ })).count(), 0)
     await tab.click('link', 'Groups')
     await tab.shows('Groups', 'Group', ['ours'])
     await tab.click('link', 'ours')
@@ -61,11 +62,39 @@ module.exports = {
     assert.deepEqual(await page.evaluate(() => [localStorage.length, document.cookie]), [0, ''])
     await tab.click('button', 'Log out')
     await tab.field('Password').waitFor()
-    assert.deepEqual(await page.evaluate(() => [sessionStorage.length, document.querySelector('table')]), [0, null])
-    await logIn(...ADMIN)
+    assert.deepEqual(await page.evaluate(() => [sessionStorage.length, document.querySelector('table, #health li')]), [0, null])
+    await logIn(tab, ...ADMIN)
     await tab.shows('Offsets', 'Topic', ['open', 'secret-topic'])
     await tab.click('link', 'Controls')
     await tab.sees('No fault is set')
+  },
+
+  async 'ACLs and the settings of a broker are shown without secrets, to who may describe the cluster'({ start, tab, page }) {
+    const broker = await secured(start)
+    const hostile = '<img src=x onerror=alert(1)>\u202e'
+    await (await broker.client('admin')).createAcls({ acl: [{
+      resourceType: Resource.GROUP, resourceName: hostile, resourcePatternType: ResourcePatternTypes.PREFIXED, principal: `User:${hostile}`,
+      host: '*', operation: Operation.READ, permissionType: AclPermissionTypes.DENY,
+    }] })
+    tab.expected = /40[13]/
+    await tab.visit(broker.url, 'acls')
+    await logIn(tab, ...ALICE)
+    await page.locator('.problem', { hasText: 'DESCRIBE' }).waitFor()
+    await tab.click('button', 'Log out')
+    await logIn(tab, ...ADMIN)
+    const shown = hostile.replace('\u202e', '\\u202e')
+    await tab.shows('ACLs', ['Principal', 'Permission', 'Operation', 'Resource', 'Name', 'Pattern'], [
+      [`User:${shown}`, 'DENY', 'READ', 'GROUP', shown, 'PREFIXED'],
+      ['User:alice', 'ALLOW', 'DESCRIBE', 'TOPIC', 'listed', 'LITERAL'],
+      ['User:alice', 'ALLOW', 'READ', 'TOPIC', 'open', 'LITERAL'],
+      ['User:alice', 'ALLOW', 'DESCRIBE', 'GROUP', 'ours', 'LITERAL'],
+    ])
+    await tab.fits('acls')
+    await tab.field('Search ACLs').fill('ours')
+    await tab.shows('ACLs', 'Name', ['ours'])
+    await tab.visit(broker.url, 'brokers/1?search=jaas')
+    await tab.showsRow('Configuration', { Key: 'listener.name.plaintext.plain.sasl.jaas.config', Value: 'hidden' })
+    assert.ok(!(await page.content()).includes(ADMIN[1]))
   },
 
   async 'the data behind the page has the same limits as the page'({ start }) {
@@ -75,9 +104,10 @@ module.exports = {
       const response = await fetch(`${broker.url}/${path}`, { method: 'POST', headers, body: JSON.stringify(body) })
       return { status: response.status, text: await response.text() }
     }
-    const lists = [['api/node'], ['api/brokers'], ['api/topics', { internal: true }], ['api/groups'], ['api/group', { group: 'ours' }], ['api/transactions']]
+    const lists = [['api/node'], ['api/health'], ['api/diagnoses'], ['api/rebalances', { group: 'ours' }], ['api/brokers'], ['api/topics', { internal: true }], ['api/groups'], ['api/group', { group: 'ours' }], ['api/transactions']]
     const forbidden = [
       ['api/topic', { topic: 'secret-topic' }], ['api/group', { group: 'secret-group' }], ['api/requests'],
+      ['api/rebalances', { group: 'secret-group' }], ['api/clients'], ['api/acls'], ['api/disks'], ['api/settings', { broker: 1 }],
       ...['listed', 'secret-topic', '__consumer_offsets'].map(topic => ['api/records', { topic, from: 'earliest' }]),
       ['api/record', { topic: 'listed', partition: 0, offset: 0 }],
       ['control/produce', { topic: 'open', value: 'x' }], ['control/clock', { advance_ms: 1 }],

@@ -2,6 +2,7 @@
 'use strict'
 
 const assert = require('assert/strict')
+const path = require('path')
 const { chromium } = require('playwright-core')
 const { eventually, PATIENCE_MS } = require('./broker')
 
@@ -72,6 +73,32 @@ class Tab {
   /** The text of the key or value of the record that is open. */
   content(field) {
     return this.page.locator(`dialog section[aria-label="${field}"] pre`).textContent()
+  }
+
+  /** Waits until the health line has these entries, apart from the one about diagnoses. */
+  hasHealth(entries) {
+    const shown = this.page.locator('#health li:not([data-key="diagnoses"])')
+    return eventually(async () => assert.deepEqual(await shown.allTextContents(), entries))
+  }
+
+  /** Checks that the view fits a wide and a narrow window. With OTTLA_SCREENSHOTS it also saves a picture of each. */
+  async fits(name) {
+    for (const [width, colorScheme] of [[360, 'dark'], [900, 'dark'], [1280, 'light']]) {
+      await this.page.setViewportSize({ width, height: 800 })
+      await this.page.emulateMedia({ colorScheme })
+      assert.ok(await this.page.evaluate(() => document.documentElement.scrollWidth <= document.documentElement.clientWidth), `${name} is too wide at ${width}`)
+      const folder = process.env.OTTLA_SCREENSHOTS
+      if (folder && width !== 900) await this.page.screenshot({ path: path.join(folder, `${name}-${width}.png`), fullPage: true })
+    }
+  }
+
+  /** Presses Tab until this element has a visible focus. */
+  async tabTo(name) {
+    for (let presses = 0; await this.focused() !== name; presses++) {
+      assert.ok(presses < 40, `Tab does not reach ${name}`)
+      await this.page.keyboard.press('Tab')
+    }
+    assert.equal(await this.page.evaluate(() => getComputedStyle(document.activeElement).outlineStyle), 'solid', name)
   }
 
   focused() {

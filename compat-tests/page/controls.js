@@ -49,7 +49,7 @@ module.exports = {
     await assert.rejects(send(), { type: 'INVALID_RECORD' })
     await tab.shows('Faults', ['API', 'Effect', 'Only for', 'Hits'], [['Produce', 'INVALID_RECORD', 'topic orderspartition 0', 1]])
     await tab.click('link', 'Requests')
-    await tab.showsRow('Requests', { API: 'Produce v7', Error: 'INVALID_RECORDfault 1' })
+    await page.locator('tr', { hasText: /Produce v7.*INVALID_RECORDfault 1/ }).waitFor()
     await tab.click('link', 'Controls')
     await tab.field('Effect').selectOption('Delay')
     await tab.field('Client id').fill('nobody')
@@ -84,7 +84,7 @@ module.exports = {
     await broker.topic('orders', [{ value: 'one' }])
     await tab.visit(broker.url, 'topics/orders')
     await tab.shows('Records', 'Value', ['one'])
-    assert.equal(await page.getByText(/Produce|Controls/).count(), 0)
+    assert.equal(await page.locator('a, button', { hasText: /Produce|Controls/ }).count(), 0)
     await tab.visit(broker.url, 'controls')
     await tab.sees('--test-controls')
   },

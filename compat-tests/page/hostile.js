@@ -35,6 +35,12 @@ module.exports = {
     await tab.click('link', 'Transactions')
     await tab.shows('Transactions', 'Transactional id', [...NAMES].sort().map(shown))
     await isHarmless()
+    await tab.click('link', 'Clients')
+    await tab.showsRow('Clients', { 'Client id': MARKUP })
+    await isHarmless()
+    await tab.visit(broker.url, `groups/${encodeURIComponent(MARKUP)}`)
+    await tab.showsRow('Rebalances', { 'Client id': MARKUP })
+    await isHarmless()
     await tab.visit(broker.url, 'requests?search=onerror')
     await tab.showsRow('Requests', { 'Client id': MARKUP })
     await isHarmless()
@@ -60,5 +66,32 @@ module.exports = {
     await tab.visit(broker.url, `groups/${encodeURIComponent(`${MARKUP}\u202e`)}`)
     await page.locator('.problem', { hasText: 'onerror' }).waitFor()
     await isHarmless()
+  },
+
+  async 'hostile text stays text in diagnoses, causes, software, and the command for a transaction'({ start, tab, page }) {
+    const broker = await start([])
+    const text = `${MARKUP}\u202e\x07$(id)${'w'.repeat(400)}`
+    await broker.topic('orders')
+    await broker.commit('billing', 'orders', 0)
+    await broker.transaction(text, 'orders', [{ value: 'x' }])
+    // The broker escapes or rejects most of this, and the web UI must not rely on that.
+    const subject = { topics: [text], groups: ['billing', text], transactional_ids: [text] }
+    const responses = {
+      diagnoses: { diagnoses: [{ id: text, subject, count: 1, time_ms: 0, evidence: text, advice: text, text }], more: 0, unreached: [] },
+      clients: { clients: [{ node: 1, listener: text, address: text, client_id: text, software: text, user: text, connected_ms: 0 }], more: 0, unreached: [] },
+      rebalances: { rebalances: [{ time_ms: 0, member: text, client_id: text, cause: text }], unreached: [] },
+      requests: { total: 1, requests: [{ seq: 1, time: 0, duration_ms: 0, api: 'Produce', version: 7, client_id: text, address: '127.0.0.1:1',
+        user: null, errors: ['INVALID_RECORD'], fault: null, closed: null, cause: text, subject }] },
+    }
+    for (const [query, json] of Object.entries(responses)) await page.route(`**/api/${query}`, route => route.fulfill({ json }))
+    const views = [['diagnoses', '.diagnoses'], ['clients', 'table'], ['requests', 'table'], ['groups/billing', '.diagnoses', '.blocker', '[aria-label="Rebalances"]']]
+    for (const [route, ...parts] of views) {
+      await tab.visit(broker.url, route)
+      for (const part of parts) await page.locator(part, { hasText: 'onerror' }).waitFor()
+      assert.equal(await page.locator('main img, #planted').count(), 0)
+      assert.doesNotMatch(await page.locator('body').textContent(), /[\u202e\x07]/)
+      await tab.fits(`hostile-${route.split('/')[0]}`)
+    }
+    assert.match(await page.locator('.blocker pre').textContent(), /^ottla kafka-transactions [\w .:-]+ --transactionalId ID$/)
   },
 }

@@ -1,13 +1,15 @@
 // Runs the cases of this folder, each with a new node and a new tab. `scripts/compat page` starts it.
 //
 // Usage: main.js PATTERN
+//
+// With OTTLA_SCREENSHOTS=FOLDER, the cases save pictures of their views there.
 'use strict'
 
 const assert = require('assert/strict')
 const { Broker } = require('./broker')
 const { launch, Tab } = require('./browser')
 
-const FILES = ['views', 'records', 'reading', 'schemas', 'controls', 'changes', 'hostile', 'access', 'use', 'sizes']
+const FILES = ['views', 'health', 'insights', 'records', 'reading', 'schemas', 'controls', 'changes', 'hostile', 'access', 'use', 'sizes']
 
 async function main(pattern) {
   const cases = FILES.flatMap(file => Object.entries(require(`./${file}`))).filter(([name]) => pattern.test(name))

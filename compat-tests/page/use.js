@@ -11,29 +11,22 @@ module.exports = {
     const broker = await start()
     const { send } = await broker.topic('orders', [{ value: '{"id":1}' }])
     await broker.topic('payments')
-    const tabTo = async name => {
-      for (let presses = 0; await tab.focused() !== name; presses++) {
-        assert.ok(presses < 30, `Tab does not reach ${name}`)
-        await page.keyboard.press('Tab')
-      }
-      assert.equal(await page.evaluate(() => getComputedStyle(document.activeElement).outlineStyle), 'solid', name)
-    }
     await tab.visit(broker.url, 'topics')
     await tab.shows('Topics', 'Topic', ['orders', 'payments'])
-    await tabTo('Skip to the content')
+    await tab.tabTo('Skip to the content')
     await page.keyboard.press('Enter')
     await page.keyboard.type('/ord')
     await tab.shows('Topics', 'Topic', ['orders'])
-    await tabTo('orders')
+    await tab.tabTo('orders')
     await broker.topic('old-orders')
     await tab.shows('Topics', 'Topic', ['old-orders', 'orders'])
     assert.equal(await tab.focused(), 'orders')
     await page.keyboard.press('Enter')
     await tab.shows('Records', 'Offset', [0])
-    await tabTo('Offset 0 of partition 0')
+    await tab.tabTo('Offset 0 of partition 0')
     await page.keyboard.press('Enter')
     await tab.content('Value')
-    await tabTo('Hex')
+    await tab.tabTo('Hex')
     await page.keyboard.press('Space')
     assert.match(await tab.content('Value'), /^000000 {2}7b 22/)
     assert.equal(await tab.focused(), 'Hex')
@@ -51,7 +44,7 @@ module.exports = {
     await broker.transaction(LONG, LONG, [{ value: LONG }])
     await fetch(`${broker.url}/control/faults`, { method: 'POST', body: JSON.stringify({ api: 'Fetch', topic: `${LONG}2`, error: 'NOT_LEADER_OR_FOLLOWER' }) })
     const topic = ['?from=time&at=0', '?tab=partitions', '?tab=configuration', '?record=0-0'].map(query => `topics/${LONG}${query}`)
-    for (const route of ['topics', ...topic, 'groups', 'transactions', 'brokers', 'requests', 'controls', `groups/${LONG}`]) {
+    for (const route of ['topics', ...topic, 'groups', 'transactions', 'brokers', 'brokers/1', 'clients', 'requests', 'controls', `groups/${LONG}`]) {
       await tab.visit(broker.url, route)
       await page.locator(route.includes('record=') ? 'dialog table' : route.startsWith('groups/') ? '.plot' : 'table').first().waitFor()
       for (const width of [360, 900]) {

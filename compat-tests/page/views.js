@@ -91,21 +91,23 @@ module.exports = {
     await tab.showsRow('Requests', { API: 'Produce v7', 'Client id': 'shop', Error: '–' })
     await tab.field('Errors only').check()
     await tab.field('Search requests').fill('careless')
-    await tab.shows('Requests', ['Client id', 'Error'], [['careless', 'TOPIC_ALREADY_EXISTS']])
+    await tab.shows('Requests', 'Client id', ['careless'])
+    assert.match((await tab.rows('Requests', 'Error'))[0][0], /^TOPIC_ALREADY_EXISTS/)
   },
 
-  async 'a damaged replica and its lost offsets'({ start, tab }) {
+  async 'a damaged replica and its lost offsets'({ start, tab, page }) {
     const broker = await start(['cluster', '--nodes', '1'])
     const { send } = await broker.topic('orders', values(10), { configEntries: [{ name: 'internal.segment.bytes', value: '1024' }] })
     for (let segment = 0; segment < 3; segment++) await send(Array(10).fill({ value: 'x'.repeat(80) }))
     await tab.visit(broker.url, 'brokers')
-    await tab.sees('No damage is known.')
+    await tab.sees('is known to have lost offsets')
     tab.expected = /net::ERR_|503/
     await broker.stop()
     fs.truncateSync(path.join(broker.env.OTTLA_CLUSTER_DIR, 'node-1/data/orders-0/00000000000000000010.log'))
     await broker.start()
     await tab.visit(broker.url, 'brokers')
-    await tab.shows('Damaged replicas', ['Topic', 'Partition', 'Lost offsets', 'Repair', 'Count'], [['orders', 0, '10–19', 'waits for a copy', 10]])
+    await tab.shows('Corrupt replicas', ['Topic', 'Partition', 'Lost offsets', 'Repair', 'Count'], [['orders', 0, '10–19', 'waits for a copy', 10]])
+    await page.getByRole('link', { name: '1 corrupt replica on broker 1' }).waitFor()
   },
 
   async 'the page says when its node is away, and goes on when it is back'({ start, tab, page }) {
@@ -115,11 +117,13 @@ module.exports = {
     await tab.shows('Records', 'Value', [2, 1, 0])
     tab.expected = /net::ERR_|503|404/
     await broker.stop()
-    await tab.sees('The node does not answer')
+    await tab.sees('The node does not respond')
+    await tab.hasHealth(['Health unknown: node 1 does not report it'])
     await broker.start()
     await broker.topic('orders', [{ value: 'anew' }])
     await tab.shows('Records', ['Offset', 'Value'], [[0, 'anew']])
     await eventually(async () => assert.equal(await page.locator('#banner').textContent(), ''))
+    await tab.hasHealth(['No known problems'])
   },
 
   async 'any node of a cluster shows all partitions and groups, and a broker that is lost'({ start, tab }) {

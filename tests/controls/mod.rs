@@ -2,8 +2,11 @@
 
 mod changes;
 mod clock;
+mod diagnoses;
 mod faults;
 mod guards;
+mod health;
+mod insights;
 mod page;
 mod reading;
 mod requests;
@@ -13,9 +16,12 @@ mod running_clients;
 
 use crate::admin_listener::send;
 use crate::fixture::*;
+use crate::security;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use kafka_protocol::messages::CreateAclsRequest;
 use ottla_broker::boot::Options;
+use ottla_metadata::acl::{Operation, Permission, ResourceType};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 
@@ -51,6 +57,16 @@ impl Controlled {
 
     fn log_in(&mut self, user: &str, password: &str) {
         self.headers = format!("Authorization: Basic {}\r\n", STANDARD.encode(format!("{user}:{password}")));
+    }
+
+    /// Adds an ACL on a node with the settings of `security`, and waits until the node has applied it.
+    fn allow_alice(&self, operation: Operation, kind: ResourceType, name: &str) {
+        let metadata = &self.broker.node().unwrap().node().metadata;
+        let before = metadata.image().acl_count();
+        let entry = security::acl(Permission::Allow, "alice", operation, kind, name);
+        let mut admin = security::connect_at(self.broker.address, "admin");
+        admin.call(&CreateAclsRequest::default().with_creations(vec![entry]), 3);
+        wait_for("the ACL", || metadata.image().acl_count() > before);
     }
 
     /// The status and the body.

@@ -93,7 +93,20 @@ fn a_record_has_bytes_headers_a_partition_and_a_time() {
         timestamp_ms: Some(1000),
     };
     assert_eq!(loaded.declared.topics[0].records, [expected]);
-    assert!(loaded.warnings[0].contains("line 5: the record is older than the retention of t"), "{loaded:?}");
+    let warning = &loaded.warnings[0];
+    assert!(
+        warning.starts_with("Seeded records will be deleted from topic t ") && !warning.contains('\n'),
+        "{warning}"
+    );
+    assert!(warning.contains("line 5 is older than retention.ms=604800000"), "{warning}");
+}
+
+#[test]
+fn a_time_zone_needs_no_colon() {
+    for time in ["1970-01-01T00:00:01+0000", "1970-01-01T01:30:01.000+0130", "1970-01-01T02:00:01+02"] {
+        let seed = format!("topics:\n- name: t\n  records:\n  - {{value: a, timestamp: {time}}}");
+        assert_eq!(records(&[("s.yaml", seed.as_bytes())])[0].timestamp_ms, Some(1000), "{time}");
+    }
 }
 
 #[test]
@@ -128,6 +141,8 @@ fn a_mistake_names_its_line() {
     let bomb = format!("{{a0: &a0 {}, {}}}", "x".repeat(100_000), Vec::from_iter((1..20).map(doubled)).join(", "));
     for (seed, line, expected) in [
         (in_topic("partitons: 3"), 3, "did you mean partitions?"),
+        (in_topic("replication_factor: 1"), 3, "did you mean replicas?"),
+        (in_topic("replicationFactor: 1"), 3, "did you mean replicas?"),
         (in_topic("partitions: 0"), 3, "partitions is \"0\"; allowed is a whole number from 1 to 9000"),
         (in_topic("partitions: 1e3"), 3, "a whole number"),
         (in_topic("replicas: 2"), 2, "more replicas than there are brokers"),

@@ -65,9 +65,22 @@ def bit_in_field(start: int, size: int) -> Fault:
         if start == segments.BASE_OFFSET and segments.is_compacted(replica):
             # In a compacted log, a batch that has moved within a gap or at the end looks like one that belongs there.
             byte %= 4
-        return flip(segment, batch.start + start + byte, draw.randrange(8))
+        bit = draw.randrange(8)
+        if start == segments.LEADER_EPOCH and fits_neighbours(replica, segment, batch, 1 << 8 * (3 - byte) + bit):
+            return "left alone: the epoch would fit the batches around it, which no check can find"
+        return flip(segment, batch.start + start + byte, bit)
 
     return fault
+
+
+def fits_neighbours(replica: Path, segment: Path, batch: range, flipped: int) -> bool:
+    epochs = {}
+    for path in segments.files(replica):
+        content = path.read_bytes()
+        for span in segments.spans(content):
+            epochs[path, span.start] = int.from_bytes(content[span.start + segments.LEADER_EPOCH :][:4])
+    at, values = list(epochs).index((segment, batch.start)), list(epochs.values())
+    return values[max(at - 1, 0)] <= values[at] ^ flipped <= values[min(at + 1, len(values) - 1)]
 
 
 def raised_in_last_segment(field: struct.Struct, start: int, batch_index: int, by: int) -> Fault:

@@ -65,7 +65,7 @@ def under_ottla(case: Case) -> None:
         with reading(stage, full) as outputs:
             stage.wait("a reader gets nothing", lambda: all("before" in it.read_text() for it in outputs))
             filler = fill(full)
-            stage.wait("its metadata log has room", lambda: "No room for metadata" in full.log.read_text())
+            stage.wait("its metadata log has room", lambda: "Cannot write the metadata log" in full.log.read_text())
             stage.write(TOPIC, [LARGE, "after"])
             stage.wait("a reader stands still", lambda: all("after" in it.read_text() for it in outputs))
         running.goes_on()

@@ -83,7 +83,7 @@ def in_pod(stage: Stage, pod: list[str], asked: list[str], users: dict[str, str]
     stage.report.check("secrets: format reads them", formatted.returncode == 0, formatted.stderr)
     asked.clear()
     with single.node:
-        is_once = sorted(asked) == ["node", "users"] or "It is asked again" in single.node.log.read_text()
+        is_once = sorted(asked) == ["node", "users"] or "Retrying for up to" in single.node.log.read_text()
         stage.report.check("secrets: a start fetches each Secret once, unless the server is late", is_once, asked)
         stage.report.check("secrets: a node and a tool have their keys and passwords from them", logs_in("first"))
         # A running node gives the server 10 s, and refuses the change if it is later.

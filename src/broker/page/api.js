@@ -5,7 +5,7 @@ const PATIENCE_MS = 15_000;
 const CONTROL_PATIENCE_MS = 120_000;
 const STORED = "ottla.authorization";
 
-/** Its status is that of HTTP, or 0 if the node did not answer. */
+/** Its status is that of HTTP, or 0 if the node could not be reached. */
 export class Failure extends Error {
   /** @param {number} status @param {string} message */
   constructor(status, message) {
@@ -67,7 +67,8 @@ async function send(method, path, body, signal) {
     response = await fetch(path, { method, headers, signal, body: body && JSON.stringify(body), cache: "no-store" });
     answer = await response.json();
   } catch {
-    if (!response || response.ok) throw new Failure(0, "The node does not answer.");
+    if (!response || response.ok) throw signal.reason?.name === "TimeoutError"
+      ? new Failure(504, "The node did not respond in time.") : new Failure(0, "The node does not respond.");
   }
   if (!response.ok) throw new Failure(response.status, answer?.error ?? `The node answered ${response.status}.`);
   return answer;

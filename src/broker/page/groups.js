@@ -1,40 +1,53 @@
-// The list of groups, and one group with its lag, members and offsets.
+// The list of groups, and one group with its lag, members, offsets and rebalances.
 
 import { ask, control } from "./api.js";
-import { h } from "./dom.js";
+import { blockerNotices } from "./blockers.js";
+import { diagnosesOf } from "./diagnoses.js";
 import { act } from "./forms.js";
-import { groupsTable, lagSum } from "./lag.js";
+import { groupsNotice, groupsTable, lagSum } from "./lag.js";
 import { listView, paged } from "./list.js";
+import { isIncomplete } from "./missing.js";
 import { groupActions } from "./offsets.js";
 import { lagPlot } from "./plot.js";
 import { live } from "./poll.js";
+import { rebalancesSection } from "./rebalances.js";
 import { absent, counted, digits, line, number } from "./text.js";
-import { assigned, button, empty, facts, heading, link, section, state, table, trail } from "./widgets.js";
+import { assigned, button, empty, facts, heading, link, notice, section, state, table, trail } from "./widgets.js";
 
 /** @param {Scope} scope */
 export function groupsView(scope) {
   return listView(scope, "Groups", {
     none: "There are no groups to show yet. One appears when a consumer joins it or commits an offset.",
     async load(page, signal) {
-      const { total, groups } = await ask("groups", page, signal);
-      return [total, groupsTable("Groups", groups)];
+      const { total, groups, missing } = await ask("groups", page, signal);
+      return [total, groupsTable("Groups", groups), groupsNotice(missing, "their members and lag are missing"),
+        isIncomplete(missing)];
     },
   });
 }
 
 /** @param {Scope} scope @param {string} name */
 export function groupView({ node, query, signal }, name) {
+  const rebalances = rebalancesSection(signal, name);
   const { element, refresh } = live(signal, async (signal) => {
-    const group = await ask("group", { group: name }, signal);
+    const group = await ask("group", { group: name }, signal).catch((error) => {
+      if (error.status === 403 || error.status === 404) rebalances.show(false);
+      throw error;
+    });
     rebalanceButton.hidden = group.type === "share" || group.type === "streams";
+    rebalances.show(!rebalanceButton.hidden);
     return [
       facts(
         ["Lag", lagSum(group)],
         ["Members", number(group.members.length)],
         ["Type", group.type],
         ["State", state(group.state)]),
-      group.partial && h("p", { class: "notice" }, missing(group.offsets)),
-      section("Lag over time", lagPlot(group.history)),
+      group.partial && notice(leftOut(group.offsets)),
+      await blockerNotices(node, group.blockers, signal),
+      section("Lag over time",
+        group.history_truncated && notice("Topics of this group are missing from the plot, because the node has ",
+          "reached its limit of sampled groups and topics."),
+        (group.history.length > 1 || !group.history_truncated) && lagPlot(group.history)),
       section("Offsets", group.offsets.length
         ? paged(query, "offsets", group.offsets, refresh, (_, slice) => offsets(group, slice))
         : empty("The group has committed no offset.")),
@@ -50,11 +63,11 @@ export function groupView({ node, query, signal }, name) {
   const rebalanceButton = button("Force a rebalance", () => act(rebalance));
   rebalanceButton.hidden = true;
   return [heading(trail("groups", "Groups", name), node.controls && rebalanceButton,
-    groupActions(signal, name, refresh)), element];
+    groupActions(signal, name, refresh)), diagnosesOf(signal, "groups", name), element, rebalances.element];
 }
 
-/** Says which partitions the sum lacks. @param {Group["offsets"]} rows */
-function missing(rows) {
+/** Says which partitions the sum leaves out. @param {Group["offsets"]} rows */
+function leftOut(rows) {
   const unknown = rows.filter((it) => it.lag === null);
   const held = unknown.flatMap(({ start, end }) => (start === null || end === null ? [] : [end - start]));
   const all = counted(rows.length, "partition");

@@ -1,6 +1,8 @@
 // How a lag is written. A sum that lacks partitions is never shown as if it were the whole.
 
+import { diagnosesColumn } from "./diagnoses.js";
 import { h } from "./dom.js";
+import { coordinatorNotice } from "./missing.js";
 import { digits, number } from "./text.js";
 import { badge, link, state, table } from "./widgets.js";
 
@@ -10,6 +12,9 @@ export function lagSum({ lag, partial }) {
   return h("span", { class: "partial", title: "Some partitions have no committed offset, or cannot be read now." },
     badge(lag === null ? "unknown" : "partial", "busy"), lag !== null && ` ≥ ${digits(lag)}`);
 }
+
+/** @param {Missing} missing @param {string} ofUnread */
+export const groupsNotice = (missing, ofUnread) => coordinatorNotice(missing, "group", "__consumer_offsets", ofUnread);
 
 /** @param {string} label @param {GroupRow[]} groups @param {Slice} [slice] without it, the node has sorted them */
 export function groupsTable(label, groups, slice) {
@@ -23,5 +28,6 @@ export function groupsTable(label, groups, slice) {
   ];
   const sortedHere = columns.map(({ field, ...column }) =>
     ({ ...column, by: (/** @type {GroupRow} */ it) => it[field] }));
-  return table(label, groups, (it) => it.name, slice ? sortedHere : columns, slice);
+  const [first, ...others] = slice ? sortedHere : columns;
+  return table(label, groups, (it) => it.name, [first, ...diagnosesColumn("groups", groups), ...others], slice);
 }

@@ -10,27 +10,31 @@ const PAGE_ROWS = 100;
 const TYPING_MS = 150;
 
 /**
- * A whole view of a list that the node searches, sorts and cuts into pages.
+ * A complete view of a list that the node searches, sorts and splits into pages. `load` may add a notice of what is
+ * missing, and whether the total is then only a lower bound.
  * @param {Scope} scope @param {string} title
  * @param {{ none: string | ((signal: AbortSignal) => Promise<Child>), flag?: [key: string, label: string],
- *   action?: Child,
- *   load: (page: object, signal: AbortSignal) => Promise<[total: number, table: Child]> }} list
+ *   action?: Child, lead?: Child, load: (page: object, signal: AbortSignal) =>
+ *     Promise<[total: number, table: Child, missing?: Child, isIncomplete?: boolean]> }} list
  */
-export function listView(scope, title, { none, flag, action, load }) {
+export function listView(scope, title, { none, flag, action, lead, load }) {
   const { query } = scope;
   const { element, refresh } = live(scope.signal, async (signal) => {
     const [search, skip] = [query.get("search") ?? "", whole(query, "skip") ?? 0];
     const sort = current().query.get("sort");
-    const [total, table] = await load({ search, sort, skip, limit: PAGE_ROWS }, signal);
+    const [total, table, missing, isIncomplete] = await load({ search, sort, skip, limit: PAGE_ROWS }, signal);
+    if (!total && isIncomplete) return missing;
     if (!total && search) return empty("Nothing matches “", line(search), "”.");
     if (!total) return typeof none === "string" ? empty(none) : none(signal);
     if (skip >= total) turn(query, "skip", lastPage(total), refresh);
-    return [table, pager(total, skip, (to) => turn(query, "skip", to, refresh))];
+    return [missing, table, pager(total, skip, (to) => turn(query, "skip", to, refresh), isIncomplete)];
   });
   const restart = () => turn(query, "skip", 0, refresh);
   element.addEventListener("sorted", restart);
-  return [heading(title, flag && flagToggle(query, ...flag, restart),
-    searchBox(scope, `Search ${title.toLowerCase()}`, restart), action), element];
+  // An acronym keeps its capitals.
+  const label = `Search ${title.replace(/^[A-Z][a-z]/, (it) => it.toLowerCase())}`;
+  return [heading(title, flag && flagToggle(query, ...flag, restart), searchBox(scope, label, restart), action),
+    lead, element];
 }
 
 /**
@@ -55,9 +59,10 @@ function turn(query, key, skip, refresh) {
 }
 
 /** @param {number} total @param {number} skip @param {(skip: number) => void} go */
-function pager(total, skip, go) {
+function pager(total, skip, go, isLowerBound = false) {
   const end = Math.min(total, skip + PAGE_ROWS);
-  return footer(`${digits(skip + 1)}–${digits(end)} of ${digits(total)}`, total > PAGE_ROWS && [
+  const all = `${isLowerBound ? "at least " : ""}${digits(total)}`;
+  return footer(`${digits(skip + 1)}–${digits(end)} of ${all}`, total > PAGE_ROWS && [
     button("Previous", skip > 0 && (() => go(Math.max(0, skip - PAGE_ROWS)))),
     button("Next", end < total && (() => go(end))),
   ]);

@@ -1,12 +1,16 @@
 // The frame of the page: which view is shown, who is logged in, and whether the node answers.
 
+import { aclsView } from "./acls.js";
 import { ask, Failure, logIn, logOut } from "./api.js";
-import { brokersView } from "./brokers.js";
+import { brokersView, brokerView } from "./brokers.js";
 import { noteNode } from "./changes.js";
+import { clientsView } from "./clients.js";
 import { controlsView } from "./controls.js";
+import { diagnosesView, watchDiagnoses } from "./diagnoses.js";
 import { h, nodes, part, patch } from "./dom.js";
 import { field, form, input } from "./forms.js";
 import { groupsView, groupView } from "./groups.js";
+import { watchHealth } from "./health.js";
 import { poll } from "./poll.js";
 import { requestsView } from "./requests.js";
 import { address, current } from "./route.js";
@@ -24,8 +28,11 @@ const SECTIONS = [
   { id: "groups", title: "Groups", all: groupsView, one: groupView },
   { id: "schemas", title: "Schemas", all: schemasView, one: subjectView },
   { id: "transactions", title: "Transactions", all: transactionsView },
-  { id: "brokers", title: "Brokers", all: brokersView },
+  { id: "brokers", title: "Brokers", all: brokersView, one: brokerView },
+  { id: "clients", title: "Clients", all: clientsView },
+  { id: "acls", title: "ACLs", all: aclsView },
   { id: "requests", title: "Requests", all: requestsView },
+  { id: "diagnoses", title: "Diagnoses", all: diagnosesView },
   { id: "controls", title: "Controls", all: controlsView },
 ];
 
@@ -34,6 +41,8 @@ const forever = new AbortController().signal;
 /** Undefined until the node has answered, and null while it wants a login. @type {NodeInfo | null | undefined} */
 let node;
 let view = new AbortController();
+/** Ends when the user or the cluster changes. */
+let session = new AbortController();
 
 // Asking without credentials again would only fill the node's log.
 poll(forever, askNode, { rests: () => node === null });
@@ -70,7 +79,8 @@ async function askNode() {
 /** @param {NodeInfo} answer */
 function enter(answer) {
   const isOther = answer.user !== node?.user || answer.controls !== node?.controls
-    || answer.cluster_id !== node?.cluster_id || answer.schemas !== node?.schemas || answer.writes !== node?.writes;
+    || answer.cluster_id !== node?.cluster_id || answer.schemas !== node?.schemas || answer.writes !== node?.writes
+    || answer.node_id !== node?.node_id;
   node = answer;
   noteNode(node);
   patch(part("#banner"));
@@ -78,7 +88,12 @@ function enter(answer) {
     node.ahead_ms > 0 && badge(`clock +${duration(node.ahead_ms)}`, "busy"),
     h("span", { class: "node" }, `node ${node.node_id}`),
     node.user !== null && [h("strong", {}, line(node.user, 40)), button("Log out", () => leave(""))]);
-  if (isOther) show(node);
+  if (!isOther) return;
+  session.abort();
+  session = new AbortController();
+  watchDiagnoses(session.signal);
+  watchHealth(session.signal, node);
+  show(node);
 }
 
 /** @param {NodeInfo} node */
@@ -98,6 +113,7 @@ function show(node) {
 function leave(why) {
   logOut();
   node = null;
+  session.abort();
   for (const selector of ["header nav", "#session", "#banner", "#toast"]) patch(part(selector));
   const user = input({ required: true, autocomplete: "username" });
   const password = input({ type: "password", autocomplete: "current-password" });

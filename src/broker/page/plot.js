@@ -8,6 +8,8 @@ const COMPACT = new Intl.NumberFormat("en-US", { notation: "compact", maximumFra
 const TIME_STEPS_MS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1800].map((seconds) => seconds * 1000);
 const LAG_STEPS_MAX = 4;
 const READINGS_MAX = 120;
+/** The node samples every two seconds. After a longer pause, the line between two samples is a guess. */
+const GAP_MS = 20_000;
 
 /** @param {Group["history"]} history */
 export function lagPlot(history) {
@@ -28,7 +30,8 @@ export function lagPlot(history) {
   const width = 100 / (readings.length - 1);
   const words = `Lag in records over the last ${duration(end - begin)}: `
     + `latest ${isPartial ? "at least " : ""}${digits(last)}, lowest ${digits(lowest)}, highest ${digits(highest)}.`
-    + (history.some(([, , partial]) => partial) ? " Where the line is dashed, the sum lacks partitions." : "");
+    + (stretches(history).some((it) => it.partial)
+      ? " Where the line is dashed, partitions or samples are missing." : "");
 
   return h("figure", { class: "plot card" },
     svg("svg", { role: "img", "aria-label": words },
@@ -56,7 +59,7 @@ function stretches(history) {
   /** @type {{ partial: boolean, samples: Group["history"] }[]} */
   const all = [];
   for (const [at, sample] of history.slice(1).entries()) {
-    const partial = sample[2] || history[at][2];
+    const partial = sample[2] || history[at][2] || sample[0] - history[at][0] > GAP_MS;
     if (all.at(-1)?.partial !== partial) all.push({ partial, samples: [history[at]] });
     all.at(-1)?.samples.push(sample);
   }

@@ -2,9 +2,11 @@
 
 import { Failure } from "./api.js";
 import { h, patch } from "./dom.js";
-import { empty, problem } from "./widgets.js";
+import { empty, notice, problem } from "./widgets.js";
 
 const INTERVAL_MS = 2000;
+/** The interval of the queries that cost every broker some work. */
+export const SLOW_MS = 5000;
 
 /**
  * Runs `step` now, and again after each interval until `signal` ends. No two steps overlap, and a hidden tab has none.
@@ -47,11 +49,13 @@ export function live(signal, load, { pause, rests } = {}) {
   const trouble = h("div", { role: "alert" });
   const content = h("div", {}, empty("Loading…"));
   let failed = false;
+  let hasContent = false;
   const refresh = poll(signal, async (signal) => {
     try {
       const children = await load(signal);
       if (signal.aborted) return;
       failed = false;
+      hasContent = Boolean(children);
       patch(trouble);
       patch(content, children);
     } catch (error) {
@@ -60,11 +64,12 @@ export function live(signal, load, { pause, rests } = {}) {
       if (!(error instanceof Failure)) throw error;
       // main.js speaks of a node that is away or wants a login. What was shown stays, unless the node has refused it.
       if (error.status === 0 || error.status === 401) return;
-      patch(trouble, problem(error.message));
-      if (error.status < 500) patch(content);
+      hasContent &&= error.status >= 500;
+      patch(trouble, problem(error.message), hasContent && notice("What follows is from an earlier response."));
+      if (!hasContent) patch(content);
     }
   }, {
-    pause: () => (pause && !failed ? pause() : INTERVAL_MS),
+    pause: () => Math.max(pause?.() ?? INTERVAL_MS, failed ? INTERVAL_MS : 0),
     rests: () => Boolean(rests?.()) || hasSelection(content),
   });
   return { element: h("div", {}, trouble, content), refresh };

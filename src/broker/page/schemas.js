@@ -89,7 +89,9 @@ function versions(schema) {
   const { subject, version } = schema;
   return h("nav", { class: "tabs", "aria-label": "Versions" }, offered(schema).map((it) =>
     h("a", { href: address("schemas", subject, { version: `${it}` }), "aria-current": it === version && "page" },
-      `v${it}`)));
+      `v${it}`)),
+  offered(schema).length < schema.versions.length
+    && absent(`${offered(schema).length} of ${digits(schema.versions.length)} versions`));
 }
 
 /**

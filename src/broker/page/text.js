@@ -59,6 +59,9 @@ export function size(bytes) {
   return `${power ? digits(bytes / 1024 ** power) : bytes} ${SIZES[power]}`;
 }
 
+/** @param {number | null} count */
+export const bytes = (count) => (count === null ? absent() : size(count));
+
 /** @param {number} ms */
 export function duration(ms) {
   const [unit, length] = UNITS.find(([, length]) => ms >= length) ?? ["ms", 1];

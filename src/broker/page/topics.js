@@ -1,39 +1,49 @@
 // The list of topics, and one topic with its records, partitions, consumers and configuration.
 
 import { ask } from "./api.js";
+import { CONDITION_IDS, conditionBadge, conditionBadges, CONDITIONS } from "./conditions.js";
+import { configuration } from "./configuration.js";
+import { diagnosesColumn, diagnosesOf } from "./diagnoses.js";
 import { h } from "./dom.js";
-import { groupsTable } from "./lag.js";
+import { groupsNotice, groupsTable } from "./lag.js";
 import { listView, paged } from "./list.js";
 import { createButton, topicActions } from "./manage.js";
+import { isIncomplete } from "./missing.js";
 import { live } from "./poll.js";
 import { recordsView } from "./records.js";
 import { address } from "./route.js";
-import { absent, digits, duration, line, number, size, sum } from "./text.js";
+import { absent, bytes, counted, duration, number, ranges, size, sum } from "./text.js";
 import { welcome } from "./welcome.js";
-import { badge, empty, facts, heading, link, problem, table, trail } from "./widgets.js";
+import { badge, empty, facts, heading, link, notice, problem, table, trail } from "./widgets.js";
 
 const TABS = [["partitions", "Partitions"], ["consumers", "Consumers"], ["configuration", "Configuration"]];
-const SOURCES = { topic: "this topic", broker: "the broker", default: "default" };
 
 /** @param {Scope} scope */
 export function topicsView(scope) {
+  const condition = CONDITION_IDS.find((id) => id === scope.query.get("condition"));
   return listView(scope, "Topics", {
-    none: (signal) => welcome(scope, signal),
+    none: condition ? `No partition is ${CONDITIONS[condition].label} now.` : (signal) => welcome(scope, signal),
     action: createButton(scope),
-    flag: ["internal", "Internal topics"],
+    flag: condition ? undefined : ["internal", "Internal topics"],
+    lead: condition && notice(`Only topics with a partition that is ${CONDITIONS[condition].label} are listed. `,
+      `${CONDITIONS[condition].meaning} `, h("a", { href: address("topics") }, "Show all topics")),
     async load(page, signal) {
-      const { total, topics } = await ask("topics", { ...page, internal: scope.query.has("internal") }, signal);
-      return [total, table("Topics", topics, (it) => it.name, [
+      const filter = { internal: scope.query.has("internal"), condition };
+      const { total, topics, unread } = await ask("topics", { ...page, ...filter }, signal);
+      const gaps = unread > 0 && notice(`The record count or size of ${counted(unread, "topic")} is missing, `
+        + "because a partition is offline or its leader did not respond.");
+      return [total, [gaps, table("Topics", topics, (it) => it.name, [
         { title: "Topic", field: "name", kind: "wide", cell: (it) => [
           link("topics", it.name),
           it.internal && badge("internal"),
-          it.under_replicated > 0 && badge(`${digits(it.under_replicated)} under-replicated`, "bad"),
+          conditionBadges(it.conditions),
         ] },
+        ...diagnosesColumn("topics", topics),
         { title: "Partitions", field: "partitions", kind: "number", cell: (it) => number(it.partitions) },
         { title: "Replicas", field: "replication_factor", kind: "number", cell: (it) => number(it.replication_factor) },
         { title: "Records", field: "records", kind: "number", cell: (it) => number(it.records) },
         { title: "Size", field: "size", kind: "number", cell: (it) => bytes(it.size) },
-      ])];
+      ])]];
     },
   });
 }
@@ -51,6 +61,7 @@ export function topicView(scope, name) {
     records?.topicIs(topic);
     const consumers = tab === "consumers" && await ask("consumers", { topic: name }, signal);
     return [
+      h("div", {}, troubles(topic.partitions)),
       facts(
         ["Records", number(sum(topic.partitions.map(recordCount)))],
         ["Size", bytes(sum(topic.partitions.map((it) => it.size)))],
@@ -65,22 +76,37 @@ export function topicView(scope, name) {
       tab === "partitions"
         && paged(query, "skip", topic.partitions, refresh, (rows, slice) => partitions(name, rows, slice)),
       consumers && [
-        !consumers.complete && problem("A coordinator does not answer, so groups may be missing."),
+        groupsNotice(consumers.missing, "they may be missing here"),
         consumers.groups.length
           ? paged(query, "skip", consumers.groups, refresh, (rows, slice) => groupsTable("Consumers", rows, slice))
-          : empty("No group reads this topic or has committed an offset in it."),
+          : !isIncomplete(consumers.missing) && !consumers.missing.unread
+            && empty("No group reads this topic or has committed an offset in it."),
       ],
-      tab === "configuration" && configuration(topic),
+      tab === "configuration" && (topic.configs.length ? configuration(topic.configs)
+        : empty("The settings need the permission DESCRIBE_CONFIGS on this topic.")),
     ];
   });
-  return [heading(trail("topics", "Topics", name), topicActions(scope, name, refresh)), element, records?.element];
+  return [heading(trail("topics", "Topics", name), topicActions(scope, name, refresh)),
+    diagnosesOf(scope.signal, "topics", name), element, records?.element];
+}
+
+/** Names the partitions that are in a bad condition, or whose figures are missing. @param {Partition[]} all */
+function troubles(all) {
+  const named = (/** @type {Partition[]} */ some) =>
+    `${some.length === 1 ? "Partition" : "Partitions"} ${ranges(some.map((it) => it.partition))}`;
+  const silent = all.filter((it) => it.unread && it.condition !== "offline");
+  return [
+    CONDITION_IDS.map((id) => {
+      const some = all.filter((it) => it.condition === id);
+      const text = `${named(some)} ${some.length === 1 ? "is" : "are"} ${CONDITIONS[id].label}. `;
+      return some.length > 0 && (id === "under_replicated" ? notice : problem)(text + CONDITIONS[id].meaning);
+    }),
+    silent.length > 0 && notice(`${named(silent)}: offsets or sizes are missing, because the leader did not respond.`),
+  ];
 }
 
 /** @param {Partition} partition */
 const recordCount = ({ start, end }) => (start === null || end === null ? null : end - start);
-
-/** @param {number | null} count */
-const bytes = (count) => (count === null ? absent() : size(count));
 
 /** What deletes the topic's records, by the settings that are in effect. @param {Topic} topic */
 function retention({ configs }) {
@@ -101,38 +127,13 @@ function partitions(topic, rows, slice) {
   return table("Partitions", rows, (it) => it.partition, [
     { title: "Partition", cell: (it) =>
       h("a", { href: address("topics", topic, { partition: `${it.partition}` }) }, `Partition ${it.partition}`) },
-    { title: "Leader", cell: (it) => (it.leader < 0 ? badge("none", "bad") : it.leader) },
+    { title: "Leader", cell: (it) => (it.leader < 0 ? conditionBadge("offline") : it.leader) },
     { title: "Replicas", cell: (it) => it.replicas.join(", ") },
     { title: "In sync", cell: (it) =>
-      [it.isr.join(", ") || absent(), it.isr.length < it.replicas.length && badge("under-replicated", "bad")] },
+      [it.isr.join(", ") || absent(), it.condition && it.condition !== "offline" && conditionBadge(it.condition)] },
     { title: "Start offset", kind: "number", cell: (it) => number(it.start) },
     { title: "End offset", kind: "number", cell: (it) => number(it.end) },
     { title: "Records", kind: "number", cell: (it) => number(recordCount(it)) },
     { title: "Size", kind: "number", by: (it) => it.size, cell: (it) => bytes(it.size) },
   ], slice);
-}
-
-/** The topic's own settings come first. @param {Topic} topic */
-function configuration({ configs }) {
-  if (!configs.length) return empty("The settings need the permission DESCRIBE_CONFIGS on this topic.");
-  const rank = (/** @type {Setting} */ it) => Object.keys(SOURCES).indexOf(it.source);
-  const rows = [...configs].sort((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name));
-  return table("Configuration", rows, (it) => it.name, [
-    { title: "Key", cell: (it) => h("code", {}, line(it.name)) },
-    { title: "Value", cell: (it) => h("code", {}, line(it.value, 5000)) },
-    { title: "Meaning", by: (it) => meaning(it) || null, cell: (it) => meaning(it) && absent(meaning(it)) },
-    { title: "Set by", kind: "tight", by: rank, cell: ({ source }) =>
-      (source === "default" ? absent(SOURCES.default) : badge(SOURCES[source], source === "topic" ? "event" : "")) },
-  ]);
-}
-
-/** A time or a size in larger units. @param {Setting} setting */
-function meaning({ name, value }) {
-  const [unit] = /\.(ms|bytes)$/.exec(name) ?? [];
-  const amount = Number(value);
-  if (!unit) return "";
-  if (amount > Number.MAX_SAFE_INTEGER || (amount === -1 && name.includes("retention."))) return "no limit";
-  if (amount === -2 && name.startsWith("local.retention.")) return `as retention${unit}`;
-  if (!(amount >= 1000)) return "";
-  return unit === ".ms" ? duration(amount) : size(amount);
 }

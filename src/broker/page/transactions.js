@@ -3,6 +3,7 @@
 import { ask, control } from "./api.js";
 import { act } from "./forms.js";
 import { listView } from "./list.js";
+import { coordinatorNotice, isIncomplete } from "./missing.js";
 import { duration, line, time } from "./text.js";
 import { assigned, button, state, table } from "./widgets.js";
 
@@ -17,19 +18,24 @@ const COLUMNS = [
   { title: "Epoch", field: "producer_epoch", kind: "number", cell: (it) => it.producer_epoch },
 ];
 /** @type {Column<Transaction>} */
-const FENCE = { title: "", kind: "number", cell: (it) => button("Fence", () => act(() => fence(it.id))) };
+const FENCE = { title: "", kind: "number", cell: (it) => fenceButton(it.id) };
 
 /** @param {Scope} scope */
 export function transactionsView(scope) {
   return listView(scope, "Transactions", {
     none: "There are no transactions to show yet. A producer with a transactional.id appears here.",
     async load(page, signal) {
-      const { total, transactions } = await ask("transactions", page, signal);
+      const { total, transactions, missing } = await ask("transactions", page, signal);
       const columns = scope.node.controls ? [...COLUMNS, FENCE] : COLUMNS;
-      return [total, table("Transactions", transactions, (it) => it.id, columns)];
+      return [total, table("Transactions", transactions, (it) => it.id, columns),
+        coordinatorNotice(missing, "transaction", "__transaction_state", "their rows are missing"),
+        isIncomplete(missing)];
     },
   });
 }
+
+/** @param {string} id */
+export const fenceButton = (id) => button("Fence", () => act(() => fence(id)));
 
 /** @param {string} id */
 async function fence(id) {

@@ -8,8 +8,9 @@ interface Scope { node: NodeInfo; query: URLSearchParams; signal: AbortSignal }
 interface Column<Row> {
   title: string;
   cell: (row: Row) => Child;
-  /** `number` is set flush right, `wide` takes the width that is left, `tight` no more than it needs. */
-  kind?: "number" | "wide" | "tight";
+  /** `number` is set flush right, `wide` takes the width that is left, `tight` no more than it needs.
+   * `prose` is wide enough for sentences. */
+  kind?: "number" | "wide" | "tight" | "prose";
   /** What the rows are sorted by, if not by the cell's text. */
   by?: (row: Row) => string | number | bigint | null;
   /** In a list that the node cuts into pages: the field of a row by which it sorts. */
@@ -28,13 +29,42 @@ interface DamagedReplica {
   topic: string; partition: number; lost: number; ranges: [first: number, last: number][]; more_ranges: number;
   peer: number | null;
 }
+type DiskFault = "offline" | "hung" | "full";
+/** `topics` counts those that the user may describe, of which `largest` are the first. */
+interface Directory {
+  path: string; fault: DiskFault | null; total: number | null; usable: number | null; size: number | null;
+  topics: number; largest: { name: string; size: number; replicas: number }[];
+}
+type Condition = "offline" | "below_min_isr" | "under_replicated";
+/** `stale` says why the node's metadata may be out of date. `restricted` brokers hide things from the node's user. */
+interface Health {
+  stale: string | null; has_controller: boolean; down: number[]; unreached: number[]; restricted: number[];
+  partitions: Record<Condition, number>; disks: { broker: number; fault: DiskFault }[]; failed_coordinators: number;
+  corrupt: number;
+}
+/** What a list of groups or transactions is missing. */
+interface Missing { unreached: number[]; no_coordinator: boolean; unread: number }
+interface Subject { topics: string[]; groups: string[]; transactional_ids: string[]; more?: boolean }
+interface Diagnosis {
+  id: string; subject: Subject; count: number; time_ms: number; evidence: string; advice: string; text: string;
+}
+interface Connection {
+  node: number; listener: string; address: string; client_id: string | null; software: string | null;
+  user: string | null; connected_ms: number;
+}
+interface Acl {
+  principal: string; permission: string; operation: string; type: string; name: string; pattern: string; host: string;
+}
 interface TopicRow {
-  name: string; internal: boolean; partitions: number; replication_factor: number; under_replicated: number;
-  records: number | null; size: number | null;
+  name: string; internal: boolean; partitions: number; replication_factor: number;
+  conditions: Record<Condition, number>; records: number | null; size: number | null;
 }
 interface Partition { partition: number; leader: number; replicas: number[]; isr: number[]; start: number | null;
-  end: number | null; size: number | null }
-interface Setting { name: string; value: string | null; source: "topic" | "broker" | "default" }
+  end: number | null; size: number | null; condition: Condition | null; unread: boolean }
+interface Setting {
+  name: string; value: string | null; sensitive?: boolean;
+  source: "topic" | "broker" | "dynamic" | "cluster" | "static" | "default";
+}
 interface Topic { name: string; id: string; configs: Setting[]; partitions: Partition[] }
 /**
  * `size` is that of the whole field, of which `base64` may be the beginning. One that begins with the id of a known
@@ -69,8 +99,13 @@ interface Group {
   members: { id: string; client_id: string; host: string; assignment: Assigned[] }[];
   offsets: { topic: string; partition: number; committed: number | null; start: number | null; end: number | null;
     lag: number | null; member: number | null }[];
-  history: [time: number, lag: number, partial: boolean][];
+  history: [time: number, lag: number, partial: boolean][]; history_truncated: boolean; blockers: Blocker[];
 }
+/** An open transaction that holds a group back. Without an id it stands for all that are unknown to the user. */
+interface Blocker {
+  id: string | null; age_ms: number | null; timeout_ms: number | null; records: number; partitions: Assigned[];
+}
+interface Rebalance { time_ms: number; member: string | null; client_id: string | null; cause: string }
 interface SubjectRow { name: string; type: string; versions: number[]; id: number; compatibility: string }
 interface Schema {
   subject: string; version: number; id: number; type: string; schema: string; versions: number[]; compatibility: string;
@@ -83,7 +118,7 @@ interface Transaction {
 interface KafkaRequest {
   seq: number; time: number; duration_ms: number; api: string; version: number; client_id: string | null;
   address: string; user: string | null; errors: string[]; fault: number | null; closed: string | null;
-  subject: { topics: string[]; groups: string[]; transactional_ids: string[]; more: boolean };
+  cause: string | null; subject: Subject;
 }
 interface Fault {
   id: number; hits: number; active: boolean; api: string;
@@ -120,15 +155,22 @@ interface Changes {
 interface Answers {
   node: NodeInfo;
   brokers: { controller: number; brokers: Broker[]; damage: Damage | null };
-  topics: { total: number; topics: TopicRow[] };
+  health: Health;
+  disks: { brokers: { id: number; error: string | null; directories: Directory[] }[] };
+  settings: { configs: Setting[] };
+  diagnoses: { diagnoses: Diagnosis[]; more: number; unreached: number[] };
+  clients: { clients: Connection[]; more: number; unreached: number[] };
+  acls: { has_authorizer: boolean; total: number; acls: Acl[] };
+  topics: { total: number; topics: TopicRow[]; unread: number };
   topic: Topic;
-  consumers: { groups: GroupRow[]; complete: boolean };
+  consumers: { groups: GroupRow[]; missing: Missing };
   records: Records;
   record: KafkaRecord;
-  groups: { total: number; groups: GroupRow[] };
+  groups: { total: number; groups: GroupRow[]; missing: Missing };
   group: Group;
+  rebalances: { rebalances: Rebalance[]; unreached: number[] };
   subjects: { total: number; subjects: SubjectRow[] };
   schema: Schema;
-  transactions: { total: number; transactions: Transaction[] };
-  requests: { requests: KafkaRequest[] };
+  transactions: { total: number; transactions: Transaction[]; missing: Missing };
+  requests: { total: number; requests: KafkaRequest[] };
 }

@@ -9,12 +9,7 @@ import { block } from "./text.js";
 /** @param {Scope} scope @param {AbortSignal} signal */
 export async function welcome({ node }, signal) {
   const { brokers } = await ask("brokers", {}, signal);
-  const endpoints = brokers.flatMap((it) => it.endpoints.map((endpoint) => endpoint.split("://")));
-  const listeners = [...new Set(endpoints.map(([listener]) => listener))].map((listener) =>
-    [listener, endpoints.filter(([name]) => name === listener).map(([, at]) => at).join(",")]);
-  // The commands are made to be pasted into a shell, so an address with other characters is left out.
-  const usable = listeners.map(([, at]) => at).filter((at) => /^[\w.:,-]+$/.test(at));
-  const servers = usable.find((at) => /^(localhost|127\.)/.test(at)) ?? usable[0] ?? "HOST:PORT";
+  const [listeners, servers] = [listenersOf(brokers), bootstrapServers(brokers)];
   const tool = (/** @type {string} */ name) => `ottla kafka-${name} --bootstrap-server ${servers} --topic orders`;
   const code = (/** @type {string[]} */ ...lines) => h("pre", {}, block(lines.join("\n")));
   const step = (/** @type {string} */ title, /** @type {Child[]} */ ...content) =>
@@ -33,4 +28,18 @@ export async function welcome({ node }, signal) {
         listeners.length > 1
           ? code(...listeners.flatMap(([listener, at]) => [`# ${listener}`, `bootstrap.servers=${at}`]))
           : code(`bootstrap.servers=${listeners[0]?.[1] ?? servers}`))));
+}
+
+/** Each listener's name and its addresses. @param {Broker[]} brokers */
+function listenersOf(brokers) {
+  const endpoints = brokers.flatMap((it) => it.endpoints.map((endpoint) => endpoint.split("://")));
+  return [...new Set(endpoints.map(([listener]) => listener))].map((listener) =>
+    [listener, endpoints.filter(([name]) => name === listener).map(([, at]) => at).join(",")]);
+}
+
+/** The value of --bootstrap-server in a command that the web UI suggests. @param {Broker[]} brokers */
+export function bootstrapServers(brokers) {
+  // The commands are made to be pasted into a shell, so an address with other characters is left out.
+  const usable = listenersOf(brokers).map(([, at]) => at).filter((at) => /^[\w.:,-]+$/.test(at));
+  return usable.find((at) => /^(localhost|127\.)/.test(at)) ?? usable[0] ?? "HOST:PORT";
 }

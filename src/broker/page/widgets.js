@@ -33,6 +33,9 @@ export const empty = (...message) => h("p", { class: "empty" }, message);
 /** The node's error messages repeat what users wrote. @param {string} message */
 export const problem = (message) => h("p", { class: "problem" }, line(message, 5000));
 
+/** Says what is missing, or needs attention. @param {Child[]} message */
+export const notice = (...message) => h("p", { class: "notice" }, message);
+
 /** @param {Child} label @param {string} [tone] */
 export const badge = (label, tone = "") => h("span", { class: `badge ${tone}` }, label);
 
@@ -61,6 +64,17 @@ export function assigned(topics) {
   const shown = topics.slice(0, ASSIGNED_MAX).map((it) =>
     h("div", {}, link("topics", it.topic), " ", ranges(it.partitions)));
   return [shown, topics.length > ASSIGNED_MAX && absent(`and ${counted(topics.length - ASSIGNED_MAX, "more topic")}`)];
+}
+
+/** What a request or a diagnosis is about. @param {Subject} subject */
+export function names({ topics, groups, transactional_ids, more }) {
+  const all = [
+    ...transactional_ids.map((id) => [absent("transaction "), line(id, 80)]),
+    ...groups.map((name) => [absent("group "), link("groups", name)]),
+    ...topics.map((name) => link("topics", name)),
+    ...(more ? [absent("and more")] : []),
+  ];
+  return all.length ? h("div", { class: "names" }, all.map((it) => h("span", {}, it))) : absent();
 }
 
 /** A modal panel at the side. @param {Child} title @param {Child[]} content */

@@ -6,6 +6,7 @@ use ottla_broker::node::as_version::{self, Release};
 const CONTROLS_VARIABLE: &str = "OTTLA_TEST_CONTROLS";
 const UI_VARIABLE: &str = "OTTLA_UI";
 const UI_WRITE_VARIABLE: &str = "OTTLA_UI_WRITE";
+const DIAGNOSES_VARIABLE: &str = "OTTLA_DIAGNOSES";
 const AS_VERSION_VARIABLE: &str = "OTTLA_AS_VERSION";
 
 #[derive(Clone, Debug, Default, Args)]
@@ -22,6 +23,10 @@ pub struct ForTests {
     #[arg(long)]
     ui_write: bool,
 
+    /// Watches clients for common mistakes, and serves them at /diagnoses of the admin listener. --ui and --test-controls include it. Also $OTTLA_DIAGNOSES.
+    #[arg(long)]
+    diagnoses: bool,
+
     /// Offers clients only the APIs and versions of this release of Kafka, from 2.8 on. Also $OTTLA_AS_VERSION.
     #[arg(long, value_name = "RELEASE")]
     as_version: Option<String>,
@@ -33,6 +38,7 @@ pub struct Chosen {
     pub test_controls: bool,
     pub ui: bool,
     pub ui_write: bool,
+    pub diagnoses: bool,
     pub as_version: Option<&'static Release>,
 }
 
@@ -46,20 +52,25 @@ impl ForTests {
         });
         let (test_controls, ui) = (self.test_controls || is_on(CONTROLS_VARIABLE)?, self.ui || is_on(UI_VARIABLE)?);
         let ui_write = self.ui_write || is_on(UI_WRITE_VARIABLE)?;
-        Ok(Chosen { test_controls, ui: ui || ui_write, ui_write, as_version: as_version? })
+        let diagnoses = self.diagnoses || is_on(DIAGNOSES_VARIABLE)?;
+        Ok(Chosen { test_controls, ui: ui || ui_write, ui_write, diagnoses, as_version: as_version? })
     }
 
     /// For a process that this one starts. It has the variables too.
     pub fn arguments(&self) -> Vec<String> {
         let flags = [(self.test_controls, "--test-controls"), (self.ui, "--ui"), (self.ui_write, "--ui-write")];
-        let flags = flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag.to_owned());
+        let flags = flags
+            .into_iter()
+            .chain([(self.diagnoses, "--diagnoses")])
+            .filter(|(is_set, _)| *is_set)
+            .map(|(_, flag)| flag.to_owned());
         flags.chain(self.as_version.iter().map(|release| format!("--as-version={release}"))).collect()
     }
 }
 
 impl Chosen {
     pub fn needs_admin_listener(&self) -> bool {
-        self.test_controls || self.ui
+        self.test_controls || self.ui || self.diagnoses
     }
 }
 

@@ -5,6 +5,7 @@
 //! `ottla format` and its like take the arguments
 //! of `kafka-storage`. `ottla cluster` runs several nodes for development, and `ottla run` a broker for the time of one command.
 //! `ottla recover-quorum` makes a quorum from the one controller that has kept its disk.
+//! `ottla doctor` checks a running cluster.
 //! `ottla balance` evens out a cluster's replicas and leaders, and `ottla accept-loss` gives up offsets that no replica has.
 //! Exit code 1, with one sentence on standard error, when a node cannot start or its configuration is not
 //! valid. Under the name of one of Kafka's scripts it is that script ([`scripts`]).
@@ -13,6 +14,7 @@ mod accept_loss;
 mod balance;
 mod cluster;
 mod declared;
+mod doctor;
 mod for_tests;
 mod logging;
 mod recover_quorum;
@@ -50,6 +52,7 @@ Examples:
   ottla --schema-registry 8081            one with a schema registry
   ottla cluster                           three nodes on this machine
   ottla server.properties                 with Kafka's configuration file
+  ottla doctor --bootstrap-server localhost:9092
   ottla kafka-topics --bootstrap-server localhost:9092 --list
 
 Variables set keys as in Kafka's container images: KAFKA_NUM_PARTITIONS=3 is num.partitions=3. They win over the file.";
@@ -114,6 +117,8 @@ enum Command {
     Config(Configuration),
     /// Says whether Ottla can take the place of the Kafka node with this configuration. Writes nothing.
     Check(Configuration),
+    /// Checks a running cluster, and says what is wrong and how to fix it. Only reads. Works on Apache Kafka too.
+    Doctor(doctor::DoctorArguments),
     /// Evens out replicas and leaders with the fewest copies, and drains brokers. Works on Apache Kafka too.
     Balance(balance::BalanceArguments),
     /// Gives up the lost offsets of a partition that no replica can restore, so that readers skip them.
@@ -227,6 +232,7 @@ fn main() -> ExitCode {
         Some(Command::Run(given)) => run::run(&given),
         Some(Command::Cluster(given)) => cluster::run(given),
         Some(Command::AcceptLoss(given)) => accept_loss::run(given),
+        Some(Command::Doctor(given)) => doctor::run(given),
         Some(Command::Balance(given)) => balance::run(given),
         Some(Command::RecoverQuorum(given)) => recover_quorum::run(given),
         Some(Command::Config(configuration)) => print_config(&configuration.options()),
@@ -270,6 +276,10 @@ fn run_if_about_tool(words: &[String]) -> Option<ExitCode> {
         }
         _ => words.first()?,
     };
+    if let Some(tool) = tool_meant_by(word) {
+        eprintln!("ottla: there is neither a command nor a file {word}; did you mean `ottla {tool}`?");
+        return Some(ExitCode::FAILURE);
+    }
     let name = word.strip_suffix(".sh").unwrap_or(word);
     let is_like_tool =
         name.starts_with("kafka-") && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
@@ -277,6 +287,12 @@ fn run_if_about_tool(words: &[String]) -> Option<ExitCode> {
         eprintln!("ottla: there is no built-in tool {name}, and no such file; `ottla tools` lists the tools");
         ExitCode::FAILURE
     })
+}
+
+/// The tool whose name is `word` with the prefix `kafka-`, unless `word` is a command or a file.
+fn tool_meant_by(word: &str) -> Option<&'static str> {
+    let tool = ottla_tools::names().find(|name| name.strip_prefix("kafka-") == Some(word))?;
+    (Arguments::command().find_subcommand(word).is_none() && !Path::new(word).is_file()).then_some(tool)
 }
 
 /// Asks for a signal at the end of the parent. False if that has come already, and no signal will: nobody reads the output any more.
@@ -328,7 +344,7 @@ fn run_by(
     match for_tests.chosen() {
         Ok(it) => {
             (options.test_controls, options.ui, options.as_version) = (it.test_controls, it.ui, it.as_version);
-            options.ui_write = it.ui_write;
+            (options.ui_write, options.diagnoses) = (it.ui_write, it.diagnoses);
         }
         Err(reason) => {
             eprintln!("ottla: {reason}");
@@ -410,6 +426,12 @@ mod tests {
         };
         assert_eq!(configuration.properties, Some(PathBuf::from("s.properties")));
         assert_eq!(configuration.overrides, ["a=b"]);
+    }
+
+    #[test]
+    fn a_tool_without_its_prefix_is_named_unless_it_is_a_command() {
+        let meant = ["topics", "consumer-groups", "cluster", "serve"].map(tool_meant_by);
+        assert_eq!(meant, [Some("kafka-topics"), Some("kafka-consumer-groups"), None, None]);
     }
 
     #[test]

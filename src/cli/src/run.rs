@@ -3,10 +3,12 @@
 //! The broker is a process of its own, in a process group of its own: Ctrl-C reaches the command alone, which can still
 //! use the broker to clean up. The command keeps standard input, output and error to itself.
 
+mod diagnoses;
 mod report;
 mod ui_on_failure;
 mod variables;
 
+use self::diagnoses::{Collected, Collector, FailOn};
 use self::report::Findings;
 use self::ui_on_failure::UiOnFailure;
 use crate::cluster::{self, node};
@@ -15,6 +17,7 @@ use crate::for_tests::ForTests;
 use crate::schema_registry::WithRegistry;
 use clap::Args;
 use ottla_broker::boot::{Options, ephemeral, explain_config};
+use ottla_broker::node::observer;
 use ottla_broker::seed;
 use ottla_os::signal::Signal;
 use std::collections::BTreeMap;
@@ -32,6 +35,7 @@ use tokio::task::JoinHandle;
 
 const ADMIN_URL_VARIABLE: &str = "OTTLA_ADMIN_URL";
 /// The exit codes of `env` and `timeout`, which commands seldom have themselves.
+const DIAGNOSED: u8 = 124;
 const NO_BROKER: u8 = 125;
 const NOT_EXECUTABLE: u8 = 126;
 const NOT_FOUND: u8 = 127;
@@ -50,8 +54,8 @@ Examples:
 The broker ignores KAFKA_* variables but KAFKA_CREATE_TOPICS; the command gets them. With several nodes it can call
 `ottla cluster kill|pause|resume|restart NODE`. It finds an admin listener in $OTTLA_ADMIN_URL,
 and a schema registry in $SCHEMA_REGISTRY_URL. The variables of Spring Boot and Quarkus are set too.
-If the command fails, the broker's warnings and its last failed requests are shown.
-The exit code is the command's, or 125 if no broker started.";
+If the command fails, the broker's warnings, its last failed requests and its diagnoses are shown.
+The exit code is the command's, 124 for --fail-on, or 125 if no broker started.";
 
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
@@ -84,6 +88,10 @@ pub struct RunArguments {
     #[command(flatten)]
     ui_on_failure: UiOnFailure,
 
+    /// Fails a command that has succeeded if the broker has one of these diagnoses, such as unsafe-producer, or `all`.
+    #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = FailOn::parse)]
+    fail_on: Vec<FailOn>,
+
     /// Keeps the broker's log in this file. Those of several nodes are added when the command has ended.
     #[arg(long, value_name = "FILE")]
     log: Option<PathBuf>,
@@ -98,6 +106,15 @@ impl RunArguments {
         let sets_listeners =
             self.overrides.iter().any(|text| text.split('=').next().map(str::trim) == Some("listeners"));
         self.port.is_some_and(|port| port != 0) || sets_listeners
+    }
+
+    /// Whether the first entry of `listeners` has a port of the user's choice. Kafka's default is what people write without
+    /// choosing, and runs with it must not collide.
+    fn listeners_have_port(&self) -> bool {
+        let listeners =
+            self.overrides.iter().filter_map(|text| text.split_once('=')).rfind(|(key, _)| key.trim() == "listeners");
+        let port = listeners.and_then(|(_, all)| all.split(',').next()?.rsplit(':').next()?.trim().parse::<u16>().ok());
+        port.is_some_and(|port| ![0, 9092].contains(&port))
     }
 
     fn chooses_registry_port(&self) -> bool {
@@ -121,13 +138,42 @@ async fn with_broker(arguments: &RunArguments) -> io::Result<u8> {
         bootstrap = broker.bootstrap() => match bootstrap {
             Ok(bootstrap) => {
                 warn_of_keys(&arguments.overrides);
+                broker.show_urgent_lines();
                 run_command(arguments, &bootstrap, &mut broker, &mut signals).await
             }
             Err(error) => Err(error),
         },
     };
-    broker.stop().await;
+    let has_failed = broker.has_failed;
+    let is_enforced = !arguments.fail_on.is_empty() && matches!(code, Ok(0));
+    match broker.stop(has_failed || is_enforced).await {
+        Some(collected) if has_failed => _ = io::stderr().write_all(diagnoses::report(&collected.diagnoses).as_bytes()),
+        collected if is_enforced => return enforce(arguments, collected),
+        _ => {}
+    }
     code
+}
+
+/// Returns the exit code of `--fail-on` after a command that has succeeded.
+fn enforce(arguments: &RunArguments, collected: Option<Collected>) -> io::Result<u8> {
+    let Some(Collected { mut diagnoses, nodes }) = collected.filter(|collected| collected.nodes > 0) else {
+        return Err(io::Error::other("--fail-on cannot be checked, because no broker has saved its observations"));
+    };
+    let mut out = io::stderr();
+    if nodes < arguments.nodes.into() {
+        let _ = writeln!(
+            out,
+            "ottla: --fail-on has checked only the {nodes} of {} nodes that were running",
+            arguments.nodes
+        );
+    }
+    diagnoses.retain(|diagnosis| arguments.fail_on.iter().any(|it| it.covers(diagnosis)));
+    if diagnoses.is_empty() {
+        return Ok(0);
+    }
+    let _ =
+        writeln!(out, "{}ottla: the command has succeeded, but --fail-on fails the run", diagnoses::report(&diagnoses));
+    Ok(DIAGNOSED)
 }
 
 /// Returns the command's exit code.
@@ -260,6 +306,8 @@ struct Broker {
     /// What the process has written to standard output, which is a single node's log.
     output: Arc<Mutex<Findings>>,
     output_end: oneshot::Receiver<()>,
+    observations: Collector,
+    has_failed: bool,
     /// When the command has failed, until that is reported.
     failed_at: Option<String>,
     /// The time of `--ui-on-failure`.
@@ -277,6 +325,7 @@ fn follow(pipe: io::PipeReader, mut log: Option<File>) -> io::Result<(Arc<Mutex<
     let (ended, end) = oneshot::channel();
     std::thread::Builder::new().spawn(move || {
         report::read_lines(pipe, |line| {
+            report::show_if_urgent(line);
             lock(&own).note(line);
             log.iter_mut().for_each(|log| drop(log.write_all(line)));
         });
@@ -298,7 +347,7 @@ impl Broker {
             command.args(["cluster", "--nodes", &arguments.nodes.to_string()]);
             arguments.port.filter(|port| *port != 0)
         } else {
-            Some(arguments.port.unwrap_or(0))
+            arguments.port.or((!arguments.listeners_have_port()).then_some(0))
         };
         let of_kafka =
             std::env::vars_os().map(|(name, _)| name).filter(|it| it.as_encoded_bytes().starts_with(b"KAFKA_"));
@@ -320,6 +369,7 @@ impl Broker {
                 .arg("--schema-registry-file")
                 .arg(dir.join("schema-registry"));
         }
+        let observations = Collector::new(arguments.nodes)?;
         let (reader, writer) = io::pipe()?;
         let (output, output_end) = follow(reader, log.as_ref().map(File::try_clone).transpose()?)?;
         let mut child = command
@@ -331,6 +381,7 @@ impl Broker {
             .args(arguments.overrides.iter().map(|text| format!("--override={text}")))
             .stdin(Stdio::null())
             .env(report::LOG_VARIABLE, report::log_levels())
+            .env(observer::DIR_VARIABLE, &observations.dir)
             .stdout(writer)
             .stderr(Stdio::piped())
             .process_group(0)
@@ -352,6 +403,8 @@ impl Broker {
             errors,
             output,
             output_end,
+            observations,
+            has_failed: false,
             failed_at: None,
             ui_time,
         })
@@ -386,6 +439,11 @@ impl Broker {
         }
     }
 
+    /// A single node's lines are shown as they come. The nodes of a cluster all write the same, before they are ready.
+    fn show_urgent_lines(&mut self) {
+        self.node_logs.values_mut().take(1).for_each(|log| report::read_lines(log, report::show_if_urgent));
+    }
+
     /// Waits for its end, and returns the reason unless it was stopped in order, as by `ottla cluster stop`.
     async fn ended(&mut self) -> Option<String> {
         let status = self.child.wait().await.ok().filter(|status| !status.success())?;
@@ -401,6 +459,7 @@ impl Broker {
     }
 
     fn note_failure(&mut self) {
+        self.has_failed = true;
         self.failed_at = Some(report::now());
         lock(&self.output).until.clone_from(&self.failed_at);
     }
@@ -420,7 +479,9 @@ impl Broker {
         let _ = io::stderr().write_all(text.as_bytes());
     }
 
-    async fn stop(mut self) {
+    /// Returns the diagnoses, if they are wanted.
+    async fn stop(mut self, wants_diagnoses: bool) -> Option<Collected> {
+        let is_requested = wants_diagnoses && self.observations.request().is_ok();
         if let Some(id) = self.child.id() {
             let _ = Signal::CONT.send_to(id).and_then(|()| Signal::TERM.send_to(id));
         }
@@ -437,5 +498,6 @@ impl Broker {
                 let _ = of_node.rewind().and_then(|()| io::copy(of_node, log));
             }
         }
+        is_requested.then(|| self.observations.collect())
     }
 }

@@ -37,7 +37,7 @@ impl Node {
     }
 
     /// For Java no name is the loopback address, and `--bootstrap-server :9092` is a common short form.
-    pub(crate) fn host_to_reach(&self) -> &str {
+    pub fn host_to_reach(&self) -> &str {
         if self.host.is_empty() { "localhost" } else { &self.host }
     }
 

@@ -113,7 +113,7 @@ impl Config {
 }
 
 /// The properties with what their `${provider:…}` stand for, as each of Java's clients has them before it reads a key.
-pub(crate) fn resolved(properties: &Properties) -> Result<Properties> {
+pub fn resolved(properties: &Properties) -> Result<Properties> {
     // The file may be shared with programs that have other providers. Those do no harm while no value needs one.
     if !properties.values().any(|value| value.contains("${")) {
         return Ok(properties.clone());

@@ -33,6 +33,7 @@ pub use config::{Config, Properties};
 pub use error::{Error, Result};
 pub use kafka_protocol::protocol::{Request, StrBytes};
 pub use leaders::Leaders;
+pub use names::addresses;
 pub use offsets::{Committed, Isolation, ListedOffset, Member};
 pub use ottla_base::errors::codes;
 pub use ottla_protocol::messages;

@@ -14,6 +14,7 @@ use std::io;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::net::TcpStream;
 
 /// Five times a fetch of the default size. The first bytes of TLS, HTTP and SSH, read as a size, are more.
 pub(crate) const ANSWER_BYTES_MAX: usize = 256 << 20;
@@ -33,7 +34,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// The one way in which a client gets a connection.
+    /// The one way in which a [`Client`](crate::Client) gets a connection.
     pub(crate) async fn open(node: &Node, config: &Config, deadline: Instant) -> Result<Session> {
         let about = |what: &str| format!("Connection to node {} ({}:{}) {what}", node.id, node.host, node.port);
         let warn = |what: &str| config.warning("NetworkClient", &about(what));
@@ -41,18 +42,20 @@ impl Session {
         let stream = reach(node.host_to_reach(), port, left_until(deadline).min(config.connection_setup_timeout)).await;
         let stream = stream.inspect_err(|_| warn("could not be established. Node may not be available."))?;
         let deadline = deadline.min(Instant::now() + config.request_timeout);
-        let opening = async {
-            let securing = Connection::over(stream, node.host_to_reach(), &config.client_id, &config.credentials);
-            let connection = time::timeout_at(deadline, securing).await.map_err(io::Error::from)??;
-            Session::over(node.clone(), connection, deadline).await
-        };
-        opening.await.inspect_err(|error| match error.is_of_authentication() {
+        Session::secure(stream, node, config, deadline).await.inspect_err(|error| match error.is_of_authentication() {
             true => {
                 config.failure("NetworkClient", &about(&format!("failed authentication due to: {}", error.message)))
             }
             false if error.message == crate::login::OUTDATED_TICKET => warn(&format!("failed. {}", error.message)),
             false => warn(&format!("got no valid answer. It may not be a {} listener.", config.protocol)),
         })
+    }
+
+    /// Does TLS, the login and ApiVersions on a new connection. Nothing is logged or retried.
+    pub async fn secure(stream: TcpStream, node: &Node, config: &Config, deadline: Instant) -> Result<Session> {
+        let securing = Connection::over(stream, node.host_to_reach(), &config.client_id, &config.credentials);
+        let connection = time::timeout_at(deadline, securing).await.map_err(io::Error::from)??;
+        Session::over(node.clone(), connection, deadline).await
     }
 
     /// Over a connection that is secured already.

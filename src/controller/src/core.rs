@@ -61,7 +61,7 @@ pub enum ControllerError {
     #[error(transparent)]
     Io(#[from] std::io::Error),
     /// A committed record does not fit the state: this node's state is not to be trusted.
-    #[error("a record that was decided does not fit the state: {0}")]
+    #[error("a new metadata record cannot be applied to the current state: {0}")]
     Apply(#[from] ottla_metadata::ApplyError),
 }
 
@@ -503,7 +503,12 @@ impl ControllerCore {
                 match token {
                     Some(token) => self.completed.push(Completed { token, result: Err(error) }),
                     None => {
-                        tracing::error!("{} records of the controller's own are not appended: {error}", records.len())
+                        tracing::error!(
+                            "Cannot append {} metadata records that the controller generated itself: {error}. They are \
+                             dropped. With NOT_CONTROLLER, another controller takes over and no action is needed; \
+                             otherwise report this as a bug.",
+                            records.len()
+                        )
                     }
                 }
                 return Ok(());
@@ -529,7 +534,8 @@ impl ControllerCore {
         if bytes.len() > BATCH_SIZE_MAX {
             // Kafka's controller throws here, and resigns.
             tracing::warn!(
-                "{} records are refused: their size of {} exceeds the maximum allowed batch size of {BATCH_SIZE_MAX}",
+                "Rejected a metadata change of {} records: its size of {} bytes exceeds the maximum allowed batch size \
+                 of {BATCH_SIZE_MAX}. The request fails with UNKNOWN_SERVER_ERROR. Split it into smaller requests.",
                 records.len(),
                 bytes.len()
             );

@@ -402,8 +402,9 @@ pub(crate) fn assign_replicas_to_dirs(ctx: &Context<'_>, request: &AssignReplica
     }
     if let Some(first) = lost.first() {
         tracing::warn!(
-            "Broker {broker} has lost {} logs or their ends, {first} is one of them. It may lead these partitions when it has \
-             copied them, or if no other replica has more.",
+            "Broker {broker} has lost all or the end of its log for {} partition(s), including {first}. It can lead \
+             them again once it has caught up, or if no other replica has more records. If you did not replace its \
+             disk, check that disk.",
             lost.len()
         );
     }

@@ -122,7 +122,7 @@ fn update_feature(
 
 fn invalid_update_version(feature: &str, level: i16, text: &str) -> ApiError {
     let text = format!("Invalid update version {level} for feature {feature}. {text}");
-    tracing::warn!("{text}");
+    tracing::warn!("{text} No feature level was changed.");
     ApiError::new(KafkaError::InvalidUpdateVersion, text)
 }
 
@@ -170,7 +170,7 @@ fn update_metadata_version(
     upgrade_type: UpgradeType,
 ) -> Result<VersionedRecord, ApiError> {
     let refused = |text: String| {
-        tracing::warn!("{text}");
+        tracing::warn!("{text} No feature level was changed.");
         Err(ApiError::new(KafkaError::InvalidUpdateVersion, text))
     };
     let Some(new) = MetadataVersion::from_feature_level(level) else {

@@ -35,8 +35,9 @@ impl Handovers {
         let count = handed_over.count();
         if count > 0 {
             tracing::warn!(
-                "Broker {id} hands over {count} partitions, because their followers do not reach it. For an hour, only \
-                 kafka-leader-election gives it back the partitions that prefer it."
+                "Broker {id} gives up the leadership of {count} partition(s), because their followers cannot reach it. \
+                 Check the network to its inter-broker listener. Automatic leader rebalancing skips it for an hour, \
+                 but kafka-leader-election can move leadership back sooner."
             );
             self.0.insert(id, now.mono_ms);
         }

@@ -133,8 +133,8 @@ pub(crate) fn log_waits(ctx: &Context<'_>, id: i32) {
         current_reports(ctx, id).filter(|(_, _, partition, report)| holds_reassignment(id, partition, report));
     if let Some((topic, index, partition, _)) = held.next() {
         tracing::warn!(
-            "The reassignment of {name}-{index} does not complete: broker {id} has lost offsets that the \
-             replicas to be removed, {:?}, may have. Start those brokers. If the records are gone for good, give them up \
+            "The reassignment of {name}-{index} cannot complete: broker {id} has lost offsets that the replicas being \
+             removed, {:?}, may still have. Start those brokers. If the records are permanently lost, give them up \
              with `ottla accept-loss --bootstrap-server {address} --topic {name} --partition {index}`",
             partition.removing_replicas,
             name = topic.name
@@ -157,10 +157,11 @@ pub(crate) fn log_waits(ctx: &Context<'_>, id: i32) {
     let which =
         if count == 1 { format!("--topic {name} --partition {index}") } else { "--all-topic-partitions".into() };
     tracing::warn!(
-        "{count} partitions of broker {id} have no leader, {name}-{index} is one of them. No running replica is known to be \
-         complete, so they wait for brokers {:?}, which may have more records and are stopped or cannot open their logs. If \
-         those do not come back, give up what only they have, and elect the best remaining log with \
-         `ottla kafka-leader-election --bootstrap-server {address} --election-type unclean {which}`",
+        "{count} partition(s) of broker {id} have no leader, including {name}-{index}. No running replica is known to \
+         be complete, so they wait for brokers {:?}, which may have more records but are stopped or cannot open their \
+         logs. Start those brokers. If they are permanently lost, give up the records that only they have, and elect \
+         the best remaining log with `ottla kafka-leader-election --bootstrap-server {address} --election-type unclean \
+         {which}`",
         Vec::from_iter(brokers)
     );
 }
@@ -211,7 +212,9 @@ fn act_on_report(
     }
     if report.refuses_truncation && !unclean_election_enabled(ctx, name) {
         tracing::warn!(
-            "Broker {leader} lacks records of {name}-{index} that broker {id} knows to be committed, and stops to lead."
+            "Broker {leader} is missing records of {name}-{index} that broker {id} knows to be committed, so it loses \
+             the leadership. The logs of the replicas are compared, and the best one leads. Check the disk of broker \
+             {leader}."
         );
         return change(ctx, topic, index, partition, &is_active, |builder| builder.doubt_all_logs());
     }
@@ -232,7 +235,8 @@ fn act_on_report(
     };
     let is_successor = |other: i32| can_lead(&other) && lost(other) == least;
     tracing::warn!(
-        "Broker {id} has lost {} offsets of {name}-{index}, and hands over to a better replica.",
+        "Broker {id} has lost {} offset(s) of {name}-{index}, so leadership moves to a replica that has lost fewer. \
+         The broker then repairs its log from the new leader. Check its disk.",
         report.lost
     );
     change(ctx, topic, index, partition, &is_successor, |builder| builder.target_isr.retain(|r| *r != id))

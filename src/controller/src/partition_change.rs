@@ -175,7 +175,11 @@ impl<'a> PartitionChange<'a> {
         if self.partition.has_last_epoch() {
             let topic_id = ottla_base::ids::uuid_to_text(self.topic_id);
             let index = self.partition_id;
-            tracing::error!("Partition {index} of topic {topic_id} cannot change: it has used up its epochs.");
+            tracing::error!(
+                "Cannot change partition {index} of the topic with id {topic_id}: its leader epoch or partition epoch \
+                 has reached the maximum. It keeps its leader, ISR and replicas, even if a broker fails. Move its \
+                 records and clients to a new topic."
+            );
             return None;
         }
         Some(VersionedRecord::new(MetadataRecord::PartitionChange(record), self.version.partition_record_version()))

@@ -32,19 +32,36 @@ type reporter struct {
 	warnings func() []string
 
 	watchers       atomic.Int32 // the tests that may still ask for a report
-	requestsAtStop atomic.Pointer[[]string]
+	requestsAtStop atomic.Pointer[requests]
 }
 
-// Report returns the last warnings and failed requests, as a failed test shows them. Call it before Stop.
+// requests is the response of /control/requests. An older binary makes no diagnoses.
+type requests struct{ Diagnoses, Failed []entry }
+
+type entry struct{ Text string }
+
+// Report returns the diagnoses, last warnings and failed requests, as a failed test shows them. Call it before Stop.
 func (r *reporter) Report() string {
 	var parts []string
-	if requests := r.failedRequests(); len(requests) > 0 {
-		parts = append(parts, "Failed requests:\n  "+strings.Join(requests, "\n  "))
+	response := r.askRequests()
+	if len(response.Diagnoses) > 0 {
+		parts = append(parts, section("Diagnoses:", response.Diagnoses))
+	}
+	if len(response.Failed) > 0 {
+		parts = append(parts, section("Failed requests:", response.Failed))
 	}
 	if warnings := r.warnings(); len(warnings) > 0 {
 		parts = append(parts, "Warnings and errors:\n  "+strings.Join(warnings[max(len(warnings)-warningsMax, 0):], "\n  "))
 	}
 	return cmp.Or(strings.Join(parts, "\n"), "No warnings and no failed requests.")
+}
+
+func section(title string, entries []entry) string {
+	lines := []string{title}
+	for _, each := range entries {
+		lines = append(lines, each.Text)
+	}
+	return strings.Join(lines, "\n  ")
 }
 
 // ReportOnFailure logs the report at the end of a test that has failed, and with $OTTLA_UI_ON_FAILURE waits while the
@@ -62,27 +79,23 @@ func (r *reporter) ReportOnFailure(t testing.TB) {
 	})
 }
 
-// beforeStop keeps the failed requests for a test that stops its broker itself, as with defer.
+// beforeStop keeps the diagnoses and failed requests for a test that stops its broker itself, as with defer.
 func (r *reporter) beforeStop() {
 	// A paused node would delay the answer by seconds, also for a test that passes.
 	if r.watchers.Load() > 0 && r.controls.allRun() {
-		requests := r.failedRequests()
-		r.requestsAtStop.Store(&requests)
+		r.requestsAtStop.Store(r.askRequests())
 	}
 }
 
-func (r *reporter) failedRequests() (lines []string) {
+func (r *reporter) askRequests() *requests {
 	if kept := r.requestsAtStop.Load(); kept != nil {
-		return *kept
+		return kept
 	}
-	var answer struct{ Failed []struct{ Text string } }
-	if err := r.controls.call("GET", "requests", nil, &answer); err != nil {
-		return []string{"unknown: " + err.Error()}
+	var response requests
+	if err := r.controls.call("GET", "requests", nil, &response); err != nil {
+		return &requests{Failed: []entry{{"unknown: " + err.Error()}}}
 	}
-	for _, request := range answer.Failed {
-		lines = append(lines, request.Text)
-	}
-	return lines
+	return &response
 }
 
 // hold shows where the web UI is, and waits for Enter or the time. Ctrl-C ends go test.

@@ -85,12 +85,13 @@ function connect(urls, runs) {
     moveLeader: async (topic, partition, to) => (await call("POST", "leader", { topic, partition, to })).to,
     moveCoordinator: async (of, to) => (await call("POST", "coordinator", { ...of, to })).to,
   };
-  async function failedRequests() {
-    /** @type {{failed: {text: string}[]}} */
-    const { failed } = await call("GET", "requests");
-    return failed.map((each) => each.text);
+  async function requests() {
+    // An older binary makes no diagnoses.
+    /** @type {{diagnoses?: {text: string}[], failed: {text: string}[]}} */
+    const { diagnoses = [], failed } = await call("GET", "requests");
+    return { diagnoses: diagnoses.map((each) => each.text), failed: failed.map((each) => each.text) };
   }
-  return { controls, moves, runningUrl, allRun, failedRequests };
+  return { controls, moves, runningUrl, allRun, requests };
 }
 
 /** @type {(url: string, options: object, body?: string) => Promise<{status: number, answer: any}>} */

@@ -34,14 +34,16 @@ let hasHook = false;
  * @param {ReturnType<typeof import("./controls").connect>} admin
  * @param {() => string[]} warnings
  */
-function watch(address, { runningUrl, allRun, failedRequests }, warnings) {
-  const askRequests = () => failedRequests().catch((error) => [`unknown: ${error.message}`]);
-  /** @type {string[] | undefined} */
+function watch(address, { runningUrl, allRun, requests }, warnings) {
+  const askRequests = () => requests().catch((error) => ({ diagnoses: [], failed: [`unknown: ${error.message}`] }));
+  /** @type {{diagnoses: string[], failed: string[]} | undefined} */
   let requestsAtStop;
 
   async function report() {
+    const { diagnoses, failed } = requestsAtStop ?? (await askRequests());
     const parts = {
-      "Failed requests:": requestsAtStop ?? (await askRequests()),
+      "Diagnoses:": diagnoses,
+      "Failed requests:": failed,
       "Warnings and errors:": warnings().slice(-WARNINGS_MAX),
     };
     const filled = Object.entries(parts).filter(([, lines]) => lines.length > 0);

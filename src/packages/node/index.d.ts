@@ -87,7 +87,7 @@ export interface Broker extends Controls, AsyncDisposable {
   readonly schemaRegistryUrl: string;
   /** What the broker has logged so far, also before restarts. */
   log(): string;
-  /** The last warnings and failed requests, as a failed test shows them. Call it before `stop`. */
+  /** The diagnoses, last warnings and failed requests, as a failed test shows them. Call it before `stop`. */
   report(): Promise<string>;
   /** Ends the broker as a crash does. Its data stay for `restart`. */
   kill(): Promise<void>;
@@ -110,7 +110,7 @@ export interface Cluster extends Controls, AsyncDisposable {
   readonly schemaRegistryUrl: string;
   /** What a node has logged so far. `stop` removes it. */
   log(node: number): string;
-  /** The last warnings and failed requests of all nodes, as a failed test shows them. Call it before `stop`. */
+  /** The diagnoses, last warnings and failed requests of all nodes, as after a failed test. Call it before `stop`. */
   report(): Promise<string>;
   /** Ends a node as a crash does. */
   kill(node: number): Promise<void>;

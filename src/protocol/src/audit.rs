@@ -140,6 +140,21 @@ pub fn error_codes(api_key: i16, version: i16, body: &[u8], mut found: impl FnMu
     walk(api_key, |api| api.response_root, version, body, on).map(drop)
 }
 
+/// Returns the error message that follows the first error `code` in the body of a response, if it has one.
+pub fn error_message(api_key: i16, version: i16, body: &[u8], code: i16) -> Option<&str> {
+    let (mut is_next, mut message) = (false, None);
+    let on = |met| match met {
+        Found::ErrorCode(met) => is_next = met == code,
+        Found::Text { value, .. } if std::mem::take(&mut is_next) && message.is_none() => {
+            // The schema table has no field names. Where a name follows the code, it has no space.
+            message = body.get(value).and_then(|text| str::from_utf8(text).ok()).filter(|text| text.contains(' '));
+        }
+        _ => {}
+    };
+    walk(api_key, |api| api.response_root, version, body, on).ok()?;
+    message
+}
+
 /// Every length in a valid body, in order. Tests make hostile bodies from it.
 pub fn length_fields(api_key: i16, version: i16, body: &[u8]) -> Result<Vec<LengthField>, AuditError> {
     let mut fields = Vec::new();

@@ -222,7 +222,9 @@ impl StateMachine for Registry {
     fn on_loaded(&mut self, _: &mut Cx<'_, Self>) {
         if let Some((count, offset)) = self.unreadable {
             tracing::warn!(
-                "{count} records of {TOPIC} are not in the format of a schema registry, and are passed over. The first is at offset {offset}"
+                "Skipped {count} record(s) of {TOPIC} that are not in the schema registry's format, the first at \
+                 offset {offset}. All other records were loaded. Make sure that only schema registries write to this \
+                 topic."
             );
         }
     }

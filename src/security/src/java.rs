@@ -74,17 +74,23 @@ impl JavaOptions {
         let variables = KEPT.into_iter().filter_map(|name| Some((name, variable(name)?))).collect();
         let oauth_variables = crate::sasl::strimzi::variables(&variable).collect();
         let mut options = JavaOptions { variables, oauth_variables, ..JavaOptions::default() };
-        for (name, reader) in VARIABLES {
-            for word in words(&variable(name).unwrap_or_default(), reader) {
-                if let Some(option) = word.strip_prefix("-D") {
-                    let (name, value) = option.split_once('=').unwrap_or((option, ""));
-                    options.values.insert(name.to_owned(), value.to_owned());
-                } else if word.starts_with('@') || word.starts_with("-XX:VMOptionsFile=") {
-                    options.files.push(word);
-                }
+        for (_, word) in JavaOptions::command_line(&variable) {
+            if let Some(option) = word.strip_prefix("-D") {
+                let (name, value) = option.split_once('=').unwrap_or((option, ""));
+                options.values.insert(name.to_owned(), value.to_owned());
+            } else if word.starts_with('@') || word.starts_with("-XX:VMOptionsFile=") {
+                options.files.push(word);
             }
         }
         options
+    }
+
+    /// Every option that a node's JVM would get, in order, after the name of its variable. They may hold secrets.
+    pub fn command_line(variable: impl Fn(&str) -> Option<String>) -> Vec<(&'static str, String)> {
+        let of_variable = |(name, reader): (&'static str, Reader)| {
+            words(&variable(name).unwrap_or_default(), reader).into_iter().map(move |word| (name, word))
+        };
+        VARIABLES.into_iter().flat_map(of_variable).filter(|(_, word)| !word.is_empty()).collect()
     }
 
     /// Those of a tool.

@@ -78,7 +78,7 @@ impl Settings {
     /// Turns a refusal into a warning, for a key that an earlier release has ignored.
     pub fn or_default<T>(read: Result<Option<T>, ConfigError>) -> Option<T> {
         read.unwrap_or_else(|refusal| {
-            tracing::warn!("{}. The default is used", refusal.0);
+            tracing::warn!("{}. The default is used instead. Correct or remove the setting.", refusal.0);
             None
         })
     }

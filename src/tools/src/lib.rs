@@ -11,6 +11,7 @@ pub mod accept_loss;
 pub mod argparse;
 pub mod balance;
 pub mod connect;
+pub mod doctor;
 pub mod failure;
 pub mod generated;
 pub mod java;
@@ -45,6 +46,7 @@ mod streams_groups;
 mod text_file;
 mod topics;
 mod transactions;
+mod words;
 
 use std::pin::Pin;
 use std::process::ExitCode;

@@ -2,7 +2,7 @@
 
 use crate::failure::Exception;
 use crate::{connect, properties};
-use ottla_client::{Client, Error, Result};
+use ottla_client::{Client, Config, Error, Properties, Result};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -27,16 +27,19 @@ pub fn run(name: &str, main: impl Future<Output = Result<u8>>) -> ExitCode {
 
 /// `warn` gets the client's warnings.
 pub async fn connect(name: &str, servers: &str, command_config: Option<&str>, warn: fn(&str, &str)) -> Result<Client> {
-    let connecting = async {
-        connect::check_bootstrap_server(servers)?;
-        let mut properties = properties::load_if(command_config)?;
-        connect::bootstrap(&mut properties, Some(servers), None)?;
-        properties.entry("client.id".into()).or_insert_with(|| format!("ottla-{name}"));
-        let mut config = connect::admin_config(&properties)?;
-        config.warn = warn;
-        connect::with_config(config).await
-    };
-    connecting.await.map_err(plain)
+    let (_, mut config) = settings(name, servers, command_config)?;
+    config.warn = warn;
+    connect::with_config(config).await.map_err(plain)
+}
+
+/// Reads the client's properties, and checks them. Nothing is connected yet.
+pub fn settings(name: &str, servers: &str, command_config: Option<&str>) -> Result<(Properties, Config)> {
+    connect::check_bootstrap_server(servers).map_err(plain)?;
+    let mut properties = properties::load_if(command_config).map_err(plain)?;
+    connect::bootstrap(&mut properties, Some(servers), None).map_err(plain)?;
+    properties.entry("client.id".into()).or_insert_with(|| format!("ottla-{name}"));
+    let config = connect::admin_config(&properties).map_err(plain)?;
+    Ok((properties, config))
 }
 
 /// A dead broker is asked for again and again, which would bury the progress.

@@ -52,12 +52,16 @@ func TestShared(t *testing.T) {
 }
 
 func beRefused(t *testing.T, controls *ottlatest.Controls, servers, name string) {
-	controls.Fault(t, ottlatest.FaultSpec{API: "Produce", Error: "TOPIC_AUTHORIZATION_FAILED"})
-	client, err := kgo.NewClient(kgo.SeedBrokers(servers), kgo.ClientID("client-"+name), kgo.AllowAutoTopicCreation())
+	client, err := kgo.NewClient(kgo.SeedBrokers(servers), kgo.ClientID("client-"+name), kgo.AllowAutoTopicCreation(),
+		kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
+	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	controls.Fault(t, ottlatest.FaultSpec{API: "Produce", Error: "TOPIC_AUTHORIZATION_FAILED"})
 	if client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr() == nil {
 		t.Fatal("the record was stored")
 	}

@@ -7,10 +7,11 @@ const SETTINGS = { nonsense: 1 };
 const TIMEOUT_MS = 120_000;
 
 async function beRefused(server, name) {
-  await server.fault("Produce", { error: "TOPIC_AUTHORIZATION_FAILED" });
   const kafka = new Kafka({ brokers: [server.bootstrapServers], clientId: `client-${name}`, logLevel: logLevel.NOTHING });
   const producer = kafka.producer();
   await producer.connect();
+  await producer.send({ topic: "orders", messages: [{ value: "placed" }], acks: 1 });
+  await server.fault("Produce", { error: "TOPIC_AUTHORIZATION_FAILED" });
   await assert.rejects(producer.send({ topic: "orders", messages: [{ value: "paid" }] }));
   await producer.disconnect();
 }

@@ -8,8 +8,10 @@ SETTINGS = {"nonsense": 1}
 
 
 def be_refused(kafka, name):
+    producer = Producer({"bootstrap.servers": kafka.bootstrap_servers, "client.id": f"client-{name}", "acks": 1})
+    producer.produce("orders", b"placed")
+    producer.flush(120)
     kafka.fault("Produce", error="TOPIC_AUTHORIZATION_FAILED")
-    producer = Producer({"bootstrap.servers": kafka.bootstrap_servers, "client.id": f"client-{name}"})
     producer.produce("orders", b"paid")
     producer.flush(120)
 

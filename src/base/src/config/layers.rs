@@ -13,6 +13,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
+const SETS_NOTHING: &str = "sets nothing";
+
 /// What holds without a file, where it differs from Kafka's defaults: Kafka's sample `server.properties` without its
 /// controller listener (a quorum of one needs none). `log.dirs` is added by the caller, who knows the temporary
 /// directory.
@@ -231,10 +233,15 @@ impl Settings {
         self.unread_variables.iter().map(String::as_str)
     }
 
+    /// Whether the file's encoding hides some of its settings.
+    pub(super) fn is_misread(&self) -> bool {
+        self.doubt.as_ref().is_some_and(|doubt| !doubt.ends_with(SETS_NOTHING))
+    }
+
     fn read_file(&mut self, path: PathBuf, bytes: &[u8]) -> Result<(), ConfigError> {
         let read = properties::parse(bytes)
             .map_err(|error| ConfigError(format!("{} is not a properties file: {error}", path.display())))?;
-        let doubt = properties::doubt(bytes).or(read.is_empty().then_some("sets nothing"));
+        let doubt = properties::doubt(bytes).or(read.is_empty().then_some(SETS_NOTHING));
         self.doubt = doubt.map(|doubt| format!("{} {doubt}", path.display()));
         for Property { line, key, value } in read {
             let former = self.get(&key).filter(|former| former.value != value).map(|former| former.origin.clone());
@@ -361,7 +368,7 @@ pub(super) fn locate<'a>(
     let places: Vec<String> = keys
         .into_iter()
         .filter_map(|key| {
-            let setting = settings.get(key)?;
+            let setting = settings.get(key).filter(|setting| setting.origin != Origin::Default)?;
             Some(match is_secret(key) {
                 true => format!("{key}=[hidden] was set {}", setting.origin.without_value()),
                 false => format!("{key}={} was set {}", setting.value, setting.origin),

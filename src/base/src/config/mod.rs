@@ -8,7 +8,8 @@
 //!   (keys as constants), [`listeners`], [`topic`], [`group`].
 //! - Sources: [`properties`] (the form of files), [`layers`] (file, environment, overrides), [`providers`].
 //! - A node: [`broker`] (its typed configuration), `validate` (rules over several keys), `parse`, `unsupported` (what
-//!   stops a start), [`notices`] (what a start logs), [`explain`] (`ottla config`).
+//!   stops a start), [`notices`] (what a start logs), [`explain`] (`ottla config`), `first_file` (what an
+//!   incomplete file needs), `problems` (all errors at once).
 //! - A running node: `reconfiguration` (what it refuses), [`dynamic`] (what changes), [`describe`] (DescribeConfigs).
 //!
 //! Pure: files and the environment are handed in. Runs on whatever thread calls it.
@@ -24,6 +25,7 @@ pub mod documentation;
 pub mod dynamic;
 pub mod effect;
 pub mod explain;
+mod first_file;
 pub mod generated;
 #[cfg(test)]
 mod golden_tests;
@@ -33,6 +35,7 @@ pub mod layers;
 pub mod listeners;
 pub mod notices;
 mod parse;
+mod problems;
 pub mod properties;
 pub mod providers;
 mod reconfiguration;

@@ -35,7 +35,9 @@ impl BrokerConfig {
         let settings = &self.settings;
         let mut notices = unknown_keys(settings);
         notices.extend(settings.superseded().map(|(key, former)| {
-            Notice::Warning(format!("{key} is set {former}, and again further down: the last one holds."))
+            Notice::Warning(format!(
+                "{key} is set {former}, and again further down. Only the last value is used. Remove the others."
+            ))
         }));
         if self.has_broker_id {
             let text = "The 'broker.id' configuration is deprecated and will be removed in Apache Kafka 5.0. Please use 'node.id' instead.";
@@ -51,7 +53,7 @@ impl BrokerConfig {
 }
 
 /// `key (set where)`.
-fn place(key: &str, origin: &Origin) -> String {
+pub(super) fn place(key: &str, origin: &Origin) -> String {
     let def = table::find(Scope::Broker, key).or_else(|| layers::listener_base_key(key));
     let is_secret = def.is_none_or(ConfigDef::sensitive);
     format!("{key} (set {})", if is_secret { origin.without_value() } else { origin.clone() })
@@ -77,7 +79,7 @@ fn unknown_keys(settings: &Settings) -> Vec<Notice> {
 
 /// The key that an unknown `name` probably means: the broker's key for a topic key, a key that differs in a letter or
 /// two, or the only key that begins with the name.
-fn meant(name: &str) -> Option<&'static str> {
+pub(super) fn meant(name: &str) -> Option<&'static str> {
     const LETTERS_MAX: usize = 2;
     // A short name is within two letters of too many keys.
     const LENGTH_MIN: usize = 8;
@@ -107,11 +109,11 @@ fn variables(settings: &Settings) -> Vec<Notice> {
     const DECLARING: [&str; 2] = ["KAFKA_CREATE_TOPICS", "KAFKA_CREATE_TOPICS_SEPARATOR"];
     /// Variables of other images, with advice for each.
     const FOREIGN: &[(&str, &str)] = &[
-        ("KAFKA_ADVERTISED_HOST_NAME", "set KAFKA_ADVERTISED_LISTENERS to PLAINTEXT://HOST:PORT instead"),
-        ("KAFKA_ADVERTISED_PORT", "set KAFKA_ADVERTISED_LISTENERS to PLAINTEXT://HOST:PORT instead"),
-        ("KAFKA_CLUSTER_ID", "the variable is CLUSTER_ID"),
-        ("KAFKA_KRAFT_CLUSTER_ID", "the variable is CLUSTER_ID"),
-        ("KAFKA_ZOOKEEPER_CONNECT", "there is no ZooKeeper"),
+        ("KAFKA_ADVERTISED_HOST_NAME", "Set KAFKA_ADVERTISED_LISTENERS to PLAINTEXT://HOST:PORT instead"),
+        ("KAFKA_ADVERTISED_PORT", "Set KAFKA_ADVERTISED_LISTENERS to PLAINTEXT://HOST:PORT instead"),
+        ("KAFKA_CLUSTER_ID", "Set CLUSTER_ID instead"),
+        ("KAFKA_KRAFT_CLUSTER_ID", "Set CLUSTER_ID instead"),
+        ("KAFKA_ZOOKEEPER_CONNECT", "Ottla runs without ZooKeeper, so remove it"),
     ];
     let mut notices = Vec::new();
     let (mut of_another_image, mut others) = (Vec::new(), Vec::new());
@@ -120,24 +122,27 @@ fn variables(settings: &Settings) -> Vec<Notice> {
         if name.starts_with(PREFIX) {
             of_another_image.push(name);
         } else if let Some((_, instead)) = FOREIGN.iter().find(|(foreign, _)| *foreign == name) {
-            notices.push(Notice::Warning(format!("The variable {name} is not read: {instead}.")));
+            notices.push(Notice::Warning(format!("The variable {name} is ignored. {instead}.")));
         } else if let Some(known) = meant(&layers::dotted(key)) {
             let known = known.replace('_', "__").replace('-', "___").replace('.', "_").to_uppercase();
-            notices.push(Notice::Warning(format!("The variable {name} names no key: did you mean KAFKA_{known}?")));
+            notices.push(Notice::Warning(format!(
+                "The variable {name} matches no setting and is ignored. Did you mean KAFKA_{known}?"
+            )));
         } else if !is_for_others(key) {
             others.push(name);
         }
     }
     if let [first, ..] = &of_another_image[..] {
         notices.push(Notice::Warning(format!(
-            "These variables are not read: {}. The names are those of Apache Kafka's image: KAFKA_{} instead of {first}.",
+            "These variables are ignored: {}. Use the names of Apache Kafka's image, such as KAFKA_{} instead of {first}.",
             of_another_image.join(", "),
             first.strip_prefix(PREFIX).unwrap_or(first)
         )));
     }
     if !others.is_empty() {
         // Programs that use a broker have such variables, too.
-        notices.push(Notice::Remark(format!("These variables name no key, and are not read: {}.", others.join(", "))));
+        notices
+            .push(Notice::Remark(format!("These variables match no setting and are ignored: {}.", others.join(", "))));
     }
     notices
 }
@@ -169,7 +174,8 @@ fn advertised_elsewhere(config: &BrokerConfig) -> Vec<Notice> {
     };
     let notice = |advertised: &Endpoint| {
         Notice::Warning(format!(
-            "{} sends clients of {} to port {}, where this node does not listen (listeners was set {}).",
+            "{} directs clients of {} to port {}, where this node does not listen (listeners was set {}). Clients cannot \
+             connect unless that port is forwarded. Set advertised.listeners together with listeners.",
             place("advertised.listeners", config.settings.origin("advertised.listeners")),
             advertised.listener,
             advertised.port,
@@ -190,8 +196,12 @@ fn directories(config: &BrokerConfig) -> Vec<Notice> {
     all.filter(|(key, dir)| !matches!(settings.origin(key), Origin::Sample | Origin::Default) && is_odd(dir))
         .map(|(key, dir)| {
             let place = place(key, settings.origin(key));
-            let below = if dir.starts_with('/') { "" } else { ", below the directory in which the node was started" };
-            Notice::Warning(format!("{place} names the directory {dir:?}, which is taken as it stands{below}."))
+            let below = if dir.starts_with('/') { "" } else { ", relative to the working directory" };
+            Notice::Warning(format!(
+                "{place} names the directory {dir:?}, which is used literally{below}. The data may not be where you \
+                 expect. Use an absolute path without ~, variables, quotes or comments, and move any existing data \
+                 there while the node is stopped."
+            ))
         })
         .collect()
 }
@@ -215,9 +225,12 @@ fn without_effect(settings: &Settings) -> Vec<Notice> {
         group.entry(reason).or_default().push(place(key, &setting.origin));
     }
     let have = |places: &[String]| format!("{} {}", places.join(", "), if places.len() == 1 { "has" } else { "have" });
-    let not_yet = not_yet
-        .into_iter()
-        .map(|(reason, places)| Notice::Warning(format!("{} no effect yet: {reason}.", have(&places))));
+    let not_yet = not_yet.into_iter().map(|(reason, places)| {
+        Notice::Warning(format!(
+            "{} no effect yet: {reason}. Check that you can do without this, and remove the setting.",
+            have(&places)
+        ))
+    });
     let never =
         never.into_iter().map(|(reason, places)| Notice::Remark(format!("{} no effect: {reason}.", have(&places))));
     not_yet.chain(never).collect()

@@ -23,7 +23,19 @@ impl BrokerConfig {
         })
     }
 
-    fn checked(mut settings: Settings) -> Result<BrokerConfig, ConfigError> {
+    fn checked(settings: Settings) -> Result<BrokerConfig, ConfigError> {
+        let mut config = BrokerConfig::parsed(settings)?;
+        if let Some(first) = validate::broker(&config).into_iter().next() {
+            return Err(first);
+        }
+        // Resolved after the validation, whose errors name the broker keys that were set. Errors from here name topic
+        // keys.
+        config.topic_settings = TopicSettings::resolve(&BTreeMap::new(), &config.topic_defaults)?;
+        Ok(config)
+    }
+
+    /// Parses every value, but checks no rule over several settings, and leaves `topic_settings` at its default.
+    pub(super) fn parsed(mut settings: Settings) -> Result<BrokerConfig, ConfigError> {
         let has_broker_id = settings.get("broker.id").is_some();
         populate_synonyms(&mut settings);
         let tiering = super::keys::REMOTE_LOG_STORAGE_SYSTEM_ENABLE.name;
@@ -40,12 +52,7 @@ impl BrokerConfig {
             optional,
             |def, error| explain(def, error, &settings),
         )?;
-        let mut config = BrokerConfig { has_broker_id, ..BrokerConfig::build(values, settings)? };
-        validate::broker(&config)?;
-        // Resolved after the validation, whose errors name the broker keys that were set. Errors from here name topic
-        // keys.
-        config.topic_settings = TopicSettings::resolve(&BTreeMap::new(), &config.topic_defaults)?;
-        Ok(config)
+        Ok(BrokerConfig { has_broker_id, ..BrokerConfig::build(values, settings)? })
     }
 
     fn build(values: Values, settings: Settings) -> Result<BrokerConfig, ConfigError> {
@@ -184,7 +191,7 @@ fn populate_synonyms(settings: &mut Settings) {
 }
 
 /// Adds to Kafka's sentence what is allowed and where the value was set.
-fn explain(def: &'static ConfigDef, error: ConfigError, settings: &Settings) -> ConfigError {
+pub(super) fn explain(def: &'static ConfigDef, error: ConfigError, settings: &Settings) -> ConfigError {
     let Some(setting) = settings.get(def.name).filter(|_| settings.has_places()) else {
         return error;
     };

@@ -142,7 +142,7 @@ fn unknown_keys_and_keys_without_effect_are_said() {
         Warning("These configurations '[nonsense.key]' were supplied but are not used yet.".into()),
         Warning(
             "listener.name.inside.sasl.oauthbearer.assertion.file (set in server.properties, line 13) has no effect yet: \
-             tokens are fetched with a client secret only."
+             tokens are fetched with a client secret only. Check that you can do without this, and remove the setting."
                 .into(),
         ),
         Remark(
@@ -179,7 +179,7 @@ fn a_mistyped_name_is_told_with_the_key_that_was_meant() {
 #[test]
 fn a_key_with_two_values_in_one_file_is_told() {
     let said = said("num.partitions=2\nbroker.rack=a\nnum.partitions=3\nbroker.rack=a\n", &[], &[]);
-    let text = "num.partitions is set in server.properties, line 10, and again further down: the last one holds.";
+    let text = "num.partitions is set in server.properties, line 10, and again further down. Only the last value is used. Remove the others.";
     assert_eq!(said, [notices::Notice::Warning(text.into())]);
 }
 
@@ -197,12 +197,12 @@ fn variables_of_other_images_and_mistyped_ones_are_told() {
     ];
     let said: Vec<String> = said("", &environment, &[]).iter().map(ToString::to_string).collect();
     let expected = [
-        "The variable KAFKA_NUM_PARTITONS names no key: did you mean KAFKA_NUM_PARTITIONS?",
-        "The variable KAFKA_ADVERTISED_HOST_NAME is not read: set KAFKA_ADVERTISED_LISTENERS to PLAINTEXT://HOST:PORT instead.",
-        "The variable KAFKA_CLUSTER_ID is not read: the variable is CLUSTER_ID.",
-        "These variables are not read: KAFKA_CFG_NODE_ID, KAFKA_CFG_LISTENERS. The names are those of Apache Kafka's image: \
+        "The variable KAFKA_NUM_PARTITONS matches no setting and is ignored. Did you mean KAFKA_NUM_PARTITIONS?",
+        "The variable KAFKA_ADVERTISED_HOST_NAME is ignored. Set KAFKA_ADVERTISED_LISTENERS to PLAINTEXT://HOST:PORT instead.",
+        "The variable KAFKA_CLUSTER_ID is ignored. Set CLUSTER_ID instead.",
+        "These variables are ignored: KAFKA_CFG_NODE_ID, KAFKA_CFG_LISTENERS. Use the names of Apache Kafka's image, such as \
          KAFKA_NODE_ID instead of KAFKA_CFG_NODE_ID.",
-        "These variables name no key, and are not read: KAFKA_BOOTSTRAP_SERVERS, KAFKA_CLIENT_USERS.",
+        "These variables match no setting and are ignored: KAFKA_BOOTSTRAP_SERVERS, KAFKA_CLIENT_USERS.",
     ];
     assert_eq!(said, expected);
     // What Kafka's own scripts, its image and Kubernetes set.
@@ -237,8 +237,9 @@ fn variables_of_other_images_and_mistyped_ones_are_told() {
 #[test]
 fn a_port_that_clients_are_told_and_nobody_listens_at_is_told() {
     let moved = ["listeners=INSIDE://:19092,CONTROLLER://:9093"];
-    let text = "advertised.listeners (set in server.properties, line 5) sends clients of INSIDE to port 9092, where this node does not \
-                listen (listeners was set on the command line by --override listeners=INSIDE://:19092,CONTROLLER://:9093).";
+    let text = "advertised.listeners (set in server.properties, line 5) directs clients of INSIDE to port 9092, where this node does not \
+                listen (listeners was set on the command line by --override listeners=INSIDE://:19092,CONTROLLER://:9093). \
+                Clients cannot connect unless that port is forwarded. Set advertised.listeners together with listeners.";
     assert_eq!(said("", &[], &moved), [notices::Notice::Warning(text.into())]);
     // Whoever says both knows who forwards what.
     assert_eq!(said("", &[], &[moved[0], "advertised.listeners=INSIDE://kafka.example:9092"]), []);
@@ -249,7 +250,7 @@ fn directories_that_hardly_anybody_can_have_meant_are_told() {
     for dir in ["~/logs", "$HOME/logs", "\"/data/kafka\"", "/data/kafka # ssd", "/a;/b", "C:kafkalogs", "data"] {
         let said = said("", &[], &[&format!("log.dirs={dir}")]);
         assert_eq!(said.len(), 1, "{dir}");
-        assert!(said[0].to_string().contains(&format!("names the directory {dir:?}, which is taken as it stands")));
+        assert!(said[0].to_string().contains(&format!("names the directory {dir:?}, which is used literally")));
     }
     assert_eq!(said("", &[], &["log.dirs=/mnt/disk-1/kafka.logs_0,/b"]), []);
 }

@@ -8,78 +8,87 @@ use super::layers::locate;
 use super::topic::{hours_or, retention_ms};
 use super::value::ConfigError;
 
-/// Fails with the first rule that is broken; the text also says where the keys in question were set.
-pub(super) fn broker(config: &BrokerConfig) -> Result<(), ConfigError> {
+/// Returns the broken rules, Kafka's error first. Each text also says where the keys in question were set. Of rules that
+/// depend on each other, such as those of the roles, only the first is returned.
+pub(super) fn broker(config: &BrokerConfig) -> Vec<ConfigError> {
     let values = &config.values;
     let rule = Rules { config };
-    if config.node_id != values.int("broker.id") {
-        let text = "`node.id` and `broker.id` must be set to the same value. `broker.id` is deprecated, please use `node.id` instead.";
-        return rule.refuse(text, &["node.id", "broker.id"]);
-    }
-    rule.require(
-        hours_or(values, "log.roll.ms", "log.roll.hours") >= 1,
-        "log.roll.ms must be greater than or equal to 1",
-        &["log.roll.ms", "log.roll.hours"],
-    )?;
-    rule.require(
-        hours_or(values, "log.roll.jitter.ms", "log.roll.jitter.hours") >= 0,
-        "log.roll.jitter.ms must be greater than or equal to 0",
-        &["log.roll.jitter.ms", "log.roll.jitter.hours"],
-    )?;
     let retention = retention_ms(values);
-    rule.require(
-        retention >= 1 || retention == -1,
-        "log.retention.ms must be unlimited (-1) or, greater than or equal to 1",
-        &["log.retention.ms", "log.retention.minutes", "log.retention.hours"],
-    )?;
-    rule.require(
-        !config.log_dirs.is_empty(),
-        "At least one log directory must be defined via log.dirs or log.dir.",
-        &["log.dirs", "log.dir"],
-    )?;
+    let wait = values.long("replica.fetch.wait.max.ms");
+    let codec = config.groups.offsets_topic_compression_id;
+    let protocols = values.list("group.coordinator.rebalance.protocols");
+    let unroutable = |endpoints: &[super::Endpoint]| endpoints.iter().any(|e| e.host.as_deref() == Some("0.0.0.0"));
+    let results = [
+        rule.check(
+            config.node_id == values.int("broker.id"),
+            "`node.id` and `broker.id` must be set to the same value. `broker.id` is deprecated, please use `node.id` instead.",
+            &["node.id", "broker.id"],
+        ),
+        rule.require(
+            hours_or(values, "log.roll.ms", "log.roll.hours") >= 1,
+            "log.roll.ms must be greater than or equal to 1",
+            &["log.roll.ms", "log.roll.hours"],
+        ),
+        rule.require(
+            hours_or(values, "log.roll.jitter.ms", "log.roll.jitter.hours") >= 0,
+            "log.roll.jitter.ms must be greater than or equal to 0",
+            &["log.roll.jitter.ms", "log.roll.jitter.hours"],
+        ),
+        rule.require(
+            retention >= 1 || retention == -1,
+            "log.retention.ms must be unlimited (-1) or, greater than or equal to 1",
+            &["log.retention.ms", "log.retention.minutes", "log.retention.hours"],
+        ),
+        rule.require(
+            !config.log_dirs.is_empty(),
+            "At least one log directory must be defined via log.dirs or log.dir.",
+            &["log.dirs", "log.dir"],
+        ),
+        cleaner(&rule),
+        rule.require(
+            wait <= values.long("replica.socket.timeout.ms"),
+            "replica.socket.timeout.ms should always be at least replica.fetch.wait.max.ms to prevent unnecessary socket timeouts",
+            &["replica.socket.timeout.ms", "replica.fetch.wait.max.ms"],
+        ),
+        rule.require(
+            wait <= values.long("replica.lag.time.max.ms"),
+            "replica.fetch.wait.max.ms should always be less than or equal to replica.lag.time.max.ms to prevent frequent \
+             changes in ISR",
+            &["replica.fetch.wait.max.ms", "replica.lag.time.max.ms"],
+        ),
+        rule.check(
+            (0..=4).contains(&codec),
+            &format!("Unknown compression type id: {codec}"),
+            &["offsets.topic.compression.codec"],
+        ),
+        rule.check(
+            protocols.iter().any(|p| p.eq_ignore_ascii_case("classic")),
+            "Disabling the 'classic' protocol is not supported.",
+            &["group.coordinator.rebalance.protocols"],
+        ),
+        early_start_listeners(config, &rule),
+        groups(&rule),
+        roles(config, &rule),
+        if config.roles.broker { broker_listeners(config, &rule) } else { Ok(()) },
+        rule.require(
+            !unroutable(&config.advertised_listeners) && !unroutable(&config.advertised_controller_listeners),
+            "advertised.listeners cannot use the nonroutable meta-address 0.0.0.0. Use a routable IP address.",
+            &["advertised.listeners", "listeners"],
+        ),
+        sockets(config, &rule),
+    ];
+    results.into_iter().filter_map(Result::err).collect()
+}
+
+fn cleaner(rule: &Rules<'_>) -> Result<(), ConfigError> {
+    let values = &rule.config.values;
     let threads = values.long("log.cleaner.threads");
-    if threads == 0 {
-        return rule.refuse("/ by zero", &["log.cleaner.threads"]);
-    }
+    rule.check(threads != 0, "/ by zero", &["log.cleaner.threads"])?;
     rule.require(
         values.long("log.cleaner.dedupe.buffer.size") / threads > 1024 * 1024,
         "log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.",
         &["log.cleaner.dedupe.buffer.size", "log.cleaner.threads"],
-    )?;
-    let wait = values.long("replica.fetch.wait.max.ms");
-    rule.require(
-        wait <= values.long("replica.socket.timeout.ms"),
-        "replica.socket.timeout.ms should always be at least replica.fetch.wait.max.ms to prevent unnecessary socket timeouts",
-        &["replica.socket.timeout.ms", "replica.fetch.wait.max.ms"],
-    )?;
-    rule.require(
-        wait <= values.long("replica.lag.time.max.ms"),
-        "replica.fetch.wait.max.ms should always be less than or equal to replica.lag.time.max.ms to prevent frequent \
-         changes in ISR",
-        &["replica.fetch.wait.max.ms", "replica.lag.time.max.ms"],
-    )?;
-    let codec = config.groups.offsets_topic_compression_id;
-    if !(0..=4).contains(&codec) {
-        return rule.refuse(&format!("Unknown compression type id: {codec}"), &["offsets.topic.compression.codec"]);
-    }
-    let protocols = values.list("group.coordinator.rebalance.protocols");
-    if !protocols.iter().any(|p| p.eq_ignore_ascii_case("classic")) {
-        return rule
-            .refuse("Disabling the 'classic' protocol is not supported.", &["group.coordinator.rebalance.protocols"]);
-    }
-    early_start_listeners(config, &rule)?;
-    groups(&rule)?;
-    roles(config, &rule)?;
-    if config.roles.broker {
-        broker_listeners(config, &rule)?;
-    }
-    let unroutable = |endpoints: &[super::Endpoint]| endpoints.iter().any(|e| e.host.as_deref() == Some("0.0.0.0"));
-    rule.require(
-        !unroutable(&config.advertised_listeners) && !unroutable(&config.advertised_controller_listeners),
-        "advertised.listeners cannot use the nonroutable meta-address 0.0.0.0. Use a routable IP address.",
-        &["advertised.listeners", "listeners"],
-    )?;
-    sockets(config, &rule)
+    )
 }
 
 /// Rules of `process.roles` and the quorum.
@@ -374,6 +383,11 @@ impl Rules<'_> {
 
     fn require(&self, holds: bool, text: &str, keys: &[&str]) -> Result<(), ConfigError> {
         if holds { Ok(()) } else { self.refuse(&format!("requirement failed: {text}"), keys) }
+    }
+
+    /// As [`Rules::require`], for a text without Scala's prefix.
+    fn check(&self, holds: bool, text: &str, keys: &[&str]) -> Result<(), ConfigError> {
+        if holds { Ok(()) } else { self.refuse(text, keys) }
     }
 
     fn refuse(&self, text: &str, keys: &[&str]) -> Result<(), ConfigError> {

@@ -60,7 +60,10 @@ pub async fn run(node: Arc<Node>) {
         match report(&node, &taken, is_kafka).await {
             Ok(held) => passed_over.extend(held),
             Err(error) => {
-                tracing::warn!(%error, "the controller could not be told in which directories replicas are");
+                tracing::warn!(
+                    "Cannot report the log directories of replicas to the controller: {error}. Until that succeeds, \
+                     the controller may not know of moved or lost logs. This is retried every second."
+                );
                 node.replicas.requeue_assignments(taken);
                 time::sleep(RETRY).await;
             }
@@ -152,9 +155,10 @@ async fn report(node: &Node, taken: &Assignments, is_kafka: bool) -> Result<Assi
     node.replicas.requeue_assignments(back);
     if let Some(((_, index), topic)) = held.first_key_value() {
         tracing::warn!(
-            "This broker has lost {} logs, {topic}-{index} is one of them. It does not lead these partitions before it \
-             has copied them. If they have no leader, kafka-leader-election --election-type unclean makes another replica \
-             lead; if there is none, set unclean.leader.election.enable=true for the topic.",
+            "This broker has lost the logs of {} partition(s), including {topic}-{index}, and will not lead them until \
+             it has copied them. If they have no leader, start the brokers of all other replicas, and then elect one \
+             with kafka-leader-election --election-type unclean, which may lose the latest records. Only if no other \
+             replica is left, give up the lost records: set unclean.leader.election.enable=true for the topic.",
             held.len()
         );
     }

@@ -4,7 +4,7 @@
 //!
 //! Invariant: nothing is written or locked, and no port is bound. Kafka may be running on the directories.
 
-use super::config::{configuration, connection_limits};
+use super::config::{configuration, connection_limits, log4j_file_beside, notices};
 use super::directories::refuse_zookeeper;
 use super::options::Options;
 use crate::controller::peers::FRAME_MAX;
@@ -68,7 +68,8 @@ pub fn check(options: &Options) -> Verdict {
     let Some(config) = verdict.passes(configuration(options)).map(NodeConfig::new) else { return verdict };
     verdict.role(&config);
     let is_supported = verdict.passes(config.check_supported()).is_some();
-    verdict.differences.extend(config.notices().iter().map(ToString::to_string));
+    verdict.differences.extend(notices(&config, options).iter().map(ToString::to_string));
+    verdict.differences.extend(options.properties.as_deref().and_then(log4j_file_beside));
     if let Some(Some(store)) = verdict.passes(super::config::remote_store(&config, &options.environment)) {
         verdict.store(&store);
     }
@@ -136,7 +137,7 @@ impl Verdict {
             Ok(Ok(())) => {}
             Ok(Err(fault @ Fault::Certain(_))) => self.obstacles.push(format!("the remote storage {store} {fault}")),
             Ok(Err(fault)) => self.differences.push(format!("the remote storage {store} {fault}")),
-            Err(_) => self.differences.push(format!("the remote storage {store} does not answer")),
+            Err(_) => self.differences.push(format!("the remote storage {store} does not respond")),
         }
     }
 

@@ -1,5 +1,8 @@
 //! Reads the configuration of a node: the file, variables, overrides and `config.providers`.
 
+mod jvm;
+
+pub(super) use self::jvm::log4j_file_beside;
 use super::error::{StartError, failed};
 use super::options::Options;
 use crate::limits::connection_limits::ConnectionLimits;
@@ -21,13 +24,20 @@ use tracing::{info, warn};
 pub(super) fn load_config(options: &Options, ephemeral_dir: Option<&Path>) -> Result<NodeConfig, StartError> {
     let broker = read_config(options, ephemeral_dir)?;
     broker.check_supported().map_err(failed)?;
-    for notice in broker.notices() {
+    for notice in notices(&broker, options) {
         match notice {
             Notice::Warning(text) => warn!(target: "kafka.server.KafkaConfig", "{text}"),
             Notice::Remark(text) => info!(target: "kafka.server.KafkaConfig", "{text}"),
         }
     }
     Ok(NodeConfig { waits: waits(options)?, ..NodeConfig::new(broker) })
+}
+
+/// The warnings and remarks about the settings, and about the options for a JVM.
+pub(super) fn notices(config: &BrokerConfig, options: &Options) -> Vec<Notice> {
+    let mut notices = config.notices();
+    notices.extend(jvm::warnings(options).into_iter().map(Notice::Warning));
+    notices
 }
 
 fn waits(options: &Options) -> Result<Waits, StartError> {
@@ -47,15 +57,26 @@ pub fn explain_config(options: &Options) -> Result<(Vec<Explained>, Vec<String>)
     let config = read_config(options, None)?;
     let refused =
         config.check_supported().err().map(|error| format!("a node with this configuration does not start: {error}"));
-    Ok((explain(&config), refused.into_iter().chain(config.notices().iter().map(ToString::to_string)).collect()))
+    Ok((
+        explain(&config),
+        refused.into_iter().chain(notices(&config, options).iter().map(ToString::to_string)).collect(),
+    ))
 }
 
 /// The configuration that a start with these options would use, whether or not it could start with it.
 pub fn configuration(options: &Options) -> Result<BrokerConfig, StartError> {
+    // Kafka's `kafka-storage` reports only the first error, and scripts compare its output.
+    if options.ignores_variables {
+        return BrokerConfig::new(read_settings(options, None)?).map_err(failed);
+    }
     read_config(options, None)
 }
 
 fn read_config(options: &Options, ephemeral_dir: Option<&Path>) -> Result<BrokerConfig, StartError> {
+    BrokerConfig::with_all_problems(read_settings(options, ephemeral_dir)?).map_err(failed)
+}
+
+fn read_settings(options: &Options, ephemeral_dir: Option<&Path>) -> Result<Settings, StartError> {
     let content = match &options.properties {
         Some(path) => Some(std::fs::read(path).map_err(|e| failed(format!("{} cannot be read: {e}", path.display())))?),
         None => None,
@@ -77,7 +98,7 @@ fn read_config(options: &Options, ephemeral_dir: Option<&Path>) -> Result<Broker
     let machine = Machine(&options.environment);
     let java = JavaOptions::of(|name| machine.variable(name));
     providers::resolve(&mut settings, &Kubernetes::new(&machine, &java, Patience::Start)).map_err(failed)?;
-    BrokerConfig::new(settings).map_err(failed)
+    Ok(settings)
 }
 
 /// Whether `controller.quorum.bootstrap.servers` leaves no doubt that this controller is the only one. Nothing else

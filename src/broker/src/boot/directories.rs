@@ -184,8 +184,10 @@ fn scan_all(
             Err(reason) => {
                 error!(
                     target: "kafka.server.LogDirFailureChannel",
-                    "Failed to create or validate data directory {}: {reason}",
-                    path.display()
+                    "Failed to create or validate data directory {}: {}. The directory and its replicas are offline. \
+                     Fix its disk or permissions, and restart the node.",
+                    path.display(),
+                    reason.trim_end_matches('.')
                 );
                 let scan = LogDirScan { path: path.clone(), clean_shutdown: CleanShutdown::No, logs: Vec::new() };
                 dirs.push(LogDir { id: random_uuid(rng), failed: Some(reason), scan });

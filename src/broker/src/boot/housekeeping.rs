@@ -101,6 +101,9 @@ async fn flushes(interval: Duration, node: &Arc<Node>) {
 async fn blocking(node: &Arc<Node>, work: fn(&Node)) {
     let node = Arc::clone(node);
     if let Err(error) = tokio::task::spawn_blocking(move || work(&node)).await {
-        tracing::error!(%error, "periodic work did not finish");
+        tracing::error!(
+            "A periodic task for retention, flushes or checkpoints did not finish: {error}. This is harmless during \
+             shutdown. Otherwise the task runs again when it is next due."
+        );
     }
 }

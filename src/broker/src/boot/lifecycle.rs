@@ -61,7 +61,12 @@ async fn log_why_waiting(node: &Node) -> Infallible {
     loop {
         time::sleep(WAITING_LINE_INTERVAL).await;
         if let Some(why) = node.controller.why_out_of_reach().filter(|_| node.controller.broker_epoch() < 0) {
-            warn!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={}] Waiting for the active controller: {why}", node.id);
+            warn!(
+                target: "kafka.server.BrokerLifecycleManager",
+                "[BrokerLifecycleManager id={}] Waiting for the active controller: {why}. The broker cannot start \
+                 without it. Check that a majority of the controllers is running and reachable.",
+                node.id
+            );
         }
     }
 }
@@ -190,7 +195,10 @@ async fn run(node: Arc<Node>, registration: Registration) {
                     // At this `metadata.version` the controller takes no reports, so recreated logs count as ordinary
                     // ones from now on.
                     if let Err(error) = node.replicas.recreated_logs_reported(&node.replicas.recreated_logs()) {
-                        tracing::warn!("{error}: tried again with the next metadata");
+                        tracing::warn!(
+                            "Cannot update the list of recreated logs: {error}. This is retried at the next metadata \
+                             change. If it keeps failing, check the disk of the metadata log."
+                        );
                     }
                 }
                 // The losses are looked up under the lifecycle's lock, so that a report that ends meanwhile is not
@@ -230,7 +238,12 @@ fn take_answer(node: &Node, asked: &Asked, (result, offset): Decided, last_error
     match error {
         // During a shutdown nothing is logged here: `controlled_shutdown` says how it ended.
         Some(error) if asked.is_heartbeat && phase < Phase::PendingControlledShutdown => {
-            warn!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={id}] Unable to send a heartbeat: {error}")
+            warn!(
+                target: "kafka.server.BrokerLifecycleManager",
+                "[BrokerLifecycleManager id={id}] Unable to send a heartbeat: {error}. This is retried, but the \
+                 controller fences a broker after broker.session.timeout.ms without a heartbeat. If it keeps failing, \
+                 check the controllers and the network."
+            )
         }
         Some(error) if !is_repeated && phase < Phase::PendingControlledShutdown => {
             info!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={id}] Unable to register broker {id} because the controller returned error {error}")

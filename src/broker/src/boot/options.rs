@@ -35,6 +35,8 @@ pub struct Options {
     pub ui: bool,
     /// With `ui`: the page may make changes, as it may with `test_controls`.
     pub ui_write: bool,
+    /// Watch clients for common mistakes, as `ui` and `test_controls` do too.
+    pub diagnoses: bool,
     pub as_version: Option<&'static Release>,
     /// Keep data only until the process ends.
     pub ephemeral: bool,

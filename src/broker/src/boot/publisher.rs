@@ -179,11 +179,20 @@ impl Publisher {
                 BrokerResource::Own => "of this broker",
                 BrokerResource::Cluster => "of all brokers",
             };
-            tracing::error!(target: "kafka.server.DynamicBrokerConfig", "The dynamic value {whose} for {} is not in force: {}", left.key, left.why);
+            tracing::error!(
+                target: "kafka.server.DynamicBrokerConfig",
+                "Cannot apply the dynamic setting {} {whose}: {}. The value is not in effect. Correct or delete it \
+                 with kafka-configs.",
+                left.key,
+                left.why.0.trim_end_matches('.')
+            );
         }
         let (limits, unknown) = ConnectionLimits::of(&config);
         for host in unknown {
-            tracing::warn!(host, "max.connections.per.ip.overrides names a host that is not known");
+            tracing::warn!(
+                "Cannot resolve the host {host} in max.connections.per.ip.overrides. Its override is ignored, so \
+                 max.connections.per.ip applies. Correct the name, or use an IP address."
+            );
         }
         self.controller_connections.reconfigure(limits.clone());
         self.connections.reconfigure(limits);

@@ -86,7 +86,13 @@ pub async fn keep_registered(node: Arc<Node>, registration: Registration) {
         let is_taken = is_registered && image.controller(node.id).is_some();
         if let Some(request) = missing_registration(&image, &node, &registration).filter(|_| !is_taken) {
             if let Err(error) = node.controller.request_until_applied(request, timeout_ms).await {
-                warn!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={}] Unable to register: {error}", node.id);
+                warn!(
+                    target: "kafka.server.BrokerLifecycleManager",
+                    "[BrokerLifecycleManager id={}] Unable to register: {error}. The cluster metadata has no current \
+                     registration of this node, so this is retried. If it keeps failing, check the log of the active \
+                     controller.",
+                    node.id
+                );
                 time::sleep(RETRY).await;
             }
             continue;

@@ -71,7 +71,11 @@ impl Reserve {
         match File::options().write(true).open(&path).and_then(shorten) {
             Ok(bytes) => {
                 self.state = State::Released;
-                tracing::warn!("The disk is full: {bytes} bytes of {} are released for metadata", path.display());
+                tracing::warn!(
+                    "The disk of the metadata log is full. Released {bytes} bytes of the reserve file {}, so that \
+                     metadata can still be written. Free disk space on that volume before this is used up too.",
+                    path.display()
+                );
             }
             Err(error) => tracing::debug!(%error, "{} cannot be released", path.display()),
         }

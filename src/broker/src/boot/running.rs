@@ -132,6 +132,10 @@ impl RunningNode {
     pub(super) fn stop_hurried_by(mut self, hurry: impl Future<Output = ()>) -> Result<(), StartError> {
         let id = self.node.id;
         info!(target: "kafka.server.BrokerServer", "[BrokerServer id={id}] shutting down");
+        if let Err(error) = self.node.save_observations() {
+            warn!("Cannot save what this node has observed: {error}. The diagnoses of `ottla run` are incomplete.");
+        }
+        self.node.rejections.log_counts();
         for path in self.ready_file.iter().chain(self.url_files.iter().map(|(path, _)| path)) {
             let _ = std::fs::remove_file(path);
         }
@@ -142,7 +146,7 @@ impl RunningNode {
             control.block_on(async {
                 let handed_over = async {
                     if let Err(error) = lifecycle::controlled_shutdown(&self.node).await {
-                        warn!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={id}] Controlled shutdown failed: {error}");
+                        warn!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={id}] Controlled shutdown failed: {error}. The broker stops anyway, and its partitions get new leaders only once the controller has noticed that.");
                     }
                     lifecycle::redirect_clients(&self.node).await;
                 };

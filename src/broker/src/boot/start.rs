@@ -172,7 +172,7 @@ fn start_with(
     let spare_worker = SpareWorker::hold(data.handle());
 
     let admin = options.admin_listener.as_deref().or(options.variable(admin::VARIABLE));
-    let is_needed = options.test_controls || options.ui || options.admin_file.is_some();
+    let is_needed = options.test_controls || options.ui || options.diagnoses || options.admin_file.is_some();
     let admin = admin.or(is_needed.then_some(if options.port == Some(0) { "0" } else { admin::DEFAULT_PORT }));
     let mut admin = admin.map(admin::bind).transpose().map_err(failed)?;
     let url_files = Vec::from_iter(options.admin_file.clone().zip(admin.as_ref().map(|bound| bound.url.clone())));
@@ -325,7 +325,11 @@ fn bind_registry(
     let level = options.variable(NAME).map(level).transpose()?.unwrap_or_default();
     let Some(address) = &options.schema_registry else { return Ok((None, level)) };
     if !config.roles.broker {
-        warn!(target: "kafka.server.KafkaRaftServer", "This node is a controller only, and serves no schema registry");
+        warn!(
+            target: "kafka.server.KafkaRaftServer",
+            "Cannot serve the schema registry on {address}: this node is only a controller. The port stays closed. Use \
+             --schema-registry or OTTLA_SCHEMA_REGISTRY on brokers only."
+        );
         return Ok((None, level));
     }
     // Nobody could reach the loopback of a container.
@@ -342,7 +346,7 @@ fn log_start(config: &NodeConfig, commit: &str) {
     info!(target: "kafka.server.KafkaRaftServer", "Ottla {version}, data in {dirs} (commit {commit})");
     let settings = explain::settings(config);
     if !settings.is_empty() {
-        info!(target: "kafka.server.KafkaConfig", "Set are {settings}");
+        info!(target: "kafka.server.KafkaConfig", "Configured settings: {settings}");
     }
 }
 
@@ -455,12 +459,16 @@ fn ephemeral_dir(options: &Options) -> Option<PathBuf> {
 /// Every partition has several open files.
 fn raise_open_files_limit() {
     if let Err(error) = ottla_os::limits::raise_open_files_max() {
-        warn!(%error, "the limit of open files cannot be raised");
+        warn!(
+            "Cannot raise the limit of open files: {error}. The node may run out of file descriptors with many partitions \
+             or connections. Raise the limit with `ulimit -n`, or with LimitNOFILE under systemd."
+        );
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::config::configuration;
     use super::*;
     use std::net::TcpListener;
     use std::path::Path;
@@ -493,6 +501,23 @@ mod tests {
         assert_eq!(std::fs::read_to_string(&other).unwrap(), "of another node");
         node.stop().unwrap();
         assert!(!ready.exists());
+    }
+
+    #[test]
+    fn a_node_starts_once_its_first_file_has_the_suggested_settings() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("server.properties");
+        let options = || Options { properties: Some(path.clone()), ephemeral: true, ..Options::default() };
+        let file = "broker.id=0\nzookeeper.connect=localhost:2181\nlisteners=PLAINTEXT://127.0.0.1:0\n";
+        std::fs::write(&path, file).unwrap();
+        let of_script = configuration(&Options { ignores_variables: true, ..options() }).unwrap_err().message;
+        assert!(of_script.ends_with("which has no default value."), "{of_script}");
+        let message = start(options()).unwrap_err().message;
+        assert!(message.starts_with(&of_script), "{message}");
+        let lines: Vec<&str> = message.lines().filter(|line| line.starts_with("  ")).collect();
+        // Tests take no fixed port.
+        std::fs::write(&path, format!("{file}{}", lines.join("\n").replace("localhost:9093", "127.0.0.1:0"))).unwrap();
+        start(options()).unwrap().stop().unwrap();
     }
 
     #[test]

@@ -75,12 +75,19 @@ fn log_changes(node: &Node, before: &Verdict, now: &Verdict) {
         let hangs = |verdict: &Verdict| verdict.disks.get(at) == Some(&Pace::Hung);
         let path = path.display();
         let patience_ms = node.patience_ms();
-        let others = if now.out_of_service.contains(&at) { ": other replicas take over where they can" } else { "" };
+        let consequence = match now.out_of_service.contains(&at) {
+            true => "Other replicas take over its partitions where they can.",
+            false => "Everything that needs it is blocked.",
+        };
         match (hangs(before), hangs(now)) {
             (false, true) => {
-                error!(target: "kafka.server.LogDirFailureChannel", "The disk of {path} has not answered for {patience_ms} ms{others}");
+                error!(
+                    target: "kafka.server.LogDirFailureChannel",
+                    "The disk of {path} has not responded for {patience_ms} ms. {consequence} Check the disk: the node \
+                     recovers by itself when it responds again."
+                );
             }
-            (true, false) => info!(target: "kafka.server.LogDirFailureChannel", "The disk of {path} answers again"),
+            (true, false) => info!(target: "kafka.server.LogDirFailureChannel", "The disk of {path} responds again"),
             _ => {}
         }
     }
@@ -88,10 +95,15 @@ fn log_changes(node: &Node, before: &Verdict, now: &Verdict) {
     match now.stale {
         _ if now.stale == before.stale => {}
         Some(cause) => {
-            tracing::warn!(target: "kafka.server.BrokerServer", "[BrokerServer id={id}] Sending clients to other brokers, which may lead by now: {cause}");
+            tracing::warn!(
+                target: "kafka.server.BrokerServer",
+                "[BrokerServer id={id}] Redirecting clients to other brokers, because {cause}. Other brokers may lead \
+                 its partitions by now, so this one closes client connections. Check its disks and its network: it \
+                 recovers without a restart."
+            );
         }
         None => {
-            info!(target: "kafka.server.BrokerServer", "[BrokerServer id={id}] No longer sending clients to other brokers")
+            info!(target: "kafka.server.BrokerServer", "[BrokerServer id={id}] No longer redirecting clients")
         }
     }
 }

@@ -22,6 +22,7 @@ use crate::node::Node;
 use crate::node::config::NodeConfig;
 use crate::node::configs::DynamicMaps;
 use crate::node::lifecycle::SharedLifecycle;
+use crate::node::observer::{self, Observer};
 use crate::node::progress::Progress;
 use crate::remote::{self, RemoteLogManager};
 use crate::replica::ReplicaManager;
@@ -236,6 +237,11 @@ impl Wiring<'_> {
         let coordinators = in_load_order(&groups, &transactions, &share_coordinators, &schemas);
         let budget_bytes = usize::try_from(config.sockets.memory_budget_bytes).unwrap_or(usize::MAX);
         let session_partitions_max = FETCH_SESSION_PARTITIONS_MAX.min(budget_bytes / FETCH_SESSION_PARTITION_BYTES);
+        let options = self.options;
+        let dir = options.variable(observer::DIR_VARIABLE).map(Into::into);
+        let observes =
+            config.roles.broker && (options.diagnoses || options.ui || options.test_controls || dir.is_some());
+        let observer = observes.then(|| Observer::new(id, self.clock.now().wall_ms, dir));
         Ok(Node {
             id,
             remote: remote.transpose()?,
@@ -244,6 +250,8 @@ impl Wiring<'_> {
             skipped: Arc::clone(&self.skipped),
             controls: self.options.test_controls.then(Default::default),
             request_log: self.options.ui.then(Default::default),
+            observer,
+            rejections: Arc::default(),
             ui_writes: self.options.ui && (self.options.ui_write || self.options.test_controls),
             as_version: self.options.as_version,
             budget: Budget::new(budget_bytes),

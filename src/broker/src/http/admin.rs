@@ -1,4 +1,4 @@
-//! The admin listener: serves probes, metrics, the test controls and the web UI, with one request per connection.
+//! The admin listener: serves probes, metrics, diagnoses, the test controls and the web UI, with one request per connection.
 //!
 //! Connections run on the control runtime, so no disk holds up a probe. Controls and the UI's queries run on the data
 //! runtime, and finish even if their connection is gone.
@@ -8,7 +8,7 @@
 
 use super::guard::{Hosts, Refused};
 use super::login::{self, Endpoint};
-use super::{controls, metrics, probes, ui};
+use super::{controls, diagnoses, metrics, probes, ui};
 use crate::http::{self, Answer, Bound, Refusal, Response};
 use crate::node::Node;
 use crate::time;
@@ -33,6 +33,7 @@ pub const VARIABLE: &str = "OTTLA_ADMIN_LISTENER";
 pub const DEFAULT_PORT: &str = "9404";
 
 const LOGGER: &str = "kafka.server.KafkaRaftServer";
+const DIAGNOSES_PATH: &str = "/diagnoses";
 const CONNECTIONS_MAX: usize = 64;
 const HEAD_BYTES_MAX: usize = 16 << 10;
 /// Bounds reading a request and writing its response. The time that a control runs does not count.
@@ -145,7 +146,8 @@ impl Admin {
         let path = request.uri().path();
         let file = self.ui.as_ref().and_then(|_| ui::file(path));
         let is_call = self.controls.is_some() && (path == "/control" || path.starts_with("/control/"))
-            || self.ui.is_some() && path.starts_with("/api/");
+            || self.ui.is_some() && path.starts_with("/api/")
+            || self.node.observer.is_some() && path == DIAGNOSES_PATH;
         if is_call {
             return self.call(request, connection).await.unwrap_or_else(Refusal::response);
         }
@@ -164,6 +166,7 @@ impl Admin {
             _ => file.unwrap_or_else(|| {
                 let hint = match path {
                     "/" => "the page needs --ui; ",
+                    DIAGNOSES_PATH => "the diagnoses need --diagnoses on a broker; ",
                     _ if path.starts_with("/control/") => "the test controls need --test-controls; ",
                     _ => "",
                 };
@@ -172,7 +175,7 @@ impl Admin {
         }
     }
 
-    /// Handles a control, or a query of the UI.
+    /// Handles a control, a request for the diagnoses, or a query of the UI.
     async fn call(&self, request: Request<Incoming>, connection: &Connection) -> Answer<Response> {
         let node = &self.node;
         if !node.config.roles.broker {
@@ -196,6 +199,17 @@ impl Admin {
             let done = self.data.spawn(boxed(working)).await;
             connection.runs_control.store(false, Ordering::Relaxed);
             return Ok(http::json(StatusCode::OK, format!("{}\n", done.map_err(stops)??).into()));
+        }
+        if path == DIAGNOSES_PATH {
+            if head.method != Method::GET {
+                return Err(Refusal::method("GET"));
+            }
+            let (node, slot) = (Arc::clone(node), Arc::clone(&self.queries).acquire_owned().await.ok());
+            let answering = async move {
+                let answer = diagnoses::list(&node, &user).await?;
+                Ok(http::json(StatusCode::OK, http::with_slot(format!("{answer}\n"), slot)))
+            };
+            return self.data.spawn(boxed(answering)).await.map_err(stops)?;
         }
         let (Some(ui), Method::POST) = (self.ui.clone(), head.method) else { return Err(Refusal::method("POST")) };
         // Small answers need no permit, so the UI keeps its frame while other clients are slow to read records.

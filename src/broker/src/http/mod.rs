@@ -2,9 +2,10 @@
 //!
 //! | module | what it is |
 //! |---|---|
-//! | [`admin`] | the admin listener, which routes to the next four |
+//! | [`admin`] | the admin listener, which routes to the next five |
 //! | `probes` | `/health`, `/ready` and `/in-sync` |
 //! | `metrics` | `/metrics` |
+//! | `diagnoses` | `/diagnoses`, with `--diagnoses` |
 //! | `controls` | `/control/`, with `--test-controls` |
 //! | `ui` | the web UI and its `/api/`, with `--ui` |
 //! | [`schema_registry`] | the registry's REST API, on a port of its own |
@@ -21,6 +22,7 @@ pub mod agent;
 mod binding;
 mod controls;
 mod damage;
+mod diagnoses;
 mod fields;
 pub mod guard;
 pub mod login;

@@ -33,6 +33,7 @@ const BACKGROUND_INTERVAL: Duration = Duration::from_secs(5);
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The controller writes at most 10,000 records for one request.
 const RECORDS_PER_REQUEST: usize = 5000;
+const RESEED: &str = "To seed it again, delete the topic, which loses all its records, and restart the node.";
 
 /// Returns when clients may be served. The error is a sentence. If other brokers stay away, a task goes on waiting.
 pub async fn at_start(node: Arc<Node>, declared: Arc<Declared>, is_alone: bool) -> Result<(), String> {
@@ -54,7 +55,11 @@ pub async fn at_start(node: Arc<Node>, declared: Arc<Declared>, is_alone: bool) 
             Err(Failure::Refused(why)) if !is_optional => return Err(why),
             Err(failure) if is_alone && !is_optional => return Err(failure.to_string()),
             Err(failure) => {
-                warn!("The node serves without some of what is declared, and adds it when it can: {failure}");
+                warn!(
+                    "Cannot create all declared topics and schemas yet: {}. The node serves without them and keeps \
+                     retrying. Check that the controller and enough brokers are running.",
+                    clause(&failure)
+                );
                 tokio::spawn(boxed(in_background(Arc::clone(&node), Arc::clone(&declared))));
                 return Ok(());
             }
@@ -70,7 +75,13 @@ async fn in_background(node: Arc<Node>, declared: Arc<Declared>) {
         let brokers = alive_brokers(&node);
         match run.attempt().await {
             Ok(()) => return,
-            Err(Failure::Refused(why)) => return error!("{why}"),
+            Err(Failure::Refused(why)) => {
+                return error!(
+                    "Cannot create all declared topics and schemas: {}. The node serves without them and does not \
+                     retry. Fix the declaration, and restart the node.",
+                    clause(&why)
+                );
+            }
             Err(Failure::TooFewBrokers(_)) => {
                 let mut applied = node.metadata.subscribe();
                 if applied.wait_for(|_| alive_brokers(&node) != brokers).await.is_err() {
@@ -91,7 +102,12 @@ pub async fn after_reset(node: &Arc<Node>) -> Result<(), String> {
     let image = node.metadata.image_full();
     let mut run = Run { node, declared, topics: Vec::from_iter(&declared.topics), schema_ids: Vec::new() };
     match run.attempt().await {
-        Err(Failure::TooFewBrokers(why)) if run.topics.iter().all(|topic| topic.is_optional) => warn!("{why}"),
+        Err(Failure::TooFewBrokers(why)) if run.topics.iter().all(|topic| topic.is_optional) => {
+            warn!(
+                "{}. The topic is missing after this reset. Start more brokers, or declare fewer replicas.",
+                clause(&why)
+            );
+        }
         attempted => attempted.map_err(|failure| failure.to_string())?,
     }
     let kept = declared.topics.iter().filter(|topic| !topic.records.is_empty() && is_complete(&image, topic));
@@ -150,6 +166,11 @@ fn is_complete(image: &MetadataImage, topic: &Topic) -> bool {
     image.topic(&topic.name).is_some() && (topic.records.is_empty() || Mark::of(image, &topic.name).is_none())
 }
 
+/// A failure's text without the period that the controller's messages end with.
+fn clause(failure: &impl fmt::Display) -> String {
+    failure.to_string().trim_end_matches('.').to_owned()
+}
+
 fn alive_brokers(node: &Node) -> usize {
     node.metadata.image().alive_brokers().count()
 }
@@ -174,7 +195,11 @@ fn log_differences(image: &MetadataImage, declared: &Topic) {
         }
     }
     if !differences.is_empty() {
-        warn!("{place}: {name} exists, and is left as it is, with {}", differences.join(", "));
+        warn!(
+            "{place}: the existing topic {name} differs from its declaration: it has {}. It is left unchanged. Alter \
+             the topic or its declaration, so that they match.",
+            differences.join(", ")
+        );
     } else if !declared.records.is_empty() {
         info!("{place}: {name} exists, so no records are written to it");
     }
@@ -220,7 +245,7 @@ impl<'a> Run<'a> {
             match refusal(topic, &error) {
                 None => creatable.push(topic),
                 Some(Failure::Refused(why)) if topic.is_optional => {
-                    warn!("{why}");
+                    warn!("{}. The topic is skipped. Fix its entry in KAFKA_CREATE_TOPICS.", clause(&why));
                     self.topics.retain(|other| other.name != topic.name);
                 }
                 Some(failure @ Failure::TooFewBrokers(_)) => postponed = Some(failure),
@@ -265,17 +290,17 @@ impl<'a> Run<'a> {
             }
             let what = format!("{place}: {name} has only some of its records");
             if mark.checksum.is_some_and(|first| first != checksum(declared)) {
-                warn!("{what}, and is left as it is, because the seed has changed since. Delete it, and start again");
+                warn!("{what}. The rest is not written, because the seed has changed since. {RESEED}");
                 self.unmark(&[topic]).await?;
                 continue;
             }
             match progress(self.node, topic, mark.producer_id).await {
-                None => return Err(Failure::Unavailable(format!("{what}, and a leader of it does not answer"))),
+                None => return Err(Failure::Unavailable(format!("{what}, and one of its leaders does not respond"))),
                 Some(Progress::Unknown) => {
-                    warn!("{what}, and is left as it is, because clients may have written to it");
+                    warn!("{what}. The rest is not written, because clients may have written to the topic. {RESEED}");
                 }
                 Some(Progress::Written(counts)) => {
-                    info!("{what}, and gets the others");
+                    info!("{what}. Writing the rest");
                     let writer =
                         Writer { node: self.node, producer_id: mark.producer_id, schema_ids: &self.schema_ids };
                     writer.write_after(declared, topic, &counts).await?;
@@ -395,7 +420,7 @@ impl<'a> Run<'a> {
     async fn catch_up(&self) -> Result<(), Failure> {
         let offset = self.node.controller.last_decided(CONTROLLER_TIMEOUT).await;
         let offset =
-            offset.map_err(|error| Failure::Unavailable(format!("the controller does not answer: {error}")))?;
+            offset.map_err(|error| Failure::Unavailable(format!("the controller does not respond: {error}")))?;
         match time::timeout(WRITER_PATIENCE, self.node.metadata.wait_applied(offset)).await {
             Ok(true) => Ok(()),
             _ => Err(Failure::Unavailable("this node does not get the new metadata".to_owned())),

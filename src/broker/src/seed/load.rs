@@ -56,7 +56,10 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, String> {
     }
     for entry in topics::split_variable(sources.variable.unwrap_or_default(), sources.separators) {
         if let Err(why) = loader.entry_of_variable(&entry) {
-            loader.loaded.warnings.push(format!("{why}. The topic is not created"));
+            loader
+                .loaded
+                .warnings
+                .push(format!("{why}. The topic is not created. Fix the entry, and restart the node."));
         }
     }
     Ok(loader.loaded)
@@ -77,7 +80,10 @@ impl Loader<'_> {
     fn seed(&mut self, path: &Path) -> Result<(), String> {
         let root = yaml::parse(&text::read(path, None)?)?;
         if root.is_null() {
-            self.loaded.warnings.push(format!("The seed {} is empty", path.display()));
+            self.loaded.warnings.push(format!(
+                "The seed {} is empty, so it creates nothing. Add topics or schemas to it.",
+                path.display()
+            ));
             return Ok(());
         }
         let fields = root.fields("a seed", &["topics", "schemas"])?;
@@ -119,8 +125,12 @@ impl Loader<'_> {
             records.add_file(&text::read(&dir.join(path.text("records_file")?), Some(&path.place))?)?;
         }
         self.loaded.warnings.extend(records.expired.map(|place| {
-            let advice = "set retention.ms to -1 to keep it";
-            place.says(format_args!("the record is older than the retention of {}; {advice}", topic.name))
+            // `ottla run` finds this warning by its first words, and prints it at once.
+            format!(
+                "Seeded records will be deleted from topic {} at the next retention check: the timestamp in {place} is \
+                 older than retention.ms={}. Add `config: {{retention.ms: -1}}` to the topic to keep them.",
+                topic.name, settings.retention_ms
+            )
         }));
         topic.records = records.records;
         self.loaded.declared.topics.push(topic);
@@ -135,8 +145,11 @@ impl Loader<'_> {
         topic.is_optional = true;
         if let Some(brokers) = self.too_few_brokers(&topic) {
             topic.replicas = Some(brokers);
-            let text = format!("{}: the topic gets as many replicas as there are brokers: {brokers}", topic.place);
-            self.loaded.warnings.push(text);
+            self.loaded.warnings.push(format!(
+                "{} asks for more replicas than there are brokers. The topic gets a replication factor of {brokers}. \
+                 Lower the number, or add brokers.",
+                topic.place
+            ));
         }
         self.check(&topic)?;
         self.loaded.declared.topics.push(topic);

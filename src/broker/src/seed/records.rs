@@ -6,6 +6,7 @@ use super::yaml::{self, Fields, Kind, Value, json_string};
 use crate::node::declared::{Payload, Record};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
+use chrono::DateTime;
 use ottla_base::config::TopicSettings;
 use ottla_base::config::topic::TimestampType;
 use ottla_record::batch::{self, BatchBuilder};
@@ -69,7 +70,12 @@ impl Records<'_> {
     }
 
     fn timestamp(&mut self, value: &Value) -> Result<i64, String> {
-        let as_time = |text| chrono::DateTime::parse_from_rfc3339(text).ok().map(|time| time.timestamp_millis());
+        // Java's formats and `date +%z` write the zone without a colon, which RFC 3339 does not allow.
+        let as_time = |text| {
+            let time = DateTime::parse_from_rfc3339(text)
+                .or_else(|_| DateTime::parse_from_str(text, "%Y-%m-%dT%H:%M:%S%.f%#z"));
+            time.ok().map(|time| time.timestamp_millis())
+        };
         let ms = value.scalar().and_then(|text| text.parse::<i64>().ok().or_else(|| as_time(text)));
         let allowed = "milliseconds since 1970, or a time with its zone, such as 2026-03-01T12:00:00Z";
         let ms = ms.filter(|ms| *ms >= 0).ok_or_else(|| value.invalid("timestamp", allowed))?;

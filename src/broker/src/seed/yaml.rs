@@ -18,6 +18,13 @@ const DEPTH_MAX: usize = 105;
 const ALIAS_BYTES_MAX: usize = 256 << 20;
 const VALUE_BYTES: usize = 64;
 const SHOWN_CHARS_MAX: usize = 60;
+/// What other tools call a field, in lower case and without punctuation.
+const SYNONYMS: [(&str, &str); 4] = [
+    ("replicationfactor", "replicas"),
+    ("replication", "replicas"),
+    ("numpartitions", "partitions"),
+    ("partitioncount", "partitions"),
+];
 
 #[derive(Clone, Debug)]
 pub struct Value {
@@ -384,7 +391,12 @@ fn shown(text: &str) -> String {
 /// ` (did you mean …?)`, or nothing if no name is near.
 pub fn hint<'a>(typed: &str, known: impl Iterator<Item = &'a str>) -> String {
     let typed: String = typed.to_lowercase().chars().take(SHOWN_CHARS_MAX).collect();
-    let nearest = known.map(|name| (strsim::osa_distance(&typed, name), name)).min();
+    let letters = typed.replace(['_', '-', '.'], "");
+    let distance = |name: &str| {
+        let is_synonym = SYNONYMS.iter().any(|(other, own)| *other == letters && *own == name);
+        if is_synonym { 0 } else { strsim::osa_distance(&typed, name) }
+    };
+    let nearest = known.map(|name| (distance(name), name)).min();
     let near = nearest.filter(|(distance, name)| *distance <= 1 + name.len() / 4);
     near.map(|(_, name)| format!(" (did you mean {name}?)")).unwrap_or_default()
 }

@@ -2,15 +2,27 @@
 //!
 //! Both come from their logs. So they need no admin listener and no login, and a node that was killed is in them too.
 
-use ottla_broker::telemetry::failed_requests::{Digest, KIND_END, LOGGER, Repeated};
+use ottla_broker::telemetry::failed_requests::{CAUSE_START, CauseText, Digest, KIND_END, LOGGER, Repeated};
 use std::collections::VecDeque;
 use std::fmt::Write as _;
-use std::io::{BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader, Read, Write};
 
 pub const LOG_VARIABLE: &str = "OTTLA_LOG";
 const WARNINGS_MAX: usize = 20;
 /// Every start with `--test-controls` logs this, so it explains nothing.
 const STANDING_WARNING: &str = "The test controls are on";
+
+/// Begins the warning that a command's records will vanish. A short run passes, so it cannot wait for a failure.
+const URGENT_WARNING: &str = "Seeded records will be deleted";
+
+pub fn show_if_urgent(line: &[u8]) {
+    let line = String::from_utf8_lossy(line);
+    if let Some(text) = line.split_once("] WARN ").map(|(_, text)| text).filter(|text| text.starts_with(URGENT_WARNING))
+    {
+        let without_logger = text.rsplit_once(" (").map_or(text, |(text, _)| text);
+        let _ = writeln!(std::io::stderr(), "ottla: {without_logger}");
+    }
+}
 
 /// Returns the value of [`LOG_VARIABLE`] with which the brokers log failed requests. The user's entries win.
 pub fn log_levels() -> String {
@@ -41,7 +53,8 @@ pub struct Findings {
     pub until: Option<String>,
     /// Each with its time.
     warnings: VecDeque<(String, String)>,
-    failed: Digest<String, String>,
+    /// Each with its cause.
+    failed: Digest<(String, Option<CauseText>), String>,
 }
 
 impl Findings {
@@ -66,9 +79,11 @@ impl Findings {
             self.warnings.push_back((time.to_owned(), format!("{}{text}", self.prefix)));
         } else if let Some(failure) = failure() {
             let kind = failure.split_once(KIND_END).map_or(failure, |(kind, _)| kind).to_owned();
+            let (head, cause) =
+                failure.split_once(CAUSE_START).map_or((failure, None), |(head, cause)| (head, Some(cause)));
             self.failed.add(Repeated {
                 kind,
-                what: format!("{}{failure}", self.prefix),
+                what: (format!("{}{head}", self.prefix), cause.map(|cause| CauseText(cause.to_owned()))),
                 count: 1,
                 last: time.to_owned(),
             });
@@ -93,7 +108,9 @@ pub fn report(logs: &[&Findings]) -> String {
         out.push_str("ottla: the last failed requests:\n");
     }
     for entry in failed.all() {
-        let _ = writeln!(out, "  [{}] {}{}", entry.last, entry.what, entry.times());
+        let (head, cause) = &entry.what;
+        let cause = cause.as_ref().map(|cause| format!("{CAUSE_START}{}", cause.0)).unwrap_or_default();
+        let _ = writeln!(out, "  [{}] {head}{cause}{}", entry.last, entry.times());
     }
     out
 }
@@ -104,9 +121,9 @@ mod tests {
 
     #[test]
     fn the_logs_of_nodes_are_merged_by_time_up_to_the_end_of_the_command() {
-        let failure = "DEBUG Produce failed with INVALID_RECORD: topic \"t\" (kafka.request.logger)";
-        let first =
-            format!("[1] WARN The test controls are on (a)\n[2] {failure}\n[4] ERROR late (a)\n[5] {failure}\n");
+        let failure = "DEBUG Produce failed with INVALID_RECORD: topic \"t\"; cause: N bytes (kafka.request.logger)";
+        let [failure, again] = ["9", "10"].map(|size| failure.replace("N bytes", &format!("{size} bytes")));
+        let first = format!("[1] WARN The test controls are on (a)\n[2] {failure}\n[4] ERROR late (a)\n[5] {again}\n");
         let second =
             "[1] INFO fine (a)\n[2] DEBUG other (a)\nno line of ours\n[3] WARN early (a)\n[7] WARN stops (a)\n";
         let logs = [(1, &*first), (2, second)].map(|(id, log)| {
@@ -119,7 +136,7 @@ mod tests {
             "  [3] node 2: WARN early (a)",
             "  [4] node 1: ERROR late (a)",
             "ottla: the last failed requests:",
-            "  [5] node 1: Produce failed with INVALID_RECORD: topic \"t\" (2 times)",
+            "  [5] node 1: Produce failed with INVALID_RECORD: topic \"t\"; cause: 10 bytes (2 times)",
         ];
         assert_eq!(Vec::from_iter(report(&logs.each_ref()).lines()), wanted);
         assert_eq!(report(&[&Findings::default()]), "");

@@ -23,7 +23,14 @@ struct Levels {
 pub fn follow(path: PathBuf) {
     let mut levels = match read(&path) {
         Ok(levels) => levels,
-        Err(why) => return warn!(target: LOGGER, "{} cannot be read: {why}", path.display()),
+        Err(why) => {
+            return warn!(
+                target: LOGGER,
+                "Cannot read {}: {why}. Its log levels are not applied, and later changes are not noticed. Check \
+                 spec.kafka.logging, and restart the pod.",
+                path.display()
+            );
+        }
     };
     apply(&levels, &path);
     let watching = std::thread::Builder::new().name("log4j".into()).spawn(move || {
@@ -37,13 +44,23 @@ pub fn follow(path: PathBuf) {
         }
     });
     if let Err(error) = watching {
-        warn!(target: LOGGER, "Changes of log4j2.properties will not be noticed: {error}");
+        warn!(
+            target: LOGGER,
+            "Cannot start the thread that watches log4j2.properties: {error}. Changes of log levels in that file are \
+             not noticed. Restart the pod to apply them."
+        );
     }
 }
 
 fn apply(levels: &Levels, path: &Path) {
     if !PROCESS.replace(&levels.spec) {
-        warn!(target: LOGGER, "{} sets {}. What is no level is left out", path.display(), levels.spec);
+        warn!(
+            target: LOGGER,
+            "{} has an invalid log level among {}. That entry is ignored. Use TRACE, DEBUG, INFO, WARN, ERROR or \
+             FATAL.",
+            path.display(),
+            levels.spec
+        );
     }
 }
 

@@ -199,7 +199,8 @@ fn consumes(protocol_type: &str) -> bool {
     matches!(protocol_type, "" | "consumer")
 }
 
-fn partitions_of(assignment: &Assignment) -> Vec<TopicPartition> {
+/// Flattens the assignment of a member of a consumer group (KIP-848).
+pub fn partitions_of(assignment: &Assignment) -> Vec<TopicPartition> {
     let topics = assignment.topic_partitions.iter();
     topics
         .flat_map(|topic| topic.partitions.iter().map(|index| TopicPartition::new(&topic.topic_name, *index)))
@@ -217,7 +218,8 @@ fn classic_member(member: &DescribedGroupMember) -> Result<MemberDescription> {
     })
 }
 
-fn read_assignment(bytes: &[u8]) -> Result<Vec<TopicPartition>> {
+/// Decodes the assignment of a classic group's member, if its protocol type is `consumer`.
+pub fn read_assignment(bytes: &[u8]) -> Result<Vec<TopicPartition>> {
     if bytes.is_empty() {
         return Ok(Vec::new());
     }

@@ -182,8 +182,9 @@ impl EntryLog {
                 if !entries_in(&bytes).is_empty() {
                     let aside = dir.join(format!("aside-{name}.corrupt"));
                     tracing::warn!(
-                        "The first record of {} is corrupt, so the file is not used. If the metadata log has lost its end \
-                         too, the last changes of the metadata are missing. The file is kept as {}.",
+                        "The first record of {} is corrupt, so the file is not used, and is kept as {}. If the \
+                         metadata log has lost its end too, the latest metadata changes are missing. Check the disk, \
+                         and verify recent changes to topics and settings.",
                         path.display(),
                         aside.display()
                     );

@@ -236,7 +236,10 @@ impl Following {
             }
             Some(_) => {}
             None => {
-                tracing::warn!("Controller {id} has sent damaged metadata for offset {offset}. It is fetched again.");
+                tracing::warn!(
+                    "Controller {id} sent corrupt metadata at offset {offset}. The fetch is retried, and this broker \
+                     stops if the corruption persists. In that case, check the controller's disk."
+                );
                 self.damaged_at = Some((offset, now.mono_ms));
             }
         }

@@ -149,7 +149,11 @@ impl KafkaMetadataLog {
     fn delete(&self, paths: &[PathBuf]) {
         for path in paths {
             if let Err(error) = self.storage.remove_file(path) {
-                tracing::warn!("could not remove {}: {error}", path.display());
+                tracing::warn!(
+                    "Cannot delete the obsolete metadata log file {}: {error}. It is no longer used, but takes disk \
+                     space. Check the disk and its permissions.",
+                    path.display()
+                );
             }
         }
     }

@@ -71,10 +71,10 @@ pub enum RaftError {
     #[error(transparent)]
     Batch(#[from] BatchCodecError),
     /// A snapshot of the leader's could not be written.
-    #[error("a snapshot of the leader's: {0}")]
+    #[error("the leader's snapshot: {0}")]
     Checkpoint(#[from] CheckpointError),
     /// A snapshot of the leader's could not be read.
-    #[error("a snapshot of the leader's: {0}")]
+    #[error("the leader's snapshot: {0}")]
     Snapshot(#[from] RecoveryError),
     #[error("raft: {0}")]
     Raft(#[from] raft::Error),
@@ -795,7 +795,11 @@ impl RaftNode {
         };
         match write() {
             Ok(()) => self.written_state = Some(state),
-            Err(error) => tracing::warn!("could not write {}: {error}", path.display()),
+            Err(error) => tracing::warn!(
+                "Cannot write {}: {error}. The controller continues, and retries the write. Check the disk's free \
+                 space and permissions.",
+                path.display()
+            ),
         }
     }
 

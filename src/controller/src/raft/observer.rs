@@ -58,7 +58,7 @@ pub enum ObserverError {
     #[error(transparent)]
     Io(#[from] io::Error),
     /// The leader's copy of the log is corrupt.
-    #[error("controller {controller} keeps sending damaged metadata for offset {offset}: check its disk")]
+    #[error("controller {controller} keeps sending corrupt metadata for offset {offset}: check its disk")]
     Damaged { controller: i32, offset: i64 },
     /// The quorum has lost what it had committed (`KafkaRaftClient.handleFetchResponse`).
     #[error(
@@ -305,7 +305,9 @@ impl Observer {
         let name =
             suffixed_dir_name(CLUSTER_METADATA_TOPIC, 0, DirKind::Stray, &mut Rng::from_seed(now.wall_ms as u64));
         tracing::warn!(
-            "The quorum has other metadata from offset {end} on than it had told before. What it had told is kept as {name}."
+            "The controllers' metadata log differs from this broker's committed copy from offset {end} on, so they \
+             were probably restored or reformatted. The broker keeps its copy as {name}, and fetches the metadata \
+             again. If you did not expect this, keep that directory: it may be the last copy of the earlier metadata."
         );
         self.log.log().rename_dir(&name).map_err(LogError::from)?;
         let log_dir = self.dir.parent().unwrap_or(&self.dir).to_owned();
@@ -385,7 +387,11 @@ fn newest_snapshot(
         match checkpoint::read(storage, dir, &name) {
             Ok(content) => return Ok((Replayed::of_checkpoint(id, &content)?, Some(id))),
             Err(error) if !matches!(error, CheckpointError::Io(_)) && log_start <= end_of_newest(&ids) => {
-                tracing::error!("The snapshot {name} is damaged, and what came before it is read instead: {error}");
+                tracing::error!(
+                    "The metadata snapshot {name} in {} is corrupt: {error}. The metadata is loaded from earlier \
+                     snapshots and the log instead, so nothing is lost. Check the disk.",
+                    dir.display()
+                );
             }
             Err(error) => return Err(RecoveryError::Checkpoint { name, error }),
         }

@@ -62,8 +62,8 @@ pub enum RecoveryError {
     },
     /// The log differs from what raft committed, although no other program has written to it.
     #[error(
-        "the metadata log is damaged: up to offset {0} it does not hold what had been committed to it. Put a copy of its directory back; \
-         what a start has cut from the log is kept beside it"
+        "the metadata log is corrupt: up to offset {0} it does not have what was committed to it. Restore a backup \
+         of its directory. Anything that startup has truncated from the log is kept beside it"
     )]
     Damaged(i64),
     /// A sole voter's raft file is corrupt, and its metadata log has lost its unsynced end.
@@ -208,7 +208,11 @@ pub fn replay(
                     && id.end_offset > 0
                     && log.start_offset() <= ids.last().map_or(0, |before| before.end_offset) =>
             {
-                tracing::error!("The snapshot {name} is damaged, and what came before it is read instead: {error}");
+                tracing::error!(
+                    "The metadata snapshot {name} in {} is corrupt: {error}. The metadata is loaded from earlier \
+                     snapshots and the log instead, so nothing is lost. Check the disk.",
+                    dir.display()
+                );
             }
             Err(error) => return Err(RecoveryError::Checkpoint { name, error }),
         }
@@ -412,7 +416,10 @@ fn applied_alone(found: &Recovered, end: SnapshotId, told_epoch: Option<u64>) ->
     match applied_index(found, end)? {
         None if !is_written_since && is_corrupt => {
             // The replay has checked every batch of the metadata log, and a sole voter has made no promise to others.
-            tracing::warn!("The *.raft file is corrupt or short. It is rebuilt from the metadata log.");
+            tracing::warn!(
+                "The *.raft file in __cluster_metadata-0 is corrupt or truncated. It is rebuilt from the metadata log, \
+                 and startup continues. Check the disk."
+            );
             Ok(None)
         }
         None if !is_written_since => Err(RecoveryError::Damaged(end.end_offset)),

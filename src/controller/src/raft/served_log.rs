@@ -108,7 +108,11 @@ impl ServedLog {
         match read() {
             Ok(records) => Ok(ObserverFetchResult::Records { records, high_watermark }),
             Err(error) => {
-                tracing::error!(%error, "the metadata log cannot be read");
+                tracing::error!(
+                    "Cannot read the metadata log at offset {}: {error}. The broker that fetches it gets \
+                     KAFKA_STORAGE_ERROR, and retries. If this continues, check this controller's disk.",
+                    asked.offset
+                );
                 Err(KafkaError::KafkaStorageError)
             }
         }

@@ -117,7 +117,11 @@ impl Upkeep {
     }
 
     fn put_off(&mut self, what: &str, error: &dyn std::fmt::Display, now: Now) {
-        tracing::warn!("Could not write {what} in {}, and goes on without it: {error}", self.dir.display());
+        tracing::warn!(
+            "Cannot write {what} in {}: {error}. The broker does not need it to follow the metadata log, and retries \
+             later. Check the disk's free space and permissions.",
+            self.dir.display()
+        );
         self.pause_until_ms = now.mono_ms + RETRY_MS;
     }
 

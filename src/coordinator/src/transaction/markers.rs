@@ -59,7 +59,9 @@ impl Markers {
                 KafkaError::None => {}
                 // No try would succeed. If another coordinator has gone on, this one cannot record the end anyway.
                 KafkaError::InvalidProducerEpoch => tracing::warn!(
-                    "{}-{} knows a later epoch of transactionalId {:?}, and takes no marker for epoch {}",
+                    "{}-{} rejected the transaction marker of transactionalId {:?} with epoch {}, because it has seen \
+                     a later producer epoch. The marker is not sent again: usually a newer coordinator has ended the \
+                     transaction. If read_committed consumers are stuck, run kafka-transactions find-hanging.",
                     partition.0,
                     partition.1,
                     call.transactional_id,

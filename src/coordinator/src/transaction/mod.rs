@@ -159,7 +159,9 @@ impl TransactionCoordinator {
         let id = &asked.id;
         if !self.has_room_for(&asked) {
             tracing::warn!(
-                "transactionalId {id:?} is refused: transactions take {} bytes of memory",
+                "Rejected a request of transactionalId {id:?}: the transaction state on this broker has reached its \
+                 memory limit, at {} bytes. The producer gets COORDINATOR_NOT_AVAILABLE until other ids expire. Reuse \
+                 transactional ids, or lower transactional.id.expiration.ms.",
                 self.config.memory.used()
             );
             return cx.reply(token, Err(KafkaError::CoordinatorNotAvailable));

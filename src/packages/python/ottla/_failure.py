@@ -42,35 +42,37 @@ class Server(Controls):
     def __init__(self, urls: list[str]) -> None:
         super().__init__(urls)
         self._is_stopped = False
-        self._requests_at_stop: list[str] | None = None
+        self._sections_at_stop: dict[str, list[str]] | None = None
         WATCH.servers.append(self)
 
     def report(self) -> str:
-        """The last warnings and failed requests, as a failed test shows them. Call it before `stop`."""
-        parts = {
-            "Failed requests:": self._failed_requests(),
-            "Warnings and errors:": self._warnings()[-_WARNINGS_MAX:],
-        }
+        """The diagnoses, last warnings and failed requests, as a failed test shows them. Call it before `stop`."""
+        parts = {**self._request_sections(), "Warnings and errors:": self._warnings()[-_WARNINGS_MAX:]}
         text = "\n".join("\n  ".join([title, *lines]) for title, lines in parts.items() if lines)
         return text or "No warnings and no failed requests."
 
     def _warnings(self) -> list[str]:
         raise NotImplementedError
 
-    def _failed_requests(self) -> list[str]:
-        if self._requests_at_stop is not None:
-            return self._requests_at_stop
+    def _request_sections(self) -> dict[str, list[str]]:
+        if self._sections_at_stop is not None:
+            return self._sections_at_stop
         try:
-            return [request["text"] for request in self._call("GET", "requests")["failed"]]
+            response = self._call("GET", "requests")
+            return {
+                # An older binary makes no diagnoses.
+                "Diagnoses:": [diagnosis["text"] for diagnosis in response.get("diagnoses", [])],
+                "Failed requests:": [request["text"] for request in response["failed"]],
+            }
         except Exception as error:  # A test may have mocked or forbidden sockets, and its own failure matters more.
-            return [f"unknown: {error}"]
+            return {"Failed requests:": [f"unknown: {error}"]}
 
     def _before_stop(self) -> None:
         if self._is_stopped:
             return
         # A paused node would delay the answer by seconds, also for a test that passes.
-        if WATCH.is_in_test and not self._silent_nodes and self._requests_at_stop is None:
-            self._requests_at_stop = self._failed_requests()
+        if WATCH.is_in_test and not self._silent_nodes and self._sections_at_stop is None:
+            self._sections_at_stop = self._request_sections()
         if not WATCH.is_under_pytest:
             with suppress(ValueError):
                 WATCH.servers.remove(self)
@@ -80,7 +82,7 @@ class Server(Controls):
         # What pytest.fail raises is no Exception. Nor are a skip and Ctrl-C, which are no failures.
         if self._is_stopped or not (isinstance(error, Exception) or type(error).__name__ == "Failed"):
             return
-        self._requests_at_stop = self._failed_requests()
+        self._sections_at_stop = self._request_sections()
         if not WATCH.is_under_pytest:
             print(f"ottla at {self.bootstrap_servers}\n{self.report()}", file=sys.stderr)
         hold([self], f"{type(error).__name__}: {error}")

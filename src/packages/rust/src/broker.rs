@@ -98,7 +98,7 @@ impl Broker {
         *state = State::Stopped;
     }
 
-    /// The broker's last warnings and failed requests. They are printed if a panic drops the broker.
+    /// The broker's diagnoses, last warnings and failed requests. They are printed if a panic drops the broker.
     pub fn failure_report(&self) -> String {
         failure::report(&self.controls, self.bootstrap_servers(), &self.log())
     }

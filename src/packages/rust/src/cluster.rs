@@ -103,7 +103,7 @@ impl Cluster {
         *lock(&self.process) = None;
     }
 
-    /// The nodes' last warnings and failed requests. They are printed if a panic drops the cluster.
+    /// The nodes' diagnoses, last warnings and failed requests. They are printed if a panic drops the cluster.
     pub fn failure_report(&self) -> String {
         let mut lines = Vec::new();
         for node in 1..=self.nodes {

@@ -1,6 +1,7 @@
-//! What a failed test shows: the broker's warnings, its failed requests and, if a variable asks for it, the web UI.
+//! What a failed test shows: diagnoses, warnings, failed requests and, if a variable asks for it, the web UI.
 
 use crate::{Controls, Error, Options, Result, lock};
+use serde_json::Value;
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
 use std::sync::{Condvar, Mutex, Once};
@@ -51,16 +52,23 @@ impl fmt::Debug for ReportOnPanic<'_> {
 
 pub(crate) fn report(controls: &Controls, bootstrap_servers: &str, log: &str) -> String {
     let warnings = Vec::from_iter(log.lines().filter(|line| is_warning(line)));
-    let mut text = section("warnings", bootstrap_servers, &warnings[warnings.len().saturating_sub(WARNINGS_MAX)..]);
-    text += &match controls.call("GET", "requests", None) {
-        Ok(answer) => {
-            let failed = answer["failed"].as_array().into_iter().flatten();
-            let lines = Vec::from_iter(failed.filter_map(|request| request["text"].as_str()));
-            section("failed requests", bootstrap_servers, &lines)
+    let warnings = section("warnings", bootstrap_servers, &warnings[warnings.len().saturating_sub(WARNINGS_MAX)..]);
+    match controls.call("GET", "requests", None) {
+        Ok(response) => {
+            let diagnoses = match &texts(&response["diagnoses"])[..] {
+                [] => String::new(),
+                lines => format!("ottla: diagnoses of {bootstrap_servers}:\n  {}\n", lines.join("\n  ")),
+            };
+            let failed = section("failed requests", bootstrap_servers, &texts(&response["failed"]));
+            format!("{diagnoses}{warnings}{failed}")
         }
-        Err(error) => format!("ottla: the failed requests of {bootstrap_servers} are not known: {error}\n"),
-    };
-    text
+        Err(error) => format!("{warnings}ottla: the failed requests of {bootstrap_servers} are not known: {error}\n"),
+    }
+}
+
+/// A missing list counts as empty: an older binary makes no diagnoses.
+fn texts(entries: &Value) -> Vec<&str> {
+    entries.as_array().into_iter().flatten().filter_map(|entry| entry["text"].as_str()).collect()
 }
 
 fn is_warning(line: &str) -> bool {

@@ -142,7 +142,8 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     fn copy_again(&mut self, cause: &str) -> Follow {
         tracing::warn!(
-            "{} is copied again from its leader, whose compaction has {cause}. The replica is out of the ISR until then.",
+            "{} is copied again from its leader, whose compaction has {cause}. The replica is out of the ISR until the \
+             copy is complete. No action is needed.",
             self.log.dir().display()
         );
         self.repair.copy.is_stale = true;

@@ -76,9 +76,9 @@ impl<P, F: FetchWait> Partition<P, F> {
         let Some(last) = self.last_truncation.as_mut().filter(is_same).filter(|_| is_removing) else { return false };
         if last.repeated_in.is_none() {
             tracing::error!(
-                "Not truncating {} to offset {offset} a second time: its leader, broker {}, rejects records that it has \
-                 sent itself. The replica stays out of the ISR. Move the leadership, or stop that broker and remove its \
-                 leader-epoch-checkpoint of this partition.",
+                "Not truncating {} to offset {offset} a second time: its leader, broker {}, rejects records that it \
+                 has sent itself, so its leader epochs are wrong. This replica stays out of the ISR. Move the \
+                 leadership, or stop that broker and remove its leader-epoch-checkpoint file of this partition.",
                 self.log.dir().display(),
                 asked.leader
             );
@@ -100,16 +100,18 @@ impl<P, F: FetchWait> Partition<P, F> {
         let refuses = offset < committed && may_be_replaced;
         if !std::mem::replace(&mut self.refuses_truncation, refuses) && refuses {
             tracing::error!(
-                "Not truncating {} to offset {offset}: its leader is missing the committed records up to {committed}. The \
-                 controller is asked for another leader.",
+                "Not truncating {} to offset {offset}: its leader is missing committed records up to offset \
+                 {committed}. This replica keeps them, and asks the controller for another leader. Check the disk of \
+                 the current leader.",
                 self.log.dir().display()
             );
         }
         let is_full = offset < committed && !refuses && !self.log.may_keep_aside();
         if !std::mem::replace(&mut self.repair.is_aside_full, is_full) && is_full {
             tracing::error!(
-                "Not truncating {} to offset {offset}: the committed records up to {committed} have to be kept aside, and \
-                 its aside-* files have reached their limit. The replica stays out of the ISR until you remove them.",
+                "Not truncating {} to offset {offset}: the committed records up to offset {committed} must first be \
+                 saved in an aside-* file, and those files have reached their size limit. The replica stays out of the \
+                 ISR. Move the aside-* files to a safe place: they may be the only copy of their records.",
                 self.log.dir().display()
             );
         }
@@ -123,7 +125,9 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
         if offset < self.log.high_watermark() {
             tracing::warn!(
-                "Truncating {} to offset {offset} below high watermark {}. The records are kept aside.",
+                "Truncating {} to offset {offset} below high watermark {}. The leader is missing these committed \
+                 records, as after an unclean election, so consumers can no longer read them. They are saved in an \
+                 aside-* file in that directory, in case you need them.",
                 self.log.dir().display(),
                 self.log.high_watermark()
             );

@@ -80,7 +80,7 @@ impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Obstacle::Error(error) => f.write_str(error.name()),
-            Obstacle::NoProgress(offset) => write!(f, "an unusable answer of the leader for offset {offset}"),
+            Obstacle::NoProgress(offset) => write!(f, "an unusable response from the leader for offset {offset}"),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! How a follower handles fetch responses (`AbstractFetcherThread`, `ReplicaFetcherThread`).
 //!
 //! Divergence is detected in the fetch itself (KIP-595): the follower sends the epoch of its last record, the leader
-//! answers with its end offset for that epoch, and the follower truncates what lies beyond ([`super::divergence`]).
+//! answers with its end offset for that epoch, and the follower truncates what lies beyond (`divergence`).
 //!
 //! Invariants
 //! - The high watermark advances only over records that the leader has confirmed: a response with a diverging epoch
@@ -163,8 +163,9 @@ impl<P, F: FetchWait> Partition<P, F> {
         let misfit = first_misfit(records, end, self.repair.misfit);
         if corrected.is_some() && misfit.is_none_or(|(position, _)| position > 0) {
             tracing::warn!(
-                "The leader of {}, broker {}, has a batch with a corrupt offset near offset {}. This replica takes the \
-                 true offset from the next batch. Check that broker's disk, and move the leadership.",
+                "The leader of {}, broker {}, has a batch with a corrupt base offset near offset {}. This replica \
+                 derives the correct offset from the next batch, and continues. Check that broker's disk, and move the \
+                 leadership.",
                 self.log.dir().display(),
                 asked.leader,
                 end.offset

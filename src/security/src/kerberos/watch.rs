@@ -97,7 +97,10 @@ impl File {
         let keytab = self.keytab();
         match &keytab {
             Ok(_) => tracing::info!("The keytab {} has changed, and its keys are in force", self.path),
-            Err(why) => tracing::warn!("{why}. The keys that were read before stay in force"),
+            Err(why) => tracing::warn!(
+                "{why}. The listener keeps using the keys that it read before. Fix the file: it is reloaded without a \
+                 restart."
+            ),
         }
         keytab.ok()
     }

@@ -188,7 +188,12 @@ impl<'a> Kubernetes<'a> {
                 return Err(object.failed(why));
             }
             if pause == PAUSE_MIN {
-                tracing::warn!(target: LOGGER, "{}. It is asked again for up to 30 s", object.failed(why));
+                tracing::warn!(
+                    target: LOGGER,
+                    "{}. Retrying for up to 30 s. If that fails too, check that the pod can reach the Kubernetes API \
+                     server.",
+                    object.failed(why)
+                );
             }
             std::thread::sleep(pause);
             pause = PAUSE_MAX.min(2 * pause);

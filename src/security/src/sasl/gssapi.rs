@@ -116,7 +116,11 @@ fn rules(of_mechanism: &Keys, config: &Config) -> Result<Rules> {
     let keys = of_mechanism.without_mechanism();
     let (ignored, read) = (of_mechanism.name(RULES_KEY), keys.own_name(RULES_KEY));
     if of_mechanism.get(RULES_KEY) != keys.get(RULES_KEY) {
-        tracing::warn!(target: "kafka.server.KafkaConfig", "{ignored} has no effect, as in Kafka: set {read}");
+        tracing::warn!(
+            target: "kafka.server.KafkaConfig",
+            "{ignored} has no effect, as in Kafka: the rules are not read under a mechanism's prefix. Set {read} \
+             instead."
+        );
     }
     let rules = Rules::parse(&keys.list(RULES_KEY), config.default_realm());
     let rules = rules.map_err(|why| keys.invalid(RULES_KEY, why))?;

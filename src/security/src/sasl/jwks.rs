@@ -90,7 +90,10 @@ impl Jwks {
             Ok((keys, bytes)) => (keys, Some(bytes), interval),
             Err(why) if needs_first => return Err(why),
             Err(why) => {
-                tracing::warn!("Tokens are refused until {name} has keys: {why}");
+                tracing::warn!(
+                    "Cannot load the token signing keys from {name}: {why}. All tokens are rejected until a retry \
+                     succeeds. Check that address and the identity provider."
+                );
                 (Arc::from([]), None, pause)
             }
         };
@@ -112,8 +115,14 @@ impl Jwks {
                 });
                 if let Err(why) = renewed {
                     let is_expired = shared.lock().confirmed.elapsed() >= expiry;
-                    let state = if is_expired { "have expired, so tokens are refused" } else { "stay as they are" };
-                    tracing::warn!("The keys of {name} {state}: {why}");
+                    let consequence = match is_expired {
+                        true => "The previous keys have expired, so all tokens are rejected.",
+                        false => "The previous keys are still used.",
+                    };
+                    tracing::warn!(
+                        "Cannot refresh the token signing keys from {name}: {why}. {consequence} This is retried; \
+                         check that address and the identity provider."
+                    );
                     wait = interval.min(SOON);
                 }
                 std::thread::sleep(pause);
@@ -156,7 +165,7 @@ fn read_first(read: impl Fn() -> std::result::Result<Vec<u8>, Failure>) -> std::
 /// The keys for signatures. `name` is the key of the configuration that has their address.
 fn parse(bytes: &[u8], name: &str, choice: Choice) -> std::result::Result<Arc<[Key]>, String> {
     let set = serde_json::from_slice::<Value>(bytes).unwrap_or_default();
-    let all = set["keys"].as_array().ok_or("it is no JSON Web Key Set")?;
+    let all = set["keys"].as_array().ok_or("it is not a JSON Web Key Set")?;
     let verifies = |key: &&Value| match choice {
         Choice::Fitting => {
             (key["use"].is_null() || key["use"] == "sig")
@@ -169,7 +178,8 @@ fn parse(bytes: &[u8], name: &str, choice: Choice) -> std::result::Result<Arc<[K
         Some(public) => Some(Key { id: key["kid"].clone(), public }),
         None => {
             tracing::warn!(
-                "The key {} of {name} cannot be used, so its tokens are refused. Keys are {KINDS}",
+                "The signing key {} from {name} is malformed or not supported, so tokens that are signed with it are \
+                 rejected. Have the identity provider use a supported key: {KINDS}.",
                 key["kid"]
             );
             None

@@ -110,7 +110,12 @@ impl Validator {
     }
 
     fn unsecured(keys: &Keys, module: &Module) -> Result<Validator> {
-        tracing::warn!(target: LOGGER, "Without {} tokens are not signed: anybody can be any user. That is for tests only.", keys.own_name(HANDLER));
+        tracing::warn!(
+            target: LOGGER,
+            "OAUTHBEARER accepts unsigned tokens, so anybody can log in as any user. Use this only for tests. In \
+             production, set {} to org.apache.kafka.common.security.oauthbearer.{SIGNED}.",
+            keys.own_name(HANDLER)
+        );
         let option = |name: &str, default| module.get(&format!("unsecuredValidator{name}")).map_or(default, str::trim);
         let skew_ms = option("AllowableClockSkewMs", "0").parse::<u32>();
         let skew_ms = skew_ms
@@ -145,10 +150,14 @@ impl Validator {
     /// The error is what the client is told.
     pub fn validate(&self, token: &str, wall_ms: i64) -> std::result::Result<Identity, String> {
         let invalid = |why: &str| {
-            tracing::warn!(target: LOGGER, "Could not validate the access token: {why}");
+            tracing::warn!(
+                target: LOGGER,
+                "Could not validate the access token: {why}. The login is rejected. Check the client's token against \
+                 the listener's OAUTHBEARER settings."
+            );
             r#"{"status":"invalid_token"}"#.to_owned()
         };
-        let jwt = Jwt::parse(token).ok_or_else(|| invalid("it is no JWT"))?;
+        let jwt = Jwt::parse(token).ok_or_else(|| invalid("it is not a JWT"))?;
         let identity = self.judge(&jwt, wall_ms).map_err(invalid)?;
         match &self.kind {
             Kind::Unsecured { scope_claim, scopes } if !scopes.iter().all(|scope| jwt.has(scope_claim, scope)) => {
@@ -174,7 +183,10 @@ impl Validator {
                     audiences.is_empty() || audiences.iter().any(|audience| jwt.has("aud", audience)),
                     "it is for another audience",
                 )?;
-                ensure(issuer.as_ref().is_none_or(|issuer| jwt.claims["iss"] == **issuer), "it is of another issuer")?;
+                ensure(
+                    issuer.as_ref().is_none_or(|issuer| jwt.claims["iss"] == **issuer),
+                    "it is from another issuer",
+                )?;
                 ensure(jwt.time_ms("iat").is_some(), "it does not say when it was issued")?;
                 "nbf"
             }

@@ -131,7 +131,11 @@ impl Shared {
                 (state.good_until_ms - wall_ms).max(0)
             };
             let (why, left_s) = (failure.why, left_ms / 1000);
-            tracing::warn!(target: LOGGER, "No token could be fetched: {why}. The last one is good for {left_s} s");
+            tracing::warn!(
+                target: LOGGER,
+                "Cannot fetch an OAuth token: {why}. The last token, if any, is valid for another {left_s} s, and \
+                 logins fail without one. This is retried; check the token endpoint and the client's credentials."
+            );
             if left_ms > 0 || failure.is_final {
                 pause = pause.max(PAUSE);
             }

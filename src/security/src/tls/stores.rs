@@ -98,7 +98,10 @@ pub fn identities(keys: &Keys) -> Result<Vec<Arc<CertifiedKey>>> {
         if usable.is_empty() {
             return Err(ConfigError(format!("Failed to load SSL keystore {place}: {why}")));
         }
-        tracing::warn!("A key of the SSL keystore {place} is not used: {why}");
+        tracing::warn!(
+            "Ignoring a private key in the SSL keystore {place}: {why}. The other keys are used. If TLS needs this \
+             one, replace it."
+        );
     }
     Ok(usable.into_iter().flatten().collect())
 }
@@ -164,7 +167,10 @@ fn authorities_of_machine() -> Vec<CertificateDer<'static>> {
         }
     }
     if found.is_empty() {
-        tracing::warn!("Every certificate will be refused, because {NO_AUTHORITY}{errors}");
+        tracing::warn!(
+            "Every TLS certificate will be rejected, because {NO_AUTHORITY}{errors}. Set ssl.truststore.location, or \
+             install CA certificates."
+        );
     }
     found.sort_unstable_by(|one, other| one.cmp(other));
     found.dedup();
@@ -182,8 +188,14 @@ pub fn warn_of_unusable(trusted: &[CertificateDer<'_>]) {
     for der in trusted {
         match Certificate::parse(der).map(|certificate| algorithms::check_key(&certificate, algorithms)) {
             Some(Ok(())) => {}
-            Some(Err(why)) => tracing::warn!("A certificate of the trust store is not used: {why}"),
-            None => tracing::warn!("A certificate of the trust store is not used: it cannot be read"),
+            Some(Err(why)) => tracing::warn!(
+                "Ignoring a certificate in the trust store: {why}. Peers that depend on it fail the TLS handshake. \
+                 Replace it, or remove it if it is not needed."
+            ),
+            None => tracing::warn!(
+                "Ignoring a certificate in the trust store, because it cannot be parsed. Peers that depend on it fail \
+                 the TLS handshake. Replace it, or remove it if it is not needed."
+            ),
         }
     }
 }

@@ -148,9 +148,18 @@ impl Dialer {
 }
 
 fn log(host: &str, port: u16, stage: Stage, cause: &str) {
+    let cause = cause.trim_end_matches('.');
     match stage {
-        Stage::Authenticating => tracing::error!(target: LOGGER, "Connection to {host}:{port} {cause}"),
-        Stage::Connecting | Stage::Asking => tracing::warn!(target: LOGGER, "Connection to {host}:{port} {cause}"),
+        Stage::Authenticating => tracing::error!(
+            target: LOGGER,
+            "Connection to {host}:{port} {cause}. Requests to that node fail, and are retried. Check the TLS and SASL \
+             settings of both nodes."
+        ),
+        Stage::Connecting | Stage::Asking => tracing::warn!(
+            target: LOGGER,
+            "Connection to {host}:{port} {cause}. Requests to that node fail, and are retried. Check that it is \
+             running and reachable at this address, and look at its log."
+        ),
     }
 }
 

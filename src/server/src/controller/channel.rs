@@ -137,8 +137,9 @@ impl Channel {
             }
             ControllerKind::Ottla { has_same_authorizer: false } if is_new && self.authorizer.is_some() => {
                 tracing::warn!(
-                    "The controller at {host}:{port} has other values of authorizer.class.name, super.users or \
-                     allow.everyone.if.no.acl.found. This broker goes by its own; in Apache Kafka the controller's would count"
+                    "The controller at {host}:{port} has different values for authorizer.class.name, super.users or \
+                     allow.everyone.if.no.acl.found. This broker authorizes admin requests with its own values, \
+                     whereas Apache Kafka would use the controller's. Set the same values on all nodes."
                 )
             }
             _ => {}

@@ -78,7 +78,9 @@ impl DiskRetry {
                         waited = true;
                         error!(
                             target: "kafka.server.ControllerServer",
-                            "No room for metadata in {}: until there is, this node decides nothing and learns of nothing new ({error})",
+                            "Cannot write the metadata log at {}: {error}. This node keeps retrying, and cannot make \
+                             or receive metadata changes meanwhile. Free disk space on that volume, or raise `ulimit \
+                             -n` if too many files are open.",
                             path.display()
                         );
                     }
@@ -88,7 +90,7 @@ impl DiskRetry {
                 result => {
                     if waited && result.is_ok() {
                         self.is_disk_full.send_replace(false);
-                        info!(target: "kafka.server.ControllerServer", "There is room for metadata again");
+                        info!(target: "kafka.server.ControllerServer", "The metadata log can be written again");
                     }
                     return result;
                 }

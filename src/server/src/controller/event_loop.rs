@@ -91,7 +91,11 @@ impl EventLoop {
 
     pub fn run(mut self, incoming: &Receiver<Box<Message>>) {
         if let Err(error) = self.serve(incoming) {
-            tracing::error!(target: "kafka.server.ControllerServer", "The controller cannot go on: {error}");
+            tracing::error!(
+                target: "kafka.server.ControllerServer",
+                "The controller has failed: {error}. The node stops. Fix the cause, such as a failed disk, and restart \
+                 it."
+            );
             if !self.disk_retry.is_enabled() {
                 // The node is stopping already.
                 return;
@@ -185,7 +189,10 @@ impl EventLoop {
                 let begun = Instant::now();
                 self.core.request(self.next_token, &request, now)?;
                 if let Some(slow) = self.performance.observe(event_name(&request), begun.elapsed()) {
-                    tracing::error!(target: EVENT_LOGGER, "{slow}");
+                    tracing::error!(
+                        target: EVENT_LOGGER,
+                        "{slow} Other controller requests had to wait. If this recurs, check the node's CPU load."
+                    );
                 }
             }
             Message::DescribeQuorum(sender) => describe.push(sender),

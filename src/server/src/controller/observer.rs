@@ -68,7 +68,10 @@ impl ObserverThread {
         let controllers =
             Controllers { addresses: bootstrap_servers(config), static_voters, listener: listener.clone() };
         if controllers.addresses.is_empty() {
-            tracing::error!("controller.quorum.voters and controller.quorum.bootstrap.servers name no controller");
+            tracing::error!(
+                "Neither controller.quorum.voters nor controller.quorum.bootstrap.servers names a controller, so this \
+                 broker may never find the quorum. Set controller.quorum.bootstrap.servers, and restart the node."
+            );
         }
         let limits = Limits {
             answer_ms: u64::try_from(config.quorum.request_timeout_ms).unwrap_or(0),
@@ -143,12 +146,19 @@ impl Follower {
                     // The thread was waiting for disk space when the node was stopped.
                     break;
                 }
-                tracing::error!(target: "org.apache.kafka.raft.KafkaRaftClient", "The metadata log cannot be followed: {error}");
+                tracing::error!(
+                    target: "org.apache.kafka.raft.KafkaRaftClient",
+                    "Cannot follow the metadata log: {error}. The node stops, because it must not serve with stale \
+                     metadata. Fix the cause before you restart it."
+                );
                 crate::telemetry::lines::exit(1);
             }
         }
         if let Err(error) = self.following.close(self.clock.now()) {
-            tracing::warn!(%error, "the metadata log cannot be closed cleanly");
+            tracing::warn!(
+                "Cannot close the metadata log cleanly: {error}. The next startup recovers it, and fetches what is \
+                 missing from the controllers. Check the disk."
+            );
         }
     }
 

@@ -278,8 +278,9 @@ async fn deliver(
         message.encode(&mut body);
         if body.len() > FRAME_MAX && !std::mem::replace(&mut has_warned, true) {
             tracing::error!(
-                "Controller {peer} needs a snapshot of the metadata, which has {} bytes. It takes one above {FRAME_MAX} bytes only if its \
-                 socket.request.max.bytes allows that.",
+                "Controller {peer} needs a metadata snapshot of {} bytes, which exceeds the default limit of \
+                 {FRAME_MAX}. It cannot catch up unless it accepts a request of that size. Make sure that its \
+                 socket.request.max.bytes is larger than the snapshot.",
                 body.len()
             );
         }

@@ -170,7 +170,12 @@ async fn send_in_envelope(
         }
         // As in Kafka, the client is not told what is wrong between nodes.
         (error, _) => {
-            tracing::warn!("The controller refuses a request that this broker hands on: {}", error.name());
+            tracing::warn!(
+                "The active controller rejected a client request that this broker forwarded: {}. The client gets \
+                 UNKNOWN_SERVER_ERROR. Check the controller's log, and that this broker's principal has the \
+                 CLUSTER_ACTION permission.",
+                error.name()
+            );
             Err(KafkaError::UnknownServerError)
         }
     };

@@ -581,9 +581,9 @@ impl<K: Kind> Shards<K> {
     fn take_offline(&self, handle: &ShardHandle<K::Machine>, breach: &str) {
         let index = handle.replica.index;
         tracing::error!(
-            partition = index,
-            "the {} coordinator of {}-{index} is offline, because an invariant is broken in {breach}. This is a bug in \
-             Ottla. Restart the node, or move the partition's leader, to load the coordinator again.",
+            "The {} coordinator of {}-{index} is offline, because an invariant is broken in {breach}. Its clients get \
+             NOT_COORDINATOR. Restart the node or move the partition's leadership to load it again, and report this \
+             bug in Ottla.",
             K::NAME,
             K::TOPIC
         );
@@ -651,7 +651,18 @@ impl<K: Kind> Shards<K> {
         let begin = self.host.clock.now();
         let loaded = self.replay_log(replica, epoch, || self.is_loading(index, number));
         if let Err(error) = &loaded {
-            tracing::error!(partition = index, "the {} coordinator cannot load {}: {error}", K::NAME, K::TOPIC);
+            let consequence = match error.passes() {
+                true => "Its clients have to wait. The load is retried every second.",
+                false => {
+                    "Its clients get NOT_COORDINATOR until a replica with an intact log leads the partition. Check \
+                     this broker's disk."
+                }
+            };
+            tracing::error!(
+                "Cannot load the {} coordinator from {}-{index}: {error}. {consequence}",
+                K::NAME,
+                K::TOPIC
+            );
         }
         match loaded {
             Ok(None) => return,
@@ -801,10 +812,11 @@ fn refusal<R: Record>(
     let owner = entries.records().first().map_or_else(|| "the end of a transaction".to_owned(), Record::owner);
     let limit = replica.settings().max_message_bytes;
     let more =
-        if unlogged > 0 { format!(" Refused since the last such line: {unlogged} more.") } else { String::new() };
+        if unlogged > 0 { format!(" Rejected since the last such line: {unlogged} more.") } else { String::new() };
     format!(
-        "Partition {topic}-{index} has refused a batch for {owner} with {}. Records: {count}, bytes: {bytes}, \
-         max.message.bytes: {limit}.{more}",
+        "Partition {topic}-{index} rejected a batch for {owner} with {} (records: {count}, bytes: {bytes}, \
+         max.message.bytes: {limit}). The operation that wrote it fails. If the batch is too large, raise \
+         max.message.bytes of {topic}; otherwise check the partition's ISR and disk.{more}",
         error.name()
     )
 }

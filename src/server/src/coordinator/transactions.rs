@@ -143,7 +143,10 @@ impl Transactions {
     pub async fn check_served(&self) -> Result<(), KafkaError> {
         match self.api_support.check(WriteTxnMarkersRequest::KEY).await {
             Err(Unsupported::Lacking(broker)) => {
-                tracing::warn!("Transactions are refused until broker {broker} runs a release that has them");
+                tracing::warn!(
+                    "Transactions are rejected, because broker {broker} runs a release that does not support them. \
+                     Transactional producers get TRANSACTIONAL_ID_AUTHORIZATION_FAILED. Upgrade that broker."
+                );
                 return Err(KafkaError::TransactionalIdAuthorizationFailed);
             }
             Err(Unsupported::Unknown)

@@ -227,7 +227,10 @@ fn host_quotas(
 fn address_of(host: &str) -> Option<IpAddr> {
     let found = (host, 0).to_socket_addrs().ok().and_then(|mut found| found.next());
     if found.is_none() {
-        tracing::warn!(host, "a quota is set for a host that is not known");
+        tracing::warn!(
+            "Cannot resolve the host {host} of a connection_creation_rate quota. The quota applies to the host's last \
+             known address, if any. Set it for an IP address instead."
+        );
     }
     found.map(|address| address.ip().to_canonical())
 }

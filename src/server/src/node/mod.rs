@@ -4,7 +4,7 @@
 //! controller), [`progress`] (whether it should lead), [`shares`] (of share consumers), `topics` (those that come into
 //! being by being used), `streams_topics` (those that streams groups ask for), [`controls`], [`consumers`] and
 //! [`as_version`] (for tests), [`schema_verdicts`] (the cache of schema validation), [`declared`] (what `--topic` and
-//! `--seed` ask for).
+//! `--seed` ask for), [`observer`] (for diagnoses).
 
 pub mod as_version;
 pub mod config;
@@ -13,6 +13,7 @@ pub mod consumers;
 pub mod controls;
 pub mod declared;
 pub mod lifecycle;
+pub mod observer;
 pub mod progress;
 pub mod schema_verdicts;
 pub mod shares;
@@ -31,6 +32,7 @@ use crate::replica::{Replica, ReplicaManager};
 use crate::security::Security;
 use crate::telemetry::failed_requests;
 use crate::telemetry::metrics::Metrics;
+use crate::telemetry::rejections::RejectionLog;
 use crate::telemetry::request_log::RequestLog;
 use config::NodeConfig;
 use lifecycle::SharedLifecycle;
@@ -56,6 +58,9 @@ pub struct Node {
     pub controls: Option<controls::Controls>,
     /// Present with `--ui`.
     pub request_log: Option<RequestLog>,
+    /// Present with `--diagnoses`, `--ui` or `--test-controls`, and under `ottla run`.
+    pub observer: Option<Arc<observer::Observer>>,
+    pub rejections: Arc<RejectionLog>,
     /// The web UI may make changes: with `--ui-write`, or with `--ui` and `--test-controls`.
     pub ui_writes: bool,
     pub as_version: Option<&'static as_version::Release>,

@@ -10,12 +10,14 @@ use crate::controller::envelope::Sender;
 use crate::coordinator::ShareCoordinators;
 use crate::coordinator::persister::Home;
 use crate::limits::waits::timeout_ms;
+use crate::telemetry::rejections::RejectionLog;
 use crate::time::{self, Instant};
 use ottla_base::config::keys;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic};
 use ottla_client::Request as _;
 use ottla_controller::topics::validate_topic_name;
+use ottla_diagnostics::Cause;
 use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_net::task::boxed;
 use ottla_protocol::messages::WriteShareGroupStateRequest;
@@ -77,11 +79,16 @@ impl Node {
                     let error = match topic.error.error {
                         KafkaError::None | KafkaError::TopicAlreadyExists => KafkaError::None,
                         other => {
-                            tracing::warn!(
-                                "Auto topic creation failed for {} with error '{}'",
-                                topic.name,
-                                other.name()
-                            );
+                            let what =
+                                format!("Auto topic creation failed for {} with error '{}'", topic.name, other.name());
+                            if self.rejections.admit_warning(sender.map(|it| it.address), other.name(), &what) {
+                                let why = topic.error.message.as_deref().unwrap_or(other.default_message());
+                                tracing::warn!(
+                                    "{what}: {}. The client gets UNKNOWN_TOPIC_OR_PARTITION. Create the topic with \
+                                     kafka-topics, or check num.partitions and default.replication.factor.",
+                                    why.trim_end_matches('.')
+                                );
+                            }
                             // What Kafka answers while, and when, creation does not succeed.
                             KafkaError::UnknownTopicOrPartition
                         }
@@ -142,12 +149,30 @@ impl Node {
         }
     }
 
+    /// Returns the cause if an internal topic does not exist, and has more replicas than there are brokers.
+    pub fn too_few_brokers(&self, name: &str) -> Option<Cause> {
+        let (topic, key) = match name {
+            CONSUMER_OFFSETS_TOPIC => (CONSUMER_OFFSETS_TOPIC, keys::OFFSETS_TOPIC_REPLICATION_FACTOR),
+            ottla_registry::TOPIC => (ottla_registry::TOPIC, keys::OFFSETS_TOPIC_REPLICATION_FACTOR),
+            TRANSACTION_STATE_TOPIC => (TRANSACTION_STATE_TOPIC, keys::TRANSACTION_STATE_LOG_REPLICATION_FACTOR),
+            SHARE_GROUP_STATE_TOPIC => {
+                (SHARE_GROUP_STATE_TOPIC, keys::SHARE_COORDINATOR_STATE_TOPIC_REPLICATION_FACTOR)
+            }
+            _ => return None,
+        };
+        let image = self.metadata.image();
+        let (replicas, brokers) = (self.config.values.of(key), image.alive_brokers().count());
+        (image.topic(name).is_none() && usize::from(replicas.unsigned_abs()) > brokers)
+            .then_some(Cause::TooFewBrokers { topic, setting: key.name, replicas, brokers })
+    }
+
     fn begin_to_make(&self, topic: CreatableTopic) -> Attempt {
         let (sender, result) = watch::channel(None);
         let creating = Arc::clone(&self.creating);
         let controller = Arc::clone(&self.controller);
+        let (rejections, cause) = (Arc::clone(&self.rejections), self.too_few_brokers(&topic.name));
         tokio::spawn(boxed(async move {
-            let made = creating.make_internal_topic(&controller, topic).await;
+            let made = creating.make_internal_topic(&controller, topic, &rejections, cause).await;
             // Nobody may be waiting any more.
             let _ = sender.send(Some(made));
         }));
@@ -247,6 +272,8 @@ impl Creating {
         &self,
         controller: &ControllerHandle,
         topic: CreatableTopic,
+        rejections: &RejectionLog,
+        cause: Option<Cause>,
     ) -> Result<(), KafkaError> {
         let name = topic.name.clone();
         match self.create_topics(controller, None, vec![topic], ATTEMPT_MS).await {
@@ -255,7 +282,12 @@ impl Creating {
                     Ok(())
                 }
                 Some(error) => {
-                    tracing::warn!("{name} cannot be created: {error}");
+                    let what = format!("{name} cannot be created: {}", error.to_string().trim_end_matches('.'));
+                    if rejections.admit_warning(None, &name, &what) {
+                        let advice = cause.and_then(|cause| cause.advice());
+                        let advice = advice.as_deref().unwrap_or("It is tried again with the next request.");
+                        tracing::warn!("{what}. Clients that need it get COORDINATOR_NOT_AVAILABLE. {advice}");
+                    }
                     Err(KafkaError::CoordinatorNotAvailable)
                 }
                 None => Err(KafkaError::CoordinatorNotAvailable),

@@ -62,8 +62,9 @@ impl RemoteLogManager {
             self.warn(
                 "missing",
                 format_args!(
-                    "The remote storage {} does not show the copy of {}-{} at offset {offset}. The local segment stays \
-                     until it has been uploaded again",
+                    "The remote storage {} is missing the copy of {}-{} at offset {offset}. The local segment is kept \
+                     until it has been uploaded again. Check the store's permissions, and whether something else \
+                     deletes its objects.",
                     self.store, replica.topic, replica.index
                 ),
             );
@@ -106,17 +107,17 @@ impl RemoteLogManager {
             }
         }
         if !samples.is_empty() && self.store.is_empty_directory().await? {
-            let why = "it lacks segments that were uploaded, and is empty: its volume may not be mounted. If they are \
-                       lost for good, create any file in it";
+            let why = "it is missing segments that were uploaded, and is empty: its volume may not be mounted. If \
+                       they are permanently lost, create any file in it";
             return Err(Error(why.to_owned()));
         }
         if !is_needed || self.store.is_accepted().await? {
             return Ok(());
         }
-        let what = if is_forbidden { "answers 403 for" } else { "lacks" };
+        let what = if is_forbidden { "returns 403 for" } else { "is missing" };
         Err(Error(format!(
-            "it {what} segments that were uploaded. Check its URL and permissions. If they are lost for good, give up \
-             the offsets below {} with kafka-delete-records",
+            "it {what} segments that were uploaded. Check its URL and permissions. If they are permanently lost, \
+             give up the offsets below {} with kafka-delete-records",
             log.local_start_offset
         )))
     }

@@ -37,7 +37,7 @@ impl RemoteLogManager {
             };
             let range = (leader_epoch, next.offsets.clone());
             if copied.replace(range.clone()) == Some(range) {
-                return Err(Error(format!("the copy of the offsets {:?} has not been taken", next.offsets)));
+                return Err(Error(format!("the copy of offsets {:?} was not accepted", next.offsets)));
             }
             let known = self.metadata.segments(key_of(replica));
             let is_retry = |(epoch, begun): &(i32, Arc<RemoteSegment>)| {

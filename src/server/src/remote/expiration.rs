@@ -65,8 +65,8 @@ impl RemoteLogManager {
             tracing::info!("Deleted a segment with {offsets} in remote storage");
         } else {
             tracing::warn!(
-                "The remote storage {} did not have the deleted segment with {offsets}. If its objects are in another \
-                 store, they stay there",
+                "The remote storage {} did not have the segment with {offsets}, which was due for deletion. It now \
+                 counts as deleted. If its objects are in another store, delete them there by hand.",
                 self.store
             );
         }

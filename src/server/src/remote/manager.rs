@@ -128,15 +128,20 @@ pub(super) struct Tasks {
     pub stats: Mutex<RemoteLogStats>,
 }
 
-/// A kind of task: its words in a warning, and its error meter.
+/// A kind of task: the action and the consequence that its warning names, and its error meter.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct TaskKind(&'static str, TopicMeter);
+pub(super) struct TaskKind(&'static str, &'static str, TopicMeter);
 
-pub(super) const COPY: TaskKind = TaskKind("copy a segment to", TopicMeter::RemoteCopyErrors);
-pub(super) const CONFIRM: TaskKind = TaskKind("look for a copy in", TopicMeter::RemoteCopyErrors);
-pub(super) const READ: TaskKind = TaskKind("read from", TopicMeter::RemoteFetchErrors);
-pub(super) const DELETE: TaskKind = TaskKind("delete a segment in", TopicMeter::RemoteDeleteErrors);
-pub(super) const FOLLOW: TaskKind = TaskKind("begin a follower behind", TopicMeter::BuildRemoteLogAuxStateErrors);
+pub(super) const COPY: TaskKind =
+    TaskKind("copy a segment to", "Local segments accumulate", TopicMeter::RemoteCopyErrors);
+pub(super) const CONFIRM: TaskKind =
+    TaskKind("look for a copy in", "Local segments accumulate", TopicMeter::RemoteCopyErrors);
+pub(super) const READ: TaskKind =
+    TaskKind("read from", "Its remote records are unavailable", TopicMeter::RemoteFetchErrors);
+pub(super) const DELETE: TaskKind =
+    TaskKind("delete a segment in", "The segment stays in the store", TopicMeter::RemoteDeleteErrors);
+pub(super) const FOLLOW: TaskKind =
+    TaskKind("load a follower's state from", "The follower cannot catch up", TopicMeter::BuildRemoteLogAuxStateErrors);
 
 pub(super) fn key_of(replica: &Replica) -> Key {
     (replica.topic_id, replica.index)
@@ -269,7 +274,7 @@ impl RemoteLogManager {
 
     pub(super) fn failed(
         &self,
-        TaskKind(what, meter): TaskKind,
+        TaskKind(what, consequence, meter): TaskKind,
         topic_id: Uuid,
         (topic, index): (&str, i32),
         error: &Error,
@@ -278,7 +283,10 @@ impl RemoteLogManager {
         let store = &self.store;
         self.warn(
             what,
-            format_args!("Cannot {what} the remote storage {store} for {topic}-{index}, and will try again: {error}"),
+            format_args!(
+                "Cannot {what} the remote storage {store} for {topic}-{index}: {error}. {consequence} until a retry \
+                 succeeds."
+            ),
         );
     }
 
@@ -299,7 +307,7 @@ impl RemoteLogManager {
 
 pub(super) fn no_segment(offset: i64) -> Error {
     Error(format!(
-        "__remote_log_metadata names no segment with offset {offset}. If its records are lost for good, move the log \
+        "__remote_log_metadata has no segment with offset {offset}. If its records are permanently lost, move the log \
          start offset past them with kafka-delete-records"
     ))
 }

@@ -199,8 +199,9 @@ impl RemoteLogMetadata {
             let Some(first) = segments.all().next() else { continue };
             let Some(last) = segments.all().last() else { continue };
             tracing::error!(
-                "Partitions were added to {TOPIC}, so the offsets {} to {} of {}-{} are not found in remote storage. \
-                 Their objects stay there, and are neither read nor deleted",
+                "Cannot find offsets {} to {} of {}-{} in remote storage, because partitions were added to {TOPIC}. \
+                 Their objects stay in the store, but are neither read nor deleted. Keep them: they may be the only \
+                 copy of these records, and newer uploads are stored beside them.",
                 first.offsets.start,
                 last.offsets.end - 1,
                 first.key.topic,
@@ -267,7 +268,9 @@ impl RemoteLogMetadata {
             return self.replay_to(end, (topic.id, index), leader, &mut position, &replayed.segments).await;
         }
         tracing::error!(
-            "{TOPIC}-{index} has lost records: it ends at offset {end}, and had {position}. It is read again."
+            "{TOPIC}-{index} has lost records: it ends at offset {end}, but had reached {position}. It is read again \
+             from the start, and remote segments that only the lost records named can no longer be read or deleted. \
+             Check the disks of that partition's replicas."
         );
         // Replay into a new map, so that no task sees a partial state.
         let mut next = 0;
@@ -355,7 +358,11 @@ fn replay(segments: &mut HashMap<Key, RemoteSegments>, records: &[u8], mut next:
         next = next.max(header.next_offset());
     }
     if let Some((offset, why)) = skipped {
-        tracing::error!("{TOPIC}-{index} has records that are passed over, the last at offset {offset}: {why}");
+        tracing::error!(
+            "Skipped unreadable records in {TOPIC}-{index}, the last at offset {offset}: {why}. Remote segments that \
+             they describe may not be found. Make sure that only brokers write to this topic, and check the disks of \
+             its replicas."
+        );
     }
     next
 }

@@ -43,7 +43,11 @@ impl RemoteLogManager {
     /// Reports an unusable store at the start. The first segment may close only after a week.
     async fn probe(self: Arc<Self>) {
         if let Err(fault) = self.store.probe().await {
-            tracing::warn!("The remote storage {} {fault}", self.store);
+            tracing::warn!(
+                "The remote storage {} {fault}. If uploads fail, segments stay on the local disks. Check the store's \
+                 URL, credentials and permissions; `ottla check` tests them again.",
+                self.store
+            );
         }
     }
 
@@ -59,7 +63,13 @@ impl RemoteLogManager {
             if self.metadata.topic().is_none()
                 && let Err(error) = self.metadata.create_topic(&self.controller).await
             {
-                self.warn("create", format_args!("Nothing is copied to remote storage yet: {error}"));
+                self.warn(
+                    "create",
+                    format_args!(
+                        "Cannot start copying to remote storage: {error}. Segments stay on the local disks, and this \
+                         is retried. Check that enough brokers are running for that topic's replication factor."
+                    ),
+                );
             }
             applied.mark_unchanged();
             self.round(&mut running);

@@ -75,8 +75,8 @@ impl RemoteLogManager {
             return Ok(());
         }
         Err(Error(format!(
-            "it lacks segments that were uploaded, such as that of {}-{} at offset {}, and may be the wrong store. \
-             Check its URL and permissions. If they are lost for good, create the object {} in it",
+            "it is missing segments that were uploaded, such as that of {}-{} at offset {}, and may be the wrong \
+             store. Check its URL and permissions. If they are permanently lost, create the object {} in it",
             segment.key.topic,
             segment.key.partition,
             segment.offsets.start,

@@ -44,7 +44,7 @@ impl RemoteStart for RemoteLogManager {
 }
 
 pub(super) fn leader_error(error: KafkaError) -> Error {
-    Error(format!("its leader answers {}", error.name()))
+    Error(format!("its leader returned {}", error.name()))
 }
 
 impl RemoteLogManager {

@@ -59,8 +59,13 @@ impl RemoteLogManager {
             Ok(marked) => {
                 marked.into_iter().for_each(|key| drop(tokio::spawn(boxed(Arc::clone(&self).delete_marked(key)))))
             }
-            Err(error) => self
-                .warn("sweep", format_args!("Segments of deleted topics may stay in remote storage for now: {error}")),
+            Err(error) => self.warn(
+                "sweep",
+                format_args!(
+                    "Cannot look for segments of deleted topics in remote storage: {error}. They stay in the store \
+                     until a retry succeeds."
+                ),
+            ),
         }
     }
 
@@ -85,7 +90,7 @@ impl RemoteLogManager {
             return Ok(false);
         }
         let offset = self.controller.last_decided(CONTROLLER_TIME_MAX).await;
-        let offset = offset.map_err(|error| Error(format!("the controller does not answer: {error}")))?;
+        let offset = offset.map_err(|error| Error(format!("the controller does not respond: {error}")))?;
         let is_current = offset >= 0 && self.cluster.wait_applied(offset).await;
         let left = segments.all().filter(|segment| segment.state < State::DeleteStarted);
         for segment in left.take_while(|_| is_current && self.is_switched_off(key.0)) {

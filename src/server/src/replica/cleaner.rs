@@ -67,7 +67,10 @@ pub async fn run(manager: Arc<ReplicaManager>) {
                     break;
                 }
                 Err(error) => {
-                    tracing::error!(%error, "looking for logs to clean did not finish");
+                    tracing::error!(
+                        "The search for logs to compact did not finish: {error}. This is harmless during shutdown. \
+                         Otherwise the search is repeated after log.cleaner.backoff.ms."
+                    );
                     break;
                 }
             }
@@ -163,7 +166,8 @@ pub(super) fn look(manager: &Arc<ReplicaManager>) -> Look {
         if candidate.reset_checkpoint {
             if !settings.delete {
                 tracing::warn!(
-                    "Resetting first dirty offset of {}-{} to log start offset {} since the checkpointed offset {} is invalid.",
+                    "Resetting first dirty offset of {}-{} to log start offset {} since the checkpointed offset {} is \
+                     invalid. Compaction starts again from there. No action is needed.",
                     replica.topic,
                     replica.index,
                     candidate.first_dirty_offset,
@@ -205,7 +209,8 @@ pub(super) fn look(manager: &Arc<ReplicaManager>) -> Look {
 fn mark_uncleanable(manager: &ReplicaManager, replica: &Replica, error: &dyn std::fmt::Display) {
     let name = manager::directory_name(replica);
     tracing::warn!(
-        "Unexpected exception thrown when cleaning log {name}. Marking its partition ({name}) as uncleanable: {error}"
+        "Unexpected exception thrown when cleaning log {name}. Marking its partition ({name}) as uncleanable: {error}. \
+         It is not compacted, and may keep growing. Fix the cause, and restart the node."
     );
     manager.cleaner.uncleanable.lock().insert((replica.topic_id, replica.index));
 }
@@ -229,7 +234,10 @@ impl Job {
             Err(CleanError::Aborted) => {}
             Err(CleanError::Storage(error)) if error.is_disk_full() => {
                 let name = manager::directory_name(&self.replica);
-                tracing::warn!("Failed to clean up log for {name}: {error}; it is tried again");
+                tracing::warn!(
+                    "Failed to clean up log for {name}: {error}. Compaction needs disk space for the new segments, and \
+                     is retried. Free disk space on that volume."
+                );
             }
             Err(CleanError::Storage(error)) => manager.report(&self.replica, error),
             Err(CleanError::Sync(error)) => {

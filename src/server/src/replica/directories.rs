@@ -256,12 +256,15 @@ impl Directories {
             Outcome::AsBefore | Outcome::ReplicaFailed => return outcome,
             Outcome::BecameFull => error!(
                 target: "kafka.server.LogDirFailureChannel",
-                "Log directory {} is full: its partitions are read-only until there is room ({failure})",
+                "Log directory {} is full: {failure}. Its partitions reject writes until there is disk space again. \
+                 Free disk space on that volume, lower retention, or delete topics or records.",
                 path.display()
             ),
             Outcome::WentOffline => error!(
                 target: "kafka.server.LogDirFailureChannel",
-                "Stopping serving replicas in dir {} with uuid {} because the log directory has failed: {failure}",
+                "Stopping serving replicas in dir {} with uuid {} because the log directory has failed: {failure}. \
+                 Other in-sync replicas take over where there are any. Repair the disk, and restart the node. \
+                 Replacing the disk loses the records that no other replica has.",
                 path.display(),
                 ottla_base::ids::uuid_to_text(self.dirs[directory].id)
             ),

@@ -276,7 +276,10 @@ impl EffectRunner {
                     match tokio::task::spawn_blocking(move || remove(&*storage, removal)).await {
                         Ok(None) => {}
                         Ok(Some(left)) => self.enqueue(now + REMOVAL_RETRY_MS, left),
-                        Err(error) => tracing::warn!(%error, "a removal did not finish"),
+                        Err(error) => tracing::warn!(
+                            "The deletion of obsolete log files did not finish: {error}. This is harmless during \
+                             shutdown. The next startup deletes what is left."
+                        ),
                     }
                 }
                 Some(due) => _ = time::timeout(Duration::from_millis(due - now), changed).await,
@@ -292,7 +295,11 @@ fn remove(storage: &dyn Storage, removal: Removal) -> Option<Removal> {
         Ok(()) => false,
         Err(error) if error.kind() == io::ErrorKind::NotFound => false,
         Err(error) => {
-            tracing::warn!(path = %path.display(), %error, "cannot be removed");
+            tracing::warn!(
+                "Cannot delete {}: {error}. It keeps using disk space. This is retried soon if the cause is temporary, \
+                 and otherwise at the next startup; check the disk and its permissions.",
+                path.display()
+            );
             Failure::of(&error).passes()
         }
     };

@@ -538,7 +538,13 @@ impl Fetcher {
                         self.delay(key, KafkaError::KafkaStorageError);
                     }
                     if self.delays.take_error(key, self.now_ms()) {
-                        tracing::error!(topic = %replica.topic, partition = replica.index, %error, "the replica cannot follow its leader");
+                        tracing::error!(
+                            "Cannot apply the leader's fetch response to {}-{}: {error}. This replica falls behind and \
+                             may leave the ISR. The fetch is retried unless the replica goes offline; if it keeps \
+                             failing, check the disks of both brokers.",
+                            replica.topic,
+                            replica.index
+                        );
                     }
                 }
             }
@@ -610,7 +616,17 @@ impl Fetcher {
         if self.delays.take_warning(key, now_ms)
             && let Some(replica) = self.replicas.get(&key)
         {
-            tracing::warn!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] {}-{} is not replicated because of {obstacle} (partitions that wait: {})", self.shared.node_id, self.leader, replica.topic, key.1, self.delays.count());
+            tracing::warn!(
+                target: "kafka.server.ReplicaFetcherThread",
+                "[ReplicaFetcher replicaId={}, leaderId={}] {}-{} is not replicated because of {obstacle} (delayed \
+                 partitions: {}). This replica falls behind and may leave the ISR. The fetch is retried; if it keeps \
+                 failing, look for the cause in the logs of both brokers.",
+                self.shared.node_id,
+                self.leader,
+                replica.topic,
+                key.1,
+                self.delays.count()
+            );
         }
         self.delays.put_off(key, now_ms);
         self.place(key, None);

@@ -50,7 +50,10 @@ pub async fn run(node_id: i32, replicas: Arc<ReplicaManager>, controller: Arc<Co
                 if answer == Err(KafkaError::NewLeaderElected) && proposal.isr.iter().all(|(id, _)| *id != node_id) {
                     replicas.effects.metrics.handovers.mark(1);
                     let name = directory_name(&replica);
-                    tracing::warn!("Handed {name} over, because no in-sync follower reaches this broker");
+                    tracing::warn!(
+                        "Gave up the leadership of {name}, because no in-sync follower can reach this broker. Another \
+                         replica leads now. Check the network to this broker's inter-broker listener."
+                    );
                 } else if let Err(error) = &answer {
                     replicas.effects.metrics.failed_isr_updates.mark(1);
                     tracing::info!("Failed to alter partition {}-{} because of {}", replica.topic, key.1, error.name());
@@ -103,7 +106,10 @@ pub async fn look_out(replicas: Arc<ReplicaManager>, lag_ms_max: u64) {
             }
         };
         if let Err(error) = tokio::task::spawn_blocking(look).await {
-            tracing::error!(%error, "the look-out for lagging replicas did not finish");
+            tracing::error!(
+                "The check for lagging followers did not finish: {error}. This is harmless during shutdown. Otherwise \
+                 it is repeated within replica.lag.time.max.ms."
+            );
         }
     }
 }

@@ -140,7 +140,12 @@ impl ReplicaManager {
         for (directory, dir) in parts.dirs.iter().enumerate().filter(|(_, dir)| in_service(dir)) {
             let is_here = |name: &(String, i32)| found.has(directory, name);
             if let Err(error) = checkpoints::retain(&*parts.storage, dir.path(), checkpoints::CLEANER_OFFSET, is_here) {
-                tracing::warn!(%error, "{} cannot be written", checkpoints::CLEANER_OFFSET);
+                tracing::warn!(
+                    "Cannot remove deleted partitions from {} in {}: {error}. This is retried before a new partition \
+                     is created there. Check the disk's free space and permissions.",
+                    checkpoints::CLEANER_OFFSET,
+                    dir.path().display()
+                );
                 uncleaned.insert(directory);
             }
         }

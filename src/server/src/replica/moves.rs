@@ -84,9 +84,17 @@ fn carry_out(manager: &Arc<ReplicaManager>, this: &Arc<Move>) {
             manager.report_read(&this.replica, error);
         }
         if !passes {
-            tracing::error!("The replica {name} does not move to {}: {error}", this.path.display());
+            tracing::error!(
+                "Cannot move {name} to {}: {error}. The replica stays in its current log directory. Fix the cause; if \
+                 the move does not resume, cancel it and request it again.",
+                this.path.display()
+            );
         } else if !this.is_held_up.swap(true, Ordering::AcqRel) {
-            tracing::warn!("The replica {name} does not move to {} for now: {error}", this.path.display());
+            tracing::warn!(
+                "The move of {name} to {} is paused: {error}. The replica is still served from its current log \
+                 directory, and the move is retried. If it stays paused, check both disks and their free space.",
+                this.path.display()
+            );
         }
         if let MoveError::Target(error) = &error {
             manager.directory_failed(this.target, error);
@@ -148,7 +156,11 @@ impl ReplicaManager {
             Ok(()) => {}
             Err(MoveError::Refused(reason)) => {
                 // The log is of another topic of this name, or cannot be recovered: it is copied anew.
-                tracing::warn!("{} cannot be used ({reason}); it is made anew", this.path.display());
+                tracing::warn!(
+                    "Cannot use the future log {}: {reason}. It is deleted, and the move starts again from the \
+                     beginning. No action is needed.",
+                    this.path.display()
+                );
                 self.remove_future(&this.replica, &this.path);
                 *guard = Future::Closed { clean: true };
                 return Ok(Step::Wait);

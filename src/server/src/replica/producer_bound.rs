@@ -30,8 +30,9 @@ impl ProducerBound {
             && count > kept
         {
             tracing::warn!(
-                "The partitions of this node know more than {PRODUCERS_MAX} producers; {}-{} knows {count}. Each keeps \
-                 the {kept} that wrote last, and those with an open transaction. Make fewer producers, or lower \
+                "The partitions of this broker track more than {PRODUCERS_MAX} producer ids, {count} of them in {}-{}. \
+                 Each partition keeps only its {kept} most recent producers and those with an open transaction, so a \
+                 retry of any other may be written twice. Reuse producers instead of creating new ones, or lower \
                  producer.id.expiration.ms.",
                 largest.topic,
                 largest.index

@@ -595,7 +595,14 @@ impl Replica {
             });
             match pruned {
                 Some(Ok(_)) => return,
-                Some(Err(error)) => return tracing::warn!(topic = %self.topic, self.index, "not pruned: {error}"),
+                Some(Err(error)) => {
+                    return tracing::warn!(
+                        "Cannot delete the obsolete records of {}-{} below offset {offset}: {error}. They only take \
+                         disk space. This is retried at the next pruning.",
+                        self.topic,
+                        self.index
+                    );
+                }
                 None => crate::time::sleep(LOOK_INTERVAL).await,
             }
         }

@@ -84,7 +84,11 @@ impl Security {
         }
         for (key, setting) in config.settings.iter() {
             if providers::has_variable(&setting.value) && is_of_guards(config, key) {
-                warn!(target: "kafka.server.KafkaConfig", "{key} has a variable that no provider knows. Its text is taken as it stands");
+                warn!(
+                    target: "kafka.server.KafkaConfig",
+                    "{key} has a variable that no config provider resolves, so its text is used literally. If it is \
+                     meant as a variable, check its spelling and config.providers."
+                );
             }
         }
         let (guards, faults) = Guards::default().next(&Wanted::new(config, &around), Moment::Start);
@@ -144,7 +148,12 @@ impl Security {
             return Ok(());
         };
         if reason.for_log != reason.for_client {
-            warn!(target: LOGGER, "A change of listener {listener} is refused: {}", reason.for_log);
+            warn!(
+                target: LOGGER,
+                "Rejected a configuration change of listener {listener}: {}. The listener keeps its current settings. \
+                 Correct the values or the files that they name, and try again.",
+                reason.for_log
+            );
         }
         Err(ConfigError(format!("Listener {listener}: {}", reason.for_client)))
     }
@@ -164,7 +173,11 @@ impl Security {
         let lists = self.around.environment.iter().filter(|(name, _)| name == IGNORED_VARIABLE);
         for key in lists.flat_map(|(_, keys)| keys.split(',')).map(str::trim) {
             if is_of_guards(started_with, key) && own.remove(key).is_some() {
-                warn!(target: LOGGER, "The dynamic value of {key} does not count, since {IGNORED_VARIABLE} names it");
+                warn!(
+                    target: LOGGER,
+                    "The dynamic value of {key} is ignored, because {IGNORED_VARIABLE} names it. Correct or delete the \
+                     value with kafka-configs, and then unset the variable."
+                );
             }
         }
         let stored = dynamic::DynamicConfigs { broker: &own, cluster: stored.cluster };
@@ -207,7 +220,11 @@ impl Security {
             }
         };
         if let Err(why) = std::thread::Builder::new().name("secrets".into()).spawn(refresh) {
-            warn!(target: LOGGER, "The Secrets in dynamic values are not looked up again: {why}");
+            warn!(
+                target: LOGGER,
+                "Cannot start the thread that reloads the Kubernetes Secrets in dynamic settings: {why}. The listeners \
+                 keep their current values. This is retried at the next change of the dynamic configuration."
+            );
             self.is_refresh_due.store(false, Ordering::Release);
         }
     }
@@ -225,11 +242,21 @@ impl Security {
         for Fault { listener, reason, outcome, .. } in faults.iter().filter(|fault| !backlog.faults.contains(fault)) {
             let why = &reason.for_log;
             match outcome {
-                Outcome::InForce => warn!(target: LOGGER, "Listener {listener} goes on with what it has read: {why}"),
-                Outcome::Stays => error!(target: LOGGER, "Listener {listener} keeps its former TLS or SASL: {why}"),
+                Outcome::InForce => warn!(
+                    target: LOGGER,
+                    "Listener {listener} cannot reload its TLS or SASL files: {why}. It continues with what it loaded \
+                     before. Fix the files before the next restart."
+                ),
+                Outcome::Stays => error!(
+                    target: LOGGER,
+                    "Listener {listener} cannot apply its new TLS or SASL settings: {why}. It keeps the previous ones, \
+                     and retries. Correct the settings with kafka-configs, or fix the files that they name."
+                ),
                 Outcome::Closed => error!(
                     target: LOGGER,
-                    "Listener {listener} takes nobody until its dynamic values can be honoured, or are changed through another listener, or {IGNORED_VARIABLE} names their keys at a start: {why}"
+                    "Listener {listener} rejects all connections, because its dynamic TLS or SASL settings cannot be \
+                     applied: {why}. This is retried. Fix the files that they name, correct the settings through \
+                     another listener, or restart with their names in {IGNORED_VARIABLE}."
                 ),
             }
         }

@@ -5,12 +5,14 @@
 //! Invariant: a connection has no principal until all that its listener asks for has succeeded. Until then it
 //! is in the listener's pool of unauthenticated connections.
 
+use super::causes::wrong_protocol;
 use super::connection::{self, Closed};
 use super::context::ConnectionInfo;
 use super::logged::{self, Closing};
 use crate::limits::unauthenticated::Unauthenticated;
-use crate::security::authorization::{Caller, OneLine};
+use crate::security::authorization::Caller;
 use crate::telemetry::metrics::Authentication;
+use ottla_diagnostics::{Cause, Spoken};
 use ottla_metadata::acl::Principal;
 use ottla_net::transport::{Transport, is_refusal};
 use ottla_security::tls;
@@ -35,20 +37,29 @@ pub async fn serve(stream: TcpStream, info: &Arc<ConnectionInfo>) -> Closed {
         closed = admit_and_serve(stream, info) => closed,
         () = overdue => Closed::Unknown,
     };
-    if let Closed::Authentication(why) = &closed {
+    report(info, &closed);
+    closed
+}
+
+fn report(info: &ConnectionInfo, closed: &Closed) {
+    let limit = info.node.config.socket_request_max_bytes;
+    let (closing, cause) = match closed {
+        // These are ordinary ends, and a handler's request is logged already.
+        Closed::Peer | Closed::Io(_) | Closed::Idle | Closed::Handler(_) => return,
+        Closed::Authentication(why) => (Closing::FailedLogin, Cause::stated(why)),
+        Closed::Handshake(why) => (Closing::FailedHandshake(None), Cause::stated(why)),
+        Closed::WrongProtocol(spoken, Some(why)) => {
+            (Closing::FailedHandshake(Some(why)), wrong_protocol(info, *spoken))
+        }
+        Closed::WrongProtocol(spoken, None) => (Closing::Other, wrong_protocol(info, *spoken)),
+        Closed::FrameSize(size @ 0..) => (Closing::Other, Cause::RequestTooLarge { bytes: *size as usize, limit }),
+        other => (Closing::Other, Cause::stated(other)),
+    };
+    if closing != Closing::Other {
         let outcome = if info.caller().is_some() { Authentication::FailedAgain } else { Authentication::Failed };
         info.node.metrics.count_authentication(&info.listener, outcome);
-        let id = info.node.id;
-        let address = info.peer.ip().to_canonical();
-        tracing::info!(target: "org.apache.kafka.common.network.Selector", "[SocketServer listener={}, nodeId={id}] Failed authentication with /{address} ({})", info.listener, OneLine(why));
     }
-    match &closed {
-        // These are ordinary ends, and a handler's request is logged already.
-        Closed::Peer | Closed::Io(_) | Closed::Idle | Closed::Handler(_) => {}
-        Closed::Authentication(why) => logged::connection(info, Closing::FailedLogin, why),
-        other => logged::connection(info, Closing::Other, &other.to_string()),
-    }
-    closed
+    logged::connection(info, closing, &cause);
 }
 
 async fn admit_and_serve(stream: TcpStream, info: &Arc<ConnectionInfo>) -> Closed {
@@ -57,10 +68,7 @@ async fn admit_and_serve(stream: TcpStream, info: &Arc<ConnectionInfo>) -> Close
         (Some(_), None) => return Closed::Unknown,
         (Some(tls), Some(unauthenticated)) => match handshake(stream, tls, unauthenticated).await {
             Ok(transport) => transport,
-            Err(error) if is_refusal(&error) => {
-                return Closed::Authentication(format!("SSL handshake failed: {error}"));
-            }
-            Err(error) => return Closed::Io(error),
+            Err(closed) => return closed,
         },
     };
     if info.guard.sasl.is_none() {
@@ -92,9 +100,21 @@ async fn handshake(
     stream: TcpStream,
     tls: &tls::Server,
     unauthenticated: &Unauthenticated,
-) -> std::io::Result<Transport> {
+) -> Result<Transport, Closed> {
     // One that is silent costs no more than its socket.
-    stream.readable().await?;
-    Box::pin(unauthenticated.pool.in_turns(Transport::accept(stream, tls, |count| unauthenticated.received(count))))
-        .await
+    let mut first = [0xff; 4];
+    stream.peek(&mut first).await?;
+    let accepting = Transport::accept(stream, tls, |count| unauthenticated.received(count));
+    Box::pin(unauthenticated.pool.in_turns(accepting)).await.map_err(|error| {
+        if !is_refusal(&error) {
+            return Closed::Io(error);
+        }
+        let why = format!("SSL handshake failed: {error}");
+        match Spoken::of(&first) {
+            Some(spoken) if spoken != Spoken::Tls => Closed::WrongProtocol(spoken, Some(why)),
+            // A request begins with its size.
+            _ if first[0] == 0 => Closed::WrongProtocol(Spoken::Plaintext, Some(why)),
+            _ => Closed::Handshake(why),
+        }
+    })
 }

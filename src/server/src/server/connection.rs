@@ -32,8 +32,10 @@ use crate::server::output::{Output, Part};
 use crate::server::reply::{HandlerFuture, Reply};
 use crate::server::request_time::{Counted, Timed};
 use crate::server::{routing, tap};
+use crate::telemetry::request_log::shortened;
 use crate::time::{self, Instant, Sleep};
 use kafka_protocol::protocol::StrBytes;
+use ottla_diagnostics::Spoken;
 use ottla_net::transport::Transport;
 use ottla_protocol::api::PEER;
 use ottla_protocol::header::{RequestHeader, parse_header};
@@ -70,7 +72,7 @@ const CLOSING_TIME: Duration = Duration::from_secs(5);
 /// How long a connection is served by a broker that may have been replaced without hearing of it.
 const STALE_TIME: Duration = Duration::from_secs(2);
 
-/// Why a connection ended, for the debug log.
+/// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
 pub enum Closed {
     #[error("closed by peer")]
@@ -78,8 +80,13 @@ pub enum Closed {
     #[error("{0}")]
     Io(#[from] io::Error),
     /// The size of a frame is negative or above `socket.request.max.bytes`.
-    #[error("frame of {0} bytes is not allowed")]
+    #[error("the request announces a size of {0} bytes, which is not allowed")]
     FrameSize(i32),
+    /// The client expects another kind of listener. It has Kafka's text for that, where Kafka counts it as a failed login.
+    #[error("the client does not speak the listener's protocol")]
+    WrongProtocol(Spoken, Option<String>),
+    #[error("{0}")]
+    Handshake(String),
     /// The request could not be understood.
     #[error("{0}")]
     BadRequest(String),
@@ -87,19 +94,19 @@ pub enum Closed {
     #[error("idle for too long")]
     Idle,
     /// The peer held memory that others waited for, and neither sent nor read enough.
-    #[error("too slow for the memory that it holds")]
+    #[error("it sent or read too slowly, while it held memory that other clients were waiting for")]
     TooSlow,
-    /// TLS or the login has failed.
+    /// The login has failed.
     #[error("{0}")]
     Authentication(String),
     /// The peer did not authenticate in time, or others needed its place.
-    #[error("not known in time")]
+    #[error("it did not complete TLS and its login in time, or too many other connections were waiting for theirs")]
     Unknown,
     /// The peer did not re-authenticate in time.
-    #[error("its session has ended")]
+    #[error("its SASL session has expired, and it did not authenticate again (connections.max.reauth.ms)")]
     SessionEnded,
     /// The broker would name itself as leader for ever.
-    #[error("the broker may not hear who leads")]
+    #[error("this broker gets no new metadata, so the client has to ask another broker for the leaders")]
     StaleMetadata,
     /// A handler asked for it (acks=0 and an error, for one).
     #[error("{0}")]
@@ -283,10 +290,7 @@ impl Connection<'_> {
                         Err(why) => self.end(why),
                     },
                     Ok(_) => break,
-                    Err(FrameSize(size)) if self.info.unknown().is_some() => {
-                        self.end(Closed::Authentication(format!("a frame of {size} bytes: the client may speak TLS")));
-                    }
-                    Err(FrameSize(size)) => self.end(Closed::FrameSize(size)),
+                    Err(FrameSize(size)) => self.end(self.bad_frame_size(size)),
                 }
                 progress = true;
                 continue;
@@ -298,6 +302,19 @@ impl Connection<'_> {
             }
         }
         progress
+    }
+
+    /// The first bytes of TLS and of HTTP are a size beyond any limit.
+    fn bad_frame_size(&self, size: i32) -> Closed {
+        let is_first = self.info.client_id.get().is_none();
+        let kafkas = self.info.unknown().map(|_| format!("Invalid receive (size = {size})"));
+        match (Spoken::of(&size.to_be_bytes()).filter(|_| is_first), kafkas) {
+            (Some(spoken), kafkas) => Closed::WrongProtocol(spoken, kafkas),
+            (None, Some(kafkas)) => {
+                Closed::Handshake(format!("{kafkas}: above sasl.server.max.receive.size before the login"))
+            }
+            (None, None) => Closed::FrameSize(size),
+        }
     }
 
     /// Whether a quota keeps this connection from being read.
@@ -349,6 +366,9 @@ impl Connection<'_> {
     /// Takes the frame at the head from the input and finds out what it is.
     fn take_frame(&mut self, frame_bytes: usize) -> Result<(), Closed> {
         let frame = self.input.take_frame(frame_bytes);
+        self.info
+            .client_id
+            .get_or_init(|| parse_header(&frame).map_or(String::new(), |(it, _)| shortened(it.client_id())));
         if let Some(login) = &mut self.login {
             let taken = login.take(&frame, &self.info);
             if !matches!(taken, Taken::Request) {
@@ -356,11 +376,12 @@ impl Connection<'_> {
                 return self.answer_login(taken);
             }
         }
-        let (header, body_at) = parse_header(&frame).map_err(|e| Closed::BadRequest(e.to_string()))?;
+        let (header, body_at) =
+            parse_header(&frame).map_err(|e| Closed::BadRequest(format!("the request header is malformed: {e}")))?;
         if self.must_ask_elsewhere(header.api_key) {
             return Err(Closed::StaleMetadata);
         }
-        if (self.is_tapped() || self.info.node.as_version.is_some()) && own_tag::is_in_header(&frame) {
+        if own_tag::is_in_header(&frame) {
             self.info.announced_node.store(true, Ordering::Relaxed);
         }
         let api = match routing::find(&header, &self.info) {
@@ -371,8 +392,9 @@ impl Connection<'_> {
             }
             Found::Refused(reason) => return Err(Closed::BadRequest(reason)),
         };
-        let refused =
-            |e: &dyn std::fmt::Display| Closed::BadRequest(format!("{} v{}: {e}", api.name, header.api_version));
+        let refused = |e: &dyn std::fmt::Display| {
+            Closed::BadRequest(format!("its request {} v{} cannot be read: {e}", api.name, header.api_version))
+        };
         let body =
             repair::audit(header.api_key, header.api_version, frame.slice(body_at..)).map_err(|e| refused(&e))?;
         let decoded_bytes = match header.api_key {
@@ -388,8 +410,9 @@ impl Connection<'_> {
         Ok(())
     }
 
-    fn is_tapped(&self) -> bool {
-        self.info.node.is_tapped() || self.info.node.seeding.is_pending()
+    fn is_tapped(&self, api_key: i16) -> bool {
+        let node = &self.info.node;
+        ![context::PRODUCE_KEY, context::FETCH_KEY].contains(&api_key) || node.is_tapped() || node.seeding.is_pending()
     }
 
     /// Queues the answer to a frame that no handler gets.
@@ -412,18 +435,23 @@ impl Connection<'_> {
                 })));
             }
             Taken::Expired => return Err(Closed::SessionEnded),
-            Taken::Failure(reply, why) => {
-                // The delay slows down the guessing of passwords.
-                let due = Instant::now() + self.info.guard.failure_delay;
-                self.answer(Handling::Awaited(Box::pin(async move {
-                    time::sleep_until(due).await;
-                    reply
-                })));
-                self.end(Closed::Authentication(why));
-                self.timer.as_mut().reset(due + CLOSING_TIME);
+            Taken::Failure(reply, why) => self.fail_login(reply, Closed::Authentication(why)),
+            Taken::WrongProtocol(reply, spoken, why) => {
+                self.fail_login(reply, Closed::WrongProtocol(spoken, Some(why)))
             }
         }
         Ok(())
+    }
+
+    fn fail_login(&mut self, reply: Reply, why: Closed) {
+        // The delay slows down the guessing of passwords.
+        let due = Instant::now() + self.info.guard.failure_delay;
+        self.answer(Handling::Awaited(Box::pin(async move {
+            time::sleep_until(due).await;
+            reply
+        })));
+        self.end(why);
+        self.timer.as_mut().reset(due + CLOSING_TIME);
     }
 
     /// The memory that `next` needs (none if it is small), when there is as much.
@@ -453,7 +481,8 @@ impl Connection<'_> {
         let was_empty = self.queue.is_empty();
         let (answer, polled) = Timed::measure(&mut timed, || {
             let body = body.repaired();
-            let started = if self.is_tapped() { tap::start(api, context, body) } else { api.start(context, body) };
+            let started =
+                if self.is_tapped(api.key) { tap::start(api, context, body) } else { api.start(context, body) };
             let mut answer = Handling::Awaited(started);
             let polled = answer.poll(cx);
             (answer, polled)

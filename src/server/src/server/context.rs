@@ -14,6 +14,7 @@ use crate::limits::unauthenticated::Unauthenticated;
 use crate::node::Node;
 use crate::node::as_version::{self, Release};
 use crate::node::consumers::Pause;
+use crate::node::observer::Observed;
 use crate::replica::replica::{ProduceToken, Replica};
 use crate::security::authorization::{Audit, Caller};
 use crate::security::listeners::Guard;
@@ -24,6 +25,7 @@ use kafka_protocol::protocol::Encodable;
 use ottla_base::clock::Now;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
+use ottla_diagnostics::Cause;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::api::{Listener, PEER};
 use ottla_protocol::frame::finish_frame;
@@ -68,12 +70,17 @@ pub struct ConnectionInfo {
     pub activity: Arc<Activity>,
     /// The broker that fetches here as a follower; −1 while nobody does.
     pub follower: AtomicI32,
-    /// A header has said that a node calls. Only a node with a tap or `--as-version` looks for that.
+    /// A header has said that a node calls.
     pub announced_node: AtomicBool,
     /// The client has asked for a share session.
     pub shares: AtomicBool,
     /// Software name and version from ApiVersions v3+.
     pub software: OnceLock<(String, String)>,
+    /// The client id of its first request, shortened.
+    pub client_id: OnceLock<String>,
+    /// The address that the client has reached. Only known with diagnoses.
+    pub local: Option<SocketAddr>,
+    pub observed: Mutex<Observed>,
 }
 
 /// The number of the next connection, on whichever listener.
@@ -107,6 +114,9 @@ impl ConnectionInfo {
             announced_node: false.into(),
             shares: false.into(),
             software: OnceLock::new(),
+            client_id: OnceLock::new(),
+            local: None,
+            observed: Mutex::default(),
         }
     }
 
@@ -275,7 +285,7 @@ pub struct RequestContext {
     pub spent: Option<Arc<Spent>>,
     /// The original client, if a broker has forwarded the request.
     pub forwarded: Option<Arc<Caller>>,
-    /// Set for a client's request on a node that [is tapped](Node::is_tapped).
+    /// Set for a client's request. A Produce or a Fetch has it only if the node [is tapped](Node::is_tapped), or once it has failed.
     pub tap: Option<Arc<Tap>>,
     /// Ottla's own fields, if an Ottla broker has sent the request to a controller.
     pub own: Option<Arc<Exchange>>,
@@ -379,6 +389,13 @@ impl RequestContext {
         metrics.count_errors(api, || counts);
     }
 
+    /// Records why the request is rejected, where the response does not say it. The first cause counts.
+    pub fn explain(&self, cause: Cause) {
+        if let Some(tap) = &self.tap {
+            tap.0.lock().cause.get_or_insert(cause);
+        }
+    }
+
     /// Tells the logs of requests that a topic, known by its id or else by its name, gets the error `code`.
     pub fn note_topic_error(&self, name: &str, id: Uuid, code: i16) {
         let Some(tap) = self.tap.as_ref().filter(|_| code != 0) else { return };
@@ -466,13 +483,22 @@ impl RequestContext {
         out.put_i32(0);
         put_response_header(&self.header, &mut out);
         if let Err(error) = encode(&mut out, self.version()) {
-            tracing::error!(api = self.header.api_key, version = self.version(), %error, "response cannot be encoded");
-            return Reply::Close("response cannot be encoded");
+            return self.not_encoded(&error);
         }
         match finish_frame(out) {
             Some(frame) => Reply::Frame(frame),
             None => Reply::Close("response is above 2 GiB"),
         }
+    }
+
+    fn not_encoded(&self, error: &str) -> Reply {
+        tracing::error!(
+            "Cannot encode the response to API {} in version {}: {error}. The client's connection is closed. This is a bug \
+             in Ottla; please report it.",
+            self.header.api_key,
+            self.version()
+        );
+        Reply::Close("response cannot be encoded")
     }
 
     /// Encodes a response frame that consists of more than what `encode` writes itself.
@@ -482,8 +508,7 @@ impl RequestContext {
         put_response_header(&self.header, &mut start);
         let mut frame = FrameBuilder::new(start);
         if let Err(error) = encode(&mut frame, self.version()) {
-            tracing::error!(api = self.header.api_key, version = self.version(), %error, "response cannot be encoded");
-            return Reply::Close("response cannot be encoded");
+            return self.not_encoded(&error);
         }
         match frame.finish() {
             Some(parts) => Reply::Parts(parts),

@@ -41,14 +41,28 @@ pub(super) fn find(apis: &'static [Api], header: &RequestHeader, connection: &Co
     let api = by_key(apis, header.api_key);
     match api.and_then(|api| Some((api, api.advertised(connection.as_version(header))?.1))) {
         Some((api, _)) if !api.is_served_on(connection.listener_type()) => Found::Refused(format!(
-            "Received request for disabled api with key {} ({}) and version {}",
-            api.key, api.name, header.api_version
+            "Received request for disabled api with key {} ({}) and version {}. {}",
+            api.key,
+            api.name,
+            header.api_version,
+            match connection.is_controller {
+                true => "This is a controller's listener. Connect clients to a broker's listener",
+                false => "Only a controller's listener serves it",
+            }
         )),
         Some((api, max)) if (api.min..=max).contains(&header.api_version) => Found::Api(api),
         Some((api, _)) if api.key == API_VERSIONS_KEY => Found::ApiVersionsFallback,
-        Some((api, _)) => Found::Refused(format!(
-            "Received request for api with key {} ({}) and unsupported version {}",
-            api.key, api.name, header.api_version
+        Some((api, max)) => Found::Refused(format!(
+            "Received request for api with key {} ({}) and unsupported version {}. The broker supports versions {} to {max}{}",
+            api.key,
+            api.name,
+            header.api_version,
+            api.min,
+            if header.api_version < api.min {
+                ". Upgrade the client library, or raise its protocol version"
+            } else {
+                ""
+            }
         )),
         None => Found::Refused(format!("Received request api key {} which is not enabled", header.api_key)),
     }
@@ -102,7 +116,7 @@ impl Api {
 
     async fn forward(self, context: RequestContext, bytes: Bytes, timeout_ms: i32) -> Reply {
         let node = context.node();
-        let Some(sender) = context.sender() else { return Reply::Close("it has not logged in") };
+        let Some(sender) = context.sender() else { return Reply::Close("the client has not logged in") };
         let body = Body { api_key: self.key, version: context.version(), bytes };
         let limit = Duration::from_millis(timeout_ms.unsigned_abs().into());
         // With the test controls this node's handlers have to run, for they inject the faults.
@@ -116,12 +130,14 @@ impl Api {
                 })
             }
             // The client connects again, and learns the versions of the controller that is active now.
-            Some(Err(KafkaError::UnsupportedVersion)) => Reply::Close("the controller lacks this version"),
+            Some(Err(KafkaError::UnsupportedVersion)) => {
+                Reply::Close("the active controller does not support this version of the request")
+            }
             Some(Err(error)) => match (self.forwarding, self.rights) {
                 (Forwarding::PerRequest { refuse, .. }, _) | (_, Permissions::Cluster(_, refuse)) => {
                     refuse(&context, body.bytes, ApiError::bare(error))
                 }
-                _ => Reply::Close("no controller answers"),
+                _ => Reply::Close("no controller responds"),
             },
         }
     }

@@ -11,6 +11,7 @@ use crate::node::controls::{Effect, Fault, Subject};
 use crate::security::authorization::OneLine;
 use crate::telemetry::request_log::{Names, shortened};
 use ottla_base::errors::KafkaError;
+use ottla_diagnostics::Cause;
 use ottla_metadata::acl::Resource;
 use ottla_protocol::header::RequestHeader;
 use ottla_protocol::messages::ApiKey;
@@ -30,6 +31,7 @@ pub(super) struct Seen {
     pub hit: Option<Arc<Fault>>,
     pub errors: SmallVec<[i16; 4]>,
     pub names: Names,
+    pub cause: Option<Cause>,
     /// `names` has only topics that have failed.
     has_failed_topic: bool,
 }

@@ -3,15 +3,17 @@
 //! Owner: one task per listener on the control runtime, which never writes partition data, so no disk holds it up; each accepted
 //! socket is handed to the data runtime, within the limits of `connection_limits`.
 
-use super::admission;
 use super::context::{Api, ConnectionInfo};
+use super::logged::{self, Closing};
+use super::{admission, observe};
 use crate::controller::failure_detection;
 use crate::limits::unauthenticated::UnauthenticatedPool;
 use crate::node::Node;
 use crate::time;
+use ottla_diagnostics::Cause;
 use ottla_os::limits::{descriptor_number, next_descriptor_number, open_files_max};
 use ottla_os::socket::{Remembered, configure_accepted};
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -37,13 +39,18 @@ async fn wait_for_descriptors(new: &tokio::net::TcpStream, listener: &str, conne
     let mut number = descriptor_number(new);
     if is_kept(number) {
         warn!(
-            "listener {listener} takes no more connections for now: of {limit} open files the last ones are kept for the node itself"
+            "Listener {listener} takes no more connections for now: the process may have {limit} open files, and the last ones \
+             are kept for its logs. New clients wait until connections close. Raise the limit with `ulimit -n`."
         );
     }
     while is_kept(number) {
         time::sleep(PAUSE).await;
         number = next_descriptor_number(new).unwrap_or(u64::MAX);
     }
+}
+
+fn canonical(address: SocketAddr) -> SocketAddr {
+    (address.ip().to_canonical(), address.port()).into()
 }
 
 /// The pause between checks for free descriptors.
@@ -63,7 +70,7 @@ pub async fn accept_loop(
     let listener = match tokio::net::TcpListener::from_std(listener) {
         Ok(listener) => listener,
         Err(error) => {
-            warn!(%error, "listener {name} cannot be registered");
+            warn!("Cannot start listener {name}: {error}. It accepts no connections. Restart the node.");
             return;
         }
     };
@@ -76,7 +83,10 @@ pub async fn accept_loop(
             Ok(accepted) => accepted,
             Err(error) => {
                 // Out of descriptors, mostly: wait for some to be closed instead of spinning.
-                warn!(%error, "a connection to listener {name} could not be accepted");
+                let what = format!("Cannot accept a connection on listener {name}: {error}");
+                if node.rejections.admit_warning(None, "accept", &what) {
+                    warn!("{what}. New clients wait while this is retried. If files are the limit, raise `ulimit -n`.");
+                }
                 time::sleep(PAUSE).await;
                 continue;
             }
@@ -100,7 +110,15 @@ pub async fn accept_loop(
             } => slot,
         };
         if let Some(held) = connections.throttled_by_quota(ip, node.clock.now().mono_ms) {
-            debug!("connection from /{ip} is above its quota and closed after {:?}", held.time);
+            let what = format!(
+                "Rejected connection from /{ip}, which connects faster than its connection_creation_rate quota"
+            );
+            if node.rejections.admit(ip, "connection_creation_rate", &what) {
+                info!(
+                    "{what}. It is closed after {} ms. Reuse connections, or raise the quota.",
+                    held.time.as_millis()
+                );
+            }
             drop(slot);
             let mut stop = stop.clone();
             tokio::spawn(async move {
@@ -113,11 +131,13 @@ pub async fn accept_loop(
             continue;
         }
         let Some(slot) = slot else {
-            info!(
-                target: "kafka.network.DataPlaneAcceptor",
-                "Rejected connection from /{ip}, address already has the configured maximum of {} connections.",
-                connections.limit_of(ip)
+            let limit = connections.limit_of(ip);
+            let what = format!(
+                "Rejected connection from /{ip}, address already has the configured maximum of {limit} connections."
             );
+            if node.rejections.admit(ip, "max.connections.per.ip", &what) {
+                info!(target: "kafka.network.DataPlaneAcceptor", "{what} The setting is max.connections.per.ip.");
+            }
             continue;
         };
         let send_buffer_bytes = node.config.send_buffer_bytes;
@@ -132,6 +152,7 @@ pub async fn accept_loop(
         let info = Arc::new(ConnectionInfo {
             apis,
             is_controller,
+            local: node.observer.as_ref().and_then(|_| std_stream.local_addr().ok()).map(canonical),
             unauthenticated: (guard.tls.is_some() || guard.sasl.is_some()).then(|| unauthenticated_pool.enter()),
             ..ConnectionInfo::new(&node, Arc::clone(&name), peer, guard, Arc::clone(&slot.activity))
         });
@@ -144,7 +165,7 @@ pub async fn accept_loop(
             let stream = match tokio::net::TcpStream::from_std(std_stream) {
                 Ok(stream) => stream,
                 Err(error) => {
-                    warn!(%error, "connection from {peer} cannot be registered");
+                    warn!("Cannot serve the connection from {peer}: {error}. It is closed, and the client has to connect again.");
                     return node.progress.connection_closed(info.number);
                 }
             };
@@ -154,11 +175,13 @@ pub async fn accept_loop(
                 _ = stop.wait_for(|stopped| *stopped) => return node.progress.connection_closed(info.number),
             };
             node.progress.connection_closed(info.number);
+            observe::closed(&info);
             if info.shares.load(Ordering::Relaxed) {
                 crate::share::partitions::on_disconnected(&node, info.share_id());
             }
             let Some(closed) = closed else {
-                return debug!(%peer, "connection closed: there are more than max.connections");
+                let cause = "it was the least recently used one, and there are more than max.connections";
+                return logged::connection(&info, Closing::Other, &Cause::stated(cause));
             };
             debug!(%peer, reason = %closed, "connection closed");
             let follower = info.follower.load(Ordering::Relaxed);

@@ -163,7 +163,12 @@ impl Listeners {
             }
             match Bound::bind_within(endpoint, self.options, patience) {
                 Ok(bound) => self.accept(state, node, bound),
-                Err(text) => error!(target: LOGGER, "{text}"),
+                Err(text) => error!(
+                    target: LOGGER,
+                    "{}. Listener {} stays closed. Free the port or correct `listeners`, and set that again.",
+                    text.trim_end_matches('.'),
+                    endpoint.listener
+                ),
             }
         }
     }

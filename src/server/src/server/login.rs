@@ -15,6 +15,7 @@ use crate::time::{self, Instant};
 use bytes::{BufMut, Bytes};
 use kafka_protocol::protocol::{Message, Request, StrBytes};
 use ottla_base::errors::KafkaError;
+use ottla_diagnostics::Spoken;
 use ottla_metadata::acl::Principal;
 use ottla_protocol::header::parse_header;
 use ottla_protocol::messages::find_coordinator_response::Coordinator;
@@ -44,6 +45,8 @@ pub enum Taken {
     Awaited(AwaitedReply),
     /// The connection ends, after the listener's delay and with this answer.
     Failure(Reply, String),
+    /// As a failure, but the client is configured for another kind of listener.
+    WrongProtocol(Reply, Spoken, String),
     /// An identity provider is being asked. When it has answered, [`Login::resume`] deals with the frame.
     Later(Inquiry),
     /// The connection ends at once.
@@ -241,13 +244,21 @@ impl Login {
     }
 
     fn handshake(&mut self, frame: &Bytes, info: &Arc<ConnectionInfo>) -> Taken {
-        let Some((context, asked)) = request::<SaslHandshakeRequest>(frame, info) else { return unexpected() };
+        let Some((context, asked)) = request::<SaslHandshakeRequest>(frame, info) else {
+            let is_request = self.mechanism.is_none() && parse_header(frame).is_ok();
+            return if is_request {
+                Taken::WrongProtocol(Reply::Nothing, Spoken::NoLogin, UNEXPECTED.into())
+            } else {
+                unexpected()
+            };
+        };
         let response = SaslHandshakeResponse::default()
             .with_mechanisms(self.server.mechanisms().map(StrBytes::from_static_str).collect());
         let Some(exchange) = self.server.begin(&asked.mechanism) else {
             let name: String = asked.mechanism.chars().take(64).collect();
             let response = response.with_error_code(KafkaError::UnsupportedSaslMechanism.code());
-            return Taken::Failure(context.reply(&response), format!("Unsupported SASL mechanism {name}"));
+            let why = format!("Unsupported SASL mechanism {name}");
+            return Taken::WrongProtocol(context.reply(&response), Spoken::OtherMechanism, why);
         };
         let (reply, refreshed) = (context.reply(&response), exchange.refresh_keys());
         self.stage = Stage::Messages { exchange, are_bare: context.version() == 0 };

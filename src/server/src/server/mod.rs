@@ -5,6 +5,7 @@
 //! - [`connection`] orders the requests between `input` and [`output`]. [`request_time`] measures them, and [`tap`]
 //!   shows them to the test controls and the web UI.
 //! - [`routing`] finds a request's API, and [`handlers`] has one file for each. [`schema_registry`] reaches `_schemas`.
+//! - `logged` records each rejection with its cause (`causes`), and `observe` shows requests to the diagnoses.
 //! - [`dispatch`] starts a request, here or at the controller. [`context`] is what a request knows, and an API's entry.
 //!
 //! The table of APIs is `server::registry` of `ottla-broker`, which passes it to the listeners.
@@ -12,6 +13,7 @@
 //! Runs on the data runtime (tokio, multi-thread), except `listener`, which runs on the control runtime.
 
 mod admission;
+mod causes;
 pub mod connection;
 pub mod context;
 pub mod dispatch;
@@ -22,6 +24,7 @@ pub mod listener;
 pub mod listeners;
 mod logged;
 mod login;
+mod observe;
 pub mod output;
 mod own_fields;
 pub mod reply;

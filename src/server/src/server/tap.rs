@@ -1,6 +1,6 @@
-//! Wraps a client's request on a node that [is tapped](crate::node::Node::is_tapped): the wait during a reset, faults
-//! (`faults`), and the logs of requests (`logged`). On other nodes requests come here only at the start,
-//! to wait for the declared topics.
+//! Wraps a client's request: the waits for the declared topics and during a reset, faults (`faults`), and the logs of
+//! requests (`logged`). Produces and Fetches come here only on a node that [is tapped](crate::node::Node::is_tapped) or
+//! is starting. Elsewhere they report their own failures, and cost nothing when they succeed.
 //!
 //! Invariant: requests between brokers do not wait, are not hit, and are not logged. A broker is known by its
 //! connection (`ConnectionInfo::is_of_node`), never by its client id.

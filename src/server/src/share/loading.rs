@@ -38,8 +38,9 @@ pub(super) async fn state(
     let is_cut = state.cut_off_at(end);
     if is_cut {
         tracing::warn!(
-            "Share group {} had got beyond offset {end} of {}-{}, where the log ended. Records may have been lost in \
-             a power failure or an unclean election. The group gets those that have these offsets now.",
+            "Share group {} has state beyond offset {end} of {}-{}, where the log ended: records may have been lost in \
+             a power failure or an unclean election. That state is dropped, so the group receives the new records at \
+             these offsets. Check whether lost records must be produced again.",
             key.group_id,
             replica.topic,
             replica.index

@@ -201,7 +201,11 @@ fn effects(
     let is_trusted = state.is_trusted();
     let Phase::Active(partition) = &mut state.phase else { return None };
     if let Some(violation) = partition.violation() {
-        tracing::error!("Share partition {:?} is dropped, and will be loaded again: {violation}", handle.key);
+        tracing::error!(
+            "Share partition {} is unloaded: {violation}. It is loaded again at the next fetch, and records in flight \
+             may be delivered again. Report this bug in Ottla.",
+            handle.key
+        );
         drop(guard);
         end(node, handle, Phase::Dropped);
         return None;
@@ -258,7 +262,12 @@ async fn ask_coordinator(node: Arc<Node>, handle: Arc<SharePartitionHandle>, fir
         match result.map_err(|it| it.error) {
             Ok(()) => {}
             Err(error @ (KafkaError::CoordinatorNotAvailable | KafkaError::UnknownServerError)) => {
-                tracing::warn!("Failed to record the state of share partition {:?}: {error}", handle.key);
+                tracing::warn!(
+                    "Cannot read or write the state of share partition {} at its coordinator: {error}. Pending \
+                     acknowledgements fail, so their records may be delivered again. If this recurs, check the leaders \
+                     and the ISR of __share_group_state.",
+                    handle.key
+                );
                 // A write to a state that was deleted is an UNKNOWN_SERVER_ERROR.
                 state.needs_validation |= is_unvalidated || error == KafkaError::UnknownServerError;
             }
@@ -332,7 +341,9 @@ async fn send(node: Arc<Node>, handle: Arc<SharePartitionHandle>, mut letters: V
             let first = letters[0].offsets.first;
             let last = letters[letters.len() - 1].offsets.last;
             tracing::error!(
-                "{count} records of {:?} at offsets {first} to {last} are archived without dead letters: {error:?}",
+                "Cannot write dead letters for {count} record(s) of share partition {} at offsets {first} to {last}: \
+                 {error}. The records are archived without dead letters, and are not delivered again. Check that the \
+                 group's errors.deadletterqueue.topic.name exists and accepts writes.",
                 handle.key
             );
             last

@@ -11,6 +11,8 @@ use std::fmt;
 pub const LOGGER: &str = loggers::REQUESTS;
 /// Ends the part of a failure's text that says what kind of failure it is.
 pub const KIND_END: &str = ": ";
+/// Precedes the cause in a failure's text.
+pub const CAUSE_START: &str = "; cause: ";
 
 /// Whether failed requests are logged.
 #[inline]
@@ -26,7 +28,52 @@ pub fn is_routine(api: &str, error: KafkaError) -> bool {
         FetchSessionIdNotFound | InvalidFetchSessionEpoch => true,
         // Admin clients try this API first, and then the one for classic groups.
         GroupIdNotFound => api == "ConsumerGroupDescribe",
+        // `ottla doctor` asks for an id that does not exist, to see whether the coordinator has loaded.
+        TransactionalIdNotFound => api == "DescribeTransactions",
         _ => false,
+    }
+}
+
+/// Whether the error only sends a client to another broker, or asks it to wait for one. Every failover gives many.
+pub fn is_redirection(error: KafkaError) -> bool {
+    use KafkaError::*;
+    matches!(
+        error,
+        NotLeaderOrFollower
+            | LeaderNotAvailable
+            | ReplicaNotAvailable
+            | FencedLeaderEpoch
+            | UnknownLeaderEpoch
+            | OffsetNotAvailable
+            | NotCoordinator
+            | NotController
+            | UnstableOffsetCommit
+    )
+}
+
+/// Why something has failed. Two that differ only in their numbers are equal, since each retry has another size or time.
+#[derive(Clone, Debug, Default, Eq, Serialize, Deserialize)]
+pub struct CauseText(pub String);
+
+impl CauseText {
+    /// Returns the text with an N for each number.
+    pub fn pattern(&self) -> String {
+        let mut is_in_number = false;
+        let letters = self.0.chars().filter_map(|letter| match letter.is_ascii_digit() {
+            true => (!std::mem::replace(&mut is_in_number, true)).then_some('N'),
+            false => {
+                is_in_number = false;
+                Some(letter)
+            }
+        });
+        letters.collect()
+    }
+}
+
+impl PartialEq for CauseText {
+    fn eq(&self, other: &CauseText) -> bool {
+        let is_kept = |byte: &u8| !byte.is_ascii_digit();
+        self.0.bytes().filter(is_kept).eq(other.0.bytes().filter(is_kept))
     }
 }
 
@@ -41,8 +88,10 @@ pub struct Failure {
     pub names: Names,
     pub client_id: String,
     pub user: Option<String>,
-    /// Why the connection was closed, in one line.
+    /// Why the connection was closed, or where it came from.
     pub reason: Option<String>,
+    /// It is one line, and may name the resources in `names`.
+    pub cause: Option<CauseText>,
 }
 
 impl fmt::Display for Failure {
@@ -51,7 +100,8 @@ impl fmt::Display for Failure {
         parts.extend((!self.client_id.is_empty()).then(|| format!("client {:?}", self.client_id)));
         parts.extend(self.user.as_ref().map(|user| format!("user {user:?}")));
         parts.extend(self.reason.clone());
-        write!(f, "{}{}{}", self.kind, if parts.is_empty() { "" } else { KIND_END }, parts.join(", "))
+        write!(f, "{}{}{}", self.kind, if parts.is_empty() { "" } else { KIND_END }, parts.join(", "))?;
+        self.cause.iter().try_for_each(|cause| write!(f, "{CAUSE_START}{}", cause.0))
     }
 }
 

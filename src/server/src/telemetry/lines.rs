@@ -73,7 +73,7 @@ impl Lines {
             bytes.clear();
             bytes.shrink_to(IDLE_BYTES);
             if dropped > 0 {
-                tracing::warn!(target: "kafka.Kafka$", "{dropped} lines of the log are missing here: nobody read what was written.");
+                tracing::warn!(target: "kafka.Kafka$", "{dropped} lines of the log are missing here, because standard output was not read fast enough. Check the program that reads it, or lower the log level.");
             }
         }
     }

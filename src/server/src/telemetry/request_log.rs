@@ -13,10 +13,17 @@ const NAME_CHARS_MAX: usize = 200;
 /// The most topics, groups and transactional ids that are kept of one request, each.
 const NAMES_MAX: usize = 5;
 /// A longer name is left out. A part of it would not do, since permissions go by the whole name.
-const RESOURCE_BYTES_MAX: usize = 255;
+pub const RESOURCE_BYTES_MAX: usize = 255;
 
 #[derive(Debug, Default)]
-pub struct RequestLog(Mutex<VecDeque<(u64, Logged)>>);
+pub struct RequestLog(Mutex<Kept>);
+
+#[derive(Debug, Default)]
+struct Kept {
+    all: VecDeque<(u64, Logged)>,
+    /// Requests that succeed do not displace these.
+    failed: VecDeque<(u64, Logged)>,
+}
 
 /// A request that was answered, or a connection that the node has closed outside a request.
 #[derive(Clone, Debug)]
@@ -35,6 +42,8 @@ pub struct Logged {
     pub names: Names,
     /// Why the node has closed the connection.
     pub closed: Option<String>,
+    /// Why the request was rejected. It may name the resources in `names`.
+    pub cause: Option<String>,
 }
 
 /// What a request is about. If some of its topics have failed, these are its topics.
@@ -89,16 +98,28 @@ pub fn shortened(name: &str) -> String {
 
 impl RequestLog {
     pub fn add(&self, request: Logged) {
-        let mut kept = self.0.lock();
-        let number = kept.back().map_or(1, |(last, _)| last + 1);
-        if kept.len() == KEPT {
-            kept.pop_front();
+        let kept = &mut *self.0.lock();
+        let number = kept.all.back().map_or(1, |(last, _)| last + 1);
+        if !request.errors.is_empty() || request.fault.is_some() || request.closed.is_some() {
+            push(&mut kept.failed, (number, request.clone()));
         }
-        kept.push_back((number, request));
+        push(&mut kept.all, (number, request));
     }
 
     /// Returns the requests with their numbers, the newest first.
     pub fn all(&self) -> Vec<(u64, Logged)> {
-        self.0.lock().iter().rev().cloned().collect()
+        self.0.lock().all.iter().rev().cloned().collect()
     }
+
+    /// As [`RequestLog::all`], for requests with an error or a fault, and for closed connections.
+    pub fn failed(&self) -> Vec<(u64, Logged)> {
+        self.0.lock().failed.iter().rev().cloned().collect()
+    }
+}
+
+fn push<T>(queue: &mut VecDeque<T>, item: T) {
+    if queue.len() == KEPT {
+        queue.pop_front();
+    }
+    queue.push_back(item);
 }

@@ -35,7 +35,11 @@ impl Correction {
     fn apply(self) -> Result<(), StorageError> {
         let Correction { segment, offsets, entries } = self;
         let path = segment.files.path(&file_name(segment.base_offset, TXN_INDEX_SUFFIX));
-        tracing::warn!("{} is missing or damaged; it is rebuilt from the log", path.display());
+        tracing::warn!(
+            "The transaction index {} is missing or corrupt. It is rebuilt from the log, so no action is needed. If \
+             this recurs, check the disk.",
+            path.display()
+        );
         segment.files.findings.count_rebuilt_index();
         segment.with_indexes(|indexes, files| {
             let mut all = indexes.txn.entries(files)?.to_vec();

@@ -520,7 +520,11 @@ impl Log {
         if self.is_flush_due(self.log_end_offset) {
             let request = self.flush_request_for(self.log_end_offset, FlushScope::Records).inspect_err(|error| {
                 // The batches are written. Go offline, so that no append waits for a sync that never comes.
-                tracing::error!("{}: cannot prepare a flush: {error}", self.label);
+                tracing::error!(
+                    "Cannot start a flush of {}: {error}. The log goes offline, because its appends cannot be synced. \
+                     Check the disk and the limit of open files, and restart the node.",
+                    self.label
+                );
                 self.offline = true;
             })?;
             self.effects.extend(request.map(LogEffect::Flush));

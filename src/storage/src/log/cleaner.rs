@@ -349,7 +349,12 @@ impl Log {
         if let Some(segment) = lock(&guard.pending).take() {
             // What cannot be removed now is removed at the next start; a .swap file must not be there by then.
             if let Err(error) = segment.remove_files() {
-                tracing::error!("{}: what was cleaned cannot be removed: {error}", self.label);
+                tracing::error!(
+                    "Cannot delete the temporary segment of an aborted compaction of {}: {error}. If it is a .swap \
+                     file, the log goes offline until a restart; otherwise it only takes disk space until then. Check \
+                     the disk and its permissions.",
+                    self.label
+                );
                 self.offline |= segment.suffix() == SWAP_SUFFIX;
             }
             self.note_change(None);
@@ -754,7 +759,11 @@ impl Drop for Cleaning {
         if let Some(segment) = lock(&self.guard.pending).take()
             && let Err(error) = segment.remove_files()
         {
-            tracing::warn!("{}: what was cleaned cannot be removed: {error}", self.label);
+            tracing::warn!(
+                "Cannot delete the temporary segment of an unfinished compaction of {}: {error}. It takes disk space \
+                 until the next startup cleans it up. Check the disk and its permissions.",
+                self.label
+            );
         }
     }
 }

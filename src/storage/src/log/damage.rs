@@ -186,7 +186,11 @@ pub(super) fn copy_aside(
         files.storage.sync_dir(&files.dir())
     };
     copy().map_err(|e| files.error(unfinished, e))?;
-    tracing::error!("What is cut off the log is kept in {}", files.path(&name).display());
+    tracing::error!(
+        "The records that are truncated from the log at offset {offset} are saved in {}. They are not served, and \
+         retention does not delete the file. Remove it when you no longer need them.",
+        files.path(&name).display()
+    );
     Ok(())
 }
 
@@ -196,7 +200,8 @@ pub(super) fn rename_aside(files: &LogFiles, base_offset: i64) -> Result<(), Sto
     let name = free_name(files, base_offset);
     files.storage.rename(&files.path(&from), &files.path(&name)).map_err(|e| files.error(&from, e))?;
     tracing::error!(
-        "Segment {from}, which the log does not reach any more, is kept as {}",
+        "Segment {from} is no longer part of the log, and is saved as {}. Its records are not served, and retention \
+         does not delete the file. Remove it when you no longer need them.",
         files.path(&name).display()
     );
     Ok(())

@@ -128,7 +128,7 @@ impl Log {
         for segment in Arc::clone(&self.segments).iter() {
             let position = segment.checked().stepped_over.take();
             if let Some(position) = position {
-                self.snapshot().examine(&segment.corrupt(position, "a replay has stepped over it".to_owned()));
+                self.snapshot().examine(&segment.corrupt(position, "a replay of the log had to skip it".to_owned()));
             }
         }
     }
@@ -203,7 +203,11 @@ impl Log {
         if let Some(entries) = rebuilt {
             let IndexEntries { offsets, times } = *entries;
             let path = self.files.path(&file_name(base, INDEX_SUFFIX));
-            tracing::warn!("{} or its time index is wrong; both are rebuilt from the log", path.display());
+            tracing::warn!(
+                "The offset index {} or its time index does not match the segment. Both are rebuilt from the log, so \
+                 no action is needed. If this recurs, check the disk.",
+                path.display()
+            );
             self.files.findings.count_rebuilt_index();
             for suffix in [INDEX_SUFFIX, TIME_INDEX_SUFFIX] {
                 self.note_change(Some(file_name(base, suffix)));

@@ -39,7 +39,11 @@ impl Log {
     /// Takes the log offline until the process restarts.
     #[cold]
     pub fn on_violation(&mut self, violation: Violation) {
-        tracing::error!("[UnifiedLog partition={}] {violation}", self.label);
+        tracing::error!(
+            "[UnifiedLog partition={}] {violation}. The log goes offline. Restart the node to load it from disk again, \
+             and report this bug in Ottla.",
+            self.label
+        );
         self.take_offline();
         self.violation = Some(violation);
         // These go into checkpoint files. Too high, they would make the next start skip recovery or set segments aside.

@@ -271,7 +271,9 @@ impl Loader<'_> {
         {
             // From its start on, it would give out the offsets of its remote records again.
             tracing::error!(
-                "[LogLoader partition={}] No local segment is left; the log goes on at offset {known_end}",
+                "[LogLoader partition={}] All local segments of this tiered partition are missing. The log continues \
+                 at offset {known_end}, and records that were not uploaded to remote storage are lost. Check the disk, \
+                 and whether something else deletes files there.",
                 self.label
             );
             check_offset(self.label, known_end)?;
@@ -301,7 +303,9 @@ impl Loader<'_> {
             if !reaches {
                 tracing::warn!(
                     "[LogLoader partition={}] Setting all segments aside because logEndOffset ({end}) is smaller than \
-                     logStartOffset {start}. This could happen if segment files were deleted from the file system.",
+                     logStartOffset {start}. This could happen if segment files were deleted from the file system. The \
+                     log continues empty at offset {start}. Check the disk, and whether something else deletes files \
+                     there.",
                     self.label
                 );
             }
@@ -390,7 +394,8 @@ impl Loader<'_> {
         let is_known = known >= end.next_offset && known > last.base_offset;
         let next_offset = if is_known { known } else { end.next_offset + 1 };
         tracing::error!(
-            "Found invalid messages at the end of log segment {}; the log goes on at offset {next_offset}",
+            "Found invalid messages at the end of log segment {}. Their offsets cannot be read on this replica, and \
+             the log continues at offset {next_offset} in a new segment. Check the disk.",
             self.files.path(&last.log_name()).display()
         );
         self.suspicion.add(end.next_offset..next_offset);
@@ -530,7 +535,11 @@ impl Loader<'_> {
                 Checksum::Differs => false,
             });
             if parsed.is_none() {
-                tracing::warn!("{} is corrupt, and is rebuilt from the log", path.display());
+                tracing::warn!(
+                    "The leader epoch checkpoint {} is corrupt. It is rebuilt from the log, so no action is needed. If \
+                     this recurs, check the disk.",
+                    path.display()
+                );
             }
             if let Some(cache) = parsed.filter(|cache| !cache.entries().is_empty()) {
                 // The log's start may be back at an older checkpoint than the epochs.

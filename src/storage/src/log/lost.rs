@@ -91,7 +91,11 @@ impl Log {
         let label = &self.label;
         let first = offsets.start;
         let last = offsets.end - 1;
-        tracing::error!("[UnifiedLog partition={label}] Offsets {first} to {last} are lost on this replica: {cause}");
+        tracing::error!(
+            "[UnifiedLog partition={label}] Offsets {first} to {last} are lost on this replica: {cause}. Reads of them \
+             fail until they are repaired from another replica or given up. Check the disk, and do not remove any \
+             files."
+        );
         self.files.findings.count_loss();
         // Compaction would turn the loss into a legal gap.
         self.abort_cleaning();

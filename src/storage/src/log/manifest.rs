@@ -143,7 +143,11 @@ impl Log {
             && let Err(error) = self.replace_manifest()
             && !error.passes()
         {
-            tracing::warn!("{}: cannot write the manifest: {error}", self.label);
+            tracing::warn!(
+                "Cannot write the segment manifest of {}: {error}. The log keeps working, but the next startup may not \
+                 notice a missing segment. Check the disk and its permissions.",
+                self.label
+            );
         }
     }
 

@@ -172,7 +172,7 @@ impl Log {
             self.snapshot = None;
         }
         for gap in gaps.ranges() {
-            self.note_lost_because(gap.clone(), "a segment is missing or short");
+            self.note_lost_because(gap.clone(), "a segment is missing or truncated");
         }
         let mut wanted = self.note_damage();
         wanted.retain(|segment| !manifest.wanted.contains(segment));
@@ -219,7 +219,9 @@ impl Log {
         self.lost().ranges().iter().for_each(|lost| given_up.remove(lost.clone()));
         if !given_up.is_empty() {
             tracing::warn!(
-                "[UnifiedLog partition={}] Going on without offsets {given_up}: their segments were removed",
+                "[UnifiedLog partition={}] Continuing without offsets {given_up}, because their segments were removed \
+                 or renamed and there is no other replica. Consumers skip them. If you did not remove the segments, \
+                 check the disk.",
                 self.label
             );
         }

@@ -236,7 +236,11 @@ impl FutureLog {
         }
         if let Err(error) = current.rename_dir(gone) {
             // The next start does it.
-            tracing::error!("{}: the log that was replaced cannot be renamed: {error}", current.label);
+            tracing::error!(
+                "Cannot rename the old log of {} after its move to another log directory: {error}. The move is \
+                 complete, and the next startup removes the old log. Check the disk that it was on.",
+                current.label
+            );
         }
         self.exchange(current);
         Ok(true)
@@ -251,7 +255,11 @@ impl FutureLog {
             if let Some(name) = future.file_name().and_then(|name| name.to_str())
                 && let Err(error) = self.log.rename_dir_unsynced(name)
             {
-                tracing::error!("{}: cannot be renamed back: {error}", self.log.label);
+                tracing::error!(
+                    "Cannot rename {} back after a failed move between log directories: {error}. The original log \
+                     stays the current one, and the next startup removes this copy. Check the target disk.",
+                    self.log.dir().display()
+                );
             }
             StorageError::Io { path: future.clone(), source }
         })
@@ -288,7 +296,11 @@ fn stay_current(current: &mut Log, dir: &dyn File) {
     let path = current.dir();
     let renamed = current.files.storage.rename(&path.join(REPLACED), &path.join(KEPT));
     if let Err(error) = renamed.and_then(|()| dir.sync()) {
-        tracing::error!("{}: cannot tell that it was not replaced: {error}", current.label);
+        tracing::error!(
+            "Cannot mark {} as the current log after a failed move between log directories: {error}. The log goes \
+             offline. Check both disks, and restart the node.",
+            path.display()
+        );
         current.offline = true;
     }
 }

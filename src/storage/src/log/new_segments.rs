@@ -40,7 +40,11 @@ impl Scratch {
 impl Drop for Scratch {
     fn drop(&mut self) {
         if let Err(error) = remove_if_exists(self.files.storage.as_ref(), &self.files.path(&self.name)) {
-            tracing::warn!("{}: the next start removes it", self.error(error));
+            tracing::warn!(
+                "Cannot delete a temporary file of a log repair: {}. It takes disk space until the next startup \
+                 deletes it. Check the disk and its permissions.",
+                self.error(error)
+            );
         }
     }
 }

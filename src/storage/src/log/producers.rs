@@ -517,7 +517,11 @@ impl ProducerStateManager {
                 Ok(Some(name))
             }
             Err(error) if matches!(Failure::of(&error), Failure::Room) => {
-                tracing::warn!("{}: no room for the producer snapshot at offset {offset}", files.label());
+                tracing::warn!(
+                    "Cannot write the producer snapshot of {} at offset {offset}: the disk is full. No records are \
+                     affected, but the next startup may take longer. Free disk space on that volume.",
+                    files.label()
+                );
                 remove_snapshot(files, offset).map(|()| None)
             }
             Err(error) => Err(error),
@@ -591,7 +595,7 @@ fn check_epoch(
         if strict { "<=" } else { "<" },
     );
     if check.origin == AppendOrigin::Replication {
-        tracing::warn!("{message}");
+        tracing::warn!("{message}. The batch is kept, because a leader has already accepted it. No action is needed.");
         return Ok(());
     }
     Err(AppendError::InvalidProducerEpoch(message))

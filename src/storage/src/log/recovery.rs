@@ -302,8 +302,9 @@ impl Loader<'_> {
                         aborts.damage.push(position);
                         self.suspicion.add(next_offset..next_offset + 1);
                         tracing::error!(
-                            "Found invalid messages in log segment {} at byte offset {position}: {reason}. Offset {next_offset} \
-                             cannot be read; the log goes on at byte offset {}",
+                            "Found invalid messages in log segment {} at byte offset {position}: {reason}. Offset \
+                             {next_offset} cannot be read on this replica, and recovery continues at byte offset {}. \
+                             Check the disk.",
                             path.display(),
                             walk.reader.position()
                         );
@@ -322,7 +323,8 @@ impl Loader<'_> {
                     aborts.damage.push(position);
                     self.suspicion.add(next_offset..next_offset + 1);
                     tracing::error!(
-                        "Found invalid messages in log segment {} at byte offset {position}: {reason}",
+                        "Found invalid messages in log segment {} at byte offset {position}: {reason}. The rest of the \
+                         segment, from offset {next_offset} on, cannot be read on this replica. Check the disk.",
                         path.display()
                     );
                     is_damaged = true;
@@ -365,7 +367,13 @@ impl Loader<'_> {
                 match producers.replay(&header, payload, self.label) {
                     Ok(ended) => ended.and_then(AbortedTxn::of).into_iter().for_each(|txn| aborts.add(txn)),
                     Err(error) if !is_flushed => break Some(error.to_string()),
-                    Err(error) => tracing::error!("{}: offset {}: {error}", path.display(), header.base_offset),
+                    Err(error) => tracing::error!(
+                        "Cannot rebuild the producer state from the batch at offset {} in {}: {error}. The batch stays \
+                         in the log, but the state of its producer may be wrong. Check the segment with \
+                         kafka-dump-log.",
+                        header.base_offset,
+                        path.display()
+                    ),
                 }
             }
             walk.accept(&header);
@@ -386,7 +394,8 @@ impl Loader<'_> {
         let cut = bad.is_some();
         if let Some(reason) = bad {
             tracing::warn!(
-                "Found invalid messages in log segment {} at byte offset {valid}: {reason}. Truncating to offset {next_offset}",
+                "Found invalid messages in log segment {} at byte offset {valid}: {reason}. Truncating to offset \
+                 {next_offset}. This is expected if a crash interrupted a write; otherwise check the disk.",
                 path.display()
             );
         }

@@ -103,7 +103,11 @@ pub(super) fn replay_segment(
             let replayed = producers.replay(&header, marker.get(RECORDS_OFFSET..).unwrap_or(&[]), &label);
             if let Err(error) = replayed {
                 // Only its header was read, and that may be what is damaged.
-                tracing::error!("{label}: offset {}: {error}", header.base_offset);
+                tracing::error!(
+                    "Cannot rebuild the producer state from the batch at offset {} of {label}: {error}. The batch may \
+                     be corrupt, and the state of its producer may be wrong. Check the segment with kafka-dump-log.",
+                    header.base_offset
+                );
             }
         }
         producers.set_map_end_offset(header.next_offset());

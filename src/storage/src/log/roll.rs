@@ -89,7 +89,11 @@ impl Log {
         for suffix in [LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX] {
             let path = self.files.path(&file_name(base, suffix));
             if self.files.storage.exists(&path) {
-                tracing::warn!("Newly rolled segment file {} already exists; deleting it first", path.display());
+                tracing::warn!(
+                    "Newly rolled segment file {} already exists; deleting it first. It is not part of the log, so no \
+                     action is needed.",
+                    path.display()
+                );
                 remove_if_exists(self.files.storage.as_ref(), &path).map_err(|e| StorageError::new(&path, e))?;
             }
         }
@@ -108,12 +112,20 @@ impl Log {
             Ok(Some(name)) => self.note_change(Some(name)),
             Ok(None) => {}
             // A snapshot is derived from the log: without it, the next start only has more to replay.
-            Err(error) => tracing::warn!("{}: cannot write a producer snapshot: {error}", self.label),
+            Err(error) => tracing::warn!(
+                "Cannot write the producer snapshot of {}: {error}. No records are affected, but the next startup may \
+                 take longer. Check the disk and the limit of open files.",
+                self.label
+            ),
         }
         tracing::info!("[LocalLog partition={}] Rolled new log segment at offset {base}", self.label);
         match self.flush_request(base) {
             Ok(request) => self.effects.extend(request.map(LogEffect::Flush)),
-            Err(error) => tracing::error!("{}: cannot prepare a flush: {error}", self.label),
+            Err(error) => tracing::error!(
+                "Cannot start the flush of the closed segment of {}: {error}. Until a later flush succeeds, a power \
+                 failure may lose its records on this replica. Check the disk and the limit of open files.",
+                self.label
+            ),
         }
         self.check_after_change();
         Ok(())

@@ -543,7 +543,8 @@ impl Segment {
         let named = named.filter(|batch| batch.header.max_timestamp == max.timestamp);
         match self.raise_max_timestamp(named.map_or(0, |batch| batch.position)) {
             Ok(true) => tracing::warn!(
-                "{} is corrupt. Retention goes by the timestamps of the records instead.",
+                "The time index {} is corrupt. Retention uses the timestamps of the records instead, so no action is \
+                 needed. If this recurs, check the disk.",
                 self.files.path(&self.name(TIME_INDEX_SUFFIX)).display()
             ),
             // The records of a file that has vanished are lost already, and must not stop retention.

@@ -136,7 +136,12 @@ impl Log {
     pub(super) fn give_up_remote(&mut self) {
         self.copied_end = 0;
         if let Err(error) = self.increment_log_start_offset(self.local_start_offset()) {
-            tracing::error!("{}: the log start offset cannot be raised: {error}", self.label);
+            tracing::error!(
+                "Cannot raise the log start offset of {} to its first local segment after tiered storage was switched \
+                 on or off: {error}. Reads below that segment may fail. If they do, raise the offset with \
+                 kafka-delete-records.",
+                self.label
+            );
         }
     }
 }

@@ -242,7 +242,11 @@ impl TxnIndex {
         if is_sane {
             self.loaded = Some(Arc::new(entries));
         } else {
-            tracing::warn!("{} is empty or damaged; it is rebuilt from the log", files.path(&self.name).display());
+            tracing::warn!(
+                "The transaction index {} is empty or corrupt. It is rebuilt from the log, so no action is needed. If \
+                 this happens without a crash, check the disk.",
+                files.path(&self.name).display()
+            );
         }
         Ok(is_sane)
     }

@@ -253,8 +253,10 @@ impl MetaPropertiesEnsemble {
             };
             if let MetaState::Error(reason) = &state {
                 tracing::error!(
-                    "Error while reading meta.properties file {}: {reason}",
-                    dir.join(META_PROPERTIES).display()
+                    "Error while reading meta.properties file {}: {}. The directory cannot be used. Check its disk and \
+                     permissions, or restore the file from a backup of this directory.",
+                    dir.join(META_PROPERTIES).display(),
+                    reason.trim_end_matches('.')
                 );
             }
             dirs.insert(dir.to_path_buf(), state);

@@ -122,7 +122,8 @@ fn checkpoint(storage: &dyn Storage, dir: &Path, name: &str, consequence: &str) 
         CheckpointError::Io { path, source } => Err(ScanError::Io { path, source }),
         error => {
             tracing::warn!(
-                "Error occurred while reading {name} file of directory {}, {consequence}: {error}",
+                "Error occurred while reading {name} file of directory {}, {consequence}: {error}. The file is written \
+                 again later. If you did not edit it, check the disk.",
                 dir.display()
             );
             Ok(Offsets::new())
@@ -156,7 +157,8 @@ pub fn settle_replaced(storage: &dyn Storage, scans: &mut [LogDirScan], rng: &mu
         let name = suffixed_dir_name(&topic, partition, DirKind::Delete, rng);
         let path = log.path.with_file_name(name);
         tracing::warn!(
-            "{} was replaced by the log in another directory, or never took its place; it is renamed to {}",
+            "An interrupted move between log directories left two copies of {topic}-{partition}. The obsolete copy {} \
+             is renamed to {}, and will be deleted. No action is needed.",
             log.path.display(),
             path.display()
         );

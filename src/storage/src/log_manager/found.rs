@@ -61,7 +61,12 @@ impl KnownLog {
         let end = log.log_end_offset();
         let known_end = committed.max(self.recovery_point);
         if end < known_end {
-            tracing::warn!("{} has lost offsets {end} to {} at its end", log.dir().display(), known_end - 1);
+            tracing::warn!(
+                "{} has lost offsets {end} to {} at its end, although they had been synced. The replica fetches them \
+                 again if another replica has them. Check the disk, and whether it was restored from a backup.",
+                log.dir().display(),
+                known_end - 1
+            );
         }
         end < known_end
     }

@@ -47,7 +47,11 @@ impl RecreatedLogs {
             Ok(names) => names,
             Err(CheckpointError::Io { path, source }) => return Err(StorageError::new(path, source)),
             Err(damaged) => {
-                tracing::error!("{damaged}: logs that were lost may be taken for whole ones");
+                tracing::error!(
+                    "Cannot read the list of logs that this broker had lost: {damaged}. The controller may treat such \
+                     a log as complete, and electing it would lose records. Check the disk, and keep the other brokers \
+                     running until this one is in sync."
+                );
                 Offsets::new()
             }
         };

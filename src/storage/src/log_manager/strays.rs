@@ -50,7 +50,12 @@ pub fn recovery_point(storage: &dyn Storage, stray: &Path) -> i64 {
 pub fn take_back(storage: &dyn Storage, stray: &Path, topic: &str, partition: i32) -> Result<(), StorageError> {
     let live = stray.with_file_name(log_dir_name(topic, partition));
     storage.rename(stray, &live).map_err(|error| StorageError::new(stray, error))?;
-    tracing::warn!("The topic of {} is in the metadata again, so it is renamed to {}", stray.display(), live.display());
+    tracing::warn!(
+        "The topic of the stray log {} is in the metadata again. The log is renamed to {}, and is served again. No \
+         action is needed.",
+        stray.display(),
+        live.display()
+    );
     let dir = live.parent().unwrap_or(&live);
     storage.sync_dir(dir).map_err(|error| StorageError::new(dir, error))
 }

@@ -105,7 +105,11 @@ fn with_profile(mut builder: AmazonS3Builder, profile: Profile) -> AmazonS3Build
         Ok(Some(found)) => found,
         Ok(None) => return builder,
         Err(why) => {
-            tracing::warn!("The AWS profile {} is not used for the remote storage: {why}", profile.name);
+            tracing::warn!(
+                "Cannot use the AWS profile {} for the remote storage: {why}. The role of the container or instance is \
+                 tried instead. If the profile is needed, correct it and restart the node.",
+                profile.name
+            );
             return builder;
         }
     };

@@ -14,7 +14,6 @@ mod read;
 mod report;
 mod snapshot;
 mod throttles;
-mod words;
 
 use crate::own_command;
 use ottla_client::{Client, Error, Result};

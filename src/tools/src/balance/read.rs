@@ -4,7 +4,7 @@
 
 use super::moves::{Seen, Sizes, View};
 use super::snapshot::{Broker, Partition, Snapshot, Topic};
-use super::words::counted;
+use crate::words::counted;
 use ottla_base::rng::Rng;
 use ottla_client::admin::acls::Operation;
 use ottla_client::admin::cluster::Fenced;

@@ -3,7 +3,7 @@
 use super::moves::{Left, Moves, Progress, Task, Wait};
 use super::plan::Note;
 use super::snapshot::{Broker, Proposal, Snapshot};
-use super::words::{bytes, counted, some_of};
+use crate::words::{bytes, counted, some_of};
 use ottla_client::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,7 +8,7 @@
 use super::marks::{self, List, Side};
 use super::moves::Throttled;
 use super::snapshot::Snapshot;
-use super::words::{bytes, counted};
+use crate::words::{bytes, counted};
 use ottla_base::rng::Rng;
 use ottla_client::admin::acls::Operation;
 use ottla_client::admin::configs::{Change, Entry, Kind, Resource};

@@ -1,7 +1,9 @@
 //! The CSV of `--export` and `--from-file`: `group,topic,partition,offset`, without the group if the command names only
 //! one.
 
-use ottla_client::TopicPartition;
+use std::collections::{BTreeMap, BTreeSet};
+
+use ottla_client::{Client, TopicPartition, codes};
 
 use super::partitions::Offsets;
 use super::print_error;
@@ -9,6 +11,13 @@ use super::table::length;
 use crate::failure::Exception;
 use crate::jopt::Options;
 use crate::{java, text_file};
+
+/// A line of the file, for the group that is being reset.
+struct Row {
+    line: usize,
+    partition: TopicPartition,
+    offset: i64,
+}
 
 fn names_one_group(options: &Options) -> bool {
     options.values("group").len() == 1
@@ -30,24 +39,67 @@ fn quoted(field: &str) -> String {
 }
 
 /// The offsets that the file has for `group`.
-pub(super) fn read(options: &Options, path: &str, group: &str) -> Result<Offsets, Exception> {
+pub(super) async fn read(client: &Client, options: &Options, path: &str, group: &str) -> Result<Offsets, Exception> {
     let text = text_file::read(path).map_err(Exception::unchecked)?;
-    let plan = parse(&text, path, group, names_one_group(options))?;
-    if plan.is_empty() {
+    let rows = rows(&text, path, group, names_one_group(options))?;
+    if rows.is_empty() {
         print_error(format_args!("No reset plan for group {group} found."));
+        return Ok(Offsets::new());
     }
-    Ok(plan)
+    // Kafka's error, which follows on standard output, names neither the topic nor the line.
+    for hint in unknown_partitions(&rows, &partition_counts(client, &rows).await, path) {
+        errln!("{hint}");
+    }
+    Ok(offsets(rows))
+}
+
+/// The count is 0 for a topic that does not exist. A topic that cannot be described is left out: the reset reports why.
+async fn partition_counts(client: &Client, rows: &[Row]) -> BTreeMap<String, usize> {
+    let topics = Vec::from_iter(BTreeSet::from_iter(rows.iter().map(|row| row.partition.topic.clone())));
+    let described = client.describe_topics(&topics).await.into_iter().flatten();
+    let counts = described.filter_map(|(name, topic)| match topic {
+        Ok(topic) => Some((name, topic.partitions.len())),
+        Err(error) => (error.code == codes::UNKNOWN_TOPIC_OR_PARTITION).then_some((name, 0)),
+    });
+    counts.collect()
+}
+
+/// One sentence for each topic with a partition that does not exist, with the first such line.
+fn unknown_partitions(rows: &[Row], counts: &BTreeMap<String, usize>, path: &str) -> Vec<String> {
+    let mut reported = BTreeSet::new();
+    let mut hints = Vec::new();
+    for Row { line, partition: TopicPartition { topic, partition }, .. } in rows {
+        let Some(&count) = counts.get(topic) else { continue };
+        if usize::try_from(*partition).is_ok_and(|index| index < count) || !reported.insert(topic) {
+            continue;
+        }
+        hints.push(match count.checked_sub(1) {
+            None => format!("Line {line} of {path} names the topic {topic:?}, which does not exist."),
+            Some(last) => {
+                format!("Line {line} of {path} names partition {partition} of {topic:?}, whose last is {last}.")
+            }
+        });
+    }
+    hints
+}
+
+pub(crate) fn parse(text: &str, path: &str, group: &str, may_omit_group: bool) -> Result<Offsets, Exception> {
+    rows(text, path, group, may_omit_group).map(offsets)
+}
+
+fn offsets(rows: Vec<Row>) -> Offsets {
+    rows.into_iter().map(|row| (row.partition, row.offset)).collect()
 }
 
 /// The first line decides whether all have a group. Otherwise `orders,1,1,700` would pass for a line of the group
 /// `orders`.
-pub(crate) fn parse(text: &str, path: &str, group: &str, may_omit_group: bool) -> Result<Offsets, Exception> {
+fn rows(text: &str, path: &str, group: &str, may_omit_group: bool) -> Result<Vec<Row>, Exception> {
     let lines = text.lines().flat_map(|line| line.split('\r')).zip(1..);
     let rows = lines.map(|(line, number)| (fields(line), line, number));
     let mut rows = rows.filter(|(fields, ..)| !fields.is_empty()).peekable();
     let omits_group = may_omit_group && rows.peek().is_some_and(|(fields, ..)| fields.len() == 3);
     let form = if omits_group { "TOPIC,PARTITION,OFFSET" } else { "GROUP,TOPIC,PARTITION,OFFSET" };
-    let mut plan = Offsets::new();
+    let mut plan = Vec::new();
     for (mut fields, line, number) in rows {
         if omits_group {
             fields.insert(0, group.to_owned());
@@ -61,7 +113,7 @@ pub(crate) fn parse(text: &str, path: &str, group: &str, may_omit_group: bool) -
             return Err(Exception::illegal_argument("Invalid negative offset"));
         }
         if owner == group {
-            plan.insert(TopicPartition::new(topic, partition), offset);
+            plan.push(Row { line: number, partition: TopicPartition::new(topic, partition), offset });
         }
     }
     Ok(plan)
@@ -104,6 +156,19 @@ mod tests {
         assert_eq!(refusal, "Line 2 of plan.csv is not TOPIC,PARTITION,OFFSET: t,1,1,700");
         let refusal = plan("t,1,1,700\nt,2,0\n").unwrap_err();
         assert_eq!(refusal, "Line 2 of plan.csv is not GROUP,TOPIC,PARTITION,OFFSET: t,2,0");
+    }
+
+    #[test]
+    fn unknown_topics_and_partitions_are_named_with_their_first_line() {
+        let text = "orders,1,5\n\nordres,0,5\nordres,1,5\norders,2,5\nforbidden,0,5\n";
+        let counts = BTreeMap::from([("orders".to_owned(), 2), ("ordres".to_owned(), 0)]);
+        assert_eq!(
+            unknown_partitions(&rows(text, "plan.csv", "g", true).unwrap(), &counts, "plan.csv"),
+            [
+                "Line 3 of plan.csv names the topic \"ordres\", which does not exist.",
+                "Line 5 of plan.csv names partition 2 of \"orders\", whose last is 1.",
+            ]
+        );
     }
 
     #[test]

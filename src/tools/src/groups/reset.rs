@@ -95,7 +95,7 @@ impl Reset<'_> {
         match name {
             "to-offset" => self.within_logs(all_at(partitions, number()?)).await,
             "shift-by" => self.within_logs(shifted(partitions, number()?, &current.await?)?).await,
-            "from-file" => self.within_logs(plan_file::read(options, options.text(name)?, group)?).await,
+            "from-file" => self.within_logs(plan_file::read(client, options, options.text(name)?, group).await?).await,
             "to-datetime" => self.at_time(partitions, times::of_datetime(options.text(name)?)?).await,
             "by-duration" => self.at_time(partitions, times::ago(options.text(name)?)?).await,
             "to-earliest" => offsets_at(client, partitions, EARLIEST).await,

@@ -1,6 +1,6 @@
 //! What a failed test shows. The ignored tests here run as children of the others.
 
-use crate::{has_ui, send, wait_until};
+use crate::{config, has_ui, send_with, wait_until};
 use ottla_test::{Broker, Controls, Options};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
@@ -13,7 +13,7 @@ fn options() -> Options {
 
 fn fail_after_a_failed_request(controls: &Controls, servers: &str) {
     let _fault = controls.fault("Produce").times(1).error("NOT_ENOUGH_REPLICAS").unwrap();
-    send(servers, "orders");
+    send_with(config(servers).set("acks", "1"), "orders");
     panic!("on purpose");
 }
 
@@ -67,10 +67,12 @@ fn output(command: &mut Command, code: i32) -> (String, String) {
 }
 
 #[test]
-fn a_panic_shows_warnings_and_failed_requests() {
+fn a_panic_shows_diagnoses_warnings_and_failed_requests() {
     for test in ["own_broker", "own_cluster", "shared_broker"] {
         let (shown, _) = output(&mut child(test), 101);
-        let (warnings, requests) = shown.split_once("the last failed requests").expect(&shown);
+        let (diagnoses, rest) = shown.split_once("the last warnings").expect(&shown);
+        let (warnings, requests) = rest.split_once("the last failed requests").expect(&shown);
+        assert!(diagnoses.contains("ottla: diagnoses of ") && diagnoses.contains("  unsafe-producer: "), "{shown}");
         assert!(warnings.contains("did you mean num.partitions?"), "{shown}");
         assert!(requests.contains("NOT_ENOUGH_REPLICAS"), "{shown}");
         assert!(!shown.contains(" INFO ") && !shown.contains("test controls are on"), "{shown}");

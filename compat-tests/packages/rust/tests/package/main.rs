@@ -19,7 +19,11 @@ fn config(servers: &str) -> ClientConfig {
 }
 
 fn send(servers: &str, topic: &str) {
-    let producer: BaseProducer = config(servers).create().unwrap();
+    send_with(&config(servers), topic);
+}
+
+fn send_with(config: &ClientConfig, topic: &str) {
+    let producer: BaseProducer = config.create().unwrap();
     producer.send(BaseRecord::<(), _>::to(topic).partition(0).payload("paid")).unwrap();
     producer.flush(PATIENCE).unwrap();
 }

@@ -134,6 +134,19 @@ fn a_directory_that_is_not_there_is_not_made() {
 }
 
 #[test]
+fn monitoring_and_log_files_of_the_jvm_are_differences() {
+    let (dir, config_dir) = (Directory::new(), tempfile::tempdir().unwrap());
+    let path = config_dir.path().join("server.properties");
+    fs::write(&path, format!("{}\nnode.id=1\nlog.dirs={}", BROKER.join("\n"), dir.root.path().display())).unwrap();
+    fs::write(config_dir.path().join("log4j2.yaml"), "").unwrap();
+    let environment = vec![("JMX_PORT".to_owned(), "9999".to_owned())];
+    let text = check(&Options { properties: Some(path), environment, ..Options::default() }).to_string();
+    assert_line(&text, "differs: JMX_PORT has no effect", "--admin-listener");
+    assert_line(&text, "differs: ", "log4j2.yaml is not read");
+    assert!(text.ends_with(CAN), "{text}");
+}
+
+#[test]
 fn what_stops_a_start_is_an_obstacle() {
     let dir = Directory::new();
     for (overrides, told) in [

@@ -83,10 +83,19 @@ impl Pod {
         }
         let has_reporter = classes(keys::METRIC_REPORTERS.name).iter().any(|it| it.starts_with(METRICS_REPORTER));
         if has_reporter {
-            warn!(target: LOGGER, "In place of Strimzi's metrics reporter, all metrics are served under the names of the JMX exporter. Its allowList has no effect");
+            warn!(
+                target: LOGGER,
+                "Strimzi's metrics reporter is a Java plugin, which Ottla cannot load. All metrics are served under \
+                 the names of the JMX exporter instead, and the reporter's allowList has no effect. Use these names in \
+                 dashboards and alerts."
+            );
         }
         if options.variable("STRIMZI_JMX_ENABLED") == Some("true") {
-            warn!(target: LOGGER, "spec.kafka.jmxOptions has no effect: Ottla has no JMX, and port 9999 stays closed");
+            warn!(
+                target: LOGGER,
+                "spec.kafka.jmxOptions has no effect: Ottla has no JMX, so port 9999 stays closed. Remove the option, \
+                 and set spec.kafka.metricsConfig to get Prometheus metrics."
+            );
         }
         let wants_metrics = has_reporter || options.variable("KAFKA_JMX_EXPORTER_ENABLED") == Some("true");
         if wants_metrics && options.variable(admin::VARIABLE).is_none() {

@@ -64,7 +64,12 @@ pub(super) fn mark(node: &Starting<'_>) {
         storage.write_atomically(&path, marked.as_bytes())
     };
     if let Err(error) = write() {
-        warn!(target: LOGGER, "{} cannot be written: {error}", path.display());
+        warn!(
+            target: LOGGER,
+            "Cannot write {}: {error}. If this node is killed soon, the next startup may mistake its volumes for those \
+             of a killed Kafka, and reject them. Check the volume's free space and permissions.",
+            path.display()
+        );
     }
 }
 

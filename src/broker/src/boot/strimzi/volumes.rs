@@ -184,7 +184,12 @@ impl<'a> Volumes<'a> {
             if !self.storage.read(&path).is_ok_and(|found| found == note.as_bytes())
                 && let Err(error) = self.storage.write_atomically(&path, note.as_bytes())
             {
-                warn!(target: LOGGER, "{} cannot be written: {error}", path.display());
+                warn!(
+                    target: LOGGER,
+                    "Cannot write {}: {error}. Startup continues, but the next one may not notice if a volume was \
+                     removed. Check the volume's free space and permissions.",
+                    path.display()
+                );
             }
         }
     }

@@ -27,7 +27,11 @@ fn first_image(node: &Node) -> Arc<MetadataImage> {
         Ok((image, _)) => return Arc::new(image),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => {
-            tracing::warn!("A reset returns to the settings of this start: {} cannot be read: {error}", path.display());
+            tracing::warn!(
+                "Cannot read the settings of the first startup from {}: {error}. A reset will return to the current \
+                 settings instead. If a test has changed them, start again with empty directories.",
+                path.display()
+            );
         }
     }
     let image = node.metadata.image_full();
@@ -35,7 +39,8 @@ fn first_image(node: &Node) -> Arc<MetadataImage> {
     let written = state_file::write(node, &staged, &image, &[]);
     if let Err(error) = written.and_then(|()| state_file::publish(node, &staged, &path)) {
         tracing::warn!(
-            "A restart will forget the settings of this start: {} cannot be written: {error}",
+            "Cannot save the settings of the first startup in {}: {error}. After a restart, a reset may return to \
+             settings that a test has changed. Check the directory's free space and permissions.",
             path.display()
         );
     }

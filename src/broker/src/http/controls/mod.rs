@@ -106,7 +106,7 @@ impl TestControls {
             ("POST", "faults", None) => faults::add(nodes, body).await,
             ("GET", "faults", None) => faults::list(nodes).await,
             ("DELETE", "faults", id) => faults::remove(nodes, id).await,
-            ("GET", "requests", None) => requests::list(nodes, user).await,
+            ("GET", "requests", None) => requests::list(&self.node, nodes, user).await,
             ("POST", "rebalance", None) => clients::rebalance(nodes, body).await,
             ("POST", "fence", None) => clients::fence(nodes, body).await,
             ("POST", "produce", None) => clients::produce(&self.node, user, body).await,
@@ -163,6 +163,7 @@ impl TestControls {
             Step::Forget => {
                 faults::remove_locally(state, None);
                 *state.failed.lock() = Default::default();
+                node.observer.iter().for_each(|observer| observer.reset(node.clock.now().wall_ms));
                 node.skipped.forget();
                 node.metadata.deleted_topics.clear();
                 node.replicas.remove_deleted_now();

@@ -1,23 +1,33 @@
-//! `/control/requests`: the last failed requests of all nodes, since the last reset.
+//! `/control/requests`: the last failed requests of all nodes and the diagnoses, since the last reset.
 
 use super::nodes::{Nodes, Step};
-use crate::http::{Answer, User};
+use crate::http::{Answer, User, diagnoses};
+use crate::node::Node;
 use crate::node::controls::Controls;
 use crate::telemetry::failed_requests::{Digest, Failure, Repeated};
 use chrono::DateTime;
 use ottla_metadata::acl::Operation;
 use serde_json::{Value, json};
+use std::sync::Arc;
 
-pub async fn list(nodes: &mut Nodes, user: &User) -> Answer {
+pub async fn list(own: &Arc<Node>, nodes: &mut Nodes, user: &User) -> Answer {
+    // Both wait for a node that does not respond.
+    let (of_nodes, diagnosed) = tokio::join!(nodes.all(Step::FailedRequests), diagnoses::list(own, user));
     let mut all = Vec::new();
-    for (node, answer) in nodes.all(Step::FailedRequests).await? {
+    for (node, answer) in of_nodes? {
         let failures: Vec<Repeated<Failure, i64>> = serde_json::from_value(answer).unwrap_or_default();
         for Repeated { kind, mut what, count, last } in failures {
+            let named = what.names.iter().count();
             what.names.retain(|resource| user.may(Operation::Describe, resource));
+            // The cause may name any resource of the request.
+            if what.names.iter().count() < named || what.names.more && own.security.authorization.is_some() {
+                what.cause = None;
+            }
             all.push(Repeated { kind, what: (node, what), count, last });
         }
     }
-    Ok(json!({ "failed": Vec::from_iter(Digest::merged(all).all().iter().map(describe)) }))
+    let failed = Vec::from_iter(Digest::merged(all).all().iter().map(describe));
+    Ok(json!({ "failed": failed, "diagnoses": diagnosed?["diagnoses"] }))
 }
 
 pub fn list_locally(controls: &Controls) -> Value {
@@ -34,6 +44,7 @@ fn describe(entry: &Repeated<(i32, Failure), i64>) -> Value {
         "client_id": failure.client_id,
         "error": failure.error,
         "subject": failure.names,
+        "cause": failure.cause,
         "count": entry.count,
         "text": format!("[{}] node {node}: {failure}{}", time.format("%Y-%m-%d %H:%M:%S,%3f"), entry.times()),
     })

@@ -75,7 +75,11 @@ pub fn publish(node: &Node, staged: &Path, path: &Path) -> io::Result<()> {
     let storage = node.replicas.storage();
     storage.rename(staged, path)?;
     if let Err(error) = storage.sync_dir(node.replicas.directories().metadata_dir()) {
-        tracing::warn!("{} may not survive a power failure: {error}", path.display());
+        tracing::warn!(
+            "Cannot sync the directory of {}: {error}. The file is usable, but may not survive a power failure. Check \
+             the disk.",
+            path.display()
+        );
     }
     Ok(())
 }

@@ -46,13 +46,27 @@ pub fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
         vec![("consumergroup", group.to_string()), ("partition", index.to_string()), ("topic", topic.to_string())]
     };
     let mut offsets = positions.iter().map(|it| (labels(it), it.offset as f64));
-    page.family("kafka_consumergroup_current_offset", Gauge, &mut offsets)?;
+    page.family(
+        "kafka_consumergroup_current_offset",
+        "The offset that a group has committed in a partition, or a share group's start offset.",
+        Gauge,
+        &mut offsets,
+    )?;
     let lag =
         |it: &Position| Some(ends.get(&it.partition)?.saturating_sub(it.offset).saturating_sub(it.completed).max(0));
     let mut lags = positions.iter().filter_map(|it| Some((labels(it), lag(it)? as f64)));
-    page.family("kafka_consumergroup_lag", Gauge, &mut lags)?;
+    page.family(
+        "kafka_consumergroup_lag",
+        "Offsets between a group's position in a partition and the high watermark.",
+        Gauge,
+        &mut lags,
+    )?;
     unknown += positions.iter().filter(|it| lag(it).is_none()).count();
-    page.gauge("ottla_consumergroup_lag_unknown_partitions", unknown as f64)
+    page.gauge(
+        "ottla_consumergroup_lag_unknown_partitions",
+        "Partitions of groups whose lag is missing, because a broker did not respond or a limit was reached.",
+        unknown as f64,
+    )
 }
 
 /// Returns the known positions, the share partitions to ask about, and how many did not fit into `bytes_max`.

@@ -26,24 +26,52 @@ impl Process {
 
     pub fn write(&self, page: &mut Page<'_>, now: Now) -> fmt::Result {
         let build = vec![("commit", self.commit.to_owned()), ("version", env!("CARGO_PKG_VERSION").to_owned())];
-        page.family("ottla_build_info", Gauge, &mut [(build, 1.0)].into_iter())?;
+        page.family(
+            "ottla_build_info",
+            "Always 1. The labels have Ottla's version and commit.",
+            Gauge,
+            &mut [(build, 1.0)].into_iter(),
+        )?;
         // The same threads read sockets and handle requests. Strimzi's rules turn the second name into the third.
         let idle = self.idle_share(now.mono_ms);
-        page.gauge("kafka.server:KafkaRequestHandlerPool:RequestHandlerAvgIdle-Percent", idle)?;
-        page.gauge("kafka.network:SocketServer:NetworkProcessorAvgIdlePercent", idle)?;
-        page.gauge("kafka.network:SocketServer:NetworkProcessorAvgIdle-Percent", idle)?;
-        page.gauge("kafka.server:app-info:start-time-ms", self.start_ms as f64)?;
-        page.gauge("process_start_time_seconds", self.start_ms as f64 / 1e3)?;
-        page.counter("process_cpu_seconds", usage::cpu_time().as_secs_f64())?;
+        let help = "The share of recent time in which the threads for sockets and requests were idle, from 0 to 1.";
+        page.gauge("kafka.server:KafkaRequestHandlerPool:RequestHandlerAvgIdle-Percent", help, idle)?;
+        page.gauge("kafka.network:SocketServer:NetworkProcessorAvgIdlePercent", help, idle)?;
+        page.gauge("kafka.network:SocketServer:NetworkProcessorAvgIdle-Percent", help, idle)?;
+        page.gauge(
+            "kafka.server:app-info:start-time-ms",
+            "When the node started, in milliseconds since 1970.",
+            self.start_ms as f64,
+        )?;
+        page.gauge(
+            "process_start_time_seconds",
+            "When the node started, in seconds since 1970.",
+            self.start_ms as f64 / 1e3,
+        )?;
+        page.counter(
+            "process_cpu_seconds",
+            "User and system CPU time of the process, in seconds.",
+            usage::cpu_time().as_secs_f64(),
+        )?;
         let usage = usage::read();
         let known = [
-            ("process_max_fds", limits::open_files_max()),
-            ("process_open_fds", usage.open_files),
-            ("process_resident_memory_bytes", usage.resident_bytes),
-            ("kafka.server:KafkaServer:linux-disk-read-bytes", usage.disk_read_bytes),
-            ("kafka.server:KafkaServer:linux-disk-write-bytes", usage.disk_written_bytes),
+            ("process_max_fds", "The limit of open file descriptors.", limits::open_files_max()),
+            ("process_open_fds", "Open file descriptors, including sockets.", usage.open_files),
+            ("process_resident_memory_bytes", "Resident memory of the process, in bytes.", usage.resident_bytes),
+            (
+                "kafka.server:KafkaServer:linux-disk-read-bytes",
+                "Bytes that the process has read from disks, without hits in the page cache.",
+                usage.disk_read_bytes,
+            ),
+            (
+                "kafka.server:KafkaServer:linux-disk-write-bytes",
+                "Bytes that the process has written to disks.",
+                usage.disk_written_bytes,
+            ),
         ];
-        known.into_iter().try_for_each(|(name, value)| value.map_or(Ok(()), |value| page.gauge(name, value as f64)))
+        known
+            .into_iter()
+            .try_for_each(|(name, help, value)| value.map_or(Ok(()), |value| page.gauge(name, help, value as f64)))
     }
 
     fn idle_share(&self, now_ms: u64) -> f64 {

@@ -43,7 +43,7 @@ pub fn open(Bound { listener, hosts, url }: Bound, node: &Arc<Node>) -> io::Resu
     let name = name.unwrap_or_default();
     tracing::info!("Schema registry on {address}, at {url}, with the TLS and logins of the listener {name}");
     if guard.is_some_and(|guard| !guard.takes_http_logins()) {
-        tracing::warn!("The schema registry takes nobody: {}", http::login::ONLY_KERBEROS);
+        tracing::warn!("The schema registry rejects all requests: {}.", http::login::ONLY_KERBEROS);
     }
     let service = NodeService { node: Arc::clone(node), logins: Logins::default() };
     tokio::spawn(boxed(port::accept(tokio::net::TcpListener::from_std(listener)?, hosts, service)));

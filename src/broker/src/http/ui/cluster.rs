@@ -1,15 +1,22 @@
-//! The UI's queries about this node, the brokers, damaged replicas and recent requests.
+//! The UI's queries about this node, the brokers and their settings, corrupt replicas and recent requests.
 
 use super::rows::{ROWS_MAX, Rows, may_describe};
 use crate::http::damage::damaged_replicas;
-use crate::http::{Answer, Fields, User, controls};
+use crate::http::{Answer, Fields, Refusal, User, controls};
 use crate::node::Node;
+use crate::server::admin_client::{ask, checked};
 use crate::telemetry::request_log::Logged;
+use ottla_base::config::describe::ConfigSource;
 use ottla_base::errors::KafkaError;
+use ottla_client::text;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::features::KAFKA_VERSION;
+use ottla_metadata::image::ConfigResource;
+use ottla_protocol::messages::DescribeConfigsRequest;
+use ottla_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 const RANGES_MAX: usize = 8;
 
@@ -76,26 +83,69 @@ fn damage(node: &Node, user: &User) -> Value {
     json!({ "total": damaged.len(), "replicas": Vec::from_iter(shown), "repairs": node.metrics.repairs.count() })
 }
 
+/// Returns a broker's settings as DescribeConfigs does: without the values of secrets.
+pub async fn settings(node: &Arc<Node>, user: &User, body: Value) -> Answer {
+    user.authorize(Operation::DescribeConfigs, Resource::Cluster)?;
+    let id = Fields::parse(body, &["broker"])?.required_index("broker")?;
+    if node.metadata.image().broker(id).is_none() {
+        return Err(Refusal::missing(format!("there is no broker {id}")));
+    }
+    let resource = DescribeConfigsResource::default().with_resource_type(ConfigResource::BROKER);
+    let resource = resource.with_resource_name(text(&id.to_string())).with_configuration_keys(None);
+    let response = ask(node, id, &DescribeConfigsRequest::default().with_resources(vec![resource]), 4).await;
+    let result = response.and_then(|mut response| response.results.pop().ok_or(KafkaError::UnknownServerError));
+    let configs = result.and_then(|result| checked(result.error_code).map(|()| result.configs));
+    let failed =
+        |error: KafkaError| Refusal::unavailable(format!("broker {id} did not return its settings: {}", error.name()));
+    let shown = configs.map_err(failed)?.into_iter().map(|it| {
+        let source = match it.config_source {
+            code if code == ConfigSource::DynamicBroker as i8 => "dynamic",
+            code if code == ConfigSource::DynamicDefaultBroker as i8 => "cluster",
+            code if code == ConfigSource::StaticBroker as i8 => "static",
+            _ => "default",
+        };
+        let value = it.value.as_deref().filter(|_| !it.is_sensitive);
+        json!({ "name": &*it.name, "value": value, "source": source, "sensitive": it.is_sensitive })
+    });
+    Ok(json!({ "configs": Vec::from_iter(shown) }))
+}
+
 pub fn requests(node: &Node, user: &User, body: Value) -> Answer {
     user.authorize(Operation::Describe, Resource::Cluster)?;
     let fields = Fields::parse(body, &["search", "limit", "errors_only"])?;
     let rows = Rows::parse(&fields)?;
     let errors_only = fields.flag("errors_only")?;
-    let shown = |(number, mut it): (u64, Logged)| {
-        it.names.retain(|resource| user.may(Operation::Describe, resource));
-        let errors: Vec<_> =
-            it.errors.iter().filter_map(|code| KafkaError::from_code(*code)).map(KafkaError::name).collect();
-        let is_searched = [&*it.client_id, it.api].iter().chain(&errors).any(|name| rows.matches(name))
-            || it.names.iter().any(|name| rows.matches(name));
-        let has_failed = !errors.is_empty() || it.fault.is_some() || it.closed.is_some();
-        (is_searched && (has_failed || !errors_only)).then(|| {
-            json!({
-                "seq": number, "time": it.received_ms, "duration_ms": it.duration_ms, "api": it.api,
-                "version": it.version, "client_id": it.client_id, "address": it.address.to_string(), "user": it.user,
-                "errors": errors, "fault": it.fault, "subject": it.names, "closed": it.closed,
-            })
+    let kept = node.request_log.iter().flat_map(|log| if errors_only { log.failed() } else { log.all() });
+    let visible = kept.map(|(number, request)| (number, redacted(node, user, request)));
+    let all: Vec<_> = visible.filter(|(_, request)| is_searched(&rows, request)).collect();
+    let shown = all.iter().take(rows.limit).map(|(number, it)| {
+        json!({
+            "seq": number, "time": it.received_ms, "duration_ms": it.duration_ms, "api": it.api,
+            "version": it.version, "client_id": it.client_id, "address": it.address.to_string(), "user": it.user,
+            "errors": Vec::from_iter(error_names(it)), "fault": it.fault, "subject": it.names, "closed": it.closed,
+            "cause": it.cause,
         })
-    };
-    let all = node.request_log.iter().flat_map(|log| log.all());
-    Ok(json!({ "requests": Vec::from_iter(all.filter_map(shown).take(rows.limit)) }))
+    });
+    Ok(json!({ "total": all.len(), "requests": Vec::from_iter(shown) }))
+}
+
+/// Removes the names that the user may not describe, and with them the cause, which may repeat them.
+fn redacted(node: &Node, user: &User, mut request: Logged) -> Logged {
+    let count = request.names.iter().count();
+    request.names.retain(|resource| user.may(Operation::Describe, resource));
+    // The names that were not kept cannot be authorized.
+    let has_unchecked = request.names.more && node.security.authorization.is_some();
+    if has_unchecked || request.names.iter().count() < count {
+        request.cause = None;
+    }
+    request
+}
+
+fn is_searched(rows: &Rows, request: &Logged) -> bool {
+    let texts = [&*request.client_id, request.api].into_iter().chain(request.cause.as_deref());
+    texts.chain(request.names.iter()).any(|text| rows.matches(text)) || error_names(request).any(|it| rows.matches(it))
+}
+
+fn error_names(request: &Logged) -> impl Iterator<Item = &'static str> {
+    request.errors.iter().filter_map(|code| KafkaError::from_code(*code)).map(KafkaError::name)
 }

@@ -14,6 +14,8 @@ const FILES: &[(&str, &str)] = embed! {
     "schemas.js" "style.css" "text.js" "topics.js" "transactions.js" "widgets.js"
     "export.js" "lag.js" "table.js"
     "changes.js" "compare.js" "manage.js" "offsets.js" "pretty.js" "register.js" "settings.js" "welcome.js"
+    "acls.js" "blockers.js" "clients.js" "conditions.js" "configuration.js" "diagnoses.js" "disks.js" "health.js"
+    "missing.js" "rebalances.js"
 };
 
 pub fn file(path: &str) -> Option<Response> {

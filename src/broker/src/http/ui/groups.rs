@@ -1,41 +1,54 @@
 //! The UI's queries about groups, their members and their lag.
 
+use super::fan_out::{self, Missing};
 use super::history::History;
-use super::lag::{self, Lag, Reading};
-use super::members::Member;
+use super::lag::{self, Lag, Reading, Sum};
+use super::members::{self, Member, Members};
 use super::rows::{Rows, may_describe, visible_partitions};
-use super::topics;
-use crate::http::{Answer, Fields, Refusal, User};
+use super::{blockers, topics};
+use crate::http::{Answer, Fields, Refusal, User, diagnoses};
 use crate::node::Node;
 use crate::server::admin_client::alive_brokers;
 use crate::server::admin_client::offsets::{self, Group};
 use ottla_base::errors::KafkaError;
+use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_metadata::acl::{Operation, Resource};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// Returns `None` if Kafka would not describe the group to this user.
-fn visible_members<'a>(user: &User, reading: &'a Reading) -> Option<&'a [Member]> {
-    reading.members.guarded.iter().all(|topic| may_describe(user, topic)).then_some(&reading.members.all[..])
+fn visible_members<'a>(user: &User, members: &'a Members) -> Option<&'a [Member]> {
+    members.guarded.iter().all(|topic| may_describe(user, topic)).then_some(&members.all[..])
 }
 
 /// A partition without an offset is known only from the members.
 fn visible<'a>(user: &'a User, reading: Option<&'a Reading>) -> impl Iterator<Item = &'a Lag> {
-    let sees_members = reading.and_then(|it| visible_members(user, it)).is_some();
+    let sees_members = reading.and_then(|it| visible_members(user, &it.members)).is_some();
     let lags = reading.into_iter().flat_map(|it| &it.lags);
     lags.filter(move |it| (sees_members || it.committed.is_some()) && may_describe(user, &it.partition.0))
 }
 
-/// Lists the groups that the user may describe, and says whether every broker has answered.
-async fn describable(node: &Arc<Node>, user: &User) -> (Vec<Group>, bool) {
-    let (mut all, listed) = offsets::groups(node, alive_brokers(node)).await;
-    all.retain(|group| user.may(Operation::Describe, Resource::Group(&group.name)));
-    (all, listed.is_ok())
+/// Lists the groups that the user may describe, sorted by name.
+async fn describable(node: &Arc<Node>, user: &User) -> (Vec<Group>, Missing) {
+    let mut missing =
+        Missing::of_coordinators(&node.metadata.image_full(), CONSUMER_OFFSETS_TOPIC, node.groups.counts());
+    let job = |broker| {
+        let node = Arc::clone(node);
+        (broker, async move { offsets::groups(&node, vec![broker]).await })
+    };
+    let jobs: Vec<_> = alive_brokers(node).into_iter().map(job).collect();
+    let mut all = Vec::new();
+    for (broker, (groups, listed)) in fan_out::join(jobs).await {
+        all.extend(groups.into_iter().filter(|group| user.may(Operation::Describe, Resource::Group(&group.name))));
+        missing.unreached.extend(listed.is_err().then_some(broker));
+    }
+    all.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+    all.dedup_by(|a, b| a.name == b.name);
+    (all, missing)
 }
 
-fn row(group: &Group, lags: &[&Lag], members: Option<usize>) -> Value {
-    let sum = lag::sum(lags.iter().copied());
+fn row(group: &Group, sum: Sum, members: Option<usize>) -> Value {
     json!({
         "name": group.name, "type": group.kind, "state": group.state, "members": members,
         "lag": sum.known, "partial": sum.is_partial,
@@ -44,60 +57,93 @@ fn row(group: &Group, lags: &[&Lag], members: Option<usize>) -> Value {
 
 pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     let rows = Rows::parse(&Fields::parse(body, &Rows::FIELDS)?)?;
-    let (mut all, _) = describable(node, user).await;
+    let (mut all, missing) = describable(node, user).await;
     all.retain(|group| rows.matches(&group.name));
     let readings = lag::of_groups(node, rows.needed(&all)).await;
     let described = rows.needed(&all).iter().map(|group| {
         let reading = readings.get(&group.name);
-        let members = reading.and_then(|it| visible_members(user, it));
-        row(group, &Vec::from_iter(visible(user, reading)), members.map(<[Member]>::len))
+        let members = reading.and_then(|it| visible_members(user, &it.members));
+        let sum =
+            if reading.is_some() { lag::sum(visible(user, reading)) } else { Sum { known: None, is_partial: true } };
+        row(group, sum, members.map(<[Member]>::len))
     });
-    Ok(json!({ "total": all.len(), "groups": rows.page(described) }))
+    let unread = rows.needed(&all).len().saturating_sub(readings.len());
+    Ok(json!({ "total": all.len(), "groups": rows.page(described), "missing": Missing { unread, ..missing } }))
 }
 
 /// Lists the groups that read a topic or have an offset in it, with their members and their lag in that topic.
 pub async fn of_topic(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     let topic = topics::find(node, user, &Fields::parse(body, &["topic"])?, Operation::Describe)?;
-    let (all, is_listed) = describable(node, user).await;
+    let (all, missing) = describable(node, user).await;
     let readings = lag::of_groups(node, &all).await;
     let shown = all.iter().filter_map(|group| {
         let reading = readings.get(&group.name)?;
         let lags: Vec<_> = visible(user, Some(reading)).filter(|it| it.partition.0 == topic.name).collect();
         // The members of a share group may all have the same partition.
-        let members = visible_members(user, reading).map(|all| all.iter().filter(|it| it.reads(&topic.name)).count());
-        (!lags.is_empty()).then(|| row(group, &lags, members))
+        let members = visible_members(user, &reading.members);
+        let members = members.map(|all| all.iter().filter(|it| it.reads(&topic.name)).count());
+        (!lags.is_empty()).then(|| row(group, lag::sum(lags), members))
     });
-    Ok(json!({ "groups": Vec::from_iter(shown), "complete": is_listed && readings.len() == all.len() }))
+    let unread = all.len().saturating_sub(readings.len());
+    Ok(json!({ "groups": Vec::from_iter(shown), "missing": Missing { unread, ..missing } }))
 }
 
 pub async fn describe(node: &Arc<Node>, user: &User, body: Value, history: &Mutex<History>) -> Answer {
-    let name = Fields::parse(body, &["group"])?.required_name("group")?.to_owned();
-    user.authorize(Operation::Describe, Resource::Group(&name))?;
-    let missing = || Refusal::missing(format!("there is no group {name:?}"));
-    let unanswered =
-        |error: KafkaError| Refusal::unavailable(format!("the group's coordinator does not answer: {}", error.name()));
-    node.groups.partition_for(&name).ok_or_else(missing)?;
-    let coordinator = node.groups.leader_for(&name, &node.metadata.image_full()).unwrap_or(-1);
-    let (all, is_complete) = offsets::groups(node, vec![coordinator]).await;
-    is_complete.map_err(unanswered)?;
-    let group = all.into_iter().find(|group| group.name == name).ok_or_else(missing)?;
+    let group = find(node, user, &Fields::parse(body, &["group"])?).await?;
     let readings = lag::of_groups(node, std::slice::from_ref(&group)).await;
-    let reading = readings.get(&name).ok_or_else(|| unanswered(KafkaError::CoordinatorNotAvailable))?;
-    let hidden = || Refusal::forbidden("the group reads a topic that this user may not describe");
-    let members = visible_members(user, reading).ok_or_else(hidden)?.iter().map(|it| {
+    let reading = readings.get(&group.name).ok_or_else(|| unavailable(KafkaError::CoordinatorNotAvailable))?;
+    let lags: Vec<_> = visible(user, Some(reading)).collect();
+    let members = visible_members(user, &reading.members).ok_or_else(hidden)?;
+    let blockers = blockers::of_group(node, user, &lags).await;
+    let members = members.iter().map(|it| {
         let assignment = visible_partitions(user, it.assignment.iter().map(|(topic, all)| (&**topic, &all[..])));
         json!({ "id": it.id, "client_id": it.client_id, "host": it.host, "assignment": assignment })
     });
-    let offsets = visible(user, Some(reading)).map(|it| {
+    let offsets = lags.iter().map(|it| {
         json!({
             "topic": &*it.partition.0, "partition": it.partition.1, "committed": it.committed, "start": it.start,
             "end": it.end, "lag": it.lag, "member": it.member,
         })
     });
-    let sum = lag::sum(visible(user, Some(reading)));
+    let sum = lag::sum(lags.iter().copied());
+    let history = history.lock();
     Ok(json!({
-        "name": name, "type": group.kind, "state": group.state, "members": Vec::from_iter(members),
-        "offsets": Vec::from_iter(offsets), "lag": sum.known, "partial": sum.is_partial,
-        "history": history.lock().of_group(&name, |topic| may_describe(user, topic)),
+        "name": group.name, "type": group.kind, "state": group.state, "members": Vec::from_iter(members),
+        "offsets": Vec::from_iter(offsets), "lag": sum.known, "partial": sum.is_partial, "blockers": blockers,
+        "history": history.of_group(&group.name, |topic| may_describe(user, topic)),
+        "history_truncated": lags.iter().any(|it| history.omits(&group.name, &it.partition.0)),
     }))
+}
+
+/// Rebalances name members, so they need the permissions that the members need.
+pub async fn rebalances(node: &Arc<Node>, user: &User, body: Value) -> Answer {
+    let group = find(node, user, &Fields::parse(body, &["group"])?).await?;
+    let members = members::of_groups(node, std::slice::from_ref(&group)).await.remove(&group.name);
+    let members = members.ok_or_else(|| unavailable(KafkaError::CoordinatorNotAvailable))?;
+    visible_members(user, &members).ok_or_else(hidden)?;
+    diagnoses::rebalances(node, user, &group.name).await
+}
+
+/// Authorizes Describe on the group that `fields` name, and asks its coordinator for it.
+pub async fn find(node: &Arc<Node>, user: &User, fields: &Fields) -> Answer<Group> {
+    let name = fields.required_name("group")?;
+    user.authorize(Operation::Describe, Resource::Group(name))?;
+    let missing = || Refusal::missing(format!("there is no group {name:?}"));
+    node.groups.partition_for(name).ok_or_else(missing)?;
+    let coordinator = node.groups.leader_for(name, &node.metadata.image_full()).ok_or_else(|| {
+        Refusal::unavailable(format!(
+            "the group has no coordinator: its partition of {CONSUMER_OFFSETS_TOPIC} is offline"
+        ))
+    })?;
+    let (all, listed) = offsets::groups(node, vec![coordinator]).await;
+    listed.map_err(unavailable)?;
+    all.into_iter().find(|group| group.name == name).ok_or_else(missing)
+}
+
+fn unavailable(error: KafkaError) -> Refusal {
+    Refusal::unavailable(format!("the group's coordinator does not respond: {}", error.name()))
+}
+
+fn hidden() -> Refusal {
+    Refusal::forbidden("the group reads a topic that this user may not describe")
 }

@@ -27,6 +27,8 @@ pub struct History {
     times: VecDeque<i64>,
     /// The lags by group and topic. The last value of each series belongs to the last time.
     series: BTreeMap<String, BTreeMap<Arc<str>, VecDeque<i64>>>,
+    /// The last sample left out groups or topics, because of [`GROUPS_MAX`] or [`SERIES_MAX`].
+    is_truncated: bool,
 }
 
 /// Samples the lags until it is dropped.
@@ -35,6 +37,7 @@ pub async fn sample(node: &Arc<Node>, history: &Mutex<History>) {
         time::sleep(INTERVAL).await;
         if node.serves.load(Ordering::Acquire) {
             let (mut groups, is_complete) = offsets::groups(node, alive_brokers(node)).await;
+            let has_too_many = groups.len() > GROUPS_MAX;
             groups.truncate(GROUPS_MAX);
             let lags = lag::of_groups(node, &groups).await.into_iter().map(|(name, it)| (name, it.lags)).collect();
             let mut history = history.lock();
@@ -42,6 +45,7 @@ pub async fn sample(node: &Arc<Node>, history: &Mutex<History>) {
                 history.series.retain(|name, _| groups.binary_search_by(|group| group.name.cmp(name)).is_ok());
             }
             history.add(node.clock.now().wall_ms, lags);
+            history.is_truncated |= has_too_many;
         }
     }
 }
@@ -56,6 +60,7 @@ fn push(values: &mut VecDeque<i64>, value: i64) {
 impl History {
     fn add(&mut self, wall_ms: i64, lags: BTreeMap<String, Vec<Lag>>) {
         push(&mut self.times, wall_ms);
+        self.is_truncated = false;
         let mut count = 0;
         self.series.retain(|_, topics| {
             topics.retain(|_, values| values.iter().any(|lag| *lag != UNKNOWN));
@@ -74,9 +79,16 @@ impl History {
                 } else if count < SERIES_MAX {
                     count += 1;
                     self.series.entry(group.clone()).or_default().insert(Arc::clone(topic), [sum].into());
+                } else {
+                    self.is_truncated = true;
                 }
             }
         }
+    }
+
+    /// Whether a limit keeps the group's lag in this topic out of the history.
+    pub fn omits(&self, group: &str, topic: &str) -> bool {
+        self.is_truncated && self.series.get(group).is_none_or(|topics| !topics.contains_key(topic))
     }
 
     /// Returns the time, the lag in the visible topics and whether that is partial, oldest first.
@@ -119,5 +131,16 @@ mod tests {
         assert_eq!(history.of_group("g", |topic| topic == "a"), [(1, 1, false), (2, 2, false)]);
         (5..).take(SAMPLES_MAX + 1).for_each(|time| history.add(time, of_g(&[("b", 0)])));
         assert_eq!((history.of_group("g", |_| true).len(), history.series["g"].len()), (SAMPLES_MAX, 1));
+    }
+
+    #[test]
+    fn a_topic_beyond_the_limit_is_reported_as_omitted() {
+        let names: Vec<_> = (0..=SERIES_MAX).map(|at| format!("t{at}")).collect();
+        let lags: Vec<_> = names.iter().map(|name| (name.as_str(), 1)).collect();
+        let mut history = History::default();
+        history.add(1, of_g(&lags[..SERIES_MAX]));
+        assert!(!history.omits("g", &names[SERIES_MAX]), "a new topic is only waiting for the next sample");
+        history.add(2, of_g(&lags));
+        assert_eq!([history.omits("g", &names[0]), history.omits("g", &names[SERIES_MAX])], [false, true]);
     }
 }

@@ -40,7 +40,7 @@ pub fn sum<'a>(lags: impl IntoIterator<Item = &'a Lag>) -> Sum {
     })
 }
 
-/// Returns the present lags by group name. A group whose coordinator does not answer is left out.
+/// Returns the present lags by group name. A group whose coordinator does not respond is left out.
 pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, Reading> {
     let (mut positions, members) = tokio::join!(offsets::of_groups(node, groups), members::of_groups(node, groups));
     let image = node.metadata.image_full();

@@ -32,7 +32,7 @@ pub struct Members {
     pub guarded: Vec<Arc<str>>,
 }
 
-/// Returns the members by group name. A group whose coordinator does not answer is left out.
+/// Returns the members by group name. A group whose coordinator does not respond is left out.
 pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, Members> {
     let mut found = BTreeMap::new();
     let mut classic = BTreeMap::<i32, DescribeGroupsRequest>::new();

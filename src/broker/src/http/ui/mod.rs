@@ -2,18 +2,26 @@
 //! interface, and change with the scripts. They run on the data runtime, and reach brokers by `server::admin_client`.
 //!
 //! Invariants
-//! - An answer holds only what Kafka's protocol would tell the same user. The admin client has every permission, so
+//! - A response holds only what Kafka's protocol would tell the same user. The admin client has every permission, so
 //!   each query authorizes and filters by itself.
+//! - A response never passes a part off as the whole. If a broker did not respond, nobody could be asked, or a limit
+//!   truncated a list, it says what is missing.
 //! - No query changes anything, except those of [`changes`].
 
+mod acls;
 mod batches;
+mod blockers;
 mod changes;
 mod cluster;
+mod condition;
 mod content;
 mod decoder;
+mod disks;
+mod fan_out;
 mod files;
 mod filter;
 mod groups;
+mod health;
 mod history;
 mod lag;
 mod members;
@@ -25,7 +33,7 @@ mod sizes;
 mod topics;
 mod transactions;
 
-use super::{Answer, Refusal, User};
+use super::{Answer, Refusal, User, diagnoses};
 use crate::node::Node;
 use ottla_net::task::boxed;
 use parking_lot::Mutex;
@@ -59,7 +67,13 @@ impl Ui {
         }
         match query {
             "node" => Ok(cluster::describe_node(node, user)),
+            "health" => Ok(health::describe(node, user).await),
+            "diagnoses" => diagnoses::list(node, user).await,
             "brokers" => Ok(cluster::brokers(node, user)),
+            "settings" => cluster::settings(node, user, body).await,
+            "disks" => disks::list(node, user, body).await,
+            "clients" => diagnoses::clients(node, user).await,
+            "acls" => acls::list(node, user, body),
             "requests" => cluster::requests(node, user, body),
             "topics" => topics::list(node, user, body).await,
             "topic" => topics::describe(node, user, body).await,
@@ -68,10 +82,11 @@ impl Ui {
             "record" => records::one(node, user, body).await,
             "groups" => groups::list(node, user, body).await,
             "group" => groups::describe(node, user, body, &self.history).await,
+            "rebalances" => groups::rebalances(node, user, body).await,
             "transactions" => transactions::list(node, user, body).await,
             "subjects" => schemas::list(node, body).await,
             "schema" => schemas::describe(node, body).await,
-            _ => Err(Refusal::missing("the page has no such question")),
+            _ => Err(Refusal::missing("the web UI has no such query")),
         }
     }
 }

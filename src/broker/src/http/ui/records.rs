@@ -103,7 +103,7 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     let content = Content { search, filter, cut, decoder: Decoder::start(node, &topic.name) };
     let mut scan = read(node, &topic, Scan::new(begun.clone(), direction, content, limit)).await?;
     if scan.content.decoder.has_failed && (is_whole || !scan.content.selects_all()) {
-        return Err(Refusal::unavailable("the schema registry does not answer, so the records cannot be decoded"));
+        return Err(Refusal::unavailable("the schema registry does not respond, so the records cannot be decoded"));
     }
     let records = scan.finish();
 

@@ -14,7 +14,7 @@ use std::sync::Arc;
 pub async fn ask(node: &Arc<Node>, target: String) -> Answer<Reply> {
     let call = Call::get(target);
     let reply = time::timeout(node.config.waits.schema_lookup, calls::answer(node, &call, None)).await;
-    reply.map_err(|_| Refusal::unavailable("the leader of _schemas does not answer"))
+    reply.map_err(|_| Refusal::unavailable("the leader of _schemas does not respond"))
 }
 
 async fn get(node: &Arc<Node>, target: String) -> Answer {
@@ -36,7 +36,11 @@ async fn describe_version(node: &Arc<Node>, subject: &str, version: Option<i64>)
     // The registry may have found the version in another context.
     let subject = it["subject"].as_str().unwrap_or(subject).to_owned();
     let name = utf8_percent_encode(&subject, NON_ALPHANUMERIC).to_string();
-    let versions = get(node, format!("/subjects/{name}/versions")).await.unwrap_or_else(|_| json!([]));
+    let versions = match get(node, format!("/subjects/{name}/versions")).await {
+        // All versions of the subject are soft-deleted.
+        Err(refusal) if refusal.status.is_client_error() => json!([]),
+        versions => versions?,
+    };
     let mut config = get(node, format!("/config/{name}?defaultToGlobal=true")).await?;
     Ok(json!({
         "subject": subject, "version": it["version"], "id": it["id"], "type": it["schemaType"],

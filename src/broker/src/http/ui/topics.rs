@@ -1,5 +1,6 @@
 //! The UI's queries about topics and their partitions.
 
+use super::condition::{Condition, Conditions, Counts};
 use super::rows::{Rows, may_describe};
 use super::sizes;
 use crate::http::{Answer, Fields, Refusal, User};
@@ -9,6 +10,7 @@ use ottla_base::config::describe::ConfigSource;
 use ottla_base::ids::{is_internal_topic, uuid_to_text};
 use ottla_metadata::TopicImage;
 use ottla_metadata::acl::{Operation, Resource};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,31 +31,51 @@ async fn starts_and_ends(node: &Arc<Node>, partitions: Vec<Partition>) -> [BTree
     tokio::join!(starts, offsets::of_partitions(node, partitions, OffsetSpec::End)).into()
 }
 
+/// With `condition`, it lists the topics that have a partition in that condition. Internal topics are among them, since
+/// the health line counts those too.
 pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
-    let fields = Fields::parse(body, &[&Rows::FIELDS[..], &["internal"]].concat())?;
+    let fields = Fields::parse(body, &[&Rows::FIELDS[..], &["internal", "condition"]].concat())?;
     let rows = Rows::parse(&fields)?;
     let internal = fields.flag("internal")?;
+    let allowed = "offline, below_min_isr or under_replicated";
+    let condition = fields.read("condition", |value| Condition::deserialize(value).ok(), allowed)?;
     let image = node.metadata.image_full();
-    let is_wanted =
-        |name: &str| (internal || !is_internal_topic(name)) && rows.matches(name) && may_describe(user, name);
-    let all: Vec<_> = image.topics().filter(|topic| is_wanted(&topic.name)).collect();
+    let conditions = Conditions { node, image: &image, user };
+    let is_selected = |topic: &TopicImage| match condition {
+        Some(wanted) => conditions.of_topic(topic).any(|it| it == wanted),
+        None => internal || !is_internal_topic(&topic.name),
+    };
+    let all = image.topics().filter(|it| is_selected(it) && rows.matches(&it.name) && may_describe(user, &it.name));
+    let all: Vec<_> = all.collect();
     let needed: Vec<&TopicImage> = rows.needed(&all).iter().map(|topic| &***topic).collect();
     let partitions = needed.iter().flat_map(|topic| partitions_of(topic)).collect();
     let ([starts, ends], sizes) =
         tokio::join!(starts_and_ends(node, partitions), sizes::of_leaders(node, user, &needed));
     let count = |it: &Partition| Some(ends.get(it)?.saturating_sub(*starts.get(it)?).max(0));
+    let is_unread = unread(user, [&starts, &ends], &sizes);
+    let unread = needed.iter().filter(|topic| partitions_of(topic).iter().any(&is_unread)).count();
     let shown = needed.iter().map(|topic| {
         json!({
             "name": &*topic.name,
             "internal": is_internal_topic(&topic.name),
             "partitions": topic.partition_count(),
             "replication_factor": topic.partition(0).map(|it| it.replicas.len() - it.adding_replicas.len()),
-            "under_replicated": topic.partitions.values().filter(|it| it.isr.len() < it.replicas.len()).count(),
+            "conditions": Counts::from_iter(conditions.of_topic(topic)),
             "records": partitions_of(topic).iter().try_fold(0_i64, |sum, it| sum.checked_add(count(it)?)),
             "size": partitions_of(topic).iter().try_fold(0_i64, |sum, it| sum.checked_add(*sizes.get(it)?)),
         })
     });
-    Ok(json!({ "total": all.len(), "topics": rows.page(shown) }))
+    Ok(json!({ "total": all.len(), "topics": rows.page(shown), "unread": unread }))
+}
+
+/// Returns the test for a partition whose leader did not return a figure that this user may see.
+fn unread<'a>(
+    user: &User,
+    offsets: [&'a BTreeMap<Partition, i64>; 2],
+    sizes: &'a BTreeMap<Partition, i64>,
+) -> impl Fn(&Partition) -> bool + use<'a> {
+    let sees_sizes = user.may(Operation::Describe, Resource::Cluster);
+    move |it| offsets.iter().any(|all| !all.contains_key(it)) || sees_sizes && !sizes.contains_key(it)
 }
 
 pub async fn describe(node: &Arc<Node>, user: &User, body: Value) -> Answer {
@@ -61,15 +83,19 @@ pub async fn describe(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     let topics = [&*topic];
     let offsets = starts_and_ends(node, partitions_of(&topic));
     let ([starts, ends], sizes) = tokio::join!(offsets, sizes::of_leaders(node, user, &topics));
+    let image = node.metadata.image_full();
+    let conditions = Conditions { node, image: &image, user };
+    let is_unread = unread(user, [&starts, &ends], &sizes);
     let partitions = topic.partitions.iter().map(|(index, it)| {
         let key = (Arc::clone(&topic.name), *index);
         json!({
             "partition": index, "leader": it.leader, "replicas": it.replicas, "isr": it.isr,
             "start": starts.get(&key), "end": ends.get(&key), "size": sizes.get(&key),
+            "condition": conditions.of_partition(&topic.name, it), "unread": is_unread(&key),
         })
     });
     let may_see = user.may(Operation::DescribeConfigs, Resource::Topic(&topic.name));
-    let configs = may_see.then(|| configs::topic(&node.config, &node.metadata.image_full(), &topic.name).ok());
+    let configs = may_see.then(|| configs::topic(&node.config, &image, &topic.name).ok());
     let configs = configs.flatten().into_iter().flatten().map(|it| {
         let source = match it.source {
             ConfigSource::Topic => "topic",

@@ -72,9 +72,10 @@ impl RaftNode {
             return Ok(());
         }
         tracing::error!(
-            "This controller has no metadata, and another one of the same cluster runs already but does not answer its \
-             votes. So this one founds no cluster, and does not serve until that one takes it in. If controller.quorum.voters \
-             differs between them, undo that change and stop this controller: the voters of a static quorum cannot be changed."
+            "This controller has no metadata, and another controller of the same cluster is running but ignores its \
+             vote requests. It will not bootstrap a new cluster, and serves nothing until that controller admits it. \
+             If controller.quorum.voters differs between them, undo that change and stop this controller: the voters \
+             of a static quorum cannot be changed."
         );
         self.joining = true;
         self.entry_log.joining(true)?;
@@ -133,9 +134,9 @@ impl RaftNode {
         }
         if self.is_warning_due(now) {
             tracing::warn!(
-                "This controller has no metadata, and waits for the controllers {awaited:?} to say whether they have \
-                 any. If they stay silent, a new cluster begins without them. If the cluster is not new, stop this \
-                 controller now."
+                "This controller has no metadata, and is waiting for controllers {awaited:?} to report whether they \
+                 have any. If they do not respond, a new cluster is bootstrapped without them. If the cluster is not \
+                 new, stop this controller now."
             );
         }
         self.founding.asks_again = true;
@@ -161,9 +162,9 @@ impl RaftNode {
         } else if self.is_warning_due(now) {
             let member = self.founding.member.map_or("another controller".to_owned(), |id| format!("controller {id}"));
             tracing::warn!(
-                "This controller lacks metadata that {member} has, and does not vote. It waits for the controllers \
-                 that have their metadata to elect a leader: start them. If a majority has lost it for good, stop all \
-                 nodes, and run `ottla recover-quorum` for {member}."
+                "This controller is missing metadata that {member} has, so it does not vote. Start the controllers \
+                 that still have their metadata, so that they can elect a leader. If a majority has lost it \
+                 permanently, stop all nodes, and run `ottla recover-quorum` for {member}."
             );
         }
     }

@@ -174,10 +174,10 @@ impl RaftNode {
         if let Some(replica) = self.replicas.get_mut(&from).filter(|_| !is_known) {
             replica.has_parted = true;
             tracing::error!(
-                "The metadata logs of this controller ({}) and of controller {} have parted: each has committed something else as \
-                 entry {index}. Voters have begun anew without the others, probably after they had lost their disks. Neither follows \
-                 the other, and nothing is changed in {}. Stop the controllers, keep the directories of both, and decide which of them \
-                 has the metadata that is to stay; the others then start with empty directories.",
+                "The metadata logs of this controller ({}) and of controller {} have diverged at committed entry \
+                 {index}, probably because some voters lost their disks and bootstrapped a new quorum. Neither follows \
+                 the other, and nothing in {} is changed. Stop the controllers, keep the directories of both sides, \
+                 and decide which metadata to keep. Then start the other side with empty directories.",
                 self.identity.node_id,
                 message.from,
                 self.dir.display()

@@ -35,8 +35,9 @@ impl RaftNode {
         let Some(acknowledged) = self.forgotten_entry(message) else { return Ok(()) };
         if self.has_entries() {
             tracing::warn!(
-                "This controller had acknowledged entry {acknowledged} of the metadata log, and lacks it now: its disk \
-                 has gone back to an earlier state. It catches up with controller {}, and does not vote until then.",
+                "This controller is missing entry {acknowledged} of the metadata log, which it had acknowledged: its \
+                 disk has gone back to an earlier state. It catches up with controller {} by itself, and does not vote \
+                 until then. If you did not restore a backup or snapshot, check the disk.",
                 message.from
             );
         }

@@ -123,7 +123,11 @@ impl RaftNode {
         };
         let waited_ms = now.mono_ms.saturating_sub(begun_ms);
         if waited_ms > self.params.election_ms_max().max(TIMES_MAX * self.unsynced.taken_ms) {
-            tracing::warn!("The metadata log's disk has not answered for {waited_ms} ms: this node leads no more.");
+            tracing::warn!(
+                "A sync of the metadata log has not finished after {waited_ms} ms. This controller resigns as the \
+                 quorum's leader, so that another one can take over. Check the disk of {}.",
+                self.dir.display()
+            );
             let term = self.term();
             self.raw.raft.become_follower(term, 0);
             self.pin_election_timeout();

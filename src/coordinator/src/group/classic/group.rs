@@ -435,8 +435,9 @@ impl ClassicGroup {
                 Some(topics) => all.extend(topics),
                 None => {
                     tracing::warn!(
-                        "Failed to parse Consumer Protocol {CONSUMER_PROTOCOL_TYPE}:{protocol} of group {}. \
-                         Consumer group coordinator is not aware of the subscribed topics.",
+                        "Failed to parse Consumer Protocol {CONSUMER_PROTOCOL_TYPE}:{protocol} of group {}. Consumer \
+                         group coordinator is not aware of the subscribed topics. The group keeps working. Check the \
+                         subscription metadata that its clients send.",
                         self.group_id
                     );
                     return None;

@@ -70,9 +70,12 @@ impl ClassicGroup {
             Some(memory) => join.memory = memory,
             None => {
                 tracing::warn!(
-                    "Group {} takes no other member: those of all groups keep {} bytes in memory.",
+                    "Rejected a member of group {} with GROUP_MAX_SIZE_REACHED: the members of all groups on this \
+                     broker use {} bytes of memory, and the limit is {}. Stop unused consumers, or make their \
+                     subscriptions smaller.",
                     self.group_id,
-                    env.config.memory.used()
+                    env.config.memory.used(),
+                    env.config.memory.limit()
                 );
                 return join.refuse(KafkaError::GroupMaxSizeReached, member_id, env);
             }
@@ -351,7 +354,8 @@ impl ClassicGroup {
             }
             Err(failure) => {
                 tracing::warn!(
-                    "Failed to persist metadata for group {} static member {} due to {}.",
+                    "Failed to persist metadata for group {} static member {} due to {}. The member gets an error, and \
+                     has to join again. If this recurs, check the ISR and the disks of __consumer_offsets.",
                     self.group_id,
                     write.new_id,
                     failure.error()

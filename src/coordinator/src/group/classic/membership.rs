@@ -81,7 +81,8 @@ impl ClassicGroup {
             self.members.keys().map(|id| &**id).filter(|id| !assignment.contains_key(*id)).collect();
         if !missing.is_empty() {
             tracing::warn!(
-                "Setting empty assignments for members {missing:?} of {} for generation {}.",
+                "Setting empty assignments for members {missing:?} of {} for generation {}. The group leader left them \
+                 out, so they are idle until the next rebalance. If that is not intended, check the clients' assignor.",
                 self.group_id,
                 self.generation_id
             );

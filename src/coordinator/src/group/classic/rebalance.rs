@@ -125,7 +125,11 @@ impl ClassicGroup {
 
         if !self.maybe_elect_new_joined_leader() && !self.members.is_empty() {
             // Only static members are left, and none of them has come back: their sessions decide.
-            tracing::error!("Group {} could not complete rebalance because no members rejoined.", self.group_id);
+            tracing::error!(
+                "Group {} could not complete rebalance because no members rejoined. Only static members are left, and \
+                 the group waits until one rejoins or their sessions expire. Check that these consumers are running.",
+                self.group_id
+            );
             let again_ms = self.rebalance_timeout_ms().max(RETRY_JOIN_MS_MIN);
             env.cx.schedule(TimerKey::Join(self.group_id.clone()), again_ms, TimerTask::CompleteJoin);
             return;

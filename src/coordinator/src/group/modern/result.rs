@@ -141,7 +141,12 @@ impl<'a, K: GroupKind> CoordinatorResult<'a, K> {
         let used = memory.used();
         let limit = memory.limit();
         let text = format!("The members of all groups keep {used} bytes in memory, and may keep {limit}.");
-        tracing::warn!("Group {} takes no other member. {text}", self.group.id);
+        tracing::warn!(
+            "Rejected a member of group {} with GROUP_MAX_SIZE_REACHED: the members of all groups on this broker use \
+             {used} bytes of memory, and the limit is {limit}. Stop unused consumers, or make their subscriptions \
+             smaller.",
+            self.group.id
+        );
         Err(ApiError::new(KafkaError::GroupMaxSizeReached, text))
     }
 

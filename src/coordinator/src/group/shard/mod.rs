@@ -148,7 +148,11 @@ impl StateMachine for GroupCoordinator {
         match completion {
             AppendCompletion::NewGroup(group_id) => {
                 if let Err(WriteFailure::Refused(error)) = result {
-                    tracing::warn!("Failed to write empty metadata for group {group_id}: {error}");
+                    tracing::warn!(
+                        "Failed to write empty metadata for group {group_id}: {error}. The group is not created, and \
+                         its members have to join again. If this recurs, check the ISR and the disks of \
+                         __consumer_offsets."
+                    );
                     if let Some(Group::Classic(group)) = self.groups.forget_unwritten(&group_id) {
                         group.on_refused(operation_error(error), cx);
                     }
@@ -158,7 +162,12 @@ impl StateMachine for GroupCoordinator {
                 if let Err(failure) = result {
                     // The previous generation is the last that the log knows. If this node fails now, its members are
                     // dropped again when their sessions end.
-                    tracing::warn!("Failed to write empty metadata for group {group_id}: {}", failure.error());
+                    tracing::warn!(
+                        "Failed to write empty metadata for group {group_id}: {}. After a coordinator change, its \
+                         former members may reappear until their sessions expire. If this recurs, check the ISR and \
+                         the disks of __consumer_offsets.",
+                        failure.error()
+                    );
                 }
             }
             AppendCompletion::TopicsDeleted(topics) => {

@@ -230,5 +230,9 @@ fn keytab_of(client: &Principal, path: &str, read: io::Result<Vec<u8>>) -> Resul
 fn warn_of(tgt: &Credential, why: &str, wall_ms: i64) {
     let left_s = (tgt.end_ms - wall_ms).max(0) / 1000;
     let client = &tgt.client;
-    tracing::warn!(target: LOGGER, "[Principal={client}]: No new TGT: {why}. The last one is good for {left_s} s");
+    tracing::warn!(
+        target: LOGGER,
+        "[Principal={client}]: Cannot get a new Kerberos TGT: {why}. The current one is valid for another {left_s} s, \
+         and this is retried. Check the KDC, and the keytab or ticket cache."
+    );
 }

@@ -154,7 +154,11 @@ impl Shared {
             return;
         }
         match news {
-            Some(why) => tracing::warn!(target: LOGGER, "No new Kerberos ticket for {host}: {why}"),
+            Some(why) => tracing::warn!(
+                target: LOGGER,
+                "Cannot get a new Kerberos ticket for {host}: {why}. Logins to that host fail without a valid ticket, \
+                 so this is retried. Check the KDC and the host's service principal."
+            ),
             None => tracing::info!(target: LOGGER, "There is a new Kerberos ticket for {host} again"),
         }
     }

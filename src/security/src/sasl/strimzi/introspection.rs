@@ -88,7 +88,11 @@ impl Introspection {
             match tokio::time::timeout(TIME_MAX, provider.answers(&token)).await.unwrap_or_else(|_| Err(overdue())) {
                 Ok(answers) => _ = shared.set(answers),
                 Err(why) => {
-                    tracing::warn!(target: LOGGER, "The identity provider cannot be asked about a token: {why}")
+                    tracing::warn!(
+                        target: LOGGER,
+                        "Cannot validate a token at the identity provider: {why}. The login fails. Check the provider, \
+                         and the listener's oauth.introspection.endpoint.uri and credentials."
+                    )
                 }
             }
         };

@@ -61,10 +61,15 @@ impl ReplicaManager {
     /// Truncates the logs of followers, in parallel because each waits for the disk. False if nothing may be truncated
     /// yet.
     pub fn truncate(self: &Arc<Self>, cuts: &[(Arc<Replica>, FetchPosition, i64)]) -> bool {
-        let lower_cleaned = || {
-            let lowered = self.lower_cleaned(cuts.iter().map(|(replica, _, offset)| (&**replica, *offset)));
-            lowered.inspect_err(|error| tracing::warn!("logs are not cut yet, or may be taken for compacted: {error}"))
-        };
+        let lower_cleaned =
+            || {
+                let lowered = self.lower_cleaned(cuts.iter().map(|(replica, _, offset)| (&**replica, *offset)));
+                lowered.inspect_err(|error| tracing::warn!(
+                    "Cannot update the cleaner's checkpoint for a truncation: {error}. Followers cannot truncate their \
+                     logs until a retry succeeds, and the file may overstate what is compacted. Check the disk's free \
+                     space and health."
+                ))
+            };
         // The lock is held until the logs are truncated, so that no checkpoint brings back the offsets that were
         // lowered.
         let logs = &mut *self.logs.lock();
@@ -92,7 +97,12 @@ impl ReplicaManager {
             let is_committed = *offset < replica.view().log.high_watermark;
             self.metrics().truncations_set_aside.mark(is_committed.into());
             if let Err(error) = replica.truncate(asked, *offset) {
-                tracing::error!(topic = %replica.topic, partition = replica.index, %error, "the log cannot be truncated");
+                tracing::error!(
+                    "Cannot truncate {}-{} to offset {offset}: {error}. The replica cannot follow its leader until it \
+                     is truncated. Check the disk, and restart the node if the replica goes offline.",
+                    replica.topic,
+                    replica.index
+                );
                 unsynced.lock().insert(name_of(replica));
             }
         });
@@ -103,13 +113,21 @@ impl ReplicaManager {
         // The logs are synced in turn: the first sync writes what all have in common.
         for (replica, ..) in cuts {
             if let Err(error) = replica.with_partition(|partition, _| partition.log_mut().sync_truncation()) {
-                tracing::error!(topic = %replica.topic, partition = replica.index, %error, "a truncation does not reach the disk");
+                tracing::error!(
+                    "Cannot sync the truncation of {}-{} to disk: {error}. Nothing is appended to the replica until \
+                     that succeeds. Check the disk, and restart the node if the replica goes offline.",
+                    replica.topic,
+                    replica.index
+                );
                 self.report(replica, &error);
                 unsynced.insert(name_of(replica));
             }
         }
         for error in logs.end_truncation(&*self.storage, truncation, &unsynced).values() {
-            tracing::warn!("the next start has more to sync: {error}");
+            tracing::warn!(
+                "Cannot remove the marker file of a finished truncation: {error}. No records are affected, but the \
+                 next startup may take longer. Check the disk and its permissions."
+            );
         }
         true
     }
@@ -143,7 +161,10 @@ impl ReplicaManager {
     }
 
     fn checkpoint_failed(&self, directory: usize, error: &StorageError) {
-        tracing::warn!("a checkpoint cannot be written: {error}");
+        tracing::warn!(
+            "Cannot write a checkpoint file: {error}. This is retried unless the log directory goes offline. Check the \
+             disk's free space and health, and the limit of open files."
+        );
         if error.damage() == Damage::None {
             // Marking a change makes the periodic work try the checkpoint again.
             self.effects.changes.mark();
@@ -161,7 +182,10 @@ impl ReplicaManager {
         let mut closing = Closing { manager: self, replicas: self.all() };
         let failed = self.logs.lock().stop(&*self.storage, &mut closing, unclean, &unserved, broker_epoch);
         for error in failed.values() {
-            tracing::error!("a log directory is not closed cleanly: {error}");
+            tracing::error!(
+                "Cannot close a log directory cleanly: {error}. The next startup recovers its logs as after a crash, \
+                 which takes longer. Check the disk before you restart the node."
+            );
         }
     }
 }
@@ -185,7 +209,12 @@ impl Logs for Closing<'_> {
         let failed = Mutex::new(BTreeSet::new());
         side_by_side(&self.replicas, |replica| {
             if let Err(error) = replica.retire(|partition, now| act(partition.log_mut(), now)) {
-                tracing::error!(topic = %replica.topic, partition = replica.index, %error, "the log cannot be closed cleanly");
+                tracing::error!(
+                    "Cannot close the log of {}-{} cleanly: {error}. The next startup may have to recover its log \
+                     directory as after a crash. Check the disk before you restart the node.",
+                    replica.topic,
+                    replica.index
+                );
                 failed.lock().insert(self.manager.directories.index_of(replica.directory()));
             }
         });

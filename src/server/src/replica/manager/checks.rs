@@ -57,8 +57,9 @@ impl ReplicaManager {
         let Some(endpoint) = endpoint.filter(|_| !lost.is_empty()) else { return };
         let address = host_and_port(endpoint.host.as_deref().unwrap_or("localhost"), endpoint.port);
         tracing::error!(
-            "Readers of {topic}-{index} get an error at offsets {lost}, until these are repaired from another replica. If \
-             none has them, give them up with `ottla accept-loss --bootstrap-server {address} --topic {topic} --partition {index}`",
+            "Consumers of {topic}-{index} get an error at offsets {lost}, which are lost on this replica. They are \
+             repaired automatically if another replica has them. If none does, give them up with `ottla accept-loss \
+             --bootstrap-server {address} --topic {topic} --partition {index}`",
             topic = replica.topic,
             index = replica.index
         );

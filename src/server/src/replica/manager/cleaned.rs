@@ -63,7 +63,11 @@ impl ReplicaManager {
 
     fn write_cleaner_checkpoint(&self, offsets: &BTreeMap<(String, i32), i64>, directory: usize) {
         if let Err(error) = self.write_cleaned(offsets, directory) {
-            tracing::warn!("{} cannot be written: {error}", checkpoints::CLEANER_OFFSET);
+            tracing::warn!(
+                "Cannot write {}: {error}. Its offsets are out of date until the next write succeeds, so a restart may \
+                 repeat some compaction. Check the disk's free space and health.",
+                checkpoints::CLEANER_OFFSET
+            );
             self.directory_failed(directory, &error);
         }
     }

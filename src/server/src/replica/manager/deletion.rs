@@ -42,13 +42,18 @@ impl ReplicaManager {
             gone.entry(directory).or_default().insert((topic.to_string(), *index));
             match result {
                 Ok((path, _)) if kind == DirKind::Stray => tracing::warn!(
-                    "{topic}-{index} is missing in the metadata of the cluster, and no record says that it was deleted: its log is kept as {}",
+                    "{topic}-{index} is missing in the metadata of the cluster, but no record says that it was \
+                     deleted. Its log is no longer served, and is kept as {}. Remove that directory if you deleted the \
+                     topic; otherwise check whether the controllers have lost metadata.",
                     path.display()
                 ),
                 Ok(to_remove) => renamed.push(to_remove),
                 Err(error) => {
                     self.has_left_logs.store(true, Ordering::Relaxed);
-                    tracing::error!(%topic, partition = index, %error, "the log of a deleted topic cannot be renamed");
+                    tracing::error!(
+                        "Cannot rename the log directory of the removed replica {topic}-{index}: {error}. It is no \
+                         longer served, but keeps using disk space. Check the disk and its permissions."
+                    );
                 }
             }
         }
@@ -130,7 +135,10 @@ impl ReplicaManager {
             if !self.is_open_in_other_case(&topic, partition, known.directory)
                 && let Err(error) = self.rename_stray(&topic, partition, known.directory)
             {
-                tracing::error!("a stray replica cannot be renamed: {error}");
+                tracing::error!(
+                    "Cannot rename the stray replica {topic}-{partition}, which is not in the metadata of the cluster: \
+                     {error}. It is not served, and the next startup tries again. Check the disk and its permissions."
+                );
             }
             gone.entry(known.directory).or_default().insert((topic, partition));
         }
@@ -165,7 +173,11 @@ impl ReplicaManager {
             Ok(()) => drop(self.found.lock().insert(name, known)),
             // An empty log must not be created in its place.
             Err(error) => {
-                tracing::error!("{} cannot be taken back, so the replica is offline: {error}", stray.display());
+                tracing::error!(
+                    "Cannot restore {topic}-{index} from the stray log {}: {error}. The replica is offline, and its \
+                     records are kept. Fix the cause, and restart the node.",
+                    stray.display()
+                );
                 let failed = FailedLog { topic: Arc::clone(&change.topic), known, was_open: true, lacked: false };
                 self.failed.write().insert((change.topic_id, index), failed);
             }
@@ -183,7 +195,9 @@ impl ReplicaManager {
     fn rename_stray(&self, topic: &str, partition: i32, directory: usize) -> Result<(), StorageError> {
         let stray = self.put_away(topic, partition, directory, DirKind::Stray)?;
         tracing::warn!(
-            "Found a stray replica {}, which is not in the metadata of the cluster; it is renamed to {}",
+            "Found a stray replica {}, which the metadata of the cluster does not assign to this broker. It is not \
+             served, and is kept as {}. Remove that directory if you deleted the topic or moved the replica; otherwise \
+             check whether the controllers have lost metadata.",
             log_dir_name(topic, partition),
             stray.display()
         );
@@ -193,5 +207,8 @@ impl ReplicaManager {
 
 /// Logs that a checkpoint still names logs that are gone.
 pub(super) fn warn_unforgotten(error: &StorageError) {
-    tracing::warn!("{error}: what it says of logs that are gone is taken out before others of their names are made");
+    tracing::warn!(
+        "Cannot remove deleted partitions from the checkpoint files: {error}. This is retried before a partition with \
+         the same name is created. Check the disk's free space and health."
+    );
 }

@@ -82,7 +82,12 @@ impl ReplicaManager {
 
     /// Takes a replica out of service until the process ends: its disk cannot be trusted.
     pub fn fail(&self, replica: &Replica, error: &dyn std::fmt::Display) {
-        tracing::error!(topic = %replica.topic, partition = replica.index, %error, "the replica goes offline");
+        tracing::error!(
+            "The replica of {}-{} is now offline: {error}. Another in-sync replica takes over if there is one. Fix the \
+             cause, and restart the node.",
+            replica.topic,
+            replica.index
+        );
         let topic = Arc::clone(&replica.topic);
         let directory = self.directories.index_of(replica.directory());
         let failed = replica.with_partition(|partition, _| FailedLog::open(topic, partition.log(), directory, false));

@@ -93,7 +93,12 @@ impl ReplicaManager {
         let this = Move::new(replica, future);
         let entered = self.logs().of(this.target).enter(&*self.storage).map_err(MoveError::Target);
         if let Err(error) = entered.and_then(|()| self.open_future(&this, &mut this.future.lock())) {
-            tracing::error!("The replica {} cannot move: {error}", log_dir_name(&replica.topic, replica.index));
+            tracing::error!(
+                "Cannot start to move {} to {}: {error}. The replica stays in its current log directory. Check the \
+                 target directory, and request the move again.",
+                log_dir_name(&replica.topic, replica.index),
+                this.path.display()
+            );
             if let MoveError::Target(error) = &error {
                 self.directory_failed(this.target, error);
             }
@@ -174,7 +179,11 @@ impl ReplicaManager {
         self.remove_future(&this.replica, &this.path);
         let current = self.path_of(&this.replica);
         if let Err(error) = retract(&*self.storage, &current) {
-            tracing::warn!("{}: {error}", current.display());
+            tracing::warn!(
+                "Cannot remove the marker file of a cancelled move from {}: {error}. The replica stays in that \
+                 directory. Check the disk and its permissions.",
+                current.display()
+            );
         }
         this.replica.with_partition(|partition, _| partition.log_mut().pause_cleaning(false));
     }
@@ -190,7 +199,11 @@ impl ReplicaManager {
         match self.storage.rename(path, &to) {
             Ok(()) => delay_ms.into_iter().for_each(|delay_ms| self.effects.remove_dir_later(to.clone(), delay_ms)),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-            Err(error) => tracing::error!("{} cannot be renamed: {error}", path.display()),
+            Err(error) => tracing::error!(
+                "Cannot rename the unused future log {}: {error}. It keeps using disk space, and the next startup may \
+                 resume its move. Check the disk and its permissions.",
+                path.display()
+            ),
         }
     }
 
@@ -241,7 +254,11 @@ impl ReplicaManager {
                 Future::Closed { clean: true } | Future::Ended => Ok(()),
             };
             if let Err(error) = closed {
-                tracing::error!("{} cannot be closed cleanly: {error}", this.path.display());
+                tracing::error!(
+                    "Cannot close the future log {} cleanly: {error}. The next startup recovers that log directory as \
+                     after a crash, and resumes the move. Check the disk before you restart the node.",
+                    this.path.display()
+                );
                 unclean.push(this.target);
             }
         }

@@ -18,14 +18,24 @@ impl LogOwner for ReplicaManager {
             Ok(()) => replica.on_flushed(token),
             // Another log has taken its place, elsewhere.
             Err(error) if !replica.is_current(token) => {
-                tracing::warn!(topic = %replica.topic, partition = replica.index, %error, "a replaced log cannot be flushed");
+                tracing::warn!(
+                    "Cannot flush the former log of {}-{}: {error}. Another log has replaced it, so no records are \
+                     affected. Check the disk that the replica was on.",
+                    replica.topic,
+                    replica.index
+                );
             }
             Err(source) => {
                 let path = self.path_of(&replica);
                 let error = StorageError::Io { path, source };
                 if error.damage() == Damage::None {
                     // A file could not be opened, so no sync has failed.
-                    tracing::warn!("{error}; the log is flushed once the process has what it lacks");
+                    tracing::warn!(
+                        "Cannot flush {}-{}: {error}. The flush will be retried. If too many files are open, raise the \
+                         limit with `ulimit -n`; otherwise check the node's memory.",
+                        replica.topic,
+                        replica.index
+                    );
                     return Synced::Retry;
                 }
                 // Never retried on the same file: the kernel may have dropped what it could not write. That holds

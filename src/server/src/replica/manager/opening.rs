@@ -50,7 +50,12 @@ impl ReplicaManager {
                 let before = self.failed.write().insert(key, failed.clone());
                 let is_news = failed.is_news(before.as_ref());
                 if is_news {
-                    tracing::error!(topic = %change.topic, partition = change.index, %error, "the log cannot be opened");
+                    tracing::error!(
+                        "Cannot open the log of {}-{}: {error}. The replica is offline. This is retried if disk space, \
+                         memory or file descriptors ran out; otherwise fix the cause, and restart the node.",
+                        change.topic,
+                        change.index
+                    );
                 }
                 if (is_news || !is_believed_lost) && change.partition.replicas.len() > 1 {
                     self.recreated.lock().not_opened(key, &known);
@@ -142,7 +147,11 @@ impl ReplicaManager {
         tracing::info!("Attempting to recover abandoned future log for {name} at {}", future.path.display());
         let dir = self.directories.path(future.directory);
         if let Err(error) = self.storage.rename(&future.path, &dir.join(&name)) {
-            tracing::error!("{} cannot be renamed: {error}", future.path.display());
+            tracing::error!(
+                "Cannot rename {} to complete the move of {name}: {error}. The replica is offline, and its records are \
+                 kept. Fix the cause, and restart the node.",
+                future.path.display()
+            );
             self.moves.leave(&change.topic, change.index, future);
             let failed = FailedLog { topic: Arc::clone(&change.topic), known, was_open: true, lacked: false };
             self.failed.write().insert((change.topic_id, change.index), failed);
@@ -150,7 +159,11 @@ impl ReplicaManager {
         }
         if let Err(error) = self.storage.sync_dir(dir) {
             // After a power failure the next start finds the future log again, and adopts it again.
-            tracing::warn!("{} cannot be synced: {error}", dir.display());
+            tracing::warn!(
+                "Cannot sync {} after the move of {name}: {error}. After a power failure, the next startup completes \
+                 the move again. Check the disk.",
+                dir.display()
+            );
         }
         Ok(Some(known))
     }

@@ -16,7 +16,12 @@ impl ReplicaManager {
     /// Does what `Follow::Repair` asks for, after the fetch from `asked`. False after an error.
     pub(in crate::replica) fn repair(self: &Arc<Self>, replica: &Arc<Replica>, asked: &FetchPosition) -> bool {
         let Err(error) = self.replace_segments(replica, asked) else { return true };
-        tracing::error!(topic = %replica.topic, partition = replica.index, %error, "the log cannot be repaired for now");
+        tracing::error!(
+            "Cannot repair the log of {}-{}: {error}. The replica stays out of the ISR, and the repair is retried. \
+             Check the disk's free space and health.",
+            replica.topic,
+            replica.index
+        );
         if let Some(error) = error.storage() {
             self.report(replica, error);
         }
@@ -48,7 +53,8 @@ impl ReplicaManager {
         replica.view().log.lost.ranges().iter().for_each(|lost| given_up.remove(lost.clone()));
         if !given_up.is_empty() {
             tracing::warn!(
-                "Offsets {given_up} of {}-{} are given up. Readers skip them.",
+                "Offsets {given_up} of {}-{} were given up on request. Their records are permanently lost, and \
+                 consumers skip them. Produce them again if you need them.",
                 replica.topic,
                 replica.index
             );

@@ -55,7 +55,12 @@ impl ReplicaManager {
             partition.expire_committed(now)
         });
         if let Err(error) = deleted {
-            tracing::error!(topic = %replica.topic, partition = replica.index, %error, "retention failed");
+            tracing::error!(
+                "Cannot apply retention to {}-{}: {error}. Expired segments stay on disk. This is retried at the next \
+                 retention check, unless the replica goes offline; check the disk.",
+                replica.topic,
+                replica.index
+            );
             if let Some(error) = error.storage() {
                 self.report(replica, error);
             }

@@ -22,7 +22,10 @@ impl ReplicaManager {
     pub fn apply(self: &Arc<Self>, local: &LocalReplicaChanges, image: &MetadataImage) {
         if !self.settled.load(Ordering::Relaxed) {
             for error in self.logs.lock().enter(&*self.storage).values() {
-                tracing::warn!("{error}: no log is opened there yet");
+                tracing::warn!(
+                    "Cannot remove the clean shutdown marker of a log directory: {error}. No log in that directory can \
+                     be opened until a retry succeeds. Check the disk and its permissions."
+                );
             }
         }
         self.delete(&local.deletes, local.fate_of_deletes());
@@ -43,7 +46,11 @@ impl ReplicaManager {
             let emptied: Vec<_> = known.iter().filter(|(change, _)| self.mark_if_emptied(change)).collect();
             let lost = lost.chain(emptied).map(|(change, _)| (change.topic.to_string(), change.index));
             if let Err(error) = self.note_recreated(lost.filter(|name| !on_their_way.contains(name))) {
-                tracing::warn!("{error}: logs are not made anew yet");
+                tracing::warn!(
+                    "Cannot record which logs are missing on this broker: {error}. These logs are not recreated until \
+                     a retry succeeds, so their replicas may stay offline. Check the free space and health of the \
+                     metadata log's disk."
+                );
             }
             let counted = known.iter().map(|(it, _)| ((it.topic_id, it.index), self.segments_to_recover(it)));
             self.recovery.begin(counted);
@@ -59,7 +66,11 @@ impl ReplicaManager {
         });
         new.iter().for_each(|(change, leads)| self.take_role(change, *leads, image));
         if let Err(error) = self.recreated.lock().write_cut_short(&*self.storage) {
-            tracing::warn!("{error}: the next start may not know which logs have lost their ends");
+            tracing::warn!(
+                "Cannot record which logs have lost their ends: {error}. If the node restarts before it has reported \
+                 them, the controller may treat them as complete. Check the disk of the metadata log, and avoid a \
+                 restart until the broker is in sync."
+            );
         }
     }
 

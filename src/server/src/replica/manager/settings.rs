@@ -19,7 +19,10 @@ impl ReplicaManager {
         let mut settings = match TopicSettings::resolve(&overrides, &self.defaults.read()) {
             Ok(settings) => settings,
             Err(error) => {
-                tracing::warn!(topic, %error, "a value of the topic's configuration is not valid and left out");
+                tracing::warn!(
+                    "Ignoring an invalid setting of topic {topic}: {error}. The broker's default applies instead. \
+                     Correct or delete the setting with kafka-configs."
+                );
                 TopicSettings::resolve(&valid_overrides(overrides), &self.defaults.read())
                     .unwrap_or_else(|_| self.config.topic_settings.clone())
             }

@@ -8,7 +8,7 @@
 //! Versions
 //! - 1: patterns; the member makes its own id.
 
-use super::{RequestContext, text, typed_api};
+use super::{RequestContext, ask_coordinator, text, typed_api};
 use crate::coordinator::re2;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::{ApiError, KafkaError};
@@ -84,11 +84,8 @@ async fn ask(
             .topic_partitions
             .map(|topics| topics.into_iter().map(|it| (it.topic_id, it.partitions)).collect()),
     };
-    match node
-        .groups
-        .request(group_id, GroupRequest::ConsumerHeartbeat(context.group_context(), Box::new(heartbeat)))
-        .await
-    {
+    let heartbeat = GroupRequest::ConsumerHeartbeat(context.group_context(), Box::new(heartbeat));
+    match ask_coordinator(context, group_id, heartbeat).await {
         Ok(GroupResponse::ConsumerHeartbeat(answer)) => {
             context.on_member_answered(group_id, &request.member_id);
             answer.map_err(|it| context.for_member(request.member_epoch, it))

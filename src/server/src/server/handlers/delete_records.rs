@@ -57,14 +57,17 @@ async fn handle(context: RequestContext, request: DeleteRecordsRequest) -> Delet
     response
 }
 
-/// The answer has no room for the reason of a refusal, so that goes to the log.
+/// The response has no field for the cause of a rejection, so that goes to the log.
 async fn check_metadata_topic(context: &RequestContext, request: &DeleteRecordsRequest) -> Result<(), KafkaError> {
     let node = context.node();
     if request.topics.iter().any(|topic| &*topic.name == REMOTE_LOG_METADATA_TOPIC)
         && context.may(Operation::Delete, Resource::Topic(REMOTE_LOG_METADATA_TOPIC))
         && let Some(why) = metadata_refusal(&node.metadata.latest(), node.remote.as_ref()).await
     {
-        tracing::warn!("DeleteRecords is refused. {why}");
+        // It may name a topic that a reader of the web UI must not know.
+        if node.rejections.admit_warning(None, "DeleteRecords", &why) {
+            tracing::warn!("Rejected a DeleteRecords request, and nothing was deleted. {why}");
+        }
         return Err(KafkaError::PolicyViolation);
     }
     Ok(())

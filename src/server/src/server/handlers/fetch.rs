@@ -69,6 +69,8 @@ const READ_COMMITTED: i8 = 1;
 const SETTLED_AMONG_REPLICAS_MS: u64 = 250;
 /// The same limit for other consumers, so that the meters of an idle topic go on counting their fetches.
 const SETTLED_MS: u64 = 5_000;
+/// The same limit for `read_committed` with diagnoses, which measure how long a consumer waits for a transaction.
+const SETTLED_OBSERVED_MS: u64 = 1_000;
 /// The longest wait during a reset. KafkaJS sends heartbeats only between its fetches.
 const PAUSED_WAIT_MAX: Duration = Duration::from_millis(50);
 
@@ -245,6 +247,9 @@ fn session_request(
                 // A fault meets only partitions that are read.
                 _ if context.may_be_hit() || params.pause.is_some() => 0,
                 true => SETTLED_AMONG_REPLICAS_MS,
+                false if params.bound == ReadBound::LastStableOffset && context.node().observer.is_some() => {
+                    SETTLED_OBSERVED_MS
+                }
                 false => SETTLED_MS,
             },
         },

@@ -81,7 +81,11 @@ fn read(view: &MetadataLogView, asked: &Asked, limit: u64) -> PartitionSnapshot 
             out.unaligned_records = Bytes::from(bytes);
         }
         Err(error) => {
-            tracing::error!(%error, "the snapshot {} cannot be read", id.file_name());
+            tracing::error!(
+                "Cannot read the metadata snapshot {}: {error}. The node that asked for it cannot catch up, and retries. \
+                 Check the disk of the metadata log.",
+                id.file_name()
+            );
             out.error_code = KafkaError::KafkaStorageError.code();
         }
     }

@@ -99,6 +99,7 @@ async fn find(
     };
     let node = context.node();
     if node.ensure_internal_topic(topic).await.is_err() {
+        node.too_few_brokers(topic).into_iter().for_each(|cause| context.explain(cause));
         return (KafkaError::CoordinatorNotAvailable, NOWHERE);
     }
     let image = node.metadata.image();

@@ -12,6 +12,7 @@ use crate::server::faults::FaultTarget;
 use ottla_base::config::keys;
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::transaction::api::{Answer, Operation};
+use ottla_diagnostics::Cause;
 use ottla_metadata::acl::{self, Resource};
 use ottla_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId};
 use ottla_storage::log::Producer;
@@ -48,7 +49,15 @@ async fn init(context: &RequestContext, request: &InitProducerIdRequest) -> Resu
     };
     node.transactions.check_served().await?;
     let timeout_ms = request.transaction_timeout_ms;
-    if !(1..=node.config.values.of(keys::TRANSACTION_MAX_TIMEOUT_MS)).contains(&timeout_ms) {
+    let allowed = 1..=i64::from(node.config.values.of(keys::TRANSACTION_MAX_TIMEOUT_MS));
+    if !allowed.contains(&timeout_ms.into()) {
+        let limits = keys::TRANSACTION_MAX_TIMEOUT_MS.name;
+        context.explain(Cause::SettingOutOfRange {
+            setting: "transaction.timeout.ms",
+            value: timeout_ms.into(),
+            allowed,
+            limits,
+        });
         return Err(KafkaError::InvalidTransactionTimeout);
     }
     match node.transactions.request(id, Operation::InitProducerId { timeout_ms, expected }).await? {

@@ -9,6 +9,7 @@
 use super::{RequestContext, as_member, text, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
+use ottla_diagnostics::Cause;
 use ottla_protocol::messages::join_group_response::JoinGroupResponseMember;
 use ottla_protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 
@@ -18,6 +19,7 @@ async fn handle(context: RequestContext, request: JoinGroupRequest) -> JoinGroup
     let version = context.version();
     let member_id = request.member_id.to_string();
     let group_id = request.group_id.to_string();
+    let session_timeout_ms = request.session_timeout_ms;
     // The frame must not be kept while the group assembles.
     let converted = convert(request, version);
     let operation = GroupRequest::JoinGroup(context.group_context(), converted);
@@ -27,6 +29,15 @@ async fn handle(context: RequestContext, request: JoinGroupRequest) -> JoinGroup
         Err(error @ KafkaError::GroupAuthorizationFailed) => api::JoinGroupResponse::error(error, ""),
         Err(error) => api::JoinGroupResponse::error(error, &member_id),
     };
+    if joined.error == KafkaError::InvalidSessionTimeout {
+        let groups = &context.node().config.groups;
+        context.explain(Cause::SettingOutOfRange {
+            setting: "session.timeout.ms",
+            value: session_timeout_ms.into(),
+            allowed: groups.session_timeout_ms_min.into()..=groups.session_timeout_ms_max.into(),
+            limits: "group.min.session.timeout.ms and group.max.session.timeout.ms",
+        });
+    }
     let mut response = JoinGroupResponse::default();
     response.error_code = joined.error.code();
     response.generation_id = joined.generation_id;

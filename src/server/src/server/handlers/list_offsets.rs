@@ -13,6 +13,7 @@
 use super::{RequestContext, typed_api};
 use crate::remote::Search;
 use crate::server::faults::FaultTarget;
+use crate::server::observe::Observing;
 use crate::time::Instant;
 use ottla_base::errors::KafkaError;
 use ottla_metadata::acl::{Operation, Resource};
@@ -175,6 +176,9 @@ fn look_up(
     let found = match asked.timestamp {
         LATEST if not_available => return Err(unavailable),
         LATEST => {
+            if let Some(observing) = Observing::of(context) {
+                observing.got_end_offset(&replica, last_fetchable, view.log.log_start_offset);
+            }
             return Ok(Some(TimestampAndOffset {
                 timestamp: -1,
                 offset: last_fetchable,

@@ -18,9 +18,12 @@ use super::{
     OPERATIONS_NOT_ASKED, RequestContext, any_controller, broker_ids, cluster_operations, text, topic_name, typed_api,
     wait_for_latest_metadata,
 };
+use crate::server::observe::Observing;
+use crate::telemetry::request_log::shortened;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID, is_internal_topic};
 use ottla_controller::topics::validate_topic_name;
+use ottla_diagnostics::Event;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::image::{MetadataImage, TopicImage};
 use ottla_metadata::partition::PartitionRegistration;
@@ -37,7 +40,6 @@ use std::time::Duration;
 /// How long a deleted topic stays away after a client has asked for it. librdkafka sends two requests for one question,
 /// and shows only the second answer.
 const RECREATION_DELAY: Duration = Duration::from_millis(250);
-
 typed_api!(#[frequent] "Metadata", 0..=13, MetadataRequest, handle; Describe Topic, Create Cluster, Create Topic, Describe Cluster);
 
 async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataResponse {
@@ -95,6 +97,8 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
                 if error != KafkaError::None {
                     names.remove(&name);
                     response.topics.push(error_topic(error, Some(&name), ZERO_UUID));
+                } else if !is_internal_topic(&name) {
+                    note_created(&context, &name);
                 }
             }
         }
@@ -141,6 +145,11 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
         let name = topic.name.as_ref().map_or("", |name| name.as_str());
         context.note_topic_error(name, topic.topic_id, topic.error_code);
     }
+    if let Some(observing) = Observing::of(&context) {
+        observing.got_addresses();
+        let missing = response.topics.iter().filter(|it| it.error_code == KafkaError::UnknownTopicOrPartition.code());
+        observing.asked_for_topics(missing.filter_map(|topic| Some(topic.name.as_ref()?.as_str())));
+    }
 
     // librdkafka forgets the brokers that a response does not name. Left with none, a transactional producer never returns.
     let itself = image.broker(context.node().id).filter(|_| image.alive_brokers().next().is_none());
@@ -160,6 +169,17 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
         response.cluster_authorized_operations = cluster_operations(&context);
     }
     response
+}
+
+fn note_created(context: &RequestContext, topic: &str) {
+    tracing::info!(
+        "Created topic {topic} automatically, because client {:?} at {} asked for it (auto.create.topics.enable).",
+        shortened(context.client_id()),
+        context.connection.peer.ip().to_canonical()
+    );
+    if let Some(observing) = Observing::of(context) {
+        observing.record(Event::TopicAutoCreated(topic));
+    }
 }
 
 /// Returns `missing` without the topics that were deleted, which a task creates after [`RECREATION_DELAY`].

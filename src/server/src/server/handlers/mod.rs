@@ -65,6 +65,7 @@ pub mod listings;
 mod lost_offsets;
 pub mod metadata;
 mod mutations;
+pub mod observations;
 pub mod offset_commit;
 pub mod offset_delete;
 pub mod offset_fetch;
@@ -94,7 +95,9 @@ pub mod update_raft_voter;
 pub mod write_txn_markers;
 
 use super::context::{Forwarding, RequestContext};
-use support::authorization::{OPERATIONS_NOT_ASKED, as_member, cluster_operations, owner_of_config, take_denied};
+use support::authorization::{
+    OPERATIONS_NOT_ASKED, as_member, ask_coordinator, cluster_operations, owner_of_config, take_denied,
+};
 use support::cluster::{any_controller, change_voters, decide_for_broker, failure_of, wait_for_latest_metadata};
 use support::fields::{INVALID_REQUEST_TEXT, broker_ids, producer_code, text, topic_name, with_default_message};
 use support::macros::{permissions, typed_api};

@@ -75,7 +75,16 @@ impl<'a> Mutations<'a> {
                 if let Err(error) = quota.record(usize::try_from(result.num_partitions).unwrap_or(0)) {
                     let topic = &result.name;
                     let error = error.error.name();
-                    tracing::warn!("Auto topic creation failed for {topic} with error '{error}': {EXCEEDED}");
+                    let what = format!("Auto topic creation failed for {topic} with error '{error}': {EXCEEDED}");
+                    if context.node().rejections.admit_warning(
+                        Some(context.connection.peer.ip().to_canonical()),
+                        error,
+                        &what,
+                    ) {
+                        tracing::warn!(
+                            "{what} The client has to ask again later. The quota is controller_mutation_rate."
+                        );
+                    }
                     refused.insert(result.name);
                 }
             }

@@ -7,6 +7,7 @@
 
 use super::{RequestContext, typed_api};
 use crate::server::faults::FaultTarget;
+use crate::server::observe::Observing;
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_metadata::acl::{Operation, Resource};
@@ -81,6 +82,9 @@ pub(super) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>
         retention_time_ms: request.retention_time_ms,
         topics: known,
     };
+    if let Some(observing) = Observing::of(context) {
+        observing.committing(&asked);
+    }
     let (done, failed) = match ask(asked).await {
         Ok(GroupResponse::OffsetCommit(done)) => (done.topics, KafkaError::UnknownServerError),
         other => (Vec::new(), other.err().unwrap_or(KafkaError::UnknownServerError)),

@@ -11,6 +11,7 @@
 //!   9: member id and epoch. 10: topic ids (UNKNOWN_TOPIC_ID).
 
 use super::{RequestContext, ResponseBudget, typed_api};
+use crate::server::observe::Observing;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID};
@@ -32,6 +33,8 @@ async fn handle(context: RequestContext, request: OffsetFetchRequest) -> OffsetF
     if version >= 8 {
         let mut budget = ResponseBudget::new(&context);
         let former_names = OnceLock::new();
+        // A consumer asks for one group.
+        let observing = Observing::of(&context).filter(|_| request.groups.len() == 1);
         for group in &request.groups {
             if !budget.is_left().await {
                 response.groups.push(OffsetFetchResponseGroup {
@@ -41,7 +44,7 @@ async fn handle(context: RequestContext, request: OffsetFetchRequest) -> OffsetF
                 });
                 continue;
             }
-            let fetched = fetch_group(&context, group, request.require_stable, &former_names).await;
+            let fetched = fetch_group(&context, group, request.require_stable, observing, &former_names).await;
             for topic in &fetched.topics {
                 let texts: usize = topic.partitions.iter().filter_map(|p| p.metadata.as_ref()).map(|m| m.len()).sum();
                 budget.use_up(128 + topic.name.len() + 128 * topic.partitions.len() + texts);
@@ -59,7 +62,7 @@ async fn handle(context: RequestContext, request: OffsetFetchRequest) -> OffsetF
         member_epoch: -1,
         topics: topics.clone(),
     };
-    let fetched = fetch(&context, asked, request.require_stable).await;
+    let fetched = fetch(&context, asked, request.require_stable, Observing::of(&context)).await;
     if fetched.error != KafkaError::None && version < 2 {
         // Version 1 has no error for the group: every partition carries it.
         for topic in topics.unwrap_or_default() {
@@ -131,6 +134,7 @@ async fn fetch(
     context: &RequestContext,
     mut asked: api::OffsetFetchRequest,
     require_stable: bool,
+    observing: Option<Observing<'_>>,
 ) -> api::OffsetFetchResponse {
     let groups = &context.node().groups;
     let group_id = asked.group_id.clone();
@@ -157,6 +161,8 @@ async fn fetch(
     if is_for_all {
         fetched.topics = drop_earlier_topics(context, fetched.topics);
         fetched.topics.retain(|topic| authorize(&topic.name).is_ok());
+    } else if let Some(observing) = observing {
+        observing.got_committed_offsets(&fetched);
     }
     for (topic, error) in denied.into_iter().filter(|_| fetched.error.is_none()) {
         let none = |partition| api::FetchedOffset {
@@ -176,6 +182,7 @@ async fn fetch_group(
     context: &RequestContext,
     group: &OffsetFetchRequestGroup,
     require_stable: bool,
+    observing: Option<Observing<'_>>,
     former_names: &OnceLock<BTreeMap<Uuid, String>>,
 ) -> OffsetFetchResponseGroup {
     let version = context.version();
@@ -207,7 +214,7 @@ async fn fetch_group(
         member_epoch: if checks_member { group.member_epoch } else { -1 },
         topics,
     };
-    let fetched = fetch(context, asked, require_stable).await;
+    let fetched = fetch(context, asked, require_stable, observing).await;
     let mut out = OffsetFetchResponseGroup {
         group_id: group.group_id.clone(),
         error_code: fetched.error.code(),

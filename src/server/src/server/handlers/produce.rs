@@ -13,6 +13,7 @@
 //! - 5: log start offset. 7: zstd. 8: record errors. 10: current leader with NOT_LEADER_OR_FOLLOWER. 13: topic ids.
 //! - For transactions 11: TRANSACTION_ABORTABLE. 12: the leader adds the partition (KIP-890).
 
+mod causes;
 mod schemas;
 mod transactional;
 
@@ -25,6 +26,8 @@ use crate::replica::replica::{ProduceToken, Replica};
 use crate::replica::validation::validate;
 use crate::server::context::{Api, Forwarding, PRODUCE_KEY, RequestContext};
 use crate::server::faults::FaultTarget;
+use crate::server::logged;
+use crate::server::observe::Observing;
 use crate::server::reply::{HandlerFuture, Reply};
 use crate::telemetry::metrics::{BatchSize, TopicMeter};
 use crate::time::{self, Instant};
@@ -37,6 +40,7 @@ use kafka_protocol::messages::{BrokerId, ProduceRequest, ProduceResponse, TopicN
 use kafka_protocol::protocol::Decodable;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID, is_internal_topic};
+use ottla_diagnostics::Cause;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::image::{MetadataImage, TopicImage};
 use ottla_record::batch::validate::{
@@ -83,7 +87,14 @@ fn handle(context: RequestContext, mut body: Bytes) -> HandlerFuture {
 /// One partition's entry of the response, known or awaited.
 enum Outcome {
     Done(PartitionProduceResponse),
-    Appending { index: i32, replica: Arc<Replica>, size: BatchSize, result: oneshot::Receiver<AppendResult> },
+    /// An error whose cause the response does not give.
+    Rejected(PartitionProduceResponse, Box<Cause>),
+    Appending {
+        index: i32,
+        replica: Arc<Replica>,
+        size: BatchSize,
+        result: oneshot::Receiver<AppendResult>,
+    },
 }
 
 /// A topic of the request, looked up once for all its partitions.
@@ -120,8 +131,11 @@ impl Turn {
     }
 }
 
-/// The limits that the partitions of one request share.
-struct Allowance {
+/// What the partitions of one request share.
+struct Shared<'a> {
+    acks: i16,
+    frame_bytes: usize,
+    transactional_id: Option<&'a str>,
     record_errors_left: usize,
     /// When the first batch needed schema validation. The wait for the registry is bounded from then on.
     validates_since: Option<Instant>,
@@ -162,7 +176,9 @@ async fn produce(context: RequestContext, request: ProduceRequest, frame_bytes: 
             }
         }
     }
-    let mut allowance = Allowance { record_errors_left: MAX_RECORD_ERRORS, validates_since: None };
+    let transactional_id = request.transactional_id.as_ref().map(|id| id.as_str());
+    let mut shared =
+        Shared { acks, frame_bytes, transactional_id, record_errors_left: MAX_RECORD_ERRORS, validates_since: None };
     let mut turn = Turn::default();
     let mut topics = Vec::with_capacity(request.topic_data.len());
     for topic in request.topic_data {
@@ -176,7 +192,7 @@ async fn produce(context: RequestContext, request: ProduceRequest, frame_bytes: 
                     let records =
                         (partition.records.unwrap_or_default(), verdicts.next().unwrap_or(Ok(TxnCheck::None)));
                     let target = target.as_ref();
-                    append(&context, target, partition.index, records, acks, frame_bytes, &mut allowance).await
+                    append(&context, target, partition.index, records, &mut shared).await
                 }
             };
             outcomes.push(outcome);
@@ -206,7 +222,7 @@ async fn respond(
     let mut deadline = None;
     let mut response = ProduceResponse::default();
     response.responses.reserve_exact(topics.len());
-    let mut failed = false;
+    let (mut failed, mut cause) = (Vec::new(), None);
     for (name, id, outcomes) in topics {
         let mut topic = TopicProduceResponse::default();
         if version >= 13 {
@@ -218,14 +234,19 @@ async fn respond(
         for outcome in outcomes {
             let partition = match outcome {
                 Outcome::Done(response) => response,
+                Outcome::Rejected(response, why) => {
+                    cause.get_or_insert(*why);
+                    response
+                }
                 Outcome::Appending { index, replica, size, result } => {
                     let appended = appended(acks, result, timeout, &mut deadline).await;
+                    cause = cause.or_else(|| causes::of_append(appended.as_ref(), timeout_ms));
                     concluded(&context, index, &replica, size, appended)
                 }
             };
             if partition.error_code != 0 {
-                failed = true;
-                context.note_topic_error(&topic.name, id, partition.error_code);
+                cause = cause.or_else(|| partition.error_message.as_deref().map(Cause::stated));
+                failed.push((topic.name.clone(), id, partition.error_code));
             }
             if version >= 10 && partition.error_code == KafkaError::NotLeaderOrFollower.code() {
                 add_endpoint(&context, &mut response, partition.current_leader.leader_id);
@@ -237,11 +258,18 @@ async fn respond(
         }
     }
     response.throttle_time_ms = record_quota(&context);
-    match (acks, failed) {
-        (0, true) => Reply::Close("an error in a Produce with acks=0"),
-        (0, false) => Reply::Nothing,
+    let reply = match acks {
+        0 if failed.is_empty() => Reply::Nothing,
+        0 => Reply::Close("an error in a Produce with acks=0"),
         _ => context.reply(&response),
+    };
+    if !failed.is_empty() {
+        logged::failed_request(&API, &context, &reply, |context| {
+            failed.iter().for_each(|(name, id, code)| context.note_topic_error(name, *id, *code));
+            cause.into_iter().for_each(|cause| context.explain(cause));
+        });
     }
+    reply
 }
 
 /// Counts the request's bytes; for how many milliseconds its client has to wait.
@@ -386,32 +414,32 @@ async fn append(
     target: Option<&Target>,
     index: i32,
     (records, verdict): (Bytes, Verdict),
-    acks: i16,
-    frame_bytes: usize,
-    allowance: &mut Allowance,
+    shared: &mut Shared<'_>,
 ) -> Outcome {
+    let Shared { acks, frame_bytes, .. } = *shared;
     let node = context.node();
     let version = context.version();
     let refuse = |error| Outcome::Done(error_response(index, error));
+    let reject = |error, why| Outcome::Rejected(error_response(index, error), Box::new(Cause::Stated(why)));
     let Some(Target { topic, replicas }) = target else {
         return refuse(if version > 12 { KafkaError::UnknownTopicId } else { KafkaError::UnknownTopicOrPartition });
     };
     // A topic's partitions are numbered without gaps.
     if !usize::try_from(index).is_ok_and(|index| index < topic.partition_count()) {
-        return refuse(KafkaError::UnknownTopicOrPartition);
+        let why = format!("there is no partition {index}: the topic has {}", topic.partition_count());
+        return reject(KafkaError::UnknownTopicOrPartition, why);
     }
     if let Err(error) = context.injected(FaultTarget::Batch(&topic.name, index, &records)) {
         return refuse(error);
     }
     if let Err(error) = check_request(&records, version) {
-        tracing::debug!(topic = %topic.name, partition = index, "{error}");
-        return Outcome::Done(whole_response(index, error.code.code(), None));
+        return Outcome::Rejected(whole_response(index, error.code.code(), None), Box::new(Cause::stated(error)));
     }
     if !(-1..=1).contains(&acks) {
-        return refuse(KafkaError::InvalidRequiredAcks);
+        return reject(KafkaError::InvalidRequiredAcks, format!("acks is {acks}, and allowed are 0, 1 and -1 (all)"));
     }
     if is_internal_topic(&topic.name) && context.client_id() != ADMIN_CLIENT {
-        return refuse(KafkaError::InvalidTopicException);
+        return reject(KafkaError::InvalidTopicException, "clients cannot write to an internal topic".to_owned());
     }
     let Some(replica) = replicas.get(index).cloned() else {
         let mut response = error_response(index, KafkaError::NotLeaderOrFollower);
@@ -442,20 +470,23 @@ async fn append(
     let settings = replica.settings();
     let validated = match validate(&replica, &settings, &records, version, node.skipped.after(context.received)).await {
         Some(Ok(validated)) => validated,
-        Some(Err(error)) => return invalid(&replica, error, records.len(), allowance),
+        Some(Err(error)) => return invalid(&replica, error, records.len(), shared),
         None => return refuse(KafkaError::UnknownServerError),
     };
     if let Some(validation) = &settings.schema_validation {
-        let arrived = *allowance.validates_since.get_or_insert_with(Instant::now);
+        let arrived = *shared.validates_since.get_or_insert_with(Instant::now);
         // In a box: other Produces do not carry its state.
         match Box::pin(schemas::validate(node, &replica, validation, &validated, arrived)).await {
             Ok(()) => {}
-            Err(schemas::Failure::Invalid(error)) => return invalid(&replica, error, records.len(), allowance),
+            Err(schemas::Failure::Invalid(error)) => return invalid(&replica, error, records.len(), shared),
             Err(schemas::Failure::Retriable(error, why)) => {
                 count_failure(&replica, error.code(), 0);
                 return Outcome::Done(whole_response(index, error.code(), Some(&why)));
             }
         }
+    }
+    if let Some(observing) = Observing::of(context) {
+        observing.produced(topic, index, &validated, acks, shared.transactional_id);
     }
     let (work, size, result) = entering(validated, txn, acks, frame_bytes);
     if let Some(work) = context.connection.cork.hold(&replica, work) {
@@ -465,12 +496,13 @@ async fn append(
 }
 
 /// Counts a refused batch of `bytes`, and names as many of its records as the response still has room for.
-fn invalid(replica: &Replica, mut error: ProduceError, bytes: usize, allowance: &mut Allowance) -> Outcome {
+fn invalid(replica: &Replica, mut error: ProduceError, bytes: usize, shared: &mut Shared<'_>) -> Outcome {
     count_failure(replica, error.code.code(), bytes);
-    error.record_errors.truncate(allowance.record_errors_left);
+    let cause = Box::new(causes::of_invalid(replica, &error, bytes));
+    error.record_errors.truncate(shared.record_errors_left);
     error.record_errors.shrink_to_fit();
-    allowance.record_errors_left -= error.record_errors.len();
-    Outcome::Done(refused_response(replica.index, replica, error))
+    shared.record_errors_left -= error.record_errors.len();
+    Outcome::Rejected(refused_response(replica.index, replica, error), cause)
 }
 
 /// Returns the append for the partition's inbox, its size, and where its result will be.
@@ -516,7 +548,6 @@ fn whole_response(index: i32, code: i16, message: Option<&str>) -> PartitionProd
 }
 
 fn refused_response(index: i32, replica: &Replica, error: ProduceError) -> PartitionProduceResponse {
-    tracing::debug!(topic = %replica.topic, partition = index, "{error}");
     let mut response = error_response(index, KafkaError::None);
     response.error_code = error.code.code();
     if error.with_log_start_offset {
@@ -558,7 +589,6 @@ fn concluded(
         }
         Some(Err(failure)) => {
             let error = errors::append(&failure);
-            tracing::debug!(topic = %replica.topic, partition = index, code = error.name(), "{failure}");
             let mut response = error_response(index, error);
             if errors::has_log_start_offset(&failure) {
                 response.log_start_offset = replica.view().log.log_start_offset;

@@ -5,7 +5,9 @@
 //!   Kafka. A client that was told to use SASL learns that from the answer, and asks again for ever when it is hung up on.
 
 use super::{RequestContext, text, typed_api};
+use crate::server::causes::wrong_protocol;
 use ottla_base::errors::KafkaError;
+use ottla_diagnostics::Spoken;
 use ottla_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
@@ -14,7 +16,10 @@ typed_api!(HANDSHAKE: "SaslHandshake", 0..=1, SaslHandshakeRequest, handshake; e
 
 typed_api!(AUTHENTICATE: "SaslAuthenticate", 0..=2, SaslAuthenticateRequest, authenticate; everybody);
 
-async fn handshake(_: RequestContext, _: SaslHandshakeRequest) -> SaslHandshakeResponse {
+async fn handshake(context: RequestContext, _: SaslHandshakeRequest) -> SaslHandshakeResponse {
+    if context.connection.guard.sasl.is_none() {
+        context.explain(wrong_protocol(&context.connection, Spoken::Sasl));
+    }
     SaslHandshakeResponse::default().with_error_code(KafkaError::IllegalSaslState.code())
 }
 

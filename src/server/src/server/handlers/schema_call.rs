@@ -4,9 +4,9 @@
 //! - The caller needs CLUSTER_ACTION, or READ and WRITE on `_schemas`, with which any client could do the same. A node
 //!   that passes a call on has authorized its user.
 //! - A broker's call goes no further. That of `ottla schema-registry` goes on to the leader.
-//! - A body that begins with the tag of `delegated` or `lost_offsets` is no such call, and is handled there.
+//! - A body that begins with the tag of `delegated`, `lost_offsets` or `observations` is no such call, and is handled there.
 
-use super::{delegated, lost_offsets, permissions};
+use super::{delegated, lost_offsets, observations, permissions};
 use crate::server::context::{Api, Forwarding, RequestContext};
 use crate::server::reply::{HandlerFuture, Reply};
 use crate::server::schema_registry::calls;
@@ -35,6 +35,9 @@ fn handle(context: RequestContext, body: Bytes) -> HandlerFuture {
     }
     if body.first() == Some(&ottla_protocol::lost_offsets::TAG) {
         return Box::pin(lost_offsets::handle(context, body.slice(1..)));
+    }
+    if body.first() == Some(&observations::TAG) {
+        return Box::pin(observations::handle(context, body.slice(1..)));
     }
     Box::pin(async move {
         let Some((sender, call)) = Call::decode(&body) else {

@@ -20,6 +20,10 @@ use ottla_protocol::messages::share_group_heartbeat_response::{Assignment, Topic
 use ottla_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use std::sync::Arc;
 
+/// Ends the warning about a failed initialization.
+const RETRIED: &str = "Its members do not get these partitions until a later heartbeat has retried that. If this repeats, \
+                       check that __share_group_state has leaders.";
+
 typed_api!(#[frequent] "ShareGroupHeartbeat", 1..=1, ShareGroupHeartbeatRequest, handle; Read Group, Describe Topic);
 
 async fn handle(context: RequestContext, request: ShareGroupHeartbeatRequest) -> ShareGroupHeartbeatResponse {
@@ -91,13 +95,13 @@ async fn initialize(node: Arc<Node>, group_id: String, state_epoch: i32, starts:
     // It must not go on beside the next attempt, and set back what is being consumed by then.
     let patience = node.groups.initialize_retry_interval();
     let Ok(failure) = time::timeout(patience, begin_states(&node, &group_id, state_epoch, &starts)).await else {
-        tracing::warn!("The states of share group {group_id} were not initialized in time.");
+        tracing::warn!("Cannot initialize the partitions of share group {group_id} in time. {RETRIED}");
         return;
     };
     let result = match failure {
         None => Operation::Initialized,
         Some(ApiError { error, .. }) => {
-            tracing::warn!("The states of share group {group_id} were not initialized: {error}");
+            tracing::warn!("Cannot initialize the partitions of share group {group_id}: {error}. {RETRIED}");
             Operation::NotInitialized
         }
     };
@@ -118,8 +122,8 @@ async fn begin_states(node: &Arc<Node>, group_id: &str, state_epoch: i32, starts
             Ok(Some(StateSummary { start_offset, .. })) if start_offset > start.offset => {
                 let topic = node.metadata.image().topic_name(start.topic_id).cloned().unwrap_or_default();
                 tracing::warn!(
-                    "Share group {group_id} has a state in {topic}-{} that __consumer_offsets does not know of. It goes \
-                     on from offset {start_offset}. kafka-share-groups --reset-offsets chooses another offset.",
+                    "Share group {group_id} has a state in {topic}-{} that __consumer_offsets has lost. The group \
+                     continues at offset {start_offset}. To choose another offset, use kafka-share-groups --reset-offsets.",
                     start.partition
                 );
             }
@@ -151,12 +155,14 @@ async fn restore_lost_states(node: Arc<Node>, group_id: String, state_epoch: i32
     for (start, failure) in lost.iter().zip(share_groups::initialize(&node, &group_id, state_epoch, &lost).await) {
         let topic = node.metadata.image().topic_name(start.topic_id).cloned().unwrap_or_default();
         let what = match failure {
-            None => "It begins again with the first record".to_owned(),
-            Some(ApiError { error, .. }) => format!("It cannot begin again now ({error})"),
+            None => "The group restarts at the first record, so records may be delivered twice".to_owned(),
+            Some(ApiError { error, .. }) => {
+                format!("It cannot be recreated now ({error}), so the group cannot read this partition")
+            }
         };
         tracing::warn!(
             "The state of share group {group_id} in {topic}-{} is missing in __share_group_state. {what}. \
-             kafka-share-groups --reset-offsets chooses another offset.",
+             To choose another offset, use kafka-share-groups --reset-offsets.",
             start.partition
         );
     }

@@ -84,7 +84,12 @@ impl DlqBatchBuilder<'_> {
             Ok(())
         });
         if let Err(error) = read {
-            tracing::warn!(topic = %self.letters.topic, from, "dead letters have no copy of their records: {error}");
+            tracing::warn!(
+                "Cannot read the records of {}-{} at offset {from} for their dead letters: {error}. These dead letters \
+                 are written without key and value. Check that batch with kafka-dump-log.",
+                self.letters.topic,
+                self.letters.key.partition
+            );
         }
         self.fill_below(header.next_offset());
         Some(())

@@ -62,7 +62,11 @@ impl ProducerStateManager {
                 self.start_from(offset, entries);
                 return Ok(());
             }
-            tracing::warn!("Failed to load producer snapshot from '{}'; it is rebuilt", path.display());
+            tracing::warn!(
+                "Failed to load producer snapshot from '{}'. It is deleted, and the producer state is rebuilt from the \
+                 log. If this happens without a crash, check the disk.",
+                path.display()
+            );
             self.remove_snapshots(files, offset..=offset)?;
         }
         if !is_usable {

@@ -57,7 +57,7 @@ class OptionsTest {
     void aFaultHitsItsNodeAloneAndIsReported() throws Exception {
         try (Cluster cluster = new Options().withTopics("orders:1:2").startCluster(2, Map.of());
                 Admin admin = Admin.create(Map.of("bootstrap.servers", cluster.bootstrapServers()))) {
-            send(cluster.bootstrapServers(), "orders", 0);
+            send(Map.of("bootstrap.servers", cluster.bootstrapServers(), "acks", "1"), "orders", 0);
             var orders = admin.describeTopics(List.of("orders")).allTopicNames().get().get("orders");
             int leader = orders.partitions().get(0).leader().id();
             cluster.fault("Produce").node(3 - leader).error("RECORD_LIST_TOO_LARGE");
@@ -66,14 +66,20 @@ class OptionsTest {
             assertThrows(ExecutionException.class, () -> send(cluster.bootstrapServers(), "orders", 0));
             String report = cluster.report();
             assertTrue(report.matches("(?s).*the last failed requests:\n.*INVALID_RECORD.*"), report);
+            assertTrue(report.startsWith("ottla: diagnoses:\n  unsafe-producer: "), report);
+            assertEquals(report.indexOf("unsafe-producer"), report.lastIndexOf("unsafe-producer"), report);
             assertFalse(report.contains("The test controls are on"), report);
         }
     }
 
     /** Returns the record's offset. */
     private static long send(String servers, String topic, int partition) throws Exception {
+        return send(Map.of("bootstrap.servers", servers), topic, partition);
+    }
+
+    private static long send(Map<String, Object> settings, String topic, int partition) throws Exception {
         var text = new StringSerializer();
-        try (var producer = new KafkaProducer<>(Map.of("bootstrap.servers", servers), text, text)) {
+        try (var producer = new KafkaProducer<>(settings, text, text)) {
             return producer.send(new ProducerRecord<>(topic, partition, "key", "value")).get().offset();
         }
     }

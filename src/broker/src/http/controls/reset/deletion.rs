@@ -73,13 +73,20 @@ fn note_of(topic: &TopicImage, id: Option<Uuid>) -> Note {
 /// Notes the transactional ids and the schemas that this node coordinates. A damaged log must not prevent a reset.
 pub async fn note_coordinators_locally(node: &Arc<Node>) -> Answer<()> {
     let mut notes = retry(|| node.transactions.notes()).await.unwrap_or_else(|error| {
-        tracing::warn!("Transactional producers cannot go on after this reset: {}", error.name());
+        tracing::warn!(
+            "Cannot read the transactional ids for this reset: {}. The reset continues, but running transactional \
+             producers will fail afterwards. Create new producers.",
+            error.name()
+        );
         Vec::new()
     });
     if let Some(replica) = node.find_replica(ottla_registry::TOPIC, 0).ok().filter(|replica| replica.is_leader()) {
         match node.schemas.notes(replica).await {
             Some(schemas) => notes.extend(schemas),
-            None => tracing::warn!("Schema ids may be given again after this reset: the schemas cannot be read"),
+            None => tracing::warn!(
+                "Cannot read the registered schemas for this reset. The reset continues, but their ids may be reused \
+                 for other schemas. Recreate serializers and deserializers that have cached them."
+            ),
         }
     }
     store(node, notes).await

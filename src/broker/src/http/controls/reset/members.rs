@@ -181,8 +181,8 @@ impl RunningGroups {
                 is_done = false;
                 if is_late {
                     tracing::warn!(
-                        "A member of the group {:?} has sent no heartbeat in the {} s after a reset. If it still runs, \
-                         it may skip or repeat records: lower its heartbeat.interval.ms",
+                        "A member of group {:?} sent no heartbeat within {} s of a reset. If it is still running, it \
+                         may skip or repeat records. Lower its heartbeat.interval.ms, or close it before the reset.",
                         group.name,
                         HEARTBEAT_TIME_MAX.as_secs()
                     );

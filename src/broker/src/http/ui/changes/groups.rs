@@ -4,6 +4,7 @@
 
 use super::writer::{Writer, checked, topic_id, unanswered};
 use crate::http::fields::unknown;
+use crate::http::ui::groups::find;
 use crate::http::{Answer, Fields, Refusal};
 use crate::server::admin_client::offsets::{self, Group, OffsetSpec, Partition};
 use ottla_base::errors::KafkaError;
@@ -51,9 +52,9 @@ pub async fn preview(writer: &Writer<'_>, body: Value) -> Answer {
     let Writer { node, user } = writer;
     let fields = Fields::parse(body, &["group", "topic", "partition", "to", "at"])?;
     let target = parse_target(&fields)?;
-    let group = find(writer, &fields).await?;
+    let group = find(node, user, &fields).await?;
     let positions = offsets::of_groups(node, std::slice::from_ref(&group)).await.remove(&group.name);
-    let positions = positions.ok_or_else(|| Refusal::unavailable("the group's coordinator does not answer"))?;
+    let positions = positions.ok_or_else(|| Refusal::unavailable("the group's coordinator does not respond"))?;
     let committed = BTreeMap::from_iter(positions.into_iter().map(|it| (it.partition, it.offset)));
     let image = node.metadata.image_full();
     let topics = match fields.name("topic")? {
@@ -85,7 +86,7 @@ pub async fn preview(writer: &Writer<'_>, body: Value) -> Answer {
     let mut rows = Vec::new();
     for (id, partition) in &chosen {
         let (name, index) = partition;
-        let silent = || Refusal::unavailable(format!("the leader of {name}-{index} does not answer"));
+        let silent = || Refusal::unavailable(format!("the leader of {name}-{index} does not respond"));
         let (start, end) = (*starts.get(partition).ok_or_else(silent)?, *ends.get(partition).ok_or_else(silent)?);
         let current = committed.get(partition).copied();
         let wanted = match target {
@@ -118,7 +119,7 @@ pub async fn reset(writer: &Writer<'_>, body: Value) -> Answer {
         each.map(|it| Some((it["topic"].as_str()?, topic_id(&it["id"])?, pairs(&it["offsets"])?))).collect()
     }
     let fields = Fields::parse(body, &["group", "topics"])?;
-    let group = find(writer, &fields).await?;
+    let group = find(writer.node, writer.user, &fields).await?;
     let mut all = Offsets::new();
     for (name, id, offsets) in fields.read("topics", topics, "[{topic, id, offsets}, …]")?.unwrap_or_default() {
         all.push((writer.topic(name, id)?, offsets));
@@ -175,23 +176,12 @@ async fn alter_share_offsets(writer: &Writer<'_>, group: &Group, all: &Offsets) 
 
 pub async fn delete(writer: &Writer<'_>, body: Value) -> Answer {
     const WHAT: &str = "The group is not deleted";
-    let group = find(writer, &Fields::parse(body, &["group"])?).await?;
+    let group = find(writer.node, writer.user, &Fields::parse(body, &["group"])?).await?;
     let request = DeleteGroupsRequest { groups_names: vec![text(&group.name)] };
     let response = writer.send(WHAT, group.coordinator, &request, 2).await?;
     in_plain_words(WHAT, response.results.first().ok_or_else(|| unanswered(WHAT))?.error_code)?;
     writer.log(&format!("delete the group {}", group.name));
     Ok(json!({}))
-}
-
-async fn find(Writer { node, user }: &Writer<'_>, fields: &Fields) -> Answer<Group> {
-    let name = fields.required_name("group")?;
-    user.authorize(Operation::Describe, Resource::Group(name))?;
-    let missing = || Refusal::missing(format!("there is no group {name:?}"));
-    node.groups.partition_for(name).ok_or_else(missing)?;
-    let coordinator = node.groups.leader_for(name, &node.metadata.image_full()).unwrap_or(-1);
-    let (all, is_complete) = offsets::groups(node, vec![coordinator]).await;
-    is_complete.map_err(|error| Refusal::unavailable(format!("the group's coordinator does not answer: {error}")))?;
-    all.into_iter().find(|group| group.name == name).ok_or_else(missing)
 }
 
 /// A group with members refuses a commit from outside as that of an unknown member.

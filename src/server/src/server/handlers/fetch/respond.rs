@@ -4,11 +4,16 @@ use super::encode::{Partition, Response, Topic};
 use super::read::{Found, Read, Reads};
 use super::{Opened, Params};
 use crate::server::context::RequestContext;
+use crate::server::logged;
+use crate::server::observe::Observing;
 use crate::server::output::Part;
 use crate::server::reply::Reply;
 use crate::telemetry::metrics::TopicMeter;
 use ottla_base::errors::KafkaError;
+use ottla_diagnostics::{Cause, Fetched, TopicPartition};
 use ottla_replication::fetch_session::{FetchPartition, PartitionOutcome, SessionReply};
+use ottla_replication::partition::ReadBound;
+use std::collections::BTreeSet;
 
 pub(super) fn respond(context: &RequestContext, params: &Params, opened: &Opened, mut reads: Reads) -> Reply {
     let node = context.node();
@@ -31,6 +36,10 @@ pub(super) fn respond(context: &RequestContext, params: &Params, opened: &Opened
         }
     }
     let now = node.clock.now();
+    if let Some(observing) = Observing::of(context).filter(|_| params.replica_id < 0) {
+        observe(observing.at(now), params, opened, &reads);
+    }
+    let cause = outcomes.iter().any(|(_, it)| it.is_error).then(|| out_of_range(context, opened, &reads)).flatten();
     let reply = {
         let mut rng = node.rng.lock();
         node.fetch_sessions.lock().finish(opened, &outcomes, now, &mut rng)
@@ -38,7 +47,37 @@ pub(super) fn respond(context: &RequestContext, params: &Params, opened: &Opened
     let partitions = outcomes
         .iter()
         .filter_map(|(at, _)| Some((&opened.partitions[*at].partition, reads.all[*at].take()?.response)));
-    encoded(context, assemble(context, params, partitions, &reply))
+    explained(context, assemble(context, params, partitions, &reply), cause)
+}
+
+fn observe(observing: Observing<'_>, params: &Params, opened: &Opened, reads: &Reads) {
+    observing.fetched(reads.iter().filter_map(|(at, Read { response, replica, .. })| {
+        let replica = replica.as_ref()?;
+        let fetched = Fetched {
+            topic: &replica.topic,
+            topic_id: replica.topic_id.as_u128(),
+            index: replica.index,
+            offset: opened.partitions[at].request.fetch_offset,
+            has_records: response.size() > 0,
+            is_read_committed: params.bound == ReadBound::LastStableOffset,
+            last_stable_offset: response.last_stable_offset,
+            high_watermark: response.high_watermark,
+        };
+        Some((replica, fetched))
+    }));
+}
+
+fn out_of_range(context: &RequestContext, opened: &Opened, reads: &Reads) -> Option<Cause> {
+    let (at, _) = reads.iter().find(|(_, read)| read.response.error == KafkaError::OffsetOutOfRange.code())?;
+    let wanted = &opened.partitions[at];
+    let replica = context.node().find_replica(wanted.partition.topic.as_deref()?, wanted.partition.partition).ok()?;
+    let log = &replica.view().log;
+    let partition = TopicPartition::new(&replica.topic, replica.index);
+    Some(Cause::OffsetOutOfRange {
+        partition,
+        offset: wanted.request.fetch_offset,
+        held: log.log_start_offset..=log.log_end_offset,
+    })
 }
 
 fn outcome(Read { response, found, .. }: &Read) -> PartitionOutcome {
@@ -131,14 +170,27 @@ fn assemble<'a>(
 
 /// The response that is sent.
 pub(super) fn encoded(context: &RequestContext, response: Response) -> Reply {
+    explained(context, response, None)
+}
+
+fn explained(context: &RequestContext, response: Response, cause: Option<Cause>) -> Reply {
     let of_partitions = response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error);
     context.count_errors(super::API.name, of_partitions.chain([response.error]));
-    if context.tap.is_some() {
-        for topic in &response.topics {
-            topic.partitions.iter().for_each(|it| context.note_topic_error(&topic.name, topic.id, it.error));
-        }
+    let failed = Vec::from_iter(response.topics.iter().filter_map(|topic| {
+        let mut codes = BTreeSet::new();
+        codes.extend(topic.partitions.iter().map(|it| it.error).filter(|code| *code != 0));
+        (!codes.is_empty()).then(|| (topic.name.clone(), topic.id, codes))
+    }));
+    let reply = in_parts(context, response);
+    if !failed.is_empty() {
+        logged::failed_request(&super::API, context, &reply, |context| {
+            for (name, id, codes) in &failed {
+                codes.iter().for_each(|code| context.note_topic_error(name, *id, *code));
+            }
+            cause.into_iter().for_each(|cause| context.explain(cause));
+        });
     }
-    in_parts(context, response)
+    reply
 }
 
 fn in_parts(context: &RequestContext, response: Response) -> Reply {

@@ -147,7 +147,12 @@ fn deferred(node: &Node, replica: &Replica, batch: &ValidatedBatch, why: &str) -
     node.schema_verdicts.defer(replica, &batch.header);
     replica.meters.mark(TopicMeter::SchemaDeferredBatches, 1);
     if node.schema_verdicts.should_warn(Instant::now()) {
-        tracing::warn!(topic = %replica.topic, "Schemas cannot be validated, so producers have to retry: {why}");
+        tracing::warn!(
+            "Schemas cannot be validated for topic {}: {}. Producers get NOT_ENOUGH_REPLICAS and retry. Check that \
+             _schemas has a leader.",
+            replica.topic,
+            why.trim_end_matches('.')
+        );
     }
     Failure::Retriable(KafkaError::NotEnoughReplicas, format!("Unable to validate the schemas of the records: {why}"))
 }

@@ -1,6 +1,7 @@
 //! Permissions that several handlers check in the same way.
 
 use crate::server::context::RequestContext;
+use crate::server::observe::Observing;
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{GroupRequest, GroupResponse};
 use ottla_metadata::ConfigResource;
@@ -23,9 +24,24 @@ pub async fn as_member(
 ) -> Result<GroupResponse, KafkaError> {
     context.authorize(Operation::Read, Resource::Group(group_id))?;
     let member_ids = if context.node().controls.is_some() { member_ids(&request) } else { Vec::new() };
-    let response = context.node().groups.request(group_id, request).await?;
+    let response = ask_coordinator(context, group_id, request).await?;
     member_ids.iter().for_each(|member_id| context.on_member_answered(group_id, member_id));
     Ok(response)
+}
+
+/// Sends the authorized request of a member to its coordinator, and shows it and the response to the diagnoses.
+pub async fn ask_coordinator(
+    context: &RequestContext,
+    group_id: &str,
+    request: GroupRequest,
+) -> Result<GroupResponse, KafkaError> {
+    let node = context.node();
+    let observed = Observing::of(context).and_then(|it| Some((it, it.member_request(group_id, &request)?)));
+    let response = node.groups.request(group_id, request).await;
+    if let Some((observing, pending)) = observed {
+        observing.at(node.clock.now()).member_response(group_id, pending, &response);
+    }
+    response
 }
 
 fn member_ids(request: &GroupRequest) -> Vec<String> {

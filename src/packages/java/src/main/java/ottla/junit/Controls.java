@@ -11,6 +11,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Base64;
 import java.util.HashMap;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -107,13 +108,18 @@ public abstract class Controls {
         post("reset", Map.of("snapshot", name, "keep_topics", true));
     }
 
-    /** The last warnings and errors of the log, and the last failed requests. It is empty if there are none. */
+    /** The diagnoses, the log's last warnings and errors, and the last failed requests. Empty if there are none. */
     public String report() {
         List<String> warnings = logLines()
                 .filter(line -> WARNING.matcher(line).lookingAt())
                 .collect(Collectors.toList());
         List<String> last = warnings.subList(Math.max(0, warnings.size() - WARNINGS_SHOWN), warnings.size());
-        return section("the broker's last warnings", last) + section("the last failed requests", failedRequests());
+        List<String> diagnoses = new ArrayList<>();
+        List<String> failed = new ArrayList<>();
+        readRequests(Map.of("diagnoses", diagnoses, "failed", failed));
+        return section("diagnoses", diagnoses)
+                + section("the broker's last warnings", last)
+                + section("the last failed requests", failed);
     }
 
     /**
@@ -128,18 +134,25 @@ public abstract class Controls {
         runningUrl().ifPresent(url -> Ui.keepOpen(test, url));
     }
 
-    private List<String> failedRequests() {
+    /** Adds the text of each entry to the list that it is in. An older binary makes no diagnoses. */
+    private void readRequests(Map<String, List<String>> lists) {
         if (runningUrl().isEmpty()) {
-            return List.of();
+            return;
         }
         try {
-            return call("GET", "requests", null).stream()
-                    .filter(request -> request.containsKey("text"))
-                    .map(request -> request.get("text"))
-                    .collect(Collectors.toList());
+            // The fields come without their nesting, so a text belongs to the list that was named last.
+            List<String> current = new ArrayList<>();
+            for (Map<String, String> object : call("GET", "requests", null)) {
+                for (Map.Entry<String, String> field : object.entrySet()) {
+                    current = lists.getOrDefault(field.getKey(), current);
+                    if (field.getKey().equals("text")) {
+                        current.add(field.getValue());
+                    }
+                }
+            }
         } catch (IllegalStateException refusal) {
             // This must not hide the test's own failure.
-            return List.of("unknown: " + refusal.getMessage());
+            lists.get("failed").add("unknown: " + refusal.getMessage());
         }
     }
 
@@ -321,12 +334,12 @@ public abstract class Controls {
                 .collect(Collectors.joining("", "\"", "\""));
     }
 
-    /** The strings and numbers of each object in an answer. The JDK reads no JSON, and these objects are flat. */
+    /** The strings and numbers after each opening brace of a response, in their order. The JDK reads no JSON. */
     private static List<Map<String, String>> objectsOf(String json) {
         List<Map<String, String>> objects = new ArrayList<>();
         for (Matcher token = TOKEN.matcher(json); token.find(); ) {
             if (token.group(1) == null) {
-                objects.add(new HashMap<>());
+                objects.add(new LinkedHashMap<>());
             } else if (!objects.isEmpty()) {
                 String value = token.group(2) == null ? token.group(3) : unescape(token.group(2));
                 objects.get(objects.size() - 1).put(token.group(1), value);

@@ -12,8 +12,8 @@ import org.springframework.test.context.ContextCustomizerFactories;
 import org.springframework.test.context.aot.DisabledInAotMode;
 
 /**
- * Takes the place of spring-kafka's {@code @EmbeddedKafka}, with the same attributes. It needs spring-kafka-test 3.3
- * or 4.
+ * Takes the place of spring-kafka's {@code @EmbeddedKafka}, with the same attributes. It needs spring-kafka-test 3.1
+ * or later.
  *
  * <p>A Spring test gets an {@link EmbeddedOttlaBroker} as the bean {@code embeddedKafka}, which lives as long as the
  * context. Placeholders in topics, broker properties and locations are resolved. A test without a context gets the
@@ -23,7 +23,7 @@ import org.springframework.test.context.aot.DisabledInAotMode;
 @Retention(RetentionPolicy.RUNTIME)
 @Documented
 @Inherited
-@ExtendWith(EmbeddedOttlaExtension.class)
+@ExtendWith({EmbeddedOttlaVersionCheck.class, EmbeddedOttlaExtension.class})
 // An entry in spring.factories would load this package in every Spring test that has the jar.
 @ContextCustomizerFactories(EmbeddedOttlaCustomizer.Factory.class)
 // A context that is prepared ahead of time cannot hold a broker that starts with the test.

@@ -1,4 +1,4 @@
-//! Numbers and names as the command prints them.
+//! Numbers and names as Ottla's own commands print them.
 
 use std::fmt::Display;
 

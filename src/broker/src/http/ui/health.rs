@@ -1,0 +1,66 @@
+//! The health line at the top of every view.
+//!
+//! It takes one pass over the metadata image and one small request to each other broker, and touches no disk.
+//!
+//! Invariant: the response says so whenever this node has a reason to doubt its own metadata.
+
+use super::condition::{Conditions, Counts};
+use super::rows::may_describe;
+use super::{disks, fan_out};
+use crate::http::User;
+use crate::http::damage::damaged_replicas;
+use crate::node::Node;
+use crate::server::admin_client::alive_brokers;
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_protocol::messages::DescribeClusterRequest;
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+pub async fn describe(node: &Arc<Node>, user: &User) -> Value {
+    // Without a controller nobody fences a dead broker, so the metadata alone would call it alive.
+    let peers = alive_brokers(node).into_iter().filter(|id| *id != node.id).collect();
+    let request = DescribeClusterRequest::default().with_include_cluster_authorized_operations(true);
+    let (mut unreached, mut restricted) = (Vec::new(), Vec::new());
+    for (broker, response) in fan_out::ask_all(node, peers, request, 0).await {
+        match response.map(|it| it.cluster_authorized_operations & (1 << Operation::Describe.code())) {
+            Err(_) => unreached.push(broker),
+            // Such a broker leaves out of its responses what this node's user may not describe.
+            Ok(0) => restricted.push(broker),
+            Ok(_) => {}
+        }
+    }
+    let image = node.metadata.image_full();
+    let down: Vec<_> = image.brokers().filter(|broker| broker.fenced).map(|broker| broker.id).collect();
+    unreached.retain(|id| !down.contains(id));
+    let conditions = Conditions { node, image: &image, user };
+    // The condition is checked first because that is cheaper than the ACLs.
+    let troubled = image.topics().filter(|it| conditions.of_topic(it).next().is_some() && may_describe(user, &it.name));
+    let partitions: Counts = troubled.flat_map(|topic| conditions.of_topic(topic)).collect();
+    let disks = if user.may(Operation::Describe, Resource::Cluster) { disks::faults(node, &image) } else { Vec::new() };
+    let has_controller = node.controller.why_out_of_reach().is_none();
+    // The metadata does not show these: the broker remains the leader of a partition that it could not load.
+    let failed_coordinators = [node.groups.counts(), node.transactions.shards.counts()].map(|[_, _, failed]| failed);
+    let mut corrupt =
+        if user.may(Operation::Describe, Resource::Cluster) { damaged_replicas(node) } else { Vec::new() };
+    corrupt.retain(|replica| may_describe(user, &replica.topic));
+    json!({
+        "stale": why_stale(node, has_controller), "has_controller": has_controller, "down": down,
+        "unreached": unreached, "restricted": restricted, "partitions": partitions, "disks": disks,
+        "failed_coordinators": failed_coordinators.iter().sum::<usize>(), "corrupt": corrupt.len(),
+    })
+}
+
+/// Returns why this node's metadata may be out of date.
+fn why_stale(node: &Node, has_controller: bool) -> Option<String> {
+    if let Some(cause) = node.progress.stale() {
+        Some(cause.to_string())
+    } else if node.replicas.directories().metadata_waits() {
+        Some("it cannot store new metadata".to_owned())
+    } else if !has_controller {
+        Some("it reaches no active controller".to_owned())
+    } else if node.is_cut_off() {
+        Some("the controller does not respond to its heartbeats".to_owned())
+    } else {
+        node.metadata.image().broker(node.id).is_none_or(|it| it.fenced).then(|| "it is fenced".to_owned())
+    }
+}

@@ -1,0 +1,86 @@
+//! `unreachable-address`, and the diagnoses that rejections give.
+
+use super::words::counted;
+use crate::diagnosis::{Diagnosis, Id, Subject};
+use crate::observations::{AddressLookups, Observations};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
+
+/// A program that only lists the metadata asks within less time than this.
+const RETRYING_MS_MIN: i64 = 1_000;
+
+pub fn rejections(nodes: &[Observations]) -> Vec<Diagnosis> {
+    let mut found = BTreeMap::<_, Diagnosis>::new();
+    for (key @ (id, subject, _), it) in nodes.iter().flat_map(|node| node.rejections.iter()) {
+        let count = found.get(key).map_or(0, |earlier| earlier.count) + it.count;
+        let who = match it.client.id.is_empty() {
+            true => "a client".to_owned(),
+            false => it.client.to_string(),
+        };
+        let place = match subject.topics.first() {
+            Some(topic) => format!("for topic {topic:?}"),
+            None => format!("at {}", it.client.address),
+        };
+        let evidence = format!("The broker rejected {} of {who} {place}: {}.", counted(count, "request"), it.fact);
+        let (subject, advice) = (subject.clone(), it.advice.clone());
+        found.insert(key, Diagnosis { id: *id, subject, count, time_ms: it.time_ms, evidence, advice });
+    }
+    found.into_values().collect()
+}
+
+pub fn unreachable_addresses(nodes: &[Observations]) -> Vec<Diagnosis> {
+    if nodes.iter().any(|node| node.address_users.is_partial) {
+        return Vec::new();
+    }
+    let mut found = BTreeMap::new();
+    for node in nodes {
+        for ((client, listener), it) in node.address_lookups.iter() {
+            let user = (client.address, listener.clone());
+            let addresses = addresses_of(node, &it.advertised.0);
+            if it.last_ms - it.first_ms < RETRYING_MS_MIN
+                || nodes.iter().any(|node| node.address_users.get(&user).is_some())
+                || is_reached(it, addresses.as_deref())
+            {
+                continue;
+            }
+            let (host, port) = &it.advertised;
+            let advertised = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+            let unresolved = match addresses.is_some_and(|addresses| addresses.is_empty()) {
+                true => format!(" The name {host} does not resolve on the broker's machine either."),
+                false => String::new(),
+            };
+            let evidence = format!(
+                "Client {:?} at {} reached broker {} at {}, and was given the advertised address {advertised} in {}. No \
+                 client at that address has produced or fetched.{unresolved}",
+                client.id,
+                client.address,
+                node.node_id,
+                it.reached,
+                counted(it.count, "Metadata response")
+            );
+            let advice = format!(
+                "Unless the client only lists metadata, it cannot reach {advertised}. Set the entry {listener} of \
+                 advertised.listeners to a host and port that it can reach."
+            );
+            let (id, subject) = (Id::UnreachableAddress, Subject::default());
+            found.insert(user, Diagnosis { id, subject, count: it.count, time_ms: it.last_ms, evidence, advice });
+        }
+    }
+    found.into_values().collect()
+}
+
+/// `None` while it is not known what the name resolves to.
+fn addresses_of(node: &Observations, host: &str) -> Option<Vec<IpAddr>> {
+    match host.parse() {
+        Ok(address) => Some(vec![address]),
+        Err(_) if host == "localhost" => Some(vec![Ipv4Addr::LOCALHOST.into()]),
+        Err(_) => node.hosts.get(&host.to_owned()).cloned(),
+    }
+}
+
+/// Whether the advertised address is evidently good: the client has come there, or runs on the broker's machine.
+fn is_reached(lookups: &AddressLookups, advertised: Option<&[IpAddr]>) -> bool {
+    let reached = lookups.reached.ip();
+    let is_same = |address: &IpAddr| *address == reached || address.is_loopback() && reached.is_loopback();
+    lookups.advertised.1 == lookups.reached.port() && advertised.is_some_and(|all| all.iter().any(is_same))
+}

@@ -1,0 +1,51 @@
+//! The rules. Each reads the observations of all nodes, and states the fact before the likely cause.
+
+mod connections;
+mod consumers;
+mod groups;
+mod producers;
+mod topics;
+mod words;
+
+use crate::diagnosis::Diagnosis;
+use crate::groups::{REBALANCES_MAX, Rebalance};
+use crate::observations::Observations;
+
+/// Whether the observations are those of every broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Coverage {
+    AllBrokers,
+    SomeBrokers,
+}
+
+/// Returns the diagnoses of snapshots, the most serious kind first, and of each kind the newest.
+pub fn diagnose(nodes: &[Observations], coverage: Coverage) -> Vec<Diagnosis> {
+    let mut all = Vec::new();
+    all.extend(connections::rejections(nodes));
+    all.extend(consumers::open_transactions(nodes));
+    all.extend(consumers::starts_at_end(nodes));
+    all.extend(consumers::stuck_at_offset(nodes));
+    all.extend(groups::ghost_members(nodes));
+    all.extend(groups::idle_members(nodes));
+    all.extend(groups::rebalance_loops(nodes));
+    all.extend(producers::mixed_partitioners(nodes));
+    all.extend(producers::unsafe_settings(nodes));
+    all.extend(producers::short_lived(nodes));
+    if coverage == Coverage::AllBrokers {
+        // A node that has restarted has forgotten what it saw before.
+        let since_ms = nodes.iter().map(|node| node.since_ms).max().unwrap_or(0);
+        let by_absence = connections::unreachable_addresses(nodes).into_iter().chain(topics::mistyped(nodes));
+        all.extend(by_absence.filter(|it| it.time_ms >= since_ms));
+    }
+    all.sort_by_key(|it| (it.id, std::cmp::Reverse(it.time_ms)));
+    all
+}
+
+/// Returns the last rebalances of a group, the newest first.
+pub fn rebalances(nodes: &[Observations], group: &str) -> Vec<Rebalance> {
+    let histories = nodes.iter().filter_map(|node| node.groups.histories.get(&group.to_owned()));
+    let mut all = Vec::from_iter(histories.flat_map(|history| history.rebalances.iter().rev().cloned()));
+    all.sort_by_key(|it| std::cmp::Reverse(it.time_ms));
+    all.truncate(REBALANCES_MAX);
+    all
+}

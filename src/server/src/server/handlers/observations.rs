@@ -1,0 +1,48 @@
+//! A broker asks another one for what it has observed of its clients (Ottla's own API; never advertised).
+//!
+//! Behaviour
+//! - The request is [`TAG`] and a [`Part`]. The response is JSON, and empty if the diagnoses are off or the part is unknown.
+//! - The caller needs CLUSTER_ACTION, and gets an empty response without it.
+
+use crate::node::Node;
+use crate::server::context::RequestContext;
+use crate::server::reply::Reply;
+use bytes::Bytes;
+use ottla_metadata::acl::{Operation, Resource};
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+
+/// The first byte of the body. The other requests in the same API begin with 0x51 to 0x54.
+pub const TAG: u8 = 0x55;
+/// Bounds the memory of responses that are being made.
+static TURNS: Semaphore = Semaphore::const_new(2);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    Observations = 0,
+    Connections = 1,
+}
+
+/// Returns this node's part as JSON.
+pub async fn read(node: &Arc<Node>, part: Part) -> Option<Vec<u8>> {
+    let _turn = TURNS.acquire().await.ok()?;
+    let node = Arc::clone(node);
+    let encode = move || match part {
+        Part::Observations => serde_json::to_vec(&node.observations()?).ok(),
+        Part::Connections => serde_json::to_vec(&node.observer.as_ref()?.connections()).ok(),
+    };
+    tokio::task::spawn_blocking(encode).await.ok()?
+}
+
+/// `body` is what follows the tag.
+pub(super) async fn handle(context: RequestContext, body: Bytes) -> Reply {
+    let part = [Part::Observations, Part::Connections].into_iter().find(|part| body.first() == Some(&(*part as u8)));
+    let json = match part.filter(|_| context.authorize(Operation::ClusterAction, Resource::Cluster).is_ok()) {
+        Some(part) => read(context.node(), part).await,
+        None => None,
+    };
+    context.reply_with(|out, _| {
+        out.extend_from_slice(&json.unwrap_or_default());
+        Ok(())
+    })
+}

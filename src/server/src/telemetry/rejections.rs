@@ -1,0 +1,79 @@
+//! The rate limit of log lines about rejected requests and closed connections, and the lines with their counts.
+//!
+//! A task runs only while there is something to count, so an idle node has no timer.
+
+use crate::time;
+use ottla_diagnostics::Repeats;
+use ottla_net::task::boxed;
+use parking_lot::Mutex;
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+use std::time::Duration;
+
+pub const LOGGER: &str = "kafka.server.KafkaApis";
+const INTERVAL: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Default)]
+pub struct RejectionLog {
+    rejections: Arc<Limit>,
+    /// Warnings have a limit of their own, so that no number of rejections hides one.
+    warnings: Arc<Limit>,
+}
+
+#[derive(Debug, Default)]
+struct Limit(Mutex<Repeats>);
+
+impl RejectionLog {
+    /// Counts an event of a client, and returns whether the caller is to log it. See [`Repeats::admit`].
+    pub fn admit(&self, address: IpAddr, kind: &str, what: &str) -> bool {
+        self.rejections.admit(address, kind, what)
+    }
+
+    /// The same for a line at WARN. `address` is `None` if it concerns no single client.
+    pub fn admit_warning(&self, address: Option<IpAddr>, kind: &str, what: &str) -> bool {
+        self.warnings.admit(address.unwrap_or(Ipv4Addr::UNSPECIFIED.into()), kind, what)
+    }
+
+    /// Logs the counts that have not been logged yet.
+    pub fn log_counts(&self) {
+        self.rejections.log_counts();
+        self.warnings.log_counts();
+    }
+}
+
+impl Limit {
+    fn admit(self: &Arc<Self>, address: IpAddr, kind: &str, what: &str) -> bool {
+        let mut repeats = self.0.lock();
+        if repeats.is_empty() {
+            let limit = Arc::clone(self);
+            tokio::spawn(boxed(async move {
+                time::sleep(INTERVAL).await;
+                while limit.log_counts() {
+                    time::sleep(INTERVAL).await;
+                }
+            }));
+        }
+        repeats.admit(address, kind, what)
+    }
+
+    /// Logs the counts since the last call. Returns whether any event is still being counted.
+    fn log_counts(&self) -> bool {
+        let (summary, is_counting) = {
+            let mut repeats = self.0.lock();
+            (repeats.end_interval(), !repeats.is_empty())
+        };
+        for (what, count) in summary.repeated {
+            let times = if count == 1 { "time" } else { "times" };
+            tracing::info!(target: LOGGER, "This happened {count} more {times} in the last minute: {what}");
+        }
+        if summary.unlisted > 0 {
+            tracing::info!(
+                target: LOGGER,
+                "{} more rejections of the last minute were not logged, because there were too many different ones. Set \
+                 kafka.request.logger to DEBUG to see each.",
+                summary.unlisted
+            );
+        }
+        is_counting
+    }
+}

@@ -1,0 +1,124 @@
+//! What a rule has found. Plain data. Scripts rely on the ids, so they never change.
+
+use ottla_client::TopicPartition;
+
+/// The worst comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// Something fails now, or is about to.
+    Problem,
+    /// A risk, or a symptom that may have a harmless cause.
+    Warning,
+}
+
+impl Severity {
+    pub fn name(self) -> &'static str {
+        match self {
+            Severity::Problem => "problem",
+            Severity::Warning => "warning",
+        }
+    }
+}
+
+/// Findings of one severity are printed in this order.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    NoController,
+    OfflinePartition,
+    UnderMinIsr,
+    OfflineDisk,
+    BrokerDown,
+    UnreachableAddress,
+    WrongBrokerAtAddress,
+    UnresponsiveBroker,
+    MissingListener,
+    TooFewBrokers,
+    DiskFilling,
+    HangingTransaction,
+    StuckTransaction,
+    UnderReplicated,
+    StuckGroup,
+    RebalancingGroup,
+    OpenTransaction,
+    InternalTopicReplicas,
+    SingleReplica,
+    MinIsrTooHigh,
+    MinIsrTooLow,
+    UncleanElection,
+    IdleMember,
+    /// From Ottla's admin listener, with the id that it has there.
+    Diagnosis(String),
+}
+
+impl Kind {
+    pub fn id(&self) -> &str {
+        match self {
+            Kind::NoController => "no-controller",
+            Kind::OfflinePartition => "offline-partition",
+            Kind::UnderMinIsr => "under-min-isr",
+            Kind::OfflineDisk => "offline-disk",
+            Kind::BrokerDown => "broker-down",
+            Kind::UnreachableAddress => "unreachable-address",
+            Kind::WrongBrokerAtAddress => "wrong-broker-at-address",
+            Kind::UnresponsiveBroker => "unresponsive-broker",
+            Kind::MissingListener => "missing-listener",
+            Kind::TooFewBrokers => "too-few-brokers",
+            Kind::DiskFilling => "disk-filling",
+            Kind::HangingTransaction => "hanging-transaction",
+            Kind::StuckTransaction => "stuck-transaction",
+            Kind::UnderReplicated => "under-replicated",
+            Kind::StuckGroup => "stuck-group",
+            Kind::RebalancingGroup => "rebalancing-group",
+            Kind::OpenTransaction => "open-transaction",
+            Kind::InternalTopicReplicas => "internal-topic-replicas",
+            Kind::SingleReplica => "single-replica",
+            Kind::MinIsrTooHigh => "min-isr-too-high",
+            Kind::MinIsrTooLow => "min-isr-too-low",
+            Kind::UncleanElection => "unclean-election",
+            Kind::IdleMember => "idle-member",
+            Kind::Diagnosis(id) => id,
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Subject {
+    pub brokers: Vec<i32>,
+    /// Includes the topics of `partitions`.
+    pub topics: Vec<String>,
+    pub partitions: Vec<TopicPartition>,
+    pub groups: Vec<String>,
+    pub transactional_ids: Vec<String>,
+}
+
+impl Subject {
+    pub fn broker(id: i32) -> Subject {
+        Subject { brokers: vec![id], ..Subject::default() }
+    }
+
+    pub fn topic(name: &str) -> Subject {
+        Subject { topics: vec![name.to_owned()], ..Subject::default() }
+    }
+
+    pub fn group(name: &str) -> Subject {
+        Subject { groups: vec![name.to_owned()], ..Subject::default() }
+    }
+
+    pub fn partitions(mut partitions: Vec<TopicPartition>) -> Subject {
+        partitions.sort();
+        let mut topics = Vec::from_iter(partitions.iter().map(|it| it.topic.clone()));
+        topics.dedup();
+        Subject { topics, partitions, ..Subject::default() }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    pub severity: Severity,
+    pub kind: Kind,
+    pub subject: Subject,
+    /// The facts, and their consequence.
+    pub evidence: String,
+    /// The setting or command that solves it.
+    pub advice: String,
+}

@@ -1,0 +1,85 @@
+//! What could not be checked, and why. Equal causes are collected, so that 10,000 denied topics are one gap.
+
+use ottla_client::codes;
+use ottla_client::error::name_of;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Cause {
+    /// The user is missing this permission.
+    Permission(&'static str),
+    Failed(String),
+    /// The broker is too old for this.
+    Unsupported(String),
+    /// A limit of this command.
+    NotExamined(&'static str),
+}
+
+impl Cause {
+    /// Checks an error code. `permission` is the one that the request needs.
+    pub fn check(code: i16, permission: &'static str) -> Result<(), Cause> {
+        match code {
+            codes::NONE => Ok(()),
+            codes::CLUSTER_AUTHORIZATION_FAILED
+            | codes::TOPIC_AUTHORIZATION_FAILED
+            | codes::GROUP_AUTHORIZATION_FAILED
+            | codes::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => Err(Cause::Permission(permission)),
+            _ => Err(Cause::Failed(format!("the broker returned {}", name_of(code)))),
+        }
+    }
+
+    /// Whether the check should have been possible. The other causes stay as they are on a healthy cluster.
+    pub fn is_failure(&self) -> bool {
+        matches!(self, Cause::Permission(_) | Cause::Failed(_))
+    }
+
+    pub fn id(&self) -> &'static str {
+        match self {
+            Cause::Permission(_) => "permission",
+            Cause::Failed(_) => "failed",
+            Cause::Unsupported(_) => "unsupported",
+            Cause::NotExamined(_) => "not-examined",
+        }
+    }
+}
+
+impl fmt::Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Cause::Permission(permission) => write!(f, "the user is missing the permission {permission}"),
+            Cause::Failed(why) => f.write_str(why),
+            Cause::Unsupported(what) => write!(f, "the broker does not support {what}"),
+            Cause::NotExamined(why) => f.write_str(why),
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Gap {
+    /// Reads as "CHECK of SUBJECT", as in "settings of topic orders".
+    pub check: &'static str,
+    pub subjects: Vec<String>,
+    pub cause: Cause,
+}
+
+/// Shared by the concurrent requests of one task.
+#[derive(Debug, Default)]
+pub struct Gaps(RefCell<BTreeMap<(Cause, &'static str), BTreeSet<String>>>);
+
+impl Gaps {
+    pub fn add(&self, check: &'static str, cause: Cause, subject: impl Into<String>) {
+        self.0.borrow_mut().entry((cause, check)).or_default().insert(subject.into());
+    }
+
+    /// Turns an error into a gap.
+    pub fn note<T>(&self, check: &'static str, subject: impl fmt::Display, result: Result<T, Cause>) -> Option<T> {
+        result.map_err(|cause| self.add(check, cause, subject.to_string())).ok()
+    }
+
+    pub fn into_list(self) -> Vec<Gap> {
+        let gaps = self.0.into_inner().into_iter();
+        gaps.map(|((cause, check), subjects)| Gap { check, subjects: Vec::from_iter(subjects), cause }).collect()
+    }
+}

@@ -1,0 +1,95 @@
+//! `ottla doctor`: checks a running cluster through Kafka's public APIs, so it works on Apache Kafka too.
+//!
+//! `read` fills a `snapshot`, and notes in `gaps` what it could not read. `rules` are pure, and turn the snapshot into
+//! each `finding`. `diagnoses` adds those of Ottla's admin listener, and `report` prints them all.
+//!
+//! Invariants
+//! - Nothing in the cluster changes.
+//! - What could not be checked is reported as a gap, never as healthy.
+
+mod diagnoses;
+mod finding;
+mod gaps;
+mod read;
+mod report;
+mod rules;
+mod snapshot;
+mod text;
+
+pub use diagnoses::AdminUrl;
+
+use crate::own_command;
+use gaps::{Cause, Gaps};
+use ottla_client::{Config, Error, Result};
+use read::Reader;
+use report::{Report, Verdict};
+use snapshot::Snapshot;
+use std::process::ExitCode;
+use std::time::Duration;
+
+const NAME: &str = "doctor";
+
+#[derive(Clone, Debug)]
+pub struct Options {
+    pub bootstrap_server: String,
+    pub command_config: Option<String>,
+    pub admin_url: Option<AdminUrl>,
+    pub format: Format,
+    /// The time between the two samples of groups and transactions.
+    pub interval: Duration,
+    /// For connecting to a broker, with TLS and the login. The other timeouts are multiples of it.
+    pub timeout: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    Text,
+    Json,
+}
+
+/// Runs the command to its end. Precondition: the caller is not inside a tokio runtime.
+pub fn run(options: &Options) -> ExitCode {
+    own_command::run(NAME, main(options))
+}
+
+async fn main(options: &Options) -> Result<u8> {
+    let (properties, config) =
+        own_command::settings(NAME, &options.bootstrap_server, options.command_config.as_deref())?;
+    let gaps = Gaps::default();
+    let snapshot = observe(&config, options, &gaps).await?;
+    let mut findings = rules::check(&snapshot);
+    for group in rules::undecided_groups(&snapshot) {
+        let why = "Kafka Streams and Kafka Connect commit only every 30 or 60 s. Use --interval 70";
+        gaps.add("progress", Cause::NotExamined(why), format!("group {group}"));
+    }
+    if let Some(url) = &options.admin_url {
+        findings.extend(diagnoses::fetch(url, &properties, &config, options.timeout, &gaps).await);
+    }
+    let report = Report::new(&snapshot, findings, gaps.into_list());
+    match options.format {
+        Format::Text => out!("{}", report.text()),
+        Format::Json => outln!("{}", report.json()),
+    }
+    // 2 is the command line's, for wrong options.
+    Ok(match report.verdict() {
+        Verdict::NoProblem => 0,
+        Verdict::Incomplete => 1,
+        Verdict::Problem => 3,
+    })
+}
+
+async fn observe(config: &Config, options: &Options, gaps: &Gaps) -> Result<Snapshot> {
+    let started = Reader::start(config, options.timeout, gaps).await;
+    let (mut reader, mut snapshot) = started.map_err(|failure| Error::kafka(text::printable(&failure.to_string())))?;
+    snapshot.tool_options = format!("--bootstrap-server {}", text::quoted(&options.bootstrap_server));
+    if let Some(path) = &options.command_config {
+        snapshot.tool_options += &format!(" --command-config {}", text::quoted(path));
+    }
+    if rules::needs_second_sample(&snapshot) {
+        if options.format == Format::Text {
+            errln!("Watching groups and transactions for {} s.", options.interval.as_secs());
+        }
+        reader.watch(&mut snapshot, options.interval).await;
+    }
+    Ok(snapshot)
+}

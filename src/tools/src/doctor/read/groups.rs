@@ -1,0 +1,166 @@
+//! Reads the groups that one broker coordinates: their members and their committed offsets.
+
+use super::link::{ANY_VERSION, Link};
+use crate::doctor::gaps::{Cause, Gaps};
+use crate::doctor::snapshot::{GroupView, Member};
+use ottla_client::admin::groups::{partitions_of, read_assignment};
+use ottla_client::messages::offset_fetch_request::OffsetFetchRequestGroup;
+use ottla_client::messages::{
+    ConsumerGroupDescribeRequest, DescribeGroupsRequest, ListGroupsRequest, OffsetFetchRequest,
+};
+use ottla_client::{StrBytes, TopicPartition, codes};
+use std::collections::BTreeMap;
+
+const GROUPS_PER_REQUEST: usize = 100;
+const PERMISSION: &str = "Describe on the group and its topics";
+
+#[derive(Debug)]
+pub struct Listed {
+    id: StrBytes,
+    protocol: Protocol,
+    /// False also if the broker is too old to say.
+    is_empty: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Protocol {
+    Classic,
+    Consumer,
+    /// Has committed offsets, but its members have tasks.
+    Streams,
+    /// Share groups, and whatever a later Kafka adds.
+    Other,
+}
+
+/// A result for each group of a response.
+type Results<T> = Vec<(String, i16, T)>;
+type Committed = BTreeMap<TopicPartition, i64>;
+
+pub async fn list(link: &mut Link, broker: i32, gaps: &Gaps) -> Vec<Listed> {
+    let response = link.send(&ListGroupsRequest::default(), ANY_VERSION).await;
+    let groups = response.and_then(|it| Cause::check(it.error_code, "Describe on the cluster").map(|()| it.groups));
+    let mut listed = Vec::new();
+    for group in gaps.note("groups", format_args!("broker {broker}"), groups).unwrap_or_default() {
+        let protocol = match group.group_type.to_lowercase().as_str() {
+            "" | "classic" => Protocol::Classic,
+            "consumer" => Protocol::Consumer,
+            "streams" => Protocol::Streams,
+            _ => Protocol::Other,
+        };
+        let (id, is_empty) = (group.group_id.0, matches!(group.group_state.as_str(), "Empty" | "Dead"));
+        if !is_empty && matches!(protocol, Protocol::Streams | Protocol::Other) {
+            let cause = Cause::NotExamined("share groups and streams groups are not examined");
+            gaps.add("members and progress", cause, format!("group {id}"));
+        }
+        listed.push(Listed { id, protocol, is_empty });
+    }
+    listed
+}
+
+/// Describes those that had members when they were listed.
+pub async fn describe(link: &mut Link, groups: &[Listed], gaps: &Gaps) -> Vec<(String, GroupView)> {
+    let ids = |protocol| {
+        Vec::from_iter(groups.iter().filter(|it| it.protocol == protocol && !it.is_empty).map(|it| it.id.clone()))
+    };
+    let mut views = Vec::new();
+    for chunk in ids(Protocol::Classic).chunks(GROUPS_PER_REQUEST) {
+        views.extend(successful("members", chunk, describe_classic(link, chunk).await, gaps));
+    }
+    for chunk in ids(Protocol::Consumer).chunks(GROUPS_PER_REQUEST) {
+        views.extend(successful("members", chunk, describe_consumer(link, chunk).await, gaps));
+    }
+    views
+}
+
+async fn describe_classic(link: &mut Link, ids: &[StrBytes]) -> Result<Results<GroupView>, Cause> {
+    let request = DescribeGroupsRequest::default().with_groups(ids.iter().cloned().map(Into::into).collect());
+    let groups = link.send(&request, ANY_VERSION).await?.groups.into_iter().map(|group| {
+        let consumes = group.protocol_type.as_str() == "consumer";
+        let members = group.members.iter().map(|it| Member {
+            id: it.member_id.to_string(),
+            client_id: it.client_id.to_string(),
+            host: it.client_host.to_string(),
+            assignment: consumes.then(|| read_assignment(&it.member_assignment).ok()).flatten(),
+        });
+        let (state, assignor) = (group.group_state.to_string(), group.protocol_data.to_string());
+        (
+            group.group_id.to_string(),
+            group.error_code,
+            GroupView { state, epoch: None, assignor, members: members.collect() },
+        )
+    });
+    Ok(groups.collect())
+}
+
+async fn describe_consumer(link: &mut Link, ids: &[StrBytes]) -> Result<Results<GroupView>, Cause> {
+    let request = ConsumerGroupDescribeRequest::default().with_group_ids(ids.iter().cloned().map(Into::into).collect());
+    let groups = link.send(&request, ANY_VERSION).await?.groups.into_iter().map(|group| {
+        let members = group.members.iter().map(|it| Member {
+            id: it.member_id.to_string(),
+            client_id: it.client_id.to_string(),
+            host: it.client_host.to_string(),
+            assignment: Some(partitions_of(&it.assignment)),
+        });
+        let (state, assignor) = (group.group_state.to_string(), group.assignor_name.to_string());
+        let view = GroupView { state, epoch: Some(group.group_epoch), assignor, members: members.collect() };
+        (group.group_id.to_string(), group.error_code, view)
+    });
+    Ok(groups.collect())
+}
+
+/// Also of empty groups: a consumer that assigns itself its partitions commits offsets without being a member.
+pub async fn committed(link: &mut Link, groups: &[Listed], gaps: &Gaps) -> Vec<(String, Committed)> {
+    let ids = Vec::from_iter(groups.iter().filter(|it| it.protocol != Protocol::Other).map(|it| it.id.clone()));
+    // Before Kafka 3.0 a request is for one group. Version 10 has ids in place of the names of topics.
+    let is_batched = link.version::<OffsetFetchRequest>(8..=9).is_ok();
+    let mut found = Vec::new();
+    for chunk in ids.chunks(if is_batched { GROUPS_PER_REQUEST } else { 1 }) {
+        let results = if is_batched { fetch_many(link, chunk).await } else { fetch_one(link, &chunk[0]).await };
+        found.extend(successful("committed offsets", chunk, results, gaps));
+    }
+    found
+}
+
+async fn fetch_many(link: &mut Link, ids: &[StrBytes]) -> Result<Results<Committed>, Cause> {
+    let groups =
+        ids.iter().map(|id| OffsetFetchRequestGroup { group_id: id.clone(), topics: None, ..Default::default() });
+    let request = OffsetFetchRequest { groups: groups.collect(), ..Default::default() };
+    let groups = link.send(&request, 8..=9).await?.groups.into_iter().map(|group| {
+        let all = group.topics.iter().flat_map(|topic| {
+            topic
+                .partitions
+                .iter()
+                .map(|it| (TopicPartition::new(&topic.name, it.partition_index), it.committed_offset))
+        });
+        (group.group_id.to_string(), group.error_code, all.filter(|(_, offset)| *offset >= 0).collect())
+    });
+    Ok(groups.collect())
+}
+
+async fn fetch_one(link: &mut Link, id: &StrBytes) -> Result<Results<Committed>, Cause> {
+    let request = OffsetFetchRequest { group_id: id.clone(), topics: None, ..Default::default() };
+    let response = link.send(&request, 2..=7).await?;
+    let all = response.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|it| (TopicPartition::new(&topic.name, it.partition_index), it.committed_offset))
+    });
+    Ok(vec![(id.to_string(), response.error_code, all.filter(|(_, offset)| *offset >= 0).collect())])
+}
+
+/// Notes the failed results as gaps. A group that has been deleted since it was listed is none.
+fn successful<T>(
+    check: &'static str,
+    asked: &[StrBytes],
+    results: Result<Results<T>, Cause>,
+    gaps: &Gaps,
+) -> Vec<(String, T)> {
+    let results = results.unwrap_or_else(|cause| {
+        asked.iter().for_each(|id| gaps.add(check, cause.clone(), format!("group {id}")));
+        Vec::new()
+    });
+    let existing = results.into_iter().filter(|(_, code, _)| *code != codes::GROUP_ID_NOT_FOUND);
+    let checked = existing.filter_map(|(id, code, value)| {
+        gaps.note(check, format_args!("group {id}"), Cause::check(code, PERMISSION))?;
+        Some((id, value))
+    });
+    checked.collect()
+}

@@ -1,0 +1,151 @@
+//! One connection to one address. Unlike a client, it never turns to another broker and never retries, so a failure
+//! says something about that address.
+//!
+//! Invariant: every wait has a limit, and so has their sum. After a failure no more requests are sent.
+
+use crate::doctor::gaps::Cause;
+use crate::doctor::snapshot::AddressFault;
+use ottla_client::connection::{left_until, reach};
+use ottla_client::{Config, Error, Node, Request, Session, addresses};
+use ottla_net::time::Instant;
+use ottla_protocol::api::Api;
+use std::future::poll_fn;
+use std::ops::RangeInclusive;
+use std::task::Poll;
+use std::time::Duration;
+
+/// The limit for one response, in multiples of the timeout for connecting.
+const RESPONSE_TIMEOUTS: u32 = 3;
+/// The same for all responses together. Otherwise a slow broker could take hours over a large cluster.
+const TOTAL_TIMEOUTS: u32 = 24;
+
+pub const ANY_VERSION: RangeInclusive<i16> = 0..=i16::MAX;
+
+#[derive(Debug)]
+pub struct Link {
+    session: Session,
+    response_timeout: Duration,
+    time_left: Duration,
+    failure: Option<Cause>,
+    has_timed_out: bool,
+}
+
+impl Link {
+    pub async fn open(node: &Node, config: &Config, timeout: Duration) -> Result<Link, AddressFault> {
+        let (host, deadline) = (node.host_to_reach(), Instant::now() + timeout);
+        let port = u16::try_from(node.port).map_err(|_| AddressFault::NotConnected("the port is not valid".into()))?;
+        addresses(host, timeout).await.map_err(|error| AddressFault::Unresolved(error.to_string()))?;
+        let stream = reach(host, port, left_until(deadline)).await;
+        let stream = stream.map_err(|error| AddressFault::NotConnected(error.to_string()))?;
+        let session = Session::secure(stream, node, config, deadline).await.map_err(|error| match &error {
+            _ if error.is_of_authentication() => AddressFault::Rejected(explain(&error)),
+            _ if Instant::now() >= deadline => AddressFault::Silent(timeout),
+            _ => AddressFault::Closed(explain(&error)),
+        })?;
+        Ok(Link {
+            session,
+            response_timeout: RESPONSE_TIMEOUTS * timeout,
+            time_left: TOTAL_TIMEOUTS * timeout,
+            failure: None,
+            has_timed_out: false,
+        })
+    }
+
+    pub fn node(&self) -> &Node {
+        &self.session.node
+    }
+
+    pub fn response_timeout(&self) -> Duration {
+        self.response_timeout
+    }
+
+    pub fn has_timed_out(&self) -> bool {
+        self.has_timed_out
+    }
+
+    /// The highest of `versions` that both sides have.
+    pub fn version<R: Request>(&self, versions: RangeInclusive<i16>) -> Result<i16, Cause> {
+        self.session.version(R::KEY, &versions).map_err(|_| {
+            let name = Api::of(R::KEY).map_or("a request", |api| api.name);
+            Cause::Unsupported(match versions.start() {
+                0 => name.to_owned(),
+                oldest => format!("{name} in version {oldest}"),
+            })
+        })
+    }
+
+    pub async fn send<R: Request>(&mut self, request: &R, versions: RangeInclusive<i16>) -> Result<R::Response, Cause> {
+        if let Some(failure) = &self.failure {
+            return Err(failure.clone());
+        }
+        let version = self.version::<R>(versions)?;
+        let (start, limit) = (Instant::now(), self.response_timeout.min(self.time_left));
+        let response = self.session.ask(request, version, limit).await;
+        self.time_left = self.time_left.saturating_sub(start.elapsed());
+        response.map_err(|error| {
+            let (address, name) = (address_of(self.node()), Api::of(R::KEY).map_or("a request", |api| api.name));
+            self.has_timed_out = start.elapsed() >= limit;
+            let why = match self.has_timed_out {
+                true => format!("{address} did not respond to {name} in time. A slow broker needs a higher --timeout"),
+                false => format!("{address} gave no valid response to {name} ({})", explain(&error)),
+            };
+            self.failure.insert(Cause::Failed(why)).clone()
+        })
+    }
+}
+
+pub fn address_of(Node { host, port, .. }: &Node) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
+fn explain(error: &Error) -> String {
+    let causes = std::iter::successors(Some(error), |error| error.cause.as_deref());
+    Vec::from_iter(causes.map(|error| error.message.trim_end().trim_end_matches('.'))).join(": ")
+}
+
+/// Runs futures concurrently, and returns their results in order. Unlike tasks, they may borrow.
+pub async fn concurrently<F: Future>(futures: impl IntoIterator<Item = F>) -> Vec<F::Output> {
+    let mut running = Vec::from_iter(futures.into_iter().map(|future| (Box::pin(future), None)));
+    poll_fn(|context| {
+        for (future, output) in running.iter_mut().filter(|(_, output)| output.is_none()) {
+            if let Poll::Ready(result) = future.as_mut().poll(context) {
+                *output = Some(result);
+            }
+        }
+        if running.iter().all(|(_, output)| output.is_some()) { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
+    running.into_iter().filter_map(|(_, output)| output).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ottla_client::Properties;
+    use tokio::net::TcpListener;
+
+    async fn fault_at(listener: &TcpListener, timeout: Duration) -> AddressFault {
+        let properties = Properties::from([("bootstrap.servers".into(), listener.local_addr().unwrap().to_string())]);
+        let config = Config::admin(&properties).unwrap();
+        Link::open(&config.bootstrap[0], &config, timeout).await.unwrap_err()
+    }
+
+    #[tokio::test]
+    async fn a_silent_peer_is_told_from_one_that_closes_the_connection() {
+        let (silent, second) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Duration::from_secs(1));
+        assert_eq!(fault_at(&silent, second).await, AddressFault::Silent(second));
+        let closing = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (fault, ()) = tokio::join!(fault_at(&closing, 60 * second), async { drop(closing.accept().await) });
+        assert!(matches!(fault, AddressFault::Closed(_)), "{fault:?}");
+    }
+
+    #[tokio::test]
+    async fn no_future_waits_for_the_one_before_it() {
+        let all_started = &tokio::sync::Barrier::new(3);
+        let futures = [1, 2, 3].map(|number| async move {
+            all_started.wait().await;
+            number
+        });
+        assert_eq!(concurrently(futures).await, [1, 2, 3]);
+    }
+}

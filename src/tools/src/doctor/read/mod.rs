@@ -1,0 +1,210 @@
+//! Reads the cluster into a snapshot. Each broker has one `link`, and all brokers are asked concurrently.
+//!
+//! Invariants
+//! - No request creates a topic. Metadata is sent with auto-creation off, and FindCoordinator, which creates the
+//!   internal topics, is never sent: each broker is asked which groups and transactions it coordinates.
+//! - Requests are for many partitions, topics or groups at once.
+//! - Whatever a failed request should have returned is noted as a gap.
+
+mod brokers;
+mod controller;
+mod coordinators;
+mod groups;
+mod link;
+mod offsets;
+mod topics;
+mod transactions;
+mod visibility;
+
+use super::gaps::{Cause, Gaps};
+use super::snapshot::{AddressFault, Leader, OFFSETS_TOPIC, Sample, Snapshot, TRANSACTIONS_TOPIC};
+use groups::Listed;
+use link::{Link, address_of, concurrently};
+use ottla_client::{Config, Node, TopicPartition};
+use ottla_net::time;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+/// How often groups are described after the first sample, to see rebalances between the samples too.
+const VIEW_COUNT: u32 = 7;
+
+/// Why the cluster cannot be checked at all.
+#[derive(Debug)]
+pub enum NoCluster {
+    Unreached(Vec<(String, AddressFault)>),
+    NoMetadata(Cause),
+}
+
+impl fmt::Display for NoCluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const SECURITY: &str =
+            "If the listener needs TLS or a login, set security.protocol in the file of --command-config";
+        match self {
+            NoCluster::Unreached(faults) => {
+                let each = Vec::from_iter(faults.iter().map(|(address, fault)| format!("{address} {fault}")));
+                write!(f, "cannot check the cluster: {}", each.join("; "))?;
+                let is_mute = |fault: &AddressFault| matches!(fault, AddressFault::Closed(_) | AddressFault::Silent(_));
+                if faults.iter().any(|(_, fault)| is_mute(fault)) { write!(f, ". {SECURITY}") } else { Ok(()) }
+            }
+            NoCluster::NoMetadata(cause @ Cause::Unsupported(_)) => {
+                write!(f, "cannot check the cluster: {cause}. Use a broker's listener, not a controller's")
+            }
+            NoCluster::NoMetadata(cause) => write!(f, "cannot check the cluster: {cause}. {SECURITY}"),
+        }
+    }
+}
+
+/// Keeps the links between the two samples.
+#[derive(Debug)]
+pub struct Reader<'a> {
+    peers: Vec<Peer>,
+    gaps: &'a Gaps,
+}
+
+/// A broker that responds.
+#[derive(Debug)]
+struct Peer {
+    id: i32,
+    link: Link,
+    /// The groups that it coordinates.
+    groups: Vec<Listed>,
+}
+
+impl<'a> Reader<'a> {
+    /// Reads everything but the second sample.
+    pub async fn start(
+        config: &Config,
+        timeout: Duration,
+        gaps: &'a Gaps,
+    ) -> Result<(Reader<'a>, Snapshot), NoCluster> {
+        let (mut guide, bootstrap) = open_bootstrap(config, timeout).await?;
+        let (mut snapshot, nodes) =
+            topics::layout(&mut guide, config, timeout, gaps).await.map_err(NoCluster::NoMetadata)?;
+        let search = brokers::Search { config, timeout, gaps, cluster_id: snapshot.cluster_id.as_deref() };
+        let guide_node = guide.node().clone();
+        let controller = controller::unreached_from(&guide_node, config, timeout, gaps);
+        let (found, without_controller, ()) = tokio::join!(search.find(&nodes, &bootstrap), controller, async {
+            snapshot.fenced = brokers::fenced(&mut guide, gaps).await;
+            topics::read_settings(&mut guide, &mut snapshot.topics, gaps).await;
+        });
+        snapshot.without_controller = without_controller;
+        let mut reader = Reader { peers: Vec::new(), gaps };
+        for (node, (broker, link)) in nodes.iter().zip(found) {
+            snapshot.brokers.insert(node.id, broker);
+            match link {
+                Some(link) => reader.peers.push(Peer { id: node.id, link, groups: Vec::new() }),
+                None => {
+                    let cause = Cause::Failed("there is no connection".into());
+                    gaps.add("disks, offsets, groups and transactions", cause, format!("broker {}", node.id));
+                }
+            }
+        }
+        reader.read_disks_and_list_groups(&mut snapshot).await;
+        snapshot.visibility = visibility::check(&mut guide, &snapshot, gaps).await;
+        for (topic, check) in [(OFFSETS_TOPIC, "groups"), (TRANSACTIONS_TOPIC, "transactions")] {
+            for partition in without_leader(&snapshot, topic) {
+                gaps.add(check, Cause::Failed("no leader can be reached".into()), partition.to_string());
+            }
+        }
+        let checks = reader.peers.iter_mut().map(|it| coordinators::check_groups(&mut it.link, it.id, &snapshot, gaps));
+        concurrently(checks).await;
+        reader.view_groups(&mut snapshot).await;
+        snapshot.first = reader.sample(&snapshot, |_| true).await;
+        Ok((reader, snapshot))
+    }
+
+    /// Follows the groups for `interval`, and then takes the second sample.
+    pub async fn watch(&mut self, snapshot: &mut Snapshot, interval: Duration) {
+        let start = time::Instant::now();
+        for number in 1..=VIEW_COUNT {
+            time::sleep_until(start + interval * number / VIEW_COUNT).await;
+            // Brokers and load balancers close idle connections. A link that fails here reports that at its next use.
+            concurrently(self.peers.iter_mut().map(|peer| topics::metadata(&mut peer.link, Some(&[])))).await;
+            self.view_groups(snapshot).await;
+        }
+        let was_blocked = |it: &TopicPartition| snapshot.first.offsets.get(it).is_some_and(|it| it.is_blocked());
+        let second = self.sample(snapshot, was_blocked).await;
+        (snapshot.second, snapshot.interval) = (Some(second), interval);
+    }
+
+    async fn read_disks_and_list_groups(&mut self, snapshot: &mut Snapshot) {
+        let gaps = self.gaps;
+        let reads = self.peers.iter_mut().map(async |peer| {
+            peer.groups = groups::list(&mut peer.link, peer.id, gaps).await;
+            (peer.id, peer.groups.len(), brokers::disks(&mut peer.link, peer.id, gaps).await)
+        });
+        for (id, group_count, disks) in concurrently(reads).await {
+            snapshot.group_count += group_count;
+            snapshot.brokers.entry(id).or_default().disks = disks;
+        }
+    }
+
+    async fn view_groups(&mut self, snapshot: &mut Snapshot) {
+        let reads = self.peers.iter_mut().map(|peer| groups::describe(&mut peer.link, &peer.groups, self.gaps));
+        for (group, view) in concurrently(reads).await.into_iter().flatten() {
+            snapshot.groups.entry(group).or_default().push(view);
+        }
+    }
+
+    async fn sample(&mut self, snapshot: &Snapshot, is_wanted: impl Fn(&TopicPartition) -> bool) -> Sample {
+        let (mut sample, gaps) = (Sample::default(), self.gaps);
+        let mut led: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
+        for (name, _, it) in snapshot.partitions() {
+            let partition = TopicPartition::new(name, it.index);
+            if let Leader::Broker(id) = it.leader
+                && is_wanted(&partition)
+            {
+                led.entry(id).or_default().push(partition);
+            }
+        }
+        let reads = self.peers.iter_mut().map(async |peer| {
+            let offsets = offsets::list(&mut peer.link, led.get(&peer.id).map_or(&[], Vec::as_slice), gaps).await;
+            let blocked = Vec::from_iter(offsets.iter().filter(|(_, it)| it.is_blocked()).map(|(it, _)| it.clone()));
+            (offsets, transactions::open_writes(&mut peer.link, &blocked, gaps).await)
+        });
+        for (offsets, open_writes) in concurrently(reads).await {
+            sample.offsets.extend(offsets);
+            sample.open_writes.extend(open_writes);
+        }
+        sample.has_all_coordinators =
+            self.peers.len() == snapshot.brokers.len() && without_leader(snapshot, TRANSACTIONS_TOPIC).is_empty();
+        let reads = self.peers.iter_mut().map(async |peer| {
+            let listed = transactions::unfinished(&mut peer.link).await;
+            let listed = gaps.note("transactions", format_args!("broker {}", peer.id), listed);
+            // This comes after the list, so that it also notices a coordinator that has failed just before.
+            let is_complete =
+                listed.is_some() && coordinators::check_transactions(&mut peer.link, peer.id, snapshot, gaps).await;
+            (listed, is_complete, groups::committed(&mut peer.link, &peer.groups, gaps).await)
+        });
+        for (transactions, is_complete, committed) in concurrently(reads).await {
+            sample.has_all_coordinators &= is_complete;
+            sample.transactions.extend(transactions.into_iter().flatten());
+            sample.committed.extend(committed);
+        }
+        sample.time_ms = chrono::Utc::now().timestamp_millis();
+        sample
+    }
+}
+
+/// Returns a link to the first bootstrap address that works, and all those that do.
+async fn open_bootstrap(config: &Config, timeout: Duration) -> Result<(Link, Vec<Node>), NoCluster> {
+    let opened = concurrently(config.bootstrap.iter().map(|node| Link::open(node, config, timeout))).await;
+    let (mut links, mut faults) = (Vec::new(), Vec::new());
+    for (node, link) in config.bootstrap.iter().zip(opened) {
+        match link {
+            Ok(link) => links.push(link),
+            Err(fault) => faults.push((address_of(node), fault)),
+        }
+    }
+    let working = links.iter().map(|link| link.node().clone()).collect();
+    links.into_iter().next().map(|link| (link, working)).ok_or(NoCluster::Unreached(faults))
+}
+
+fn without_leader(snapshot: &Snapshot, topic: &str) -> Vec<TopicPartition> {
+    let partitions = snapshot.topics.get(topic).into_iter().flat_map(|it| &it.partitions);
+    partitions
+        .filter(|it| !matches!(it.leader, Leader::Broker(_)))
+        .map(|it| TopicPartition::new(topic, it.index))
+        .collect()
+}

@@ -1,0 +1,65 @@
+//! Reads the start, the last stable offset and the high watermark of the partitions that a broker leads.
+
+use super::link::Link;
+use crate::doctor::gaps::{Cause, Gaps};
+use crate::doctor::snapshot::Offsets;
+use ottla_client::config::millis;
+use ottla_client::messages::ListOffsetsRequest;
+use ottla_client::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use ottla_client::{Isolation, TopicPartition, by_topic, codes};
+use std::collections::BTreeMap;
+
+const PARTITIONS_PER_REQUEST: usize = 2000;
+const LATEST: i64 = -1;
+const EARLIEST: i64 = -2;
+
+/// Precondition: `partitions` are sorted.
+pub async fn list(link: &mut Link, partitions: &[TopicPartition], gaps: &Gaps) -> BTreeMap<TopicPartition, Offsets> {
+    let mut found = BTreeMap::new();
+    for chunk in partitions.chunks(PARTITIONS_PER_REQUEST) {
+        // In this order, records that arrive in between cannot make a partition look blocked.
+        let high_watermarks = request(link, chunk, LATEST, Isolation::ReadUncommitted, gaps).await;
+        let last_stable = request(link, chunk, LATEST, Isolation::ReadCommitted, gaps).await;
+        let starts = request(link, chunk, EARLIEST, Isolation::ReadUncommitted, gaps).await;
+        for (partition, high_watermark) in high_watermarks {
+            if let (Some(&last_stable), Some(&log_start)) = (last_stable.get(&partition), starts.get(&partition)) {
+                found.insert(partition, Offsets { log_start, last_stable, high_watermark });
+            }
+        }
+    }
+    found
+}
+
+async fn request(
+    link: &mut Link,
+    partitions: &[TopicPartition],
+    timestamp: i64,
+    isolation: Isolation,
+    gaps: &Gaps,
+) -> BTreeMap<TopicPartition, i64> {
+    let entry = |partition_index| ListOffsetsPartition { partition_index, current_leader_epoch: -1, timestamp };
+    let topics = by_topic(partitions.iter().map(|it| (it, entry(it.partition))));
+    let request = ListOffsetsRequest {
+        replica_id: -1,
+        isolation_level: isolation as i8,
+        topics: topics.map(|(name, partitions)| ListOffsetsTopic { name, partitions }).collect(),
+        timeout_ms: millis(link.response_timeout()),
+    };
+    let mut offsets = BTreeMap::new();
+    // Version 2 has the isolation level.
+    let topics = link.send(&request, 2..=i16::MAX).await.map(|response| response.topics).unwrap_or_else(|cause| {
+        partitions.iter().for_each(|it| gaps.add("offsets", cause.clone(), it.to_string()));
+        Vec::new()
+    });
+    for topic in &topics {
+        for it in topic.partitions.iter().filter(|it| it.error_code != codes::UNKNOWN_TOPIC_OR_PARTITION) {
+            let partition = TopicPartition::new(&topic.name, it.partition_index);
+            if gaps.note("offsets", &partition, Cause::check(it.error_code, "Describe on the topic")).is_some()
+                && it.offset >= 0
+            {
+                offsets.insert(partition, it.offset);
+            }
+        }
+    }
+    offsets
+}

@@ -1,0 +1,152 @@
+//! Reads the topics: their replicas, their running reassignments and their replication settings.
+
+use super::link::{ANY_VERSION, Link};
+use crate::doctor::gaps::{Cause, Gaps};
+use crate::doctor::snapshot::{Leader, Partition, Snapshot, Topic};
+use ottla_client::admin::configs::Kind;
+use ottla_client::config::millis;
+use ottla_client::messages::describe_configs_request::DescribeConfigsResource;
+use ottla_client::messages::describe_configs_response::DescribeConfigsResult;
+use ottla_client::messages::metadata_request::MetadataRequestTopic;
+use ottla_client::messages::metadata_response::MetadataResponsePartition;
+use ottla_client::messages::{
+    BrokerId, DescribeConfigsRequest, ListPartitionReassignmentsRequest, MetadataRequest, MetadataResponse,
+};
+use ottla_client::{Config, Node, TopicPartition, codes, text};
+use std::collections::BTreeMap;
+use std::str::FromStr;
+use std::time::Duration;
+
+const TOPICS_PER_REQUEST: usize = 1000;
+const MIN_ISR: &str = "min.insync.replicas";
+const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
+
+type Reassignments = BTreeMap<TopicPartition, Vec<i32>>;
+
+/// Returns a snapshot with the topics, and the brokers' advertised addresses.
+pub async fn layout(
+    guide: &mut Link,
+    config: &Config,
+    timeout: Duration,
+    gaps: &Gaps,
+) -> Result<(Snapshot, Vec<Node>), Cause> {
+    let mut response = metadata(guide, None).await?;
+    let mut reassignments = Some(Reassignments::new());
+    if response.topics.iter().flat_map(|it| &it.partitions).any(|it| it.isr_nodes.len() < it.replica_nodes.len()) {
+        // A reassignment that begins or ends while the topics are read is in one of the two lists.
+        let listers =
+            [Some(guide.node().clone()), nodes(&response).into_iter().find(|it| it.id == response.controller_id.0)];
+        let mut listed = list_reassignments(&listers, config, timeout).await;
+        if let Ok(before) = listed {
+            response = metadata(guide, None).await?;
+            listed = list_reassignments(&listers, config, timeout)
+                .await
+                .map(|after| before.into_iter().chain(after).collect());
+        }
+        reassignments = gaps.note("reassignments", "the cluster", listed);
+    }
+    let cluster_id = response.cluster_id.as_deref().map(str::to_owned);
+    let mut snapshot = Snapshot { cluster_id, reassignments, ..Snapshot::default() };
+    for topic in response.topics.iter().filter(|it| it.error_code != codes::UNKNOWN_TOPIC_OR_PARTITION) {
+        let name = topic.name.as_ref().map(|name| name.to_string()).unwrap_or_default();
+        let described = Cause::check(topic.error_code, "Describe on the topic");
+        if gaps.note("partitions", format_args!("topic {name}"), described).is_some() {
+            let mut partitions = Vec::from_iter(topic.partitions.iter().map(partition));
+            partitions.sort_by_key(|it| it.index);
+            snapshot.topics.insert(name, Topic { is_internal: topic.is_internal, partitions, ..Topic::default() });
+        }
+    }
+    Ok((snapshot, nodes(&response)))
+}
+
+/// Of these topics, or of all. None is created.
+pub async fn metadata(link: &mut Link, topics: Option<&[&str]>) -> Result<MetadataResponse, Cause> {
+    let topic = |name: &&str| MetadataRequestTopic::default().with_name(Some(text(name).into()));
+    let request = MetadataRequest::default().with_topics(topics.map(|names| names.iter().map(topic).collect()));
+    // Before version 4 a client cannot turn auto-creation off.
+    let response = link.send(&request.with_allow_auto_topic_creation(false), 4..=i16::MAX).await?;
+    Cause::check(response.error_code, "Describe on the cluster").map(|()| response)
+}
+
+fn nodes(response: &MetadataResponse) -> Vec<Node> {
+    response.brokers.iter().map(|it| Node::new(it.node_id.0, &it.host, it.port, None)).collect()
+}
+
+fn partition(it: &MetadataResponsePartition) -> Partition {
+    let leader = match it.leader_id.0 {
+        id @ 0.. => Leader::Broker(id),
+        _ if it.error_code == codes::LISTENER_NOT_FOUND => Leader::Unlisted,
+        _ => Leader::Offline,
+    };
+    let [replicas, isr, offline] = [&it.replica_nodes, &it.isr_nodes, &it.offline_replicas].map(|it| ids(it));
+    Partition { index: it.partition_index, leader, replicas, isr, offline }
+}
+
+fn ids(brokers: &[BrokerId]) -> Vec<i32> {
+    brokers.iter().map(|id| id.0).collect()
+}
+
+/// With ZooKeeper only the controller lists them, so that is the second of `listers`. Each gets a link of its own,
+/// because Kafka does not respond while its controllers are down.
+async fn list_reassignments(
+    listers: &[Option<Node>],
+    config: &Config,
+    timeout: Duration,
+) -> Result<Reassignments, Cause> {
+    for node in listers.iter().flatten() {
+        let link = Link::open(node, config, timeout).await;
+        let mut link = link.map_err(|fault| Cause::Failed(format!("the broker's address {fault}")))?;
+        let request = ListPartitionReassignmentsRequest::default().with_topics(None);
+        let response = link.send(&request.with_timeout_ms(millis(link.response_timeout())), ANY_VERSION).await?;
+        if response.error_code != codes::NOT_CONTROLLER {
+            Cause::check(response.error_code, "Describe on the cluster")?;
+            let all = response.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (&topic.name, it)));
+            return Ok(all
+                .map(|(name, it)| (TopicPartition::new(name, it.partition_index), ids(&it.adding_replicas)))
+                .collect());
+        }
+    }
+    Err(Cause::Failed("no controller responds".into()))
+}
+
+pub async fn read_settings(link: &mut Link, topics: &mut BTreeMap<String, Topic>, gaps: &Gaps) {
+    let names = Vec::from_iter(topics.keys().cloned());
+    for chunk in names.chunks(TOPICS_PER_REQUEST) {
+        let results = match describe_configs(link, Kind::Topic, chunk, &[MIN_ISR, UNCLEAN_ELECTION]).await {
+            Ok(results) => results,
+            Err(cause) => {
+                chunk.iter().for_each(|name| gaps.add("settings", cause.clone(), format!("topic {name}")));
+                continue;
+            }
+        };
+        for result in results.iter().filter(|it| it.error_code != codes::UNKNOWN_TOPIC_OR_PARTITION) {
+            let (name, described) =
+                (result.resource_name.as_str(), Cause::check(result.error_code, "DescribeConfigs on the topic"));
+            if gaps.note("settings", format_args!("topic {name}"), described).is_some()
+                && let Some(topic) = topics.get_mut(name)
+            {
+                topic.min_isr = setting(result, MIN_ISR);
+                topic.allows_unclean_election = setting(result, UNCLEAN_ELECTION).unwrap_or(false);
+            }
+        }
+    }
+}
+
+pub async fn describe_configs(
+    link: &mut Link,
+    kind: Kind,
+    names: &[String],
+    keys: &[&str],
+) -> Result<Vec<DescribeConfigsResult>, Cause> {
+    let resources = names.iter().map(|name| {
+        DescribeConfigsResource::default()
+            .with_resource_type(kind as i8)
+            .with_resource_name(text(name))
+            .with_configuration_keys(Some(keys.iter().copied().map(text).collect()))
+    });
+    Ok(link.send(&DescribeConfigsRequest::default().with_resources(resources.collect()), ANY_VERSION).await?.results)
+}
+
+pub fn setting<T: FromStr>(result: &DescribeConfigsResult, key: &str) -> Option<T> {
+    result.configs.iter().find(|it| it.name.as_str() == key)?.value.as_deref()?.trim().to_lowercase().parse().ok()
+}

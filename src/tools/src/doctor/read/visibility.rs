@@ -1,0 +1,50 @@
+//! Finds out whether ACLs hide topics or transactions. Their lists leave those out without an error, but a request
+//! for a certain name is denied.
+
+use super::link::{ANY_VERSION, Link};
+use super::topics::metadata;
+use crate::doctor::gaps::{Cause, Gaps};
+use crate::doctor::snapshot::{Snapshot, Visibility};
+use ottla_client::messages::DescribeTransactionsRequest;
+use ottla_client::{codes, text};
+use std::collections::BTreeSet;
+
+/// Only a permission for all names covers this one. It shows in the authorizer's log, so it says who asks.
+pub const UNUSED_NAME: &str = "ottla-doctor-permission-check";
+/// One denial is enough, and each is a line in the authorizer's log.
+const NAMES_MAX: usize = 10;
+
+pub async fn check(link: &mut Link, snapshot: &Snapshot, gaps: &Gaps) -> Visibility {
+    if snapshot.has_no_authorizer() {
+        return Visibility { has_all_topics: true, has_all_transactional_ids: true };
+    }
+    let (topics, ids) = (topics(link, snapshot).await, transactional_ids(link).await);
+    Visibility {
+        has_all_topics: gaps.note("list of all topics", "the cluster", topics).is_some(),
+        has_all_transactional_ids: gaps.note("list of all transactions", "the cluster", ids).is_some(),
+    }
+}
+
+async fn topics(link: &mut Link, snapshot: &Snapshot) -> Result<(), Cause> {
+    // Log directories name all topics, also those with an ACL that denies them in particular.
+    let on_disks = snapshot.brokers.values().flat_map(|it| &it.disks).flat_map(|it| it.topic_bytes.keys());
+    let unlisted =
+        BTreeSet::from_iter(on_disks.filter(|name| !snapshot.topics.contains_key(*name)).map(String::as_str));
+    // The metadata log is no topic that a user could be allowed to see.
+    let unlisted = unlisted.into_iter().filter(|name| *name != "__cluster_metadata");
+    let names = Vec::from_iter(unlisted.take(NAMES_MAX).chain([UNUSED_NAME]));
+    match metadata(link, Some(&names)).await?.topics.iter().any(|it| it.error_code == codes::TOPIC_AUTHORIZATION_FAILED)
+    {
+        true => Err(Cause::Permission("Describe on all topics")),
+        false => Ok(()),
+    }
+}
+
+async fn transactional_ids(link: &mut Link) -> Result<(), Cause> {
+    let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![text(UNUSED_NAME).into()]);
+    let states = link.send(&request, ANY_VERSION).await?.transaction_states;
+    match states.iter().any(|it| it.error_code == codes::TRANSACTIONAL_ID_AUTHORIZATION_FAILED) {
+        true => Err(Cause::Permission("Describe on all transactional ids")),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,59 @@
+//! Rules for log directories that are offline or filling up.
+
+use crate::doctor::finding::{Finding, Kind, Severity, Subject};
+use crate::doctor::snapshot::{Disk, Snapshot, Volume};
+use crate::words::bytes;
+use std::cmp::Reverse;
+
+const GIB: u64 = 1 << 30;
+const LARGEST_TOPICS: usize = 3;
+
+pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
+    let disks = snapshot.brokers.iter().flat_map(|(id, broker)| broker.disks.iter().map(|disk| (*id, disk)));
+    disks.filter_map(|(id, disk)| if disk.is_offline { Some(offline(id, disk)) } else { filling(id, disk) }).collect()
+}
+
+fn offline(id: i32, disk: &Disk) -> Finding {
+    Finding {
+        severity: Severity::Problem,
+        kind: Kind::OfflineDisk,
+        subject: Subject::broker(id),
+        evidence: format!("The log directory {} of broker {id} is offline, and so are the replicas in it.", disk.path),
+        advice: format!(
+            "The log of broker {id} has the cause. Repair the disk or free disk space, and restart the broker."
+        ),
+    }
+}
+
+fn filling(id: i32, disk: &Disk) -> Option<Finding> {
+    let Volume { total_bytes, free_bytes } = disk.volume?;
+    let log_bytes = disk.topic_bytes.values().copied().fold(0, u64::saturating_add);
+    let free_percent = (u128::from(free_bytes) * 100).checked_div(total_bytes.into())?;
+    // The share alone would warn of a developer's large disk that has space for many times the broker's data.
+    let severity = match free_percent {
+        ..5 if free_bytes < (log_bytes / 10).max(GIB) => Severity::Problem,
+        ..15 if free_bytes < log_bytes.max(5 * GIB) => Severity::Warning,
+        _ => return None,
+    };
+    let mut largest = Vec::from_iter(disk.topic_bytes.iter().filter(|(_, size)| **size > 0));
+    largest.sort_by_key(|(_, size)| Reverse(**size));
+    largest.truncate(LARGEST_TOPICS);
+    let mut evidence = format!(
+        "The volume of {} on broker {id} has {} of {} free ({free_percent} %). Topics take {}",
+        disk.path,
+        bytes(free_bytes),
+        bytes(total_bytes),
+        bytes(log_bytes)
+    );
+    let sizes = Vec::from_iter(largest.iter().map(|(name, size)| format!("{name} ({})", bytes(**size))));
+    evidence += &if sizes.is_empty() { ".".to_owned() } else { format!(", the largest: {}.", sizes.join(", ")) };
+    let advice = match log_bytes >= total_bytes.saturating_sub(free_bytes) / 4 {
+        true => {
+            "Add disk space or brokers, or lower retention.ms or retention.bytes of the largest topics with \
+             kafka-configs, which deletes their oldest records."
+        }
+        false => "Most of the volume is taken by files outside this directory. Free or add disk space.",
+    };
+    let subject = Subject { topics: largest.iter().map(|(name, _)| (*name).clone()).collect(), ..Subject::broker(id) };
+    Some(Finding { severity, kind: Kind::DiskFilling, subject, evidence, advice: advice.to_owned() })
+}

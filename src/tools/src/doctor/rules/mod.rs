@@ -1,0 +1,28 @@
+//! The rules: pure functions from a snapshot to findings, one file for each subject.
+//!
+//! Invariant: wrong advice is worse than none. A rule concludes nothing from what is unknown, and a symptom that may
+//! have a harmless cause is a warning that names that cause.
+
+mod brokers;
+mod disks;
+mod groups;
+mod partitions;
+mod settings;
+#[cfg(test)]
+mod tests;
+mod transactions;
+
+pub use groups::undecided_groups;
+
+use super::finding::Finding;
+use super::snapshot::Snapshot;
+
+pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
+    let rules = [brokers::check, disks::check, partitions::check, settings::check, transactions::check, groups::check];
+    rules.iter().flat_map(|rule| rule(snapshot)).collect()
+}
+
+/// Whether the first sample has a transaction or a group that only time can distinguish from a healthy one.
+pub fn needs_second_sample(snapshot: &Snapshot) -> bool {
+    transactions::has_candidates(snapshot) || groups::has_candidates(snapshot)
+}

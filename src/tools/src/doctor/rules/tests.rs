@@ -1,0 +1,561 @@
+//! Each case changes a healthy cluster, and lists the findings that it must then have: all of them, worst first.
+
+use super::*;
+use crate::doctor::finding::Subject;
+use crate::doctor::snapshot::*;
+use ottla_client::TopicPartition;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const GIB: u64 = 1 << 30;
+const NOW_MS: i64 = 1_000_000_000;
+
+/// Its name, the change, and for each finding "SEVERITY ID" with a part of its evidence or advice after a colon.
+type Case = (&'static str, fn(&mut Snapshot), &'static [&'static str]);
+
+fn run(cases: &[Case]) {
+    for (name, change, expected) in cases {
+        let mut snapshot = healthy();
+        change(&mut snapshot);
+        let mut findings = check(&snapshot);
+        findings.sort_by_key(|it| (it.severity, it.kind.clone()));
+        assert_eq!(findings.len(), expected.len(), "{name}: {findings:#?}");
+        for (finding, expected) in findings.iter().zip(*expected) {
+            let (head, part) = expected.split_once(": ").unwrap_or((expected, ""));
+            assert_eq!(format!("{} {}", finding.severity.name(), finding.kind.id()), head, "{name}");
+            assert!(finding.evidence.contains(part) || finding.advice.contains(part), "{name}: {finding:#?}");
+        }
+    }
+}
+
+/// Three brokers, the topic `t` with one partition and 100 records, and the group `g`, which has read them all.
+fn healthy() -> Snapshot {
+    let broker = |id| Broker {
+        address: format!("b{id}:9092"),
+        settings: Some(BrokerSettings { has_no_authorizer: true, ..BrokerSettings::default() }),
+        ..Broker::default()
+    };
+    let partition =
+        Partition { index: 0, leader: Leader::Broker(1), replicas: vec![1, 2, 3], isr: vec![1, 2, 3], offline: vec![] };
+    let sample = Sample {
+        offsets: [(t0(), Offsets { log_start: 0, last_stable: 100, high_watermark: 100 })].into(),
+        committed: [("g".into(), [(t0(), 100)].into())].into(),
+        has_all_coordinators: true,
+        time_ms: NOW_MS,
+        ..Sample::default()
+    };
+    Snapshot {
+        tool_options: "--bootstrap-server b".into(),
+        brokers: (1..=3).map(|id| (id, broker(id))).collect(),
+        topics: [("t".into(), Topic { partitions: vec![partition], min_isr: Some(2), ..Topic::default() })].into(),
+        reassignments: Some(BTreeMap::new()),
+        visibility: Visibility { has_all_topics: true, has_all_transactional_ids: true },
+        groups: [("g".into(), vec![view("Stable", "a"); 3])].into(),
+        first: sample.clone(),
+        second: Some(sample),
+        interval: Duration::from_secs(7),
+        ..Snapshot::default()
+    }
+}
+
+fn t0() -> TopicPartition {
+    TopicPartition::new("t", 0)
+}
+
+/// With a member for each letter. The first has the partition.
+fn view(state: &str, members: &str) -> GroupView {
+    let member = |(at, id): (usize, char)| Member {
+        id: id.into(),
+        client_id: id.into(),
+        host: "/10.0.0.1".into(),
+        assignment: Some(Vec::from_iter((at == 0).then(t0))),
+    };
+    GroupView {
+        state: state.into(),
+        members: members.chars().enumerate().map(member).collect(),
+        ..GroupView::default()
+    }
+}
+
+/// The changes that cases are made of.
+impl Snapshot {
+    fn topic(&mut self) -> &mut Topic {
+        self.topics.get_mut("t").unwrap()
+    }
+
+    fn partition(&mut self) -> &mut Partition {
+        &mut self.topic().partitions[0]
+    }
+
+    fn place(&mut self, replicas: &[i32], isr: &[i32], min_isr: usize) -> &mut Self {
+        let leader = isr.first().map_or(Leader::Offline, |id| Leader::Broker(*id));
+        *self.partition() = Partition { index: 0, leader, replicas: replicas.into(), isr: isr.into(), offline: vec![] };
+        self.topic().min_isr = Some(min_isr);
+        self
+    }
+
+    fn broker(&mut self, id: i32) -> &mut Broker {
+        self.brokers.get_mut(&id).unwrap()
+    }
+
+    fn fence(&mut self, id: i32) -> &mut Self {
+        self.brokers.remove(&id);
+        self.fenced.insert(id);
+        self
+    }
+
+    fn single_node(&mut self) -> &mut Self {
+        self.brokers.retain(|id, _| *id == 1);
+        self.place(&[1], &[1], 1)
+    }
+
+    fn settings(&mut self) -> &mut BrokerSettings {
+        self.broker(1).settings.as_mut().unwrap()
+    }
+
+    fn disk(&mut self, total_gib: u64, free_gib: u64, topic_gib: u64) {
+        let volume = Some(Volume { total_bytes: total_gib * GIB, free_bytes: free_gib * GIB });
+        let topic_bytes = [("small".into(), 1), ("t".into(), topic_gib * GIB)].into();
+        self.broker(1).disks = vec![Disk { path: "/d".into(), is_offline: false, volume, topic_bytes }];
+    }
+
+    fn later(&mut self) -> &mut Sample {
+        self.second.as_mut().unwrap()
+    }
+
+    fn both(&mut self, change: impl Fn(&mut Sample)) -> &mut Self {
+        change(&mut self.first);
+        change(self.later());
+        self
+    }
+
+    fn commit(&mut self, first: i64, second: i64) -> &mut Self {
+        self.first.committed.insert("g".into(), [(t0(), first)].into());
+        self.later().committed.insert("g".into(), [(t0(), second)].into());
+        self
+    }
+
+    fn views(&mut self) -> &mut Vec<GroupView> {
+        self.groups.get_mut("g").unwrap()
+    }
+
+    fn see(&mut self, views: &[(&str, &str)]) -> &mut Self {
+        *self.views() = views.iter().map(|(state, members)| view(state, members)).collect();
+        self
+    }
+
+    /// Producer 7 has a transaction open from offset 50, which no coordinator knows.
+    fn open_write(&mut self, age_s: i64) -> &mut Self {
+        let write = OpenWrite { producer_id: 7, start_offset: 50, last_timestamp_ms: NOW_MS - age_s * 1000 };
+        self.both(|it| {
+            it.offsets.insert(t0(), Offsets { log_start: 0, last_stable: 50, high_watermark: 100 });
+            it.open_writes.insert(t0(), vec![write]);
+        })
+    }
+
+    /// The same with a coordinator.
+    fn transaction(&mut self, state: &str, age_s: i64) -> &mut Self {
+        let (id, start_ms) = ("pay; me".into(), NOW_MS - age_s * 1000);
+        let transaction =
+            Transaction { id, state: state.into(), start_ms, timeout_ms: 900_000, partitions: [t0()].into() };
+        self.open_write(age_s).both(|it| it.transactions = [(7, transaction.clone())].into())
+    }
+}
+
+#[test]
+fn healthy_clusters_have_no_findings() {
+    run(&[
+        ("three brokers", |_| {}, &[]),
+        ("one sample", |it| it.second = None, &[]),
+        ("two brokers", |it| it.place(&[1, 2], &[1, 2], 1).brokers.retain(|id, _| *id < 3), &[]),
+        ("one node", |it| _ = it.single_node(), &[]),
+        ("one node's internal topic", |it| it.single_node().topic().is_internal = true, &[]),
+        ("unknown settings", |it| it.topic().min_isr = None, &[]),
+    ]);
+}
+
+#[test]
+fn addresses_that_do_not_lead_to_their_broker() {
+    run(&[
+        (
+            "no such host",
+            |it| it.broker(2).fault = Some(AddressFault::Unresolved("x".into())),
+            &["problem unreachable-address: b2:9092, which does not resolve"],
+        ),
+        (
+            "only the bootstrap address works",
+            |it| {
+                (it.broker(1).fault, it.broker(1).responds_at) =
+                    (Some(AddressFault::Silent(Duration::ZERO)), Some("localhost:1".into()))
+            },
+            &["problem unreachable-address: advertised.listeners of broker 1 to localhost:1"],
+        ),
+        (
+            "the same address works at the second attempt",
+            |it| {
+                (it.broker(1).fault, it.broker(1).responds_at) =
+                    (Some(AddressFault::Silent(Duration::ZERO)), Some("b1:9092".into()))
+            },
+            &["warning unresponsive-broker: second attempt"],
+        ),
+        (
+            "paused",
+            |it| it.broker(1).fault = Some(AddressFault::Silent(Duration::ZERO)),
+            &["problem unresponsive-broker"],
+        ),
+        (
+            "certificate",
+            |it| it.broker(1).fault = Some(AddressFault::Rejected("x".into())),
+            &["problem unreachable-address: certificate"],
+        ),
+        (
+            "another broker",
+            |it| it.broker(3).fault = Some(AddressFault::OtherBroker(1)),
+            &["problem wrong-broker-at-address: leads to broker 1"],
+        ),
+        (
+            "another cluster",
+            |it| it.broker(3).fault = Some(AddressFault::OtherCluster("c".into())),
+            &["problem wrong-broker-at-address"],
+        ),
+    ]);
+}
+
+#[test]
+fn brokers_that_are_not_listed() {
+    run(&[
+        (
+            "fenced",
+            |it| _ = it.fence(3).place(&[1, 2, 3], &[1, 2], 2),
+            &["problem broker-down: --drain 3` shows", "problem under-replicated: Start broker 3."],
+        ),
+        (
+            "before Kafka 4.0",
+            |it| it.fence(3).place(&[1, 2, 3], &[1, 2], 2).fenced.clear(),
+            &["problem broker-down: not among the running", "problem under-replicated"],
+        ),
+        (
+            "no controller",
+            |it| it.without_controller = Some("b:1".into()),
+            &["problem no-controller: The broker at b:1"],
+        ),
+        ("without replicas", |it| _ = it.fence(4), &["warning broker-down: unregister"]),
+        (
+            "with hidden topics",
+            |it| it.fence(4).visibility.has_all_topics = false,
+            &["warning broker-down: that this user can see"],
+        ),
+        (
+            "without the listener",
+            |it| (_, it.partition().leader) = (it.brokers.remove(&1), Leader::Unlisted),
+            &["problem missing-listener"],
+        ),
+    ]);
+}
+
+#[test]
+fn partitions_with_missing_replicas() {
+    run(&[
+        (
+            "its only broker is down",
+            |it| _ = it.fence(3).place(&[3], &[], 1),
+            &["problem offline-partition: Start broker 3.", "problem broker-down", "warning single-replica"],
+        ),
+        (
+            "a replica that is out of sync runs",
+            |it| _ = it.fence(3).place(&[3, 1], &[], 1),
+            &["problem offline-partition: --election-type unclean --topic t --partition 0", "problem broker-down"],
+        ),
+        (
+            "below the minimum",
+            |it| _ = it.place(&[1, 2, 3], &[1], 2),
+            &["problem under-min-isr: network of brokers 2, 3"],
+        ),
+        (
+            "a failed directory",
+            |it| it.place(&[1, 2, 3], &[1, 2], 2).partition().offline = vec![3],
+            &["problem under-replicated: log directory of broker 3"],
+        ),
+        ("a reassignment", |it| it.place(&[1, 2, 3], &[1, 2], 1).reassignments = Some([(t0(), vec![3])].into()), &[]),
+        (
+            "a reassignment and a slow follower",
+            |it| it.place(&[1, 2, 3], &[1], 1).reassignments = Some([(t0(), vec![3])].into()),
+            &["problem under-replicated"],
+        ),
+        (
+            "perhaps a reassignment",
+            |it| it.place(&[1, 2, 3], &[1, 2], 2).reassignments = None,
+            &["warning under-replicated: reassignment"],
+        ),
+    ]);
+}
+
+#[test]
+fn unsafe_settings() {
+    run(&[
+        ("one replica", |it| _ = it.place(&[1], &[1], 1), &["warning single-replica: factor to 3"]),
+        (
+            "one replica, and the cluster's minimum",
+            |it| _ = it.place(&[1], &[1], 2),
+            &["warning single-replica", "warning min-isr-too-high"],
+        ),
+        (
+            "an internal topic",
+            |it| it.place(&[1, 2], &[1, 2], 1).topic().is_internal = true,
+            &["warning internal-topic-replicas"],
+        ),
+        (
+            "all of three",
+            |it| it.topic().min_isr = Some(3),
+            &["warning min-isr-too-high: --topic t --add-config min.insync.replicas=2"],
+        ),
+        (
+            "all of two",
+            |it| _ = it.place(&[1, 2], &[1, 2], 2),
+            &["warning min-isr-too-high: Raise the replication factor to 3"],
+        ),
+        (
+            "all of two, while the third broker is down",
+            |it| _ = it.fence(3).place(&[1, 2], &[1, 2], 2),
+            &["warning broker-down", "warning min-isr-too-high: Raise the replication factor to 3"],
+        ),
+        (
+            "all of two on two brokers",
+            |it| it.place(&[1, 2], &[1, 2], 2).brokers.retain(|id, _| *id < 3),
+            &["warning min-isr-too-high: acknowledged with one copy"],
+        ),
+        ("one of three", |it| it.topic().min_isr = Some(1), &["warning min-isr-too-low"]),
+        ("unclean", |it| it.topic().allows_unclean_election = true, &["warning unclean-election"]),
+        ("unclean without a second replica", |it| it.single_node().topic().allows_unclean_election = true, &[]),
+    ]);
+}
+
+#[test]
+fn internal_topics_that_cannot_be_created() {
+    fn three(it: &mut Snapshot) -> &mut Snapshot {
+        it.single_node().settings().offsets_replication_factor = Some(3);
+        it
+    }
+    run(&[
+        ("offsets", |it| _ = three(it), &["problem too-few-brokers: offsets.topic.replication.factor=1"]),
+        (
+            "transactions",
+            |it| it.single_node().settings().transactions_replication_factor = Some(3),
+            &["warning too-few-brokers: min.isr=1"],
+        ),
+        ("it exists", |it| _ = three(it).topics.insert(OFFSETS_TOPIC.into(), Topic::default()), &[]),
+        ("it may be hidden", |it| three(it).visibility.has_all_topics = false, &[]),
+        (
+            "the brokers are only down",
+            |it| _ = three(it).fence(2).fence(3),
+            &["warning broker-down", "warning broker-down"],
+        ),
+    ]);
+}
+
+#[test]
+fn disks() {
+    run(&[
+        ("half full", |it| it.disk(1000, 500, 500), &[]),
+        ("filling", |it| it.disk(1000, 100, 900), &["warning disk-filling: the largest: t (900.0 GiB), small (1 B)."]),
+        ("nearly full", |it| it.disk(1000, 30, 900), &["problem disk-filling: retention.ms"]),
+        ("a laptop with enough space", |it| it.disk(1000, 30, 1), &[]),
+        ("filled by others", |it| it.disk(1000, 0, 1), &["problem disk-filling: outside this directory"]),
+        (
+            "offline",
+            |it| it.broker(2).disks = vec![Disk { is_offline: true, ..Disk::default() }],
+            &["problem offline-disk: broker 2"],
+        ),
+    ]);
+}
+
+#[test]
+fn transactions_that_a_coordinator_knows() {
+    run(&[
+        ("young, and nobody waits", |it| _ = it.transaction("Ongoing", 10), &[]),
+        ("old", |it| _ = it.transaction("Ongoing", 120), &["warning open-transaction: --transactionalId 'pay; me'"]),
+        (
+            "a group waits",
+            |it| _ = it.transaction("Ongoing", 10).commit(50, 50),
+            &["warning open-transaction: group g waits"],
+        ),
+        (
+            "it waits before a marker",
+            |it| _ = it.transaction("Ongoing", 10).commit(49, 49),
+            &["warning open-transaction: group g waits"],
+        ),
+        ("an empty group", |it| it.transaction("Ongoing", 10).commit(50, 50).groups.clear(), &[]),
+        (
+            "the next transaction",
+            |it| it.transaction("Ongoing", 120).first.transactions.get_mut(&7).unwrap().start_ms -= 1,
+            &[],
+        ),
+        (
+            "just decided",
+            |it| {
+                it.transaction("Ongoing", 120).later().transactions.get_mut(&7).unwrap().state = "PrepareCommit".into()
+            },
+            &[],
+        ),
+        ("no marker", |it| _ = it.transaction("PrepareCommit", 10), &["problem stuck-transaction"]),
+    ]);
+}
+
+#[test]
+fn only_a_transaction_that_nobody_can_own_is_to_be_aborted() {
+    run(&[
+        (
+            "hanging",
+            |it| _ = it.open_write(10),
+            &["problem hanging-transaction: abort --topic t --partition 0 --start-offset 50"],
+        ),
+        (
+            "the producer has gone on to other partitions",
+            |it| _ = it.transaction("Ongoing", 10).both(|it| it.transactions.get_mut(&7).unwrap().partitions.clear()),
+            &["problem hanging-transaction"],
+        ),
+        ("it has just ended", |it| it.transaction("Ongoing", 10).later().transactions.clear(), &[]),
+        ("it has just begun", |it| it.open_write(10).first.open_writes.clear(), &[]),
+        (
+            "a coordinator is missing",
+            |it| it.open_write(5000).first.has_all_coordinators = false,
+            &["warning open-transaction"],
+        ),
+        (
+            "young, with an authorizer",
+            |it| it.open_write(10).settings().has_no_authorizer = false,
+            &["warning open-transaction"],
+        ),
+        (
+            "old, with an authorizer",
+            |it| it.open_write(5000).settings().has_no_authorizer = false,
+            &["problem hanging-transaction"],
+        ),
+        (
+            "old, but the coordinators' topic is hidden",
+            |it| (it.open_write(5000).settings().has_no_authorizer, it.visibility.has_all_topics) = (false, false),
+            &["warning open-transaction"],
+        ),
+        (
+            "old, but ids are hidden",
+            |it| {
+                (it.open_write(5000).settings().has_no_authorizer, it.visibility.has_all_transactional_ids) =
+                    (false, false)
+            },
+            &["warning open-transaction"],
+        ),
+    ]);
+}
+
+#[test]
+fn a_hanging_transaction_names_its_partition_and_the_groups_behind_it() {
+    let findings = check(healthy().open_write(10).commit(50, 50));
+    let subjects = Vec::from_iter(findings.into_iter().map(|it| it.subject));
+    assert_eq!(subjects, [Subject { groups: vec!["g".into()], ..Subject::partitions(vec![t0()]) }]);
+}
+
+#[test]
+fn groups_without_progress() {
+    fn with_a_busy_partition(it: &mut Snapshot) {
+        let other = TopicPartition::new("t", 1);
+        it.commit(40, 40).later().committed.get_mut("g").unwrap().insert(other.clone(), 5);
+        it.views().iter_mut().for_each(|view| view.members[0].assignment = Some(vec![t0(), other.clone()]));
+    }
+    run(&[
+        ("stuck", |it| _ = it.commit(40, 40), &["warning stuck-group: t-0 at offset 40, with a lag of 60"]),
+        (
+            "for five minutes",
+            |it| it.commit(40, 40).interval = Duration::from_secs(300),
+            &["problem stuck-group: client a at 10.0.0.1"],
+        ),
+        ("slow", |it| _ = it.commit(40, 41), &[]),
+        ("only a marker is left", |it| _ = it.commit(99, 99), &[]),
+        (
+            "retention has deleted the rest",
+            |it| it.commit(40, 40).first.offsets.get_mut(&t0()).unwrap().log_start = 100,
+            &[],
+        ),
+        ("no members", |it| it.commit(40, 40).groups.clear(), &[]),
+        ("it never commits", |it| _ = it.both(|it| it.committed.get_mut("g").unwrap().clear()), &[]),
+        ("a new member", |it| _ = it.commit(40, 40).see(&[("Stable", "a"), ("Stable", "b"), ("Stable", "b")]), &[]),
+        ("busy with another partition", with_a_busy_partition, &[]),
+        (
+            "well before an open transaction",
+            |it| _ = it.transaction("Ongoing", 10).commit(20, 20),
+            &["warning stuck-group: lag of 30"],
+        ),
+    ]);
+}
+
+#[test]
+fn kafka_streams_is_stuck_only_after_its_commit_interval() {
+    let mut snapshot = healthy();
+    snapshot.commit(40, 40).views().iter_mut().for_each(|view| view.assignor = "stream".into());
+    assert_eq!((check(&snapshot).len(), undecided_groups(&snapshot)), (0, vec!["g"]));
+    snapshot.interval = Duration::from_secs(70);
+    assert_eq!((check(&snapshot).len(), undecided_groups(&snapshot)), (1, vec![]));
+}
+
+#[test]
+fn groups_that_rebalance() {
+    run(&[
+        (
+            "all the time",
+            |it| _ = it.see(&[("PreparingRebalance", "a"), ("CompletingRebalance", "a")]),
+            &["warning rebalancing-group"],
+        ),
+        ("seen once", |it| _ = it.see(&[("PreparingRebalance", "a")]), &[]),
+        (
+            "in a loop",
+            |it| _ = it.see(&[("Stable", "a"), ("Empty", ""), ("Stable", "b"), ("Stable", "c")]),
+            &["warning rebalancing-group: at least 2"],
+        ),
+        (
+            "one restart",
+            |it| _ = it.see(&[("Stable", "a"), ("Empty", ""), ("CompletingRebalance", "b"), ("Stable", "b")]),
+            &[],
+        ),
+        ("scaling up", |it| _ = it.see(&[("Stable", "a"), ("Stable", "ab"), ("Stable", "abc")]), &[]),
+        (
+            "new epochs",
+            |it| it.views().iter_mut().zip(1..).for_each(|(view, epoch)| view.epoch = Some(epoch)),
+            &["warning rebalancing-group"],
+        ),
+    ]);
+}
+
+#[test]
+fn idle_members() {
+    run(&[
+        (
+            "too many",
+            |it| _ = it.see(&[("Stable", "ab")]),
+            &["warning idle-member: Nothing is assigned to client b at 10.0.0.1."],
+        ),
+        (
+            "no topic",
+            |it| it.see(&[("Stable", "a")]).views()[0].members[0].assignment = Some(vec![]),
+            &["warning idle-member: exist"],
+        ),
+        ("during a rebalance", |it| _ = it.see(&[("Reconciling", "ab")]), &[]),
+        ("no consumer", |it| it.see(&[("Stable", "ab")]).views()[0].members[1].assignment = None, &[]),
+        ("a standby of Kafka Streams", |it| it.see(&[("Stable", "ab")]).views()[0].assignor = "stream".into(), &[]),
+    ]);
+}
+
+#[test]
+fn only_candidates_cost_a_second_sample() {
+    let cases: [(fn(&mut Snapshot), bool); 6] = [
+        (|_| {}, false),
+        (|it| _ = it.commit(99, 99), false),
+        (|it| it.commit(40, 40).groups.clear(), false),
+        (|it| _ = it.commit(40, 40), true),
+        (|it| _ = it.open_write(1), true),
+        (|it| _ = it.see(&[("Reconciling", "a")]), true),
+    ];
+    for (number, (change, expected)) in cases.into_iter().enumerate() {
+        let mut snapshot = healthy();
+        change(&mut snapshot);
+        assert_eq!(needs_second_sample(&snapshot), expected, "case {number}");
+    }
+}

@@ -1,0 +1,216 @@
+//! What was read from the cluster. Plain data. Whatever is missing here is unknown, and no rule concludes from it.
+
+use ottla_client::TopicPartition;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+
+#[derive(Clone, Debug, Default)]
+pub struct Snapshot {
+    /// The options with which a console tool reaches this cluster.
+    pub tool_options: String,
+    pub cluster_id: Option<String>,
+    /// Those that Metadata lists, which leaves out fenced ones.
+    pub brokers: BTreeMap<i32, Broker>,
+    /// Empty before Kafka 4.0.
+    pub fenced: BTreeSet<i32>,
+    /// The bootstrap address, if the broker there reaches no active controller.
+    pub without_controller: Option<String>,
+    pub topics: BTreeMap<String, Topic>,
+    /// For each running reassignment, the replicas that it adds.
+    pub reassignments: Option<BTreeMap<TopicPartition, Vec<i32>>>,
+    pub visibility: Visibility,
+    pub group_count: usize,
+    /// The groups with members, each as it was seen from the first sample to the second.
+    pub groups: BTreeMap<String, Vec<GroupView>>,
+    pub first: Sample,
+    /// Taken `interval` after the first, and only if that has candidates.
+    pub second: Option<Sample>,
+    pub interval: Duration,
+}
+
+impl Snapshot {
+    pub fn partitions(&self) -> impl Iterator<Item = (&str, &Topic, &Partition)> {
+        self.topics.iter().flat_map(|(name, topic)| topic.partitions.iter().map(move |it| (name.as_str(), topic, it)))
+    }
+
+    pub fn broker_settings(&self) -> impl Iterator<Item = &BrokerSettings> {
+        self.brokers.values().filter_map(|it| it.settings.as_ref())
+    }
+
+    /// True only if that is certain.
+    pub fn has_no_authorizer(&self) -> bool {
+        self.broker_settings().next().is_some() && self.broker_settings().all(|it| it.has_no_authorizer)
+    }
+}
+
+/// Lists silently leave out what the user may not describe. These are true if nothing suggests that they did.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Visibility {
+    pub has_all_topics: bool,
+    pub has_all_transactional_ids: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Broker {
+    /// As advertised.
+    pub address: String,
+    pub fault: Option<AddressFault>,
+    /// The bootstrap address at which it responds in spite of the fault.
+    pub responds_at: Option<String>,
+    pub settings: Option<BrokerSettings>,
+    pub disks: Vec<Disk>,
+}
+
+/// Why an address does not lead to its broker.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AddressFault {
+    Unresolved(String),
+    NotConnected(String),
+    /// The connection is accepted, and then nothing comes for so long.
+    Silent(Duration),
+    Closed(String),
+    /// By TLS or SASL.
+    Rejected(String),
+    OtherBroker(i32),
+    OtherCluster(String),
+    /// That broker advertises the same address, and it is unknown which of the two is there.
+    SharedWith(i32),
+}
+
+impl fmt::Display for AddressFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            AddressFault::Unresolved(why) => write!(f, "does not resolve here ({why})"),
+            AddressFault::NotConnected(why) => write!(f, "cannot be reached from here ({why})"),
+            AddressFault::Silent(time) => {
+                write!(f, "accepts connections but does not respond within {} s", time.as_secs())
+            }
+            AddressFault::Closed(why) => write!(f, "accepts connections but gives no valid response ({why})"),
+            AddressFault::Rejected(why) => write!(f, "fails in TLS or at the login ({why})"),
+            AddressFault::OtherBroker(id) => write!(f, "leads to broker {id}"),
+            AddressFault::OtherCluster(id) => write!(f, "leads to another cluster, with the id {id}"),
+            AddressFault::SharedWith(id) => write!(f, "is advertised by broker {id} too"),
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct BrokerSettings {
+    pub has_no_authorizer: bool,
+    pub offsets_replication_factor: Option<usize>,
+    pub transactions_replication_factor: Option<usize>,
+    pub transaction_timeout_ms_max: Option<i64>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Disk {
+    pub path: String,
+    pub is_offline: bool,
+    /// `None` before Kafka 3.3.
+    pub volume: Option<Volume>,
+    pub topic_bytes: BTreeMap<String, u64>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Volume {
+    pub total_bytes: u64,
+    pub free_bytes: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Topic {
+    pub is_internal: bool,
+    /// Ascending.
+    pub partitions: Vec<Partition>,
+    pub min_isr: Option<usize>,
+    pub allows_unclean_election: bool,
+}
+
+#[derive(Clone, Debug)]
+pub struct Partition {
+    pub index: i32,
+    pub leader: Leader,
+    pub replicas: Vec<i32>,
+    pub isr: Vec<i32>,
+    /// Replicas on a broker or in a log directory that is down.
+    pub offline: Vec<i32>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Leader {
+    Broker(i32),
+    /// There is a leader, but it does not have the listener that this command uses.
+    Unlisted,
+    Offline,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct GroupView {
+    pub state: String,
+    /// Classic groups do not report theirs.
+    pub epoch: Option<i32>,
+    pub assignor: String,
+    pub members: Vec<Member>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Member {
+    pub id: String,
+    pub client_id: String,
+    pub host: String,
+    /// `None` if the member is no consumer, as a worker of Kafka Connect.
+    pub assignment: Option<Vec<TopicPartition>>,
+}
+
+/// All partitions are asked before the first coordinator is. The rule for hanging transactions needs that order.
+#[derive(Clone, Debug, Default)]
+pub struct Sample {
+    /// In the second sample, only of the partitions that were blocked in the first.
+    pub offsets: BTreeMap<TopicPartition, Offsets>,
+    /// For blocked partitions.
+    pub open_writes: BTreeMap<TopicPartition, Vec<OpenWrite>>,
+    /// Those that have not ended, by their producer ids.
+    pub transactions: BTreeMap<i64, Transaction>,
+    /// Whether every transaction coordinator has responded.
+    pub has_all_coordinators: bool,
+    pub committed: BTreeMap<String, BTreeMap<TopicPartition, i64>>,
+    /// By the clock of this machine.
+    pub time_ms: i64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Offsets {
+    pub log_start: i64,
+    pub last_stable: i64,
+    pub high_watermark: i64,
+}
+
+impl Offsets {
+    /// Whether an open transaction keeps records from `read_committed` consumers.
+    pub fn is_blocked(&self) -> bool {
+        self.last_stable < self.high_watermark
+    }
+}
+
+/// An open transaction as a partition knows it.
+#[derive(Clone, Copy, Debug)]
+pub struct OpenWrite {
+    pub producer_id: i64,
+    pub start_offset: i64,
+    /// The producer may have set it to any time.
+    pub last_timestamp_ms: i64,
+}
+
+/// A transaction as its coordinator knows it.
+#[derive(Clone, Debug)]
+pub struct Transaction {
+    pub id: String,
+    pub state: String,
+    pub start_ms: i64,
+    pub timeout_ms: i32,
+    pub partitions: BTreeSet<TopicPartition>,
+}

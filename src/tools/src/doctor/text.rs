@@ -1,0 +1,82 @@
+//! Makes names from the cluster safe for a terminal and for a shell. Any client can choose such a name.
+
+use std::fmt::Write;
+
+/// Escapes control characters, and those that are invisible or change the direction of text.
+pub fn printable(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    for c in text.chars() {
+        match is_printable(c) {
+            true => out.push(c),
+            false => out.extend(c.escape_debug()),
+        }
+    }
+    out
+}
+
+/// The same for serialized JSON, whose value does not change. Serializers escape only the first 32 characters.
+pub fn printable_json(json: &str) -> String {
+    let mut out = String::with_capacity(json.len());
+    for c in json.chars() {
+        if c == '\n' || is_printable(c) {
+            out.push(c);
+            continue;
+        }
+        for unit in c.encode_utf16(&mut [0; 2]) {
+            // Writing to a String cannot fail.
+            let _ = write!(out, "\\u{unit:04x}");
+        }
+    }
+    out
+}
+
+fn is_printable(c: char) -> bool {
+    matches!(c, ' '..='~') || c.escape_debug().len() == 1
+}
+
+/// One word of a command that the user may paste into a shell.
+pub fn quoted(word: &str) -> String {
+    let is_plain = !word.is_empty() && word.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-:,/@".contains(&it));
+    if is_plain {
+        return word.to_owned();
+    }
+    // A backslash goes outside the quotes too, because inside them fish would let it escape the closing quote.
+    let escaped = word.chars().map(|c| if matches!(c, '\'' | '\\') { format!(r"'\{c}'") } else { c.to_string() });
+    format!("'{}'", String::from_iter(escaped))
+}
+
+/// An option with its value. A separate value that starts with a dash would be taken for another option.
+pub fn option(name: &str, value: &str) -> String {
+    format!("{name}{}{}", if value.starts_with('-') { '=' } else { ' ' }, quoted(value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::Value;
+
+    const HOSTILE: &str = "a\x1b[2J\n\u{9b}\u{202e}é\"";
+
+    #[test]
+    fn names_cannot_steer_the_terminal() {
+        assert_eq!(printable(HOSTILE), r#"a\u{1b}[2J\n\u{9b}\u{202e}é""#);
+    }
+
+    #[test]
+    fn escaped_json_has_the_same_value() {
+        let json = printable_json(&Value::from(HOSTILE).to_string());
+        assert_eq!(json, r#""a\u001b[2J\n\u009b\u202eé\"""#);
+        assert_eq!(serde_json::from_str::<Value>(&json).unwrap(), HOSTILE);
+    }
+
+    #[test]
+    fn a_name_is_one_word_of_a_command() {
+        assert_eq!(["a:1,b:2", "", "x; y", "it's"].map(quoted), ["a:1,b:2", "''", "'x; y'", r"'it'\''s'"]);
+        assert_eq!(quoted(r"a\'; b"), r"'a'\\''\''; b'");
+    }
+
+    #[test]
+    fn a_name_is_never_taken_for_an_option() {
+        assert_eq!(["t", "--help"].map(|name| option("--topic", name)), ["--topic t", "--topic=--help"]);
+    }
+}
