@@ -9,6 +9,7 @@ use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC as METADATA, ZERO_UUID};
 use ottla_broker::boot::Options;
 use ottla_broker::telemetry::metrics::TopicMeter;
 use ottla_metadata::requests::{DeleteTopics, Request};
+use ottla_storage::log::LostOffsets;
 use std::path::{Path, PathBuf};
 
 const TOPIC: &str = "tiered";
@@ -349,4 +350,28 @@ fn the_metadata_topic_is_guarded_with_a_separate_controller_too() {
     assert_eq!(broker.connect().call(&request, 5).responses[0].error_code, POLICY_VIOLATION);
     broker.stop();
     controller.stop().unwrap();
+}
+
+#[test]
+fn only_offsets_whose_copy_the_store_denies_can_be_given_up() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path());
+    fill(&mut broker.connect());
+    let node = broker.node().unwrap().node();
+    let replica = node.find_replica(TOPIC, 0).unwrap();
+    let without_copy = || {
+        let mut offsets = LostOffsets::default();
+        offsets.add(0..RECORDS + 3);
+        let asking = node.remote.as_ref().unwrap().without_copy(&replica, offsets);
+        tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(asking).map(|it| it.ranges().to_vec())
+    };
+    let uncopied = RECORDS..RECORDS + 3;
+    assert_eq!(without_copy().unwrap(), std::slice::from_ref(&uncopied));
+    let partition = topic_folders(&topic_folders(&dir.path().join("store"))[0]).remove(0);
+    let objects = std::fs::read_dir(partition).unwrap().map(|it| it.unwrap().path());
+    let is_of_second = |path: &PathBuf| path.file_name().unwrap().to_str().unwrap().starts_with(&format!("{:020}", 1));
+    objects.filter(is_of_second).for_each(|path| std::fs::remove_file(path).unwrap());
+    assert_eq!(without_copy().unwrap(), [1..2, uncopied]);
+    std::fs::rename(dir.path().join("store"), dir.path().join("away")).unwrap();
+    assert!(without_copy().is_err(), "a volume that is not mounted denies nothing");
 }

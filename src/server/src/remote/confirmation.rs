@@ -6,6 +6,8 @@ use super::manager::{RemoteLogManager, key_of};
 use super::store_guard::SAMPLES_MAX;
 use crate::replica::{Replica, log_config};
 use ottla_base::ids::Uuid;
+use ottla_net::task::boxed;
+use ottla_storage::log::LostOffsets;
 use ottla_storage::remote_log::{Confirmation, RemoteSegment, SegmentIds, TieredLog};
 use ottla_store::{Error, Presence, Result};
 use std::sync::Arc;
@@ -70,6 +72,48 @@ impl RemoteLogManager {
             );
         }
         Ok(())
+    }
+
+    /// Returns those of the replica's lost `offsets` that the store has no copy of. Fails if the store does not say.
+    pub async fn without_copy(self: &Arc<Self>, replica: &Arc<Replica>, offsets: LostOffsets) -> Result<LostOffsets> {
+        let (manager, replica) = (Arc::clone(self), Arc::clone(replica));
+        self.runtime.spawn(boxed(async move { manager.remove_copied(&replica, offsets).await })).await?
+    }
+
+    async fn remove_copied(&self, replica: &Replica, mut offsets: LostOffsets) -> Result<LostOffsets> {
+        self.metadata.catch_up(key_of(replica)).await?;
+        // Copies of every lineage count: the leader epochs that would choose among them may be lost too.
+        let copies = Vec::from_iter(self.metadata.segments(key_of(replica)).finished_from(0).cloned());
+        for segment in copies {
+            let held = segment.offsets.clone();
+            if !offsets.overlaps(held.clone()) {
+                continue;
+            }
+            match self.presence(&segment).await? {
+                Presence::Whole => offsets.remove(held),
+                Presence::Forbidden => {
+                    let why =
+                        "it returns 403. S3 also does so for a missing object, unless the broker has s3:ListBucket";
+                    return Err(Error(why.to_owned()));
+                }
+                Presence::Absent if self.store.is_empty_directory().await? => {
+                    let why = "it is empty, so its volume may not be mounted. If its segments are permanently lost, \
+                               create any file in it";
+                    return Err(Error(why.to_owned()));
+                }
+                // The URL may lead to another store than the one that got the copy.
+                Presence::Absent => _ = self.check_deletion(&segment).await?,
+                // That is also the result for an encrypted copy, and for a 403 on some of its objects.
+                Presence::Incomplete => {
+                    return Err(Error(format!(
+                        "it has objects of the segment at offset {} that this broker cannot use. Check its \
+                         permissions. If the copy is really incomplete, move these objects out of the store",
+                        held.start
+                    )));
+                }
+            }
+        }
+        Ok(offsets)
     }
 
     async fn presence(&self, segment: &RemoteSegment) -> Result<Presence> {

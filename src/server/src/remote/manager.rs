@@ -21,7 +21,6 @@ use ottla_storage::remote_log::{RemoteLogStats, RemoteSegment, Repair, SegmentId
 use ottla_store::{Error, Result, Store};
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -216,16 +215,6 @@ impl RemoteLogManager {
     /// Runs `f` on a view of a replica's log and what is known of its remote segments.
     pub fn with_tiered<R>(&self, replica: &Replica, log: &LogSnapshot, f: impl FnOnce(TieredLog<'_>) -> R) -> R {
         f(TieredLog { log, remote: &self.metadata.segments(key_of(replica)) })
-    }
-
-    /// Returns the first lost offset within `offsets` whose copy was uploaded, unless the store has reported one missing.
-    pub fn first_lost_with_upload(&self, replica: &Replica, offsets: &[Range<i64>]) -> Option<i64> {
-        let log = Arc::clone(&replica.view().log);
-        let copied_end = self.with_tiered(replica, &log, |tiered| tiered.copied_end());
-        let lost =
-            offsets.iter().filter_map(|it| log.lost.first_from(it.start).map(|lost| (it, lost.start.max(it.start))));
-        let first = lost.filter(|(asked, lost)| *lost < asked.end.min(copied_end)).map(|(_, lost)| lost).min();
-        first.filter(|_| self.tasks_of(replica).missing.lock().is_none())
     }
 
     pub(super) fn tasks_of(&self, replica: &Replica) -> Arc<Tasks> {

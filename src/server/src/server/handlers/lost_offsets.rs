@@ -6,13 +6,19 @@
 //! - The response has the offsets that are lost afterwards.
 
 use crate::errors;
+use crate::remote::RemoteLogManager;
+use crate::replica::Replica;
 use crate::server::context::RequestContext;
 use crate::server::reply::Reply;
 use bytes::Bytes;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::lost_offsets::{LostOffsetsRequest, LostOffsetsResponse};
+use ottla_storage::log::LostOffsets;
+use std::ops::Range;
 use std::sync::Arc;
+
+const LAST_RESORT: &str = "kafka-delete-records removes them, together with all earlier records of the partition";
 
 /// `body` is what follows the tag.
 pub(super) async fn handle(context: RequestContext, body: Bytes) -> Reply {
@@ -27,18 +33,14 @@ pub(super) async fn handle(context: RequestContext, body: Bytes) -> Reply {
     context.reply_with(|out, _| response.encode(out).map_err(|error| error.to_string()))
 }
 
-async fn answer(context: &RequestContext, request: LostOffsetsRequest) -> Result<LostOffsetsResponse, ApiError> {
+async fn answer(context: &RequestContext, mut request: LostOffsetsRequest) -> Result<LostOffsetsResponse, ApiError> {
     let allowed = context.authorize(Operation::Alter, Resource::Cluster);
     allowed.map_err(|error| ApiError::new(error, "the user needs the permission Alter on the cluster"))?;
     let node = context.node();
     let replica = node.find_replica(&request.topic, request.partition).map_err(ApiError::bare)?;
-    // The empty segment that takes their place would be uploaded, and hide the intact copy.
-    if let Some(offset) = node.remote.as_ref().and_then(|it| it.first_lost_with_upload(&replica, &request.give_up)) {
-        let text = format!(
-            "offset {offset} was uploaded to the remote storage, which has not confirmed its copy yet. Run the command \
-             again when the storage can be reached, or delete these records with kafka-delete-records"
-        );
-        return Err(ApiError::new(KafkaError::PolicyViolation, text));
+    let mut copied = LostOffsets::default();
+    if let Some(remote) = node.remote.as_ref().filter(|_| replica.settings().tiering.is_some()) {
+        (request.give_up, copied) = split_by_copy(remote, &replica, request.give_up).await?;
     }
     let manager = Arc::clone(&node.replicas);
     let coordinators = node.coordinators.iter().find(|it| it.topic() == request.topic).cloned();
@@ -51,6 +53,14 @@ async fn answer(context: &RequestContext, request: LostOffsetsRequest) -> Result
             if let Some(coordinators) = coordinators.filter(|_| replica.view().is_leader) {
                 coordinators.load(vec![Arc::clone(&replica)]);
             }
+        }
+        if copied.ranges().iter().any(|range| replica.view().log.lost.overlaps(range.clone())) {
+            let text = format!(
+                "offsets {copied} were not given up, because the remote storage has them. The broker serves them from there \
+                 once it has deleted its corrupt segments, which needs remote.log.copy.disable=false. If they stay lost, \
+                 {LAST_RESORT}"
+            );
+            return Err(ApiError::new(KafkaError::PolicyViolation, text));
         }
         Ok(replica.with_partition(|partition, _| {
             let log = partition.log();
@@ -65,4 +75,27 @@ async fn answer(context: &RequestContext, request: LostOffsetsRequest) -> Result
         }))
     };
     tokio::task::spawn_blocking(work).await.unwrap_or_else(|_| Err(ApiError::bare(KafkaError::NotLeaderOrFollower)))
+}
+
+/// Returns the offsets that the store does not have, and those that it has. The empty segment that takes the place of lost
+/// offsets would be uploaded, and hide a copy.
+async fn split_by_copy(
+    remote: &Arc<RemoteLogManager>,
+    replica: &Arc<Replica>,
+    asked: Vec<Range<i64>>,
+) -> Result<(Vec<Range<i64>>, LostOffsets), ApiError> {
+    let mut offsets = LostOffsets::default();
+    asked.iter().filter(|range| !range.is_empty()).for_each(|range| offsets.add(range.clone()));
+    if offsets.is_empty() {
+        return Ok((asked, offsets));
+    }
+    let left = remote.without_copy(replica, offsets.clone()).await.map_err(|error| {
+        let text = format!(
+            "cannot find out whether the remote storage has a copy of these offsets: {error}. Correct that, and run the \
+             command again. Otherwise {LAST_RESORT}"
+        );
+        ApiError::new(KafkaError::PolicyViolation, text)
+    })?;
+    left.ranges().iter().for_each(|range| offsets.remove(range.clone()));
+    Ok((left.ranges().to_vec(), offsets))
 }
