@@ -62,7 +62,7 @@ pub struct Placement {
     /// Distinguishes a topic from an earlier one of the same name.
     pub topic_id: String,
     pub partition_count: usize,
-    /// Those that put all of these keys into this partition.
+    /// The partitioners that put all of these keys into this partition.
     pub partitioners: Vec<Partitioner>,
     pub key_hashes: Vec<u32>,
 }

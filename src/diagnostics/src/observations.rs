@@ -138,7 +138,7 @@ pub(crate) struct Keys {
     pub client: Client,
     pub topic: String,
     pub partition_count: usize,
-    /// Those that explain every key.
+    /// The partitioners that explain every key.
     pub partitioners: Vec<Partitioner>,
     /// The partition of each key, by its hash.
     pub partitions: BTreeMap<u32, i32>,

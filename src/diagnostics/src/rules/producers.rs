@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 /// Explicit partitions match a partitioner on so many bits of evidence once in 65,536 cases.
 const CERTAIN_BITS: f64 = 16.0;
-/// Of the connections that the same partitioners explain, only those with the most keys are compared.
+/// The most connections with the same partitioners that are compared. Those with the most keys are taken.
 const COMPARED_MAX: usize = 4;
 
 pub fn mixed_partitioners(nodes: &[Observations]) -> Vec<Diagnosis> {

@@ -90,7 +90,7 @@ pub struct Failure {
     pub user: Option<String>,
     /// Why the connection was closed, or where it came from.
     pub reason: Option<String>,
-    /// It is one line, and may name the resources in `names`.
+    /// The cause is one line, and may name the resources in `names`.
     pub cause: Option<CauseText>,
 }
 

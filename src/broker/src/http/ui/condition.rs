@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Condition {
-    /// It has no leader, so it serves nobody.
+    /// The partition has no leader, so it serves nobody.
     Offline,
-    /// It rejects writes with `acks=all`.
+    /// The partition rejects writes with `acks=all`.
     BelowMinIsr,
     UnderReplicated,
 }

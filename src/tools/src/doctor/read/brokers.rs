@@ -27,7 +27,7 @@ pub struct Search<'a> {
     pub cluster_id: Option<&'a str>,
 }
 
-/// Who is at the other end of a link, compared with the broker that was expected.
+/// Compares the broker at the other end of a connection with the broker that was expected.
 enum Identity {
     Expected(BrokerSettings),
     Other(i32),

@@ -59,7 +59,7 @@ pub async fn layout(
     Ok((snapshot, nodes(&response)))
 }
 
-/// Of these topics, or of all. None is created.
+/// Covers the named topics, or all topics. The request creates no topic.
 pub async fn metadata(link: &mut Link, topics: Option<&[&str]>) -> Result<MetadataResponse, Cause> {
     let topic = |name: &&str| MetadataRequestTopic::default().with_name(Some(text(name).into()));
     let request = MetadataRequest::default().with_topics(topics.map(|names| names.iter().map(topic).collect()));
