@@ -352,26 +352,45 @@ fn the_metadata_topic_is_guarded_with_a_separate_controller_too() {
     controller.stop().unwrap();
 }
 
+/// Those of the first `RECORDS + 3` offsets that `accept-loss` could give up, or its reason to give up none.
+fn without_copy(broker: &Broker) -> Result<Vec<(i64, i64)>, String> {
+    let node = broker.node().unwrap().node();
+    let replica = node.find_replica(TOPIC, 0).unwrap();
+    let mut offsets = LostOffsets::default();
+    offsets.add(0..RECORDS + 3);
+    let asking = node.remote.as_ref().unwrap().without_copy(&replica, offsets);
+    let left = tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(asking);
+    Ok(left.map_err(|error| error.to_string())?.ranges().iter().map(|range| (range.start, range.end)).collect())
+}
+
 #[test]
 fn only_offsets_whose_copy_the_store_denies_can_be_given_up() {
     let dir = tempfile::tempdir().unwrap();
     let broker = start(dir.path());
     fill(&mut broker.connect());
-    let node = broker.node().unwrap().node();
-    let replica = node.find_replica(TOPIC, 0).unwrap();
-    let without_copy = || {
-        let mut offsets = LostOffsets::default();
-        offsets.add(0..RECORDS + 3);
-        let asking = node.remote.as_ref().unwrap().without_copy(&replica, offsets);
-        tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(asking).map(|it| it.ranges().to_vec())
-    };
-    let uncopied = RECORDS..RECORDS + 3;
-    assert_eq!(without_copy().unwrap(), std::slice::from_ref(&uncopied));
+    let uncopied = (RECORDS, RECORDS + 3);
+    assert_eq!(without_copy(&broker).unwrap(), [uncopied]);
     let partition = topic_folders(&topic_folders(&dir.path().join("store"))[0]).remove(0);
     let objects = std::fs::read_dir(partition).unwrap().map(|it| it.unwrap().path());
     let is_of_second = |path: &PathBuf| path.file_name().unwrap().to_str().unwrap().starts_with(&format!("{:020}", 1));
-    objects.filter(is_of_second).for_each(|path| std::fs::remove_file(path).unwrap());
-    assert_eq!(without_copy().unwrap(), [1..2, uncopied]);
+    let objects: Vec<_> = objects.filter(is_of_second).collect();
+    assert_eq!(objects.len(), 3);
+    for object in &objects[1..] {
+        std::fs::remove_file(object).unwrap();
+        assert!(without_copy(&broker).unwrap_err().contains("objects of the segment at offset 1"));
+    }
+    std::fs::remove_file(&objects[0]).unwrap();
+    assert_eq!(without_copy(&broker).unwrap(), [(1, 2), uncopied]);
     std::fs::rename(dir.path().join("store"), dir.path().join("away")).unwrap();
-    assert!(without_copy().is_err(), "a volume that is not mounted denies nothing");
+    assert!(without_copy(&broker).is_err(), "a volume that is not mounted denies nothing");
+}
+
+#[test]
+fn copies_are_not_given_up_when_the_local_leader_epochs_are_lost() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start(dir.path());
+    fill(&mut broker.connect());
+    broker.stop();
+    std::fs::remove_file(log_dir(dir.path()).join("tiered-0/leader-epoch-checkpoint")).unwrap();
+    assert_eq!(without_copy(&start(dir.path())).unwrap(), [(RECORDS, RECORDS + 3)]);
 }

@@ -8,7 +8,7 @@ use crate::replica::{Replica, log_config};
 use ottla_base::ids::Uuid;
 use ottla_net::task::boxed;
 use ottla_storage::log::LostOffsets;
-use ottla_storage::remote_log::{Confirmation, RemoteSegment, SegmentIds, TieredLog};
+use ottla_storage::remote_log::{Confirmation, RemoteSegment, SegmentIds, State, TieredLog};
 use ottla_store::{Error, Presence, Result};
 use std::sync::Arc;
 
@@ -102,15 +102,28 @@ impl RemoteLogManager {
                     return Err(Error(why.to_owned()));
                 }
                 // The URL may lead to another store than the one that got the copy.
-                Presence::Absent => _ = self.check_deletion(&segment).await?,
+                Presence::Absent if !self.check_deletion(&segment).await? => {}
                 // That is also the result for an encrypted copy, and for a 403 on some of its objects.
-                Presence::Incomplete => {
+                Presence::Absent | Presence::Incomplete => {
                     return Err(Error(format!(
                         "it has objects of the segment at offset {} that this broker cannot use. Check its \
                          permissions. If the copy is really incomplete, move these objects out of the store",
                         held.start
                     )));
                 }
+            }
+        }
+        // An upload that was never recorded as finished is deleted once the replacement has been uploaded.
+        let is_unfinished =
+            |it: &&Arc<RemoteSegment>| it.state == State::CopyStarted && offsets.overlaps(it.offsets.clone());
+        let unfinished = Vec::from_iter(self.metadata.segments(key_of(replica)).all().filter(is_unfinished).cloned());
+        for segment in unfinished {
+            if self.store.shows(&segment).await? {
+                return Err(Error(format!(
+                    "it has the records of the segment at offset {} from an upload that did not finish. They cannot \
+                     be served, and would be deleted. Move that segment's objects out of the store",
+                    segment.offsets.start
+                )));
             }
         }
         Ok(offsets)

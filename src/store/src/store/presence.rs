@@ -32,7 +32,8 @@ impl Store {
         )?;
         let (log_bytes, index_bytes) = match (manifest, log, indexes) {
             (Ok(manifest), Ok(log), Ok(indexes)) if manifest <= ANSWER_BYTES_MAX as u64 => (log, indexes),
-            (Err(presence), Err(_), Err(_)) => return Ok(presence),
+            (Err(Presence::Absent), Err(Presence::Absent), Err(Presence::Absent)) => return Ok(Presence::Absent),
+            (Err(_), Err(_), Err(_)) => return Ok(Presence::Forbidden),
             _ => return Ok(Presence::Incomplete),
         };
         let found = self.with_timeout(self.objects.get(&self.names.of(segment, MANIFEST)?)).await?;
