@@ -16,6 +16,12 @@ from . import cache, summary
 KIB = 1024
 # More page cache than the brokers use before what they wrote is deleted.
 TOUCHED_BYTES = 8 * KIB**3
+# The system sizes the buffers of Ottla's sockets. With these settings it sizes Kafka's too.
+KAFKA_SOCKET_BUFFERS = {
+    "socket.send.buffer.bytes": "-1",
+    "socket.receive.buffer.bytes": "-1",
+    "replica.socket.receive.buffer.bytes": "-1",
+}
 
 
 @dataclass

@@ -9,8 +9,9 @@ import subprocess
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
-from . import cache, nodes, waiting
+from . import bench, cache, nodes, waiting
 from .secured import stores
 
 # A young generation that holds the garbage of a stream's round keeps the clients' pauses out of p99.
@@ -32,7 +33,7 @@ class Setup:
     """Cases with the same setup share their brokers."""
 
     nodes: int = 1
-    # Whether the node also has a listener with TLS, and SHORT_WAITS.
+    # Whether the nodes have SHORT_WAITS. A single node then also has a listener with TLS.
     is_for_bulk: bool = False
 
 
@@ -157,11 +158,10 @@ def started_clients() -> Iterator[Clients]:
 
 @contextlib.contextmanager
 def started(name: str, binary: Path | None, setup: Setup, clients: Clients) -> Iterator[Broker]:
-    """Without a binary it is Apache Kafka."""
-    kind, options = ("ottla", {"binary": binary}) if binary else ("kafka", {"flags": nodes.START_SCRIPT_FLAGS})
+    kind, options = node_options(binary, SHORT_WAITS if setup.is_for_bulk else {})
     running = nodes.Cluster(kind, setup.nodes, **options) if setup.nodes > 1 else nodes.node(kind, **options)
     members = running.nodes if isinstance(running, nodes.Cluster) else [running]
-    tls = prepare_for_bulk(members[0]) if setup.is_for_bulk else {}
+    tls = add_tls_listener(members[0]) if setup.is_for_bulk and setup.nodes == 1 else {}
     with running:
         try:
             yield Broker(name, not binary, members, clients, {"bootstrap.servers": running.bootstrap}, tls)
@@ -171,10 +171,17 @@ def started(name: str, binary: Path | None, setup: Setup, clients: Clients) -> I
                 member.kill()
 
 
-def prepare_for_bulk(node: nodes.Node) -> Target:
+def node_options(binary: Path | None, settings: dict[str, str]) -> tuple[str, dict[str, Any]]:
+    """The kind of a node or cluster, and its keyword arguments. Without a binary it is Apache Kafka."""
+    if binary:
+        return "ottla", {"binary": binary, "settings": settings}
+    return "kafka", {"flags": nodes.START_SCRIPT_FLAGS, "settings": settings | bench.KAFKA_SOCKET_BUFFERS}
+
+
+def add_tls_listener(node: nodes.Node) -> Target:
     """Returns the settings of a client with TLS. Protocol and cipher are left to the defaults of both ends."""
     plain, tls, controller = (f"127.0.0.1:{port}" for port in nodes.free_ports(3))
-    node.settings |= SHORT_WAITS | stores.usual().of_broker()
+    node.settings |= stores.usual().of_broker()
     node.settings["listeners"] = f"PLAINTEXT://{plain},SSL://{tls},CONTROLLER://{controller}"
     node.settings["listener.security.protocol.map"] = "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT"
     vars(node).update(bootstrap=plain, controller=controller, properties=node.write_properties(plain, controller))

@@ -9,7 +9,7 @@ import tempfile
 from pathlib import Path
 
 FULL_SPEED = ["write", "write-tls", "read", "read-tls", "commits", "transactions", "shares"]
-KEYS = [*FULL_SPEED, "clients", "replay", *"12345", "cluster", "silent", "silent-10", "silent-2000"]
+KEYS = [*FULL_SPEED, "write-cluster", "clients", "replay", *"12345", "cluster", "silent", "silent-10", "silent-2000"]
 # Each of these flags stands for some cases of the table.
 SHORTHANDS = {
     "costs": FULL_SPEED,
@@ -24,6 +24,8 @@ OTHER_BENCHMARKS = {
     "tiered": "tiered storage, into docs/dev/benchmarks-tiered.md",
     "slow-store": "reading old data from an S3 that takes 75 ms a request; writes no page",
     "first-read": "the first read of old data after a start, beside the second; writes no page",
+    "partitions": "idle cost, failover and restart of three nodes with 10,000 partitions; writes no page",
+    "controllers": "elections of three controllers with 1,000,000 partitions and 100 simulated brokers; writes no page",
     "resources": "the same as --start; with --against the same as --costs",
 }
 
@@ -74,6 +76,10 @@ def settle(parser: argparse.ArgumentParser, args: argparse.Namespace) -> None:
         parser.error("--against does not go with --start, --tiered or --slow-store")
     if (is_alone or args.first_read) and (args.stream or args.only_ottla or args.perf):
         parser.error("--stream, --only-ottla and --perf do not go with --start, --tiered, --slow-store or --first-read")
+    if (args.partitions or args.controllers) and (is_alone or args.first_read or args.stream or args.perf):
+        parser.error("--partitions and --controllers do not go with another benchmark, --stream or --perf")
+    if args.controllers and (args.partitions or args.against):
+        parser.error("--controllers does not go with --partitions or --against")
     if args.only_ottla and args.against:
         parser.error("--only-ottla does not go with --against")
     for name, keys in SHORTHANDS.items():
@@ -114,7 +120,15 @@ def run(args: argparse.Namespace) -> int:
         from . import bench_slow_store
 
         return bench_slow_store.main(args.rounds, args.scale)
+    if args.controllers:
+        from . import bench_controllers
+
+        return bench_controllers.main(args.rounds, args.scale)
     from . import bench_rounds, bench_table
 
     options = bench_rounds.Options(args.rounds, args.seconds, args.scale, args.against, args.only_ottla, args.perf)
+    if args.partitions:
+        from . import bench_partitions
+
+        return bench_partitions.main(options)
     return bench_table.main(args.stream, options, document)

@@ -10,6 +10,7 @@ from .bench_brokers import Broker, Load, Setup, Target
 from .bench_rounds import CPU, RATE, Case, Options, Round, Turn, warm_up
 
 SETUP = Setup(is_for_bulk=True)
+CLUSTER = Setup(nodes=3, is_for_bulk=True)
 PARTITIONS, RECORD_BYTES, SMALL_RECORD_BYTES = 6, 4000, 100
 BULK = {"bytes": RECORD_BYTES, "batch.size": bench_floor.BATCH_BYTES}
 # With these, a request or a response has a few records at most.
@@ -29,11 +30,11 @@ WARMING_PRODUCERS = 16
 
 
 def cases() -> list[Case]:
-    def bulk(key: str, title: str, goal: float) -> Case:
+    def bulk(key: str, title: str, goal: float, setup: Setup = SETUP) -> Case:
         is_write, is_tls = key.startswith("write"), key.endswith("tls")
         prepared = partial(writes if is_write else reads, is_tls=is_tls)
-        floor = None if is_tls else write_floor if is_write else read_floor
-        return Case(key, title, SETUP, {RATE: "MB/s", CPU: "s/GB"}, {CPU: goal}, prepared, floor)
+        floor = None if is_tls or setup.nodes > 1 else write_floor if is_write else read_floor
+        return Case(key, title, setup, {RATE: "MB/s", CPU: "s/GB"}, {CPU: goal}, prepared, floor)
 
     def units(each: str) -> dict[str, str]:
         return {RATE: f"{each}s/s", CPU: f"µs/{each}"}
@@ -41,6 +42,8 @@ def cases() -> list[Case]:
     return [
         bulk("write", "write at full speed", 0.4),
         bulk("write-tls", "write at full speed, TLS", 0.5),
+        # The producer's default is acks=all.
+        bulk("write-cluster", "write at full speed, 3 nodes, 3 replicas, `acks=all`", 0.4, CLUSTER),
         bulk("read", "read at full speed", 0.4),
         bulk("read-tls", "read at full speed, TLS", 0.3),
         Case("shares", "read by a share group", SETUP, units("record"), {}, shares),
@@ -67,7 +70,9 @@ def read_floor(options: Options) -> Round:
 
 @contextlib.contextmanager
 def writes(broker: Broker, options: Options, is_tls: bool) -> Iterator[Turn]:
-    count = records(options)
+    # All replicas share this machine's limit of dirty pages.
+    replicas = len(broker.members)
+    count = records(options) // replicas
 
     @contextlib.contextmanager
     def new_topic() -> Iterator[Load]:
@@ -78,7 +83,7 @@ def writes(broker: Broker, options: Options, is_tls: bool) -> Iterator[Turn]:
         with new_topic() as load:
             # The producer connects, gets its id and fills its pool of buffers.
             load.ask("write", count // 20)
-            with bench_memory.touched(count * RECORD_BYTES):
+            with bench_memory.touched(count * RECORD_BYTES * replicas):
                 return bulk_round(load, count, "write", count)
 
     warm_with_small_requests(broker, options, is_tls)

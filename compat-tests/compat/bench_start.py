@@ -49,7 +49,7 @@ class Ephemeral(nodes.Ottla):
 
 
 BROKERS: dict[str, Callable[[], nodes.Ottla | nodes.Kafka]] = {
-    "Ottla": nodes.Ottla, EPHEMERAL: Ephemeral, "Kafka": lambda: nodes.Kafka(flags=nodes.START_SCRIPT_FLAGS)}
+    "Ottla": nodes.Ottla, EPHEMERAL: Ephemeral, "Kafka": lambda: nodes.Kafka(bench.KAFKA_SOCKET_BUFFERS, flags=nodes.START_SCRIPT_FLAGS)}
 
 
 def main(runs: int, kafka_runs: int, document: bool) -> int:

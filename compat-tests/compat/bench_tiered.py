@@ -103,7 +103,7 @@ def broker(stack: contextlib.ExitStack, name: str) -> nodes.Node:
         node = nodes.Ottla({**SETTINGS, **store.settings()})
     else:
         plugin = {**store.settings(), **AIVEN_CACHE} if name == AIVEN else local_tiered_storage(store.root)
-        node = nodes.Kafka({**SETTINGS, **plugin}, flags=nodes.START_SCRIPT_FLAGS)
+        node = nodes.Kafka({**SETTINGS, **bench.KAFKA_SOCKET_BUFFERS, **plugin}, flags=nodes.START_SCRIPT_FLAGS)
     stack.enter_context(node)
     return node
 

@@ -78,7 +78,7 @@ class Figures(unittest.TestCase):
             self.assertIn(text, page)
         self.assertIn("Ottla negotiated cipher 3. Kafka negotiated cipher 10.", page)
         self.assertEqual(page.count("| CPU, s/GB | 3.00 | 10.0 | 0.30 | 1.00 |"), 1)
-        self.assertEqual(page.count("| CPU, s/GB | 3.00 | 10.0 | 0.30 |  |"), 9)
+        self.assertEqual(page.count("| CPU, s/GB | 3.00 | 10.0 | 0.30 |  |"), 10)
         self.assertEqual({line.count("|") for line in page.splitlines() if line.startswith("|")}, {7})
         self.assertEqual(prose(page), before)
         self.assertEqual(self.publish(2), first)
