@@ -11,12 +11,13 @@ use std::time::Duration;
 pub struct Client {
     stream: TcpStream,
     correlation_id: i32,
+    pub id: &'static str,
 }
 
 impl Clone for Client {
     /// The same connection: one end to write, one to read.
     fn clone(&self) -> Client {
-        Client { stream: self.stream.try_clone().unwrap(), correlation_id: self.correlation_id }
+        Client { stream: self.stream.try_clone().unwrap(), ..*self }
     }
 }
 
@@ -30,7 +31,7 @@ impl Client {
     pub fn on(stream: TcpStream) -> Client {
         stream.set_nodelay(true).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
-        Client { stream, correlation_id: 0 }
+        Client { stream, correlation_id: 0, id: "test" }
     }
 
     /// Sends `request` in `version` and decodes the response, checking that every byte of it is used.
@@ -49,7 +50,7 @@ impl Client {
     /// Sends an encoded body behind a proper header; returns the correlation id.
     pub fn send_body(&mut self, key: i16, version: i16, body: &[u8]) -> i32 {
         self.correlation_id += 1;
-        let frame = frame(key, version, self.correlation_id, body);
+        let frame = frame_of(self.id, key, version, self.correlation_id, body);
         self.stream.write_all(&frame).unwrap();
         self.correlation_id
     }
@@ -92,11 +93,15 @@ impl Client {
 
 /// A whole request frame.
 pub fn frame(key: i16, version: i16, correlation_id: i32, body: &[u8]) -> Bytes {
+    frame_of("test", key, version, correlation_id, body)
+}
+
+fn frame_of(client_id: &'static str, key: i16, version: i16, correlation_id: i32, body: &[u8]) -> Bytes {
     let mut header = RequestHeader::default();
     header.request_api_key = key;
     header.request_api_version = version;
     header.correlation_id = correlation_id;
-    header.client_id = Some(StrBytes::from_static_str("test"));
+    header.client_id = Some(StrBytes::from_static_str(client_id));
     let header_version = ottla_protocol::api::Api::of(key).map_or(1, |api| api.request_header_version(version));
     let mut out = BytesMut::new();
     out.put_i32(0);

@@ -14,6 +14,7 @@ use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, Encodable, Request};
 use ottla_base::ids::Uuid;
 use ottla_broker::boot::Options;
+use ottla_broker::telemetry::metrics::TopicMeter;
 use ottla_protocol::generated::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -145,6 +146,7 @@ fn another_number_of_fetchers_holds_at_once() {
 struct Asked {
     by: Client,
     header: RequestHeader,
+    request: FetchRequest,
 }
 
 impl Asked {
@@ -152,24 +154,139 @@ impl Asked {
         let mut frame = by.receive_frame().expect("the follower does not give up");
         let header = RequestHeader::decode(&mut frame, 2).unwrap();
         assert_eq!((header.request_api_key, header.request_api_version), (FetchRequest::KEY, 17));
-        Asked { by, header }
+        Asked { by, header, request: FetchRequest::decode(&mut frame, 17).unwrap() }
     }
 
     /// Sends the record at `offset`.
-    fn answer(mut self, topic_id: Uuid, offset: i64) -> Client {
+    fn answer(self, topic_id: Uuid, offset: i64) -> Client {
         let mut record = BatchBuilder::new(offset);
         let record = record.partition_leader_epoch(0).append_kv(now_ms(), None, Some(b"v")).build().unwrap();
         let partition =
             fetch_response::PartitionData::default().with_high_watermark(offset + 1).with_log_start_offset(0);
-        let topic = fetch_response::FetchableTopicResponse::default()
-            .with_topic_id(topic_id)
-            .with_partitions(vec![partition.with_records(Some(record))]);
+        self.respond(topic_id, vec![partition.with_records(Some(record))])
+    }
+
+    /// The index and the offset of each partition that the request names.
+    fn named(&self) -> Vec<(i32, i64)> {
+        self.request.topics.iter().flat_map(|it| &it.partitions).map(|it| (it.partition, it.fetch_offset)).collect()
+    }
+
+    fn respond(mut self, topic_id: Uuid, partitions: Vec<fetch_response::PartitionData>) -> Client {
+        let topic =
+            fetch_response::FetchableTopicResponse::default().with_topic_id(topic_id).with_partitions(partitions);
         let mut frame = BytesMut::new();
         let header = ResponseHeader::default().with_correlation_id(self.header.correlation_id);
         header.encode(&mut frame, 1).unwrap();
         FetchResponse::default().with_session_id(5).with_responses(vec![topic]).encode(&mut frame, 17).unwrap();
         self.by.send_frame(&frame);
         self.by
+    }
+}
+
+/// Has the broker follow a new topic `t` of broker 2. Returns the topic's id, and the first fetch of the session.
+fn followed(broker: &Broker, other: &Follower, partitions: i32) -> (Uuid, Asked) {
+    replicated_on(&mut broker.connect(), "t", partitions, [2, 1]);
+    let topic_id = broker.node().unwrap().node().metadata.image().topic("t").unwrap().id;
+    loop {
+        // The fetcher may have started before it had all partitions. It starts again when its connection is closed.
+        let asked = Asked::next(Client::on(other.listener.accept().unwrap().0));
+        if asked.named().len() == partitions as usize {
+            return (topic_id, asked);
+        }
+    }
+}
+
+#[test]
+fn a_follower_names_only_its_new_replica_unless_it_has_missed_a_response() {
+    for count in [5, 50] {
+        let broker = leader();
+        let other = Follower::join(&broker);
+        let (topic_id, first) = followed(&broker, &other, count);
+        let waiting = Asked::next(first.respond(topic_id, Vec::new()));
+        replicated_on(&mut broker.connect(), "new", 1, [2, 1]);
+        let mut next = Asked::next(Client::on(other.listener.accept().unwrap().0));
+        assert_eq!((next.request.session_id, next.request.session_epoch, next.named().len()), (5, 2, 1));
+        let _open = waiting.respond(topic_id, vec![fetch_response::PartitionData::default()]);
+        while next.request.session_epoch != 0 {
+            assert!(next.request.session_epoch < 100_000, "the session does not restart");
+            next = Asked::next(next.respond(topic_id, Vec::new()));
+        }
+        assert_eq!(next.named().len(), count as usize + 1);
+    }
+}
+
+#[test]
+fn a_leader_reads_only_what_has_changed_for_an_idle_follower() {
+    for count in [5, 50] {
+        let broker = leader();
+        let node = broker.node().unwrap().node();
+        let mut follower = Follower::join(&broker);
+        let mut client = broker.connect();
+        replicated(&mut client, "t", count);
+        let all = Vec::from_iter((0..count).map(|index| ("t", index, 0)));
+        let first = fetch_request(&all).with_replica_id(BrokerId(2)).with_session_epoch(0);
+        let session_id = follower.client.call(&first, 12).session_id;
+        let mut request =
+            fetch_request(&[]).with_replica_id(BrokerId(2)).with_session_id(session_id).with_session_epoch(0);
+        // Returns how many partitions the next fetch reads successfully, and the errors of the others.
+        let mut round = || {
+            let reads = || node.metrics.of_topics(TopicMeter::TotalFetchRequests).0;
+            let before = reads();
+            request.session_epoch += 1;
+            let response = broker.connect().call(&request, 12);
+            assert_eq!(response.error_code, 0);
+            let codes = response.responses.iter().flat_map(|it| &it.partitions).map(|it| it.error_code);
+            (reads() - before, Vec::from_iter(codes.filter(|code| *code != 0)))
+        };
+        replicated(&mut client, "new", 1);
+        let before_ms = node.clock.now().mono_ms;
+        assert_eq!(round(), (0, vec![]));
+        assert!(node.find_replica("t", 0).unwrap().followed_ms() >= Some(before_ms));
+        // A fetch outside the session replaces what the leader knows of the follower.
+        follower.fetch("t", &[(1, 0, 0)]);
+        assert_eq!([round(), round()], [(1, vec![]), (0, vec![])]);
+        reassign(&mut client, "t", &[2, 1]);
+        wait_for("the other leader", || node.metadata.image().topic("t").unwrap().partition(0).unwrap().leader == 2);
+        assert_eq!(round(), (0, vec![6]), "NOT_LEADER_OR_FOLLOWER");
+    }
+}
+
+/// Responds to a ListOffsets with `offset` for each partition. Returns how many partitions it has named.
+fn respond_with_offset(by: &mut Client, offset: i64) -> usize {
+    use list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
+    let mut frame = by.receive_frame().unwrap();
+    let header = RequestHeader::decode(&mut frame, 2).unwrap();
+    assert_eq!(header.request_api_key, ListOffsetsRequest::KEY);
+    let asked = ListOffsetsRequest::decode(&mut frame, 7).unwrap().topics.remove(0);
+    let found = ListOffsetsPartitionResponse::default().with_offset(offset);
+    let partitions = asked.partitions.iter().map(|it| found.clone().with_partition_index(it.partition_index));
+    let topic = ListOffsetsTopicResponse::default().with_name(asked.name).with_partitions(partitions.collect());
+    let mut frame = BytesMut::new();
+    ResponseHeader::default().with_correlation_id(header.correlation_id).encode(&mut frame, 1).unwrap();
+    ListOffsetsResponse::default().with_topics(vec![topic]).encode(&mut frame, 7).unwrap();
+    by.send_frame(&frame);
+    asked.partitions.len()
+}
+
+#[test]
+fn replicas_that_are_out_of_range_take_two_requests_and_hold_up_no_other() {
+    for count in [5, 50] {
+        let broker = leader();
+        let node = broker.node().unwrap().node();
+        let other = Follower::join(&broker);
+        let (topic_id, first) = followed(&broker, &other, count + 1);
+        let out_of_range =
+            |index| fetch_response::PartitionData::default().with_partition_index(index).with_error_code(1);
+        // One of the logs cannot restart, as if its disk were slow.
+        let _waiting = node.replicas.get(topic_id, 1).unwrap().with_partition(|_, _| {
+            let mut by = first.respond(topic_id, (1..=count).map(out_of_range).collect());
+            assert_eq!([7, 9].map(|offset| respond_with_offset(&mut by, offset)), [count as usize; 2]);
+            let waiting = Asked::next(Asked::next(by).answer(topic_id, 0));
+            assert_eq!(waiting.named(), [(0, 1)]);
+            waiting
+        });
+        let next = Asked::next(Client::on(other.listener.accept().unwrap().0));
+        assert_eq!(next.named(), Vec::from_iter((1..=count).map(|index| (index, 7))));
     }
 }
 
@@ -486,4 +603,41 @@ fn a_smaller_isr_counts_together_with_the_floor_that_it_was_agreed_on_by() {
     let partition = || node.metadata.image_full().partition(replica.topic_id, 0).cloned().unwrap();
     wait_for("the smaller ISR", || partition().isr[..] == [1]);
     assert_eq!(partition().elr[..], [2]);
+}
+
+#[test]
+fn produces_that_wait_for_a_follower_leave_the_memory_to_others() {
+    const BUDGET: usize = 4 << 20;
+    let waits = ["broker.session.timeout.ms=600000", "replica.lag.time.max.ms=600000"];
+    let broker =
+        Broker::with(&[waits[0], waits[1], "queued.max.request.bytes=4194304", "socket.request.max.bytes=1048576"]);
+    let mut client = broker.connect();
+    create(&mut client, "other", 1, &[]);
+    let mut follower = Follower::join(&broker);
+    let node = broker.node().unwrap().node();
+    let records = batch(&[&"v".repeat(300_000)]);
+    // A batch of this size is compressed on another thread, so each Produce pauses while the earlier ones wait.
+    for (count, compression) in [(3, "producer"), (30, "producer"), (3, "snappy")] {
+        let topic = unique("stalled");
+        replicated(&mut client, &topic, 1);
+        let altered = client.call(&alter_request(2, &topic, &[("compression.type", 0, Some(compression))]), 1);
+        assert_eq!(altered.responses[0].error_code, 0);
+        let replica = node.find_replica(&topic, 0).unwrap();
+        let request = produce_request(&topic, 0, records.clone(), -1).with_timeout_ms(ENDLESS_WAIT_MS);
+        let mut producers: Vec<_> = (0..count).map(|_| broker.connect()).collect();
+        let mut sent = 0;
+        for producer in &mut producers {
+            (0..4).for_each(|_| producer.send(&request, 9));
+            sent += 4;
+            wait_for("the appends", || replica.view().log.log_end_offset == sent);
+        }
+        wait_for("the records' memory", || node.budget.used() < (count * 4 * 8192).min(BUDGET / 4));
+        assert_eq!(produce(&mut client, "other", records.clone()).error_code, 0);
+        assert_eq!(replica.view().log.high_watermark, 0);
+        follower.fetch(&topic, &[(0, 0, sent)]);
+        for offset in 0..sent {
+            let response = producers[offset as usize / 4].receive::<ProduceRequest>(9);
+            assert_eq!(response.responses[0].partition_responses[0].base_offset, offset);
+        }
+    }
 }

@@ -29,6 +29,9 @@ mod inspection;
 mod joining;
 mod large_groups;
 mod links;
+// Only a build with debug assertions counts locks.
+#[cfg(debug_assertions)]
+mod locks;
 mod message_imports;
 mod moves;
 mod observers;

@@ -196,3 +196,25 @@ fn an_open_transaction_shows_in_the_metrics_until_it_ends() {
     assert_shown(address, r#"ottla_transactional_ids{state="CompleteCommit"} 1.0"#);
     assert!(has_no_age() && !get(address, "/metrics").contains("ottla_partition_open_transaction_offset{"));
 }
+
+#[test]
+fn produces_that_wait_for_a_coordinator_get_only_a_share_of_the_memory() {
+    const NOT_ENOUGH_REPLICAS: i16 = 19;
+    let broker = Broker::start();
+    let mut producer = Producer::first(&broker);
+    let budget = &broker.node().unwrap().node().verification_budget;
+    let mut write = |sequence, is_share_taken: bool| {
+        let mut others = ottla_broker::limits::budget::Reservation::new(budget);
+        assert!(!is_share_taken || others.try_grow(budget.limit()));
+        let records = build(|b| {
+            b.producer(producer.id, producer.epoch, sequence).transactional(true);
+            b.append_kv(now_ms(), None, Some(&[0; 100_000]));
+        });
+        let request = produce_request("t", 0, records, -1).with_transactional_id(Some(id()));
+        producer.client.call(&request, 12).responses[0].partition_responses[0].error_code
+    };
+    assert_eq!(write(0, true), NOT_ENOUGH_REPLICAS);
+    assert_ne!(write(1, false), 0, "a later batch does not overtake the rejected one");
+    assert_eq!(write(0, false), 0);
+    assert_eq!(write(1, true), 0, "an open transaction needs no coordinator");
+}

@@ -17,7 +17,7 @@ use ottla_base::ids::Uuid;
 use ottla_base::rng::Rng;
 use ottla_base::storage::Storage;
 use ottla_controller::activation::bootstrap_records;
-use ottla_controller::core::{ControllerError, SnapshotConfig};
+use ottla_controller::core::{ControllerError, Outputs, SnapshotConfig};
 use ottla_controller::raft::format::write_bootstrap;
 use ottla_controller::raft::metadata_log::MetadataLogConfig;
 use ottla_controller::raft::node::RaftParams;
@@ -207,12 +207,21 @@ fn agrees(expected: &State, found: &State) -> bool {
         })
 }
 
+/// Drives a controller whose snapshots take no time.
+pub fn drive(core: &mut ControllerCore, now: Now) -> Result<Outputs, ControllerError> {
+    let mut outputs = core.drive(now)?;
+    if let Some(job) = outputs.snapshot.take() {
+        core.snapshot_encoded(job.run())?;
+    }
+    Ok(outputs)
+}
+
 impl World {
     /// Starts the controller: what it replays has to be what was answered.
     pub fn boot_controller(&mut self) -> Run<ControllerCore> {
         format(&self.disk, self.metadata.dynamic, self.now)?;
         let mut core = ControllerCore::open(params(&self.disk), self.now, self.rng.fork())?;
-        core.drive(self.now)?;
+        drive(&mut core, self.now)?;
         self.check_image(core.image())?;
         let epoch = core.node().epoch();
         ensure!(epoch > self.metadata.epoch, "epoch {epoch} leads again");
@@ -270,7 +279,7 @@ impl World {
         self.metadata.next_token += 1;
         let token = self.metadata.next_token;
         core.request(token, request, self.now)?;
-        for completed in core.drive(self.now)?.completed {
+        for completed in drive(core, self.now)?.completed {
             if completed.token == token {
                 return completed.result.map_err(|e| Stop::Violation(format!("{request:?} is refused: {e}")));
             }
@@ -329,7 +338,7 @@ impl World {
                 return Ok(());
             }
         }
-        let outputs = core.drive(self.now)?;
+        let outputs = drive(core, self.now)?;
         for completed in outputs.completed {
             let Some(at) = self.metadata.pending.iter().position(|(token, _)| *token == completed.token) else {
                 continue;

@@ -1,6 +1,6 @@
 //! What every other crate stands on: plain types and the seams to the outside world.
 //!
-//! Modules in reading order: [`ids`], [`clock`], [`rng`], [`wire`], [`scram`], [`storage`], [`java`], [`json`], [`pattern`],
+//! Modules in reading order: [`ids`], [`clock`], [`rng`], [`wire`], [`scram`], [`storage`], [`sync`], [`java`], [`json`], [`pattern`],
 //! [`config`].
 //! Runs on whatever thread calls it; holds no state of its own.
 //!
@@ -19,4 +19,5 @@ pub mod pattern;
 pub mod rng;
 pub mod scram;
 pub mod storage;
+pub mod sync;
 pub mod wire;

@@ -9,9 +9,10 @@ use ottla_metadata::VersionedRecord;
 use ottla_metadata::acl::host::Hosts;
 use ottla_metadata::acl::{Acl, CLUSTER_NAME, Filter, Operation, PatternType, Permission, ResourceType};
 use ottla_record::generated::metadata::{AccessControlEntryRecord, MetadataRecord, RemoveAccessControlEntryRecord};
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
-/// The most comparisons (filters times entries) in one request. The controller does nothing else meanwhile.
+/// The most comparisons of a filter with an entry in one request. The controller does nothing else meanwhile.
 const COMPARISONS_MAX: usize = 100_000_000;
 
 fn invalid(text: impl Into<String>) -> ApiError {
@@ -23,9 +24,7 @@ pub(super) fn create(ctx: &Context<'_>, acls: &[Acl], rng: &mut Rng) -> Decision
     let results: Vec<ApiError> = acls.iter().map(|acl| check(ctx, acl).err().unwrap_or(ApiError::NONE)).collect();
     let valid = acls.iter().zip(&results).filter(|(_, result)| !result.is_failure());
     let mut new: BTreeSet<Acl<&str>> = valid.map(|(acl, _)| acl.map(String::as_str)).collect();
-    for record in ctx.image.acls() {
-        new.remove(&Acl::of(record));
-    }
+    new.retain(|acl| !ctx.image.has_acl(acl));
     let record = |acl: Acl<&str>| AccessControlEntryRecord {
         id: random_uuid(rng),
         resource_type: acl.resource_type.code(),
@@ -75,10 +74,8 @@ fn check(ctx: &Context<'_>, acl: &Acl) -> Result<(), ApiError> {
 
 /// Deletes ACLs. An entry that matches several filters is in the result of each.
 pub(super) fn delete(ctx: &Context<'_>, filters: &[Filter]) -> Result<Decision, ApiError> {
-    if filters.len().saturating_mul(ctx.image.acl_count()) > COMPARISONS_MAX {
-        return Err(invalid(format!("{} filters are too many for so many ACLs: send fewer at a time.", filters.len())));
-    }
-    let all: Vec<_> = ctx.image.acls().map(|record| (record.id, Acl::of(record))).collect();
+    check_comparisons(ctx, filters)?;
+    let all = LazyCell::new(|| Vec::from_iter(ctx.image.acls().map(|record| (record.id, Acl::of(record)))));
     let mut ids = BTreeSet::new();
     let mut results = Vec::new();
     let mut count = 0;
@@ -90,8 +87,15 @@ pub(super) fn delete(ctx: &Context<'_>, filters: &[Filter]) -> Result<Decision, 
             continue;
         }
         let mut deleted = Vec::new();
-        for (id, acl) in all.iter().filter(|(_, acl)| filter.matches(acl)) {
-            ids.insert(*id);
+        let mut matching: Vec<_> = match ctx.image.acl_candidates(filter) {
+            Some(few) => {
+                few.map(|record| (record.id, Acl::of(record))).filter(|(_, acl)| filter.matches(acl)).collect()
+            }
+            None => all.iter().filter(|(_, acl)| filter.matches(acl)).cloned().collect(),
+        };
+        matching.sort_unstable_by_key(|(id, _)| *id);
+        for (id, acl) in matching {
+            ids.insert(id);
             count += 1;
             if ids.len() > RECORDS_PER_USER_OP_MAX || count > 10 * RECORDS_PER_USER_OP_MAX {
                 let why =
@@ -105,4 +109,18 @@ pub(super) fn delete(ctx: &Context<'_>, filters: &[Filter]) -> Result<Decision, 
     let record =
         |id| VersionedRecord::new(MetadataRecord::RemoveAccessControlEntry(RemoveAccessControlEntryRecord { id }), 0);
     Ok(Decision::atomic(ids.into_iter().map(record).collect(), Response::DeleteAcls(results)))
+}
+
+fn check_comparisons(ctx: &Context<'_>, filters: &[Filter]) -> Result<(), ApiError> {
+    let mut comparisons = 0;
+    for filter in filters {
+        comparisons += ctx.image.acl_candidates(filter).map_or(ctx.image.acl_count(), Iterator::count);
+        if comparisons > COMPARISONS_MAX {
+            return Err(invalid(format!(
+                "{} filters are too many for so many ACLs: send fewer at a time.",
+                filters.len()
+            )));
+        }
+    }
+    Ok(())
 }

@@ -17,7 +17,6 @@ use ottla_metadata::{ConfigResource, Configs, MetadataImage, TopicImage, Version
 use ottla_record::generated::metadata::{ClearElrRecord, ConfigRecord, MetadataRecord, PartitionChangeRecord};
 use ottla_storage::remote_log::metadata_topic;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 pub const MIN_INSYNC_REPLICAS: &str = keys::MIN_INSYNC_REPLICAS.name;
 pub const UNCLEAN_LEADER_ELECTION_ENABLE: &str = keys::UNCLEAN_LEADER_ELECTION_ENABLE.name;
@@ -401,8 +400,11 @@ pub(crate) fn clear_elr_records_as_needed(ctx: &Context<'_>, records: &[Versione
         {
             let of_topic = config.resource_type == ConfigResource::TOPIC;
             let topic_name = if of_topic { config.resource_name.clone() } else { String::new() };
-            let is_meant = |topic: &&Arc<TopicImage>| topic_name.is_empty() || *topic.name == *topic_name;
-            let kept: Vec<_> = ctx.image.topics().filter(is_meant).flat_map(|t| still_eligible(ctx, t)).collect();
+            let kept: Vec<_> = if topic_name.is_empty() {
+                ctx.image.topics().flat_map(|topic| still_eligible(ctx, topic)).collect()
+            } else {
+                ctx.image.topic(&topic_name).into_iter().flat_map(|topic| still_eligible(ctx, topic)).collect()
+            };
             let clear = MetadataRecord::ClearElr(ClearElrRecord { topic_name });
             clearing.push(VersionedRecord::new(clear, 0));
             clearing.extend(kept);

@@ -16,7 +16,7 @@
 use crate::activation::activation_records;
 use crate::decide::{Basis, Controller, ControllerConfig, Decision, RECORDS_PER_USER_OP_MAX};
 use crate::raft::batches::{self, MetadataBatch, Payload};
-use crate::raft::checkpoint::{self, CheckpointError, SnapshotId, Sync};
+use crate::raft::checkpoint::{self, CheckpointError, SnapshotId};
 use crate::raft::entry_log::EntryLog;
 use crate::raft::format::{metadata_partition_dir, read_bootstrap};
 use crate::raft::inheritance;
@@ -123,7 +123,8 @@ pub struct Outputs {
     pub is_replaced: bool,
     /// A sync to run off the controller thread and report to [`ControllerCore::synced`]. No other is issued until then.
     pub sync: Option<NodeSync>,
-    /// A snapshot to encode for a voter off the controller thread, and to pass to [`ControllerCore::snapshot_encoded`].
+    /// A snapshot to make off the controller thread, and to pass to [`ControllerCore::snapshot_encoded`]. No other is
+    /// issued until then.
     pub snapshot: Option<SnapshotJob>,
 }
 
@@ -144,6 +145,17 @@ struct Active {
     proposed: VecDeque<MetadataBatch>,
 }
 
+/// What the running [`SnapshotJob`] is for.
+#[derive(Clone, Copy, Debug)]
+enum SnapshotPurpose {
+    /// Another voter needs the state at raft's `index`. The job began in `term`.
+    Voter { term: u64, index: u64 },
+    /// It is this node's next snapshot, whose last record has the timestamp `last_ms`.
+    Disk { begun: Now, last_ms: i64 },
+    /// It was meant for the disk, but the leader's snapshot has replaced the state since.
+    Superseded,
+}
+
 /// One node's controller.
 #[derive(Debug)]
 pub struct ControllerCore {
@@ -160,8 +172,8 @@ pub struct ControllerCore {
     rng: Rng,
     snapshots: SnapshotConfig,
     snapshot: Option<SnapshotId>,
-    /// While a [`SnapshotJob`] is under way: the term in which it began, and raft's index of its state.
-    encoding: Option<(u64, u64)>,
+    /// Set while a [`SnapshotJob`] is running.
+    encoding: Option<SnapshotPurpose>,
     /// The time of the last record in `snapshot`; unknown for a snapshot that was found at startup.
     snapshot_last_ms: Option<i64>,
     bytes_since_snapshot: u64,
@@ -316,9 +328,10 @@ impl ControllerCore {
         Ok(())
     }
 
-    /// Reports, before [`Self::tick`], that the call is well past [`Self::next_deadline_ms`]. The process was paused
-    /// and has not read the brokers' heartbeats, so they are not fenced for it.
+    /// Reports, before [`Self::tick`], that the call is well past [`Self::next_deadline_ms`]. The thread was busy or
+    /// paused and has read no heartbeats, so neither brokers nor voters are taken for dead because of it.
     pub fn was_late(&mut self, now: Now) {
+        self.node.skip_missed_ticks(now);
         self.controller.was_late(now);
     }
 
@@ -326,8 +339,8 @@ impl ControllerCore {
     pub fn next_deadline_ms(&self) -> Option<u64> {
         let decides = self.active.is_some() && !self.node.is_stopping();
         let sessions = if decides { self.controller.next_deadline_ms() } else { None };
-        let snapshot =
-            (self.snapshots.interval_ms > 0 && self.bytes_since_snapshot > 0).then_some(self.next_snapshot_ms);
+        let is_timed = self.snapshots.interval_ms > 0 && self.bytes_since_snapshot > 0 && self.encoding.is_none();
+        let snapshot = is_timed.then_some(self.next_snapshot_ms);
         [self.node.next_deadline_ms(), sessions, snapshot].into_iter().flatten().min()
     }
 
@@ -361,8 +374,7 @@ impl ControllerCore {
         self.complete_waiting();
         outputs.completed = std::mem::take(&mut self.completed);
         outputs.image = self.publish(!outputs.committed.is_empty());
-        self.maybe_snapshot(now)?;
-        outputs.snapshot = self.begin_encoding(now);
+        outputs.snapshot = self.next_snapshot_job(now)?;
         outputs.sync = self.node.begin_sync(now);
         Ok(outputs)
     }
@@ -382,6 +394,9 @@ impl ControllerCore {
 
     /// Replaces this node's state with the leader's snapshot.
     fn install(&mut self, received: Received, now: Now) {
+        if self.is_writing_snapshot() {
+            self.encoding = Some(SnapshotPurpose::Superseded);
+        }
         self.committed = received.replayed;
         self.jumped = true;
         self.snapshot = Some(received.id);
@@ -390,23 +405,42 @@ impl ControllerCore {
         self.next_snapshot_ms = now.mono_ms.saturating_add(self.snapshots.interval_ms);
     }
 
-    /// Starts a snapshot for voters that are too far behind for entries.
-    fn begin_encoding(&mut self, now: Now) -> Option<SnapshotJob> {
+    /// Starts a snapshot for voters that are too far behind for entries, or else for the disk if one is due.
+    fn next_snapshot_job(&mut self, now: Now) -> Result<Option<SnapshotJob>, ControllerError> {
         if self.encoding.is_some() || self.committed.loader.transaction_start_offset().is_some() {
-            return None;
+            return Ok(None);
         }
-        self.encoding = Some((self.node.term(), self.node.wanted_snapshot()?));
-        Some(self.snapshot_job(now))
+        if let Some(index) = self.node.wanted_snapshot() {
+            self.encoding = Some(SnapshotPurpose::Voter { term: self.node.term(), index });
+            return Ok(Some(self.snapshot_job(now)));
+        }
+        self.is_snapshot_due(now).then(|| self.begin_disk_snapshot(now)).transpose()
     }
 
     /// Completes a [`SnapshotJob`].
     pub fn snapshot_encoded(&mut self, encoded: EncodedSnapshot) -> Result<(), ControllerError> {
         let (id, bytes) = checked(encoded)?;
-        // In another term, an inherited log may have been replaced.
-        if let Some((_, index)) = self.encoding.take().filter(|(term, _)| *term == self.node.term()) {
-            self.node.offer_snapshot(index, id, &bytes);
+        match self.encoding.take() {
+            Some(SnapshotPurpose::Voter { term, index }) if term == self.node.term() => {
+                self.node.offer_snapshot(index, id, &bytes);
+            }
+            // In another term, an inherited log may have been replaced.
+            Some(SnapshotPurpose::Voter { .. }) | None => {}
+            Some(SnapshotPurpose::Disk { begun, last_ms }) if !self.node.has_unreported_snapshot() => {
+                self.finish_disk_snapshot(id, last_ms, begun)?;
+                tracing::info!("Generated the snapshot {} of {} bytes.", id.file_name(), bytes.len());
+            }
+            Some(SnapshotPurpose::Disk { .. } | SnapshotPurpose::Superseded) => {
+                // Listing removes the temporary file, if it is still there.
+                checkpoint::list(&*self.storage, &self.dir)?;
+            }
         }
         Ok(())
+    }
+
+    /// Whether a running [`SnapshotJob`] writes to the directory, which must then stay locked.
+    pub fn is_writing_snapshot(&self) -> bool {
+        matches!(self.encoding, Some(SnapshotPurpose::Disk { .. } | SnapshotPurpose::Superseded))
     }
 
     /// Returns the committed state, even inside a metadata transaction. While [`RaftNode::is_inheriting`], returns the
@@ -591,38 +625,49 @@ impl ControllerCore {
         }
     }
 
-    /// Writes a snapshot if enough bytes or time have passed. The cost grows with the state, which is small.
-    fn maybe_snapshot(&mut self, now: Now) -> Result<(), ControllerError> {
+    /// Whether enough bytes or time have passed since the last snapshot.
+    fn is_snapshot_due(&self, now: Now) -> bool {
         let due = self.snapshots.interval_ms > 0 && now.mono_ms >= self.next_snapshot_ms;
         let wanted = self.bytes_since_snapshot > self.snapshots.bytes_max || (due && self.bytes_since_snapshot > 0);
         // Later snapshots take the place of the first one, whose bootstrap records are needed until they are in the
         // log.
         let is_founded = self.image().metadata_version().is_some();
-        if wanted && is_founded && self.committed.loader.transaction_start_offset().is_none() {
-            self.write_snapshot(now)?;
-        }
-        Ok(())
+        wanted && is_founded
     }
 
     fn snapshot_job(&self, now: Now) -> SnapshotJob {
         let voters = (self.node.kraft_version() >= 1).then(|| self.node.voters().clone());
-        SnapshotJob { image: self.image().clone(), voters, wall_ms: now.wall_ms }
+        SnapshotJob { image: self.image().clone(), voters, wall_ms: now.wall_ms, destination: None }
     }
 
-    /// Writes a snapshot of the committed state now.
+    /// Writes a snapshot of the committed state on this thread, unless a [`SnapshotJob`] is running.
     pub fn write_snapshot(&mut self, now: Now) -> Result<(), ControllerError> {
+        if self.encoding.is_some() {
+            return Ok(());
+        }
+        let job = self.begin_disk_snapshot(now)?;
+        self.snapshot_encoded(job.run())
+    }
+
+    fn begin_disk_snapshot(&mut self, now: Now) -> Result<SnapshotJob, ControllerError> {
         // A snapshot beyond the end of the log is taken for one of the leader's that was not installed.
         self.node.log().flush(now)?;
-        let (id, bytes) = checked(self.snapshot_job(now).run())?;
-        let name = id.file_name();
-        let failed = |error| ControllerError::Checkpoint { name: name.clone(), error };
-        checkpoint::write(&*self.storage, &self.dir, &name, &bytes, Sync::FileAndName).map_err(failed)?;
-        tracing::info!("Generated the snapshot {name} of {} bytes.", bytes.len());
-        let previous = self.snapshot.replace(id);
         let last_ms = self.image().provenance().last_contained_log_time_ms;
-        let previous_ms = self.snapshot_last_ms.replace(last_ms);
+        self.encoding = Some(SnapshotPurpose::Disk { begun: now, last_ms });
         self.bytes_since_snapshot = 0;
         self.next_snapshot_ms = now.mono_ms.saturating_add(self.snapshots.interval_ms);
+        Ok(SnapshotJob { destination: Some((self.storage.clone(), self.dir.clone())), ..self.snapshot_job(now) })
+    }
+
+    /// Gives a synced snapshot its final name, and then deletes what it makes obsolete.
+    fn finish_disk_snapshot(&mut self, id: SnapshotId, last_ms: i64, now: Now) -> Result<(), ControllerError> {
+        let name = id.file_name();
+        self.storage
+            .rename(&self.dir.join(id.temporary_name()), &self.dir.join(&name))
+            .and_then(|()| self.storage.sync_dir(&self.dir))
+            .map_err(|error| ControllerError::Checkpoint { name, error: error.into() })?;
+        let previous = self.snapshot.replace(id);
+        let previous_ms = self.snapshot_last_ms.replace(last_ms);
         // Keep the previous snapshot until the next one: a reader may still be fetching it.
         if let Some(previous) = previous {
             for old in checkpoint::list(&*self.storage, &self.dir)?.into_iter().filter(|old| *old < previous) {

@@ -11,6 +11,7 @@ use ottla_base::ids::{DIRECTORY_LOST, REMOTE_LOG_METADATA_TOPIC, Uuid};
 use ottla_metadata::partition::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
 use ottla_metadata::{BrokerRegistration, TopicImage, VersionedRecord};
 use ottla_record::generated::metadata::MetadataRecord;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Which partitions an event is about. Found by walking all of them: such events are rare.
@@ -25,7 +26,7 @@ pub(crate) enum PartitionsOf {
     /// A replica lies in this directory.
     Directory(Uuid),
     /// Exactly these.
-    Listed(Vec<(Uuid, i32)>),
+    Listed(BTreeSet<(Uuid, i32)>),
 }
 
 impl PartitionsOf {
@@ -345,7 +346,7 @@ pub(crate) fn assign_replicas_to_dirs(ctx: &Context<'_>, request: &AssignReplica
         ApiError::new(KafkaError::BrokerIdNotRegistered, format!("Broker ID {broker} is not currently registered"))
     })?;
     let mut records = Vec::new();
-    let mut offline = Vec::new();
+    let mut offline = BTreeSet::new();
     let mut lost = Vec::new();
     let mut assign = |directory: Uuid, topic: Option<&Arc<TopicImage>>, index: i32| -> KafkaError {
         let Some(topic) = topic else { return KafkaError::UnknownTopicId };
@@ -359,7 +360,7 @@ pub(crate) fn assign_replicas_to_dirs(ctx: &Context<'_>, request: &AssignReplica
         let is_online = registration.has_online_dir(directory);
         let is_lost = has_lost_log(ctx, registration, request, topic.id, index, partition);
         if !is_online && !is_lost {
-            offline.push((topic.id, index));
+            offline.insert((topic.id, index));
         }
         if (is_lost || is_online && partition.leader == NO_LEADER)
             && let Some(position) = partition.replicas.iter().position(|id| *id == broker)

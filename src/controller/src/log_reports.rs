@@ -174,14 +174,13 @@ pub(crate) fn act_on_reports(ctx: &Context<'_>, id: i32) -> Vec<VersionedRecord>
 
 /// Completes the reassignments of broker `id` that have only waited for its logs to be intact.
 pub(crate) fn complete_reassignments(ctx: &Context<'_>, id: i32) -> Vec<VersionedRecord> {
-    let mut records = Vec::new();
-    for topic in ctx.image.topics() {
-        let is_removing = |it: &PartitionRegistration| !it.removing_replicas.is_empty() && it.isr.contains(&id);
-        for (index, partition) in topic.partitions.iter().filter(|(_, partition)| is_removing(partition)) {
-            records.extend(change(ctx, topic, *index, partition, &|broker| ctx.is_active(broker), |_| {}));
-        }
-    }
-    records
+    ctx.image
+        .partitions_removing_replicas()
+        .filter(|(_, _, partition)| partition.isr.contains(&id))
+        .filter_map(|(topic, index, partition)| {
+            change(ctx, topic, index, partition, &|broker| ctx.is_active(broker), |_| {})
+        })
+        .collect()
 }
 
 fn current_reports<'a>(

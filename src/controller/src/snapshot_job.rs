@@ -1,12 +1,17 @@
-//! The encoding of the committed state as a checkpoint, apart from the controller.
+//! Encodes the committed state as a checkpoint, and writes it, off the controller's thread.
 //!
-//! With hundreds of thousands of partitions it outlasts an election. A leader that encoded a snapshot for a voter on
-//! its own thread would be replaced before it could send it, and so would each successor.
+//! With hundreds of thousands of partitions this takes seconds, in which the controller has to keep deciding.
+//!
+//! Invariant: a job writes only a temporary file of its own, which every startup removes. The controller's thread gives
+//! the file its final name, because only it knows whether the state has been replaced in the meantime.
 
 use crate::raft::checkpoint::{self, CheckpointError, NewCheckpoint, SnapshotId};
 use crate::raft::voters::VoterSet;
 use bytes::Bytes;
+use ottla_base::storage::Storage;
 use ottla_metadata::MetadataImage;
+use std::path::PathBuf;
+use std::sync::Arc;
 
 /// The state of one moment. It shares its memory with the controller's.
 #[derive(Debug)]
@@ -15,6 +20,8 @@ pub struct SnapshotJob {
     /// `None` in a static quorum.
     pub(super) voters: Option<VoterSet>,
     pub(super) wall_ms: i64,
+    /// The disk and the directory to write to. `None` if only the bytes are needed.
+    pub(super) destination: Option<(Arc<dyn Storage>, PathBuf)>,
 }
 
 /// The result of a [`SnapshotJob`].
@@ -25,7 +32,7 @@ pub struct EncodedSnapshot {
 }
 
 impl SnapshotJob {
-    /// Encodes the snapshot, in time proportional to the state.
+    /// Encodes the snapshot and writes it if it has a destination, in time proportional to the state.
     pub fn run(&self) -> EncodedSnapshot {
         let provenance = self.image.provenance();
         let id =
@@ -36,6 +43,12 @@ impl SnapshotJob {
             voters: self.voters.as_ref(),
             records: &self.image.to_records(),
             wall_ms: self.wall_ms,
+        });
+        let bytes = bytes.and_then(|bytes| {
+            if let Some((storage, dir)) = &self.destination {
+                checkpoint::write_synced(&**storage, &dir.join(id.temporary_name()), &bytes)?;
+            }
+            Ok(bytes)
         });
         EncodedSnapshot { id, bytes }
     }

@@ -130,11 +130,16 @@ impl MetadataImage {
                 changes.producer_ids = true;
             }
             MetadataRecord::AccessControlEntry(r) => {
-                self.acls.insert(r.id, Arc::new(r.clone()));
+                let record = Arc::new(r.clone());
+                if let Some(replaced) = self.acls.insert(r.id, record.clone()) {
+                    self.acl_index.remove(replaced);
+                }
+                self.acl_index.insert(record);
                 changes.acls = true;
             }
             MetadataRecord::RemoveAccessControlEntry(r) => {
-                self.acls.remove(&r.id).ok_or(ApplyError::UnknownAcl(r.id))?;
+                let removed = self.acls.remove(&r.id).ok_or(ApplyError::UnknownAcl(r.id))?;
+                self.acl_index.remove(removed);
                 changes.acls = true;
             }
             MetadataRecord::UserScramCredential(r) => {
@@ -234,9 +239,7 @@ impl MetadataImage {
         if r.partition_id < 0 {
             return Err(ApplyError::BadPartition(r.partition_id));
         }
-        let partition = Arc::new(PartitionRegistration::from_record(r)?);
-        let topic = self.topics.get_mut(&r.topic_id).ok_or(ApplyError::UnknownTopicId(r.topic_id))?;
-        let before = Arc::make_mut(topic).partitions.insert(r.partition_id, partition);
+        let before = self.put_partition(r.topic_id, r.partition_id, PartitionRegistration::from_record(r)?)?;
         changes.partition(r.topic_id, r.partition_id, before.as_ref());
         Ok(())
     }
@@ -246,20 +249,35 @@ impl MetadataImage {
         let before = self.partition(r.topic_id, r.partition_id).ok_or(unknown)?.clone();
         let mut partition = (*before).clone();
         partition.merge(r)?;
-        self.put_partition(r.topic_id, r.partition_id, partition);
+        self.put_partition(r.topic_id, r.partition_id, partition)?;
         changes.partition(r.topic_id, r.partition_id, Some(&before));
         Ok(())
     }
 
-    fn put_partition(&mut self, topic_id: Uuid, index: i32, partition: PartitionRegistration) {
-        if let Some(topic) = self.topics.get_mut(&topic_id) {
-            Arc::make_mut(topic).partitions.insert(index, Arc::new(partition));
+    /// Returns the partition that was replaced.
+    fn put_partition(
+        &mut self,
+        topic_id: Uuid,
+        index: i32,
+        partition: PartitionRegistration,
+    ) -> Result<Option<Arc<PartitionRegistration>>, ApplyError> {
+        let topic = Arc::make_mut(self.topics.get_mut(&topic_id).ok_or(ApplyError::UnknownTopicId(topic_id))?);
+        let is_removing = !partition.removing_replicas.is_empty();
+        let before = topic.partitions.insert(index, Arc::new(partition));
+        if is_removing {
+            self.removing_replicas.insert((topic.name.clone(), index));
+        } else if before.as_ref().is_some_and(|before| !before.removing_replicas.is_empty()) {
+            self.removing_replicas.remove(&(topic.name.clone(), index));
         }
+        Ok(before)
     }
 
     fn apply_remove_topic(&mut self, r: &RemoveTopicRecord, changes: &mut Changes) -> Result<(), ApplyError> {
         let topic = self.topics.remove(&r.topic_id).ok_or(ApplyError::UnknownTopicId(r.topic_id))?;
         self.topic_ids.remove(&*topic.name);
+        for (index, _) in topic.partitions.iter().filter(|(_, partition)| !partition.removing_replicas.is_empty()) {
+            self.removing_replicas.remove(&(topic.name.clone(), *index));
+        }
         if has_collision_chars(&topic.name) {
             let unified = unify_collision_chars(&topic.name);
             if let Some(names) = self.colliding_names.get_mut(&unified) {
@@ -292,7 +310,7 @@ impl MetadataImage {
                 partition.elr.clear();
                 partition.last_known_elr.clear();
                 partition.partition_epoch = partition.partition_epoch.saturating_add(1);
-                self.put_partition(topic.id, *index, partition);
+                self.put_partition(topic.id, *index, partition)?;
                 changes.partition(topic.id, *index, Some(before));
             }
         }

@@ -3,8 +3,10 @@
 //! Shared as `Arc<MetadataImage>`: each is an immutable, consistent snapshot. Changed only by `apply`.
 //!
 //! Deliberately not here: answers to requests (handlers build those), and indexes that only a controller needs, except
-//! the one of names that collide in metrics, which every create looks at.
+//! those without which a small request would visit the whole image.
 
+use crate::acl::index::AclIndex;
+use crate::acl::{Acl, Filter};
 use crate::features::{ELIGIBLE_LEADER_REPLICAS_VERSION, METADATA_VERSION, MetadataVersion};
 use crate::partition::PartitionRegistration;
 use crate::registration::{BrokerRegistration, ControllerRegistration, Endpoint};
@@ -114,11 +116,14 @@ pub struct MetadataImage {
     pub(crate) topic_ids: OrdMap<Arc<str>, Uuid>,
     /// Names that hold `.` or `_`, by their form with `_` only.
     pub(crate) colliding_names: OrdMap<String, OrdSet<Arc<str>>>,
+    /// The partitions from which a reassignment is removing replicas, by topic name and index.
+    pub(crate) removing_replicas: OrdSet<(Arc<str>, i32)>,
     pub(crate) configs: OrdMap<ConfigResource, Configs>,
     pub(crate) client_quotas: OrdMap<QuotaEntity, OrdMap<String, f64>>,
     /// First producer id that has not been handed out; `None` before the first block.
     pub(crate) next_producer_id: Option<i64>,
     pub(crate) acls: OrdMap<Uuid, Arc<AccessControlEntryRecord>>,
+    pub(crate) acl_index: AclIndex,
     pub(crate) scram: OrdMap<(i8, String), Arc<UserScramCredentialRecord>>,
     pub(crate) delegation_tokens: OrdMap<String, Arc<DelegationTokenRecord>>,
 }
@@ -139,7 +144,7 @@ impl MetadataImage {
         self.brokers.insert(broker.id, broker);
     }
 
-    /// The topic must be in the image, under the same name.
+    /// The topic must be in the image, under the same name and with the same reassignments.
     pub fn replace_topic(&mut self, topic: TopicImage) {
         self.topics.insert(topic.id, Arc::new(topic));
     }
@@ -222,6 +227,14 @@ impl MetadataImage {
         self.topic_ids
             .range::<_, str>((std::ops::Bound::Included(from), std::ops::Bound::Unbounded))
             .filter_map(|(_, id)| self.topics.get(id))
+    }
+
+    /// The partitions from which a reassignment is removing replicas, by topic name. No others are visited.
+    pub fn partitions_removing_replicas(&self) -> impl Iterator<Item = (&TopicImage, i32, &PartitionRegistration)> {
+        self.removing_replicas.iter().filter_map(|(name, index)| {
+            let topic = self.topic(name)?;
+            Some((&**topic, *index, &**topic.partition(*index)?))
+        })
     }
 
     pub fn topic_count(&self) -> usize {
@@ -356,6 +369,20 @@ impl MetadataImage {
 
     pub fn acls(&self) -> impl Iterator<Item = &Arc<AccessControlEntryRecord>> {
         self.acls.values()
+    }
+
+    /// The few ACLs that a filter for one resource can match. `None` for other filters, which need [`Self::acls`].
+    pub fn acl_candidates<'a>(
+        &'a self,
+        filter: &'a Filter,
+    ) -> Option<impl Iterator<Item = &'a Arc<AccessControlEntryRecord>>> {
+        self.acl_index.candidates(filter)
+    }
+
+    /// Whether exactly this entry exists.
+    pub fn has_acl(&self, acl: &Acl<&str>) -> bool {
+        let filter = acl.map(|text| Some((*text).to_owned()));
+        self.acl_candidates(&filter).into_iter().flatten().any(|record| Acl::of(record) == *acl)
     }
 
     pub fn acl_count(&self) -> usize {

@@ -309,3 +309,27 @@ fn a_record_that_does_not_fit_changes_nothing() {
         assert_eq!(*loader.image(), before, "{record:?}");
     }
 }
+
+#[test]
+fn only_partitions_that_are_losing_replicas_are_visited_for_reassignments() {
+    let removing = |index, replicas: &[i32]| {
+        let removing_replicas = Some(replicas.to_vec());
+        MetadataRecord::PartitionChange(PartitionChangeRecord { removing_replicas, ..change(TOPIC, index) })
+    };
+    let visited =
+        |loader: &MetadataLoader| Vec::from_iter(loader.image().partitions_removing_replicas().map(|it| it.1));
+    for count in [10, 100] {
+        let mut loader = MetadataLoader::default();
+        replay(&mut loader, [topic("a", TOPIC)]);
+        replay(&mut loader, (0..count).map(|index| partition(TOPIC, index, &[1, 2], &[DIR_A, DIR_B])));
+        replay(&mut loader, [removing(3, &[2]), removing(5, &[2]), removing(3, &[])]);
+        assert_eq!(visited(&loader), [5]);
+
+        let mut restored = MetadataLoader::default();
+        replay(&mut restored, loader.image().to_records().into_iter().map(|it| it.record));
+        assert_eq!(visited(&restored), [5]);
+
+        replay(&mut loader, [MetadataRecord::RemoveTopic(RemoveTopicRecord { topic_id: TOPIC })]);
+        assert!(loader.image().removing_replicas.is_empty());
+    }
+}

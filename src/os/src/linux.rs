@@ -165,6 +165,13 @@ pub fn resolve_for(id: u32, path: &Path) -> io::Result<PathBuf> {
     Ok(Path::new(&format!("/proc/{id}/{link}")).join(rest))
 }
 
+#[allow(unsafe_code)]
+pub fn thread_clock() -> Option<libc::clockid_t> {
+    let mut clock = 0;
+    // SAFETY: the calling thread is alive. The call writes only `clock`, and keeps no pointer.
+    (unsafe { libc::pthread_getcpuclockid(libc::pthread_self(), &raw mut clock) } == 0).then_some(clock)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -223,6 +223,11 @@ fn output_of(program: &str, arguments: &[&str]) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
+/// macOS has no clock id by which one thread can read the CPU time of another.
+pub fn thread_clock() -> Option<libc::clockid_t> {
+    None
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

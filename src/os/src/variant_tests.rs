@@ -43,6 +43,19 @@ macro_rules! tests_of {
             use crate::$variant as variant;
 
             #[test]
+            fn the_clock_of_a_thread_does_not_count_the_work_of_its_reader() {
+                let current = || variant::thread_clock().map(crate::usage::ThreadClock);
+                let Some(waiter) = current() else { return assert_eq!(stringify!($variant), "portable") };
+                let work = Duration::from_millis(40);
+                let reader = std::thread::spawn(move || {
+                    let before = waiter.cpu_time().unwrap();
+                    while current().unwrap().cpu_time().unwrap() < work {}
+                    waiter.cpu_time().unwrap() - before
+                });
+                assert!(reader.join().unwrap() < work / 2);
+            }
+
+            #[test]
             fn what_was_just_written_is_read_from_the_cache_or_left_to_a_read_that_may_wait() {
                 let mut file = tempfile::tempfile().unwrap();
                 file.write_all(b"abcdef").unwrap();

@@ -29,6 +29,8 @@ const STALE_REQUEST_MS_MAX: u64 = 60_000;
 const RETRY_MS: u64 = 10;
 /// How long a stopping broker waits for a response before it stops anyway.
 const SILENCE_MS_MAX: u64 = 1_000;
+/// The time that each replica of a stopping broker adds to that.
+const SILENCE_MS_PER_REPLICA: u64 = 1;
 /// How long the controller may take to hand this broker's partitions to others.
 const HANDOVER_MS_MAX: u64 = 30_000;
 /// The heartbeat interval during a controlled shutdown.
@@ -267,6 +269,13 @@ impl BrokerLifecycle {
     /// Lets a shutdown wait a whole session for a response, because Kafka's controllers take seconds to elect a leader.
     pub fn expect_slow_elections(&mut self) {
         self.silence_ms_max = self.limits.session_ms.clamp(SILENCE_MS_MAX, HANDOVER_MS_MAX);
+    }
+
+    /// Lets a shutdown wait longer for a response, up to a session: the controller first commits a record for each of the
+    /// broker's `replicas`. A broker that gave up meanwhile would stop while it still leads.
+    pub fn expect_handover_of(&mut self, replicas: usize) {
+        let needed_ms = SILENCE_MS_MAX + replicas as u64 * SILENCE_MS_PER_REPLICA;
+        self.silence_ms_max = needed_ms.min(self.limits.session_ms).clamp(SILENCE_MS_MAX, HANDOVER_MS_MAX);
     }
 
     /// Starts a controlled shutdown.

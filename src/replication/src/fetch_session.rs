@@ -11,8 +11,9 @@
 //! [`Watch`], so a reader of thousands costs as much as the partitions that are written to.
 //!
 //! Invariants
-//! - All partitions are read when the metadata or the reader has changed, and by the first look after
-//!   [`Reader::settled_ms`]. Neither wakes a fetch that waits.
+//! - A fetch locks only its own session and its own [`Watch`]. A shard is locked only to add or remove a session.
+//! - All partitions are read when the permissions or the reader have changed. Those without a [`Presence`] are also
+//!   read by the first look after [`Reader::settled_ms`]. Neither wakes a fetch that waits.
 //! - A partition that returned records goes to the end of its session, so that a small `max_bytes` starves none.
 //! - A partition whose answer was an error is sent again when the error has gone.
 //! - Sessions and remembered partitions are bounded; a client that gets no session is answered with session id 0 and
@@ -28,14 +29,18 @@ mod session;
 mod watch;
 
 use crate::partition::ReadBound;
-use cache::{CacheShard, NewSession};
+use crate::presence::Presence;
+use cache::{CacheShard, Entry};
 use ottla_base::clock::Now;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_base::rng::Rng;
+use ottla_base::sync::lock;
 use session::Session;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::task::{Context, Poll};
 
 pub use watch::{Change, Slot, Watch};
@@ -120,21 +125,25 @@ pub struct PartitionRequest {
 /// session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reader {
-    /// Tells connections apart, and with them principals.
-    pub connection: usize,
+    /// Tells connections apart, and with them principals. `None` for a follower that may read all partitions.
+    pub connection: Option<usize>,
     /// Negative for a consumer. A follower's session evicts those of consumers.
     pub replica_id: i32,
+    /// A follower's broker epoch, or -1.
+    pub replica_epoch: i64,
     pub bound: ReadBound,
-    /// For how long a settled partition is passed over at most.
+    /// For how long a settled partition without a [`Presence`] is passed over at most.
     pub settled_ms: u64,
+    /// A read may fail although its replica has marked no change, so a [`Presence`] is ignored.
+    pub expects_faults: bool,
 }
 
-/// The time and the metadata at which a fetch reads its partitions.
+/// The time and the permissions at which a fetch reads its partitions.
 #[derive(Clone, Copy, Debug)]
 pub struct Moment {
     pub now: Now,
-    /// The last offset of the current metadata image. Permissions, topics and handles may change with it.
-    pub metadata_offset: i64,
+    /// The metadata offset at which permissions last changed. Replicas mark the other changes of metadata themselves.
+    pub permissions_offset: i64,
 }
 
 /// The part of a Fetch request that concerns sessions.
@@ -173,8 +182,10 @@ pub struct PartitionOutcome {
 pub struct Wanted<H> {
     pub partition: FetchPartition,
     pub request: PartitionRequest,
-    /// The handle of the replica, once the caller has found it. A session keeps it until the metadata changes.
+    /// The handle of the replica, once the caller has found it. A session keeps it until permissions change.
     pub handle: Option<H>,
+    /// Set by the caller if the last read has found a follower idle.
+    pub presence: Option<Arc<Presence>>,
     /// The slot that the replica marks in the fetch's [`Watch`].
     pub slot: Slot,
     /// Partitions are read and answered by ascending place.
@@ -183,7 +194,7 @@ pub struct Wanted<H> {
 
 impl<H> Wanted<H> {
     fn new(partition: FetchPartition, request: PartitionRequest, slot: Slot) -> Wanted<H> {
-        Wanted { partition, request, handle: None, slot, place: slot as u64 }
+        Wanted { partition, request, handle: None, presence: None, slot, place: slot as u64 }
     }
 }
 
@@ -277,17 +288,18 @@ pub struct SessionReply {
 #[derive(Debug)]
 pub struct FetchSessions<H> {
     shards: Vec<CacheShard<H>>,
-    next_shard: usize,
+    next_shard: AtomicUsize,
+    partitions: AtomicUsize,
     partitions_max: usize,
-    evictions: u64,
+    evictions: AtomicU64,
 }
 
 impl<H: Clone> FetchSessions<H> {
     /// `slots` is `max.incremental.fetch.session.cache.slots`; as in Kafka each of the 8 shards gets an eighth of it,
     /// rounded down. `partitions_max` bounds the partitions that all sessions remember together.
-    pub fn new(slots: usize, partitions_max: usize) -> FetchSessions<H> {
-        let shards = (0..SHARDS).map(|n| CacheShard::new(n, slots / SHARDS as usize)).collect();
-        FetchSessions { shards, next_shard: 0, partitions_max, evictions: 0 }
+    pub fn new(slots: usize, partitions_max: usize, mut rng: Rng) -> FetchSessions<H> {
+        let shards = (0..SHARDS).map(|n| CacheShard::new(n, slots / SHARDS as usize, rng.fork())).collect();
+        FetchSessions { shards, next_shard: 0.into(), partitions: 0.into(), partitions_max, evictions: 0.into() }
     }
 
     pub fn sessions(&self) -> usize {
@@ -296,103 +308,123 @@ impl<H: Clone> FetchSessions<H> {
 
     /// Partitions remembered by all sessions.
     pub fn cached_partitions(&self) -> usize {
-        self.shards.iter().map(CacheShard::partitions).sum()
+        self.partitions.load(Relaxed)
     }
 
     /// Sessions evicted since the start.
     pub fn evictions(&self) -> u64 {
-        self.evictions
+        self.evictions.load(Relaxed)
     }
 
-    fn shard(&mut self, session_id: i32) -> Option<&mut CacheShard<H>> {
-        let shard = usize::try_from(session_id / SESSION_ID_RANGE).ok()?;
-        self.shards.get_mut(shard)
+    fn shard(&self, session_id: i32) -> Option<&CacheShard<H>> {
+        self.shards.get(usize::try_from(session_id / SESSION_ID_RANGE).ok()?)
     }
 
-    fn session(&mut self, session_id: i32) -> Option<&mut Session<H>> {
-        self.shard(session_id)?.get_mut(session_id)
+    /// Runs `f` under the session's lock. Returns `None` if there is no such session.
+    fn with_session<R>(&self, session_id: i32, f: impl FnOnce(&mut Session<H>) -> R) -> Option<R> {
+        let entry = self.shard(session_id)?.get(session_id)?;
+        lock(&entry.session).as_mut().map(f)
+    }
+
+    /// Counts a session with `after` partitions instead of `before`. Returns false if that would exceed the bound.
+    fn recount(&self, before: usize, after: usize) -> bool {
+        let within_bound = |all: usize| Some(all - before + after).filter(|all| *all <= self.partitions_max);
+        before == after || self.partitions.fetch_update(Relaxed, Relaxed, within_bound).is_ok()
+    }
+
+    fn close(&self, session_id: i32) {
+        if let Some(entry) = self.shard(session_id).and_then(|shard| shard.remove(session_id)) {
+            self.release(&entry);
+        }
+    }
+
+    /// Frees the partitions of a session that has left its shard.
+    fn release(&self, entry: &Entry<H>) {
+        // A fetch that has found the entry just before must not change its size afterwards.
+        *lock(&entry.session) = None;
+        self.recount(entry.size(), 0);
     }
 
     /// Begins a fetch. `resolve` gives the name of a topic id, for session partitions whose topic was not known before.
     pub fn open(
-        &mut self,
+        &self,
         request: SessionRequest,
         moment: Moment,
         resolve: impl Fn(Uuid) -> Option<Arc<str>>,
     ) -> FetchContext<H> {
         let kind = match request.session_epoch {
-            INITIAL_EPOCH | FINAL_EPOCH => self.open_full(&request),
-            _ => self.update_session(&request, moment.now).unwrap_or_else(Kind::Error),
-        };
-        let session = if let Kind::Incremental { session_id, .. } = kind { self.session(session_id) } else { None };
-        let Some(session) = session else { return FetchContext::whole(kind, request, moment) };
-        session.begin(request.reader, moment);
-        let mut partitions = Vec::new();
-        session.copy_unsettled(&mut partitions, resolve);
-        let settled = session.len() - partitions.len();
-        let watch = Arc::clone(&session.watch);
-        FetchContext { kind, reader: request.reader, opened: moment, partitions, settled, watch }
-    }
-
-    fn open_full(&mut self, request: &SessionRequest) -> Kind {
-        if request.session_id != INVALID_SESSION_ID
-            && let Some(shard) = self.shard(request.session_id)
-        {
-            // Any session that a full fetch names is closed.
-            shard.remove(request.session_id);
-        }
-        match request.session_epoch {
+            INITIAL_EPOCH => Kind::Full { uses_topic_ids: request.api_version >= TOPIC_IDS_VERSION },
             FINAL_EPOCH => Kind::Sessionless,
-            _ => Kind::Full { uses_topic_ids: request.api_version >= TOPIC_IDS_VERSION },
+            _ => {
+                let opened = self.open_incremental(&request, moment, resolve);
+                return opened.unwrap_or_else(|kind| FetchContext::whole(kind, request, moment));
+            }
+        };
+        if request.session_id != INVALID_SESSION_ID {
+            // Any session that a full fetch names is closed.
+            self.close(request.session_id);
         }
+        FetchContext::whole(kind, request, moment)
     }
 
-    /// Applies an incremental fetch to its session.
-    fn update_session(&mut self, request: &SessionRequest, now: Now) -> Result<Kind, KafkaError> {
-        let cached_before = self.cached_partitions();
-        let partitions_max = self.partitions_max;
+    /// Applies an incremental fetch to its session. The error says how to serve a fetch that cannot use the session.
+    fn open_incremental(
+        &self,
+        request: &SessionRequest,
+        moment: Moment,
+        resolve: impl Fn(Uuid) -> Option<Arc<str>>,
+    ) -> Result<FetchContext<H>, Kind> {
+        const NOT_FOUND: Kind = Kind::Error(KafkaError::FetchSessionIdNotFound);
         let session_id = request.session_id;
-        let shard = self.shard(session_id).ok_or(KafkaError::FetchSessionIdNotFound)?;
-        let session = shard.get_mut(session_id).ok_or(KafkaError::FetchSessionIdNotFound)?;
+        let entry = self.shard(session_id).and_then(|shard| shard.get(session_id)).ok_or(NOT_FOUND)?;
+        let mut locked = lock(&entry.session);
+        let session = locked.as_mut().ok_or(NOT_FOUND)?;
         if session.epoch != request.session_epoch {
-            return Err(KafkaError::InvalidFetchSessionEpoch);
+            return Err(Kind::Error(KafkaError::InvalidFetchSessionEpoch));
         }
         if session.uses_topic_ids != (request.api_version >= TOPIC_IDS_VERSION) {
-            return Err(KafkaError::FetchSessionTopicIdError);
+            return Err(Kind::Error(KafkaError::FetchSessionTopicIdError));
         }
-        let cached_elsewhere = cached_before.saturating_sub(session.len());
         for (partition, data) in &request.partitions {
             session.add_or_update(partition, *data);
         }
         for partition in &request.forgotten {
             session.remove(&partition.key());
         }
-        if session.is_empty() {
-            shard.remove(session_id);
-            return Ok(Kind::Sessionless);
+        if session.is_empty() || !self.recount(entry.size(), session.len()) {
+            // Above the bound, the client fetches in full next and gets no session.
+            let kind = if session.is_empty() { Kind::Sessionless } else { NOT_FOUND };
+            *locked = None;
+            drop(locked);
+            self.close(session_id);
+            return Err(kind);
         }
-        if cached_elsewhere + session.len() > partitions_max {
-            // The client fetches in full next and gets no session.
-            shard.remove(session_id);
-            return Err(KafkaError::FetchSessionIdNotFound);
-        }
+        entry.touch(session.len(), moment.now);
         session.epoch = next_epoch(session.epoch);
-        let expected_epoch = session.epoch;
-        shard.touch(session_id, now);
-        Ok(Kind::Incremental { session_id, expected_epoch })
+        session.begin(request.reader, moment);
+        let mut partitions = Vec::new();
+        session.copy_unsettled(&mut partitions, resolve);
+        Ok(FetchContext {
+            kind: Kind::Incremental { session_id, expected_epoch: session.epoch },
+            reader: request.reader,
+            opened: moment,
+            settled: session.len() - partitions.len(),
+            partitions,
+            watch: Arc::clone(&session.watch),
+        })
     }
 
     /// Takes the changes since the last look, for a fetch that has waited. `changed` gets the position of each
     /// partition that has to be read anew; settled ones are appended to the context for that. Returns the heaviest
     /// change, and `None` if the session is gone or has gone on without this fetch.
     pub fn look_again(
-        &mut self,
+        &self,
         context: &mut FetchContext<H>,
         moment: Moment,
         resolve: impl Fn(Uuid) -> Option<Arc<str>>,
         mut changed: impl FnMut(usize),
     ) -> Option<Change> {
-        if moment.metadata_offset != context.opened.metadata_offset {
+        if moment.permissions_offset != context.opened.permissions_offset {
             context.opened = moment;
             for (at, wanted) in context.partitions.iter_mut().enumerate() {
                 wanted.handle = None;
@@ -402,40 +434,39 @@ impl<H: Clone> FetchSessions<H> {
         let Kind::Incremental { session_id, expected_epoch } = context.kind else {
             return Some(context.watch.take(INITIAL_EPOCH, changed));
         };
-        let Some(session) = self.session(session_id).filter(|session| session.epoch == expected_epoch) else {
+        let look = |session: &mut Session<H>| {
+            if session.epoch != expected_epoch {
+                return None;
+            }
+            let heaviest = session.take_changes(context.reader, moment, changed);
+            session.copy_unsettled(&mut context.partitions, resolve);
+            context.settled = session.len() - context.partitions.len();
+            Some(heaviest)
+        };
+        let heaviest = self.with_session(session_id, look).flatten();
+        if heaviest.is_none() {
             // The last reads of this fetch must not change what replicas note for its successor.
             context.watch = Arc::default();
-            return None;
-        };
-        let heaviest = session.take_changes(context.reader, moment, changed);
-        session.copy_unsettled(&mut context.partitions, resolve);
-        context.settled = session.len() - context.partitions.len();
-        Some(heaviest)
+        }
+        heaviest
     }
 
     /// Ends a fetch: remembers `outcomes`, and says which of them to name. They are in the response's order, each with
     /// its position in the context.
-    pub fn finish(
-        &mut self,
-        context: &FetchContext<H>,
-        outcomes: &[(usize, PartitionOutcome)],
-        now: Now,
-        rng: &mut Rng,
-    ) -> SessionReply {
+    pub fn finish(&self, context: &FetchContext<H>, outcomes: &[(usize, PartitionOutcome)], now: Now) -> SessionReply {
         let reply = |error, session_id, include| SessionReply { error, session_id, include };
         match context.kind {
             Kind::Error(error) => reply(error, INVALID_SESSION_ID, Include::Nothing),
             Kind::Sessionless => reply(KafkaError::None, INVALID_SESSION_ID, Include::All),
             Kind::Full { uses_topic_ids } => {
-                let session_id = self.create(context, outcomes, uses_topic_ids, now, rng);
+                let session_id = self.create(context, outcomes, uses_topic_ids, now);
                 reply(KafkaError::None, session_id.unwrap_or(INVALID_SESSION_ID), Include::All)
             }
-            Kind::Incremental { session_id, expected_epoch } => match self.session(session_id) {
-                None => reply(KafkaError::None, session_id, Include::All),
-                Some(session) if session.epoch != expected_epoch => {
-                    reply(KafkaError::InvalidFetchSessionEpoch, session_id, Include::Nothing)
-                }
-                Some(session) => {
+            Kind::Incremental { session_id, expected_epoch } => {
+                let finish = |session: &mut Session<H>| {
+                    if session.epoch != expected_epoch {
+                        return reply(KafkaError::InvalidFetchSessionEpoch, session_id, Include::Nothing);
+                    }
                     let mut which = Vec::with_capacity(outcomes.len());
                     for (at, outcome) in outcomes {
                         let read = &context.partitions[*at];
@@ -446,36 +477,37 @@ impl<H: Clone> FetchSessions<H> {
                     }
                     session.end();
                     reply(KafkaError::None, session_id, Include::Changed(which))
-                }
-            },
+                };
+                self.with_session(session_id, finish).unwrap_or(reply(KafkaError::None, session_id, Include::All))
+            }
         }
     }
 
     /// Returns the partitions that [`FetchSessions::finish`] would include, without updating the session. Quotas need
     /// the size in advance.
-    pub fn preview(&mut self, context: &FetchContext<H>, outcomes: &[(usize, PartitionOutcome)]) -> Include {
+    pub fn preview(&self, context: &FetchContext<H>, outcomes: &[(usize, PartitionOutcome)]) -> Include {
         match context.kind {
             Kind::Error(_) => Include::Nothing,
             Kind::Sessionless | Kind::Full { .. } => Include::All,
-            Kind::Incremental { session_id, expected_epoch } => match self.session(session_id) {
-                None => Include::All,
-                Some(session) if session.epoch != expected_epoch => Include::Nothing,
-                Some(session) => Include::Changed(
-                    outcomes
-                        .iter()
-                        .map(|(at, told)| session.would_respond(context.partitions[*at].slot, told))
-                        .collect(),
-                ),
-            },
+            Kind::Incremental { session_id, expected_epoch } => {
+                let preview = |session: &mut Session<H>| {
+                    if session.epoch != expected_epoch {
+                        return Include::Nothing;
+                    }
+                    let which = outcomes.iter().map(|(at, it)| session.would_respond(context.partitions[*at].slot, it));
+                    Include::Changed(which.collect())
+                };
+                self.with_session(session_id, preview).unwrap_or(Include::All)
+            }
         }
     }
 
     /// Ends a fetch that a quota throttles: the response names nothing. What an incremental session has told is left as
     /// it was; a full fetch gets no session.
-    pub fn throttled(&mut self, context: &FetchContext<H>) -> SessionReply {
+    pub fn throttled(&self, context: &FetchContext<H>) -> SessionReply {
         let (error, session_id) = match context.kind {
-            Kind::Incremental { session_id, expected_epoch } => match self.session(session_id) {
-                Some(session) if session.epoch != expected_epoch => (KafkaError::InvalidFetchSessionEpoch, session_id),
+            Kind::Incremental { session_id, expected_epoch } => match self.with_session(session_id, |it| it.epoch) {
+                Some(epoch) if epoch != expected_epoch => (KafkaError::InvalidFetchSessionEpoch, session_id),
                 _ => (KafkaError::None, session_id),
             },
             _ => (KafkaError::None, INVALID_SESSION_ID),
@@ -485,22 +517,19 @@ impl<H: Clone> FetchSessions<H> {
 
     /// The id of a new session with the partitions of a full fetch; `None` if the cache has no room for it.
     fn create(
-        &mut self,
+        &self,
         context: &FetchContext<H>,
         outcomes: &[(usize, PartitionOutcome)],
         uses_topic_ids: bool,
         now: Now,
-        rng: &mut Rng,
     ) -> Option<i32> {
         let size = context.partitions.len();
-        if self.cached_partitions() + size > self.partitions_max {
+        let privileged = context.reader.replica_id >= 0;
+        let shard = self.shards.get(self.next_shard.fetch_add(1, Relaxed) % self.shards.len())?;
+        if !shard.admits((privileged, size), now) || !self.recount(0, size) {
             return None;
         }
-        let at = self.next_shard;
-        self.next_shard = (at + 1) % self.shards.len();
-        let shard = self.shards.get_mut(at)?;
-        let new = NewSession { privileged: context.reader.replica_id >= 0, uses_topic_ids, size };
-        let session = shard.try_create(new, now, rng, &mut self.evictions)?;
+        let mut session = Session::new(uses_topic_ids);
         session.adopt(&context.watch, &context.partitions, (context.reader, context.opened));
         for (at, outcome) in outcomes {
             let read = &context.partitions[*at];
@@ -508,8 +537,14 @@ impl<H: Clone> FetchSessions<H> {
             session.move_to_end(read.slot);
         }
         session.end();
-        let id = session.id;
-        shard.touch(id, now);
+        let Some((id, evicted)) = shard.insert(Entry::new(session, privileged, now), now) else {
+            self.recount(size, 0);
+            return None;
+        };
+        if let Some(evicted) = evicted {
+            self.evictions.fetch_add(1, Relaxed);
+            self.release(&evicted);
+        }
         Some(id)
     }
 }

@@ -14,11 +14,11 @@
 
 use crate::time;
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::sync::Mutex;
 use ottla_controller::check_controller_unregistration;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::features::{METADATA_VERSION, MetadataVersion};
 use ottla_protocol::messages::ApiVersionsResponse;
-use parking_lot::Mutex;
 use std::pin::Pin;
 use std::time::Duration;
 

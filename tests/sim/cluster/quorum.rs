@@ -182,7 +182,7 @@ impl World {
 
     pub fn drive(&mut self, id: i32) -> Run {
         self.process(id)?.is_driven = false;
-        let outputs = self.with_core(id, |core, now| core.drive(now))?;
+        let outputs = self.with_core(id, crate::metadata::drive)?;
         for batch in &outputs.committed {
             self.metadata_committed(id, batch.base_offset, &batch.bytes)?;
         }
@@ -199,9 +199,6 @@ impl World {
             if let Some(from) = self.process(id)?.deciding.remove(&completed.token) {
                 self.reply(id, from, completed.token, Reply::Decided(completed.result, offset));
             }
-        }
-        if let Some(job) = outputs.snapshot {
-            self.with_core(id, |core, _| core.snapshot_encoded(job.run()))?;
         }
         match outputs.sync {
             Some(sync) if self.machine(id).slow_until > self.now => {
@@ -426,7 +423,7 @@ impl World {
             return Ok(());
         };
         let content = shown.read(&question, bytes_max, mono_ms);
-        let leader = (shown.leader_id(mono_ms), shown.epoch);
+        let leader = (shown.leader_id_for(question.leader_epoch, mono_ms), shown.epoch);
         if may_wait && matches!(&content, Ok(ObserverFetchResult::Records { records, .. }) if records.is_empty()) {
             self.due(id, SHOW_MS, 5, Task::Show(from, token, question));
             return Ok(());

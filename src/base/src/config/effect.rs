@@ -190,6 +190,7 @@ const EFFECTIVE_BROKER: &[&str] = &[
     "queued.max.request.bytes",
     // Topics.
     "num.partitions",
+    "num.recovery.threads.per.data.dir",
     "default.replication.factor",
     "auto.create.topics.enable",
     "delete.topic.enable",
@@ -459,7 +460,6 @@ const REASONS: &[(Scope, &str, Effect)] = &[
     (Scope::Broker, "num.io.threads", THREADS),
     (Scope::Broker, "num.network.threads", THREADS),
     (Scope::Broker, "num.replica.alter.log.dirs.threads", THREADS),
-    (Scope::Broker, "num.recovery.threads.per.data.dir", THREADS),
     (Scope::Broker, "background.threads", THREADS),
     (Scope::Broker, "group.coordinator.threads", THREADS),
     (Scope::Broker, "group.coordinator.background.threads", THREADS),

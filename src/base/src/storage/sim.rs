@@ -91,6 +91,8 @@ struct Disk {
     generation: u64,
     ops: u64,
     syncs: u64,
+    bytes_read: u64,
+    bytes_written: u64,
     stop_at: Option<u64>,
     stopped: bool,
     fail_at: BTreeMap<u64, io::ErrorKind>,
@@ -278,6 +280,8 @@ impl SimStorage {
             generation: 0,
             ops: 0,
             syncs: 0,
+            bytes_read: 0,
+            bytes_written: 0,
             stop_at: None,
             stopped: false,
             fail_at: BTreeMap::new(),
@@ -306,6 +310,21 @@ impl SimStorage {
     /// How many of them have put a file or a directory on the medium.
     pub fn syncs(&self) -> u64 {
         self.lock().syncs
+    }
+
+    /// How many bytes have been read from files.
+    pub fn bytes_read(&self) -> u64 {
+        self.lock().bytes_read
+    }
+
+    /// How many bytes have been passed to writes.
+    pub fn bytes_written(&self) -> u64 {
+        self.lock().bytes_written
+    }
+
+    /// How many files are open now.
+    pub fn open_files(&self) -> u64 {
+        self.lock().open
     }
 
     /// The operation with this number (see [`Self::ops`]) happens in part, if it is a write, or not at all; it and
@@ -492,6 +511,7 @@ impl File for SimFile {
             let rest = usize::try_from(offset).ok().and_then(|o| content.get(o..)).unwrap_or(&[]);
             let n = rest.len().min(buf.len());
             buf[..n].copy_from_slice(&rest[..n]);
+            disk.bytes_read += n as u64;
             Ok(n)
         })
     }
@@ -502,6 +522,7 @@ impl File for SimFile {
         }
         self.run(|disk| {
             let mut data: Vec<u8> = parts.iter().flat_map(|p| p.iter().copied()).collect();
+            disk.bytes_written += data.len() as u64;
             let mut outcome = Ok(());
             if let Fate::Stop = disk.step()? {
                 // Any part of it, but always the same one for the same operation.

@@ -1,15 +1,18 @@
-//! Periodic work of a node: retention, flushes by time, checkpoints. Each interval is a configuration key of Kafka's.
+//! Periodic work of a node: retention, checkpoints. Each interval is a configuration key of Kafka's.
 //! Also work that follows an event: probing a full disk.
 //!
 //! Runs on the control runtime; disk work goes to the blocking pool. Work that has nothing to do until something is
-//! written sleeps until then, so that an idle node does not wake up.
+//! written sleeps until then, so that an idle node does not wake up. Each log directory has its own schedule, so that a
+//! slow disk does not delay the others.
 
 use crate::controller::Notice;
 use crate::node::Node;
 use crate::time;
+use ottla_storage::log_manager::Checkpoint;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
+use tokio::task::JoinSet;
 
 /// The pause before a full log directory, or a log that could not be opened, is tried again.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -37,27 +40,32 @@ pub async fn probes(node: Arc<Node>, publisher: Sender<Notice>) {
     }
 }
 
-/// Runs retention, expiry of producers, flushes and checkpoints, until dropped.
+/// Runs retention, expiry of producers and checkpoints, until dropped.
 pub async fn run(node: Arc<Node>) {
-    let logs = node.config.logs.clone();
-    let initial = millis(logs.initial_task_delay_ms);
-    let expiry_check = millis(logs.producer_id_expiration_check_interval_ms);
+    let mut directories = JoinSet::new();
+    for directory in node.replicas.directories().indexes() {
+        directories.spawn(run_in(Arc::clone(&node), directory));
+    }
+    let expiry_check = millis(node.config.logs.producer_id_expiration_check_interval_ms);
+    every(expiry_check, expiry_check, &node, |node| node.replicas.remove_expired_producers()).await;
+}
+
+async fn run_in(node: Arc<Node>, directory: usize) {
+    let logs = &node.config.logs;
     tokio::join!(
-        every(initial, millis(logs.retention_check_interval_ms), &node, |node| {
-            node.replicas.enforce_retention();
+        every(millis(logs.initial_task_delay_ms), millis(logs.retention_check_interval_ms), &node, move |node| {
+            node.replicas.check_retention(directory);
             node.replicas.scrub_if_due();
         }),
-        every(expiry_check, expiry_check, &node, |node| node.replicas.remove_expired_producers()),
-        flushes(millis(logs.flush_scheduler_interval_ms), &node),
-        after_writes(millis(logs.recovery_point_checkpoint_interval_ms), &node, |node| {
-            node.replicas.checkpoint_recovery_points();
+        after_writes(millis(logs.recovery_point_checkpoint_interval_ms), &node, move |node| {
+            node.replicas.checkpoint_in(directory, &[Checkpoint::LogStart, Checkpoint::RecoveryPoint]);
         }),
-        after_writes(millis(logs.start_offset_checkpoint_interval_ms), &node, |node| {
-            node.replicas.checkpoint_log_starts();
+        after_writes(millis(logs.start_offset_checkpoint_interval_ms), &node, move |node| {
+            node.replicas.checkpoint_in(directory, &[Checkpoint::LogStart]);
         }),
-        after_writes(millis(logs.high_watermark_checkpoint_interval_ms), &node, |node| {
-            node.replicas.checkpoint_high_watermarks();
-            node.replicas.note_in_sync();
+        after_writes(millis(logs.high_watermark_checkpoint_interval_ms), &node, move |node| {
+            node.replicas.checkpoint_in(directory, &[Checkpoint::HighWatermark]);
+            node.replicas.note_in_sync(directory);
         }),
     );
 }
@@ -69,7 +77,7 @@ fn millis(ms: i64) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0).max(1)).min(NEVER)
 }
 
-async fn every(initial: Duration, interval: Duration, node: &Arc<Node>, work: fn(&Node)) {
+async fn every(initial: Duration, interval: Duration, node: &Arc<Node>, work: impl Fn(&Node) + Copy + Send + 'static) {
     time::sleep(initial).await;
     loop {
         blocking(node, work).await;
@@ -78,7 +86,7 @@ async fn every(initial: Duration, interval: Duration, node: &Arc<Node>, work: fn
 }
 
 /// Runs `work` at most once in each interval, and only if some log has changed since the last run.
-async fn after_writes(interval: Duration, node: &Arc<Node>, work: fn(&Node)) {
+async fn after_writes(interval: Duration, node: &Arc<Node>, work: impl Fn(&Node) + Copy + Send + 'static) {
     let mut changes = node.replicas.changes();
     loop {
         time::sleep(interval).await;
@@ -87,22 +95,11 @@ async fn after_writes(interval: Duration, node: &Arc<Node>, work: fn(&Node)) {
     }
 }
 
-/// Flushes when `flush.ms` of some log has passed. `log.flush.scheduler.interval.ms`, if set, is the least time between
-/// two checks. Kafka's default (never) would leave a topic's `flush.ms` without effect, and is not taken literally.
-async fn flushes(interval: Duration, node: &Arc<Node>) {
-    let least = if interval == NEVER { Duration::ZERO } else { interval };
-    loop {
-        node.replicas.flush_is_due().await;
-        blocking(node, |node| node.replicas.flush_due()).await;
-        time::sleep(least).await;
-    }
-}
-
-async fn blocking(node: &Arc<Node>, work: fn(&Node)) {
+async fn blocking(node: &Arc<Node>, work: impl Fn(&Node) + Copy + Send + 'static) {
     let node = Arc::clone(node);
     if let Err(error) = tokio::task::spawn_blocking(move || work(&node)).await {
         tracing::error!(
-            "A periodic task for retention, flushes or checkpoints did not finish: {error}. This is harmless during \
+            "A periodic task for retention or checkpoints did not finish: {error}. This is harmless during \
              shutdown. Otherwise the task runs again when it is next due."
         );
     }

@@ -255,9 +255,12 @@ fn take_answer(node: &Node, asked: &Asked, (result, offset): Decided, last_error
 /// Asks the controller for a controlled shutdown, and waits until this broker's partitions have other leaders. The
 /// broker serves meanwhile.
 pub(super) async fn controlled_shutdown(node: &Node) -> Result<(), String> {
+    let replicas = node.replicas.all().len();
     node.lifecycle.notify(|lifecycle| {
         if node.controller.is_kafka() {
             lifecycle.expect_slow_elections();
+        } else if node.controller.why_out_of_reach().is_none() {
+            lifecycle.expect_handover_of(replicas);
         }
         lifecycle.stop(node.clock.now());
     });

@@ -8,10 +8,11 @@
 //! Runs on the data runtime, with a connection of its own to each leader, and only while a directory lacks space.
 
 use crate::client::Connection;
-use crate::client::fetch::{self, Limits, Session};
+use crate::client::fetch::{self, Limits, RangeOf, Session};
 use crate::client::fetched;
 use crate::node::Node;
 use crate::replica::Replica;
+use crate::replica::blocking::off_worker;
 use crate::time;
 use bytes::Bytes;
 use ottla_net::task::boxed;
@@ -115,11 +116,10 @@ impl Link {
     /// Follows the leader's log start. A refusal is retried in the next round; the replica reports disk errors itself.
     async fn follow_start(&mut self, replica: &Arc<Replica>) -> io::Result<()> {
         let Some(asked) = self.position(replica) else { return Ok(()) };
-        let topic = &replica.topic;
-        let index = replica.index;
         let epoch = asked.leader_epoch;
-        let range = fetch::log_range(&mut self.connection, self.node.id, topic, index, epoch, TIMEOUT).await?;
-        let Ok((start, end)) = range else { return Ok(()) };
+        let partition = RangeOf { topic: &replica.topic, index: replica.index, leader_epoch: epoch };
+        let ranges = fetch::log_ranges(&mut self.connection, self.node.id, &[partition], TIMEOUT).await?;
+        let [Ok((start, end))] = ranges[..] else { return Ok(()) };
         if start <= asked.log_start_offset {
             let holds_only_uncommitted = start == replica.view().log.high_watermark && start < asked.fetch_offset;
             if holds_only_uncommitted && self.rounds == 0 {
@@ -129,7 +129,7 @@ impl Link {
         }
         let _ = replica.follow_log_start(&asked, start);
         if let Some(asked) = self.position(replica).filter(|it| it.leader_epoch == epoch && it.fetch_offset < start) {
-            let _ = replica.on_out_of_range(&asked, start, end);
+            let _ = off_worker(|| replica.on_out_of_range(&asked, start, end));
         }
         // The first fetch may cut the log, the second may raise its start, and the next tells the leader of that.
         for _ in 0..3 {

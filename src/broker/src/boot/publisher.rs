@@ -242,6 +242,9 @@ impl Publisher {
             let active = image.alive_brokers().filter(|broker| !broker.in_controlled_shutdown);
             self.replicas.peers().set_active(active.map(|broker| (broker.id, broker.epoch)).collect());
         }
+        if changes.acls || broker_wide {
+            self.metadata.on_permissions_changed(image);
+        }
         if changes.client_quotas {
             self.quotas.reconfigure(image);
             self.connections.set_ip_quotas(image);

@@ -2,7 +2,7 @@
 //!
 //! The order of a stop:
 //! 1. The ready file is removed, and the controller gives this broker's leaderships to others. That takes 30 s at most,
-//!    and 1 s if no controller answers (under Kafka's controllers, `broker.session.timeout.ms`).
+//!    and 1 s if no controller answers (with many replicas or Kafka's controllers, up to `broker.session.timeout.ms`).
 //! 2. The voters learn what is committed. Connections end, coordinators are unloaded, and the runtimes stop.
 //! 3. The controller closes the metadata log. The publisher applies what is left, and ends.
 //! 4. Each log is closed: its indexes are sealed, its producers get a snapshot, and it is synced.

@@ -405,17 +405,7 @@ fn spawn_background_tasks(
     control.spawn(boxed(registration::keep_registered(Arc::clone(node), registration.clone())));
     data.spawn(boxed(Arc::clone(&wired.effects).run_removals()));
     node.coordinators.iter().cloned().for_each(Coordinators::keep_time);
-    data.spawn(boxed(coordinators_follow_replication(Arc::clone(node))));
     node.remote.iter().for_each(|remote| remote.start());
-}
-
-/// Tells the coordinators when followers have moved the high watermarks of their partitions. Runs until dropped.
-async fn coordinators_follow_replication(node: Arc<Node>) {
-    loop {
-        for (topic_id, index) in node.replicas.replicated_coordinators().await {
-            node.coordinators.iter().for_each(|coordinators| coordinators.replicated(topic_id, index));
-        }
-    }
 }
 
 /// The runtime for work that must not wait for the data workers.
@@ -432,7 +422,7 @@ fn control_runtime(options: &Options) -> Result<Runtime, StartError> {
 /// The runtime for connections and handlers, with a worker for each core and a [`SpareWorker`].
 fn data_runtime(options: &Options, release_rounds: &Arc<ReleaseRounds>) -> Result<Runtime, StartError> {
     Builder::new_multi_thread()
-        .worker_threads(std::thread::available_parallelism().map_or(1, usize::from) + 1)
+        .worker_threads(crate::limits::cores() + 1)
         .thread_name("data")
         .on_thread_start(time::thread_start(options.clock.clone()))
         .on_thread_park(release_rounds.on_park())

@@ -37,26 +37,28 @@ use crate::time;
 use ottla_base::clock::{Clock, Now, Skipped, SkippingClock};
 use ottla_base::rng::Rng;
 use ottla_base::storage::Storage;
+use ottla_base::sync::Mutex;
 use ottla_registry::machine::RegistryConfig;
 use ottla_registry::settings::CompatibilityLevel;
 use ottla_replication::broker_lifecycle::BrokerLifecycle;
 use ottla_replication::fetch_session::FetchSessions;
 use ottla_store::Store;
-use parking_lot::Mutex;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc;
+use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 use tokio::runtime::Handle;
 
-/// Bytes that the newest batches of all logs may keep in memory for readers at the tail.
-const TAIL_CACHE_BYTES: usize = 16 << 20;
+/// Bytes that the newest batches of all logs may keep in memory for readers at the tail, for each of 2 to 16 cores.
+const TAIL_CACHE_BYTES_PER_CORE: usize = 8 << 20;
 /// Partitions that all fetch sessions may remember together.
 const FETCH_SESSION_PARTITIONS_MAX: usize = 1 << 20;
 /// Roughly what one partition takes in a fetch session. Sessions may take as many bytes as the node's budget has.
 const FETCH_SESSION_PARTITION_BYTES: usize = 384;
 /// Fetches and requests between nodes have a budget of their own: the node's budget divided by this.
 const PEER_BUDGET_DIVISOR: usize = 4;
+/// Produces that wait for a transaction coordinator may hold the node's budget divided by this.
+const VERIFICATION_BUDGET_DIVISOR: usize = 4;
 
 /// The inputs from which the parts of a node are built.
 pub(super) struct Wiring<'a> {
@@ -109,6 +111,7 @@ impl Wiring<'_> {
             MetadataSource::Observed(self.start_observer(&config, notices.clone())?)
         };
         let node = Arc::new(self.node(config, replicas, &metadata_source, limits)?);
+        tell_coordinators_of_replication(&node, &effects);
         let publisher = self.publisher(&node);
         let thread = std::thread::Builder::new().name("metadata".into());
         let publisher = thread.spawn(move || awaited(|| publisher.run(&incoming))).map_err(failed)?;
@@ -134,7 +137,7 @@ impl Wiring<'_> {
             dirs: self.dirs.dirs.clone(),
             metadata_dir: self.dirs.metadata_dir.clone(),
             config: config.broker.clone(),
-            tail_cache_bytes: TAIL_CACHE_BYTES,
+            tail_cache_bytes: TAIL_CACHE_BYTES_PER_CORE * crate::limits::cores().clamp(2, 16),
             effects: Arc::clone(effects),
             rng: self.rng.fork(),
         };
@@ -256,6 +259,7 @@ impl Wiring<'_> {
             as_version: self.options.as_version,
             budget: Budget::new(budget_bytes),
             peer_budget: Budget::new(budget_bytes / PEER_BUDGET_DIVISOR),
+            verification_budget: Budget::new(budget_bytes / VERIFICATION_BUDGET_DIVISOR),
             connections: ConnectionCounts::new(limits.clone()),
             controller_connections: ConnectionCounts::new(limits),
             security: Arc::clone(&self.security),
@@ -272,10 +276,11 @@ impl Wiring<'_> {
             admin_brokers,
             api_support,
             coordinators,
-            fetch_sessions: Mutex::new(FetchSessions::new(
+            fetch_sessions: FetchSessions::new(
                 usize::try_from(config.fetch.session_slots).unwrap_or(0),
                 session_partitions_max,
-            )),
+                self.rng.fork(),
+            ),
             shares: crate::node::shares::Shares::new(&config, session_partitions_max),
             rng: Mutex::new(self.rng.fork()),
             metrics: Arc::clone(&self.metrics),
@@ -322,4 +327,13 @@ impl Wiring<'_> {
             started: false,
         }
     }
+}
+
+/// Has the coordinators told when followers move the high watermarks of their partitions.
+fn tell_coordinators_of_replication(node: &Node, effects: &EffectRunner) {
+    // Weak, because the coordinators hold replicas, which hold `effects`.
+    let all: Vec<_> = node.coordinators.iter().map(Arc::downgrade).collect();
+    effects.on_coordinator_replicated(move |(topic_id, index)| {
+        all.iter().filter_map(Weak::upgrade).for_each(|coordinators| coordinators.replicated(topic_id, index));
+    });
 }

@@ -25,6 +25,8 @@ const DELETE_SUFFIX: &str = ".checkpoint.deleted";
 pub const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
 /// Records of one data batch.
 const RECORDS_PER_BATCH_MAX: usize = 1024;
+/// A large snapshot is synced in pieces, so that a sync of raft's file on the same disk waits for one piece at most.
+const UNSYNCED_BYTES_MAX: usize = 4 << 20;
 
 /// Which part of the log a snapshot replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,6 +44,12 @@ impl SnapshotId {
     /// `00000000000000000000-0000000000.checkpoint`.
     pub fn file_name(&self) -> String {
         format!("{:020}-{:010}{SUFFIX}", self.end_offset, self.epoch)
+    }
+
+    /// The name of this snapshot while a background job writes it. It differs from the temporary name that [`write()`]
+    /// uses, because the leader's snapshot with the same id may arrive at the same time.
+    pub(crate) fn temporary_name(&self) -> String {
+        format!("{:020}-{:010}-local{PARTIAL_SUFFIX}", self.end_offset, self.epoch)
     }
 
     /// Parses the name of a whole snapshot.
@@ -164,14 +172,21 @@ pub enum Sync {
 /// Writes `bytes` under `name` in `dir`.
 pub fn write(storage: &dyn Storage, dir: &Path, name: &str, bytes: &[u8], sync: Sync) -> Result<(), CheckpointError> {
     let part = dir.join(format!("{}{PARTIAL_SUFFIX}", name.strip_suffix(SUFFIX).unwrap_or(name)));
-    let file = storage.open(&part, OpenMode::Create)?;
-    file.set_len(0)?;
-    file.write_all_at(bytes, 0)?;
-    file.sync()?;
-    drop(file);
+    write_synced(storage, &part, bytes)?;
     storage.rename(&part, &dir.join(name))?;
     if sync == Sync::FileAndName {
         storage.sync_dir(dir)?;
+    }
+    Ok(())
+}
+
+/// Replaces the contents of the file at `path`, and syncs them.
+pub(crate) fn write_synced(storage: &dyn Storage, path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let file = storage.open(path, OpenMode::Create)?;
+    file.set_len(0)?;
+    for (index, piece) in bytes.chunks(UNSYNCED_BYTES_MAX).enumerate() {
+        file.write_all_at(piece, (index * UNSYNCED_BYTES_MAX) as u64)?;
+        file.sync()?;
     }
     Ok(())
 }

@@ -4,8 +4,9 @@
 //! [`RaftNode::process`] performs the resulting writes, and returns committed batches and messages to send. A disk
 //! error is fatal. An observer is a `RaftNode` too. The submodules: `syncs`, `messages`, `replica` (the progress of
 //! others), `snapshots`, `founding` (a new quorum), `joining` (an empty disk), `restored` (an older disk), `membership`
-//! (voter changes), `inheriting` (Apache Kafka's log), `stopping` (graceful shutdown).
+//! (voter changes), `inheriting` (Apache Kafka's log), `stopping` (graceful shutdown), `busy` (long decisions).
 
+mod busy;
 mod founding;
 mod inheriting;
 mod invariants;

@@ -16,18 +16,33 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering as Atomic};
 
-/// When the controller's thread last ran its loop. With several voters it does so at least once for each heartbeat.
+/// When the controller's thread last ran its loop, or was seen computing. With several voters that happens at least once
+/// for each heartbeat.
 #[derive(Clone, Debug, Default)]
-pub struct LastPoll(Arc<AtomicU64>);
+pub struct LastPoll {
+    ran_ms: Arc<AtomicU64>,
+    /// When the thread last missed raft's ticks, or 0 if it never has.
+    late_ms: Arc<AtomicU64>,
+}
 
 impl LastPoll {
     /// Notes that the controller's thread runs at `mono_ms`.
     pub fn record(&self, mono_ms: u64) {
-        self.0.store(mono_ms, Atomic::Release);
+        self.ran_ms.fetch_max(mono_ms, Atomic::Release);
+    }
+
+    /// Notes that the thread is missing raft's ticks at `mono_ms`, so that it would not notice the loss of its quorum.
+    pub fn record_late(&self, mono_ms: u64) {
+        self.late_ms.fetch_max(mono_ms, Atomic::Release);
+    }
+
+    fn was_late_within(&self, span_ms: u64, mono_ms: u64) -> bool {
+        let late_ms = self.late_ms.load(Atomic::Acquire);
+        late_ms > 0 && mono_ms.saturating_sub(late_ms) <= span_ms
     }
 
     fn last_ms(&self) -> u64 {
-        self.0.load(Atomic::Acquire)
+        self.ran_ms.load(Atomic::Acquire)
     }
 }
 
@@ -83,6 +98,15 @@ impl ServedLog {
     pub fn leader_id(&self, mono_ms: u64) -> i32 {
         let silence_ms = mono_ms.saturating_sub(self.last_poll.last_ms());
         if self.silence_ms_max.is_some_and(|max| silence_ms > max) { -1 } else { self.leader_id }
+    }
+
+    /// Returns the leader's id for an observer that knows `leader_epoch`.
+    ///
+    /// An observer that keeps hearing of a leader of an earlier epoch concludes that the quorum has lost its metadata,
+    /// and stops. So it is told of none by a controller that has been too busy to notice a new election.
+    pub fn leader_id_for(&self, leader_epoch: i32, mono_ms: u64) -> i32 {
+        let is_unsure = self.silence_ms_max.is_some_and(|max| self.last_poll.was_late_within(max, mono_ms));
+        if leader_epoch > self.epoch && is_unsure { -1 } else { self.leader_id(mono_ms) }
     }
 
     /// Answers a fetch at `mono_ms`, with about `bytes_max` bytes of records.

@@ -5,6 +5,7 @@ mod kafka;
 mod lost_disks;
 mod simulation;
 mod slow_disks;
+mod snapshots;
 mod takeover;
 
 use super::batches;
@@ -156,7 +157,7 @@ impl Life<'_> {
     fn ask(&mut self, request: Request) -> Result<Response, ControllerError> {
         self.token += 1;
         self.core.request(self.token, &request, now(self.token))?;
-        let outputs = self.core.drive(now(self.token))?;
+        let outputs = drive_and_encode(&mut self.core, now(self.token))?;
         let done = outputs.completed.into_iter().find(|c| c.token == self.token).expect("answered at once");
         let response = done.result.expect("nothing here is refused");
         self.answered.last_offset = self.core.image().last_offset();
@@ -227,7 +228,7 @@ fn live(
     let epoch_before = answered.epoch;
     let mut life_ = Life { core, answered, token: 0 };
     // What the metadata log lost with the page cache comes back from raft's entries.
-    life_.core.drive(now(0))?;
+    drive_and_encode(&mut life_.core, now(0))?;
     check(life_.core.image(), life_.answered);
     let broker_epoch = life_.bring_up(u128::from(life) + 1)?;
     assert!(life_.core.node().epoch() > epoch_before, "a term is never led twice");

@@ -1,9 +1,10 @@
-//! Access control: ACL entries, the filters that match them, and the [`authorizer`].
+//! Access control: ACL entries, the filters that match them, their `index`, and the [`authorizer`].
 //!
 //! Pure. Names and codes are those of Kafka's `org.apache.kafka.common.acl` and `resource`.
 
 pub mod authorizer;
 pub mod host;
+pub(crate) mod index;
 mod principal;
 #[cfg(test)]
 mod tests;

@@ -2,9 +2,10 @@
 
 use super::host::{Hosts, java_text};
 use super::*;
-use crate::MetadataImage;
+use crate::{Changes, MetadataImage};
 use ottla_base::ids::Uuid;
 use ottla_base::rng::Rng;
+use ottla_record::generated::metadata::{MetadataRecord, RemoveAccessControlEntryRecord};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -103,4 +104,62 @@ fn hosts_are_texts_in_the_form_of_java_or_ranges() {
     }
     assert_eq!(java_text("::ffff:10.0.0.1".parse().unwrap()), "10.0.0.1");
     assert_eq!(Hosts::range("10.0.0.0/33"), Err("Value [33] not in range [0,32]".into()));
+}
+
+fn allow_read(id: u64, topic: &str, user: &str) -> AccessControlEntryRecord {
+    AccessControlEntryRecord {
+        id: Uuid::from_u128(id.into()),
+        resource_type: ResourceType::Topic.code(),
+        resource_name: topic.into(),
+        pattern_type: PatternType::Literal.code(),
+        principal: user.into(),
+        host: WILDCARD.into(),
+        operation: Operation::Read.code(),
+        permission_type: Permission::Allow.code(),
+    }
+}
+
+#[test]
+fn an_exact_filter_visits_one_entry_however_many_there_are() {
+    for count in [100, 1_000] {
+        let mut image = MetadataImage::empty();
+        for id in 0..count {
+            let record = allow_read(id, &format!("t{}", id % 3), &format!("User:{id}"));
+            image.apply(&MetadataRecord::AccessControlEntry(record), 0, &mut Changes::default()).unwrap();
+        }
+        let known = allow_read(0, "t1", "User:7");
+        let filter = Acl::of(&known).map(|text| Some((*text).to_owned()));
+        assert_eq!(image.acl_candidates(&filter).unwrap().count(), 1);
+        assert!(image.has_acl(&Acl::of(&known)));
+        assert!(!image.has_acl(&Acl { permission: Permission::Deny, ..Acl::of(&known) }));
+    }
+}
+
+#[test]
+fn the_candidates_of_a_filter_include_everything_that_it_matches() {
+    use PatternType::{Any, Literal, Match, Prefixed};
+    let (rng, mut image, mut matched) = (&mut Rng::from_seed(7), MetadataImage::empty(), 0);
+    let text = |rng: &mut Rng| pick(rng, &["a", "ab", "*"]).to_owned();
+    for _ in 0..3000 {
+        let mut entry = allow_read(rng.below(100), &text(rng), &text(rng));
+        entry.resource_type = pick(rng, &[ResourceType::Topic, ResourceType::Group]).code();
+        entry.pattern_type = pick(rng, &[Literal, Prefixed]).code();
+        entry.host = text(rng);
+        let record = match image.acls.contains_key(&entry.id) && rng.one_in(2) {
+            true => MetadataRecord::RemoveAccessControlEntry(RemoveAccessControlEntryRecord { id: entry.id }),
+            false => MetadataRecord::AccessControlEntry(entry),
+        };
+        image.apply(&record, 0, &mut Changes::default()).unwrap();
+
+        let [name, principal, host] = [(); 3].map(|()| (!rng.one_in(3)).then(|| text(rng)));
+        let resource_type = pick(rng, &[ResourceType::Any, ResourceType::Topic, ResourceType::Group]);
+        let pattern_type = pick(rng, &[Any, Match, Literal, Prefixed]);
+        let filter = Filter { resource_type, name, pattern_type, principal, host, ..Filter::ANY };
+        let Some(candidates) = image.acl_candidates(&filter) else { continue };
+        let mut found: Vec<_> = candidates.filter(|it| filter.matches(&Acl::of(it))).collect();
+        found.sort_by_key(|it| it.id);
+        assert_eq!(found, Vec::from_iter(image.acls().filter(|it| filter.matches(&Acl::of(it)))), "{filter:?}");
+        matched += found.len();
+    }
+    assert!(matched > 500, "{matched}");
 }

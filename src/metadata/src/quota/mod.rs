@@ -2,7 +2,7 @@
 //! `ClientRequestQuotaManager`, `ControllerMutationQuotaManager`).
 //!
 //! Pure: times are milliseconds of one clock that does not go back. Owned by the broker's shell, one value for each
-//! kind of quota, behind its lock.
+//! kind of quota. Each sensor has its own lock, so counting for a known client needs only shared access.
 //!
 //! Invariants
 //! - Which quota holds is decided as in Kafka: the most specific of user and client id, and clients that share a quota
@@ -16,7 +16,9 @@ mod stats;
 pub use replication::{ReplicationQuota, ThrottledReplicas};
 pub use stats::{Rate, TokenBucket, Windows};
 
+use ottla_base::sync::lock;
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 
 /// Clients whose rates are remembered at once, per kind of quota. Kafka forgets after an hour, and has no bound.
 const SENSORS_MAX: usize = 20_000;
@@ -65,18 +67,27 @@ struct Sensor {
     used_ms: u64,
 }
 
+/// What a request does to its client's sensor.
+#[derive(Clone, Copy, Debug)]
+pub enum Usage {
+    /// See [`ClientQuotas::record`].
+    Record(f64),
+    /// See [`ClientQuotas::record_permissively`].
+    RecordPermissively(f64),
+}
+
 /// The key of a sensor: (user, client id), each empty if the quota ignores it. No quota covers an absent client id.
 type Tags = (String, Option<String>);
 
 /// Quotas of one kind.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct ClientQuotas {
     kind: Kind,
     windows: Windows,
     limits: BTreeMap<(Entity, Entity), f64>,
     /// Whether there are limits of users alone, of client ids alone, of both together.
     levels: (bool, bool, bool),
-    sensors: BTreeMap<Tags, Sensor>,
+    sensors: BTreeMap<Tags, Mutex<Sensor>>,
     name_bytes: usize,
     sweep_at: usize,
 }
@@ -116,8 +127,8 @@ impl ClientQuotas {
         self.levels = (users, clients, both);
         self.limits = limits;
         let limits = &self.limits;
-        for (tags, sensor) in &mut self.sensors {
-            sensor.limit = limit_of(limits, tags);
+        for (tags, sensor) in &self.sensors {
+            lock(sensor).limit = limit_of(limits, tags);
         }
     }
 
@@ -141,63 +152,58 @@ impl ClientQuotas {
     /// Counts `value` and says for how many milliseconds the client is to wait (`recordAndGetThrottleTimeMs`).
     /// Mutations are only counted while there are tokens.
     pub fn record(&mut self, user: &str, client_id: Option<&str>, value: f64, now_ms: u64) -> i32 {
-        if !self.is_enabled() {
-            return 0;
-        }
-        let kind = self.kind;
-        let windows = self.windows;
-        let sensor = self.sensor(user, client_id, now_ms);
-        match &mut sensor.stat {
-            Stat::Rate(rate) => {
-                rate.record(value, now_ms, windows);
-                let throttle_ms = rate.throttle_ms(sensor.limit, now_ms, windows);
-                match kind {
-                    Kind::Request => throttle_ms.min(i64::try_from(windows.window_ms).unwrap_or(i64::MAX)) as i32,
-                    // As in Kafka, what does not fit in an int is cut, not bounded.
-                    _ => throttle_ms as i32,
-                }
-            }
-            Stat::Bucket(bucket) => {
-                let throttle_ms = bucket.throttle_ms(sensor.limit, now_ms, windows);
-                if throttle_ms.is_none() {
-                    bucket.record(value, sensor.limit, now_ms, windows);
-                }
-                throttle_ms.unwrap_or(0) as i32
-            }
-        }
+        self.count(user, client_id, Usage::Record(value), now_ms)
     }
 
     /// Counts `value` whatever is left, and says for how many milliseconds the client is to wait
     /// (`PermissiveControllerMutationQuota`).
     pub fn record_permissively(&mut self, user: &str, client_id: Option<&str>, value: f64, now_ms: u64) -> i32 {
-        if !self.is_enabled() {
-            return 0;
-        }
-        let windows = self.windows;
-        let sensor = self.sensor(user, client_id, now_ms);
-        match &mut sensor.stat {
-            Stat::Rate(rate) => {
-                rate.record(value, now_ms, windows);
-                rate.throttle_ms(sensor.limit, now_ms, windows) as i32
-            }
-            Stat::Bucket(bucket) => {
-                bucket.record(value, sensor.limit, now_ms, windows);
-                bucket.throttle_ms(sensor.limit, now_ms, windows).unwrap_or(0) as i32
-            }
-        }
+        self.count(user, client_id, Usage::RecordPermissively(value), now_ms)
     }
 
     /// Takes back what was counted (`unrecordQuotaSensor`).
     pub fn unrecord(&mut self, user: &str, client_id: Option<&str>, value: f64, now_ms: u64) {
+        self.record_permissively(user, client_id, -value, now_ms);
+    }
+
+    /// Returns the throttle time in milliseconds. Creates the client's sensor if it has none.
+    pub fn count(&mut self, user: &str, client_id: Option<&str>, usage: Usage, now_ms: u64) -> i32 {
+        self.count_if_known(user, client_id, usage, now_ms).unwrap_or_else(|| {
+            self.add_sensor(self.tags(user, client_id), now_ms);
+            self.count_if_known(user, client_id, usage, now_ms).unwrap_or(0)
+        })
+    }
+
+    /// As [`ClientQuotas::count`], but returns `None` if the client has no sensor.
+    pub fn count_if_known(&self, user: &str, client_id: Option<&str>, usage: Usage, now_ms: u64) -> Option<i32> {
         if !self.is_enabled() {
-            return;
+            return Some(0);
         }
         let windows = self.windows;
-        let sensor = self.sensor(user, client_id, now_ms);
-        match &mut sensor.stat {
-            Stat::Rate(rate) => rate.record(-value, now_ms, windows),
-            Stat::Bucket(bucket) => bucket.record(-value, sensor.limit, now_ms, windows),
-        }
+        let Sensor { limit, stat, used_ms } = &mut *lock(self.sensors.get(&self.tags(user, client_id))?);
+        *used_ms = now_ms;
+        let throttle_ms = match (stat, usage) {
+            (Stat::Rate(rate), Usage::Record(value) | Usage::RecordPermissively(value)) => {
+                rate.record(value, now_ms, windows);
+                rate.throttle_ms(*limit, now_ms, windows)
+            }
+            (Stat::Bucket(bucket), Usage::Record(value)) => {
+                let throttle_ms = bucket.throttle_ms(*limit, now_ms, windows);
+                if throttle_ms.is_none() {
+                    bucket.record(value, *limit, now_ms, windows);
+                }
+                throttle_ms.unwrap_or(0)
+            }
+            (Stat::Bucket(bucket), Usage::RecordPermissively(value)) => {
+                bucket.record(value, *limit, now_ms, windows);
+                bucket.throttle_ms(*limit, now_ms, windows).unwrap_or(0)
+            }
+        };
+        Some(match self.kind {
+            Kind::Request => throttle_ms.min(i64::try_from(windows.window_ms).unwrap_or(i64::MAX)) as i32,
+            // As in Kafka, a value that does not fit in an int is truncated, not clamped.
+            _ => throttle_ms as i32,
+        })
     }
 
     /// Returns the key of the sensor that counts this client (`DefaultQuotaCallback.quotaMetricTags`).
@@ -228,24 +234,15 @@ impl ClientQuotas {
         }
     }
 
-    fn sensor(&mut self, user: &str, client_id: Option<&str>, now_ms: u64) -> &mut Sensor {
-        let tags = self.tags(user, client_id);
-        if !self.sensors.contains_key(&tags) {
-            self.make_room(now_ms);
-            self.name_bytes += size_of_names(&tags);
-        }
-        let kind = self.kind;
-        let limits = &self.limits;
-        let sensor = self.sensors.entry(tags).or_insert_with_key(|tags| Sensor {
-            limit: limit_of(limits, tags),
-            stat: match kind {
-                Kind::Bandwidth | Kind::Request => Stat::Rate(Rate::default()),
-                Kind::ControllerMutation => Stat::Bucket(TokenBucket::default()),
-            },
-            used_ms: now_ms,
-        });
-        sensor.used_ms = now_ms;
-        sensor
+    fn add_sensor(&mut self, tags: Tags, now_ms: u64) {
+        self.make_room(now_ms);
+        self.name_bytes += size_of_names(&tags);
+        let stat = match self.kind {
+            Kind::Bandwidth | Kind::Request => Stat::Rate(Rate::default()),
+            Kind::ControllerMutation => Stat::Bucket(TokenBucket::default()),
+        };
+        let sensor = Sensor { limit: limit_of(&self.limits, &tags), stat, used_ms: now_ms };
+        self.sensors.insert(tags, Mutex::new(sensor));
     }
 
     /// Drops expired sensors, and then the least recently used ones if a limit is still exceeded.
@@ -254,17 +251,17 @@ impl ClientQuotas {
             return;
         }
         let quiet_ms = self.windows.span_ms();
-        self.sensors.retain(|_, sensor| now_ms.saturating_sub(sensor.used_ms) < quiet_ms);
+        self.sensors.retain(|_, sensor| now_ms.saturating_sub(lock(sensor).used_ms) < quiet_ms);
         self.name_bytes = self.sensors.keys().map(size_of_names).sum();
         if self.sensors.len() >= SENSORS_MAX || self.name_bytes >= NAME_BYTES_MAX {
-            let mut used: Vec<u64> = self.sensors.values().map(|sensor| sensor.used_ms).collect();
+            let mut used: Vec<u64> = self.sensors.values().map(|sensor| lock(sensor).used_ms).collect();
             let middle = used.len() / 2;
             let (_, median, _) = used.select_nth_unstable(middle);
             let median = *median;
             // Among sensors last used at the same time any may stay; half of all are dropped in any case.
             let mut left = middle;
             self.sensors.retain(|_, sensor| {
-                let stays = sensor.used_ms >= median && left > 0;
+                let stays = lock(sensor).used_ms >= median && left > 0;
                 left -= usize::from(stays);
                 stays
             });

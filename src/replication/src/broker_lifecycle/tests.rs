@@ -357,3 +357,15 @@ fn a_broker_stops_soon_when_no_controller_answers_or_knows_it() {
     assert_eq!(life.broker.next(life.now), Step::Nothing);
     assert_eq!(life.broker.end(), Some(&End::HandedOver));
 }
+
+#[test]
+fn a_broker_with_more_replicas_waits_longer_for_their_handover() {
+    for (replicas, expected_ms) in [(0, 1_000), (500, 1_500), (5_000, 6_000), (50_000, 9_000)] {
+        let mut life = Life::running();
+        life.broker.limits.session_ms = 9_000;
+        life.broker.expect_handover_of(replicas);
+        life.broker.stop(life.now);
+        let (.., within_ms) = life.ask();
+        assert_eq!(within_ms, expected_ms);
+    }
+}

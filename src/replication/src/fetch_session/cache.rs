@@ -1,84 +1,112 @@
-//! A shard of the session cache: a bounded number of sessions, and which of them goes when another comes
+//! A shard of the session cache: a bounded number of sessions, and which of them is evicted for a new one
 //! (`FetchSessionCacheShard`).
 //!
-//! Owned by [`super::FetchSessions`]. Invariant: every session is in `last_used`, under its own last use; in the two
-//! orders of eviction under the size that it had when it was last touched, once it is old enough to be there.
+//! Owned by [`super::FetchSessions`]. A look-up takes no lock. The shard keeps no eviction order, because every fetch
+//! would have to update it. A full shard compares its sessions instead when a new one is requested.
+//!
+//! Invariant: the shard's lock and a session's lock are never held together.
 
 use super::session::Session;
 use super::{MIN_EVICTION_MS, SESSION_ID_RANGE};
+use arc_swap::ArcSwap;
+use imbl::OrdMap;
 use ottla_base::clock::Now;
 use ottla_base::rng::Rng;
-use std::collections::{BTreeMap, BTreeSet};
+use ottla_base::sync::lock;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::{Arc, Mutex};
 
 /// The eviction order: followers' sessions rank higher, then those with more partitions.
-type Worth = (bool, usize, i32);
+type Worth = (bool, usize);
 
-/// A session that is about to be created.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct NewSession {
-    pub(super) privileged: bool,
-    pub(super) uses_topic_ids: bool,
-    pub(super) size: usize,
+/// A session, and the values that an eviction compares without its lock.
+#[derive(Debug)]
+pub(super) struct Entry<H> {
+    /// `None` once the session is closed.
+    pub(super) session: Mutex<Option<Session<H>>>,
+    /// Whether a follower has created it.
+    privileged: bool,
+    created_ms: u64,
+    last_used_ms: AtomicU64,
+    /// The partitions that count against the node's bound. It changes only under the session's lock.
+    size: AtomicUsize,
+}
+
+impl<H> Entry<H> {
+    pub(super) fn new(session: Session<H>, privileged: bool, now: Now) -> Entry<H> {
+        Entry {
+            size: AtomicUsize::new(session.len()),
+            session: Mutex::new(Some(session)),
+            privileged,
+            created_ms: now.mono_ms,
+            last_used_ms: AtomicU64::new(now.mono_ms),
+        }
+    }
+
+    pub(super) fn size(&self) -> usize {
+        self.size.load(Relaxed)
+    }
+
+    /// Notes a use, and the session's size. The caller holds the session's lock.
+    pub(super) fn touch(&self, size: usize, now: Now) {
+        self.size.store(size, Relaxed);
+        self.last_used_ms.store(now.mono_ms, Relaxed);
+    }
+
+    fn worth(&self) -> Worth {
+        (self.privileged, self.size())
+    }
+
+    /// A young session yields only if it is a consumer's, and the new one a follower's.
+    fn yields_to(&self, new @ (is_privileged, _): Worth) -> bool {
+        let is_old = self.last_used_ms.load(Relaxed).saturating_sub(self.created_ms) > MIN_EVICTION_MS;
+        (is_old || is_privileged && !self.privileged) && self.worth() < new
+    }
 }
 
 #[derive(Debug)]
 pub(super) struct CacheShard<H> {
     number: i32,
     slots: usize,
-    sessions: BTreeMap<i32, Session<H>>,
-    last_used: BTreeSet<(u64, i32)>,
-    /// Sessions that any new session may evict.
-    evictable_by_all: BTreeSet<Worth>,
-    /// Sessions that a follower's session may evict.
-    evictable_by_privileged: BTreeSet<Worth>,
-    partitions: usize,
+    sessions: ArcSwap<OrdMap<i32, Arc<Entry<H>>>>,
+    /// The source of ids. Its lock is held while `sessions` is replaced.
+    writer: Mutex<Rng>,
 }
 
 impl<H> CacheShard<H> {
-    pub(super) fn new(number: i32, slots: usize) -> CacheShard<H> {
-        CacheShard {
-            number,
-            slots,
-            sessions: BTreeMap::new(),
-            last_used: BTreeSet::new(),
-            evictable_by_all: BTreeSet::new(),
-            evictable_by_privileged: BTreeSet::new(),
-            partitions: 0,
-        }
+    pub(super) fn new(number: i32, slots: usize, rng: Rng) -> CacheShard<H> {
+        CacheShard { number, slots, sessions: ArcSwap::default(), writer: Mutex::new(rng) }
     }
 
     pub(super) fn len(&self) -> usize {
-        self.sessions.len()
-    }
-
-    pub(super) fn partitions(&self) -> usize {
-        self.partitions
+        self.sessions.load().len()
     }
 
     #[cfg(test)]
-    pub(super) fn sizes(&self) -> impl Iterator<Item = usize> {
-        self.sessions.values().map(Session::len)
+    pub(super) fn count_partitions(&self) -> usize {
+        self.sessions.load().values().map(|entry| lock(&entry.session).as_ref().map_or(0, Session::len)).sum()
     }
 
-    pub(super) fn get_mut(&mut self, id: i32) -> Option<&mut Session<H>> {
-        self.sessions.get_mut(&id)
+    pub(super) fn get(&self, id: i32) -> Option<Arc<Entry<H>>> {
+        self.sessions.load().get(&id).cloned()
     }
 
-    /// A new session without partitions; `None` if it would have to evict one of more worth. To be touched when it is
-    /// filled.
-    pub(super) fn try_create(
-        &mut self,
-        new: NewSession,
-        now: Now,
-        rng: &mut Rng,
-        evictions: &mut u64,
-    ) -> Option<&mut Session<H>> {
-        if self.sessions.len() >= self.slots {
-            self.evict_for(new, now)?;
-            *evictions += 1;
-        }
-        let id = self.new_id(rng);
-        Some(self.sessions.entry(id).or_insert(Session::new(id, new.privileged, new.uses_topic_ids, now.mono_ms)))
+    /// Whether a new session would get a slot now. A client that gets none asks with every fetch, so this takes no lock.
+    pub(super) fn admits(&self, new: Worth, now: Now) -> bool {
+        self.len() < self.slots || self.victim(new, now).is_some()
+    }
+
+    /// Returns the new session's id, and the session that it has evicted. `None` if there is no slot for it.
+    pub(super) fn insert(&self, entry: Entry<H>, now: Now) -> Option<(i32, Option<Arc<Entry<H>>>)> {
+        let mut rng = lock(&self.writer);
+        let mut sessions = OrdMap::clone(&self.sessions.load());
+        let evicted =
+            if sessions.len() < self.slots { None } else { sessions.remove(&self.victim(entry.worth(), now)?) };
+        let id = self.new_id(&mut rng);
+        sessions.insert(id, Arc::new(entry));
+        self.sessions.store(Arc::new(sessions));
+        Some((id, evicted))
     }
 
     /// Random, positive, unused. There are far more ids than slots.
@@ -87,57 +115,28 @@ impl<H> CacheShard<H> {
         let high = self.number.saturating_add(1).saturating_mul(SESSION_ID_RANGE);
         loop {
             let id = low + rng.below((high - low) as u64) as i32;
-            if !self.sessions.contains_key(&id) {
+            if self.get(id).is_none() {
                 return id;
             }
         }
     }
 
-    fn evict_for(&mut self, new: NewSession, now: Now) -> Option<()> {
-        let (last_used_ms, oldest) = *self.last_used.first()?;
+    /// Returns the id of the session that a new one may evict.
+    fn victim(&self, new: Worth, now: Now) -> Option<i32> {
+        let sessions = self.sessions.load();
+        let (last_used_ms, oldest) =
+            sessions.iter().map(|(id, entry)| (entry.last_used_ms.load(Relaxed), *id)).min()?;
         if now.mono_ms.saturating_sub(last_used_ms) > MIN_EVICTION_MS {
-            self.remove(oldest);
-            return Some(());
+            return Some(oldest);
         }
-        let evictable = if new.privileged { &self.evictable_by_privileged } else { &self.evictable_by_all };
-        let least @ (_, _, id) = *evictable.first()?;
-        if (new.privileged, new.size, 0) < least {
-            return None;
-        }
-        self.remove(id);
-        Some(())
+        let yielding = sessions.iter().filter(|(_, entry)| entry.yields_to(new));
+        yielding.min_by_key(|(_, entry)| entry.worth()).map(|(id, _)| *id)
     }
 
-    pub(super) fn remove(&mut self, id: i32) {
-        let Some(session) = self.sessions.remove(&id) else { return };
-        self.last_used.remove(&(session.last_used_ms, id));
-        if let Some(size) = session.cached_size {
-            self.evictable_by_all.remove(&(session.privileged, size, id));
-            self.evictable_by_privileged.remove(&(session.privileged, size, id));
-            self.partitions -= size;
-        }
-    }
-
-    /// Notes a use, and the session's size.
-    pub(super) fn touch(&mut self, id: i32, now: Now) {
-        let Some(session) = self.sessions.get_mut(&id) else { return };
-        self.last_used.remove(&(session.last_used_ms, id));
-        session.last_used_ms = now.mono_ms;
-        self.last_used.insert((session.last_used_ms, id));
-        if let Some(size) = session.cached_size {
-            self.evictable_by_all.remove(&(session.privileged, size, id));
-            self.evictable_by_privileged.remove(&(session.privileged, size, id));
-            self.partitions -= size;
-        }
-        let size = session.len();
-        session.cached_size = Some(size);
-        self.partitions += size;
-        let old = now.mono_ms.saturating_sub(session.created_ms) > MIN_EVICTION_MS;
-        if old || !session.privileged {
-            self.evictable_by_privileged.insert((session.privileged, size, id));
-        }
-        if old {
-            self.evictable_by_all.insert((session.privileged, size, id));
-        }
+    pub(super) fn remove(&self, id: i32) -> Option<Arc<Entry<H>>> {
+        let _writer = lock(&self.writer);
+        let (entry, sessions) = self.sessions.load().extract(&id)?;
+        self.sessions.store(Arc::new(sessions));
+        Some(entry)
     }
 }

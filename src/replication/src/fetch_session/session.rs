@@ -1,16 +1,18 @@
 //! One fetch session: its partitions, what their fetcher was told last, and which of them have to be read.
 //!
-//! Owned by its [`super::cache::CacheShard`].
+//! Each session has its own lock, in its [`super::cache::Entry`].
 //!
 //! Invariants
 //! - `slot_of` names exactly the slots that are in use, and `free` the others.
+//! - Only a settled partition has a presence, and `polled` has exactly the slots in use that have none.
 //! - While a fetch is open, `unsettled` has the slots of [`FetchContext::partitions`](super::FetchContext), in the same
 //!   order.
 
 use super::watch::{Change, Slot, Watch};
 use super::{FetchPartition, Key, Moment, PartitionOutcome, PartitionRequest, Reader, Wanted};
+use crate::presence::LastFetch;
 use ottla_base::ids::Uuid;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 /// A session is compacted once its free slots exceed its used ones by this many.
@@ -29,6 +31,11 @@ struct CachedPartition<H> {
 }
 
 impl<H> CachedPartition<H> {
+    /// Returns whether the partition had a presence.
+    fn stop_presence(&mut self) -> bool {
+        self.wanted.presence.take().inspect(|presence| presence.stop()).is_some()
+    }
+
     /// `CachedPartition.maybeUpdateResponseData` without the update.
     fn would_respond(&self, outcome: &PartitionOutcome) -> bool {
         outcome.has_records
@@ -43,35 +50,26 @@ impl<H> CachedPartition<H> {
 /// A session. `H` is the handle by which the caller reaches a replica.
 #[derive(Debug)]
 pub(super) struct Session<H> {
-    pub(super) id: i32,
-    /// Whether a follower has made it.
-    pub(super) privileged: bool,
     pub(super) uses_topic_ids: bool,
-    pub(super) created_ms: u64,
-    pub(super) last_used_ms: u64,
-    /// The size under which the cache has it in its orders; `None` before the first touch.
-    pub(super) cached_size: Option<usize>,
     /// The epoch that the next fetch must have.
     pub(super) epoch: i32,
     pub(super) watch: Arc<Watch>,
-    /// The reader and the moment of the last read of all partitions.
+    /// The reader and the moment of the last read of all polled partitions.
     refreshed: Option<(Reader, Moment)>,
     slots: Vec<Option<CachedPartition<H>>>,
     free: Vec<Slot>,
     slot_of: HashMap<Key, Slot>,
     unsettled: Vec<Slot>,
+    /// The partitions that are read at intervals even if they are settled.
+    polled: BTreeSet<Slot>,
+    last_fetch: LastFetch,
     next_place: u64,
 }
 
 impl<H> Session<H> {
-    pub(super) fn new(id: i32, privileged: bool, uses_topic_ids: bool, now_ms: u64) -> Session<H> {
+    pub(super) fn new(uses_topic_ids: bool) -> Session<H> {
         Session {
-            id,
-            privileged,
             uses_topic_ids,
-            created_ms: now_ms,
-            last_used_ms: now_ms,
-            cached_size: None,
             epoch: super::next_epoch(super::INITIAL_EPOCH),
             watch: Arc::default(),
             refreshed: None,
@@ -79,6 +77,8 @@ impl<H> Session<H> {
             free: Vec::new(),
             slot_of: HashMap::new(),
             unsettled: Vec::new(),
+            polled: BTreeSet::new(),
+            last_fetch: LastFetch::default(),
             next_place: 0,
         }
     }
@@ -118,6 +118,8 @@ impl<H> Session<H> {
         cached.wanted.slot = slot;
         cached.wanted.place = self.take_place();
         self.slot_of.insert(cached.wanted.partition.key(), slot);
+        cached.stop_presence();
+        self.polled.insert(slot);
         self.slots[slot] = Some(cached);
         slot
     }
@@ -129,7 +131,10 @@ impl<H> Session<H> {
 
     pub(super) fn remove(&mut self, key: &Key) {
         if let Some(slot) = self.slot_of.remove(key) {
-            self.slots[slot] = None;
+            if let Some(mut cached) = self.slots[slot].take() {
+                cached.stop_presence();
+            }
+            self.polled.remove(&slot);
             self.free.push(slot);
         }
     }
@@ -144,6 +149,7 @@ impl<H> Session<H> {
         self.free = Vec::new();
         self.slot_of = HashMap::new();
         self.unsettled = Vec::new();
+        self.polled.clear();
         // Replicas know the old numbers.
         self.watch = Arc::default();
         self.refreshed = None;
@@ -155,29 +161,36 @@ impl<H> Session<H> {
     /// Marks the partition in `slot` to be read. Returns its position among the unsettled ones; `None` for a free slot.
     fn unsettle(&mut self, slot: Slot) -> Option<usize> {
         let cached = self.slots.get_mut(slot)?.as_mut()?;
+        if cached.stop_presence() {
+            self.polled.insert(slot);
+        }
         Some(*cached.unsettled_at.get_or_insert_with(|| {
             self.unsettled.push(slot);
             self.unsettled.len() - 1
         }))
     }
 
-    /// Unsettles what replicas have marked, or everything when that is due. `changed` gets the positions.
+    /// Unsettles what replicas have marked, and what is due to be read again. `changed` gets the positions.
     pub(super) fn take_changes(&mut self, reader: Reader, moment: Moment, mut changed: impl FnMut(usize)) -> Change {
         let watch = Arc::clone(&self.watch);
         let heaviest = watch.take(self.epoch, |slot| self.unsettle(slot).into_iter().for_each(&mut changed));
-        let keeps_handles = self.refreshed.is_some_and(|(_, then)| then.metadata_offset == moment.metadata_offset);
-        let is_fresh =
-            |(of, then): (Reader, Moment)| of == reader && moment.now.mono_ms < then.now.mono_ms + reader.settled_ms;
-        if keeps_handles && self.refreshed.is_some_and(is_fresh) {
-            return heaviest;
+        let keeps_handles =
+            self.refreshed.is_some_and(|(_, then)| then.permissions_offset == moment.permissions_offset);
+        let due = match self.refreshed.filter(|(of, _)| keeps_handles && *of == reader) {
+            Some((_, then)) if moment.now.mono_ms < then.now.mono_ms + reader.settled_ms => None,
+            Some(_) => Some(Vec::from_iter(self.polled.iter().copied())),
+            None => Some(Vec::from_iter(0..self.slots.len())),
+        };
+        if due.is_some() {
+            self.refreshed = Some((reader, moment));
         }
-        self.refreshed = Some((reader, moment));
-        for slot in 0..self.slots.len() {
+        for slot in due.unwrap_or_default() {
             self.unsettle(slot).into_iter().for_each(&mut changed);
             if !keeps_handles && let Some(cached) = self.cached(slot) {
                 cached.wanted.handle = None;
             }
         }
+        self.last_fetch.advance(moment.now.mono_ms);
         heaviest
     }
 
@@ -240,7 +253,7 @@ impl<H: Clone> Session<H> {
 
     /// As [`Session::would_respond`], and remembers what is told.
     pub(super) fn update_response(&mut self, read: &Wanted<H>, outcome: &PartitionOutcome) -> bool {
-        let Some(cached) = self.cached(read.slot) else { return false };
+        let Some(cached) = self.slots.get_mut(read.slot).and_then(Option::as_mut) else { return false };
         let respond = cached.would_respond(outcome);
         // -1 differs from what comes after the error: the partition is then sent again.
         cached.high_watermark = if outcome.is_error { -1 } else { outcome.high_watermark };
@@ -248,6 +261,13 @@ impl<H: Clone> Session<H> {
         cached.wanted.handle.clone_from(&read.handle);
         if outcome.is_settled {
             cached.unsettled_at = None;
+            if let Some(presence) = &read.presence
+                && self.refreshed.is_some_and(|(reader, _)| !reader.expects_faults)
+            {
+                presence.start(&self.last_fetch);
+                cached.wanted.presence = Some(Arc::clone(presence));
+                self.polled.remove(&read.slot);
+            }
         }
         respond
     }

@@ -48,27 +48,27 @@ const ERROR: PartitionOutcome = PartitionOutcome {
 /// A node's sessions and the steps of a fetch.
 struct Fixture {
     sessions: FetchSessions<u8>,
-    rng: Rng,
     now: Now,
     version: i16,
     follower: bool,
-    metadata_offset: i64,
+    permissions_offset: i64,
     connection: usize,
+    expects_faults: bool,
 }
 
 impl Fixture {
     /// With this many slots in the first shard, and all sessions in it.
     fn new(slots: usize) -> Fixture {
-        let mut sessions = FetchSessions::new(slots * SHARDS as usize, 1_000);
+        let mut sessions = FetchSessions::new(slots * SHARDS as usize, 1_000, Rng::from_seed(1));
         sessions.shards.truncate(1);
         Fixture {
             sessions,
-            rng: Rng::from_seed(1),
             now: NOW,
             version: 12,
             follower: false,
-            metadata_offset: 0,
+            permissions_offset: 0,
             connection: 0,
+            expects_faults: false,
         }
     }
 
@@ -92,11 +92,18 @@ impl Fixture {
 
     fn reader(&self) -> Reader {
         let replica_id = if self.follower { 1 } else { -1 };
-        Reader { connection: self.connection, replica_id, bound: ReadBound::HighWatermark, settled_ms: SETTLED_MS }
+        Reader {
+            connection: Some(self.connection),
+            replica_id,
+            replica_epoch: -1,
+            expects_faults: self.expects_faults,
+            bound: ReadBound::HighWatermark,
+            settled_ms: SETTLED_MS,
+        }
     }
 
     fn moment(&self) -> Moment {
-        Moment { now: self.now, metadata_offset: self.metadata_offset }
+        Moment { now: self.now, permissions_offset: self.permissions_offset }
     }
 
     /// The heaviest change, and the partitions that are to be read anew.
@@ -107,7 +114,7 @@ impl Fixture {
     }
 
     fn finish(&mut self, context: &FetchContext<u8>, outcomes: &[(FetchPartition, PartitionOutcome)]) -> SessionReply {
-        self.sessions.finish(context, &positioned(context, outcomes), self.now, &mut self.rng)
+        self.sessions.finish(context, &positioned(context, outcomes), self.now)
     }
 
     /// Ends a fetch that has found a handle and nothing to read for each partition.
@@ -115,7 +122,7 @@ impl Fixture {
         context.partitions.iter_mut().for_each(|wanted| wanted.handle = Some(7));
         let outcome = PartitionOutcome { is_settled: true, ..told(10, false) };
         let outcomes: Vec<_> = context.order().into_iter().map(|at| (at, outcome)).collect();
-        self.sessions.finish(&context, &outcomes, self.now, &mut self.rng).session_id
+        self.sessions.finish(&context, &outcomes, self.now).session_id
     }
 
     /// A session whose partitions are all settled, each in the slot of its index.
@@ -124,6 +131,15 @@ impl Fixture {
         let context = self.open(0, 0, &partitions, &[]);
         let watch = Arc::clone(&context.watch);
         (self.settle(context), watch)
+    }
+
+    /// A session whose partitions are all idle, with their presences.
+    fn create_idle(&mut self, size: i32) -> (i32, Arc<Watch>, Vec<Arc<Presence>>) {
+        let partitions: Vec<_> = (0..size).map(|i| (named("t", i), 0)).collect();
+        let mut context = self.open(0, 0, &partitions, &[]);
+        let presences = context.partitions.iter_mut().map(|it| it.presence.insert(Arc::default()).clone()).collect();
+        let watch = Arc::clone(&context.watch);
+        (self.settle(context), watch, presences)
     }
 
     /// A full fetch of that many partitions; the session's id.
@@ -222,9 +238,9 @@ fn settled_partitions_are_passed_over_until_they_change_or_are_asked_for() {
 }
 
 #[test]
-fn all_partitions_are_read_after_a_while_or_for_other_metadata_or_another_reader() {
+fn all_partitions_are_read_after_a_while_or_for_other_permissions_or_another_reader() {
     let changes: [(fn(&mut Fixture), Option<u8>); 3] =
-        [(|f| f.later(SETTLED_MS), Some(7)), (|f| f.metadata_offset += 1, None), (|f| f.connection += 1, Some(7))];
+        [(|f| f.later(SETTLED_MS), Some(7)), (|f| f.permissions_offset += 1, None), (|f| f.connection += 1, Some(7))];
     for (change, handle) in changes {
         let mut f = Fixture::new(2);
         let (id, _) = f.create_settled(3);
@@ -243,7 +259,7 @@ fn a_fetch_without_a_session_reads_anew_what_is_marked() {
     context.watch.mark(context.partitions[1].slot, Change::Role);
     assert!(has_news(&context));
     assert_eq!(f.look_again(&mut context), (Some(Change::Role), vec![5]));
-    f.metadata_offset += 1;
+    f.permissions_offset += 1;
     assert_eq!(f.look_again(&mut context), (Some(Change::Offsets), vec![4, 5]));
 }
 
@@ -460,13 +476,13 @@ fn remembered_partitions_are_bounded() {
 #[test]
 fn shards_take_turns_and_ids_say_where() {
     let mut f = Fixture::new(1);
-    f.sessions = FetchSessions::new(8, 1_000);
+    f.sessions = FetchSessions::new(8, 1_000, Rng::from_seed(1));
     let ids: Vec<i32> = (0..9).map(|_| f.create(1)).collect();
     for (n, id) in ids.iter().take(8).enumerate() {
         assert_eq!(id / SESSION_ID_RANGE, n as i32);
     }
     assert_eq!(ids[8], 0, "the ninth comes to the first shard again");
-    assert_eq!(FetchSessions::<u8>::new(7, 1_000).sessions(), 0);
+    assert_eq!(FetchSessions::<u8>::new(7, 1_000, Rng::from_seed(1)).sessions(), 0);
 }
 
 #[test]
@@ -513,8 +529,69 @@ fn random_use_keeps_the_counts() {
             }
         }
         assert!(f.sessions.sessions() <= 3);
-        let counted: usize = f.sessions.shards[0].sizes().sum();
+        let counted = f.sessions.shards[0].count_partitions();
         assert_eq!(f.sessions.cached_partitions(), counted);
     }
     assert!(f.sessions.evictions() > 50);
+}
+
+// Only a build with debug assertions counts locks.
+#[cfg(debug_assertions)]
+#[test]
+fn independent_fetches_share_no_lock() {
+    for count in [10, 100] {
+        let mut f = Fixture::new(count);
+        let mut fetches: Vec<_> = (0..count).map(|_| (f.create(2), 1, 2)).collect();
+        // These two lock only their watches: one wants no session, and the other finds the cache full.
+        fetches.extend([(0, FINAL_EPOCH, 1), (0, INITIAL_EPOCH, 1)]);
+        let mut all = std::collections::BTreeSet::new();
+        // The watches stay alive, so that no address is used twice.
+        let mut watches = Vec::new();
+        for (id, epoch, locks) in fetches {
+            let taken = ottla_base::sync::count_locks(|| {
+                let mut context = f.open(id, epoch, &[(named("t", 2), 0)], &[]);
+                watches.push(Arc::clone(&context.watch));
+                f.look_again(&mut context);
+                f.sessions.preview(&context, &[]);
+                f.sessions.throttled(&context);
+                assert_eq!(f.settle(context), id);
+            });
+            assert_eq!(taken.len(), locks);
+            assert!(taken.into_keys().all(|address| all.insert(address)), "two fetches took the same lock");
+        }
+    }
+}
+
+#[test]
+fn idle_partitions_count_as_fetched_until_they_are_changed_named_or_forgotten() {
+    for size in [10, 100] {
+        let mut f = Fixture::new(1);
+        let (id, watch, presences) = f.create_idle(size);
+        f.later(60_000);
+        let first_ms = f.now.mono_ms;
+        assert_eq!(names(&f.open(id, 1, &[], &[])), []);
+        f.later(60_000);
+        watch.mark(0, Change::Records);
+        let context = f.open(id, 2, &[(named("t", 1), 0)], &[named("t", 2)]);
+        assert_eq!(names(&context), [(0, 0), (1, 0)]);
+        f.settle(context);
+        f.later(SETTLED_MS);
+        assert_eq!(names(&f.open(id, 3, &[], &[])), [(0, 0), (1, 0)], "they are settled, but not idle");
+        let fetched: Vec<_> = presences.iter().filter_map(|it| it.last_fetch_ms()).collect();
+        assert_eq!(fetched[..4], [first_ms, first_ms, first_ms, f.now.mono_ms]);
+    }
+}
+
+#[test]
+fn idle_partitions_are_read_for_other_permissions_another_reader_or_a_fault() {
+    let changes: [fn(&mut Fixture); 3] =
+        [|f| f.permissions_offset += 1, |f| f.connection += 1, |f| f.expects_faults = true];
+    for change in changes {
+        let mut f = Fixture::new(1);
+        let (id, _, presences) = f.create_idle(3);
+        f.later(1);
+        change(&mut f);
+        assert_eq!(f.open(id, 1, &[], &[]).partitions.len(), 3);
+        assert!(presences.iter().all(|it| it.last_fetch_ms() < Some(f.now.mono_ms)));
+    }
 }

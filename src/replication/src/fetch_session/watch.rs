@@ -3,7 +3,8 @@
 //! Shared by a session, or by a fetch without one, and the replicas that it has read. The lock is held for a few
 //! instructions. Invariant: a slot is listed once, however often it is marked.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use ottla_base::sync::lock;
+use std::sync::Mutex;
 use std::task::{Context, Poll, Waker};
 
 /// The number by which a [`Watch`] knows a partition.
@@ -39,7 +40,7 @@ struct State {
 impl Watch {
     /// Notes a change of the partition in `slot`, and wakes the fetch that waits if the change concerns it.
     pub fn mark(&self, slot: Slot, change: Change) {
-        let mut state = self.lock();
+        let mut state = lock(&self.0);
         if state.is_listed.len() <= slot {
             state.is_listed.resize(slot + 1, false);
         }
@@ -56,7 +57,7 @@ impl Watch {
 
     /// Hands each changed slot to `each`, and returns the heaviest change. The fetch of `epoch` may wait from now on.
     pub(super) fn take(&self, epoch: i32, mut each: impl FnMut(Slot)) -> Change {
-        let state = &mut *self.lock();
+        let state = &mut *lock(&self.0);
         state.epoch = epoch;
         for slot in state.changed.drain(..) {
             state.is_listed[slot] = false;
@@ -67,7 +68,7 @@ impl Watch {
 
     /// Ready when a change that wakes a fetch has been marked and not taken.
     pub(super) fn poll_news(&self, epoch: i32, cx: &mut Context<'_>) -> Poll<()> {
-        let mut state = self.lock();
+        let mut state = lock(&self.0);
         if state.epoch != epoch {
             return Poll::Pending;
         }
@@ -76,9 +77,5 @@ impl Watch {
         }
         state.waker = Some(cx.waker().clone());
         Poll::Pending
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -43,6 +43,15 @@ pub struct Fetched {
     pub purged_end: Option<i64>,
 }
 
+impl Fetched {
+    /// Whether [`Partition::on_fetched`] may restart the log, and so wait for a sync: the leader's log starts inside the
+    /// first batch.
+    pub fn may_restart_log(&self, asked: &FetchPosition) -> bool {
+        asked.fetch_offset <= asked.log_start_offset.max(self.log_start_offset)
+            && BatchHeader::parse_stored(&self.records).is_ok_and(|first| first.base_offset < asked.fetch_offset)
+    }
+}
+
 /// A follower's next action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Follow {

@@ -16,11 +16,13 @@
 
 use super::Leadership;
 use super::peers::Peers;
+use crate::presence::Presence;
 use crate::progress::Followers;
 use ottla_base::clock::Now;
 use ottla_base::errors::KafkaError;
 use ottla_metadata::requests::AlteredPartition;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// A fetch of a follower, as the leader has answered it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +40,7 @@ pub struct FollowerFetch {
 }
 
 /// A leader's view of another replica (`ReplicaState`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(super) struct Follower {
     /// The last fetch offset; −1 before the first fetch.
     pub log_end_offset: i64,
@@ -50,6 +52,8 @@ pub(super) struct Follower {
     leader_end_at_last_fetch: i64,
     last_fetch_mono_ms: u64,
     last_caught_up_mono_ms: Option<u64>,
+    /// Extends both times while the partition is idle.
+    presence: Option<Arc<Presence>>,
 }
 
 impl Follower {
@@ -62,11 +66,31 @@ impl Follower {
             last_fetch_mono_ms: 0,
             // An ISR member gets the full lag time for its first fetch.
             last_caught_up_mono_ms: in_sync.then_some(now.mono_ms),
+            presence: None,
         }
+    }
+
+    fn last_fetch_ms(&self) -> u64 {
+        self.last_fetch_mono_ms.max(self.present_ms().unwrap_or(0))
+    }
+
+    fn last_caught_up_ms(&self) -> Option<u64> {
+        self.last_caught_up_mono_ms.max(self.present_ms())
+    }
+
+    fn present_ms(&self) -> Option<u64> {
+        self.presence.as_ref()?.last_fetch_ms()
+    }
+
+    fn end_presence(&mut self) {
+        self.last_fetch_mono_ms = self.last_fetch_ms();
+        self.last_caught_up_mono_ms = self.last_caught_up_ms();
+        self.presence = None;
     }
 
     /// Records a fetch. `end` is the leader's current log end offset, which may have grown since the read.
     fn fetched(&mut self, fetch: FollowerFetch, end: i64, now: Now) {
+        self.end_presence();
         let caught_up = if fetch.log_end_offset >= fetch.leader_end {
             Some(now.mono_ms)
         } else if self.leader_end_at_last_fetch >= 0 && fetch.log_end_offset >= self.leader_end_at_last_fetch {
@@ -84,7 +108,7 @@ impl Follower {
 
     fn is_caught_up(&self, leader_end: i64, lag_ms_max: u64, now: Now) -> bool {
         let lately = |at: u64| now.mono_ms.saturating_sub(at) <= lag_ms_max;
-        self.log_end_offset == leader_end || self.last_caught_up_mono_ms.is_some_and(lately)
+        self.log_end_offset == leader_end || self.last_caught_up_ms().is_some_and(lately)
     }
 }
 
@@ -145,10 +169,11 @@ impl LeaderState {
             known.as_ref().filter(|leader| leader.knows(leadership)).and_then(|leader| leader.proposed.clone());
         let mut followers = BTreeMap::new();
         for id in leadership.replicas.iter().copied().filter(|id| *id != local_id) {
-            let before = known.as_ref().and_then(|leader| leader.followers.get(&id)).copied();
+            let before = known.as_ref().and_then(|leader| leader.followers.get(&id)).cloned();
             let mut follower = before.unwrap_or_else(|| Follower::new(leadership.isr.contains(&id), now));
             if !leadership.isr.contains(&id) && known.as_ref().is_some_and(|leader| leader.isr.contains(&id)) {
                 // The controller removed it, e.g. for a full disk: it may be alive and not fetch for a long time.
+                follower.end_presence();
                 follower.last_caught_up_mono_ms = None;
             }
             followers.insert(id, follower);
@@ -209,6 +234,14 @@ impl LeaderState {
         }
     }
 
+    /// Gives a new presence to the follower of `fetch`, if that fetch was recorded and no change of the ISR is due.
+    pub fn let_idle(&mut self, fetch: FollowerFetch) -> Option<Arc<Presence>> {
+        let follower = self.followers.get_mut(&fetch.broker)?;
+        let is_recorded = fetch.leader_epoch == self.epoch && follower.broker_epoch == Some(fetch.broker_epoch);
+        let is_steady = self.proposed.is_none() && self.isr.contains(&fetch.broker);
+        (is_recorded && is_steady).then(|| Arc::clone(follower.presence.insert(Arc::default())))
+    }
+
     /// Returns the lowest log end offset in the maximal ISR, including the leader's `local_end`. A caught-up follower
     /// that is about to join counts too: it could never join if the high watermark ran ahead of it.
     pub fn replicated_end(&self, local_end: i64, leader_end: i64, peers: &Peers, now: Now) -> i64 {
@@ -264,7 +297,7 @@ impl LeaderState {
     fn successors(&self, own: LocalReplica, peers: &Peers, now: Now) -> Option<Vec<i32>> {
         let in_sync = || self.followers.iter().filter(|(id, _)| self.isr.contains(id));
         // Followers that lose their leader together pass the limit a moment apart.
-        let is_silent = |it: &Follower| now.mono_ms.saturating_sub(it.last_fetch_mono_ms) > peers.lag_ms_max() / 2;
+        let is_silent = |it: &Follower| now.mono_ms.saturating_sub(it.last_fetch_ms()) > peers.lag_ms_max() / 2;
         let followers = Followers {
             count: in_sync().count(),
             silent_and_alive: in_sync().filter(|(id, it)| is_silent(it) && peers.is_active(**id)).count(),
@@ -356,7 +389,7 @@ impl LeaderState {
     /// Returns the lowest offset that a follower has last fetched from, within the last `within_ms`.
     pub fn lowest_fetch_offset(&self, within_ms: u64, now: Now) -> Option<i64> {
         let has_fetched =
-            |it: &&Follower| it.log_end_offset >= 0 && now.mono_ms.saturating_sub(it.last_fetch_mono_ms) <= within_ms;
+            |it: &&Follower| it.log_end_offset >= 0 && now.mono_ms.saturating_sub(it.last_fetch_ms()) <= within_ms;
         self.followers.values().filter(has_fetched).map(|follower| follower.log_end_offset).min()
     }
 

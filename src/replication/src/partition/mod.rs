@@ -19,6 +19,7 @@
 //! Deliberately absent: sockets. Proposals for the controller and positions to fetch from are handed out; others carry
 //! them.
 
+use crate::presence::Presence;
 use ottla_base::clock::Now;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::Uuid;
@@ -41,6 +42,8 @@ pub mod fetcher;
 pub mod follower;
 #[cfg(test)]
 mod handover_tests;
+#[cfg(test)]
+mod idle_tests;
 mod invariants;
 pub mod leader;
 mod misfit;
@@ -496,6 +499,15 @@ impl<P, F: FetchWait> Partition<P, F> {
         self.advance_high_watermark(now)
     }
 
+    /// Returns a presence if repeating `fetch`, which [`Partition::on_follower_fetch`] has just seen, would change nothing
+    /// but its time. That holds until the view changes, [`Partition::lead`] is called, or that broker fetches again.
+    pub fn let_follower_idle(&mut self, fetch: FollowerFetch) -> Option<Arc<Presence>> {
+        let Role::Leader(leader) = &mut self.role else { return None };
+        let end = self.log.log_end_offset();
+        // A follower outside the ISR holds the high watermark back only for a time, and it takes a fetch to notice that.
+        if fetch.log_end_offset == end && self.log.high_watermark() == end { leader.let_idle(fetch) } else { None }
+    }
+
     /// Looks for followers that have not caught up for `replica.lag.time.max.ms`, and proposes an ISR without them,
     /// or without this leader if none of them reaches it.
     pub fn maybe_shrink_isr(&mut self, now: Now) {
@@ -552,7 +564,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         if let Role::Leader(leader) = &self.role { leader.readable_at(offset) } else { Vec::new() }
     }
 
-    /// Returns when a follower last fetched or this replica began to lead; `None` unless it leads followers.
+    /// Returns when a follower last fetched or this replica began to lead; `None` unless it leads followers. A
+    /// [`Presence`] may know of a later fetch.
     pub fn followed_ms(&self) -> Option<u64> {
         match &self.role {
             Role::Leader(leader) if !leader.followers.is_empty() => Some(leader.followed_ms),

@@ -2,9 +2,10 @@
 //!
 //! The metadata publisher writes it before any partition sees the change. Every leader reads it.
 
+use arc_swap::ArcSwap;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{PoisonError, RwLock};
 
 /// The default of `replica.lag.time.max.ms`.
 pub const LAG_MS_MAX: u64 = 30_000;
@@ -13,7 +14,7 @@ pub const LAG_MS_MAX: u64 = 30_000;
 #[derive(Debug)]
 pub struct Peers {
     /// Epochs of the brokers that are registered, not fenced and not shutting down.
-    active: RwLock<BTreeMap<i32, i64>>,
+    active: ArcSwap<BTreeMap<i32, i64>>,
     lag_ms_max: u64,
     controller_compares_logs: AtomicBool,
 }
@@ -27,7 +28,7 @@ impl Default for Peers {
 impl Peers {
     /// Starts without active brokers. `lag_ms_max` is `replica.lag.time.max.ms`.
     pub fn new(lag_ms_max: u64) -> Peers {
-        Peers { active: RwLock::default(), lag_ms_max, controller_compares_logs: AtomicBool::new(true) }
+        Peers { active: ArcSwap::default(), lag_ms_max, controller_compares_logs: AtomicBool::new(true) }
     }
 
     /// Whether the active controller acts on log reports. Those of Apache Kafka and of earlier releases do not.
@@ -42,7 +43,7 @@ impl Peers {
 
     /// Whether at most one broker is active, so that nothing is replicated.
     pub fn is_alone(&self) -> bool {
-        self.active.read().unwrap_or_else(PoisonError::into_inner).len() <= 1
+        self.active.load().len() <= 1
     }
 
     /// How long a replica may lag behind before it leaves the ISR.
@@ -52,17 +53,17 @@ impl Peers {
 
     /// Sets the active brokers, with their epochs.
     pub fn set_active(&self, active: BTreeMap<i32, i64>) {
-        *self.active.write().unwrap_or_else(PoisonError::into_inner) = active;
+        self.active.store(Arc::new(active));
     }
 
     /// Whether `broker`, which fetched with broker epoch `epoch`, may join an ISR (`Partition.isReplicaIsrEligible`). A
     /// fetch with an older epoch proves nothing, since the broker may have lost records in its restart.
     pub(super) fn is_eligible(&self, broker: i32, epoch: Option<i64>) -> bool {
-        let active = self.active.read().unwrap_or_else(PoisonError::into_inner);
+        let active = self.active.load();
         epoch.is_some_and(|epoch| active.get(&broker).is_some_and(|known| epoch == -1 || epoch == *known))
     }
 
     pub(super) fn is_active(&self, broker: i32) -> bool {
-        self.active.read().unwrap_or_else(PoisonError::into_inner).contains_key(&broker)
+        self.active.load().contains_key(&broker)
     }
 }

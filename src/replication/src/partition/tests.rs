@@ -26,6 +26,7 @@ impl FetchWait for Wait {
 
 pub(super) fn partition(dir: &tempfile::TempDir, min_isr: usize) -> Partition<u32, Wait> {
     let params = OpenParams {
+        file_cache: Arc::default(),
         high_watermark: 0,
         clean_shutdown: true,
         recovery_point: 0,

@@ -4,9 +4,9 @@
 use super::{Connection, diagnosis};
 use crate::time::Instant;
 use arc_swap::ArcSwap;
+use ottla_base::sync::Mutex;
 use ottla_net::task::boxed;
 use ottla_security::Credentials;
-use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;

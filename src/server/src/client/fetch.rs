@@ -1,7 +1,7 @@
 //! A follower's requests to its leader: Fetch in version 17, in an incremental session (KIP-227;
 //! `FetchSessionHandler`), and ListOffsets where the leader has nothing at its offset.
 //!
-//! Pure but for the call at the end.
+//! Pure but for the calls at the end.
 //!
 //! Invariant: what a request says of a partition is what changed since the request before. A session that the leader has
 //! forgotten begins anew with everything.
@@ -16,12 +16,15 @@ use ottla_protocol::messages::ApiKey;
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ottla_protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
+use ottla_replication::fetch_session::next_epoch;
 use ottla_replication::partition::FetchPosition;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
 const LIST_OFFSETS_VERSION: i16 = 7;
+const EARLIEST: i64 = -2;
+const LATEST: i64 = -1;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
@@ -125,6 +128,15 @@ impl Session {
         request
     }
 
+    /// Lets the next request follow one whose response has not come. Returns false if there is no session to continue.
+    pub fn skip_response(&mut self) -> bool {
+        let is_incremental = self.epoch > 0;
+        if is_incremental {
+            self.epoch = next_epoch(self.epoch);
+        }
+        is_incremental
+    }
+
     /// Takes note of the answer; false when the session is to begin anew.
     pub fn answered(&mut self, response: &Response) -> bool {
         if response.error != 0 {
@@ -139,53 +151,81 @@ impl Session {
             // The leader had no room for one: each request says everything.
             self.restart();
         } else {
-            self.epoch = if self.epoch == i32::MAX { 1 } else { self.epoch + 1 };
+            self.epoch = next_epoch(self.epoch);
         }
         true
     }
 }
 
-/// Where the leader's log of a partition begins and ends, each of the two within `limit`.
-pub async fn log_range(
-    connection: &mut Connection,
-    node_id: i32,
-    topic: &str,
-    index: i32,
-    leader_epoch: i32,
-    limit: Duration,
-) -> io::Result<Result<(i64, i64), KafkaError>> {
-    let mut ends = [0; 2];
-    for (end, timestamp) in ends.iter_mut().zip([-2, -1]) {
-        let partition = ListOffsetsPartition { partition_index: index, current_leader_epoch: leader_epoch, timestamp };
-        let named = ListOffsetsTopic { name: StrBytes::from_string(topic.to_owned()), partitions: vec![partition] };
-        let request = ListOffsetsRequest { replica_id: node_id, topics: vec![named], ..ListOffsetsRequest::default() };
-        let mut body = BytesMut::new();
-        request.encode(&mut body, LIST_OFFSETS_VERSION).map_err(io::Error::other)?;
-        let answer = connection.call(ApiKey::ListOffsets as i16, LIST_OFFSETS_VERSION, &body, 1 << 16, limit).await?;
-        match listed_offset(&answer).map_err(io::Error::other)? {
-            (KafkaError::None, offset) => *end = offset,
-            (error, _) => return Ok(Err(error)),
-        }
-    }
-    Ok(Ok((ends[0], ends[1])))
+/// A partition whose log range a follower asks for.
+#[derive(Clone, Copy, Debug)]
+pub struct RangeOf<'a> {
+    pub topic: &'a str,
+    pub index: i32,
+    pub leader_epoch: i32,
 }
 
-/// Error and offset of the one partition that was asked for, in version 7.
-fn listed_offset(body: &Bytes) -> Result<(KafkaError, i64), WireError> {
+/// Returns where the leader's logs begin and end, in the order of `partitions`. It takes two requests for any number of
+/// partitions, each within `limit`.
+pub async fn log_ranges(
+    connection: &mut Connection,
+    node_id: i32,
+    partitions: &[RangeOf<'_>],
+    limit: Duration,
+) -> io::Result<Vec<Result<(i64, i64), KafkaError>>> {
+    let starts = list_offsets(connection, node_id, partitions, EARLIEST, limit).await?;
+    let ends = list_offsets(connection, node_id, partitions, LATEST, limit).await?;
+    Ok(starts.into_iter().zip(ends).map(|(start, end)| Ok((start?, end?))).collect())
+}
+
+async fn list_offsets(
+    connection: &mut Connection,
+    node_id: i32,
+    partitions: &[RangeOf<'_>],
+    timestamp: i64,
+    limit: Duration,
+) -> io::Result<Vec<Result<i64, KafkaError>>> {
+    let mut by_topic: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
+    for it in partitions {
+        let partition =
+            ListOffsetsPartition { partition_index: it.index, current_leader_epoch: it.leader_epoch, timestamp };
+        by_topic.entry(it.topic).or_default().push(partition);
+    }
+    let topics = by_topic
+        .into_iter()
+        .map(|(name, partitions)| ListOffsetsTopic { name: StrBytes::from_string(name.to_owned()), partitions })
+        .collect();
+    let request = ListOffsetsRequest { replica_id: node_id, topics, ..ListOffsetsRequest::default() };
+    let mut body = BytesMut::new();
+    request.encode(&mut body, LIST_OFFSETS_VERSION).map_err(io::Error::other)?;
+    // A partition takes 17 bytes in the request, and 27 in the response.
+    let bytes_max = (1 << 16) + 2 * body.len();
+    let response = connection.call(ApiKey::ListOffsets as i16, LIST_OFFSETS_VERSION, &body, bytes_max, limit).await?;
+    listed_offsets(&response, partitions).map_err(io::Error::other)
+}
+
+/// Reads a response of version 7. A partition that is missing in it gets an error.
+fn listed_offsets(body: &Bytes, partitions: &[RangeOf<'_>]) -> Result<Vec<Result<i64, KafkaError>>, WireError> {
+    let positions: BTreeMap<_, _> = partitions.iter().enumerate().map(|(at, it)| ((it.topic, it.index), at)).collect();
+    let mut offsets = vec![Err(KafkaError::UnknownServerError); partitions.len()];
     let r = &mut Reader::new(body);
     let _throttle_ms = r.get_i32()?;
-    if r.get_len(FLEXIBLE)?.unwrap_or(0) == 0 {
-        return Err(WireError::Invalid("no topic is answered".to_owned()));
+    for _ in 0..r.get_len(FLEXIBLE)?.unwrap_or(0) {
+        let topic = r.get_text(FLEXIBLE)?;
+        for _ in 0..r.get_len(FLEXIBLE)?.unwrap_or(0) {
+            let index = r.get_i32()?;
+            let error = KafkaError::from_code(r.get_i16()?).unwrap_or(KafkaError::UnknownServerError);
+            let _timestamp = r.get_i64()?;
+            let offset = r.get_i64()?;
+            let _leader_epoch = r.get_i32()?;
+            r.skip_tags()?;
+            if let Some(at) = positions.get(&(&*topic, index)) {
+                offsets[*at] = if error == KafkaError::None { Ok(offset) } else { Err(error) };
+            }
+        }
+        r.skip_tags()?;
     }
-    r.get_text(FLEXIBLE)?;
-    if r.get_len(FLEXIBLE)?.unwrap_or(0) == 0 {
-        return Err(WireError::Invalid("no partition is answered".to_owned()));
-    }
-    let _index = r.get_i32()?;
-    let error = r.get_i16()?;
-    let _timestamp = r.get_i64()?;
-    let offset = r.get_i64()?;
-    Ok((KafkaError::from_code(error).unwrap_or(KafkaError::UnknownServerError), offset))
+    Ok(offsets)
 }
 
 #[cfg(test)]

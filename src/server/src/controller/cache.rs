@@ -5,7 +5,7 @@ use crate::time;
 use arc_swap::{ArcSwap, Guard};
 use ottla_metadata::image::MetadataImage;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI16, Ordering};
+use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -16,6 +16,7 @@ pub struct MetadataCache {
     latest: ArcSwap<MetadataImage>,
     applied: watch::Sender<i64>,
     kraft_version: AtomicI16,
+    permissions_offset: AtomicI64,
     pub deleted_topics: DeletedTopics,
 }
 
@@ -26,6 +27,7 @@ impl MetadataCache {
             latest: ArcSwap::from_pointee(MetadataImage::empty()),
             applied: watch::Sender::new(-1),
             kraft_version: AtomicI16::new(0),
+            permissions_offset: AtomicI64::new(-1),
             deleted_topics: DeletedTopics::default(),
         })
     }
@@ -57,6 +59,16 @@ impl MetadataCache {
 
     pub fn kraft_version(&self) -> i16 {
         self.kraft_version.load(Ordering::Relaxed)
+    }
+
+    /// The last offset of the latest image that may have changed what a principal is allowed to do.
+    pub fn permissions_offset(&self) -> i64 {
+        self.permissions_offset.load(Ordering::Acquire)
+    }
+
+    /// Makes fetch sessions check their permissions again. The authorizer must already follow `image`.
+    pub fn on_permissions_changed(&self, image: &MetadataImage) {
+        self.permissions_offset.store(image.last_offset(), Ordering::Release);
     }
 
     /// Offset of the last record that this node has applied.

@@ -74,7 +74,7 @@ pub(super) fn static_voters(config: &BrokerConfig, default_listener: &str) -> Vo
 
 /// The interval of raft's heartbeats. If `controller.quorum.election.timeout.ms` is set, it is divided by the number of
 /// heartbeats that an election timeout has.
-fn heartbeat_ms(config: &BrokerConfig) -> u64 {
+pub(super) fn heartbeat_ms(config: &BrokerConfig) -> u64 {
     let RaftParams { heartbeat_ms, election_ticks, .. } = RaftParams::default();
     let set = config.quorum.election_timeout_ms.and_then(|ms| u64::try_from(ms).ok());
     set.map_or(heartbeat_ms, |ms| (ms / election_ticks as u64).max(1))

@@ -4,9 +4,9 @@
 //! error as proof of a deletion, so they still get it for these names.
 
 use ottla_base::ids::is_internal_topic;
+use ottla_base::sync::Mutex;
 use ottla_metadata::changes::Changes;
 use ottla_metadata::image::MetadataImage;
-use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -2,19 +2,20 @@
 //!
 //! The loop takes the messages that wait, lets the core decide, writes once for all of them, hands the image to the
 //! publisher, and answers. Then it sleeps until the core's next deadline; in a quorum of one, only broker sessions have
-//! deadlines. If there are other voters, another thread syncs (`syncer`), so that heartbeats go on.
+//! deadlines. If there are other voters, another thread syncs (`syncer`), so that heartbeats go on. During a long
+//! turn of the loop, `keep_alive` sends them.
 //!
 //! Invariant: an answer leaves after its records are on disk. An error of the core ends the process: a controller that
 //! cannot write its log must not decide.
 
 use self::voters::is_static;
 use super::disk_retry::DiskRetry;
-use super::inbox::{Message, VoterChanged};
+use super::inbox::{INBOX_CAPACITY, Message, VoterChanged};
 use super::leader_discovery::DiscoveryState;
 use super::metadata_log::MetadataLogView;
 use super::notice::{Notice, Published};
 use super::observers::Observers;
-use super::peers::RaftTransport;
+use super::peers::{Addressed, RaftTransport};
 use super::performance::{Performance, event_name};
 use super::syncer::Syncer;
 use crate::time::Instant;
@@ -48,6 +49,8 @@ pub(super) struct EventLoop {
     pub transport: RaftTransport,
     pub leader: watch::Sender<QuorumLeader>,
     pub log: watch::Sender<Option<Arc<MetadataLogView>>>,
+    /// What `keep_alive` sends if the next turn takes long.
+    pub keep_alive_messages: watch::Sender<Vec<Addressed>>,
     /// When this thread last ran. Readers of the log check it.
     pub last_poll: LastPoll,
     /// After this long without a poll, the other voters may have elected another leader.
@@ -108,6 +111,7 @@ impl EventLoop {
     /// Runs until the controller is stopped, or fails.
     fn serve(&mut self, incoming: &Receiver<Box<Message>>) -> Result<(), ControllerError> {
         self.last_poll.record(self.clock.now().mono_ms);
+        let mut full_groups = 0;
         loop {
             let deadline = self.core.next_deadline_ms();
             let first = match deadline {
@@ -117,9 +121,9 @@ impl EventLoop {
                     incoming.recv_timeout(Duration::from_millis(wait))
                 }
             };
-            let now = self.clock.now();
+            let mut now = self.clock.now();
             if deadline.is_some_and(|deadline| deadline.saturating_add(LATE_MS) <= now.mono_ms) {
-                self.core.was_late(now);
+                self.was_late(now);
             }
             let first = match first {
                 Ok(message) => Some(message),
@@ -133,11 +137,26 @@ impl EventLoop {
             };
             let mut stop = first.is_none();
             let mut describe = Vec::new();
+            let begun_ms = now.mono_ms;
+            let mut handled = 0;
             for message in first.into_iter().chain(incoming.try_iter()).take(GROUP_MAX) {
                 stop |= matches!(*message, Message::Stop);
                 self.handle(*message, &mut describe, now)?;
+                handled += 1;
+                // A heartbeat that has waited for a long decision starts a full session.
+                now = self.clock.now();
             }
-            self.core.tick(now)?;
+            if begun_ms.saturating_add(LATE_MS) <= now.mono_ms {
+                self.was_late(now);
+            }
+            if handled == GROUP_MAX && full_groups < INBOX_CAPACITY / GROUP_MAX {
+                // Heartbeats may still be queued, so no broker session expires until the inbox has been read once.
+                full_groups += 1;
+                self.core.node().tick(now)?;
+            } else {
+                full_groups = 0;
+                self.core.tick(now)?;
+            }
             self.drive(now)?;
             self.last_poll.record(now.mono_ms);
             if let Some(summary) = self.performance.summary(now.mono_ms) {
@@ -147,9 +166,27 @@ impl EventLoop {
                 let _ = sender.send(self.describe(now));
             }
             if stop {
+                self.finish_snapshot(incoming)?;
                 return self.close(now);
             }
         }
+    }
+
+    fn was_late(&mut self, now: Now) {
+        self.core.was_late(now);
+        self.last_poll.record_late(now.mono_ms);
+    }
+
+    /// Waits for a snapshot that is being written, so that nothing writes to the directory after it is closed.
+    fn finish_snapshot(&mut self, incoming: &Receiver<Box<Message>>) -> Result<(), ControllerError> {
+        while self.core.is_writing_snapshot()
+            && let Ok(message) = incoming.recv()
+        {
+            if let Message::SnapshotEncoded(encoded) = *message {
+                self.core.snapshot_encoded(encoded)?;
+            }
+        }
+        Ok(())
     }
 
     /// Closes the directory, and tells the operator whether Kafka could go on with it.
@@ -231,14 +268,17 @@ impl EventLoop {
             self.syncer.encode(job)?;
         }
         let is_changed = self.publish_leader();
+        let served_snapshot = self.log.borrow().as_ref().and_then(|view| view.shown.snapshot);
+        let has_new_snapshot = served_snapshot != self.core.snapshot_id();
         // An inherited log that is replaced may have named other voters.
-        if is_changed || !outputs.committed.is_empty() || outputs.is_replaced {
+        if is_changed || !outputs.committed.is_empty() || outputs.is_replaced || has_new_snapshot {
             self.transport.set_voters(self.core.node().voters());
             self.publish_log();
             self.publish_discovery();
         } else if self.core.node().standing() == VoterStatus::Joining || self.core.node().waits_to_found() {
             self.publish_discovery();
         }
+        self.publish_keep_alive();
         for message in outputs.messages {
             let to = message.to;
             if !self.transport.send(message) {
@@ -262,6 +302,15 @@ impl EventLoop {
             }
         }
         Ok(())
+    }
+
+    /// Tells `keep_alive` that a turn has ended, and what to send during the next one.
+    fn publish_keep_alive(&mut self) {
+        let messages = self.core.node().keep_alive_messages();
+        if !messages.is_empty() || !self.keep_alive_messages.borrow().is_empty() {
+            let addressed = messages.into_iter().filter_map(|message| self.transport.address(message));
+            self.keep_alive_messages.send_replace(addressed.collect());
+        }
     }
 
     /// Returns the leader of the quorum, as this node knows it.

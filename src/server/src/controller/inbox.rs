@@ -17,7 +17,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Messages that may wait for the controller. Every slot is allocated at the start, so messages are boxed.
-const INBOX_CAPACITY: usize = 4096;
+pub(super) const INBOX_CAPACITY: usize = 4096;
 
 pub(super) enum Message {
     Request(Request, oneshot::Sender<Decided>),
@@ -39,7 +39,7 @@ pub(super) enum Message {
     SnapshotSent(i32),
     /// The result of a sync that `syncer` has run.
     Synced(io::Result<NodeSync>),
-    /// The snapshot for a voter that `syncer` has encoded.
+    /// The snapshot that `syncer` has made, for a voter or for the disk.
     SnapshotEncoded(EncodedSnapshot),
     /// The node is about to stop. Answered when the controller no longer needs the other voters.
     BeginStop(SyncSender<()>),

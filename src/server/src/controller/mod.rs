@@ -6,7 +6,7 @@
 //!   messages), [`channel`] (connections).
 //! - A node's own controller: [`thread`] (start and stop), [`inbox`] (its messages), `event_loop` (what it does with
 //!   them), [`syncer`], [`leader_discovery`], [`metadata_log`] and [`observers`] (its log, and who follows it),
-//!   [`performance`].
+//!   `keep_alive` (heartbeats during a long decision), [`performance`].
 //! - A node without a controller: [`observer`].
 //! - Both: [`peers`] (requests between nodes), [`notice`] (to the publisher), [`disk_retry`], [`failure_detection`].
 //!
@@ -35,6 +35,7 @@ mod event_loop;
 pub mod failure_detection;
 pub mod handle;
 pub mod inbox;
+mod keep_alive;
 pub mod leader_discovery;
 pub mod metadata_log;
 pub mod notice;

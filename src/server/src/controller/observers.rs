@@ -5,9 +5,9 @@
 
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
+use ottla_base::sync::Mutex;
 use ottla_controller::raft::node::ReplicaState;
 use ottla_controller::wire::QuorumReplica;
-use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
 /// `LeaderState.OBSERVER_SESSION_TIMEOUT_MS`.

@@ -183,14 +183,36 @@ impl RaftTransport {
 
     /// Queues a message of raft. False if it is dropped, because the peer is unknown or its queue is full.
     pub fn send(&self, message: PeerMessage) -> bool {
+        self.receiver_of(&message).is_some_and(|peer| peer.queue.try_send(message).is_ok())
+    }
+
+    /// Prepares a message for another thread to send. `None` if the peer is unknown.
+    pub(super) fn address(&self, message: PeerMessage) -> Option<Addressed> {
+        Some(Addressed { queue: self.receiver_of(&message)?.queue.clone(), message })
+    }
+
+    fn receiver_of(&self, message: &PeerMessage) -> Option<&Peer> {
         let id = message.to;
         let directory_id = message.to_directory;
         let peer = self.peers.get(&(id, directory_id)).or_else(|| self.peers.get(&(id, Uuid::nil())));
-        let peer = peer.or_else(|| {
+        peer.or_else(|| {
             let mut of_node = self.peers.iter().filter(|((known, _), _)| *known == id && directory_id.is_nil());
             of_node.next().map(|(_, peer)| peer)
-        });
-        peer.is_some_and(|peer| peer.queue.try_send(message).is_ok())
+        })
+    }
+}
+
+/// A message of raft with the queue of its receiver.
+#[derive(Debug)]
+pub(super) struct Addressed {
+    queue: mpsc::Sender<PeerMessage>,
+    message: PeerMessage,
+}
+
+impl Addressed {
+    /// Queues a copy of the message, unless the queue is full.
+    pub fn send(&self) {
+        let _ = self.queue.try_send(self.message.clone());
     }
 }
 

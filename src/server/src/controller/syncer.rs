@@ -1,5 +1,5 @@
-//! The threads that sync raft's file and encode snapshots for the controller. They are needed only if there are other voters: a
-//! controller that did this itself would send no heartbeats, and they would elect another leader.
+//! The threads that sync raft's file and make snapshots, so that the controller keeps deciding and sending heartbeats.
+//! A sole voter syncs on its own thread.
 
 use super::inbox::ControllerInbox;
 use ottla_controller::raft::node::NodeSync;
@@ -29,7 +29,7 @@ impl Syncer {
         syncs.send(sync).map_err(io::Error::other)
     }
 
-    /// Encodes a snapshot on a thread of its own, so that no sync waits for it.
+    /// Makes a snapshot on a thread of its own, so that no sync waits for it.
     pub fn encode(&self, job: SnapshotJob) -> io::Result<()> {
         let controller = self.controller.clone();
         let thread = std::thread::Builder::new().name("snapshot".into());

@@ -2,12 +2,13 @@
 
 use super::channel::Channel;
 use super::config::{
-    bootstrap_servers, controller_config, default_listener, deposed_ms, metadata_log_config, raft_params,
+    bootstrap_servers, controller_config, default_listener, deposed_ms, heartbeat_ms, metadata_log_config, raft_params,
     snapshot_config, static_voters,
 };
 use super::disk_retry::{DiskRetry, RetryingStorage};
 use super::event_loop::{EventLoop, QuorumParams};
 use super::inbox::ControllerInbox;
+use super::keep_alive::KeepAlive;
 use super::leader_discovery::{DiscoveryState, discover_leader};
 use super::metadata_log::MetadataLogReader;
 use super::notice::Notice;
@@ -31,6 +32,7 @@ use ottla_controller::voters::VoterChanges;
 use ottla_controller::wire::{Greeting, QuorumLeader};
 use ottla_metadata::MetadataImage;
 use ottla_net::task::boxed;
+use ottla_os::usage::ThreadClock;
 use ottla_storage::log_dirs::MetaPropertiesEnsemble;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -159,13 +161,22 @@ impl ControllerThread {
         let (leader_sender, leader) = watch::channel(NO_LEADER);
         let (log_sender, log) = watch::channel(None);
         let observers = Arc::new(Observers::default());
+        let (keep_alive_messages, messages) = watch::channel(Vec::new());
+        let keep_alive = KeepAlive {
+            messages,
+            interval: Duration::from_millis(heartbeat_ms(config)),
+            is_disk_full: disk_retry.is_disk_full(),
+            last_poll: LastPoll::default(),
+            clock: Arc::clone(&start.clock),
+        };
         let mut controller = EventLoop {
             core,
             syncer: Syncer::new(inbox.clone()),
             transport,
             leader: leader_sender,
             log: log_sender,
-            last_poll: LastPoll::default(),
+            keep_alive_messages,
+            last_poll: keep_alive.last_poll.clone(),
             silence_ms_max: deposed_ms(config),
             log_dir: metadata_partition_dir(&start.metadata_dir),
             disk_retry: disk_retry.clone(),
@@ -185,7 +196,12 @@ impl ControllerThread {
         };
         controller.publish_initial_state();
         disk_retry.enable();
-        let thread = std::thread::Builder::new().name("controller".into()).spawn(move || controller.run(&incoming))?;
+        let thread = std::thread::Builder::new().name("controller".into()).spawn(move || {
+            if let Some(thread) = ThreadClock::current() {
+                start.runtime.spawn(boxed(keep_alive.run(thread)));
+            }
+            controller.run(&incoming);
+        })?;
         Ok((ControllerThread { inbox, leader, log, observers, disk_retry, thread: Some(thread) }, image))
     }
 

@@ -37,8 +37,6 @@ pub type GroupCoordinators = Shards<GroupKind>;
 
 /// Groups whose patterns may wait to be matched. Others ask again.
 const MATCHINGS_MAX: usize = 1024;
-/// Large answers that are made at once. Each takes a thread.
-const LARGE_ANSWERS_MAX: usize = 2;
 
 #[derive(Debug)]
 pub struct GroupKind {
@@ -89,7 +87,7 @@ impl GroupCoordinators {
             has_streams_protocol: protocols.iter().any(|name| name.eq_ignore_ascii_case(GroupType::Streams.name())),
             line: Semaphore::new(MATCHINGS_MAX),
             matching: Semaphore::new(1),
-            large_answers: Semaphore::new(LARGE_ANSWERS_MAX),
+            large_answers: Semaphore::new(crate::limits::long_computations_max()),
         };
         Shards::of(kind, host, log, rng)
     }

@@ -58,6 +58,18 @@ impl Transactions {
         protocol: ClientProtocol,
         batches: &[(Arc<Replica>, i32)],
     ) -> Vec<Result<TxnCheck, KafkaError>> {
+        let mut checks = self.start_verification(producer, protocol, batches);
+        self.finish_verification(id, producer, protocol, batches, &mut checks).await;
+        checks
+    }
+
+    /// The part of [`Transactions::verify`] that does not wait. A guarded check must not be used before the coordinator confirms it.
+    pub fn start_verification(
+        &self,
+        producer: Producer,
+        protocol: ClientProtocol,
+        batches: &[(Arc<Replica>, i32)],
+    ) -> Vec<Result<TxnCheck, KafkaError>> {
         let adds = protocol == ClientProtocol::EpochBump;
         if !adds && !self.verifies.load(Ordering::Relaxed) {
             return vec![Ok(TxnCheck::None); batches.len()];
@@ -65,7 +77,19 @@ impl Transactions {
         let start = |(replica, sequence): &(Arc<Replica>, i32)| {
             replica.start_verification(producer, *sequence, adds).map_err(|failure| errors::append(&failure))
         };
-        let mut checks: Vec<_> = batches.iter().map(start).collect();
+        batches.iter().map(start).collect()
+    }
+
+    /// Asks the coordinator about the guarded `checks`, and replaces those that it rejects.
+    pub async fn finish_verification(
+        self: &Arc<Self>,
+        id: &str,
+        producer: Producer,
+        protocol: ClientProtocol,
+        batches: &[(Arc<Replica>, i32)],
+        checks: &mut [Result<TxnCheck, KafkaError>],
+    ) {
+        let adds = protocol == ClientProtocol::EpochBump;
         let (guarded, partitions): (Vec<_>, Vec<_>) = (checks.iter_mut().zip(batches))
             .filter(|(check, _)| matches!(check, Ok(TxnCheck::Guarded(_))))
             .map(|(check, (replica, _))| (check, (Arc::clone(&replica.topic), replica.index)))
@@ -76,7 +100,6 @@ impl Transactions {
                 *check = Err(protocol.told(error));
             }
         }
-        checks
     }
 
     async fn ask_coordinator(
@@ -106,7 +129,7 @@ impl Transactions {
             .with_producer_epoch(producer.epoch)
             .with_verify_only(!adds)
             .with_topics(by_topic(&partitions).map(topic).collect());
-        // On its own: a Produce is not polled while an earlier one of its connection waits, and would keep its turn.
+        // In a task of its own, so that a client that disconnects does not cost the connection to the coordinator.
         tokio::spawn(Arc::clone(self).ask_broker(broker, transaction, partitions))
             .await
             .unwrap_or_else(|_| unavailable())

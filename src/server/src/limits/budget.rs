@@ -1,16 +1,22 @@
 //! The node's budget of bytes (`queued.max.request.bytes`).
 //!
-//! Owner: the node, which has two; shared by all connections. Bytes are reserved by what a connection has sent, not by what it
+//! Owner: the node, which has several; shared by all connections. Bytes are reserved by what a connection has sent, not by what it
 //! announces, so a client that announces much and has sent little holds little. When the budget is spent, readers wait and TCP pushes
 //! back. So that requests of which each holds a part cannot wait for each other for ever, one connection at a time may
-//! go on above the limit until its request is complete: the most that is ever held is the limit plus one legal frame.
+//! go on above the limit until its request is complete: the most that is ever held is the limit, an eighth of it for
+//! Produces that wait for followers, and one legal frame.
+//!
+//! No lock is taken while nobody waits. Freed bytes go to the smallest waiting reservations, and only those are woken. The
+//! overdraft goes to the one that has waited longest, so a large request is not starved.
 //!
 //! Responses that lie in memory are only counted: a response cannot be put off. Above the limit, connections whose peers do not
 //! take theirs are closed (see [`crate::server::connection`]).
 
+use ottla_base::sync::Mutex;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 /// Shared count of the bytes that requests and responses hold.
 #[derive(Debug)]
@@ -18,12 +24,19 @@ pub struct Budget {
     limit: usize,
     used: AtomicUsize,
     outgoing: AtomicUsize,
-    /// How many wait for `freed`.
+    /// The number of reservations that wait, readable without the lock.
     waiting: AtomicUsize,
-    freed: Notify,
+    waiters: Mutex<Waiters>,
     overflow: Arc<Semaphore>,
     /// The turn of large responses that wait for others to be sent.
     pub(crate) listing_turn: Semaphore,
+}
+
+#[derive(Debug, Default)]
+struct Waiters {
+    /// Keyed by the bytes that are wanted, and then by the order of arrival.
+    queue: BTreeMap<(usize, u64), oneshot::Sender<()>>,
+    arrivals: u64,
 }
 
 impl Budget {
@@ -33,7 +46,7 @@ impl Budget {
             used: AtomicUsize::new(0),
             outgoing: AtomicUsize::new(0),
             waiting: AtomicUsize::new(0),
-            freed: Notify::new(),
+            waiters: Mutex::default(),
             overflow: Arc::new(Semaphore::new(1)),
             listing_turn: Semaphore::new(1),
         })
@@ -46,6 +59,12 @@ impl Budget {
     /// Bytes that requests hold now.
     pub fn used(&self) -> usize {
         self.used.load(Ordering::Relaxed)
+    }
+
+    /// Whether at least half is free. Reading ahead and pipelining stop otherwise, which leaves the other half to the
+    /// first request of each connection.
+    pub fn has_headroom(&self) -> bool {
+        self.used() <= self.limit / 2
     }
 
     /// How many requests wait for bytes now.
@@ -90,24 +109,49 @@ impl Budget {
         if n > 0 {
             self.used.fetch_sub(n, Ordering::SeqCst);
             if self.waiting.load(Ordering::SeqCst) > 0 {
-                self.freed.notify_waiters();
+                self.grant(&mut self.waiters.lock());
             }
+        }
+    }
+
+    /// Takes bytes on behalf of as many waiters as they suffice for, and wakes those.
+    fn grant(&self, waiters: &mut Waiters) {
+        while let Some(smallest) = waiters.queue.first_entry().filter(|it| self.try_take(it.key().0)) {
+            // A waiter that has been cancelled returns the bytes when its `Waiting` is dropped.
+            let _ = smallest.remove().send(());
         }
     }
 }
 
-struct Waiting<'a>(&'a Budget);
+/// A place in a budget's queue.
+struct Waiting<'a> {
+    budget: &'a Budget,
+    key: Option<(usize, u64)>,
+}
 
 impl<'a> Waiting<'a> {
-    fn new(budget: &'a Budget) -> Waiting<'a> {
+    fn new(budget: &'a Budget, bytes: usize, granted: oneshot::Sender<()>) -> Waiting<'a> {
         budget.waiting.fetch_add(1, Ordering::SeqCst);
-        Waiting(budget)
+        let mut waiters = budget.waiters.lock();
+        waiters.arrivals += 1;
+        let key = (bytes, waiters.arrivals);
+        waiters.queue.insert(key, granted);
+        budget.grant(&mut waiters);
+        Waiting { budget, key: Some(key) }
+    }
+
+    /// Leaves the queue. Returns the bytes that were granted, which the caller now owns.
+    fn leave(&mut self) -> usize {
+        let Some(key) = self.key.take() else { return 0 };
+        self.budget.waiting.fetch_sub(1, Ordering::SeqCst);
+        if self.budget.waiters.lock().queue.remove(&key).is_some() { 0 } else { key.0 }
     }
 }
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.0.waiting.fetch_sub(1, Ordering::SeqCst);
+        let granted = self.leave();
+        self.budget.give_back(granted);
     }
 }
 
@@ -157,21 +201,15 @@ impl Reservation {
         if self.try_grow(n) {
             return;
         }
-        let budget = Arc::clone(&self.budget);
-        let _waiting = Waiting::new(&budget);
-        loop {
-            let freed = budget.freed.notified();
-            if self.try_grow(n) {
-                return;
-            }
-            tokio::select! {
-                () = freed => {}
-                permit = Arc::clone(&budget.overflow).acquire_owned() => {
-                    // The semaphore is never closed; were it, the reader would go on waiting for freed bytes.
-                    self.overflow = permit.ok();
-                }
-            }
+        let (grant, granted) = oneshot::channel();
+        let mut waiting = Waiting::new(&self.budget, n, grant);
+        tokio::select! {
+            biased;
+            _ = granted => {}
+            Ok(permit) = Arc::clone(&self.budget.overflow).acquire_owned() => self.overflow = Some(permit),
         }
+        self.budget.used.fetch_add(n - waiting.leave(), Ordering::SeqCst);
+        self.held += n;
     }
 
     /// Gives back all but `n` bytes.
@@ -179,7 +217,9 @@ impl Reservation {
         if n < self.held {
             let back = self.held - n;
             self.held = n;
-            if n == 0 {
+            // What remains may be held for long. The overdraft passes on, unless such remainders add up above the limit.
+            let excess = self.budget.used().saturating_sub(back).saturating_sub(self.budget.limit);
+            if n == 0 || excess <= self.budget.limit / 8 {
                 self.overflow = None;
             }
             self.budget.give_back(back);
@@ -195,10 +235,89 @@ impl Drop for Reservation {
     }
 }
 
+/// The reservation of a request that has started. Its connection and its handler share it.
+#[derive(Clone, Debug)]
+pub struct RequestMemory(Arc<Mutex<Reservation>>);
+
+impl RequestMemory {
+    pub fn new(reservation: Reservation) -> RequestMemory {
+        RequestMemory(Arc::new(Mutex::new(reservation)))
+    }
+
+    /// See [`Reservation::shrink_to`].
+    pub fn shrink_to(&self, bytes: usize) {
+        self.0.lock().shrink_to(bytes);
+    }
+
+    /// Returns the part of the reservation that holds `bytes` of records.
+    pub fn of_records(&self, bytes: usize) -> Arc<RecordsMemory> {
+        Arc::new(RecordsMemory { request: self.clone(), bytes })
+    }
+}
+
+/// The memory of a Produce's records. Each batch holds it until it is written, because each keeps the whole frame allocated.
+/// So the bytes return to the budget after the last append, while the request may still wait for followers.
+#[derive(Debug)]
+pub struct RecordsMemory {
+    request: RequestMemory,
+    bytes: usize,
+}
+
+impl Drop for RecordsMemory {
+    fn drop(&mut self) {
+        let mut reservation = self.request.0.lock();
+        let rest = reservation.held.saturating_sub(self.bytes);
+        reservation.shrink_to(rest);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::task::{Context, Wake, Waker};
     use std::time::Duration;
+
+    struct Wakes(AtomicUsize);
+
+    impl Wake for Wakes {
+        fn wake(self: Arc<Self>) {
+            self.0.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns a reservation that has the whole budget, and the one that overdraws it by `excess`.
+    async fn exhausted(budget: &Arc<Budget>, excess: usize) -> (Reservation, Reservation) {
+        let (mut all, mut overdraft) = (Reservation::new(budget), Reservation::new(budget));
+        all.grow(budget.limit()).await;
+        overdraft.grow(excess).await;
+        (all, overdraft)
+    }
+
+    #[tokio::test]
+    async fn a_release_wakes_only_the_waiters_that_it_has_bytes_for() {
+        for count in [10, 100] {
+            let budget = Budget::new(100);
+            let (mut all, _overdraft) = exhausted(&budget, 10).await;
+            let wakes = Arc::new(Wakes(AtomicUsize::new(0)));
+            let waker = Waker::from(Arc::clone(&wakes));
+            let mut others: Vec<_> = (0..count).map(|_| Reservation::new(&budget)).collect();
+            let mut waiting: Vec<_> = others.iter_mut().map(|other| Box::pin(other.grow(10))).collect();
+            assert!(waiting.iter_mut().all(|it| it.as_mut().poll(&mut Context::from_waker(&waker)).is_pending()));
+            all.shrink_to(65);
+            assert_eq!((wakes.0.load(Ordering::Relaxed), budget.used()), (2, 95));
+            drop(waiting);
+            assert_eq!((budget.used(), budget.waiting()), (75, 0), "cancelled waiters return their bytes");
+        }
+    }
+
+    #[tokio::test]
+    async fn the_overdraft_passes_on_when_little_remains_above_the_limit() {
+        let (_all, mut overdraft) = exhausted(&Budget::new(800), 500).await;
+        overdraft.shrink_to(101);
+        assert!(overdraft.overdraws());
+        overdraft.shrink_to(100);
+        assert!(!overdraft.overdraws());
+    }
 
     #[tokio::test]
     async fn a_full_budget_waits_and_one_reservation_may_overdraw() {

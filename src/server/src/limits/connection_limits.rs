@@ -7,10 +7,10 @@
 
 use crate::time::Instant;
 use ottla_base::config::{BrokerConfig, keys};
+use ottla_base::sync::Mutex;
 use ottla_controller::client_quotas::{CONNECTION_CREATION_RATE, IP};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::quota;
-use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::Arc;

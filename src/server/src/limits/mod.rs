@@ -7,3 +7,15 @@ pub mod connection_limits;
 pub mod quotas;
 pub mod unauthenticated;
 pub mod waits;
+
+/// The cores that this process may use.
+pub fn cores() -> usize {
+    // Finding out reads several files of the control group.
+    static CORES: std::sync::OnceLock<usize> = std::sync::OnceLock::new();
+    *CORES.get_or_init(|| std::thread::available_parallelism().map_or(1, usize::from))
+}
+
+/// How many long computations of one kind may run at once. Each may take much memory, so there is an upper limit.
+pub fn long_computations_max() -> usize {
+    (cores() / 2).clamp(2, 16)
+}

@@ -1,7 +1,7 @@
 //! Client quotas on this node: what is counted where, and who waits. The arithmetic is `ottla_metadata::quota`.
 //!
-//! Owner: the node; handlers ask on the data workers, the metadata publisher takes over what is set. One short lock for each kind;
-//! while nobody is limited it is one read of a flag.
+//! Owner: the node; handlers ask on the data workers, the metadata publisher takes over what is set. Only a new client or a new
+//! limit needs exclusive access. While nobody is limited it is one read of a flag.
 //!
 //! Who waits is answered first, with the time that it is told; the connection sees to both.
 
@@ -11,8 +11,8 @@ use ottla_controller::client_quotas::{
     CLIENT_ID, CONSUMER_BYTE_RATE, CONTROLLER_MUTATION_RATE, IP, PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE, USER,
 };
 use ottla_metadata::MetadataImage;
-use ottla_metadata::quota::{ClientQuotas, Entity, Kind, Windows};
-use parking_lot::Mutex;
+use ottla_metadata::quota::{ClientQuotas, Entity, Kind, Usage, Windows};
+use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,13 +32,13 @@ pub struct Quota {
     key: &'static str,
     clock: Arc<dyn Clock>,
     is_enabled: AtomicBool,
-    quotas: Mutex<ClientQuotas>,
+    quotas: RwLock<ClientQuotas>,
 }
 
 impl Quota {
     fn new(key: &'static str, kind: Kind, windows: Windows, clock: &Arc<dyn Clock>) -> Quota {
         let clock = Arc::clone(clock);
-        Quota { key, clock, is_enabled: AtomicBool::new(false), quotas: Mutex::new(ClientQuotas::new(kind, windows)) }
+        Quota { key, clock, is_enabled: AtomicBool::new(false), quotas: RwLock::new(ClientQuotas::new(kind, windows)) }
     }
 
     /// Whether anybody is limited.
@@ -48,35 +48,31 @@ impl Quota {
 
     /// Counts, and says for how many milliseconds the client is to wait.
     pub fn record(&self, client: Client<'_>, value: f64) -> i32 {
-        self.ask(client, 0, |quotas, user, id, now_ms| quotas.record(user, id, value, now_ms))
+        self.count(client, Usage::Record(value))
     }
 
     /// As [`Quota::record`], but counts whatever is left.
     pub fn record_permissively(&self, client: Client<'_>, value: f64) -> i32 {
-        self.ask(client, 0, |quotas, user, id, now_ms| quotas.record_permissively(user, id, value, now_ms))
+        self.count(client, Usage::RecordPermissively(value))
     }
 
     /// Takes back what was counted.
     pub fn unrecord(&self, client: Client<'_>, value: f64) {
-        self.ask(client, (), |quotas, user, id, now_ms| quotas.unrecord(user, id, value, now_ms));
+        self.record_permissively(client, -value);
     }
 
     /// The most that a client may take at once.
     pub fn max_in_window(&self, client: Client<'_>) -> f64 {
-        self.ask(client, f64::MAX, |quotas, user, id, _| quotas.max_in_window(user, id))
+        if self.is_enabled() { self.quotas.read().max_in_window(client.user, client.id) } else { f64::MAX }
     }
 
-    fn ask<R>(
-        &self,
-        client: Client<'_>,
-        unlimited: R,
-        f: impl FnOnce(&mut ClientQuotas, &str, Option<&str>, u64) -> R,
-    ) -> R {
+    fn count(&self, client: Client<'_>, usage: Usage) -> i32 {
         if !self.is_enabled() {
-            return unlimited;
+            return 0;
         }
         let now_ms = self.clock.now().mono_ms;
-        f(&mut self.quotas.lock(), client.user, client.id, now_ms)
+        let known = self.quotas.read().count_if_known(client.user, client.id, usage, now_ms);
+        known.unwrap_or_else(|| self.quotas.write().count(client.user, client.id, usage, now_ms))
     }
 
     fn set(&self, image: &MetadataImage) {
@@ -92,7 +88,7 @@ impl Quota {
                 Some(((part(USER), part(CLIENT_ID)), *quotas.get(self.key)?))
             })
             .collect();
-        let mut quotas = self.quotas.lock();
+        let mut quotas = self.quotas.write();
         quotas.set_limits(limits);
         self.is_enabled.store(quotas.is_enabled(), Ordering::Relaxed);
     }

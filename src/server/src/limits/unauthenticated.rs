@@ -7,7 +7,7 @@
 
 use super::budget::Budget;
 use crate::time;
-use parking_lot::Mutex;
+use ottla_base::sync::Mutex;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
@@ -51,7 +51,7 @@ pub struct Unauthenticated {
 
 impl UnauthenticatedPool {
     pub fn new() -> Arc<UnauthenticatedPool> {
-        let workers = std::thread::available_parallelism().map_or(1, usize::from);
+        let workers = super::cores();
         let turns = Semaphore::new(workers.div_ceil(2));
         let budget = Budget::new(4 * BYTES_MAX);
         Arc::new(UnauthenticatedPool { usage: Mutex::default(), next: AtomicU64::new(0), turns, budget })

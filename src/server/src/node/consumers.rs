@@ -3,7 +3,7 @@
 
 use crate::limits::connection_limits::Activity;
 use crate::time::Instant;
-use parking_lot::Mutex;
+use ottla_base::sync::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;

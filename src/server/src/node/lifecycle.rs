@@ -1,8 +1,8 @@
 //! The broker's lifecycle, shared between tasks. One task drives it (`boot::lifecycle`); others change it, look at it,
 //! or wait for a phase.
 
+use ottla_base::sync::Mutex;
 use ottla_replication::broker_lifecycle::{BrokerLifecycle, Phase};
-use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 /// A [`BrokerLifecycle`] behind a lock, with ways to wait for its changes.

@@ -39,9 +39,9 @@ use lifecycle::SharedLifecycle;
 use ottla_base::clock::{Clock, Now, Skipped};
 use ottla_base::errors::KafkaError;
 use ottla_base::rng::Rng;
+use ottla_base::sync::Mutex;
 use ottla_replication::fetch_session::FetchSessions;
 use ottla_storage::log::LogSnapshot;
-use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -68,6 +68,8 @@ pub struct Node {
     pub budget: Arc<Budget>,
     /// Another one, for Fetches and for what nodes ask each other: they must not wait for Produces that wait for them.
     pub peer_budget: Arc<Budget>,
+    /// Limits the part of `budget` that Produces hold while they wait for a transaction coordinator.
+    pub verification_budget: Arc<Budget>,
     /// Open connections of clients and brokers.
     pub connections: Arc<ConnectionCounts>,
     /// Open connections to controller listeners, which have limits of their own.
@@ -93,7 +95,7 @@ pub struct Node {
     /// The shards of all four.
     pub coordinators: Vec<Arc<dyn Coordinators>>,
     /// Incremental fetch sessions.
-    pub fetch_sessions: Mutex<FetchSessions<std::sync::Weak<crate::replica::Replica>>>,
+    pub fetch_sessions: FetchSessions<std::sync::Weak<Replica>>,
     pub shares: shares::Shares,
     /// The source of random ids.
     pub rng: Mutex<Rng>,

@@ -5,8 +5,8 @@
 
 use super::Node;
 use ottla_base::ids::is_internal_topic;
+use ottla_base::sync::Mutex;
 use ottla_diagnostics::{Client, Event, Observations, TopicPartition, Watch};
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};

@@ -5,10 +5,10 @@
 use crate::replica::waiter::FetchWaiter;
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::sync::Mutex;
 use ottla_coordinator::share_state::SharePartitionKey;
 use ottla_replication::share_partition::sessions::ShareSessions;
 use ottla_replication::share_partition::{SharePartition, SharePartitionConfig, WriteId};
-use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashSet};
 use std::hash::BuildHasher;
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 //! Nobody waits for them: members are told that they are missing until they are there, and why if that is known.
 
 use crate::time::Instant;
+use ottla_base::sync::Mutex;
 use ottla_metadata::requests::CreatableTopic;
-use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

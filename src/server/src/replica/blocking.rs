@@ -6,7 +6,7 @@
 //!
 //! Invariant: while nothing waits for long or reads from the disk, no thread is started or woken here.
 
-use parking_lot::{Mutex, MutexGuard};
+use ottla_base::sync::{Mutex, MutexGuard};
 use std::sync::mpsc;
 use std::time::Duration;
 use tokio::runtime::{Handle, RuntimeFlavor};

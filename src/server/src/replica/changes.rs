@@ -6,10 +6,8 @@
 //! Invariant: a change that was published before its mark is either seen by the check that follows a wait, or makes the
 //! next wait return at once.
 
-use crate::time;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
-use tokio::sync::{Notify, watch};
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::sync::watch;
 
 /// Shared by all partitions of a node.
 #[derive(Debug)]
@@ -61,55 +59,12 @@ impl ChangeWaiter {
     }
 }
 
-/// The earliest of many deadlines on the monotonic clock, for one task that sleeps until it.
-#[derive(Debug)]
-pub struct EarliestDeadline {
-    at_mono_ms: AtomicU64,
-    earlier: Notify,
-}
-
-impl EarliestDeadline {
-    pub fn new() -> EarliestDeadline {
-        EarliestDeadline { at_mono_ms: AtomicU64::new(u64::MAX), earlier: Notify::new() }
-    }
-
-    /// Something is due then.
-    pub fn add(&self, at_mono_ms: u64) {
-        if self.at_mono_ms.fetch_min(at_mono_ms, Ordering::AcqRel) > at_mono_ms {
-            self.earlier.notify_one();
-        }
-    }
-
-    /// Returns when the earliest deadline has passed, and forgets all: whoever still has one adds it again.
-    pub async fn passed(&self, now_mono_ms: impl Fn() -> u64) {
-        loop {
-            let at = self.at_mono_ms.load(Ordering::Acquire);
-            let now = now_mono_ms();
-            if at <= now {
-                self.at_mono_ms.store(u64::MAX, Ordering::Release);
-                return;
-            }
-            if at == u64::MAX {
-                self.earlier.notified().await;
-            } else {
-                let wait = Duration::from_millis(at - now);
-                // Either way the deadline is looked at anew.
-                let _ = time::timeout(wait, self.earlier.notified()).await;
-            }
-        }
-    }
-}
-
-impl Default for EarliestDeadline {
-    fn default() -> EarliestDeadline {
-        EarliestDeadline::new()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::time;
     use std::sync::Arc;
+    use std::time::Duration;
 
     async fn returns(waiter: &mut ChangeWaiter) -> bool {
         time::timeout(Duration::from_millis(1), waiter.wait()).await.is_ok()
@@ -140,19 +95,5 @@ mod tests {
         assert!(!returns(&mut late).await);
         changes.mark();
         assert!(returns(&mut late).await);
-    }
-
-    #[tokio::test]
-    async fn the_earliest_deadline_is_waited_for() {
-        let deadline = Arc::new(EarliestDeadline::new());
-        let waiting = tokio::spawn({
-            let deadline = Arc::clone(&deadline);
-            async move { deadline.passed(|| 100).await }
-        });
-        deadline.add(u64::MAX - 1);
-        tokio::task::yield_now().await;
-        assert!(!waiting.is_finished());
-        deadline.add(90);
-        waiting.await.unwrap();
     }
 }

@@ -25,7 +25,7 @@ use tokio::task::JoinSet;
 /// Longest sleep of a throttled cleaning before it checks whether it should end.
 const NAP_MS: u64 = 100;
 
-/// The result of a scan of all logs.
+/// The result of a search for a log to clean.
 #[derive(Debug)]
 pub(super) enum Look {
     Clean(Box<Job>),
@@ -116,74 +116,21 @@ pub fn clean_all(manager: &Arc<ReplicaManager>, deadline: time::Instant) -> bool
 /// Deletes what retention no longer keeps of compacted logs, and begins to clean the dirtiest one.
 pub(super) fn look(manager: &Arc<ReplicaManager>) -> Look {
     let state = &manager.cleaner;
-    let _alone = state.looking.lock();
-    let now_ms = manager.clock.now().wall_ms;
-    // Nobody asks any more for those that were deleted.
-    let is_here = |(topic_id, index): &Key| manager.get(*topic_id, *index).is_some();
-    state.held_up.lock().retain(|key, _| is_here(key));
-    state.uncleanable.lock().retain(is_here);
+    let mut backlog = state.backlog.lock();
+    let now_ms = manager.clock.now().mono_ms;
     let mut again = false;
-    let mut best: Option<((u64, f64), Arc<Replica>, Candidate)> = None;
-    for replica in manager.all() {
-        let settings = replica.settings();
-        let key = (replica.topic_id, replica.index);
-        if !settings.compact
-            || manager.is_moving(key)
-            || state.in_progress.lock().contains(&key)
-            || state.uncleanable.lock().contains(&key)
+    let mut next =
+        if now_ms < backlog.expires_mono_ms { next_due(manager, &mut backlog.due, &mut again) } else { None };
+    if next.is_none() {
+        #[cfg(test)]
         {
-            continue;
+            backlog.scans += 1;
         }
-        let view = replica.view();
-        // The active segment is not cleaned, nor deleted.
-        if view.log.segment_count() < 2 {
-            continue;
-        }
-        if settings.delete || view.log.segment_base_offset(view.log.log_start_offset) > view.log.first_base_offset() {
-            again |= settings.delete;
-            manager.enforce_retention_of(&replica);
-        }
-        let view = replica.view();
-        let config = log_config(&settings);
-        let name = (replica.topic.to_string(), replica.index);
-        let checkpoint = state.offsets.lock().get(&name).copied();
-        let candidate = match Candidate::of(&view.log, &config, checkpoint, now_ms) {
-            Ok(candidate) => candidate,
-            // A view may be older than its files; what is wrong for good is so with the next one, too.
-            Err(_) => match Candidate::of(&replica.view().log, &config, checkpoint, now_ms) {
-                Err(ReadError::Storage(error)) if error.damage() != Damage::Log => {
-                    manager.report(&replica, &error);
-                    again = true;
-                    continue;
-                }
-                Err(error) => {
-                    mark_uncleanable(manager, &replica, &error);
-                    continue;
-                }
-                Ok(candidate) => candidate,
-            },
-        };
-        if candidate.reset_checkpoint {
-            if !settings.delete {
-                tracing::warn!(
-                    "Resetting first dirty offset of {}-{} to log start offset {} since the checkpointed offset {} is \
-                     invalid. Compaction starts again from there. No action is needed.",
-                    replica.topic,
-                    replica.index,
-                    candidate.first_dirty_offset,
-                    checkpoint.unwrap_or(-1)
-                );
-            }
-            manager.set_cleaned(&replica, candidate.first_dirty_offset, None);
-        }
-        again |= candidate.waits_for_time;
-        // The dirtiest, but first those that nothing has held up, and then in turn.
-        let rank = (state.held_up.lock().get(&key).copied().unwrap_or(0), -candidate.cleanable_ratio());
-        if candidate.is_due(&config) && best.as_ref().is_none_or(|(first, ..)| rank < *first) {
-            best = Some((rank, replica, candidate));
-        }
+        backlog.due = scan(manager, &mut again);
+        backlog.expires_mono_ms = now_ms.saturating_add(state.settings.borrow().backoff.as_millis() as u64);
+        next = next_due(manager, &mut backlog.due, &mut again);
     }
-    let Some((_, replica, candidate)) = best else { return Look::Nothing { again } };
+    let Some((replica, candidate)) = next else { return Look::Nothing { again } };
     let bounds = state.settings.borrow().bounds;
     let seed = manager.rng.lock().fork().next_u64();
     let begun = replica.with_partition(|partition, now| partition.begin_cleaning(candidate, bounds, seed, now));
@@ -204,6 +151,92 @@ pub(super) fn look(manager: &Arc<ReplicaManager>) -> Look {
             Look::Nothing { again: true }
         }
     }
+}
+
+/// Takes the next log of the backlog that is still due.
+fn next_due(manager: &Arc<ReplicaManager>, due: &mut Vec<Key>, again: &mut bool) -> Option<(Arc<Replica>, Candidate)> {
+    std::iter::from_fn(|| due.pop()).find_map(|(topic_id, index)| {
+        let replica = manager.get(topic_id, index)?;
+        due_part(manager, &replica, again).map(|candidate| (replica, candidate))
+    })
+}
+
+/// Returns all logs that are due, the most urgent one last.
+fn scan(manager: &Arc<ReplicaManager>, again: &mut bool) -> Vec<Key> {
+    let state = &manager.cleaner;
+    // Nobody asks any more for those that were deleted.
+    let is_here = |(topic_id, index): &Key| manager.get(*topic_id, *index).is_some();
+    state.held_up.lock().retain(|key, _| is_here(key));
+    state.uncleanable.lock().retain(is_here);
+    let mut due = Vec::new();
+    for replica in manager.all() {
+        let Some(candidate) = due_part(manager, &replica, again) else { continue };
+        let key = (replica.topic_id, replica.index);
+        due.push((state.held_up.lock().get(&key).copied().unwrap_or(0), candidate.cleanable_ratio(), key));
+    }
+    // The dirtiest log is the most urgent, but those that were held up wait for all others and then take turns.
+    due.sort_by(|(a_turn, a_ratio, _), (b_turn, b_ratio, _)| b_turn.cmp(a_turn).then(a_ratio.total_cmp(b_ratio)));
+    due.into_iter().map(|(.., key)| key).collect()
+}
+
+/// Applies retention to a compacted log, and returns its cleanable part if a cleaning is due. Sets `again` if time alone
+/// may change the result.
+fn due_part(manager: &Arc<ReplicaManager>, replica: &Arc<Replica>, again: &mut bool) -> Option<Candidate> {
+    let state = &manager.cleaner;
+    let settings = replica.settings();
+    let key = (replica.topic_id, replica.index);
+    if !settings.compact
+        || manager.is_moving(key)
+        || state.in_progress.lock().contains(&key)
+        || state.uncleanable.lock().contains(&key)
+    {
+        return None;
+    }
+    let view = replica.view();
+    // The active segment is not cleaned, nor deleted.
+    if view.log.segment_count() < 2 {
+        return None;
+    }
+    if settings.delete || view.log.segment_base_offset(view.log.log_start_offset) > view.log.first_base_offset() {
+        *again |= settings.delete;
+        manager.enforce_retention_of(replica);
+    }
+    let view = replica.view();
+    let now_ms = manager.clock.now().wall_ms;
+    let config = log_config(&settings);
+    let name = (replica.topic.to_string(), replica.index);
+    let checkpoint = state.offsets.lock().get(&name).map(|cleaned| cleaned.offset);
+    let candidate = match Candidate::of(&view.log, &config, checkpoint, now_ms) {
+        Ok(candidate) => candidate,
+        // A view may be older than its files; what is wrong for good is so with the next one, too.
+        Err(_) => match Candidate::of(&replica.view().log, &config, checkpoint, now_ms) {
+            Err(ReadError::Storage(error)) if error.damage() != Damage::Log => {
+                manager.report(replica, &error);
+                *again = true;
+                return None;
+            }
+            Err(error) => {
+                mark_uncleanable(manager, replica, &error);
+                return None;
+            }
+            Ok(candidate) => candidate,
+        },
+    };
+    if candidate.reset_checkpoint {
+        if !settings.delete {
+            tracing::warn!(
+                "Resetting first dirty offset of {}-{} to log start offset {} since the checkpointed offset {} is \
+                     invalid. Compaction starts again from there. No action is needed.",
+                replica.topic,
+                replica.index,
+                candidate.first_dirty_offset,
+                checkpoint.unwrap_or(-1)
+            );
+        }
+        manager.set_cleaned(replica, candidate.first_dirty_offset, None);
+    }
+    *again |= candidate.waits_for_time;
+    candidate.is_due(&config).then_some(candidate)
 }
 
 fn mark_uncleanable(manager: &ReplicaManager, replica: &Replica, error: &dyn std::fmt::Display) {

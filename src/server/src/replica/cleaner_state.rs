@@ -3,9 +3,9 @@
 
 use super::Key;
 use ottla_base::config::{BrokerConfig, keys};
+use ottla_base::sync::Mutex;
 use ottla_storage::log::cleaner::CleanerConfig;
-use parking_lot::Mutex;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -39,15 +39,34 @@ impl CleanerSettings {
     }
 }
 
+/// The offset up to which a log has been cleaned, and the log directory whose checkpoint has that entry.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Cleaned {
+    pub directory: usize,
+    pub offset: i64,
+}
+
+/// The logs that were due at the last scan, so that one scan serves many cleanings.
+#[derive(Debug, Default)]
+pub(super) struct Backlog {
+    /// The next log to clean is the last one.
+    pub due: Vec<Key>,
+    /// After this time the logs are ranked again, because others may have become dirtier.
+    pub expires_mono_ms: u64,
+    /// The number of scans so far.
+    #[cfg(test)]
+    pub scans: usize,
+}
+
 #[derive(Debug)]
 pub struct CleanerState {
     pub(super) settings: watch::Sender<CleanerSettings>,
-    /// Up to where logs have been cleaned; as in the checkpoint files.
-    pub(super) offsets: Mutex<BTreeMap<(String, i32), i64>>,
-    /// Log directories whose checkpoint could not be written, and holds what is out of date. Locked after `offsets`.
-    pub(super) unwritten: Mutex<BTreeSet<usize>>,
-    /// Held during a scan, so that two do not choose the same log.
-    pub(super) looking: Mutex<()>,
+    /// Up to where logs have been cleaned; as in the checkpoint files. Never held while a disk is used.
+    pub(super) offsets: Mutex<BTreeMap<(String, i32), Cleaned>>,
+    /// Whether each log directory's checkpoint is out of date. Held while the file is written, and locked before `offsets`.
+    pub(super) unwritten: Vec<Mutex<bool>>,
+    /// Held while a log is chosen, so that two threads do not choose the same one.
+    pub(super) backlog: Mutex<Backlog>,
     pub(super) in_progress: Mutex<HashSet<Key>>,
     pub(super) uncleanable: Mutex<HashSet<Key>>,
     /// The logs that could not be cleaned for now, by the order in which that was seen.
@@ -59,16 +78,16 @@ pub struct CleanerState {
 
 impl CleanerState {
     /// `offsets` are the checkpoints of all directories, but for partitions that are gone. Those of `unwritten` may name such.
-    pub fn new(
+    pub(super) fn new(
         config: &BrokerConfig,
-        offsets: BTreeMap<(String, i32), i64>,
-        unwritten: BTreeSet<usize>,
+        offsets: BTreeMap<(String, i32), Cleaned>,
+        unwritten: Vec<bool>,
     ) -> CleanerState {
         CleanerState {
             settings: watch::Sender::new(CleanerSettings::of(config)),
             offsets: Mutex::new(offsets),
-            unwritten: Mutex::new(unwritten),
-            looking: Mutex::default(),
+            unwritten: unwritten.into_iter().map(Mutex::new).collect(),
+            backlog: Mutex::default(),
             in_progress: Mutex::default(),
             uncleanable: Mutex::default(),
             held_up: Mutex::default(),
@@ -79,7 +98,7 @@ impl CleanerState {
 
     /// Where the newest cleaning of a partition ended; 0 if there was none.
     pub(super) fn cleaned_up_to(&self, topic: &str, index: i32) -> i64 {
-        self.offsets.lock().get(&(topic.to_owned(), index)).copied().unwrap_or(0)
+        self.offsets.lock().get(&(topic.to_owned(), index)).map_or(0, |cleaned| cleaned.offset)
     }
 
     pub(super) fn hold_up(&self, key: Key) {

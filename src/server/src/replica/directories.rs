@@ -14,13 +14,15 @@ use super::Replica;
 use super::space::DirSpace;
 use ottla_base::ids::Uuid;
 use ottla_base::storage::Storage;
+use ottla_base::sync::Mutex;
+use ottla_os::limits::open_files_max;
 use ottla_replication::progress::Verdict;
-use ottla_storage::log::StorageError;
+use ottla_storage::log::{FileCache, StorageError};
 pub use ottla_storage::log_dirs::Outcome;
 use ottla_storage::log_dirs::checkpoints::CleanShutdown;
 use ottla_storage::log_dirs::space::may_use_margin;
 use ottla_storage::log_dirs::{LogDirScan, LogDirs, has_room};
-use parking_lot::Mutex;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
@@ -32,6 +34,10 @@ const ANSWERS: u8 = 0;
 const HANGS: u8 = 1;
 /// A directory answers again, and its replicas have yet to hear what has happened meanwhile.
 const RETURNS: u8 = 2;
+
+/// Closed segments keep at most one in so many of the process's descriptors open, and at most [`CACHED_FILES_MAX`].
+const CACHED_FILES_SHARE: u64 = 8;
+const CACHED_FILES_MAX: u64 = 8192;
 
 /// A log directory as it was found at start.
 #[derive(Clone, Debug)]
@@ -60,6 +66,8 @@ pub struct Directories {
     dirs: Vec<LogDir>,
     /// Which appends each log directory refuses. Shared with the partitions that lie in it.
     spaces: Vec<Arc<DirSpace>>,
+    /// Each directory has its own cache, so that a reader never has to close a file on another disk.
+    file_caches: Vec<Arc<FileCache>>,
     state: Mutex<LogDirs>,
     /// Whether each directory is to get no new partitions (`cordoned.log.dirs`, KIP-1066).
     cordoned: Vec<AtomicBool>,
@@ -93,7 +101,9 @@ impl Directories {
         let space = |dir: &LogDir| {
             DirSpace::new(Arc::clone(storage), dir.scan.path.clone(), dirs.len(), margin_bytes, changes.clone())
         };
+        let cached_files = (open_files_max().unwrap_or(u64::MAX) / CACHED_FILES_SHARE).min(CACHED_FILES_MAX) as usize;
         Directories {
+            file_caches: dirs.iter().map(|_| Arc::new(FileCache::new(cached_files / dirs.len()))).collect(),
             spaces: dirs.iter().map(space).map(Arc::new).collect(),
             cordoned: dirs.iter().map(|_| AtomicBool::new(false)).collect(),
             hung: dirs.iter().map(|_| AtomicU8::new(ANSWERS)).collect(),
@@ -111,6 +121,10 @@ impl Directories {
         &self.dirs
     }
 
+    pub fn indexes(&self) -> Range<usize> {
+        0..self.dirs.len()
+    }
+
     pub fn metadata_dir(&self) -> &Path {
         &self.metadata_dir
     }
@@ -126,6 +140,10 @@ impl Directories {
 
     pub fn space(&self, directory: usize) -> &Arc<DirSpace> {
         &self.spaces[directory]
+    }
+
+    pub(super) fn file_cache(&self, directory: usize) -> Arc<FileCache> {
+        Arc::clone(&self.file_caches[directory])
     }
 
     pub fn short_ids(&self) -> Vec<Uuid> {

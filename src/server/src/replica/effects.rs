@@ -1,31 +1,35 @@
 //! Carries out what logs want done away from the thread that appends: syncs now, removals later.
 //!
 //! Owner: the replica manager, which hears of results as a `LogOwner`. Syncs run on the blocking pool, a few at a time;
-//! removals wait in a queue ordered by due time that one task sleeps on.
+//! removals wait in queues ordered by due time that one task sleeps on. Each log directory has its own permits and its
+//! own queue, so a slow disk delays no other.
 
 use super::Key;
-use super::changes::{Changes, EarliestDeadline};
+use super::changes::Changes;
 use super::latest::Latest;
 use super::producer_count::ProducerBound;
 use super::watched::awaited;
 use crate::telemetry::metrics::Metrics;
 use crate::time;
+use arc_swap::ArcSwap;
 use ottla_base::clock::Clock;
 use ottla_base::ids::Uuid;
 use ottla_base::storage::{Failure, Storage};
+use ottla_base::sync::{Mutex, MutexGuard};
 use ottla_replication::partition::IsrProposal;
 use ottla_replication::partition::report::LogReport;
 use ottla_storage::log::{FlushRequest, FlushToken, LogEffect, StorageError};
-use parking_lot::Mutex;
 use std::any::Any;
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore};
+use tokio::task::AbortHandle;
 
 /// Until a log is flushed again that could not be for lack of descriptors or memory.
 const RETRY: Duration = Duration::from_millis(250);
@@ -33,13 +37,24 @@ const RETRY: Duration = Duration::from_millis(250);
 /// Until something is removed again that could not be for now.
 const REMOVAL_RETRY_MS: u64 = 10_000;
 
-/// Syncs that run at once in one log directory. One that hangs takes no turn from the others.
-const SYNCS_MAX: usize = 4;
+/// One sync for each core runs at once in a log directory, within these bounds. The upper one keeps a slow disk from
+/// taking much of the blocking pool.
+const SYNCS_MIN: usize = 4;
+const SYNCS_MAX: usize = 32;
 
-/// Acts on what has happened to a log. The calls come after a sync or a failure, never from an append or a read.
+/// With `flush.messages` every append asks for a sync, so the logs are spread over this many locks.
+const FLUSH_SHARDS: usize = 256;
+
+/// Logs that are being synced, each with what is to be synced next.
+type Flushes = HashMap<Key, Option<FlushRequest>>;
+
+/// Acts on what has happened to a log. The calls come after a timer, a sync or a failure, never from an append or a read.
 pub(super) trait LogOwner: Any + Send + Sync {
     /// Returns the id of a log's directory, and whether producers wait for its syncs.
     fn sync_target(&self, key: Key) -> Option<(Uuid, bool)>;
+    /// Returns by how much `log.flush.scheduler.interval.ms`, if it is set, exceeds a log's `flush.ms`.
+    fn flush_delay_ms(&self, key: Key) -> Option<u64>;
+    fn on_flush_due(self: Arc<Self>, key: Key);
     fn on_synced(self: Arc<Self>, key: Key, token: FlushToken, result: io::Result<()>) -> Synced;
     fn on_error(self: Arc<Self>, key: Key, error: &StorageError);
     fn on_offline(&self, key: Key);
@@ -59,25 +74,29 @@ pub struct EffectRunner {
     storage: Arc<dyn Storage>,
     clock: Arc<dyn Clock>,
     runtime: Handle,
-    syncs: Mutex<HashMap<Option<Uuid>, Arc<Semaphore>>>,
+    syncs: ArcSwap<HashMap<Option<Uuid>, Arc<Semaphore>>>,
+    syncs_per_directory: usize,
     pub(super) owner: OnceLock<Weak<dyn LogOwner>>,
-    /// Logs that are being synced, each with what is to be synced next.
-    flushes: Mutex<HashMap<Key, Option<FlushRequest>>>,
+    flushes: Vec<Mutex<Flushes>>,
     removals: Mutex<Removals>,
     changed: Notify,
     /// Marked whenever a partition's view or recovery point changes.
     pub changes: Arc<Changes>,
-    /// When `flush.ms` of some log is over.
-    pub flush_deadline: EarliestDeadline,
     pub isr_proposals: Latest<IsrProposal>,
     pub log_reports: Latest<Option<LogReport>>,
     /// Followers whose fetch position has changed without an answer of their leader.
     pub moved_followers: Latest<()>,
     pub producer_bound: Arc<ProducerBound>,
     pub metrics: Arc<Metrics>,
-    /// Partitions of coordinators whose high watermark followers have moved.
-    replicated: Mutex<BTreeSet<Key>>,
-    some_replicated: Notify,
+    replicated: OnceLock<ReplicationListener>,
+}
+
+struct ReplicationListener(Arc<dyn Fn(Key) + Send + Sync>);
+
+impl std::fmt::Debug for ReplicationListener {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("ReplicationListener")
+    }
 }
 
 enum NextSync {
@@ -90,13 +109,29 @@ enum NextSync {
 #[derive(Debug, Default)]
 struct Removals {
     next: u64,
+    /// The queue of each log directory.
+    queues: BTreeMap<PathBuf, RemovalQueue>,
+}
+
+#[derive(Debug, Default)]
+struct RemovalQueue {
     due: BTreeMap<(u64, u64), Removal>,
+    is_removing: bool,
 }
 
 #[derive(Debug)]
 enum Removal {
     Files(Vec<PathBuf>),
     Dir(PathBuf),
+}
+
+impl Removal {
+    fn log_dir(&self) -> Option<&Path> {
+        match self {
+            Removal::Files(paths) => paths.first()?.parent()?.parent(),
+            Removal::Dir(path) => path.parent(),
+        }
+    }
 }
 
 impl EffectRunner {
@@ -110,20 +145,21 @@ impl EffectRunner {
             storage,
             clock,
             runtime,
-            syncs: Mutex::default(),
+            syncs: ArcSwap::default(),
+            syncs_per_directory: std::thread::available_parallelism()
+                .map_or(1, usize::from)
+                .clamp(SYNCS_MIN, SYNCS_MAX),
             owner: OnceLock::new(),
-            flushes: Mutex::default(),
+            flushes: (0..FLUSH_SHARDS).map(|_| Mutex::default()).collect(),
             removals: Mutex::default(),
             changed: Notify::new(),
             changes: Arc::new(Changes::new()),
-            flush_deadline: EarliestDeadline::new(),
             isr_proposals: Latest::default(),
             log_reports: Latest::default(),
             moved_followers: Latest::default(),
             producer_bound: Arc::default(),
             metrics,
-            replicated: Mutex::default(),
-            some_replicated: Notify::new(),
+            replicated: OnceLock::new(),
         })
     }
 
@@ -136,7 +172,7 @@ impl EffectRunner {
         match effect {
             LogEffect::DeleteFiles { paths, due_mono_ms } => self.enqueue(due_mono_ms, Removal::Files(paths)),
             LogEffect::Flush(request) => {
-                match self.flushes.lock().entry(key) {
+                match self.flushes_of(key).entry(key) {
                     // A later request covers what an earlier one does, and more.
                     Entry::Occupied(mut running) => {
                         running.insert(Some(request));
@@ -151,14 +187,50 @@ impl EffectRunner {
         }
     }
 
+    fn flushes_of(&self, (topic_id, index): Key) -> MutexGuard<'_, Flushes> {
+        self.flushes[(topic_id.as_u128() as usize).wrapping_add(index as usize) % FLUSH_SHARDS].lock()
+    }
+
+    fn sync_permits(&self, directory: Option<Uuid>) -> Arc<Semaphore> {
+        loop {
+            if let Some(permits) = self.syncs.load().get(&directory) {
+                return Arc::clone(permits);
+            }
+            self.syncs.rcu(|known| {
+                let mut all = HashMap::clone(known);
+                all.entry(directory).or_insert_with(|| Arc::new(Semaphore::new(self.syncs_per_directory)));
+                all
+            });
+        }
+    }
+
+    /// Starts a task that sets `has_fired` at `due_mono_ms`, and then tells the owner that a flush may be due.
+    pub(super) fn flush_at(self: &Arc<Self>, key: Key, due_mono_ms: u64, has_fired: Arc<AtomicBool>) -> AbortHandle {
+        let this = Arc::clone(self);
+        let timer = async move {
+            let delay_ms = this.owner().and_then(|owner| owner.flush_delay_ms(key)).unwrap_or(0);
+            let wait_ms = due_mono_ms.saturating_add(delay_ms).saturating_sub(this.clock.now().mono_ms);
+            // With `flush.ms=0` a log stays due until its sync has finished, which must not become a busy loop.
+            time::sleep(Duration::from_millis(wait_ms.max(1))).await;
+            // The partition may be waiting for its disk, so the call counts as one of its directory's syncs.
+            let directory = this.owner().and_then(|owner| owner.sync_target(key)).map(|(directory, _)| directory);
+            let permit = this.sync_permits(directory).acquire_owned().await;
+            this.tell_owner(move |owner| {
+                let _permit = permit;
+                has_fired.store(true, Ordering::Release);
+                owner.on_flush_due(key);
+            });
+        };
+        self.runtime.spawn(timer).abort_handle()
+    }
+
     /// Syncs one log, and again as long as more was asked for meanwhile: what gathered during a sync is covered by one.
     async fn flush(self: Arc<Self>, key: Key, mut request: FlushRequest) {
         loop {
             let target = self.owner().and_then(|owner| owner.sync_target(key));
             let is_awaited = target.is_some_and(|(_, is_awaited)| is_awaited);
             let directory = target.map(|(directory, _)| directory);
-            let turns = || Arc::new(Semaphore::new(SYNCS_MAX));
-            let syncs = Arc::clone(self.syncs.lock().entry(directory).or_insert_with(turns));
+            let syncs = self.sync_permits(directory);
             let Ok(permit) = Arc::clone(&syncs).acquire_owned().await else { return };
             let this = Arc::clone(&self);
             let syncing = tokio::task::spawn_blocking(move || {
@@ -175,7 +247,7 @@ impl EffectRunner {
                 Ok(NextSync::Now(next)) => next,
                 Ok(NextSync::Later(again)) => {
                     time::sleep(RETRY).await;
-                    self.flushes.lock().get_mut(&key).and_then(Option::take).unwrap_or(again)
+                    self.flushes_of(key).get_mut(&key).and_then(Option::take).unwrap_or(again)
                 }
                 Ok(NextSync::None) | Err(_) => return,
             };
@@ -190,7 +262,7 @@ impl EffectRunner {
             Synced::Retry => return NextSync::Later(request),
             Synced::Failed => return NextSync::None,
         }
-        let mut flushes = self.flushes.lock();
+        let mut flushes = self.flushes_of(key);
         flushes.get_mut(&key).and_then(Option::take).map(NextSync::Now).unwrap_or_else(|| {
             flushes.remove(&key);
             NextSync::None
@@ -198,7 +270,7 @@ impl EffectRunner {
     }
 
     pub(super) fn forget_syncs(&self, key: Key) {
-        self.flushes.lock().remove(&key);
+        self.flushes_of(key).remove(&key);
     }
 
     /// A disk said no to the log of `key`. Called by the partition's owner, so what follows happens elsewhere.
@@ -215,19 +287,15 @@ impl EffectRunner {
 
     /// Followers have moved the high watermark of a coordinator's partition.
     pub fn coordinator_replicated(&self, key: Key) {
-        self.replicated.lock().insert(key);
-        self.some_replicated.notify_one();
+        // In a task of its own: the caller holds the partition's lock, and one busy shard must not delay the others.
+        if let Some(listener) = self.replicated.get().map(|it| Arc::clone(&it.0)) {
+            self.runtime.spawn(async move { listener(key) });
+        }
     }
 
-    /// Partitions of coordinators whose high watermark has moved since the last call; waits until there is one.
-    pub async fn take_replicated(&self) -> BTreeSet<Key> {
-        loop {
-            let taken = std::mem::take(&mut *self.replicated.lock());
-            if !taken.is_empty() {
-                return taken;
-            }
-            self.some_replicated.notified().await;
-        }
+    /// Sets the listener of [`EffectRunner::coordinator_replicated`]. Only the first call has an effect.
+    pub fn on_coordinator_replicated(&self, listener: impl Fn(Key) + Send + Sync + 'static) {
+        self.replicated.get_or_init(|| ReplicationListener(Arc::new(listener)));
     }
 
     /// Runs `f` on the blocking pool, unless the owner is gone by then.
@@ -248,8 +316,9 @@ impl EffectRunner {
             Removal::Dir(path) => below.is_none_or(|dir| path.starts_with(dir)),
         };
         let hurry = |((due, id), removal)| ((if is_hurried(&removal) { 0 } else { due }, id), removal);
-        let mut removals = self.removals.lock();
-        removals.due = std::mem::take(&mut removals.due).into_iter().map(hurry).collect();
+        for queue in self.removals.lock().queues.values_mut() {
+            queue.due = std::mem::take(&mut queue.due).into_iter().map(hurry).collect();
+        }
         self.changed.notify_one();
     }
 
@@ -257,7 +326,8 @@ impl EffectRunner {
         let mut removals = self.removals.lock();
         removals.next += 1;
         let id = removals.next;
-        removals.due.insert((due_mono_ms, id), removal);
+        let log_dir = removal.log_dir().map(Path::to_path_buf).unwrap_or_default();
+        removals.queues.entry(log_dir).or_default().due.insert((due_mono_ms, id), removal);
         drop(removals);
         self.changed.notify_one();
     }
@@ -267,25 +337,34 @@ impl EffectRunner {
         loop {
             let changed = self.changed.notified();
             let now = self.clock.now().mono_ms;
-            let first_due = self.removals.lock().due.keys().next().map(|(due, _)| *due);
-            match first_due {
-                Some(due) if due <= now => {
-                    let removal = self.removals.lock().due.pop_first().map(|(_, removal)| removal);
-                    let storage = Arc::clone(&self.storage);
-                    let Some(removal) = removal else { continue };
-                    match tokio::task::spawn_blocking(move || remove(&*storage, removal)).await {
-                        Ok(None) => {}
-                        Ok(Some(left)) => self.enqueue(now + REMOVAL_RETRY_MS, left),
-                        Err(error) => tracing::warn!(
-                            "The deletion of obsolete log files did not finish: {error}. This is harmless during \
-                             shutdown. The next startup deletes what is left."
-                        ),
-                    }
-                }
+            match self.start_due_removals(now) {
                 Some(due) => _ = time::timeout(Duration::from_millis(due - now), changed).await,
                 None => changed.await,
             }
         }
+    }
+
+    /// Starts at most one removal in each log directory. Returns when the next one is due in an idle directory.
+    fn start_due_removals(self: &Arc<Self>, now_ms: u64) -> Option<u64> {
+        let mut next_due = None;
+        for (log_dir, queue) in self.removals.lock().queues.iter_mut().filter(|(_, queue)| !queue.is_removing) {
+            let Some(first) = queue.due.first_entry() else { continue };
+            let (due, _) = *first.key();
+            if due > now_ms {
+                next_due = Some(due.min(next_due.unwrap_or(due)));
+                continue;
+            }
+            queue.is_removing = true;
+            let (this, log_dir, removal) = (Arc::clone(self), log_dir.clone(), first.remove());
+            tokio::task::spawn_blocking(move || {
+                if let Some(left) = remove(&*this.storage, removal) {
+                    this.enqueue(now_ms + REMOVAL_RETRY_MS, left);
+                }
+                this.removals.lock().queues.entry(log_dir).or_default().is_removing = false;
+                this.changed.notify_one();
+            });
+        }
+        next_due
     }
 }
 

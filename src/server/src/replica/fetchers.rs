@@ -7,26 +7,32 @@
 //! Invariants
 //! - A replica is fetched by one task at a time: it is taken from the one before it is given to the next.
 //! - Before a log is cut, what the checkpoints say of it is lowered.
+//! - A fetcher does not wait for a log to be truncated or restarted, and sends no request for a single replica.
 //! - A throttled replica that is behind is left out while the quota is exceeded, and asked for again after it.
-//! - A fetch that waits at the leader does not hold up a replica that has come since: it is given up, and all are asked for
-//!   anew on a fresh connection. The first fetch there does not wait and is not given up: however often there is something new to follow,
+//! - A fetch that waits at the leader does not hold up a replica that has come since: it is given up, and the session
+//!   continues on a fresh connection. The first fetch there does not wait and is not given up: however often there is something new to follow,
 //!   records come.
 
+mod abandoned;
+mod disk_work;
+
 use super::Replica;
+use super::blocking::off_worker;
 use super::manager::{Key, ReplicaManager};
-use crate::client::fetch::{self, Limits, Session};
+use crate::client::fetch::{self, Limits, RangeOf, Session};
 use crate::client::fetched::{self, FetchedPartition};
 use crate::client::{Connection, Dialer};
 use crate::controller::{ControllerHandle, MetadataCache, failure_detection};
 use crate::time::{self, Instant};
+use abandoned::AbandonedFetches;
+use disk_work::{DiskWork, Finished, Restart};
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::errors::KafkaError;
+use ottla_base::sync::Mutex;
 use ottla_metadata::changes::LocalReplicaChanges;
 use ottla_net::task::boxed;
 use ottla_replication::partition::fetcher::{Delays, Obstacle, Remedy, RemoteRecords, next_backoff_ms};
 use ottla_replication::partition::{FetchPosition, Fetched, Follow, FollowError};
-use ottla_storage::log::OffsetAndEpoch;
-use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::sync::Arc;
@@ -93,6 +99,8 @@ struct Place {
 struct Wanted {
     /// Since the fetcher looked last; `None` takes a replica away.
     changes: Mutex<BTreeMap<Key, Option<Arc<Replica>>>>,
+    /// The results of [`DiskWork`] that the fetcher has not taken.
+    finished: Mutex<Vec<Finished>>,
     changed: Notify,
     /// Another fetcher has taken its place.
     is_replaced: AtomicBool,
@@ -106,7 +114,10 @@ impl Wanted {
 
     /// Returns when there are changes that the fetcher has not taken.
     async fn has_changed(&self) {
-        while self.changes.lock().is_empty() && !self.is_replaced.load(Ordering::Acquire) {
+        while self.changes.lock().is_empty()
+            && self.finished.lock().is_empty()
+            && !self.is_replaced.load(Ordering::Acquire)
+        {
             self.changed.notified().await;
         }
     }
@@ -170,6 +181,17 @@ impl Fetchers {
         }
         replica.with_partition(|partition, _| partition.resume_fetching());
         self.replicas.effects.moved_followers.add((replica.topic_id, replica.index), ());
+    }
+
+    /// Hands the results of [`DiskWork`] to its fetcher.
+    fn on_finished(self: &Arc<Self>, wanted: &Wanted, mut finished: Vec<Finished>) {
+        // The fetcher may have been replaced, and nobody fetches such a replica until its repair has run.
+        for job in finished.iter_mut().filter(|job| matches!(job.follow, Ok(Follow::Repair))) {
+            job.follow = Ok(Follow::On);
+            self.runtime.spawn(boxed(Arc::clone(self).repair(Arc::clone(&job.replica), job.asked)));
+        }
+        wanted.finished.lock().append(&mut finished);
+        wanted.changed.notify_one();
     }
 
     /// Takes over who follows whom from here on. Called by the metadata publisher, when the replicas have their roles.
@@ -241,6 +263,8 @@ impl Fetchers {
     fn wanted(self: &Arc<Self>, state: &mut State, place: (i32, usize)) -> Arc<Wanted> {
         let start = || {
             let wanted = Arc::new(Wanted::default());
+            let (shared, receiver) = (Arc::clone(self), Arc::clone(&wanted));
+            let report = Arc::new(move |finished| shared.on_finished(&receiver, finished));
             let fetcher = Fetcher {
                 shared: Arc::clone(self),
                 leader: place.0,
@@ -251,6 +275,8 @@ impl Fetchers {
                 delays: Delays::new(self.backoff_ms_max),
                 behind: BTreeSet::new(),
                 session: Session::default(),
+                disk_work: DiskWork::new(Arc::clone(&self.replicas), report),
+                abandoned: AbandonedFetches::default(),
                 backoff_ms: 0,
             };
             self.runtime.spawn(boxed(fetcher.run()));
@@ -287,6 +313,8 @@ struct Fetcher {
     /// The replicas that lacked committed records when the leader last answered, or have no answer yet.
     behind: BTreeSet<Key>,
     session: Session,
+    disk_work: DiskWork,
+    abandoned: AbandonedFetches,
     /// Until the next attempt, should this one fail.
     backoff_ms: u64,
 }
@@ -296,25 +324,24 @@ impl Fetcher {
         while !self.wanted.is_replaced.load(Ordering::Acquire) {
             self.take_changes();
             if self.replicas.is_empty() {
+                self.abandoned.restart(&mut self.session);
                 self.wanted.has_changed().await;
                 continue;
             }
             match self.connect().await {
-                Ok(mut connection) => {
-                    self.session.restart();
-                    match self.fetch_on(&mut connection).await {
-                        Ok(()) => continue,
-                        Err(error) => {
-                            tracing::info!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] The connection ends: {error}", self.shared.node_id, self.leader);
-                        }
+                Ok(connection) => match self.fetch_on(connection).await {
+                    Ok(()) => continue,
+                    Err(error) => {
+                        tracing::info!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] The connection ends: {error}", self.shared.node_id, self.leader);
                     }
-                }
+                },
                 Err(error) => {
                     tracing::info!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] No connection: {error}", self.shared.node_id, self.leader);
                     let Fetchers { metadata, controller, .. } = &*self.shared;
                     failure_detection::report_refusal(self.leader, &error, metadata, controller).await;
                 }
             }
+            self.abandoned.restart(&mut self.session);
             let _ = time::timeout(Duration::from_millis(self.backoff_ms), self.wanted.has_changed()).await;
             self.backoff_ms = next_backoff_ms(self.backoff_ms, self.shared.backoff_ms_max);
         }
@@ -345,10 +372,23 @@ impl Fetcher {
                 }
             }
         }
+        let finished = std::mem::take(&mut *self.wanted.finished.lock());
+        for Finished { replica, asked, follow, cause } in finished {
+            let key = (replica.topic_id, replica.index);
+            self.disk_work.release(key);
+            match self.replicas.get(&key) {
+                Some(current) if Arc::ptr_eq(current, &replica) => self.act(replica, asked, follow, cause),
+                _ => self.look(key),
+            }
+        }
+        self.disk_work.start();
     }
 
     /// Takes note of where a replica goes on.
     fn look(&mut self, key: Key) {
+        if self.disk_work.is_busy(key) {
+            return;
+        }
         if self.replicas.get(&key).is_some_and(|replica| replica.awaits_confirmation()) {
             // A repair waits for the leader's word on the log's end, and a session leaves out what has not changed.
             self.session.restart();
@@ -381,8 +421,9 @@ impl Fetcher {
         let over: Vec<Key> = self.delays.over(now_ms).filter(|key| !self.positions.contains_key(key)).collect();
         over.into_iter().for_each(|key| self.look(key));
         let directories = self.shared.replicas.directories();
-        let stalled = directories.stalled_ids();
-        if !stalled.is_empty() || directories.any_lacking() {
+        // The flags come first, because the list is behind a lock that all fetchers share.
+        if directories.any_lacking() || directories.any_hung() || directories.metadata_waits() {
+            let stalled = directories.stalled_ids();
             // They must not count as caught up, however quiet their partitions are.
             let is_stalled = |key: &&Key| {
                 self.replicas
@@ -405,7 +446,7 @@ impl Fetcher {
         Some(self.positions.iter().filter(|(key, _)| !waits(key)).map(|(key, position)| (*key, *position)).collect())
     }
 
-    async fn fetch_on(&mut self, connection: &mut Connection) -> io::Result<()> {
+    async fn fetch_on(&mut self, mut connection: Connection) -> io::Result<()> {
         let mut is_first = true;
         let backoff_max = Duration::from_millis(self.shared.backoff_ms_max);
         loop {
@@ -426,11 +467,12 @@ impl Fetcher {
                 continue;
             }
             let fetched = self.fetch_once(connection, unthrottled, next, is_first).await?;
-            let Some(response) = fetched else { return Ok(()) };
+            let Some((kept, response)) = fetched else { return Ok(()) };
+            connection = kept;
             is_first = false;
             self.backoff_ms = 0;
             if self.session.answered(&response) {
-                self.take_over(connection, response.partitions).await?;
+                self.take_over(&mut connection, response.partitions).await?;
             }
         }
     }
@@ -439,11 +481,12 @@ impl Fetcher {
     /// to be tried again: the connection is of no use then.
     async fn fetch_once(
         &mut self,
-        connection: &mut Connection,
+        mut connection: Connection,
         unthrottled: Option<BTreeMap<Key, FetchPosition>>,
         next: Option<Instant>,
         is_first: bool,
-    ) -> io::Result<Option<fetched::Response>> {
+    ) -> io::Result<Option<(Connection, fetched::Response)>> {
+        self.abandoned.check(&mut self.session);
         let own = (self.shared.node_id, self.shared.controller.broker_epoch());
         let positions = unthrottled.as_ref().unwrap_or(&self.positions);
         let mut limits = self.shared.limits;
@@ -459,18 +502,25 @@ impl Fetcher {
             self.session.touch_all();
         }
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
-        let fetching = fetched::fetch(connection, &request, wait + self.shared.socket_timeout);
-        tokio::pin!(fetching);
+        let limit = wait + self.shared.socket_timeout;
+        let mut fetching = Box::pin(async move {
+            let response = fetched::fetch(&mut connection, &request, limit).await?;
+            io::Result::Ok((connection, response))
+        });
         tokio::select! {
             response = &mut fetching => return Ok(Some(response?)),
             () = self.wanted.has_changed(), if !is_first => {}
             () = sleep_until(next), if !is_first => {}
         }
-        time::timeout(GRACE, &mut fetching).await.ok().transpose()
+        if let Ok(response) = time::timeout(GRACE, &mut fetching).await {
+            return response.map(Some);
+        }
+        self.abandoned.add(&mut self.session, async { Ok(fetching.await?.1) });
+        Ok(None)
     }
 
     async fn take_over(&mut self, connection: &mut Connection, partitions: Vec<FetchedPartition>) -> io::Result<()> {
-        let mut cuts = Vec::new();
+        let mut out_of_range = Vec::new();
         for partition in partitions {
             let key = partition.key;
             let Some(asked) = self.positions.get(&key).copied() else { continue };
@@ -492,11 +542,24 @@ impl Fetcher {
                         purged_end: partition.purged_end,
                     };
                     self.shared.replicas.effects.metrics.replication_bytes_in.mark(fetched.records.len());
+                    if fetched.may_restart_log(&asked) {
+                        self.restart(replica, asked, Restart::InsideBatch(fetched));
+                        continue;
+                    }
                     replica.on_fetched(&asked, &fetched)
                 }
-                error => match self.remedy(connection, &replica, &asked, error, partition.diverging).await? {
-                    Some(follow) => follow,
-                    None => continue,
+                error => match self.remedy(&replica, &asked, error) {
+                    Remedy::AskLogRange => {
+                        out_of_range.push((replica, asked));
+                        continue;
+                    }
+                    // With this error, the field says where the leader's log goes on. Recording a loss takes a sync.
+                    Remedy::PassDamage => off_worker(|| replica.on_leader_damaged(&asked, partition.diverging)),
+                    Remedy::StartBehindRemote => {
+                        self.shared.remote.iter().for_each(|it| Arc::clone(it).begin(Arc::clone(&replica), asked));
+                        Ok(Follow::Wait)
+                    }
+                    Remedy::Wait => Ok(Follow::Wait),
                 },
             };
             match follow {
@@ -522,87 +585,100 @@ impl Fetcher {
                         self.behind.insert(key);
                     }
                 }
-                Ok(Follow::Wait) if error == KafkaError::None => {
-                    self.leave_out(key, Obstacle::NoProgress(asked.fetch_offset))
-                }
-                Ok(Follow::Wait) => self.delay(key, error),
-                Ok(Follow::Repair) => {
-                    self.look(key);
-                    self.shared.runtime.spawn(boxed(Arc::clone(&self.shared).repair(replica, asked)));
-                }
-                Ok(Follow::Truncate(offset)) => cuts.push((key, (replica, asked, offset))),
-                Err(error) => {
-                    if matches!(error, FollowError::Append(_)) && error.storage().is_none() {
-                        self.leave_out(key, Obstacle::NoProgress(asked.fetch_offset));
-                    } else {
-                        self.delay(key, KafkaError::KafkaStorageError);
-                    }
-                    if self.delays.take_error(key, self.now_ms()) {
-                        tracing::error!(
-                            "Cannot apply the leader's fetch response to {}-{}: {error}. This replica falls behind and \
-                             may leave the ISR. The fetch is retried unless the replica goes offline; if it keeps \
-                             failing, check the disks of both brokers.",
-                            replica.topic,
-                            replica.index
-                        );
-                    }
-                }
+                follow => self.act(replica, asked, follow, error),
             }
         }
-        if !cuts.is_empty() {
-            let (keys, cuts): (Vec<Key>, Vec<_>) = cuts.into_iter().unzip();
-            let replicas = Arc::clone(&self.shared.replicas);
-            if tokio::task::spawn_blocking(move || replicas.truncate(&cuts)).await.map_err(io::Error::other)? {
-                keys.into_iter().for_each(|key| self.look_after_cut(key));
-            } else {
-                keys.into_iter().for_each(|key| self.delay(key, KafkaError::KafkaStorageError));
-            }
+        self.disk_work.start();
+        if !out_of_range.is_empty() {
+            self.ask_log_ranges(connection, out_of_range).await?;
         }
         Ok(())
     }
 
-    /// Acts on the leader's error for a replica. `None` if the replica is left out for now.
-    async fn remedy(
+    /// Carries out a replica's next action, after a response or a job that should have moved it from `asked`.
+    fn act(
         &mut self,
-        connection: &mut Connection,
-        replica: &Arc<Replica>,
-        asked: &FetchPosition,
-        mut error: KafkaError,
-        diverging: Option<OffsetAndEpoch>,
-    ) -> io::Result<Option<Result<Follow, FollowError>>> {
+        replica: Arc<Replica>,
+        asked: FetchPosition,
+        follow: Result<Follow, FollowError>,
+        cause: KafkaError,
+    ) {
         let key = (replica.topic_id, replica.index);
-        let remote = self.shared.remote.clone().filter(|_| replica.settings().tiering.is_some());
-        let records = match &remote {
+        match follow {
+            Ok(Follow::On) => match Obstacle::after_news(&asked, replica.fetch_position()) {
+                Some(obstacle) => self.leave_out(key, obstacle),
+                None => self.look(key),
+            },
+            Ok(Follow::Wait) if cause == KafkaError::None => {
+                self.leave_out(key, Obstacle::NoProgress(asked.fetch_offset))
+            }
+            Ok(Follow::Wait) => self.delay(key, cause),
+            Ok(Follow::Repair) => {
+                self.look(key);
+                self.shared.runtime.spawn(boxed(Arc::clone(&self.shared).repair(replica, asked)));
+            }
+            Ok(Follow::Truncate(offset)) => {
+                self.place(key, None);
+                self.disk_work.truncate(replica, asked, offset);
+            }
+            Err(error) => {
+                if matches!(error, FollowError::Append(_)) && error.storage().is_none() {
+                    self.leave_out(key, Obstacle::NoProgress(asked.fetch_offset));
+                } else {
+                    self.delay(key, KafkaError::KafkaStorageError);
+                }
+                if self.delays.take_error(key, self.now_ms()) {
+                    tracing::error!(
+                        "Cannot apply the leader's fetch response to {}-{}: {error}. This replica falls behind and \
+                         may leave the ISR. The fetch is retried unless the replica goes offline; if it keeps \
+                         failing, check the disks of both brokers.",
+                        replica.topic,
+                        replica.index
+                    );
+                }
+            }
+        }
+    }
+
+    fn remedy(&self, replica: &Replica, asked: &FetchPosition, error: KafkaError) -> Remedy {
+        let records = match self.shared.remote.as_ref().filter(|_| replica.settings().tiering.is_some()) {
             None => RemoteRecords::None,
             Some(remote) if remote.skips_tiered() => RemoteRecords::SkipAll,
             Some(_) => RemoteRecords::SkipMoved,
         };
-        match (Remedy::of(error, asked, records), remote) {
-            (Remedy::AskLogRange, _) => {
-                let topic = &replica.topic;
-                let epoch = asked.leader_epoch;
-                let limit = self.shared.socket_timeout;
-                match fetch::log_range(connection, self.shared.node_id, topic, key.1, epoch, limit).await? {
-                    Ok((start, end)) => return Ok(Some(replica.on_out_of_range(asked, start, end))),
-                    Err(refusal) => error = refusal,
-                }
-            }
-            (Remedy::PassDamage, _) => {
-                // With this error, the field says where the leader's log goes on.
-                return Ok(Some(replica.on_leader_damaged(asked, diverging)));
-            }
-            (Remedy::StartBehindRemote, Some(remote)) => remote.begin(Arc::clone(replica), *asked),
-            (Remedy::StartBehindRemote | Remedy::Wait, _) => {}
-        }
-        self.delay(key, error);
-        Ok(None)
+        Remedy::of(error, asked, records)
     }
 
-    fn look_after_cut(&mut self, key: Key) {
-        let position = self.replicas.get(&key).and_then(|replica| replica.fetch_position());
-        match self.positions.get(&key).and_then(|asked| Obstacle::after_news(asked, position)) {
-            Some(obstacle) => self.leave_out(key, obstacle),
-            None => self.look(key),
+    /// Handles OFFSET_OUT_OF_RANGE for all replicas of one response together.
+    async fn ask_log_ranges(
+        &mut self,
+        connection: &mut Connection,
+        replicas: Vec<(Arc<Replica>, FetchPosition)>,
+    ) -> io::Result<()> {
+        let partitions = Vec::from_iter(replicas.iter().map(|(replica, asked)| RangeOf {
+            topic: &replica.topic,
+            index: replica.index,
+            leader_epoch: asked.leader_epoch,
+        }));
+        let ranges =
+            fetch::log_ranges(connection, self.shared.node_id, &partitions, self.shared.socket_timeout).await?;
+        for ((replica, asked), range) in replicas.into_iter().zip(ranges) {
+            match range {
+                Ok((start, end)) => self.restart(replica, asked, Restart::OutOfRange { start, end }),
+                Err(error) => self.delay((replica.topic_id, replica.index), error),
+            }
+        }
+        self.disk_work.start();
+        Ok(())
+    }
+
+    fn restart(&mut self, replica: Arc<Replica>, asked: FetchPosition, restart: Restart) {
+        let key = (replica.topic_id, replica.index);
+        self.place(key, None);
+        match restart {
+            // The records are fetched again when the disk has caught up.
+            Restart::InsideBatch(_) if !self.disk_work.takes_records() => self.delays.put_off(key, self.now_ms()),
+            restart => self.disk_work.restart(replica, asked, restart),
         }
     }
 

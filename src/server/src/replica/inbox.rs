@@ -11,7 +11,7 @@
 //! bytes once it has 2 MiB.
 
 use super::blocking::DiskMutex;
-use parking_lot::Mutex;
+use ottla_base::sync::Mutex;
 use smallvec::SmallVec;
 use std::collections::VecDeque;
 use tokio::sync::Notify;

@@ -1,7 +1,7 @@
 //! The latest value of each partition that a task has not taken yet. Owners of partitions add, and never wait.
 
 use super::Key;
-use parking_lot::Mutex;
+use ottla_base::sync::Mutex;
 use std::collections::BTreeMap;
 use tokio::sync::Notify;
 

@@ -1,8 +1,8 @@
 //! The replicas that a node serves, by topic and partition (`ReplicaManager.allPartitions`).
 
-use super::Replica;
+use super::{Key, Replica};
 use ottla_base::ids::Uuid;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 /// The replicas of one topic as they were at a look-up, by partition index. A copy is cheap.
@@ -17,38 +17,60 @@ impl TopicReplicas {
 
 /// All replicas. Invariant: the last entry of a topic is a replica, so a topic without any has none.
 #[derive(Debug, Default)]
-pub struct LocalReplicas(HashMap<Uuid, TopicReplicas>);
+pub struct LocalReplicas {
+    topics: HashMap<Uuid, TopicReplicas>,
+    /// The replicas of each log directory, for placement and for the periodic work of one directory.
+    directories: HashMap<Uuid, HashSet<Key>>,
+}
 
 impl LocalReplicas {
     pub fn get(&self, (topic_id, index): &(Uuid, i32)) -> Option<&Arc<Replica>> {
-        self.0.get(topic_id)?.get(*index)
+        self.topics.get(topic_id)?.get(*index)
     }
 
     pub fn of_topic(&self, topic_id: Uuid) -> TopicReplicas {
-        self.0.get(&topic_id).cloned().unwrap_or_default()
+        self.topics.get(&topic_id).cloned().unwrap_or_default()
     }
 
     pub fn values(&self) -> impl Iterator<Item = &Arc<Replica>> {
-        self.0.values().flat_map(|topic| topic.0.iter().flatten())
+        self.topics.values().flat_map(|topic| topic.0.iter().flatten())
     }
 
     /// Indexes come from the metadata, which has none that is negative.
-    pub fn insert(&mut self, (topic_id, index): (Uuid, i32), replica: Arc<Replica>) {
+    pub fn insert(&mut self, key @ (topic_id, index): Key, replica: Arc<Replica>) {
         let Ok(index) = usize::try_from(index) else { return };
-        let all = Arc::make_mut(&mut self.0.entry(topic_id).or_default().0);
+        let all = Arc::make_mut(&mut self.topics.entry(topic_id).or_default().0);
         if all.len() <= index {
             all.resize(index + 1, None);
         }
         all[index] = Some(replica);
+        self.update_directory(key);
     }
 
     pub fn remove(&mut self, (topic_id, index): &(Uuid, i32)) -> Option<Arc<Replica>> {
-        let all = Arc::make_mut(&mut self.0.get_mut(topic_id)?.0);
+        let all = Arc::make_mut(&mut self.topics.get_mut(topic_id)?.0);
         let removed = all.get_mut(usize::try_from(*index).ok()?)?.take();
         while all.pop_if(|last| last.is_none()).is_some() {}
         if all.is_empty() {
-            self.0.remove(topic_id);
+            self.topics.remove(topic_id);
         }
+        self.update_directory((*topic_id, *index));
         removed
+    }
+
+    pub fn in_directory(&self, directory: Uuid) -> impl Iterator<Item = &Arc<Replica>> {
+        self.directories.get(&directory).into_iter().flatten().filter_map(|key| self.get(key))
+    }
+
+    pub fn count_in(&self, directory: Uuid) -> usize {
+        self.directories.get(&directory).map_or(0, HashSet::len)
+    }
+
+    /// Counts a replica in the directory where it is now. Must be called after a move.
+    pub fn update_directory(&mut self, key: Key) {
+        self.directories.values_mut().for_each(|keys| _ = keys.remove(&key));
+        if let Some(directory) = self.get(&key).map(|replica| replica.directory()) {
+            self.directories.entry(directory).or_default().insert(key);
+        }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The jobs are in `manager/`: `roles` (leader or follower), `opening` and `refusals` (logs), `placement` (which
 //! directory), `future_logs` (moves), `deletion` (deleted topics, strays), `failures` (failed and full disks),
-//! `log_events`, `settings`, `retention` (with flushes), `hung` (directories that do not answer), `checks` and `repair`
+//! `log_events`, `settings`, `retention`, `hung` (directories that do not answer), `checks` and `repair`
 //! (of lost offsets), `checkpointing`, `cleaned` (the cleaner's checkpoint).
 //!
 //! Owner: the node. Only the `metadata` thread creates and deletes replicas and changes their roles. Any thread looks
@@ -20,14 +20,14 @@
 use self::deletion::warn_unforgotten;
 pub use super::Key;
 use super::changes::ChangeWaiter;
-use super::cleaner_state::CleanerState;
+use super::cleaner_state::{Cleaned, CleanerState};
 use super::directories::Directories;
 pub use super::directories::LogDir;
 use super::effects::EffectRunner;
 use super::latest::Latest;
 use super::local::{LocalReplicas, TopicReplicas};
 use super::move_state::Moves;
-use super::recovery::Recovery;
+use super::recovery::{self, Recovery};
 use super::replica::Replica;
 use super::scrub_state::ScrubState;
 use super::throttles::Throttles;
@@ -38,17 +38,18 @@ use ottla_base::errors::KafkaError;
 use ottla_base::ids::Uuid;
 use ottla_base::rng::Rng;
 use ottla_base::storage::Storage;
+use ottla_base::sync::{Mutex, MutexGuard};
 use ottla_replication::partition::Peers;
 use ottla_replication::partition::report::LogReport;
 use ottla_storage::log::{StorageError, TailCache};
 use ottla_storage::log_dirs::checkpoints;
 use ottla_storage::log_dirs::names::log_dir_name;
-use ottla_storage::log_manager::{FailedLog, KnownLog, LogManager, RecreatedLogs, Strays};
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use ottla_storage::log_manager::{FailedLog, KnownLog, LogCheckpoints, LogManager, RecreatedLogs, Strays};
+use parking_lot::RwLock;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize};
 use tokio::sync::Notify;
 
 mod checkpointing;
@@ -98,16 +99,18 @@ pub struct ReplicaManager {
     /// Stray logs found at start, until the first image is applied.
     strays: Mutex<Strays>,
     recovery: Recovery,
+    /// The threads that open logs, for each directory; follows the dynamic configuration.
+    recovery_threads: AtomicUsize,
     /// The first image has been applied: what comes now and has no directory is new.
     settled: AtomicBool,
     /// See [`ReplicaManager::take_has_left_logs`].
     has_left_logs: AtomicBool,
-    replicas: RwLock<LocalReplicas>,
+    pub(super) replicas: RwLock<LocalReplicas>,
     failed: RwLock<HashMap<Key, FailedLog>>,
     /// Wakes the retry of logs that failed for lack of memory or file descriptors.
     transient_failure: Notify,
     /// Locked before replicas are looked at: one that is deleted meanwhile must not be written back to a checkpoint.
-    logs: Mutex<LogManager>,
+    logs: Vec<Mutex<LogCheckpoints>>,
 }
 
 #[derive(Debug)]
@@ -136,7 +139,7 @@ impl ReplicaManager {
         let recreated = RecreatedLogs::open(&*parts.storage, &*parts.metadata_dir)?;
         found.logs.iter_mut().for_each(|(name, log)| log.was_missing = recreated.contains(name));
         found.unforgotten.values().for_each(warn_unforgotten);
-        let mut uncleaned = BTreeSet::new();
+        let mut uncleaned = vec![false; parts.dirs.len()];
         for (directory, dir) in parts.dirs.iter().enumerate().filter(|(_, dir)| in_service(dir)) {
             let is_here = |name: &(String, i32)| found.has(directory, name);
             if let Err(error) = checkpoints::retain(&*parts.storage, dir.path(), checkpoints::CLEANER_OFFSET, is_here) {
@@ -146,9 +149,13 @@ impl ReplicaManager {
                     checkpoints::CLEANER_OFFSET,
                     dir.path().display()
                 );
-                uncleaned.insert(directory);
+                uncleaned[directory] = true;
             }
         }
+        let cleaned = found.logs.iter().filter_map(|(name, log)| {
+            Some((name.clone(), Cleaned { directory: log.directory, offset: *found.cleaned.get(name)? }))
+        });
+        let cleaner = CleanerState::new(&parts.config, cleaned.collect(), uncleaned);
         let delay_ms = u64::try_from(parts.config.topic_settings.file_delete_delay_ms).unwrap_or(0);
         found.deleted.into_iter().for_each(|path| parts.effects.remove_dir_later(path, delay_ms));
         let lag_ms_max = parts.config.values.of(keys::REPLICA_LAG_TIME_MAX_MS);
@@ -168,11 +175,12 @@ impl ReplicaManager {
             recreated: Mutex::new(recreated),
             producer_id_expiration_ms: AtomicI64::new(parts.config.logs.producer_id_expiration_ms),
             defaults: RwLock::new(parts.config.topic_defaults.clone()),
-            cleaner: CleanerState::new(&parts.config, found.cleaned, uncleaned),
+            cleaner,
             strays: Mutex::new(found.strays),
             moves: Moves::new(&parts.config, found.futures),
             scrub: ScrubState::default(),
             throttles,
+            recovery_threads: AtomicUsize::new(recovery::threads_per_directory(&parts.config)),
             config: parts.config,
             cache: Arc::new(TailCache::new(parts.tail_cache_bytes)),
             peers,
@@ -185,7 +193,7 @@ impl ReplicaManager {
             replicas: RwLock::default(),
             failed: RwLock::default(),
             transient_failure: Notify::new(),
-            logs: Mutex::new(logs),
+            logs: logs.into_directories().map(Mutex::new).collect(),
         });
         manager.directories.cordon(manager.config.values.of(keys::CORDONED_LOG_DIRS));
         parts.effects.bind(&manager);
@@ -219,6 +227,11 @@ impl ReplicaManager {
         self.replicas.read().values().cloned().collect()
     }
 
+    /// Returns the replicas in one log directory.
+    pub(super) fn all_in(&self, directory: usize) -> Vec<Arc<Replica>> {
+        self.replicas.read().in_directory(self.directories.all()[directory].id).cloned().collect()
+    }
+
     pub fn storage(&self) -> &dyn Storage {
         &*self.storage
     }
@@ -231,9 +244,13 @@ impl ReplicaManager {
         self.directories.path(self.directories.index_of(replica.directory())).join(directory_name(replica))
     }
 
-    /// The checkpoints of the log directories. The lock is held while they are written.
-    pub(super) fn logs(&self) -> MutexGuard<'_, LogManager> {
-        self.logs.lock()
+    /// Locks the checkpoints of `directories`, in ascending order. The locks are held while the files are written.
+    pub(super) fn logs(
+        &self,
+        directories: impl IntoIterator<Item = usize>,
+    ) -> LogManager<MutexGuard<'_, LogCheckpoints>> {
+        let ordered = BTreeSet::from_iter(directories);
+        LogManager::new(ordered.into_iter().map(|directory| (directory, self.logs[directory].lock())).collect())
     }
 
     /// How fast replicas may be copied between brokers.
@@ -249,11 +266,6 @@ impl ReplicaManager {
         &self.peers
     }
 
-    /// Partitions of coordinators whose high watermark followers have moved since the last call; waits until there is one.
-    pub async fn replicated_coordinators(&self) -> BTreeSet<(Uuid, i32)> {
-        self.effects.take_replicated().await
-    }
-
     /// The log reports that have changed since the last call; waits until there is one.
     pub async fn take_log_reports(&self) -> BTreeMap<Key, Option<LogReport>> {
         self.effects.log_reports.take().await
@@ -261,20 +273,6 @@ impl ReplicaManager {
 
     pub fn metrics(&self) -> &Metrics {
         &self.effects.metrics
-    }
-
-    /// Partitions whose logs are in a directory, served or not.
-    pub(super) fn names_in(&self, directory: usize) -> BTreeSet<(String, i32)> {
-        // In the order in which a log goes from one to the other.
-        let found = self.found.lock().clone().into_iter().filter(|(_, known)| known.directory == directory);
-        let mut names: BTreeSet<(String, i32)> = found.map(|(name, _)| name).collect();
-        for ((_, index), failed) in self.failed.read().iter().filter(|(_, failed)| failed.known.directory == directory)
-        {
-            names.insert((failed.topic.to_string(), *index));
-        }
-        let replicas = self.all().into_iter().filter(|r| self.directories.index_of(r.directory()) == directory);
-        names.extend(replicas.map(|r| (r.topic.to_string(), r.index)));
-        names
     }
 
     /// Wakes periodic work that has nothing to do until something is written.

@@ -6,9 +6,10 @@
 //! done elsewhere: syncs, removals), [`manager`] (all of them: creation, roles, deletion, checkpoints, retention),
 //! [`cleaner`] (which log is compacted when), [`moves`] (between log directories), [`fetchers`] (followers fetch from
 //! their leaders), [`throttles`] (how fast), [`isr`] (leaders and the controller agree on who is in sync),
+//! [`idle_followers`] (whose fetches pass over a replica),
 //! [`validation`] (what producers send), [`space`] (which appends a disk has room for),
-//! [`watched`] (calls to disks that do not return), [`blocking`] (workers that wait for them),
-//! [`scrub`] (checks of logs), [`recovery`] (how many logs are not open yet).
+//! `flush_timer` (`flush.ms`), [`watched`] (calls to disks that do not return), [`blocking`] (workers that wait for them),
+//! [`scrub`] (checks of logs), [`recovery`] (how many logs are not open yet), `work_queue` (the threads that open them).
 //!
 //! A file uses only those below it. The tasks stand above the manager, and the state that they share with it below.
 //!
@@ -22,6 +23,8 @@ mod cleaner_state;
 pub mod directories;
 pub mod effects;
 pub mod fetchers;
+mod flush_timer;
+pub mod idle_followers;
 pub mod inbox;
 pub mod isr;
 mod latest;
@@ -42,6 +45,7 @@ pub mod validation;
 pub mod waiter;
 pub mod watched;
 mod watchers;
+mod work_queue;
 
 pub use manager::ReplicaManager;
 pub use replica::Replica;

@@ -2,9 +2,9 @@
 
 use super::{Key, Replica};
 use ottla_base::config::{BrokerConfig, keys};
+use ottla_base::sync::Mutex;
 use ottla_storage::log::moving::FutureLog;
 use ottla_storage::log_manager::FoundFuture;
-use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -150,7 +150,7 @@ impl ReplicaManager {
             return Ok(Step::Wait);
         }
         let view = this.replica.view();
-        self.logs().of(this.target).enter(&*self.storage)?;
+        self.logs([this.target]).of(this.target).enter(&*self.storage)?;
         let mut guard = this.future.lock();
         match self.open_future(this, &mut guard) {
             Ok(()) => {}
@@ -194,7 +194,7 @@ impl ReplicaManager {
             let mut rng = self.rng.lock();
             (log_dir_name(&name.0, name.1), suffixed_dir_name(&name.0, name.1, DirKind::Delete, &mut rng))
         };
-        let mut logs = self.logs();
+        let mut logs = self.logs([source, this.target]);
         let mut guard = this.future.lock();
         let Future::Open(future) = &mut *guard else { return Ok(Step::Over) };
         let view = replica.view();
@@ -213,13 +213,15 @@ impl ReplicaManager {
         }
         *guard = Future::Ended;
         drop(guard);
+        self.replicas.write().update_directory(this.key());
         self.moves.forget(this);
-        let forgotten = logs.of(source).forget(&**storage, &BTreeSet::from([name]));
+        let forgotten = logs.of(source).forget(&**storage, &BTreeSet::from([name.clone()]));
+        // This precedes any truncation in the new directory, which has to find the entry there.
+        self.move_cleaned(&name, source, this.target);
         drop(logs);
         if let Err(error) = forgotten {
             self.directory_failed(source, &error);
         }
-        self.move_cleaned(source, this.target);
         tracing::info!(
             "The current replica is successfully replaced with the future replica for {live}: it is in {}",
             dirs.path(this.target).display()

@@ -1,17 +1,33 @@
-//! How many of the logs that were found at the start have yet to be opened (Kafka's `remainingLogsToRecover`).
+//! How many of the logs that were found at the start have yet to be opened (Kafka's `remainingLogsToRecover`), and
+//! how many threads open them.
 //!
 //! Owner: the replica manager. The lock is never held while a disk is used, so any thread may ask.
 
 use super::Key;
-use parking_lot::Mutex;
+use ottla_base::config::{BrokerConfig, Origin, keys};
+use ottla_base::sync::Mutex;
 use std::collections::BTreeMap;
+
+/// Opening a log often waits for the disk, so even a machine with few cores gains from this many threads.
+const DEFAULT_THREADS_MIN: usize = 8;
+
+/// Returns how many threads open the logs of one directory. Kafka's default is not used, because it leaves cores idle.
+pub(super) fn threads_per_directory(config: &BrokerConfig) -> usize {
+    let key = keys::NUM_RECOVERY_THREADS_PER_DATA_DIR;
+    match config.settings.origin(key.name) {
+        Origin::Default | Origin::Sample => {
+            std::thread::available_parallelism().map_or(1, usize::from).max(DEFAULT_THREADS_MIN)
+        }
+        _ => usize::try_from(config.values.of(key)).unwrap_or(1),
+    }
+}
 
 #[derive(Debug, Default)]
 pub struct Recovery(Mutex<State>);
 
 #[derive(Debug, Default)]
 enum State {
-    /// Nothing is counted, because that costs a listing of each log.
+    /// Nothing is counted, because nobody asks.
     #[default]
     Unwatched,
     Watched,

@@ -4,18 +4,22 @@
 //! settings are published through arc-swap. Fetches hear of a new view through its `watchers`, without the inbox.
 
 use super::effects::EffectRunner;
+use super::flush_timer::FlushTimer;
+use super::idle_followers::{FetchOrigin, IdleFollowers};
 use super::inbox::{Actor, Handle};
 use super::producer_count::CountedProducers;
 use super::space::DirSpace;
 use super::waiter::{FetchWaiter, Parked};
 use super::watched::awaited;
 use super::watchers::Watchers;
+use crate::limits::budget::RecordsMemory;
 use crate::telemetry::metrics::{BatchSize, TopicMeter, TopicMeters};
 use arc_swap::ArcSwap;
 use ottla_base::clock::{Clock, Now};
 use ottla_base::config::TopicSettings;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, is_internal_topic};
+use ottla_base::sync::Mutex;
 use ottla_metadata::partition::PartitionRegistration;
 use ottla_metadata::requests::AlteredPartition;
 use ottla_replication::fetch_session::{Slot, Watch};
@@ -24,6 +28,7 @@ use ottla_replication::partition::{
     Acks, AppendFailure, AppendResult, FetchPosition, Fetched, Follow, FollowError, FollowerFetch, IsrProposal,
     Leadership, Partition, PartitionAppend, PartitionView, ProposalFate, ReadBound,
 };
+use ottla_replication::presence::Presence;
 use ottla_storage::log::moving::MoveError;
 use ottla_storage::log::repair::Replacement;
 use ottla_storage::log::{
@@ -31,7 +36,6 @@ use ottla_storage::log::{
     StorageError, TxnCheck,
 };
 use ottla_storage::log_dirs::space::may_use_margin;
-use parking_lot::Mutex;
 use smallvec::SmallVec;
 use std::ops::Range;
 use std::sync::Arc;
@@ -44,10 +48,24 @@ const INBOX_CAPACITY: usize = 4096;
 /// Names a producer that waits.
 pub type ProduceToken = oneshot::Sender<AppendResult>;
 
+/// An append in a partition's inbox.
+#[derive(Debug)]
+pub struct QueuedAppend {
+    pub append: PartitionAppend<ProduceToken>,
+    /// The reservation for a client's records, which is held until they are written.
+    pub memory: Option<Arc<RecordsMemory>>,
+}
+
+impl From<PartitionAppend<ProduceToken>> for QueuedAppend {
+    fn from(append: PartitionAppend<ProduceToken>) -> QueuedAppend {
+        QueuedAppend { append, memory: None }
+    }
+}
+
 #[derive(Debug)]
 pub enum Message {
     /// Append, then answer through the token.
-    Append(PartitionAppend<ProduceToken>),
+    Append(QueuedAppend),
     /// Park a fetch that read up to `seen`.
     Park {
         wait: Arc<FetchWaiter>,
@@ -81,6 +99,7 @@ pub struct State {
     told_coordinator: Option<i64>,
     /// Somebody has been told that the log went offline.
     told_offline: bool,
+    flush_timer: FlushTimer,
     /// Appends that `flush.messages` holds back until they are on the disk: (one past the last offset, …).
     unflushed: Vec<(i64, ProduceToken, AppendInfo)>,
     producers: CountedProducers,
@@ -117,7 +136,7 @@ impl State {
         if self.partition.log().config().flush_ms != i64::MAX
             && let Some(deadline) = self.partition.log().flush_deadline_mono_ms()
         {
-            self.effects.flush_deadline.add(deadline);
+            self.flush_timer.set(&self.effects, self.key, deadline);
         }
         for effect in self.partition.log_mut().take_effects() {
             self.effects.run(self.key, effect);
@@ -336,16 +355,20 @@ impl Handle for State {
 
     fn bytes(message: &Message) -> usize {
         match message {
-            Message::Append(work) => bytes_of(work),
+            Message::Append(work) => bytes_of(&work.append),
             Message::Park { .. } => 0,
         }
     }
 
     fn handle(&mut self, messages: &mut dyn Iterator<Item = Message>) {
         let mut works = SmallVec::new();
+        let mut unwritten: SmallVec<[_; 8]> = SmallVec::new();
         for message in messages {
             match message {
-                Message::Append(work) => works.push(work),
+                Message::Append(QueuedAppend { append, memory }) => {
+                    works.push(append);
+                    unwritten.extend(memory);
+                }
                 Message::Park { wait, bound, seen } => {
                     self.append_all(std::mem::take(&mut works));
                     self.partition.park(Parked(wait), bound, seen);
@@ -353,6 +376,7 @@ impl Handle for State {
             }
         }
         self.append_all(works);
+        drop(unwritten);
     }
 }
 
@@ -367,6 +391,7 @@ pub struct Replica {
     settings: ArcSwap<TopicSettings>,
     pub meters: Arc<TopicMeters>,
     leader_high_watermark: AtomicI64,
+    idle_followers: IdleFollowers,
     /// [`Partition::has_unnoted_isr`], readable without the lock.
     has_unnoted_isr: AtomicBool,
 }
@@ -404,6 +429,7 @@ impl Replica {
             may_use_margin: may_use_margin(&topic),
             told_coordinator: (is_internal_topic(&topic) || &*topic == ottla_registry::TOPIC).then_some(-1),
             told_offline: false,
+            flush_timer: FlushTimer::default(),
             unflushed: Vec::new(),
             reported: None,
         };
@@ -417,6 +443,7 @@ impl Replica {
             settings: ArcSwap::from_pointee(settings),
             meters,
             leader_high_watermark: AtomicI64::new(0),
+            idle_followers: IdleFollowers::default(),
             has_unnoted_isr: AtomicBool::new(false),
         }
     }
@@ -446,7 +473,8 @@ impl Replica {
 
     /// See [`Partition::followed_ms`]. Does not wait for the owner.
     pub fn followed_ms(&self) -> Option<u64> {
-        Some(self.published.followed_ms.load(Ordering::Relaxed)).filter(|at_ms| *at_ms != u64::MAX)
+        let passed_ms = self.idle_followers.last_fetch_ms().unwrap_or(0);
+        Some(self.published.followed_ms.load(Ordering::Relaxed).max(passed_ms)).filter(|at_ms| *at_ms != u64::MAX)
     }
 
     /// Id of the log directory that it lies in.
@@ -465,13 +493,13 @@ impl Replica {
     }
 
     /// Enters an append. In order with everything that was entered before; waits only when the inbox is full.
-    pub async fn append(&self, work: PartitionAppend<ProduceToken>) {
-        self.actor.send(Message::Append(work)).await;
+    pub async fn append(&self, work: impl Into<QueuedAppend>) {
+        self.actor.send(Message::Append(work.into())).await;
     }
 
     /// Enters an append that is written when [`Replica::append_entered`] is called, in one write with what else is there.
     /// Gives it back when the inbox is full.
-    pub fn enter_append(&self, work: PartitionAppend<ProduceToken>) -> Option<PartitionAppend<ProduceToken>> {
+    pub fn enter_append(&self, work: QueuedAppend) -> Option<QueuedAppend> {
         match self.actor.enter(Message::Append(work)) {
             Err(Message::Append(work)) => Some(work),
             // What comes back is what was given.
@@ -525,8 +553,16 @@ impl Replica {
         self.actor.send(Message::Park { wait, bound, seen }).await;
     }
 
-    pub fn on_follower_fetch(&self, fetch: FollowerFetch) {
-        self.answering(|partition, now| (partition.on_follower_fetch(fetch, now), ()));
+    /// Records a follower's fetch. Returns a presence if its session need not read this replica until it marks a change.
+    pub fn on_follower_fetch(&self, fetch: FollowerFetch, origin: FetchOrigin<'_>) -> Option<Arc<Presence>> {
+        self.actor.with(|state| {
+            let done = state.partition.on_follower_fetch(fetch, state.clock.now());
+            state.publish();
+            state.answer(done);
+            let presence = state.partition.let_follower_idle(fetch);
+            self.idle_followers.on_fetch(fetch.broker, origin, presence.clone());
+            presence
+        })
     }
 
     /// The controller has answered a proposal for the ISR, or nobody has.
@@ -723,10 +759,12 @@ impl Replica {
     /// Leads from now on, or goes on leading with a changed ISR.
     pub fn lead(&self, leadership: &Leadership) -> Result<(), LogError> {
         self.actor.with(|state| state.has_followers = leadership.replicas.len() > 1);
-        self.answering(|partition, now| match partition.lead(leadership, now) {
+        let result = self.answering(|partition, now| match partition.lead(leadership, now) {
             Ok(done) => (done, Ok(())),
             Err(error) => (Vec::new(), Err(error)),
-        })
+        });
+        self.idle_followers.on_leadership(&leadership.replicas);
+        result
     }
 
     pub fn follow(&self, leader: i32, epoch: i32) {

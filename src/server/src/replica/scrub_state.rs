@@ -1,7 +1,7 @@
 //! How the replica manager tells the background pass which logs are due for a check.
 
 use super::{Key, Replica};
-use parking_lot::Mutex;
+use ottla_base::sync::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Weak;
 use std::sync::atomic::AtomicU64;

@@ -1,6 +1,7 @@
 //! A producer's batch is checked by the rules of its topic before it goes to its replica.
 
 use super::Replica;
+use crate::limits::long_computations_max;
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::config::topic::{TopicCompression, TopicSettings};
@@ -10,7 +11,7 @@ use ottla_record::batch::validate::{
 use ottla_record::batch::{BatchError, MAX_DECOMPRESSED_BYTES};
 use ottla_record::compression::Compression;
 use ottla_storage::log::AppendOrigin;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use tokio::sync::Semaphore;
 
 /// The largest decompressed batch that is validated on the connection's own worker, which takes a few milliseconds.
@@ -20,7 +21,7 @@ const INLINE_BYTES: usize = 4 << 20;
 const INLINE_COMPRESSED_BYTES: usize = 256 << 10;
 
 /// Batches that are validated on the blocking pool at once.
-static LONG_VALIDATIONS: Semaphore = Semaphore::const_new(2);
+static LONG_VALIDATIONS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(long_computations_max()));
 
 /// The codec in a batch's attributes.
 const CODEC_BITS: u8 = 0x07;
@@ -56,7 +57,7 @@ pub async fn walk_records<T: Send + 'static>(
 }
 
 async fn on_blocking_pool<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    // On its own: this future is not polled while an earlier Produce of the connection waits for replicas, and would keep its slot.
+    // In a task of its own, so that the slot stays taken until the work ends, even if the client disconnects.
     let working = tokio::spawn(async move {
         let _slot = LONG_VALIDATIONS.acquire().await.ok()?;
         tokio::task::spawn_blocking(work).await.ok()

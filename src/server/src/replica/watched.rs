@@ -281,7 +281,7 @@ mod tests {
     #[derive(Debug)]
     struct Cold {
         is_asked: mpsc::Sender<()>,
-        may_answer: parking_lot::Mutex<mpsc::Receiver<()>>,
+        may_answer: ottla_base::sync::Mutex<mpsc::Receiver<()>>,
     }
 
     impl File for Cold {
@@ -322,7 +322,7 @@ mod tests {
         }
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().unwrap();
         let ((is_asked, was_asked), (answer, may_answer)) = (mpsc::channel(), mpsc::channel());
-        let cold = Cold { is_asked, may_answer: may_answer.into() };
+        let cold = Cold { is_asked, may_answer: ottla_base::sync::Mutex::new(may_answer) };
         let file = WatchedFile { file: Arc::new(cold), disks: disks(), disk: Some(0) };
         assert_eq!((file.read_at(&mut [0], 0).unwrap(), was_asked.try_recv().is_ok()), (1, false));
         let reading = runtime.spawn(async move {

@@ -4,9 +4,9 @@
 //! - A fetcher is listed before it looks at the view, and marked after the next view is published: it misses no change.
 //! - A fetcher is listed once. It leaves the list with the change that wakes it, so an abandoned session costs nothing.
 
+use ottla_base::sync::Mutex;
 use ottla_replication::fetch_session::{Change, Slot, Watch};
 use ottla_replication::partition::{PartitionView, ReadBound};
-use parking_lot::Mutex;
 use smallvec::SmallVec;
 use std::sync::{Arc, Weak};
 
@@ -26,6 +26,11 @@ impl Watchers {
     pub fn add(&self, watch: &Arc<Watch>, slot: Slot, bound: ReadBound) {
         let mut all = self.0.lock();
         if let Some(known) = all.iter_mut().find(|known| known.watch.as_ptr() == Arc::as_ptr(watch)) {
+            if known.slot != slot {
+                // The caller may be an abandoned fetch with an outdated slot. Its session must read the replica again,
+                // or it would never hear of another change.
+                watch.mark(known.slot, Change::Offsets);
+            }
             known.slot = slot;
             known.bound = bound;
             return;
@@ -51,5 +56,44 @@ impl Watchers {
             watch.mark(watcher.slot, change);
             change == Change::Offsets
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ottla_base::clock::Now;
+    use ottla_base::rng::Rng;
+    use ottla_replication::fetch_session::{FetchSessions, Moment, Reader, SessionRequest};
+
+    #[test]
+    fn a_slot_that_another_one_replaces_is_read_again() {
+        let bound = ReadBound::LogEndOffset;
+        let reader = Reader {
+            connection: None,
+            replica_id: 2,
+            replica_epoch: -1,
+            bound,
+            settled_ms: 250,
+            expects_faults: false,
+        };
+        let request = SessionRequest {
+            api_version: 12,
+            session_id: 0,
+            session_epoch: 0,
+            reader,
+            partitions: Vec::new(),
+            forgotten: Vec::new(),
+        };
+        let moment = Moment { now: Now::default(), permissions_offset: 0 };
+        let sessions = FetchSessions::<u8>::new(8, 10, Rng::from_seed(1));
+        let mut fetch = sessions.open(request, moment, |_| None);
+        let watchers = Watchers::default();
+        for (slot, expected) in [(3, None), (3, None), (5, Some(3))] {
+            watchers.add(&fetch.watch, slot, bound);
+            let mut marked: Option<usize> = None;
+            sessions.look_again(&mut fetch, moment, |_| None, |at| marked = Some(at));
+            assert_eq!(marked, expected);
+        }
     }
 }

@@ -5,11 +5,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::scram::{ScramMechanism, token_hmac};
+use ottla_base::sync::Mutex;
 use ottla_controller::tokens::is_expired;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::acl::Principal;
 use ottla_security::sasl::{self, Credential, Token};
-use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -9,8 +9,8 @@
 //!   still wait for durability: their batches are in their partitions' inboxes in order by then.
 //! - Memory is reserved from the node's budget: the bytes of a frame before they are read (`super::input`), what decoding it takes
 //!   before it is decoded.
-//! - Produces hold memory until other replicas have fetched what they bring. So Fetches, and whatever nodes tell each other, have a
-//!   budget of their own.
+//! - A Produce returns the memory of its records once they are in the logs. It keeps a little until followers have fetched them, so
+//!   Fetches and requests between nodes have a budget of their own, and pipelining stops when half of the budget is in use.
 //! - Nothing is started, and nothing read, while a response waits for a peer that does not read.
 //! - Produces that have been read together are appended together (see [`Cork`](super::context::Cork)).
 //! - A connection without a byte in either direction for `connections.max.idle.ms` is closed, whatever it waits for, as in Kafka.
@@ -21,7 +21,7 @@
 //! Deliberately absent: any knowledge of what an API does, but for the pipelining of Produces and for which APIs wait.
 
 use crate::controller::peers::{FRAME_MAX, FromPeer};
-use crate::limits::budget::{Budget, Reservation};
+use crate::limits::budget::{Budget, RequestMemory, Reservation};
 use crate::server::context::{self, Api, ConnectionInfo, RequestContext};
 #[doc(hidden)]
 pub use crate::server::dispatch::memory_to_handle;
@@ -57,8 +57,6 @@ const MAX_IN_FLIGHT: usize = 32;
 const WRITE_GATHER: usize = 64 * 1024;
 /// The reserved bytes that a request may keep for free while it waits for others (see [`InFlight::waits`]).
 const FREE_WAITING_BYTES: usize = 64 * 1024;
-/// From this size on, a frame that waits is not kept for the sake of its client id.
-const PIN_MAX: usize = 1024;
 /// The interval of the check whether a peer keeps others from their memory.
 const STALL_CHECK: Duration = Duration::from_secs(10);
 /// The interval for the connection that overdraws the budget: all others wait for it, and the next may be as silent.
@@ -138,6 +136,7 @@ pub async fn serve(stream: &mut Transport, info: &Arc<ConnectionInfo>) -> Closed
         input: Input::new(frame_bytes_max(info, login.as_deref())),
         login,
         next: None,
+        client_id: None,
         queue: VecDeque::new(),
         pipelining: true,
         out: Output::new(&node.budget),
@@ -166,7 +165,7 @@ struct Next {
 
 struct InFlight {
     answer: Handling,
-    reservation: Option<Reservation>,
+    memory: Option<RequestMemory>,
     timed: Option<Box<Timed>>,
     counted: Option<Counted>,
 }
@@ -189,10 +188,8 @@ impl InFlight {
     /// The request waits for others (more records, the rest of a group): it may do so for minutes, and must not hold what
     /// others need to make the very progress that it waits for. What the handler has kept is no slice of the frame.
     fn waits(&mut self, decoded_bytes: usize) {
-        if decoded_bytes <= FREE_WAITING_BYTES {
-            self.reservation = None;
-        } else if let Some(reservation) = &mut self.reservation {
-            reservation.shrink_to(decoded_bytes);
+        if let Some(memory) = &self.memory {
+            memory.shrink_to(if decoded_bytes <= FREE_WAITING_BYTES { 0 } else { decoded_bytes });
         }
     }
 }
@@ -203,6 +200,8 @@ struct Connection<'a> {
     input: Input,
     login: Option<Box<Login>>,
     next: Option<Next>,
+    /// A copy of the latest request's client id. A slice would keep the whole frame allocated while the request waits.
+    client_id: Option<StrBytes>,
     queue: VecDeque<InFlight>,
     /// Everything in the queue is a Produce, so another Produce may start.
     pipelining: bool,
@@ -228,7 +227,7 @@ impl Connection<'_> {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Closed> {
         loop {
             // Each step either waits for something that wakes this task, or for another step's progress.
-            let progress = self.poll_start(cx) | self.poll_answers(cx);
+            let progress = self.poll_start(cx) | self.poll_appending(cx) | self.poll_answers(cx);
             let progress = match self.poll_write(cx) {
                 Ok(written) => progress | written,
                 // The peer is gone: nobody reads what is still in flight.
@@ -317,7 +316,8 @@ impl Connection<'_> {
         }
     }
 
-    /// Whether a quota keeps this connection from being read.
+    /// Whether a quota keeps this connection from being read. A frame that already has memory is completed first, or a throttled
+    /// client would keep that memory from others.
     fn is_muted(&mut self, cx: &mut Context<'_>) -> bool {
         if self.info.throttle_ms.load(Ordering::Relaxed) > 0 {
             let ms = self.info.throttle_ms.swap(0, Ordering::Relaxed);
@@ -331,7 +331,7 @@ impl Connection<'_> {
         if !is_muted {
             self.muted = None;
         }
-        is_muted
+        is_muted && !self.input.has_reservation()
     }
 
     /// Whether the frame at the head may start while the queue is as it is.
@@ -339,10 +339,19 @@ impl Connection<'_> {
         if self.queue.is_empty() {
             return true;
         }
+        self.is_produce_next() && self.may_pipeline()
+    }
+
+    /// Whether another Produce may be read while earlier ones wait. A frame that already has memory is always completed, because
+    /// only its append frees that memory.
+    fn may_pipeline(&self) -> bool {
         self.pipelining
-            && self.is_produce_next()
             && self.queue.len() < MAX_IN_FLIGHT
             && self.info.unordered.load(Ordering::Acquire) == 0
+            && self.input.next_key().is_none_or(|key| key == context::PRODUCE_KEY)
+            && (self.input.has_reservation()
+                || self.input.has_frame_read_ahead()
+                || self.info.node.budget.has_headroom())
     }
 
     /// The frame at the head is a Produce, whether all of it is there or not.
@@ -418,7 +427,7 @@ impl Connection<'_> {
     /// Queues the answer to a frame that no handler gets.
     fn answer(&mut self, answer: Handling) {
         self.input.release();
-        self.queue.push_back(InFlight { answer, reservation: None, timed: None, counted: None });
+        self.queue.push_back(InFlight { answer, memory: None, timed: None, counted: None });
     }
 
     fn answer_login(&mut self, taken: Taken) -> Result<(), Closed> {
@@ -468,14 +477,17 @@ impl Connection<'_> {
     fn start(&mut self, next: Next, reservation: Option<Reservation>, cx: &mut Context<'_>) {
         let Next { api, mut header, body, frame_bytes, decoded_bytes } = next;
         let is_produce = header.api_key == context::PRODUCE_KEY;
-        if !is_produce && frame_bytes > PIN_MAX {
-            header.client_id = header.client_id.map(|id| StrBytes::from_string(id.as_str().to_owned()));
+        if header.client_id != self.client_id {
+            self.client_id = header.client_id.map(|id| StrBytes::from_string(id.as_str().to_owned()));
         }
+        header.client_id = self.client_id.clone();
         if is_produce && self.is_produce_next() && matches!(self.input.complete_frame(), Ok(Some(_))) {
             // Should it not be able to start after all, the cork comes off all the same.
             self.info.cork.set();
         }
-        let context = RequestContext::new(&self.info, header, frame_bytes);
+        let memory = reservation.map(RequestMemory::new);
+        let mut context = RequestContext::new(&self.info, header, frame_bytes);
+        context.memory = memory.as_ref().filter(|_| is_produce).cloned();
         let mut timed = Timed::of(&context);
         let counted = Counted::of(&context, api);
         let was_empty = self.queue.is_empty();
@@ -489,8 +501,8 @@ impl Connection<'_> {
         });
         let mut request = match polled {
             Poll::Ready(reply) if was_empty => return self.finish(reply, timed, counted),
-            Poll::Ready(reply) => InFlight { answer: Handling::Ready(reply), reservation, timed, counted },
-            Poll::Pending => InFlight { answer, reservation, timed, counted },
+            Poll::Ready(reply) => InFlight { answer: Handling::Ready(reply), memory, timed, counted },
+            Poll::Pending => InFlight { answer, memory, timed, counted },
         };
         if !matches!(request.answer, Handling::Ready(_)) {
             self.pipelining = is_produce && (self.pipelining || was_empty);
@@ -499,6 +511,21 @@ impl Connection<'_> {
             }
         }
         self.queue.push_back(request);
+    }
+
+    /// Continues a Produce that has batches left to append. Otherwise it would keep its frame until all earlier ones are replicated.
+    fn poll_appending(&mut self, cx: &mut Context<'_>) -> bool {
+        let is_appending = || self.info.unordered.load(Ordering::Acquire) > 0;
+        if self.queue.len() < 2 || !is_appending() {
+            return false;
+        }
+        // Nothing starts after such a Produce, so it is the last in the queue.
+        if let Some(last) = self.queue.back_mut()
+            && let Poll::Ready(reply) = Timed::measure(&mut last.timed, || last.answer.poll(cx))
+        {
+            last.answer = Handling::Ready(reply);
+        }
+        !is_appending()
     }
 
     /// Takes answers in order.
@@ -562,7 +589,7 @@ impl Connection<'_> {
         if self.ended.is_some() || self.next.is_some() || !self.out.is_empty() || self.is_muted(cx) {
             return false;
         }
-        let may_start = self.queue.is_empty() || self.pipelining && self.queue.len() < MAX_IN_FLIGHT;
+        let may_start = self.queue.is_empty() || self.may_pipeline();
         let budgets = (budget_of(&self.info, self.input.next_key()), budget_of(&self.info, None));
         let mut read = self.input.poll_read(self.stream, may_start, budgets, cx);
         // In a buffer of a fixed size, bytes that wait would keep the peer from sending.
@@ -665,7 +692,7 @@ impl Connection<'_> {
         let is_read = self.ended.is_none()
             && self.next.is_none()
             && self.out.is_empty()
-            && self.muted.is_none()
+            && (self.muted.is_none() || self.input.has_reservation())
             && self.may_start();
         self.input.held().filter(|_| is_read)
     }

@@ -8,6 +8,7 @@ use super::own_fields::Exchange;
 use super::reply::Reply;
 use crate::controller::envelope::Sender;
 use crate::earlier_releases::is_of_earlier_broker;
+use crate::limits::budget::RequestMemory;
 use crate::limits::connection_limits::Activity;
 use crate::limits::quotas::Client;
 use crate::limits::unauthenticated::Unauthenticated;
@@ -15,7 +16,7 @@ use crate::node::Node;
 use crate::node::as_version::{self, Release};
 use crate::node::consumers::Pause;
 use crate::node::observer::Observed;
-use crate::replica::replica::{ProduceToken, Replica};
+use crate::replica::replica::{QueuedAppend, Replica};
 use crate::security::authorization::{Audit, Caller};
 use crate::security::listeners::Guard;
 use crate::telemetry::metrics::ErrorCounts;
@@ -25,14 +26,13 @@ use kafka_protocol::protocol::Encodable;
 use ottla_base::clock::Now;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
+use ottla_base::sync::Mutex;
 use ottla_diagnostics::Cause;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::api::{Listener, PEER};
 use ottla_protocol::frame::finish_frame;
 use ottla_protocol::header::{RequestHeader, put_response_header};
-use ottla_replication::partition::PartitionAppend;
 use ottla_storage::log::{Producer, TxnCheck};
-use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -209,16 +209,12 @@ impl Cork {
     }
 
     /// Enters `work` without writing it. Gives it back when nothing is held back now, or the inbox is full.
-    pub fn hold(
-        &self,
-        replica: &Arc<Replica>,
-        work: PartitionAppend<ProduceToken>,
-    ) -> Option<PartitionAppend<ProduceToken>> {
+    pub fn hold(&self, replica: &Arc<Replica>, work: QueuedAppend) -> Option<QueuedAppend> {
         if !self.is_on.load(Ordering::Relaxed) {
             return Some(work);
         }
-        let producer = work.batches.first().map(|batch| Producer::of(&batch.header));
-        let txn = work.txn;
+        let producer = work.append.batches.first().map(|batch| Producer::of(&batch.header));
+        let txn = work.append.txn;
         let refused = replica.enter_append(work);
         if refused.is_none() {
             let mut held = self.held.lock();
@@ -289,6 +285,8 @@ pub struct RequestContext {
     pub tap: Option<Arc<Tap>>,
     /// Ottla's own fields, if an Ottla broker has sent the request to a controller.
     pub own: Option<Arc<Exchange>>,
+    /// The memory of a Produce, unless it is too small to need a reservation.
+    pub memory: Option<RequestMemory>,
 }
 
 impl RequestContext {
@@ -299,7 +297,17 @@ impl RequestContext {
         let is_limited = !matches!(header.api_key, PEER | ENVELOPE_KEY) && connection.caller().is_some();
         let spent = (is_limited && connection.node.quotas.request.is_enabled()).then(Arc::default);
         let connection = Arc::clone(connection);
-        RequestContext { connection, header, received, frame_bytes, spent, forwarded: None, tap: None, own: None }
+        RequestContext {
+            connection,
+            header,
+            received,
+            frame_bytes,
+            spent,
+            forwarded: None,
+            tap: None,
+            own: None,
+            memory: None,
+        }
     }
 
     pub fn node(&self) -> &Arc<Node> {

@@ -251,7 +251,7 @@ impl Input {
             return true;
         }
         let mut reservation = Reservation::new(budget);
-        let is_taken = reservation.try_grow(READ_AHEAD);
+        let is_taken = budget.has_headroom() && reservation.try_grow(READ_AHEAD);
         self.ahead = is_taken.then_some(reservation);
         is_taken
     }
@@ -308,6 +308,16 @@ impl Input {
             Memory::Held(reservation) => Poll::Ready(Some(reservation)),
             Memory::None | Memory::Growing(_) => Poll::Ready(None),
         }
+    }
+
+    /// Whether the frame at the head has memory of the node's, or waits for it.
+    pub fn has_reservation(&self) -> bool {
+        !matches!(self.memory, Memory::None)
+    }
+
+    /// Whether a complete frame lies in memory that was reserved for reading ahead.
+    pub fn has_frame_read_ahead(&self) -> bool {
+        self.ahead.is_some() && matches!(self.complete_frame(), Ok(Some(_)))
     }
 
     /// The frame that was taken last needs no memory of the node's.

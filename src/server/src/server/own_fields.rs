@@ -4,13 +4,13 @@
 
 use super::reply::{Reply, body_position};
 use bytes::BytesMut;
+use ottla_base::sync::Mutex;
 use ottla_controller::wire::OwnFields;
 use ottla_protocol::audit::Side;
 use ottla_protocol::frame::finish_frame;
 use ottla_protocol::header::RequestHeader;
 use ottla_protocol::messages::ApiKey;
 use ottla_protocol::own_tag;
-use parking_lot::Mutex;
 
 /// The APIs whose messages may have the tag.
 const APIS: [ApiKey; 7] = {

@@ -77,8 +77,8 @@ impl Counted {
 
     pub fn answered(self, connection: &ConnectionInfo, reply: &Reply) {
         let node = &connection.node;
-        let ms = node.clock.now().mono_ms.saturating_sub(self.received_ms);
-        node.metrics.answered(self.api.name, self.version, ms);
+        let ms = self.received_ms..node.clock.now().mono_ms;
+        node.metrics.answered(self.api.name, self.version, ms.clone());
         if self.api.key == FETCH_KEY {
             let follows = connection.is_controller || connection.follower.load(Ordering::Relaxed) >= 0;
             node.metrics.answered(if follows { "FetchFollower" } else { "FetchConsumer" }, self.version, ms);

@@ -6,14 +6,16 @@
 
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::Uuid;
+use ottla_base::sync::Mutex;
 pub use ottla_coordinator::meter::Meter;
 use ottla_record::batch::RECORD_BATCH_OVERHEAD;
 use ottla_replication::share_partition::Acknowledgement;
 use ottla_storage::log::AppendBatch;
-use parking_lot::Mutex;
 use smallvec::SmallVec;
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
+use thread_local::ThreadLocal;
 
 /// Quantiles are those of so many of the latest requests of a kind.
 const SAMPLES: usize = 1024;
@@ -113,20 +115,29 @@ pub struct Requests {
     pub by_version: BTreeMap<i16, u64>,
     /// How often each error code was in a response, `NONE` too.
     pub errors: BTreeMap<KafkaError, u64>,
-    latest_ms: VecDeque<u32>,
+    /// When each of the latest requests ended, and how long it took.
+    latest_ms: VecDeque<(u64, u32)>,
 }
 
 impl Requests {
     /// The time within which this share of the latest requests was answered.
     pub fn quantile_ms(&self, share: f64) -> u32 {
-        let mut times = Vec::from(self.latest_ms.clone());
+        let mut times = Vec::from_iter(self.latest_ms.iter().map(|(_, took)| *took));
         times.sort_unstable();
         let rank = (share * times.len() as f64).ceil() as usize;
         times.get(rank.saturating_sub(1)).copied().unwrap_or(0)
     }
+
+    fn merge(&mut self, other: Requests) {
+        other.by_version.into_iter().for_each(|(version, count)| *self.by_version.entry(version).or_default() += count);
+        other.errors.into_iter().for_each(|(error, count)| *self.errors.entry(error).or_default() += count);
+        self.latest_ms.extend(other.latest_ms);
+        self.latest_ms.make_contiguous().sort_by_key(|(ended, _)| *ended);
+        self.latest_ms.drain(..self.latest_ms.len().saturating_sub(SAMPLES));
+    }
 }
 
-/// The error codes of one response. They are summed before the node's lock is taken: it may have thousands.
+/// The error codes of one response, summed: it may have thousands.
 #[derive(Debug, Default)]
 pub struct ErrorCounts(SmallVec<[(i16, u64); 4]>);
 
@@ -153,7 +164,7 @@ impl FromIterator<i16> for ErrorCounts {
 
 #[derive(Debug, Default)]
 pub struct Metrics {
-    /// The metrics can be read. Requests are counted only then: that takes a lock and reads the clock.
+    /// The metrics can be read. Requests are counted only then: that reads the clock.
     pub is_shown: bool,
     pub replication_bytes_in: Meter,
     pub replication_bytes_out: Meter,
@@ -180,7 +191,8 @@ pub struct Metrics {
     /// Records that members of share groups have accepted, released, rejected and renewed.
     pub share_acknowledgements: [Meter; 4],
     topics: Mutex<Topics>,
-    requests: Mutex<BTreeMap<&'static str, Requests>>,
+    /// Each thread counts by itself, and only a scrape takes another thread's lock. A new thread inherits the counts of one that has ended.
+    requests: ThreadLocal<Mutex<BTreeMap<&'static str, Requests>>>,
     authentications: Mutex<BTreeMap<(Arc<str>, Authentication), u64>>,
 }
 
@@ -246,15 +258,16 @@ impl Metrics {
         (topics.deleted[at] + each.iter().map(|(_, count)| count).sum::<u64>(), each)
     }
 
-    /// A request in a version that the node serves was answered after `ms`.
-    pub fn answered(&self, request: &'static str, version: i16, ms: u64) {
-        let mut all = self.requests.lock();
+    /// A request in a version that the node serves was received and answered at these times.
+    pub fn answered(&self, request: &'static str, version: i16, mono_ms: Range<u64>) {
+        let took_ms = u32::try_from(mono_ms.end.saturating_sub(mono_ms.start)).unwrap_or(u32::MAX);
+        let mut all = self.requests.get_or_default().lock();
         let requests = all.entry(request).or_default();
         *requests.by_version.entry(version).or_default() += 1;
         if requests.latest_ms.len() == SAMPLES {
             requests.latest_ms.pop_front();
         }
-        requests.latest_ms.push_back(u32::try_from(ms).unwrap_or(u32::MAX));
+        requests.latest_ms.push_back((mono_ms.end, took_ms));
     }
 
     /// A response has had these codes. `counts` is called only if somebody may read the metrics.
@@ -263,7 +276,7 @@ impl Metrics {
             return;
         }
         let counts = counts();
-        let mut all = self.requests.lock();
+        let mut all = self.requests.get_or_default().lock();
         let errors = &mut all.entry(request).or_default().errors;
         for (code, count) in counts.0 {
             *errors.entry(KafkaError::from_code(code).unwrap_or(KafkaError::UnknownServerError)).or_default() += count;
@@ -271,7 +284,11 @@ impl Metrics {
     }
 
     pub fn requests(&self) -> BTreeMap<&'static str, Requests> {
-        self.requests.lock().clone()
+        let mut all = BTreeMap::<_, Requests>::new();
+        for (name, requests) in self.requests.iter().flat_map(|of_thread| of_thread.lock().clone()) {
+            all.entry(name).or_default().merge(requests);
+        }
+        all
     }
 }
 
@@ -289,9 +306,12 @@ mod tests {
     }
 
     #[test]
-    fn quantiles_are_those_of_the_latest_requests() {
+    fn quantiles_are_those_of_the_latest_requests_of_all_threads() {
         let metrics = Metrics::default();
-        [9_000; 500].into_iter().chain(1..=1024).for_each(|ms| metrics.answered("Produce", 9, ms));
+        (0..500).for_each(|_| metrics.answered("Produce", 9, 0..9_000));
+        std::thread::scope(|scope| {
+            scope.spawn(|| (1..=1024).for_each(|ms| metrics.answered("Produce", 9, 10_000..10_000 + ms)));
+        });
         let produces = &metrics.requests()["Produce"];
         assert_eq!([0.5, 0.999].map(|share| produces.quantile_ms(share)), [512, 1023]);
         assert_eq!(produces.by_version[&9], 1524);

@@ -3,9 +3,9 @@
 //! A task runs only while there is something to count, so an idle node has no timer.
 
 use crate::time;
+use ottla_base::sync::Mutex;
 use ottla_diagnostics::Repeats;
 use ottla_net::task::boxed;
-use parking_lot::Mutex;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;

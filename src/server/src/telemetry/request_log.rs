@@ -1,7 +1,7 @@
 //! The last requests of clients, for the page of `--ui`.
 
+use ottla_base::sync::Mutex;
 use ottla_metadata::acl::Resource;
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 use std::collections::VecDeque;

@@ -295,6 +295,7 @@ impl Log {
         if self.is_offline() || !self.lost.is_empty() || self.cleaning_paused || self.cleaning.strong_count() > 0 {
             return Ok(None);
         }
+        self.restore_batches_below(candidate.first_uncleanable_offset)?;
         let flush = match candidate.first_uncleanable_offset {
             upper if upper > self.recovery_point => self.flush_request(upper)?,
             _ => None,
@@ -438,9 +439,21 @@ impl Cleaning {
     /// Does what needs no owner, up to the next step that does. `pace` is told of bytes that were read or written; it
     /// may wait, and ends the cleaning by returning false.
     pub fn work(&mut self, pace: &mut dyn FnMut(usize) -> bool) -> Result<(), CleanError> {
-        if !matches!(self.stage, Stage::Placed(_)) {
+        if matches!(self.stage, Stage::Placed(_)) {
+            return self.work_on_stage(pace);
+        }
+        self.check()?;
+        let result = self.work_on_stage(pace);
+        if let Err(CleanError::Storage(error) | CleanError::Sync(error)) = &result
+            && error.damage() == Damage::Log
+        {
+            // A truncation or a move aborts the cleaning and then cuts or removes its files, which is no damage.
             self.check()?;
         }
+        result
+    }
+
+    fn work_on_stage(&mut self, pace: &mut dyn FnMut(usize) -> bool) -> Result<(), CleanError> {
         match &self.stage {
             Stage::Flush(None) | Stage::Correct(_) | Stage::Written(_) | Stage::Done => Ok(()),
             Stage::Flush(Some(request)) => {
@@ -705,6 +718,7 @@ impl Cleaning {
         // Retention uses this time for records without timestamps. A failure is cosmetic.
         let _ = writer.file.set_modified_ms(written.wall_ms);
         new.close_files();
+        new.unpin_files();
         self.check()
     }
 

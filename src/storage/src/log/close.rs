@@ -56,10 +56,7 @@ impl Log {
     /// As [`Log::rename_dir`], for many at once: the caller syncs the log directory afterwards.
     pub fn rename_dir_unsynced(&mut self, name: &str) -> Result<(), StorageError> {
         self.abort_cleaning();
-        let from = self.files.dir();
-        let to = from.with_file_name(name);
-        self.files.storage.rename(&from, &to).map_err(|e| StorageError::new(&from, e))?;
-        self.files.set_dir(to);
+        self.files.rename_dir(name)?;
         self.label = self.files.label();
         self.note_change(None);
         Ok(())

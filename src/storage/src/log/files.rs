@@ -2,10 +2,14 @@
 
 use super::error::StorageError;
 use super::findings::Findings;
+use super::open_files::FileCache;
+use super::segment::Segment;
 use ottla_base::storage::{File, OpenMode, Storage};
+pub(crate) use ottla_base::sync::lock;
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
 
 pub(crate) const LOG_SUFFIX: &str = ".log";
 pub(crate) const INDEX_SUFFIX: &str = ".index";
@@ -13,6 +17,8 @@ pub(crate) const TIME_INDEX_SUFFIX: &str = ".timeindex";
 pub(crate) const TXN_INDEX_SUFFIX: &str = ".txnindex";
 pub(crate) const SNAPSHOT_SUFFIX: &str = ".snapshot";
 pub(crate) const DELETED_SUFFIX: &str = ".deleted";
+/// The suffix of a segment that has lost its file names. No file is renamed to it, so opening one fails.
+pub(crate) const DETACHED_SUFFIX: &str = ".detached.deleted";
 pub(crate) const CLEANED_SUFFIX: &str = ".cleaned";
 pub(crate) const SWAP_SUFFIX: &str = ".swap";
 pub(crate) const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
@@ -32,30 +38,33 @@ pub fn offset_of_name(name: &str) -> Option<i64> {
     digits.parse().ok()
 }
 
-/// A lock whose holder never leaves half a change behind, so poison is no reason to stop.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Where a partition's files are; shared by its segments, so that renaming the directory moves them all.
 #[derive(Debug)]
 pub(crate) struct LogFiles {
     pub storage: Arc<dyn Storage>,
     dir: RwLock<PathBuf>,
     pub(super) findings: Findings,
+    pub(super) cache: Arc<FileCache>,
+    /// The deleted segments that readers may still have, by base offset. Each owns the `.deleted` names of its offset.
+    pub(super) deleted: Mutex<BTreeMap<i64, Weak<Segment>>>,
 }
 
 impl LogFiles {
-    pub fn new(storage: Arc<dyn Storage>, dir: PathBuf) -> LogFiles {
-        LogFiles { storage, dir: RwLock::new(dir), findings: Findings::default() }
+    pub fn new(storage: Arc<dyn Storage>, dir: PathBuf, cache: Arc<FileCache>) -> LogFiles {
+        LogFiles { storage, dir: RwLock::new(dir), findings: Findings::default(), cache, deleted: Mutex::default() }
     }
 
     pub fn dir(&self) -> PathBuf {
         self.dir.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    pub fn set_dir(&self, dir: PathBuf) {
-        *self.dir.write().unwrap_or_else(PoisonError::into_inner) = dir;
+    /// Renames the directory within its parent, without a sync.
+    pub fn rename_dir(&self, name: &str) -> Result<(), StorageError> {
+        let mut dir = self.dir.write().unwrap_or_else(PoisonError::into_inner);
+        let to = dir.with_file_name(name);
+        self.storage.rename(&dir, &to).map_err(|e| StorageError::new(&*dir, e))?;
+        *dir = to;
+        Ok(())
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -63,7 +72,9 @@ impl LogFiles {
     }
 
     pub fn open(&self, name: &str, mode: OpenMode) -> io::Result<Arc<dyn File>> {
-        self.storage.open(&self.path(name), mode)
+        // The lock is held during the call, because another log may take the directory's old name after a rename.
+        let dir = self.dir.read().unwrap_or_else(PoisonError::into_inner);
+        self.storage.open(&dir.join(name), mode)
     }
 
     /// Name of the directory for messages.

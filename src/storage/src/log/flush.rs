@@ -4,6 +4,7 @@
 //! request's [`FlushToken`] comes back through [`Log::on_flushed`].
 
 use super::error::StorageError;
+use super::segment::Segment;
 use super::{Log, LogEffect};
 use ottla_base::clock::Now;
 use ottla_base::storage::{File, OpenMode, Storage};
@@ -34,6 +35,9 @@ pub struct FlushToken {
 #[derive(Debug)]
 pub struct FlushRequest {
     storage: Arc<dyn Storage>,
+    /// Closed segments are opened one at a time, because any number of them may wait for a slow disk.
+    closed: Vec<Arc<Segment>>,
+    /// The files of the active segment.
     files: Vec<Arc<dyn File>>,
     paths: Vec<PathBuf>,
     dirs: Vec<PathBuf>,
@@ -48,6 +52,9 @@ impl FlushRequest {
             Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
             other => other,
         };
+        for segment in &self.closed {
+            segment.sync_and_close()?;
+        }
         for file in &self.files {
             file.sync()?;
         }
@@ -92,6 +99,9 @@ impl Log {
             return Ok(None);
         }
         let files = self.files_to_sync(up_to, what)?;
+        let first = self.segments.partition_point(|s| s.base_offset <= self.recovery_point).saturating_sub(1);
+        let closed_end = up_to.min(self.active_segment_base_offset());
+        let closed = self.segments.iter().skip(first).take_while(|s| s.base_offset < closed_end).cloned().collect();
         let paths = self.unsynced.iter().map(|(name, _)| self.files.path(name)).collect();
         let mut dirs = Vec::new();
         if !dir_synced {
@@ -105,23 +115,20 @@ impl Log {
             generation: self.generation,
             dir_changes: self.dir_changes,
         };
-        Ok(Some(FlushRequest { storage: self.files.storage.clone(), files, paths, dirs, token }))
+        Ok(Some(FlushRequest { storage: self.files.storage.clone(), closed, files, paths, dirs, token }))
     }
 
-    /// The open files of the segments that have records between the recovery point and `up_to`.
+    /// Opens the files of the active segment, if it begins below `up_to`.
     pub(super) fn files_to_sync(&self, up_to: i64, what: FlushScope) -> Result<Vec<Arc<dyn File>>, StorageError> {
-        let first = self.segments.partition_point(|s| s.base_offset <= self.recovery_point).saturating_sub(1);
-        let mut files = Vec::new();
-        for segment in self.segments.iter().skip(first).filter(|s| s.base_offset < up_to) {
-            files.push(segment.log_file().map_err(|e| segment.error(e))?);
-            let of_indexes = segment.with_indexes(|ix, files| {
-                if what == FlushScope::Records && segment.base_offset == self.active_segment_base_offset() {
-                    return Ok([None, None, ix.txn.file_to_sync(files)?]);
-                }
-                Ok([ix.offset.file_to_sync(files)?, ix.time.file_to_sync(files)?, ix.txn.file_to_sync(files)?])
-            })?;
-            files.extend(of_indexes.into_iter().flatten());
-        }
+        let Some(segment) = self.segments.last().filter(|s| s.base_offset < up_to) else { return Ok(Vec::new()) };
+        let mut files = vec![segment.log_file().map_err(|e| segment.error(e))?];
+        let of_indexes = segment.with_indexes(|ix, files| {
+            if what == FlushScope::Records {
+                return Ok([None, None, ix.txn.file_to_sync(files)?]);
+            }
+            Ok([ix.offset.file_to_sync(files)?, ix.time.file_to_sync(files)?, ix.txn.file_to_sync(files)?])
+        })?;
+        files.extend(of_indexes.into_iter().flatten());
         Ok(files)
     }
 

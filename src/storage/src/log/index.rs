@@ -9,6 +9,7 @@
 //! Owned by the segment's mutex; searches in the part that is on disk happen after it has been released.
 
 use super::files::{LogFiles, remove_if_exists};
+use super::open_files::FileSlot;
 use ottla_base::storage::{File, OpenMode};
 use std::io;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ pub(crate) struct IndexFile<const N: usize> {
     name: String,
     on_disk: u32,
     pending: Vec<u8>,
-    file: Option<Arc<dyn File>>,
+    pub file: FileSlot,
     /// Whether the file is known to exist.
     exists: bool,
     /// Whether the file has bytes after its last whole entry.
@@ -37,7 +38,7 @@ impl<const N: usize> IndexFile<N> {
             name,
             on_disk,
             pending: Vec::new(),
-            file: None,
+            file: FileSlot::default(),
             exists: len.is_some(),
             ragged: len.is_some_and(|len| len % N as u64 != 0),
         }
@@ -61,14 +62,14 @@ impl<const N: usize> IndexFile<N> {
     }
 
     fn open(&mut self, files: &LogFiles) -> io::Result<Arc<dyn File>> {
-        if let Some(file) = &self.file {
-            return Ok(file.clone());
+        if let Some(file) = self.file.get() {
+            return Ok(file);
         }
         // One that was there and is gone belonged to a segment that was deleted: it must not come back.
         let mode = if self.exists { OpenMode::ReadWrite } else { OpenMode::Create };
         let file = files.open(&self.name, mode)?;
         self.exists = true;
-        self.file = Some(file.clone());
+        self.file.set(file.clone(), &files.cache);
         Ok(file)
     }
 
@@ -82,7 +83,7 @@ impl<const N: usize> IndexFile<N> {
     }
 
     pub fn close(&mut self) {
-        self.file = None;
+        self.file.close();
         self.pending.shrink_to_fit();
     }
 
@@ -124,7 +125,9 @@ impl<const N: usize> IndexFile<N> {
         if self.exists {
             remove_if_exists(files.storage.as_ref(), &files.path(&self.name))?;
         }
-        *self = IndexFile::new(std::mem::take(&mut self.name), None);
+        self.file.close();
+        *self =
+            IndexFile { file: std::mem::take(&mut self.file), ..IndexFile::new(std::mem::take(&mut self.name), None) };
         self.pending = entries.as_flattened().to_vec();
         Ok(())
     }
@@ -151,10 +154,10 @@ impl<const N: usize> IndexFile<N> {
             let slot = self.pending.get(at..at + N).ok_or(io::ErrorKind::UnexpectedEof)?;
             out.copy_from_slice(slot);
         } else {
-            let was_open = self.file.is_some();
+            let was_open = self.file.get().is_some();
             self.open(files)?.read_exact_at(&mut out, u64::from(n) * N as u64)?;
             if !was_open {
-                self.file = None;
+                self.file.close();
             }
         }
         Ok(out)

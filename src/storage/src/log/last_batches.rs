@@ -4,19 +4,19 @@
 //! A producer snapshot holds only the last batch of a producer: Kafka's format has no room for more. A client with five
 //! batches in flight when the broker died sends all five again. If only the last were known, the first four would be
 //! out of order, and the client would bump its epoch and write them twice, as it does with Apache Kafka. So batch
-//! headers are read backwards: those near the log's end at once, before compaction or retention can take them, and
-//! older ones when a retry needs them.
+//! headers are read backwards when a retry needs them. Those near the log's end are also read before compaction or
+//! retention removes them. Opening a log reads none.
 //!
 //! Invariant: only older batches of a producer's current epoch are added, so its last sequence never changes.
 
 use super::Log;
-use super::error::{AppendError, LogError, ReadError, log_error_of_read};
+use super::error::{AppendError, ReadError, StorageError};
 use super::producers::{BatchMetadata, ProducerStateManager};
 use super::segment::{SCAN_BYTES, Segment};
 use ottla_record::batch::BatchHeader;
 use std::sync::Arc;
 
-/// How much of the log's end is read when the log is opened or truncated.
+/// How much of the log's end, as it was when the log was opened or truncated, is read before it is removed.
 const REFILL_BYTES: u64 = 4 << 20;
 /// How much is read for one retry, while the partition's other appends wait. The next retry goes on from there.
 const RETRY_BYTES: u64 = 16 << 20;
@@ -24,17 +24,20 @@ const RETRY_BYTES: u64 = 16 << 20;
 const CHUNK_BYTES: u64 = 128 << 10;
 
 /// Reads the newest headers for the producers of which fewer than five batches are known.
-pub(super) fn refill(producers: &mut ProducerStateManager, segments: &[Arc<Segment>]) -> Result<(), LogError> {
+/// `newest_first` has each segment with the position at which to begin.
+fn refill<'a>(
+    producers: &mut ProducerStateManager,
+    newest_first: impl Iterator<Item = (&'a Arc<Segment>, u64)>,
+) -> Result<(), ReadError> {
     let mut budget = REFILL_BYTES;
-    for segment in segments.iter().rev() {
-        let mut end = segment.size();
+    for (segment, mut end) in newest_first {
         while end > 0 {
             if !producers.has_short_window() {
                 return Ok(());
             }
             let start = segment.batch_start_before(end.saturating_sub(CHUNK_BYTES))?;
             let Some(left) = budget.checked_sub(end - start) else { return Ok(()) };
-            let chunk = Chunk::read(segment, start, end, BatchHeader::has_producer_id).map_err(log_error_of_read)?;
+            let chunk = Chunk::read(segment, start, end, BatchHeader::has_producer_id)?;
             chunk.headers.iter().rev().for_each(|header| producers.add_older(header));
             budget = left;
             end = start;
@@ -44,6 +47,25 @@ pub(super) fn refill(producers: &mut ProducerStateManager, segments: &[Arc<Segme
 }
 
 impl Log {
+    /// Restores the producers' last batches, if the segments that begin below `offset` may have some. The caller is
+    /// about to delete or compact those segments. This reads the disk at most once for each opening or truncation.
+    pub(super) fn restore_batches_below(&mut self, offset: i64) -> Result<(), StorageError> {
+        let Some((last_base, last_size)) = self.producers.restored_end else { return Ok(()) };
+        let restored = self.segments.iter().rev().skip_while(|s| s.base_offset > last_base);
+        let restored =
+            restored.map(|s| (s, if s.base_offset == last_base { last_size.min(s.size()) } else { s.size() }));
+        let kept_bytes: u64 = restored.clone().take_while(|(s, _)| s.base_offset >= offset).map(|(_, size)| size).sum();
+        if kept_bytes >= REFILL_BYTES {
+            return Ok(());
+        }
+        match refill(&mut self.producers, restored) {
+            Err(ReadError::Storage(error)) if error.passes() => return Err(error),
+            // A missing or corrupt file must not stop retention.
+            Ok(()) | Err(_) => self.producers.restored_end = None,
+        }
+        Ok(())
+    }
+
     /// The batch that `retry` repeats, if it is one of its producer's last five and had not been restored yet.
     pub(super) fn find_retried(&mut self, retry: &BatchHeader) -> Result<Option<BatchMetadata>, AppendError> {
         self.look_back(retry, RETRY_BYTES).map_err(|error| match error {

@@ -18,6 +18,7 @@ use super::files::{
     rename_if_exists,
 };
 use super::missing::Suspicion;
+use super::open_files::FileCache;
 use super::producers::{ProducerStateManager, snapshot_offsets};
 use super::replay::{batches_confirm, epochs_of_batches, restore_producer_state};
 use super::segment::{Segment, SegmentEnd, SegmentFiles};
@@ -57,6 +58,8 @@ pub struct OpenParams {
     pub producer_id_expiration_ms: i64,
     /// The node's budget for bytes kept in memory.
     pub cache: Arc<TailCache>,
+    /// The log directory's budget for open files of closed segments.
+    pub file_cache: Arc<FileCache>,
     /// For roll jitter.
     pub rng: Rng,
 }
@@ -73,6 +76,7 @@ impl Default for OpenParams {
             topic_id: None,
             producer_id_expiration_ms: 86_400_000,
             cache: Arc::new(TailCache::new(0)),
+            file_cache: Arc::default(),
             rng: Rng::from_seed(0),
         }
     }
@@ -87,7 +91,7 @@ impl Log {
         params: OpenParams,
         now: Now,
     ) -> Result<Log, LogError> {
-        let files = Arc::new(LogFiles::new(storage, dir.to_path_buf()));
+        let files = Arc::new(LogFiles::new(storage, dir.to_path_buf(), Arc::clone(&params.file_cache)));
         let label = files.label();
         // These come from checkpoint files, which have no checksum if Kafka wrote them.
         let params = OpenParams {
@@ -156,7 +160,9 @@ impl Log {
         log.start_active(now);
         log.delete_removed(&removed, now)?;
         for name in unsynced {
-            log.note_change(Some(name));
+            // The names are distinct, and searching the list for each would take quadratic time.
+            log.note_change(None);
+            log.unsynced.push((name, log.dir_changes));
         }
         log.load_topic_id(params.topic_id, loaded.has_partition_metadata)?;
         if loaded.epochs_changed {

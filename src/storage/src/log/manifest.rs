@@ -13,7 +13,9 @@
 use super::Log;
 use super::error::{Damage, StorageError};
 use super::files::remove_if_exists;
+use ottla_base::storage::OpenMode;
 use std::fmt::Write;
+use std::io;
 use std::ops::Range;
 
 pub(super) const MANIFEST: &str = ".ottla-manifest.deleted";
@@ -78,8 +80,9 @@ impl Listing {
         let wanted = self.wanted.iter().map(|segment| line("wanted", segment));
         let mut out = String::new();
         let in_sync = self.in_sync.map(|it| format!("in-sync {} {}", it.partition_epoch, it.end_offset));
+        // The segments come last, so that a roll can append its line.
         for text in
-            lost.chain(wanted).chain(self.segments.iter().map(|segment| line("segment", segment))).chain(in_sync)
+            lost.chain(wanted).chain(in_sync).chain(self.segments.iter().map(|segment| line("segment", segment)))
         {
             // Writing to a String cannot fail.
             let _ = writeln!(out, "{text} {}", checksum(&text));
@@ -104,6 +107,8 @@ pub(super) struct Manifest {
     pub written: u32,
     /// The last write has failed.
     pub is_behind: bool,
+    /// The length of the file and the offset up to which it lists segments, if a roll may append to it.
+    pub end: Option<(u64, i64)>,
 }
 
 impl Log {
@@ -151,6 +156,37 @@ impl Log {
         }
     }
 
+    /// Adds the segment that a roll has closed. This usually writes one line, however many segments the log has.
+    pub(super) fn list_rolled_segment(&mut self) {
+        if !matches!(self.append_to_manifest(), Ok(true)) {
+            self.update_manifest();
+        }
+    }
+
+    /// Returns false if the whole file has to be written.
+    fn append_to_manifest(&mut self) -> io::Result<bool> {
+        let (Some(manifest), [.., closed, active]) = (&mut self.manifest, &self.segments[..]) else { return Ok(false) };
+        let offsets = closed.base_offset..active.base_offset;
+        let Some((len, _)) = manifest.end.take().filter(|(_, end)| *end == offsets.start && self.lost.is_empty())
+        else {
+            return Ok(false);
+        };
+        let segments = vec![ListedSegment { base_offset: closed.base_offset, size: closed.size(), offsets }];
+        let line = Listing { segments, ..Listing::default() }.encode();
+        let crc = crc32c::crc32c_append(manifest.written, line.as_bytes());
+        // After a failure the contents are unknown, so the next update must not take them for current.
+        manifest.written = !manifest.written | 1;
+        let file = self.files.open(MANIFEST, OpenMode::ReadWrite)?;
+        if file.len()? != len {
+            return Ok(false);
+        }
+        file.write_all_at(line.as_bytes(), len)?;
+        manifest.written = crc;
+        manifest.end = Some((len + line.len() as u64, active.base_offset));
+        self.note_change(Some(MANIFEST.to_owned()));
+        Ok(true)
+    }
+
     /// Writes the manifest if the last attempt has failed.
     pub(super) fn retry_manifest(&mut self) {
         if self.manifest.as_ref().is_some_and(|manifest| manifest.is_behind) {
@@ -184,6 +220,10 @@ impl Log {
         .encode();
         let crc = crc32c::crc32c(text.as_bytes());
         manifest.is_behind = crc != manifest.written;
+        // Lines about losses and swaps become outdated, so a file that has any is always replaced.
+        let may_append = !text.is_empty() && self.lost.is_empty() && manifest.replacing.is_none();
+        let end = self.segments.last().filter(|_| may_append).map(|active| (text.len() as u64, active.base_offset));
+        manifest.end = end.filter(|_| !manifest.is_behind);
         if !manifest.is_behind {
             return Ok(());
         }
@@ -200,6 +240,7 @@ impl Log {
             (Ok(()), Some(manifest)) => {
                 manifest.written = crc;
                 manifest.is_behind = false;
+                manifest.end = end;
             }
             // Remove the partial file: space may be scarce.
             _ => drop(remove_if_exists(&*self.files.storage, &self.files.path(&format!("{MANIFEST}.tmp")))),

@@ -2,7 +2,7 @@
 //!
 //! Reading order
 //! - Parts: [`config`], [`error`], `files` (names), [`epochs`], [`producers`], `verification`, `index`, `txn_index`,
-//!   `segment`, `tail` (the newest batches in memory), [`snapshot`] (what readers see).
+//!   `open_files`, `segment`, `tail` (the newest batches in memory), [`snapshot`] (what readers see).
 //! - The log as its owner sees it: this file, `topic_id`, [`append`], `roll`, `flush`, `deletion` (the
 //!   evidence that every deletion needs), `truncation`, `retention`, `close`.
 //! - Opening: [`load`], `index_check`, `recovery` (batch by batch), `replay` and `last_batches` (producers and epochs).
@@ -57,6 +57,7 @@ mod manifest;
 mod missing;
 pub mod moving;
 mod new_segments;
+mod open_files;
 pub mod producers;
 mod reader;
 mod recovery;
@@ -91,6 +92,8 @@ mod overflow_tests;
 #[cfg(test)]
 mod restart_tests;
 #[cfg(test)]
+mod scale_tests;
+#[cfg(test)]
 mod tests;
 
 pub use append::{AppendBatch, AppendInfo, AppendRequest, removed_offsets};
@@ -103,6 +106,7 @@ pub use flush::{FlushRequest, FlushToken};
 pub use load::OpenParams;
 pub use lost::LostOffsets;
 pub use manifest::InSync;
+pub use open_files::FileCache;
 pub use producers::{AppendOrigin, BatchMetadata, ProducerStateEntry};
 pub use scrub::{Scrub, ScrubScope};
 pub use snapshot::{FetchPlan, LogSnapshot, PlanPart, TimestampAndOffset};

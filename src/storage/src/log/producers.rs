@@ -255,6 +255,9 @@ pub(crate) struct ProducerStateManager {
     start_offset: i64,
     /// See [`Self::take_last_hole`].
     last_hole: i64,
+    /// The base offset and size of the last segment when the state was restored. `None` once the batches before that
+    /// position have been read; see `last_batches`.
+    pub restored_end: Option<(i64, u64)>,
     expiration_ms: i64,
 }
 
@@ -479,13 +482,16 @@ impl ProducerStateManager {
         self.clear();
         self.remove_snapshots(files, ..)?;
         self.start_offset = 0;
+        self.restored_end = None;
         self.last_map_offset = offset;
         Ok(())
     }
 
     /// Keeps the snapshots at segment starts and the newest one above them (`removeStraySnapshots`).
+    /// Precondition: `base_offsets` is sorted.
     pub fn remove_stray_snapshots(&mut self, files: &LogFiles, base_offsets: &[i64]) -> io::Result<()> {
-        let strays: Vec<i64> = self.snapshots.iter().copied().filter(|s| !base_offsets.contains(s)).collect();
+        let strays: Vec<i64> =
+            self.snapshots.iter().copied().filter(|s| base_offsets.binary_search(s).is_err()).collect();
         let max_base = base_offsets.last().copied();
         let keep = strays.last().copied().filter(|s| max_base.is_none_or(|base| *s >= base));
         for stray in strays {

@@ -13,7 +13,7 @@ use super::deletion::{DeleteReason, Permit};
 use super::epochs::EpochEntry;
 use super::error::{AppendError, LogError, StorageError};
 use super::files::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, SWAP_SUFFIX, file_name,
+    CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, SWAP_SUFFIX, file_name, lock,
     remove_if_exists,
 };
 use super::manifest::ListedSegment;
@@ -374,6 +374,7 @@ impl Log {
             topic_id: self.topic_id,
             producer_id_expiration_ms: self.producers.expiration_ms(),
             cache: Arc::clone(&self.cache),
+            file_cache: Arc::clone(&self.files.cache),
             rng: self.rng.fork(),
             ..OpenParams::default()
         };
@@ -385,6 +386,10 @@ impl Log {
         log.effects.append(&mut self.effects);
         // The rebuilt indexes lie below the recovery point, where no start would look at them.
         log.close_clean(now)?;
+        // The new log will rename and replace files without telling the segments that readers still have.
+        let deleted = std::mem::take(&mut *lock(&self.files.deleted));
+        deleted.values().filter_map(|segment| segment.upgrade()).for_each(|segment| segment.detach());
+        self.segments.iter().for_each(|segment| segment.detach());
         *self = log;
         Ok(())
     }

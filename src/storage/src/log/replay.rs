@@ -31,7 +31,8 @@ pub(super) fn restore_producer_state(
     producers.on_log_start_incremented(offsets.start);
     let modified_ms = |offset: i64| segments.get(index_of(segments, offset)).map_or(0, |s| s.modified_ms());
     producers.date_and_expire(modified_ms, now.wall_ms);
-    super::last_batches::refill(producers, segments)
+    producers.restored_end = segments.last().map(|last| (last.base_offset, last.size()));
+    Ok(())
 }
 
 /// Makes the producer state that at `end`: from the present state or the newest snapshot on, whichever is nearer

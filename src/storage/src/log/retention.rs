@@ -50,7 +50,8 @@ impl Log {
     /// Deletes the segments below the log start offset and, with `cleanup.policy=delete`, those beyond
     /// `retention.bytes` or `retention.ms`; of a log that is copied to remote storage, those that are there and beyond
     /// `local.retention.*`. Segments that reach above the high watermark stay. Returns how many were
-    /// deleted. A log without an append since the last call also releases its files and memory.
+    /// deleted. The files of closed segments are closed, and a log without an append since the last call releases all
+    /// its files and memory.
     pub fn delete_old_segments(&mut self, now: Now) -> Result<usize, LogError> {
         self.delete_up_to(i64::MAX, now)
     }
@@ -65,6 +66,8 @@ impl Log {
         let deleted = self.delete_by_retention(start_max, now);
         if self.log_end_offset == self.end_at_last_retention {
             self.release_idle();
+        } else {
+            self.segments.iter().for_each(|segment| segment.close_cached_files());
         }
         self.end_at_last_retention = self.log_end_offset;
         self.retry_manifest();
@@ -187,6 +190,7 @@ impl Log {
         if count == 0 {
             return Ok(0);
         }
+        self.restore_batches_below(self.segments.get(count).map_or(i64::MAX, |kept| kept.base_offset))?;
         if count == self.segments.len() {
             match self.roll(None, now) {
                 // Deleting the older segments makes room for a later roll.

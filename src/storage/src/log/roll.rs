@@ -100,12 +100,13 @@ impl Log {
         old.with_indexes(|indexes, files| seal(indexes, files, old.base_offset))?;
         let segment = Arc::new(Segment::create(self.files.clone(), base, now.wall_ms)?);
         Arc::make_mut(&mut self.segments).push(segment);
+        old.unpin_files();
         // Even if the old segment's records are flushed, its sealed indexes are not, nor is a cut after a failed write.
         for suffix in [LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX] {
             self.note_change(Some(file_name(old.base_offset, suffix)));
         }
         self.start_active(now);
-        self.update_manifest();
+        self.list_rolled_segment();
         self.producers.set_map_end_offset(base);
         let snapshot = self.producers.take_snapshot(&self.files);
         match snapshot.map_err(|e| self.files.error("producer snapshot", e)) {
@@ -133,6 +134,9 @@ impl Log {
 
     /// Makes the last segment the active one.
     pub(super) fn start_active(&mut self, now: Now) {
+        if let Some(segment) = self.segments.last() {
+            segment.pin_files();
+        }
         let jitter = self.config.segment_jitter_ms.min(self.config.segment_ms);
         self.active = Active {
             file: None,

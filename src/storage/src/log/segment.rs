@@ -1,17 +1,20 @@
 //! One segment: its log file, its indexes, and how to find a batch in it.
 //!
 //! Shared by the log's owner, which writes, and by readers. Files are opened when they are needed and can be closed at
-//! any time; a reader that holds a handle goes on reading. The owner alone changes sizes.
+//! any time (`open_files`); a reader that holds a handle continues to read. The owner alone changes sizes.
+//!
+//! Invariant: a segment opens only its own files. Before another segment takes its file names, it is renamed or detached.
 
 use super::checked::Checked;
 use super::damage::{header_at, next_whole_batch, whole_batch_at};
 use super::damaged_markers::may_be_marker;
 use super::error::{Damage, ReadError, StorageError};
 use super::files::{
-    CLEANED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, LogFiles, SWAP_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name,
-    lock, remove_if_exists, rename_if_exists,
+    CLEANED_SUFFIX, DELETED_SUFFIX, DETACHED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, LogFiles, SWAP_SUFFIX,
+    TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name, lock, remove_if_exists, rename_if_exists,
 };
 use super::index::{IndexFile, OffsetEntry, TimeEntry};
+use super::open_files::FileSlot;
 use super::reader::Next;
 use super::txn_index::{AbortedTxn, TxnIndex};
 use super::walk::Walk;
@@ -68,8 +71,8 @@ pub(crate) struct Segment {
 
 #[derive(Debug)]
 struct LogFile {
-    open: Option<Arc<dyn File>>,
-    /// The suffix of all the segment's files: none, `.cleaned`, `.swap` or `.deleted`.
+    open: FileSlot,
+    /// The suffix of all the segment's files: none, `.cleaned`, `.swap`, `.deleted` or [`DETACHED_SUFFIX`].
     suffix: &'static str,
 }
 
@@ -91,7 +94,7 @@ impl Segment {
             size: AtomicU64::new(found.log_len),
             modified_ms: AtomicI64::new(found.modified_ms),
             ahead_ms: AtomicI64::new(0),
-            log: Mutex::new(LogFile { open: None, suffix: "" }),
+            log: Mutex::new(LogFile { open: FileSlot::default(), suffix: "" }),
             checked: Mutex::new(Checked::new(found.log_len)),
             is_time_confirmed: AtomicBool::new(found.log_len == 0),
             indexes: Mutex::new(Indexes {
@@ -111,7 +114,8 @@ impl Segment {
         let segment = Segment::new(files, base_offset, SegmentFiles { modified_ms, ..SegmentFiles::default() });
         let name = segment.log_name();
         let file = segment.files.open(&name, OpenMode::Create).map_err(|e| segment.files.error(&name, e))?;
-        lock(&segment.log).open = Some(file);
+        segment.pin_files();
+        lock(&segment.log).open = FileSlot::Pinned(Some(file));
         Ok(segment)
     }
 
@@ -125,7 +129,8 @@ impl Segment {
         segment.set_suffix(&mut lock(&segment.log), &mut lock(&segment.indexes), CLEANED_SUFFIX);
         let name = segment.log_name();
         let file = segment.files.open(&name, OpenMode::CreateNew).map_err(|e| segment.files.error(&name, e))?;
-        lock(&segment.log).open = Some(file);
+        segment.pin_files();
+        lock(&segment.log).open = FileSlot::Pinned(Some(file));
         Ok(segment)
     }
 
@@ -152,7 +157,15 @@ impl Segment {
 
     /// Renames all files of the segment so that they end with `suffix`, and returns what they are called then. Readers
     /// that open them later find them.
-    pub fn rename_files(&self, suffix: &'static str) -> Result<Vec<PathBuf>, StorageError> {
+    pub fn rename_files(self: &Arc<Self>, suffix: &'static str) -> Result<Vec<PathBuf>, StorageError> {
+        if suffix == DELETED_SUFFIX {
+            // Compaction and truncation delete segments with the same base offset again and again.
+            let earlier = lock(&self.files.deleted).insert(self.base_offset, Arc::downgrade(self));
+            if let Some(earlier) = earlier.and_then(|earlier| earlier.upgrade()) {
+                earlier.detach();
+            }
+        }
+        let mut new_suffix = suffix;
         let mut log = lock(&self.log);
         let mut indexes = lock(&self.indexes);
         let mut paths = Vec::new();
@@ -163,10 +176,18 @@ impl Segment {
             let renamed = rename_if_exists(self.files.storage.as_ref(), &from, &to);
             if renamed.map_err(|e| StorageError::new(&from, e))? {
                 paths.push(to);
+            } else if kind == LOG_SUFFIX && suffix == DELETED_SUFFIX {
+                // A file that has the new name already is that of an earlier segment.
+                new_suffix = DETACHED_SUFFIX;
             }
         }
-        self.set_suffix(&mut log, &mut indexes, suffix);
+        self.set_suffix(&mut log, &mut indexes, new_suffix);
         Ok(paths)
+    }
+
+    /// Gives up the segment's file names. Open files stay readable, and opening another fails with `NotFound`.
+    pub fn detach(&self) {
+        self.set_suffix(&mut lock(&self.log), &mut lock(&self.indexes), DETACHED_SUFFIX);
     }
 
     /// Removes all files of a segment that has not taken the place of others. A failed [`Self::rename_files`] leaves
@@ -198,6 +219,25 @@ impl Segment {
         Ok(())
     }
 
+    /// Syncs the files of a closed segment, and closes them. Files that have been deleted meanwhile are skipped.
+    pub fn sync_and_close(&self) -> io::Result<()> {
+        let openers: [&dyn Fn() -> _; 4] = [
+            &|| self.log_file().map(Some),
+            &|| lock(&self.indexes).offset.file_to_sync(&self.files),
+            &|| lock(&self.indexes).time.file_to_sync(&self.files),
+            &|| lock(&self.indexes).txn.existing_file(&self.files),
+        ];
+        for open in openers {
+            match open() {
+                Ok(Some(file)) => file.sync()?,
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                Ok(None) | Err(_) => {}
+            }
+        }
+        self.close_cached_files();
+        Ok(())
+    }
+
     pub fn size(&self) -> u64 {
         self.size.load(Ordering::Acquire)
     }
@@ -223,12 +263,12 @@ impl Segment {
     /// The log file, opened now if it was closed.
     pub fn log_file(&self) -> io::Result<Arc<dyn File>> {
         let mut slot = lock(&self.log);
-        if let Some(file) = &slot.open {
-            return Ok(file.clone());
+        if let Some(file) = slot.open.get() {
+            return Ok(file);
         }
         let name = format!("{}{}", file_name(self.base_offset, LOG_SUFFIX), slot.suffix);
         let file = self.files.open(&name, OpenMode::ReadWrite)?;
-        slot.open = Some(file.clone());
+        slot.open.set(file.clone(), &self.files.cache);
         Ok(file)
     }
 
@@ -238,8 +278,27 @@ impl Segment {
         lock(&self.checked)
     }
 
+    /// Exempts the files from eviction, for as long as the segment is written to.
+    pub fn pin_files(&self) {
+        self.for_each_slot(FileSlot::pin);
+    }
+
+    pub fn unpin_files(&self) {
+        self.for_each_slot(|slot| slot.unpin(&self.files.cache));
+    }
+
+    pub fn close_cached_files(&self) {
+        self.for_each_slot(FileSlot::close_unless_pinned);
+    }
+
+    fn for_each_slot(&self, change: impl Fn(&mut FileSlot)) {
+        change(&mut lock(&self.log).open);
+        let indexes = &mut *lock(&self.indexes);
+        [&mut indexes.offset.file, &mut indexes.time.file, &mut indexes.txn.file].into_iter().for_each(change);
+    }
+
     pub fn close_log_file(&self) {
-        lock(&self.log).open = None;
+        lock(&self.log).open.close();
     }
 
     /// Closes every file that is open. Pending index entries stay in memory.
@@ -590,6 +649,15 @@ impl Segment {
     /// Aborted transactions of this segment.
     pub fn aborted(&self) -> Result<Arc<Vec<AbortedTxn>>, StorageError> {
         self.with_indexes(|ix, files| ix.txn.entries(files))
+    }
+}
+
+impl Drop for Segment {
+    fn drop(&mut self) {
+        let mut deleted = lock(&self.files.deleted);
+        if deleted.get(&self.base_offset).is_some_and(|owner| owner.strong_count() == 0) {
+            deleted.remove(&self.base_offset);
+        }
     }
 }
 

@@ -1,5 +1,5 @@
 //! An immutable view of a log, which its owner publishes after each change. Reading takes no lock of the writer; a view
-//! stays usable (files and all) after its segments were deleted.
+//! stays usable after its segments were deleted, until their files are removed. Then its reads fail.
 //!
 //! A read yields a *plan*: bytes that are in memory, or a range of a file, for the caller to send. A plan has no
 //! unchecked bytes (`check`), and ends before a lost offset.

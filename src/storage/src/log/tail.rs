@@ -3,12 +3,14 @@
 //!
 //! Each log has one [`Tail`], written by its owner and read by any thread; its lock is held for a few instructions. The
 //! [`TailCache`] of a node takes back the bytes of the oldest batches, of whatever log, once the budget is spent.
-//! Positions stay.
+//! Positions stay. The cache has no lock, because every append of the node passes it.
 
 use super::files::lock;
 use bytes::Bytes;
+use crossbeam_queue::SegQueue;
 use smallvec::SmallVec;
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 /// Batches whose positions are kept per log.
@@ -150,44 +152,34 @@ struct Admitted {
     pinned: usize,
 }
 
-#[derive(Debug, Default)]
-struct CacheState {
-    queue: VecDeque<Admitted>,
-    pinned: usize,
-}
-
 /// The budget of a node for bytes at the tails of its logs.
 #[derive(Debug)]
 pub struct TailCache {
     limit: usize,
-    state: Mutex<CacheState>,
+    oldest_first: SegQueue<Admitted>,
+    pinned: AtomicUsize,
 }
 
 impl TailCache {
     /// At most `limit` bytes are pinned; 0 keeps none.
     pub fn new(limit: usize) -> TailCache {
-        TailCache { limit, state: Mutex::default() }
+        TailCache { limit, oldest_first: SegQueue::new(), pinned: AtomicUsize::new(0) }
     }
 
     /// Returns the pinned bytes, as the appenders have declared them.
     pub fn pinned(&self) -> usize {
-        lock(&self.state).pinned
+        self.pinned.load(Ordering::Relaxed)
     }
 
     fn admit(&self, tail: &Arc<Tail>, serial: u64, pinned: usize) {
-        let mut evicted: SmallVec<[Admitted; 4]> = SmallVec::new();
+        // Counted before another thread can find the entry and subtract it.
+        self.pinned.fetch_add(pinned, Ordering::Relaxed);
+        self.oldest_first.push(Admitted { tail: tail.clone(), serial, pinned });
+        while self.pinned() > self.limit
+            && let Some(oldest) = self.oldest_first.pop()
         {
-            let mut state = lock(&self.state);
-            state.queue.push_back(Admitted { tail: tail.clone(), serial, pinned });
-            state.pinned += pinned;
-            while state.pinned > self.limit {
-                let Some(oldest) = state.queue.pop_front() else { break };
-                state.pinned -= oldest.pinned;
-                evicted.push(oldest);
-            }
-        }
-        for old in evicted {
-            old.tail.forget_bytes(old.serial);
+            self.pinned.fetch_sub(oldest.pinned, Ordering::Relaxed);
+            oldest.tail.forget_bytes(oldest.serial);
         }
     }
 }

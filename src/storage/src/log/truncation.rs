@@ -67,6 +67,7 @@ impl Log {
         let mut later = self.segments[kept..].iter().rev().filter(|segment| segment.size() > 0);
         let renamed = later.try_for_each(|segment| {
             // The truncation still reads it.
+            segment.pin_files();
             segment.log_file().map_err(|e| segment.error(e))?;
             rename_aside(&self.files, segment.base_offset)?;
             self.files.storage.sync_dir(&self.files.dir()).map_err(|e| self.files.error("", e))

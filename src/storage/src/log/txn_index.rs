@@ -4,6 +4,7 @@
 //! Owned by the segment's mutex. Entries are read into memory on first use; aborted transactions are few.
 
 use super::files::{LogFiles, remove_if_exists};
+use super::open_files::FileSlot;
 use super::producers::CompletedTxn;
 use ottla_base::storage::{File, OpenMode};
 use std::io;
@@ -68,7 +69,7 @@ impl AbortedTxn {
 pub(crate) struct TxnIndex {
     name: String,
     exists: bool,
-    file: Option<Arc<dyn File>>,
+    pub file: FileSlot,
     loaded: Option<Arc<Vec<AbortedTxn>>>,
     /// `loaded` is right, and the file may not be.
     is_unwritten: bool,
@@ -76,16 +77,16 @@ pub(crate) struct TxnIndex {
 
 impl TxnIndex {
     pub fn new(name: String, exists: bool) -> TxnIndex {
-        TxnIndex { name, exists, file: None, loaded: None, is_unwritten: false }
+        TxnIndex { name, exists, file: FileSlot::default(), loaded: None, is_unwritten: false }
     }
 
     fn open(&mut self, files: &LogFiles) -> io::Result<Arc<dyn File>> {
-        if let Some(file) = &self.file {
-            return Ok(file.clone());
+        if let Some(file) = self.file.get() {
+            return Ok(file);
         }
         let file = files.open(&self.name, OpenMode::Create)?;
         self.exists = true;
-        self.file = Some(file.clone());
+        self.file.set(file.clone(), &files.cache);
         Ok(file)
     }
 
@@ -97,8 +98,13 @@ impl TxnIndex {
         if self.exists { self.open(files).map(Some) } else { Ok(None) }
     }
 
+    /// As [`Self::file_to_sync`], but never creates the file: the segment may have been deleted meanwhile.
+    pub fn existing_file(&self, files: &LogFiles) -> io::Result<Option<Arc<dyn File>>> {
+        self.exists.then(|| self.file.get().map_or_else(|| files.open(&self.name, OpenMode::ReadWrite), Ok)).transpose()
+    }
+
     pub fn close(&mut self) {
-        self.file = None;
+        self.file.close();
         self.loaded.take_if(|_| !self.is_unwritten);
     }
 
@@ -120,7 +126,7 @@ impl TxnIndex {
         if self.exists {
             remove_if_exists(files.storage.as_ref(), &files.path(&self.name))?;
             self.exists = false;
-            self.file = None;
+            self.file.close();
         }
         Ok(())
     }

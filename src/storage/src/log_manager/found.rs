@@ -227,6 +227,6 @@ impl LogManager {
             }
             known.push(checkpoints);
         }
-        Ok((LogManager { dirs: known }, found))
+        Ok((LogManager::new(known.into_iter().map(Box::new).enumerate().collect()), found))
     }
 }

@@ -36,26 +36,39 @@ use crate::log_dirs::names::{DirKind, log_dir_name, suffixed_dir_name};
 use ottla_base::rng::Rng;
 use ottla_base::storage::Storage;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::DerefMut;
 use std::path::{Path, PathBuf};
 
 /// Values by the index of a log directory.
 pub type ByDirectory<T> = BTreeMap<usize, T>;
 
-/// The checkpoints and shutdown markers of all log directories.
+/// The checkpoints and shutdown markers of log directories. `D` owns those of one directory, or is the guard of their
+/// lock: a node locks only the directories that an operation needs, so that a slow disk does not delay the others.
 #[derive(Debug)]
-pub struct LogManager {
-    dirs: Vec<LogCheckpoints>,
+pub struct LogManager<D = Box<LogCheckpoints>> {
+    dirs: ByDirectory<D>,
 }
 
 impl LogManager {
-    /// Returns the checkpoints of a directory.
+    /// Returns the checkpoints of all directories, in their order.
+    pub fn into_directories(self) -> impl Iterator<Item = LogCheckpoints> {
+        self.dirs.into_values().map(|known| *known)
+    }
+}
+
+impl<D: DerefMut<Target = LogCheckpoints>> LogManager<D> {
+    pub fn new(dirs: ByDirectory<D>) -> LogManager<D> {
+        LogManager { dirs }
+    }
+
+    /// Returns the checkpoints of a directory. Precondition, as for all methods: it is one of this manager's.
     pub fn of(&mut self, directory: usize) -> &mut LogCheckpoints {
-        &mut self.dirs[directory]
+        self.dirs.get_mut(&directory).unwrap_or_else(|| unreachable!("log directory {directory} is not locked"))
     }
 
     /// Calls [`LogCheckpoints::enter`] for all directories. Returns those where no log may be opened yet, and why.
     pub fn enter(&mut self, storage: &dyn Storage) -> ByDirectory<StorageError> {
-        let entered = self.dirs.iter_mut().enumerate().map(|(directory, known)| (directory, known.enter(storage)));
+        let entered = self.dirs.iter_mut().map(|(directory, known)| (*directory, known.enter(storage)));
         entered.filter_map(|(directory, entered)| Some((directory, entered.err()?))).collect()
     }
 

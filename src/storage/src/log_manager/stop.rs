@@ -1,6 +1,6 @@
 //! A clean shutdown: sync all logs, write the checkpoints, and last the marker that the next start looks for.
 
-use super::checkpoints::Checkpoint;
+use super::checkpoints::{Checkpoint, LogCheckpoints};
 use super::{ByDirectory, KnownLog, LogManager};
 use crate::log::{Log, StorageError};
 use crate::log_dirs::Offsets;
@@ -8,6 +8,7 @@ use crate::log_dirs::checkpoints;
 use ottla_base::clock::Now;
 use ottla_base::storage::Storage;
 use std::collections::BTreeSet;
+use std::ops::DerefMut;
 
 /// From this many logs on, the whole file system is synced first, which speeds up the sync of each log.
 const MANY: usize = 100;
@@ -24,7 +25,7 @@ pub trait Logs {
     fn each(&mut self, act: &(dyn Fn(&mut Log, Now) -> Result<(), StorageError> + Sync)) -> BTreeSet<usize>;
 }
 
-impl LogManager {
+impl<D: DerefMut<Target = LogCheckpoints>> LogManager<D> {
     /// Closes all logs. A directory was closed cleanly if all of its logs and its checkpoints say so, none of the
     /// `unserved` ones in it still needs its recovery, and it is not among `unclean`, which are out of service. Returns
     /// what could not be written.
@@ -44,7 +45,7 @@ impl LogManager {
                 log.release_idle();
                 Ok(())
             });
-            for known in &self.dirs {
+            for known in self.dirs.values() {
                 let _ = storage.sync_all(known.dir());
             }
         }
@@ -53,7 +54,7 @@ impl LogManager {
         let mut failed =
             self.checkpoint(storage, &[Checkpoint::LogStart, Checkpoint::RecoveryPoint], |c| logs.offsets(c));
         failed.extend(self.checkpoint(storage, &[Checkpoint::HighWatermark], |c| logs.offsets(c)));
-        for (directory, known) in self.dirs.iter().enumerate() {
+        for (&directory, known) in &self.dirs {
             if !unclean.contains(&directory)
                 && !failed.contains_key(&directory)
                 && let Err(error) = checkpoints::write_clean_shutdown(storage, known.dir(), broker_epoch)

@@ -3,12 +3,13 @@
 //! A power cut could bring a truncated tail back amid later appends. Each log is synced before its first append; until
 //! then, a marker in the directory tells the next process to do so.
 
-use super::checkpoints::Checkpoint;
+use super::checkpoints::{Checkpoint, LogCheckpoints};
 use super::{ByDirectory, LogManager};
 use crate::log::StorageError;
 use crate::log_dirs::Offsets;
 use ottla_base::storage::Storage;
 use std::collections::BTreeSet;
+use std::ops::DerefMut;
 
 /// Permission to truncate logs. Hand it back once they are truncated and synced, or have failed. Until then no
 /// checkpoint is written, since it would restore the old offsets.
@@ -18,7 +19,7 @@ pub struct Truncation {
     cuts: ByDirectory<Offsets>,
 }
 
-impl LogManager {
+impl<D: DerefMut<Target = LogCheckpoints>> LogManager<D> {
     /// Lowers the checkpoints of logs that are about to be truncated to these offsets, since the old values do not hold
     /// for the records that replace the tail. (Start offset and high watermark are higher only after an unclean
     /// election.) After an error, returned with its directory, nothing may be truncated.

@@ -695,7 +695,8 @@ fn run(seed: u64, bug: Option<Bug>) -> BTreeSet<&'static str> {
 
 #[test]
 fn nothing_is_lost_between_the_disks_and_a_failing_store() {
-    let seeds = Seeds::by_default(SEEDS);
+    // Few seeds delete an abandoned history.
+    let seeds = Seeds::by_default(SEEDS).with_kept([119]);
     let each = seeds.run(|seed| Ok(run(seed, None)));
     assert!(
         20 * each.iter().filter(|seen| seen.is_empty()).count() <= each.len().max(20),

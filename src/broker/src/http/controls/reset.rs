@@ -32,7 +32,7 @@ use crate::http::{Answer, Fields, Refusal};
 use crate::node::Node;
 use crate::node::controls::Controls;
 use crate::time::Instant;
-use parking_lot::Mutex;
+use ottla_base::sync::Mutex;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;

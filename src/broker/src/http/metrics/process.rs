@@ -2,8 +2,8 @@
 
 use super::page::{Gauge, Page};
 use ottla_base::clock::Now;
+use ottla_base::sync::Mutex;
 use ottla_os::{limits, usage};
-use parking_lot::Mutex;
 use std::fmt;
 use tokio::runtime::Handle;
 

@@ -293,7 +293,7 @@ fn broker(page: &mut Page<'_>, node: &Node, image: &MetadataImage) -> fmt::Resul
         "Log directories that have failed and are offline.",
         offline.count() as f64,
     )?;
-    let cache = node.fetch_sessions.lock();
+    let cache = &node.fetch_sessions;
     page.gauge(
         "kafka.server:FetchSessionCache:NumIncrementalFetchSessions",
         "Cached fetch sessions.",

@@ -12,8 +12,8 @@ use crate::server::admin_client::alive_brokers;
 use crate::server::admin_client::offsets::{self, Group};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
+use ottla_base::sync::Mutex;
 use ottla_metadata::acl::{Operation, Resource};
-use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::sync::Arc;
 

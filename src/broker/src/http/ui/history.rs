@@ -5,7 +5,7 @@ use crate::node::Node;
 use crate::server::admin_client::alive_brokers;
 use crate::server::admin_client::offsets;
 use crate::time;
-use parking_lot::Mutex;
+use ottla_base::sync::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

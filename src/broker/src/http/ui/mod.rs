@@ -35,8 +35,8 @@ mod transactions;
 
 use super::{Answer, Refusal, User, diagnoses};
 use crate::node::Node;
+use ottla_base::sync::Mutex;
 use ottla_net::task::boxed;
-use parking_lot::Mutex;
 use serde_json::Value;
 use std::sync::Arc;
 use tokio::runtime::Handle;

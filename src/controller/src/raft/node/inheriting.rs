@@ -27,6 +27,11 @@ impl RaftNode {
         inheritance::end_offset_of(marker.index, marker.term).is_some() && self.log.end_offset() == marker.end_offset
     }
 
+    /// Whether the leader's snapshot has replaced the log, and [`RaftNode::process`] has not returned it yet.
+    pub(crate) fn has_unreported_snapshot(&self) -> bool {
+        self.inherited.is_some()
+    }
+
     /// Adapts a valid message to inherited logs. Returns what to pass to raft-rs, if anything.
     pub(super) fn adapt_to_inheritance(
         &mut self,

@@ -28,6 +28,8 @@ pub(super) struct Unsynced {
     pub(super) synced: u64,
     /// When the running sync began.
     begun_ms: Option<u64>,
+    /// How long the voter has been unable to notice the end of the running sync.
+    discounted_ms: u64,
     /// The duration of the last sync.
     taken_ms: u64,
     /// Held messages, each with the `Ready` that must be synced before it is sent.
@@ -63,6 +65,11 @@ impl Unsynced {
         self.begun_ms.is_some()
     }
 
+    /// Does not count `ms` towards the timeout of the running sync.
+    pub(super) fn discount(&mut self, ms: u64) {
+        self.discounted_ms = self.discounted_ms.saturating_add(ms);
+    }
+
     /// Holds back messages that may be sent only after the preceding writes are synced.
     pub(super) fn hold(&mut self, messages: Vec<Message>, out: &mut Vec<Message>) {
         for message in messages {
@@ -96,6 +103,7 @@ impl RaftNode {
             return None;
         }
         self.unsynced.begun_ms = Some(now.mono_ms);
+        self.unsynced.discounted_ms = 0;
         Some(NodeSync { file: self.entry_log.begin_sync(), through: self.unsynced.written })
     }
 
@@ -121,7 +129,7 @@ impl RaftNode {
         else {
             return;
         };
-        let waited_ms = now.mono_ms.saturating_sub(begun_ms);
+        let waited_ms = now.mono_ms.saturating_sub(begun_ms).saturating_sub(self.unsynced.discounted_ms);
         if waited_ms > self.params.election_ms_max().max(TIMES_MAX * self.unsynced.taken_ms) {
             tracing::warn!(
                 "A sync of the metadata log has not finished after {waited_ms} ms. This controller resigns as the \

@@ -97,7 +97,7 @@ fn follow_up_to(broker: &mut Following, shown: &ServedLog, committed: i64, ms: u
             Step::Wait { .. } => continue,
             step => panic!("{step:?}"),
         };
-        let leader = shown.leader_id(now.mono_ms);
+        let leader = shown.leader_id_for(question.leader_epoch, now.mono_ms);
         let mut content = shown.read(&question, 1 << 20, now.mono_ms);
         if let Ok(ObserverFetchResult::Records { high_watermark, .. }) = &mut content {
             *high_watermark = committed;
@@ -152,6 +152,23 @@ fn a_controller_that_stands_still_shows_nobody_who_leads() {
     assert_eq!(leader.leader_id(6_500), -1);
     leader.silence_ms_max = None;
     assert_eq!(leader.leader_id(6_500), 2, "there is nobody else");
+}
+
+#[test]
+fn a_deposed_leader_that_stays_busy_does_not_stop_a_broker() {
+    let mut broker = following(&SimStorage::new());
+    follow(&mut broker, &shown(2, 4, &[(3, 2), (4, 3)]), 0).unwrap();
+    let mut former = shown(1, 3, &[(3, 2)]);
+    former.silence_ms_max = Some(1_000);
+    for ms in (1..=30_u64).map(|second| second * 1_000) {
+        former.last_poll.record_late(ms);
+        former.last_poll.record(ms);
+        follow(&mut broker, &former, ms).unwrap();
+        assert_eq!(broker.leader().epoch, 4);
+        assert_eq!(former.leader_id_for(3, ms), 1, "brokers of its own epoch stay with it");
+    }
+    former.last_poll.record(32_000);
+    assert_eq!(former.leader_id_for(4, 32_000), 1, "it has had the time to check its quorum");
 }
 
 #[test]

@@ -82,6 +82,25 @@ impl SlowQuorum {
         answered
     }
 
+    /// Keeps the threads of the `busy` voters computing for `ms`, while their keep-alive messages are repeated.
+    fn compute(&mut self, busy: &[usize], ms: u64) {
+        let end = self.now + ms;
+        let mut messages = Vec::new();
+        for index in busy {
+            self.nodes[*index].busy_until = end + STEP_MS;
+            messages.extend(self.nodes[*index].core.node().keep_alive_messages());
+        }
+        while self.now < end {
+            self.step();
+            for message in messages.iter().filter(|_| self.now.is_multiple_of(100)) {
+                self.nodes[message.to as usize - 1].inbox.push(message.clone());
+            }
+        }
+        for index in busy {
+            self.nodes[*index].core.was_late(now(end));
+        }
+    }
+
     fn leader(&self) -> Option<usize> {
         self.nodes.iter().position(|node| node.core.is_active())
     }
@@ -183,4 +202,40 @@ fn a_leader_whose_disk_hangs_leaves_it_to_the_others() {
         }
         assert!(quorum.decide(3, 100).is_some(), "{seed}");
     }
+}
+
+#[test]
+fn long_decisions_and_replays_cause_no_election() {
+    for (seed, ms) in (0..20).zip([600, 6_000].into_iter().cycle()) {
+        let mut quorum = SlowQuorum::new(seed, [1; 3]);
+        quorum.elect(500).unwrap();
+        (0..20).for_each(|_| drop(quorum.step()));
+        let leader = quorum.leader().unwrap();
+        let term = quorum.nodes[leader].core.node().term();
+        for busy in [&[leader][..], &[(leader + 1) % 3, (leader + 2) % 3], &[0, 1, 2]] {
+            quorum.compute(busy, ms);
+            quorum.step();
+            for node in quorum.nodes.iter_mut().map(|node| node.core.node()) {
+                assert_eq!((node.term(), node.leader_id()), (term, Some(leader as i32 + 1)), "{seed} {busy:?}");
+            }
+        }
+        assert!(quorum.decide(1, 100).is_some(), "{seed}");
+    }
+}
+
+#[test]
+fn keep_alive_messages_commit_nothing() {
+    let mut quorum = SlowQuorum::new(1, [1; 3]);
+    quorum.elect(500).unwrap();
+    (0..20).for_each(|_| drop(quorum.step()));
+    let leader = quorum.leader().unwrap();
+    let committed = quorum.nodes[leader].core.image().last_offset();
+    // The followers write the entry, but never sync it.
+    quorum.sync_ms = [1 << 40; 3];
+    quorum.sync_ms[leader] = 1;
+    assert_eq!(quorum.decide(1, 50), None);
+    quorum.compute(&[(leader + 1) % 3, (leader + 2) % 3], 1_000);
+    quorum.compute(&[leader], 1_000);
+    quorum.step();
+    assert!(quorum.nodes.iter().all(|node| node.core.image().last_offset() == committed));
 }

@@ -12,6 +12,9 @@ use ottla_record::generated::group::OffsetCommitValue;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+/// The capacity that the queue of uncommitted changes keeps after a burst.
+const UNCOMMITTED_CAPACITY: usize = 256;
+
 /// One committed offset (`OffsetAndMetadata`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetAndMetadata {
@@ -37,7 +40,8 @@ impl OffsetAndMetadata {
         OffsetAndMetadata {
             offset: value.offset,
             leader_epoch: value.leader_epoch.max(-1),
-            metadata: value.metadata.into(),
+            // Most clients send no text, and the default needs no allocation.
+            metadata: if value.metadata.is_empty() { Arc::default() } else { value.metadata.into() },
             commit_timestamp_ms: value.commit_timestamp,
             expire_timestamp_ms: (value.expire_timestamp != -1).then_some(value.expire_timestamp),
             topic_id: value.topic_id,
@@ -57,7 +61,8 @@ fn count<V>(topics: &Topics<V>) -> usize {
 /// All offsets of a shard.
 #[derive(Debug, Default)]
 pub struct OffsetStore {
-    stable: Groups<Versioned<OffsetAndMetadata>>,
+    /// The values are boxed because about half of the slots of a B-tree are empty, and more for a small topic.
+    stable: Groups<Box<Versioned<OffsetAndMetadata>>>,
     /// Offsets of open transactions, by producer.
     transactional: BTreeMap<i64, Groups<OffsetAndMetadata>>,
     /// The index of `transactional`: the producers that have an open offset, by partition.
@@ -206,6 +211,9 @@ impl OffsetStore {
             }
             self.vacate(&group, &topic, partition);
         }
+        if self.uncommitted.is_empty() {
+            self.uncommitted.shrink_to(UNCOMMITTED_CAPACITY);
+        }
     }
 
     fn put_stable(
@@ -247,7 +255,7 @@ impl OffsetStore {
 
     fn vacate(&mut self, group: &str, topic: &str, partition: i32) {
         let value = self.stable.get(group).and_then(|topics| topics.get(topic)).and_then(|p| p.get(&partition));
-        if value.is_some_and(Versioned::is_vacant) {
+        if value.is_some_and(|value| value.is_vacant()) {
             prune(&mut self.stable, group, topic, partition);
         }
     }
@@ -293,4 +301,27 @@ fn prune<V>(groups: &mut Groups<V>, group: &str, topic: &str, partition: i32) ->
         }
     }
     removed
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_committed_offset_keeps_no_buffer_and_no_empty_text() {
+        for count in [1_000, 10_000] {
+            let mut store = OffsetStore::default();
+            for partition in 0..count {
+                let value = OffsetAndMetadata::from_record(partition.into(), OffsetCommitValue::default());
+                store.put(partition.into(), "group", "topic", partition, Some(value));
+            }
+            store.commit(count.into());
+
+            let bytes: usize = store.stable["group"]["topic"].values().map(|value| value.bytes()).sum();
+            assert!(bytes <= 104 * count as usize, "{bytes} bytes for {count} offsets");
+            let texts = store.of_group("group", View::Committed).map(|(_, _, value)| value.metadata.as_ptr());
+            assert_eq!(BTreeSet::from_iter(texts).len(), 1);
+            assert!(store.uncommitted.capacity() <= UNCOMMITTED_CAPACITY);
+        }
+    }
 }

@@ -36,6 +36,10 @@ impl<V> Versioned<V> {
             self.committed = value;
             return false;
         }
+        if self.pending.is_empty() {
+            // Usually only one change is pending, and `push` would allocate for four.
+            self.pending.reserve_exact(1);
+        }
         self.pending.push((offset, value));
         true
     }
@@ -46,6 +50,16 @@ impl<V> Versioned<V> {
         if let Some((_, value)) = self.pending.drain(..done).next_back() {
             self.committed = value;
         }
+        if self.pending.is_empty() {
+            // Most values are at rest, and the buffer would double their size.
+            self.pending = Vec::new();
+        }
+    }
+
+    /// The size of this value and of its buffer.
+    #[cfg(test)]
+    pub fn bytes(&self) -> usize {
+        size_of::<Self>() + self.pending.capacity() * size_of::<(i64, Option<V>)>()
     }
 
     /// Whether neither view has a value, nor ever had since.

@@ -6,12 +6,13 @@
 use super::ReplicaManager;
 use crate::replica::Replica;
 use ottla_base::clock::Now;
+use ottla_base::sync::Mutex;
 use ottla_replication::partition::FetchPosition;
 use ottla_storage::log::{Damage, Log, StorageError};
 use ottla_storage::log_dirs::checkpoints::Offsets;
 use ottla_storage::log_manager::{ByDirectory, Checkpoint, KnownLog, Logs};
-use parking_lot::Mutex;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Threads that close or truncate logs at once.
@@ -23,10 +24,10 @@ impl ReplicaManager {
         self.checkpoint(&[Checkpoint::HighWatermark]);
     }
 
-    /// Lets the replicas store that they are in the ISR while another one is not.
-    pub fn note_in_sync(&self) {
+    /// Lets the replicas of a directory store that they are in the ISR while another one is not.
+    pub fn note_in_sync(&self, directory: usize) {
         let is_in_service = |replica: &&Arc<Replica>| !self.directories.is_out_of_service(replica);
-        self.all().iter().filter(is_in_service).for_each(|replica| replica.note_in_sync());
+        self.all_in(directory).iter().filter(is_in_service).for_each(|replica| replica.note_in_sync());
     }
 
     /// Writes `recovery-point-offset-checkpoint` where it changed, after `log-start-offset-checkpoint`.
@@ -40,7 +41,13 @@ impl ReplicaManager {
     }
 
     fn checkpoint(&self, which: &[Checkpoint]) {
-        let failed = self.logs.lock().checkpoint(&*self.storage, which, |checkpoint| self.offsets(checkpoint));
+        self.directories.indexes().for_each(|directory| self.checkpoint_in(directory, which));
+    }
+
+    /// Writes the checkpoints `which` of one directory if they have changed. They are in the order of [`Checkpoint::ALL`].
+    pub fn checkpoint_in(&self, directory: usize, which: &[Checkpoint]) {
+        let offsets = |checkpoint| self.offsets(checkpoint, directory..directory + 1);
+        let failed = self.logs([directory]).checkpoint(&*self.storage, which, offsets);
         failed.iter().for_each(|(directory, error)| self.checkpoint_failed(*directory, error));
     }
 
@@ -49,11 +56,11 @@ impl ReplicaManager {
         let directory = self.directories.index_of(replica.directory());
         let is_written = || {
             let written =
-                self.logs.lock().of(directory).get(&*self.storage, Checkpoint::RecoveryPoint, &name_of(replica));
+                self.logs([directory]).of(directory).get(&*self.storage, Checkpoint::RecoveryPoint, &name_of(replica));
             matches!(written, Ok(Some(written)) if written >= offset)
         };
         if !is_written() {
-            self.checkpoint_recovery_points();
+            self.checkpoint_in(directory, &[Checkpoint::LogStart, Checkpoint::RecoveryPoint]);
         }
         is_written()
     }
@@ -70,10 +77,15 @@ impl ReplicaManager {
                      space and health."
                 ))
             };
+        let directories = || -> BTreeSet<usize> {
+            cuts.iter().map(|(replica, ..)| self.directories.index_of(replica.directory())).collect()
+        };
+        let locked = directories();
         // The lock is held until the logs are truncated, so that no checkpoint brings back the offsets that were
         // lowered.
-        let logs = &mut *self.logs.lock();
-        if lower_cleaned().is_err() {
+        let logs = &mut self.logs(locked.iter().copied());
+        // A replica may have moved before its directory was locked.
+        if directories() != locked || lower_cleaned().is_err() {
             return false;
         }
         let mut offsets = ByDirectory::<Offsets>::new();
@@ -132,9 +144,9 @@ impl ReplicaManager {
         true
     }
 
-    /// The offsets that `checkpoint` should have now, for each directory in service.
-    fn offsets(&self, checkpoint: Checkpoint) -> ByDirectory<Offsets> {
-        let in_service = (0..self.directories.all().len()).filter(|directory| !self.directories.is_offline(*directory));
+    /// The offsets that `checkpoint` should have now, for each of `directories` that is in service.
+    fn offsets(&self, checkpoint: Checkpoint, directories: Range<usize>) -> ByDirectory<Offsets> {
+        let in_service = directories.clone().filter(|directory| !self.directories.is_offline(*directory));
         let mut out: ByDirectory<Offsets> = in_service.map(|directory| (directory, Offsets::new())).collect();
         let mut say = |directory: usize, name: (String, i32), value: i64| {
             if let Some(offsets) = out.get_mut(&directory) {
@@ -148,7 +160,7 @@ impl ReplicaManager {
         for ((_, index), failed) in self.failed.read().iter() {
             say(failed.known.directory, (failed.topic.to_string(), *index), failed.known.says(checkpoint));
         }
-        for replica in self.all() {
+        for replica in directories.flat_map(|directory| self.all_in(directory)) {
             // The published view can be read without locking the partition.
             let value = match checkpoint {
                 Checkpoint::LogStart => replica.view().log.log_start_offset,
@@ -180,7 +192,8 @@ impl ReplicaManager {
         let mut unserved: Vec<KnownLog> = self.failed.read().values().map(|failed| failed.known).collect();
         unserved.extend(self.found.lock().values());
         let mut closing = Closing { manager: self, replicas: self.all() };
-        let failed = self.logs.lock().stop(&*self.storage, &mut closing, unclean, &unserved, broker_epoch);
+        let failed =
+            self.logs(self.directories.indexes()).stop(&*self.storage, &mut closing, unclean, &unserved, broker_epoch);
         for error in failed.values() {
             tracing::error!(
                 "Cannot close a log directory cleanly: {error}. The next startup recovers its logs as after a crash, \
@@ -202,7 +215,7 @@ impl Logs for Closing<'_> {
     }
 
     fn offsets(&mut self, checkpoint: Checkpoint) -> ByDirectory<Offsets> {
-        self.manager.offsets(checkpoint)
+        self.manager.offsets(checkpoint, self.manager.directories.indexes())
     }
 
     fn each(&mut self, act: &(dyn Fn(&mut Log, Now) -> Result<(), StorageError> + Sync)) -> BTreeSet<usize> {

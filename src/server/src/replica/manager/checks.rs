@@ -22,8 +22,11 @@ impl ReplicaManager {
     /// Begins a pass over everything, if it is time for one.
     pub fn scrub_if_due(&self) {
         let checked_ms = &self.scrub.all_checked_mono_ms;
-        if self.clock.now().mono_ms.saturating_sub(checked_ms.load(Ordering::Relaxed)) >= PASS_INTERVAL_MS {
-            checked_ms.store(u64::MAX, Ordering::Relaxed);
+        let last_ms = checked_ms.load(Ordering::Relaxed);
+        // The retention checks of several directories may get here at once.
+        if self.clock.now().mono_ms.saturating_sub(last_ms) >= PASS_INTERVAL_MS
+            && checked_ms.swap(u64::MAX, Ordering::Relaxed) != u64::MAX
+        {
             self.scrub.all_are_due.notify_one();
         }
     }

@@ -2,22 +2,29 @@
 
 use super::ReplicaManager;
 use crate::replica::Replica;
+use crate::replica::cleaner_state::Cleaned;
 use ottla_storage::log::StorageError;
 use ottla_storage::log::cleaner::AbortFlag;
 use ottla_storage::log_dirs::checkpoints::{self, Offsets};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
+type CleanedOffsets = BTreeMap<(String, i32), Cleaned>;
+
 impl ReplicaManager {
     /// A log has been cleaned up to `offset`, by a cleaning that `abort` belongs to.
     pub(in crate::replica) fn set_cleaned(&self, replica: &Replica, offset: i64, abort: Option<&AbortFlag>) {
-        let mut offsets = self.cleaner.offsets.lock();
-        // It may have been deleted meanwhile, and a topic of its name made anew. Or cut, and the offset says nothing of what came then.
-        if self.get(replica.topic_id, replica.index).is_none() || abort.is_some_and(AbortFlag::is_set) {
-            return;
-        }
-        offsets.insert((replica.topic.to_string(), replica.index), offset);
-        self.write_cleaner_checkpoint(&offsets, self.directories().index_of(replica.directory()));
+        let directory = self.directories().index_of(replica.directory());
+        self.update_cleaned_or_warn(directory, |offsets| {
+            // The log may have been deleted, moved or truncated meanwhile. Then the offset says nothing about its records.
+            let is_current = self.get(replica.topic_id, replica.index).is_some()
+                && self.directories().index_of(replica.directory()) == directory
+                && !abort.is_some_and(AbortFlag::is_set);
+            if is_current {
+                offsets.insert((replica.topic.to_string(), replica.index), Cleaned { directory, offset });
+            }
+            is_current
+        });
     }
 
     /// Logs are cut at these offsets, and what comes in place of the part that goes is dirty (`maybeTruncateCheckpoint`): taken for clean,
@@ -26,19 +33,28 @@ impl ReplicaManager {
         &self,
         cuts: impl Iterator<Item = (&'a Replica, i64)>,
     ) -> Result<(), StorageError> {
-        let mut offsets = self.cleaner.offsets.lock();
-        let mut lowered = self.cleaner.unwritten.lock().clone();
+        let mut by_directory = BTreeMap::<usize, Offsets>::new();
         for (replica, offset) in cuts {
             // A batch that holds the offset goes as a whole.
             let offset = offset.min(replica.view().log.log_end_offset);
-            if let Some(known) = offsets.get_mut(&(replica.topic.to_string(), replica.index))
-                && *known > offset
-            {
-                *known = offset;
-                lowered.insert(self.directories().index_of(replica.directory()));
-            }
+            let directory = self.directories().index_of(replica.directory());
+            by_directory.entry(directory).or_default().insert((replica.topic.to_string(), replica.index), offset);
         }
-        lowered.into_iter().try_for_each(|directory| self.write_cleaned(&offsets, directory))
+        // After an error the offsets of the other directories must still be lowered.
+        let mut result = Ok(());
+        for (directory, cuts) in by_directory {
+            result = result.and(self.update_cleaned(directory, |offsets| {
+                let mut is_lowered = false;
+                for (name, offset) in cuts {
+                    if let Some(known) = offsets.get_mut(&name).filter(|known| known.offset > offset) {
+                        known.offset = offset;
+                        is_lowered = true;
+                    }
+                }
+                is_lowered
+            }));
+        }
+        result
     }
 
     /// Partitions are gone. After an error the directory's checkpoint may still name them.
@@ -47,22 +63,22 @@ impl ReplicaManager {
         partitions: &BTreeSet<(String, i32)>,
         directory: usize,
     ) -> Result<(), StorageError> {
-        let mut offsets = self.cleaner.offsets.lock();
-        let known = offsets.len();
-        offsets.retain(|partition, _| !partitions.contains(partition));
-        let is_written = !self.cleaner.unwritten.lock().contains(&directory);
-        if offsets.len() == known && is_written { Ok(()) } else { self.write_cleaned(&offsets, directory) }
+        self.update_cleaned(directory, |offsets| partitions.iter().filter_map(|name| offsets.remove(name)).count() > 0)
     }
 
     /// A partition's log lies in another directory (`alterCheckpointDir`).
-    pub(in crate::replica) fn move_cleaned(&self, from: usize, to: usize) {
-        let offsets = self.cleaner.offsets.lock();
-        self.write_cleaner_checkpoint(&offsets, to);
-        self.write_cleaner_checkpoint(&offsets, from);
+    pub(in crate::replica) fn move_cleaned(&self, name: &(String, i32), from: usize, to: usize) {
+        self.update_cleaned_or_warn(to, |offsets| {
+            if let Some(cleaned) = offsets.get_mut(name) {
+                cleaned.directory = to;
+            }
+            true
+        });
+        self.update_cleaned_or_warn(from, |_| true);
     }
 
-    fn write_cleaner_checkpoint(&self, offsets: &BTreeMap<(String, i32), i64>, directory: usize) {
-        if let Err(error) = self.write_cleaned(offsets, directory) {
+    fn update_cleaned_or_warn(&self, directory: usize, change: impl FnOnce(&mut CleanedOffsets) -> bool) {
+        if let Err(error) = self.update_cleaned(directory, change) {
             tracing::warn!(
                 "Cannot write {}: {error}. Its offsets are out of date until the next write succeeds, so a restart may \
                  repeat some compaction. Check the disk's free space and health.",
@@ -72,23 +88,24 @@ impl ReplicaManager {
         }
     }
 
-    fn write_cleaned(&self, offsets: &BTreeMap<(String, i32), i64>, directory: usize) -> Result<(), StorageError> {
-        if self.directories().is_offline(directory) {
+    /// Applies `change`, and writes the directory's checkpoint if that returns true or the last write has failed.
+    fn update_cleaned(
+        &self,
+        directory: usize,
+        change: impl FnOnce(&mut CleanedOffsets) -> bool,
+    ) -> Result<(), StorageError> {
+        let mut is_unwritten = self.cleaner.unwritten[directory].lock();
+        let mut offsets = self.cleaner.offsets.lock();
+        *is_unwritten |= change(&mut offsets);
+        if !*is_unwritten || self.directories().is_offline(directory) {
             return Ok(());
         }
-        let here = self.names_in(directory);
-        let of_directory: Offsets = offsets
-            .iter()
-            .filter(|(name, _)| here.contains(*name))
-            .map(|(name, offset)| (name.clone(), *offset))
-            .collect();
+        let here = offsets.iter().filter(|(_, cleaned)| cleaned.directory == directory);
+        let here: Offsets = here.map(|(name, cleaned)| (name.clone(), cleaned.offset)).collect();
+        drop(offsets);
         let dir = self.directories().path(directory);
-        let written = checkpoints::write(&*self.storage, dir, checkpoints::CLEANER_OFFSET, &of_directory);
-        let mut unwritten = self.cleaner.unwritten.lock();
-        match written {
-            Ok(()) => unwritten.remove(&directory),
-            Err(_) => unwritten.insert(directory),
-        };
+        let written = checkpoints::write(&*self.storage, dir, checkpoints::CLEANER_OFFSET, &here);
+        *is_unwritten = written.is_err();
         written.map_err(|error| StorageError::new(dir.join(checkpoints::CLEANER_OFFSET), error))
     }
 

@@ -113,7 +113,7 @@ impl ReplicaManager {
     /// Syncs the renaming of partition directories and removes them from the checkpoints. Must be called before other
     /// logs of the same names are created.
     fn settle_gone(&self, gone: &ByDirectory<BTreeSet<(String, i32)>>) {
-        let failed = self.logs.lock().settle_gone(&*self.storage, gone);
+        let failed = self.logs(gone.keys().copied()).settle_gone(&*self.storage, gone);
         let uncleaned = gone.iter().filter_map(|(directory, partitions)| {
             let forgotten = self.forget_cleaned(partitions, *directory);
             forgotten.err().map(|error| (*directory, error))

@@ -91,7 +91,7 @@ impl ReplicaManager {
 
     fn begin_move(&self, replica: &Arc<Replica>, future: FoundFuture) -> Result<(), KafkaError> {
         let this = Move::new(replica, future);
-        let entered = self.logs().of(this.target).enter(&*self.storage).map_err(MoveError::Target);
+        let entered = self.logs([this.target]).of(this.target).enter(&*self.storage).map_err(MoveError::Target);
         if let Err(error) = entered.and_then(|()| self.open_future(&this, &mut this.future.lock())) {
             tracing::error!(
                 "Cannot start to move {} to {}: {error}. The replica stays in its current log directory. Check the \
@@ -135,6 +135,7 @@ impl ReplicaManager {
             producer_id_expiration_ms: self.producer_id_expiration_ms.load(Ordering::Relaxed),
             // What is copied is not what is read.
             cache: Arc::new(TailCache::new(0)),
+            file_cache: self.directories.file_cache(this.target),
             rng: self.rng.lock().fork(),
         };
         let now = self.clock.now();

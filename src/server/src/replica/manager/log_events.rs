@@ -1,4 +1,4 @@
-//! Acts on what happens to logs away from the manager: finished syncs, disk errors, too many producers.
+//! Acts on what happens to logs away from the manager: due and finished syncs, disk errors, too many producers.
 
 use super::{Key, Replica, ReplicaManager};
 use crate::replica::effects::{EffectRunner, LogOwner, Synced};
@@ -10,6 +10,20 @@ use std::sync::Arc;
 impl LogOwner for ReplicaManager {
     fn sync_target(&self, key: Key) -> Option<(Uuid, bool)> {
         self.get(key.0, key.1).map(|replica| (replica.directory(), replica.settings().flush_messages != i64::MAX))
+    }
+
+    fn flush_delay_ms(&self, key: Key) -> Option<u64> {
+        // Kafka's default (never) would leave a topic's `flush.ms` without effect, and is not taken literally.
+        let interval_ms = Some(self.config.logs.flush_scheduler_interval_ms).filter(|ms| *ms != i64::MAX)?;
+        interval_ms.saturating_sub(self.get(key.0, key.1)?.settings().flush_ms).try_into().ok()
+    }
+
+    fn on_flush_due(self: Arc<Self>, key: Key) {
+        if let Some(replica) = self.get(key.0, key.1)
+            && let Err(error) = replica.with_partition(|partition, now| partition.log_mut().maybe_flush(now))
+        {
+            self.report(&replica, &error);
+        }
     }
 
     fn on_synced(self: Arc<Self>, key: Key, token: FlushToken, result: std::io::Result<()>) -> Synced {

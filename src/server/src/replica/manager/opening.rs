@@ -17,8 +17,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 impl ReplicaManager {
-    /// The replica of a partition, with its log opened or created. `None` if the log cannot be opened.
-    pub(super) fn ensure(self: &Arc<Self>, change: &LocalPartition, image: &MetadataImage) -> Option<Arc<Replica>> {
+    /// The replica of a partition, with its log opened, or created in `directory`. `None` if the log cannot be opened.
+    pub(super) fn ensure(
+        self: &Arc<Self>,
+        change: &LocalPartition,
+        directory: usize,
+        image: &MetadataImage,
+    ) -> Option<Arc<Replica>> {
         let key = (change.topic_id, change.index);
         // A request that was given up may reach the controller after a later one, so a wrong assignment is corrected
         // whenever the metadata shows it.
@@ -30,7 +35,7 @@ impl ReplicaManager {
             }
             return Some(Arc::clone(replica));
         }
-        let mut known = self.known(change)?;
+        let mut known = self.known(change, directory)?;
         if self.directories.is_offline(known.directory) {
             let failed = FailedLog { topic: Arc::clone(&change.topic), known, was_open: false, lacked: false };
             self.failed.write().insert(key, failed);
@@ -104,7 +109,7 @@ impl ReplicaManager {
     }
 
     /// Returns what is known of a log that is about to be opened. `None` if this process must not open it.
-    fn known(&self, change: &LocalPartition) -> Option<KnownLog> {
+    fn known(&self, change: &LocalPartition, directory: usize) -> Option<KnownLog> {
         if let Some(failed) = self.failed.read().get(&(change.topic_id, change.index)) {
             return (!failed.was_open).then_some(failed.known);
         }
@@ -114,7 +119,12 @@ impl ReplicaManager {
             Some(found) => Some(found),
             None => self.adopt_future(change).ok()?,
         };
-        Some(found.unwrap_or_else(|| self.new_log(self.out_of_reach(change).unwrap_or_else(|| self.place(change)))))
+        // The directory may have failed since it was chosen.
+        let placed = || match self.directories.is_offline(directory) {
+            true => self.place(change, &mut self.replica_counts()),
+            false => directory,
+        };
+        Some(found.unwrap_or_else(|| self.new_log(self.out_of_reach(change).unwrap_or_else(placed))))
     }
 
     /// Marks a log that was found at the start as lost, if only its directory is left and there are other replicas.
@@ -170,7 +180,7 @@ impl ReplicaManager {
 
     fn open(&self, change: &LocalPartition, known: &KnownLog, config: LogConfig) -> Result<Log, LogError> {
         let name = (change.topic.to_string(), change.index);
-        self.logs.lock().prepare(&*self.storage, known, &name)?;
+        self.logs([known.directory]).prepare(&*self.storage, known, &name)?;
         if known.was_missing {
             self.note_recreated([name.clone()])?;
         }
@@ -182,6 +192,7 @@ impl ReplicaManager {
             is_replicated: change.partition.replicas.len() > 1,
             producer_id_expiration_ms: self.producer_id_expiration_ms.load(Ordering::Relaxed),
             cache: Arc::clone(&self.cache),
+            file_cache: self.directories.file_cache(known.directory),
             rng: self.rng.lock().fork(),
             ..OpenParams::default()
         };

@@ -10,10 +10,18 @@ use std::sync::atomic::Ordering;
 
 impl ReplicaManager {
     /// The directory for a new log: the one that AlterReplicaLogDirs asked for, else the one that the controller has
-    /// assigned, else the one with the fewest replicas.
-    pub(super) fn place(&self, change: &LocalPartition) -> usize {
+    /// assigned, else the one with the fewest replicas (`LogManager.nextLogDirs`). The new log is added to `counts`.
+    /// A log that has failed stays where it is.
+    pub(super) fn place(&self, change: &LocalPartition, counts: &mut [usize]) -> usize {
+        let failed = self.failed.read().get(&(change.topic_id, change.index)).map(|failed| failed.known.directory);
+        if let Some(directory) = failed.or_else(|| self.out_of_reach(change)) {
+            return directory;
+        }
         let found = self.moves.take_preferred(&change.topic, change.index).or_else(|| self.assigned_dir(change));
-        found.filter(|index| !self.directories.is_offline(*index)).unwrap_or_else(|| self.emptiest_dir())
+        let found = found.filter(|index| !self.directories.is_offline(*index));
+        let directory = found.unwrap_or_else(|| self.directories.choose(counts));
+        counts[directory] += 1;
+        directory
     }
 
     /// The directory where the controller believes a replica to be.
@@ -22,13 +30,10 @@ impl ReplicaManager {
         self.directories.all().iter().position(|dir| dir.id == assigned)
     }
 
-    /// The directory with the fewest replicas, as `LogManager.nextLogDirs`.
-    fn emptiest_dir(&self) -> usize {
-        let mut counts = vec![0usize; self.directories.all().len()];
-        for replica in self.replicas.read().values() {
-            counts[self.directories.index_of(replica.directory())] += 1;
-        }
-        self.directories.choose(&counts)
+    /// Returns the number of replicas in each directory.
+    pub(super) fn replica_counts(&self) -> Vec<usize> {
+        let replicas = self.replicas.read();
+        self.directories.all().iter().map(|dir| replicas.count_in(dir.id)).collect()
     }
 
     /// The offline directory that has, or may have, the log of a partition.

@@ -1,4 +1,4 @@
-//! Periodic work on all logs: retention, expiry of producers, and the syncs of `flush.ms`.
+//! Periodic work on all logs: retention and the expiry of producers.
 //!
 //! `boot/housekeeping.rs` keeps the time, and runs this work on the blocking pool.
 
@@ -10,7 +10,12 @@ use std::sync::Arc;
 impl ReplicaManager {
     /// Deletes what retention no longer keeps, on every replica.
     pub fn enforce_retention(self: &Arc<Self>) {
-        for replica in self.all() {
+        self.directories.indexes().for_each(|directory| self.check_retention(directory));
+    }
+
+    /// The same in one directory.
+    pub fn check_retention(self: &Arc<Self>, directory: usize) {
+        for replica in self.all_in(directory) {
             self.enforce_retention_of(&replica);
         }
     }
@@ -18,7 +23,7 @@ impl ReplicaManager {
     /// The same in a directory that lacks space. There the active segment goes too, if the log starts at its end, and
     /// so does what a repair has fetched.
     pub fn enforce_retention_in(self: &Arc<Self>, directory: usize) {
-        for replica in self.all().iter().filter(|replica| self.directories.index_of(replica.directory()) == directory) {
+        for replica in &self.all_in(directory) {
             self.enforce_retention_of(replica);
             let is_waiting = self.directories.lacks_space_for(replica);
             let deleted = replica.with_partition(|partition, now| {
@@ -71,22 +76,6 @@ impl ReplicaManager {
     pub fn remove_expired_producers(&self) {
         for replica in self.all() {
             replica.with_partition(|partition, now| partition.log_mut().remove_expired_producers(now));
-        }
-    }
-
-    /// Waits until `flush.ms` of some log has passed.
-    pub async fn flush_is_due(&self) {
-        self.effects.flush_deadline.passed(|| self.clock.now().mono_ms).await;
-    }
-
-    /// Starts the syncs of the logs whose `flush.ms` has passed.
-    pub fn flush_due(self: &Arc<Self>) {
-        for replica in self.all() {
-            if replica.settings().flush_ms != i64::MAX
-                && let Err(error) = replica.with_partition(|partition, now| partition.log_mut().maybe_flush(now))
-            {
-                self.report(&replica, &error);
-            }
         }
     }
 }

@@ -3,6 +3,7 @@
 //! Runs on the `metadata` thread, and on the threads that it starts to open many logs.
 
 use super::ReplicaManager;
+use crate::replica::work_queue::{self, Job};
 use ottla_metadata::changes::{LocalPartition, LocalReplicaChanges};
 use ottla_metadata::image::MetadataImage;
 use ottla_replication::partition::Leadership;
@@ -12,16 +13,21 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Threads that open logs at once: they wait for the disk more than they compute.
-const OPENERS: usize = 8;
-/// Partitions that are worth a thread of their own when many are opened.
-const SHARE_MIN: usize = 64;
+/// A partition, and whether this node leads it.
+type Role<'a> = (&'a LocalPartition, bool);
+
+/// The part of a log that has to be recovered.
+#[derive(Default)]
+struct Unflushed {
+    segments: usize,
+    bytes: u64,
+}
 
 impl ReplicaManager {
     /// Does what changed metadata asks of this node: deletes replicas, opens logs, leads and follows.
     pub fn apply(self: &Arc<Self>, local: &LocalReplicaChanges, image: &MetadataImage) {
         if !self.settled.load(Ordering::Relaxed) {
-            for error in self.logs.lock().enter(&*self.storage).values() {
+            for error in self.logs(self.directories.indexes()).enter(&*self.storage).values() {
                 tracing::warn!(
                     "Cannot remove the clean shutdown marker of a log directory: {error}. No log in that directory can \
                      be opened until a retry succeeds. Check the disk and its permissions."
@@ -32,13 +38,12 @@ impl ReplicaManager {
         if !self.settled.load(Ordering::Relaxed) {
             local.leaders.iter().chain(&local.followers).for_each(|change| self.take_back_stray(change));
         }
-        // Existing logs are opened in parallel. New ones are created in turn, each in the emptiest directory.
         let (known, new): (Vec<_>, Vec<_>) = local
             .leaders
             .iter()
             .map(|change| (change, true))
             .chain(local.followers.iter().map(|change| (change, false)))
-            .partition(|(change, _)| self.is_here(change));
+            .partition(|(change, _)| self.directory_of(change).is_some());
         if !self.settled.load(Ordering::Relaxed) {
             // A log in an offline directory, or one that was being moved, is not lost: the next start may find it.
             let on_their_way: BTreeSet<_> = self.moves.found_names().into_iter().collect();
@@ -52,19 +57,10 @@ impl ReplicaManager {
                      metadata log's disk."
                 );
             }
-            let counted = known.iter().map(|(it, _)| ((it.topic_id, it.index), self.segments_to_recover(it)));
-            self.recovery.begin(counted);
         }
-        let share = known.len().div_ceil(OPENERS).max(SHARE_MIN);
-        std::thread::scope(|scope| {
-            let mut shares = known.chunks(share);
-            let first = shares.next().unwrap_or_default();
-            for share in shares {
-                scope.spawn(move || share.iter().for_each(|(change, leads)| self.take_role(change, *leads, image)));
-            }
-            first.iter().for_each(|(change, leads)| self.take_role(change, *leads, image));
-        });
-        new.iter().for_each(|(change, leads)| self.take_role(change, *leads, image));
+        // Existing logs come first, because they count when new ones are placed.
+        self.open_existing(&known, image);
+        self.create_new(&new, image);
         if let Err(error) = self.recreated.lock().write_cut_short(&*self.storage) {
             tracing::warn!(
                 "Cannot record which logs have lost their ends: {error}. If the node restarts before it has reported \
@@ -74,25 +70,59 @@ impl ReplicaManager {
         }
     }
 
-    /// Whether a log of the partition is open, or was found at start.
-    fn is_here(&self, change: &LocalPartition) -> bool {
-        self.get(change.topic_id, change.index).is_some()
-            || self.found.lock().contains_key(&(change.topic.to_string(), change.index))
+    fn open_existing(self: &Arc<Self>, roles: &[Role<'_>], image: &MetadataImage) {
+        let sized: Vec<_> = roles.iter().map(|role| (*role, self.unflushed(role.0))).collect();
+        if !self.settled.load(Ordering::Relaxed) {
+            self.recovery.begin(sized.iter().map(|((it, _), unflushed)| ((it.topic_id, it.index), unflushed.segments)));
+        }
+        let jobs = sized.into_iter().map(|(role, unflushed)| Job {
+            directory: self.directory_of(role.0).unwrap_or(0),
+            bytes: unflushed.bytes,
+            item: role,
+        });
+        self.take_roles(jobs.collect(), image);
     }
 
-    /// Counts the segments of an unclean log from the one that has its recovery point.
-    fn segments_to_recover(&self, change: &LocalPartition) -> usize {
+    /// Chooses the directories in turn, so that the result does not depend on timing, and creates the logs in parallel.
+    fn create_new(self: &Arc<Self>, roles: &[Role<'_>], image: &MetadataImage) {
+        let mut counts = self.replica_counts();
+        let mut names = BTreeSet::new();
+        // A file system that ignores case has one directory for such names. The second log must find the first complete.
+        let (distinct, colliding): (Vec<_>, Vec<_>) = roles
+            .iter()
+            .map(|role| Job { directory: self.place(role.0, &mut counts), bytes: 0, item: *role })
+            .partition(|Job { item: (change, _), .. }| names.insert((change.topic.to_ascii_lowercase(), change.index)));
+        self.take_roles(distinct, image);
+        colliding.into_iter().for_each(|job| self.take_role(job.item, job.directory, image));
+    }
+
+    fn take_roles(self: &Arc<Self>, jobs: Vec<Job<Role<'_>>>, image: &MetadataImage) {
+        let threads = self.recovery_threads.load(Ordering::Relaxed);
+        work_queue::run(jobs, threads, |job| self.take_role(job.item, job.directory, image));
+    }
+
+    /// Returns the directory of a log that is open, or was found at startup.
+    fn directory_of(&self, change: &LocalPartition) -> Option<usize> {
+        match self.get(change.topic_id, change.index) {
+            Some(replica) => Some(self.directories.index_of(replica.directory())),
+            None => self.found.lock().get(&(change.topic.to_string(), change.index)).map(|known| known.directory),
+        }
+    }
+
+    /// Measures the segments of an unclean log from the one that has its recovery point.
+    fn unflushed(&self, change: &LocalPartition) -> Unflushed {
         let found = self.found.lock().get(&(change.topic.to_string(), change.index)).copied();
-        let Some(known) = found.filter(|known| !known.clean) else { return 0 };
+        let Some(known) = found.filter(|known| !known.clean) else { return Unflushed::default() };
         let dir = self.directories.path(known.directory).join(log_dir_name(&change.topic, change.index));
         let files = self.storage.read_dir(&dir).unwrap_or_default();
-        let bases = files.iter().filter_map(|file| file.name.strip_suffix(".log")?.parse::<i64>().ok());
-        let (later, earlier): (Vec<i64>, Vec<i64>) = bases.partition(|base| *base > known.recovery_point);
-        later.len() + earlier.len().min(1)
+        let segments: Vec<(i64, u64)> =
+            files.iter().filter_map(|file| Some((file.name.strip_suffix(".log")?.parse().ok()?, file.len))).collect();
+        let first = segments.partition_point(|(base, _)| *base <= known.recovery_point).saturating_sub(1);
+        Unflushed { segments: segments.len() - first, bytes: segments[first..].iter().map(|(_, len)| len).sum() }
     }
 
-    fn take_role(self: &Arc<Self>, change: &LocalPartition, leads: bool, image: &MetadataImage) {
-        let ensured = self.ensure(change, image);
+    fn take_role(self: &Arc<Self>, (change, leads): Role<'_>, directory: usize, image: &MetadataImage) {
+        let ensured = self.ensure(change, directory, image);
         self.found.lock().remove(&(change.topic.to_string(), change.index));
         self.recovery.done((change.topic_id, change.index));
         let Some(replica) = ensured else { return };

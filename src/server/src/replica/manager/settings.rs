@@ -1,6 +1,7 @@
 //! The configuration in force for each topic, and its changes while the node runs.
 
 use super::ReplicaManager;
+use crate::replica::recovery;
 use ottla_base::config::topic::{self, TopicOverrides};
 use ottla_base::config::{BrokerConfig, TopicSettings, keys};
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
@@ -55,6 +56,7 @@ impl ReplicaManager {
     pub fn reconfigure_defaults(&self, config: &BrokerConfig) {
         *self.defaults.write() = config.topic_defaults.clone();
         self.cleaner.configure(config);
+        self.recovery_threads.store(recovery::threads_per_directory(config), Ordering::Relaxed);
         self.effects.changes.mark();
         self.directories.cordon(config.values.of(keys::CORDONED_LOG_DIRS));
         let expiration_ms = config.logs.producer_id_expiration_ms;

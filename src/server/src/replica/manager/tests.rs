@@ -26,6 +26,8 @@ use std::sync::{OnceLock, Weak};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
+mod scale;
+
 const DIRS: [&str; 2] = ["/a", "/b"];
 const METADATA_DIR: &str = "/metadata";
 
@@ -112,20 +114,7 @@ impl Life {
         directory: u128,
     ) -> Option<Arc<Replica>> {
         let topic_id = id_of(topic_id);
-        let partition = Arc::new(PartitionRegistration {
-            out_of_sync: Default::default(),
-            replicas: replicas.to_vec(),
-            directories: vec![Uuid::from_u128(directory); replicas.len()],
-            isr: vec![1],
-            removing_replicas: Vec::new(),
-            adding_replicas: Vec::new(),
-            elr: Vec::new(),
-            last_known_elr: Vec::new(),
-            leader: 1,
-            leader_recovery_state: LeaderRecoveryState::Recovered,
-            leader_epoch: epoch,
-            partition_epoch: epoch,
-        });
+        let partition = registration(replicas, epoch, directory);
         let leader = LocalPartition { topic: topic.into(), topic_id, index: 0, partition };
         let changes = LocalReplicaChanges { leaders: vec![leader], ..LocalReplicaChanges::default() };
         self.manager.apply(&changes, &MetadataImage::empty());
@@ -144,6 +133,23 @@ impl Life {
             result.await.unwrap()
         })
     }
+}
+
+fn registration(replicas: &[i32], epoch: i32, directory: u128) -> Arc<PartitionRegistration> {
+    Arc::new(PartitionRegistration {
+        out_of_sync: Default::default(),
+        replicas: replicas.to_vec(),
+        directories: vec![Uuid::from_u128(directory); replicas.len()],
+        isr: vec![1],
+        removing_replicas: Vec::new(),
+        adding_replicas: Vec::new(),
+        elr: Vec::new(),
+        last_known_elr: Vec::new(),
+        leader: 1,
+        leader_recovery_state: LeaderRecoveryState::Recovered,
+        leader_epoch: epoch,
+        partition_epoch: epoch,
+    })
 }
 
 /// A disk on which checkpoints are written whenever a log is about to be opened.
@@ -717,9 +723,11 @@ fn a_coordinator_hears_when_fewer_replicas_are_enough() {
     assert_eq!(replica.view().log.high_watermark, 0);
     let mut settings = (*replica.settings()).clone();
     settings.min_insync_replicas = 1;
+    let (tell, told) = std::sync::mpsc::channel();
+    life.manager.effects.on_coordinator_replicated(move |key| _ = tell.send(key));
     replica.configure(settings);
     assert_eq!(replica.view().log.high_watermark, 1);
-    assert_eq!(life.runtime.block_on(life.manager.replicated_coordinators()), [(replica.topic_id, 0)].into());
+    assert_eq!(told.recv_timeout(std::time::Duration::from_secs(120)), Ok((replica.topic_id, 0)));
 }
 
 #[test]

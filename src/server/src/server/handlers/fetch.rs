@@ -13,8 +13,8 @@
 //! - A throttled replica that is not in sync gets no records while the leader's replication quota is exceeded.
 //! - A replica id that is not among a partition's replicas is NOT_LEADER_OR_FOLLOWER: nobody becomes a follower by
 //!   saying so (CVE-2018-1288). A follower needs CLUSTER_ACTION.
-//! - Permissions are checked whenever a partition is read. All of a session are read when ACLs or the connection have
-//!   changed.
+//! - Permissions are checked whenever a partition is read. All of a session are read when ACLs have changed, or a
+//!   consumer's connection has.
 //! Versions
 //! - 5: log start offset. 7: sessions (KIP-227). 9: leader epoch. 11: preferred read replica. 12: diverging epoch.
 //!   13: topic ids. 15: replica state. 16: endpoints of current leaders.
@@ -42,12 +42,14 @@ use kafka_protocol::protocol::Decodable;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::ZERO_UUID;
 use ottla_metadata::MetadataImage;
+use ottla_metadata::acl::{Operation, Resource};
 use ottla_replication::fetch_session::{
     FetchContext, FetchPartition, Moment, PartitionRequest, Reader, SessionRequest,
 };
 use ottla_replication::partition::ReadBound;
 use read::Reads;
 use respond::{encoded, respond};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use wait::{Waited, wait, wait_for_store};
@@ -64,8 +66,8 @@ pub const API: Api = Api {
 };
 
 const READ_COMMITTED: i8 = 1;
-/// The longest time that a partition without news is passed over, where other replicas matter. A leader has to know
-/// until when a follower had everything, and which replica is near a consumer can change without a mark.
+/// The longest time that a partition without news is passed over, where other replicas matter. Whether a follower may
+/// join the ISR, and which replica is near a consumer, can change without a mark. An idle follower in the ISR has no limit.
 const SETTLED_AMONG_REPLICAS_MS: u64 = 250;
 /// The same limit for other consumers, so that the meters of an idle topic go on counting their fetches.
 const SETTLED_MS: u64 = 5_000;
@@ -132,11 +134,15 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     let mut opened = {
         let image = node.metadata.image();
         let session = session_request(&context, &image, request, &params);
-        let moment = moment(node, &image);
-        node.fetch_sessions.lock().open(session, moment, |id| image.topic_name(id).cloned())
+        let moment = moment(node);
+        node.fetch_sessions.open(session, moment, |id| image.topic_name(id).cloned())
     };
     if let Some(error) = opened.error() {
         return encoded(&context, Response { error: error.code(), ..Response::default() });
+    }
+    if replica_id >= 0 && opened.settled > 0 {
+        // An idle follower may continue its session on a connection on which no partition is ever read.
+        context.connection.follower.store(replica_id, Ordering::Relaxed);
     }
     if pause == Some(Pause::ShowingErrors) {
         report_paused(&context, &opened);
@@ -177,8 +183,8 @@ fn report_paused(context: &RequestContext, opened: &Opened) {
     }
 }
 
-fn moment(node: &Node, image: &MetadataImage) -> Moment {
-    Moment { now: node.clock.now(), metadata_offset: image.last_change_offset() }
+fn moment(node: &Node) -> Moment {
+    Moment { now: node.clock.now(), permissions_offset: node.metadata.permissions_offset() }
 }
 
 /// Kafka's answer when it throws: the error for each partition, as long as topics are named.
@@ -235,13 +241,16 @@ fn session_request(
     }
     let may_read_near = context.node().config.reads_from_near_replicas && !params.rack.is_empty();
     let is_among_replicas = params.replica_id >= 0 || may_read_near;
+    let may_read_all = params.replica_id >= 0 && context.may(Operation::ClusterAction, Resource::Cluster);
     SessionRequest {
         api_version: version,
         session_id: if version >= 7 { request.session_id } else { 0 },
         session_epoch: if version >= 7 { request.session_epoch } else { -1 },
         reader: Reader {
-            connection: context.connection.number,
+            connection: (!may_read_all).then_some(context.connection.number),
             replica_id: params.replica_id,
+            replica_epoch: params.replica_epoch,
+            expects_faults: context.may_be_hit() || context.node().replicas.directories().any_hung(),
             bound: params.bound,
             settled_ms: match is_among_replicas {
                 // A fault meets only partitions that are read.

@@ -7,7 +7,8 @@
 //! - The next Produce of the connection may start once the batches are in their partitions' inboxes; the answer waits for
 //!   durability. The wait for room in a full inbox has no time limit, and holds up the partitions that follow.
 //! - acks=0: no response; after an error the connection is closed.
-//! - Record bytes are not copied: what is written is the received frame behind a patched header.
+//! - Record bytes are not copied: what is written is the received frame behind a patched header. A request
+//!   that waits for followers keeps no slice of its frame.
 //! - On a topic with Confluent's keys for it, the schema ids of the records are validated (`schemas.rs`).
 //! Versions
 //! - 5: log start offset. 7: zstd. 8: record errors. 10: current leader with NOT_LEADER_OR_FOLLOWER. 13: topic ids.
@@ -20,9 +21,10 @@ mod transactional;
 use self::transactional::Verdict;
 use super::{permissions, take_denied, text, wait_for_latest_metadata};
 use crate::errors;
+use crate::limits::budget::RecordsMemory;
 use crate::node::Node;
 use crate::replica::local::TopicReplicas;
-use crate::replica::replica::{ProduceToken, Replica};
+use crate::replica::replica::{ProduceToken, QueuedAppend, Replica};
 use crate::replica::validation::validate;
 use crate::server::context::{Api, Forwarding, PRODUCE_KEY, RequestContext};
 use crate::server::faults::FaultTarget;
@@ -135,6 +137,7 @@ impl Turn {
 struct Shared<'a> {
     acks: i16,
     frame_bytes: usize,
+    memory: Option<Arc<RecordsMemory>>,
     transactional_id: Option<&'a str>,
     record_errors_left: usize,
     /// When the first batch needed schema validation. The wait for the registry is bounded from then on.
@@ -157,18 +160,31 @@ impl Drop for Unordered<'_> {
     }
 }
 
+/// The outcomes of a topic's partitions.
+type TopicOutcomes = (TopicName, Uuid, Vec<Outcome>);
+
 async fn produce(context: RequestContext, request: ProduceRequest, frame_bytes: usize) -> Reply {
+    let (acks, timeout_ms) = (request.acks, request.timeout_ms);
+    let topics = append_all(&context, request, frame_bytes).await;
+    respond(context, acks, timeout_ms, topics).await
+}
+
+/// Enters the batches into their partitions' inboxes. The result holds no slice of the frame.
+async fn append_all(context: &RequestContext, request: ProduceRequest, frame_bytes: usize) -> Vec<TopicOutcomes> {
     let acks = request.acks;
+    let records = request.topic_data.iter().flat_map(|t| &t.partition_data).filter_map(|p| p.records.as_ref());
+    let memory = context.memory.as_ref().map(|memory| memory.of_records(records.map(Bytes::len).sum()));
+    let copy_of = |name: &TopicName| TopicName(text(name.as_str().to_owned()));
     let mut request = without_repetitions(request);
-    let mut whole = transactional_error(&context, &request);
+    let mut whole = transactional_error(context, &request);
     // Nothing below sees them.
-    let denied = take_denied(&mut request.topic_data, |topic| authorize(&context, topic));
-    whole = whole.or_else(|| unexpected_error(&context, &request));
-    let unordered = Unordered::new(&context);
+    let denied = take_denied(&mut request.topic_data, |topic| authorize(context, topic));
+    whole = whole.or_else(|| unexpected_error(context, &request));
+    let unordered = Unordered::new(context);
     let mut verdicts = Vec::new().into_iter();
     if let (Some(id), None) = (&request.transactional_id, &whole) {
         // In a box: other Produces do not carry its state.
-        match Box::pin(transactional::verify(&context, &request, id)).await {
+        match Box::pin(transactional::verify(context, &request, id)).await {
             Some(verified) => verdicts = verified.into_iter(),
             None => {
                 let why = "Transactional records contained more than one producer ID";
@@ -177,8 +193,14 @@ async fn produce(context: RequestContext, request: ProduceRequest, frame_bytes: 
         }
     }
     let transactional_id = request.transactional_id.as_ref().map(|id| id.as_str());
-    let mut shared =
-        Shared { acks, frame_bytes, transactional_id, record_errors_left: MAX_RECORD_ERRORS, validates_since: None };
+    let mut shared = Shared {
+        acks,
+        frame_bytes,
+        memory,
+        transactional_id,
+        record_errors_left: MAX_RECORD_ERRORS,
+        validates_since: None,
+    };
     let mut turn = Turn::default();
     let mut topics = Vec::with_capacity(request.topic_data.len());
     for topic in request.topic_data {
@@ -192,12 +214,12 @@ async fn produce(context: RequestContext, request: ProduceRequest, frame_bytes: 
                     let records =
                         (partition.records.unwrap_or_default(), verdicts.next().unwrap_or(Ok(TxnCheck::None)));
                     let target = target.as_ref();
-                    append(&context, target, partition.index, records, &mut shared).await
+                    append(context, target, partition.index, records, &mut shared).await
                 }
             };
             outcomes.push(outcome);
         }
-        topics.push((topic.name, topic.topic_id, outcomes));
+        topics.push((copy_of(&topic.name), topic.topic_id, outcomes));
     }
     drop(unordered);
     for (topic, error) in denied {
@@ -205,18 +227,13 @@ async fn produce(context: RequestContext, request: ProduceRequest, frame_bytes: 
             whole.as_ref().map_or((error.code(), None), |(code, message)| (*code, message.as_deref()));
         let outcomes =
             topic.partition_data.iter().map(|partition| Outcome::Done(whole_response(partition.index, code, message)));
-        topics.push((topic.name, topic.topic_id, outcomes.collect()));
+        topics.push((copy_of(&topic.name), topic.topic_id, outcomes.collect()));
     }
-    respond(context, acks, request.timeout_ms, topics).await
+    topics
 }
 
 /// Waits for what becomes of each partition.
-async fn respond(
-    context: RequestContext,
-    acks: i16,
-    timeout_ms: i32,
-    topics: Vec<(TopicName, Uuid, Vec<Outcome>)>,
-) -> Reply {
+async fn respond(context: RequestContext, acks: i16, timeout_ms: i32, topics: Vec<TopicOutcomes>) -> Reply {
     let version = context.version();
     let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     let mut deadline = None;
@@ -488,7 +505,8 @@ async fn append(
     if let Some(observing) = Observing::of(context) {
         observing.produced(topic, index, &validated, acks, shared.transactional_id);
     }
-    let (work, size, result) = entering(validated, txn, acks, frame_bytes);
+    let (append, size, result) = entering(validated, txn, acks, frame_bytes);
+    let work = QueuedAppend { append, memory: shared.memory.clone() };
     if let Some(work) = context.connection.cork.hold(&replica, work) {
         replica.append(work).await;
     }

@@ -13,12 +13,12 @@ use crate::replica::Replica;
 use crate::telemetry::request_log::{Names, RESOURCE_BYTES_MAX, shortened};
 use ottla_base::clock::Now;
 use ottla_base::ids::is_internal_topic;
+use ottla_base::sync::MutexGuard;
 use ottla_controller::topics::validate_topic_name;
 use ottla_diagnostics::{Cause, Client, Event, Fetched, Id, Produced, Subject, TopicPartition, Watch};
 use ottla_metadata::image::TopicImage;
 use ottla_protocol::messages::ApiKey;
 use ottla_record::batch::ValidatedBatch;
-use parking_lot::MutexGuard;
 use std::sync::Arc;
 
 /// The most missing topics of one request that are noted.

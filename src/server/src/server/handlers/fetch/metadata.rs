@@ -93,7 +93,7 @@ fn read(view: &MetadataLogView, asked: &FetchPartition, max_bytes: i32, mono_ms:
             ObserverFetchResult::Diverging(end) => out.diverging_epoch = Some((end.epoch, end.offset)),
         }
     }
-    out.current_leader = Some((view.shown.leader_id(mono_ms), view.shown.epoch));
+    out.current_leader = Some((view.shown.leader_id_for(question.leader_epoch, mono_ms), view.shown.epoch));
     out
 }
 

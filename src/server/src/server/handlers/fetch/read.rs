@@ -9,6 +9,7 @@ use crate::errors;
 use crate::node::consumers::Pause;
 use crate::remote::Source;
 use crate::replica::Replica;
+use crate::replica::idle_followers::FetchOrigin;
 use crate::server::context::RequestContext;
 use crate::server::faults::FaultTarget;
 use crate::telemetry::metrics::TopicMeter;
@@ -243,12 +244,11 @@ fn read_watched(
     context: &RequestContext,
     params: &Params,
     replica: Arc<Replica>,
-    wanted: &Wanted<Weak<Replica>>,
+    wanted: &mut Wanted<Weak<Replica>>,
     watch: &Arc<Watch>,
     allowance: Allowance,
 ) -> Result<Read, KafkaError> {
-    let view = replica.watch(watch, wanted.slot, params.bound);
-    match read_one(context, params, &replica, view, &wanted.request, allowance) {
+    match read_one(context, params, &replica, wanted, watch, allowance) {
         Ok((response, found)) => Ok(Read { response, replica: Some(replica), found }),
         Err(error) => Err(counted(&replica, error)),
     }
@@ -271,10 +271,12 @@ fn read_one(
     context: &RequestContext,
     params: &Params,
     replica: &Arc<Replica>,
-    mut view: Arc<PartitionView>,
-    asked: &PartitionRequest,
+    wanted: &mut Wanted<Weak<Replica>>,
+    watch: &Arc<Watch>,
     allowance: Allowance,
 ) -> Result<(Partition, Found), KafkaError> {
+    let mut view = replica.watch(watch, wanted.slot, params.bound);
+    let asked = &wanted.request;
     let from_follower = params.replica_id >= 0;
     if context.node().replicas.directories().is_out_of_service(replica) {
         return Err(KafkaError::KafkaStorageError);
@@ -362,14 +364,16 @@ fn read_one(
     out.high_watermark = view.log.high_watermark;
     if from_follower && out.diverging_epoch.is_none() {
         context.connection.follower.store(params.replica_id, Ordering::Relaxed);
-        replica.on_follower_fetch(FollowerFetch {
+        let fetch = FollowerFetch {
             broker: params.replica_id,
             broker_epoch: params.replica_epoch,
             leader_epoch: view.leader_epoch,
             log_end_offset: asked.fetch_offset,
             log_start_offset: asked.log_start_offset,
             leader_end: view.log.log_end_offset,
-        });
+        };
+        let origin = FetchOrigin { connection: context.connection.number, watch, slot: wanted.slot };
+        wanted.presence = replica.on_follower_fetch(fetch, origin);
         let asked_in = view.leader_epoch;
         view = replica.view();
         if view.leader_epoch != asked_in {

@@ -40,10 +40,7 @@ pub(super) fn respond(context: &RequestContext, params: &Params, opened: &Opened
         observe(observing.at(now), params, opened, &reads);
     }
     let cause = outcomes.iter().any(|(_, it)| it.is_error).then(|| out_of_range(context, opened, &reads)).flatten();
-    let reply = {
-        let mut rng = node.rng.lock();
-        node.fetch_sessions.lock().finish(opened, &outcomes, now, &mut rng)
-    };
+    let reply = node.fetch_sessions.finish(opened, &outcomes, now);
     let partitions = outcomes
         .iter()
         .filter_map(|(at, _)| Some((&opened.partitions[*at].partition, reads.all[*at].take()?.response)));
@@ -107,7 +104,7 @@ fn throttle(
     let request_ms = context.spent.as_ref().map_or(0, |spent| spent.settle(context));
     let mut size = 0.0;
     if node.quotas.fetch.is_enabled() {
-        let include = node.fetch_sessions.lock().preview(opened, outcomes);
+        let include = node.fetch_sessions.preview(opened, outcomes);
         let previewed = SessionReply { error: KafkaError::None, session_id: 0, include };
         let partitions = reads.iter().map(|(at, read)| (&opened.partitions[at].partition, read.response.clone()));
         size = size_of(&in_parts(context, assemble(context, params, partitions, &previewed)), params.version) as f64;
@@ -119,7 +116,7 @@ fn throttle(
     // Nothing is sent, so nothing was used.
     node.quotas.fetch.unrecord(context.client(), size);
     context.throttle(throttle_ms);
-    let reply = node.fetch_sessions.lock().throttled(opened);
+    let reply = node.fetch_sessions.throttled(opened);
     Some(encoded(context, Response { throttle_ms, ..assemble(context, params, std::iter::empty(), &reply) }))
 }
 

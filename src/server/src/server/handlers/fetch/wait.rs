@@ -46,8 +46,7 @@ pub(super) async fn wait(
         let image = node.metadata.image();
         let resolve = |id| image.topic_name(id).cloned();
         let mut changed: SmallVec<[usize; 16]> = SmallVec::new();
-        let heaviest =
-            node.fetch_sessions.lock().look_again(opened, moment(node, &image), resolve, |at| changed.push(at));
+        let heaviest = node.fetch_sessions.look_again(opened, moment(node), resolve, |at| changed.push(at));
         drop(image);
         changed.iter().for_each(|at| reads.forget(*at));
         if !has_news || heaviest.is_none_or(|change| change == Change::Role) {

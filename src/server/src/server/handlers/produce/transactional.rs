@@ -2,6 +2,7 @@
 
 use super::find_topic;
 use crate::coordinator::ClientProtocol;
+use crate::limits::budget::Reservation;
 use crate::server::context::RequestContext;
 use crate::server::handlers::wait_for_latest_metadata;
 use kafka_protocol::messages::ProduceRequest;
@@ -52,9 +53,19 @@ pub async fn verify(context: &RequestContext, request: &ProduceRequest, id: &str
         wait_for_latest_metadata(context).await;
     }
     if let Some(producer) = producer {
-        for (place, verdict) in
-            places.into_iter().zip(node.transactions.verify(id, producer, protocol(context), &batches).await)
-        {
+        let mut checks = node.transactions.start_verification(producer, protocol(context), &batches);
+        let needs_coordinator = |check: &Verdict| matches!(check, Ok(TxnCheck::Guarded(_)));
+        if checks.iter().any(needs_coordinator) {
+            // The frame stays in memory until the coordinator responds, and that may be waiting for a slow follower.
+            let mut share = Reservation::new(&node.verification_budget);
+            if context.memory.is_none() || share.try_grow(context.frame_bytes) {
+                node.transactions.finish_verification(id, producer, protocol(context), &batches, &mut checks).await;
+            } else {
+                let unverified = checks.iter_mut().filter(|check| needs_coordinator(check));
+                unverified.for_each(|check| *check = Err(KafkaError::CoordinatorNotAvailable));
+            }
+        }
+        for (place, verdict) in places.into_iter().zip(checks) {
             verdicts[place] = verdict;
         }
     }

@@ -1,0 +1,106 @@
+//! The work on one log neither grows with the number of other logs nor waits for other directories.
+
+use super::*;
+use ottla_storage::log_manager::Checkpoint;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Creates partitions that the controller has assigned to no directory.
+fn create(life: &Life, topic: &str, id: u128, partitions: i32) -> Vec<Arc<Replica>> {
+    let topic_id = id_of(id);
+    let leader = |index| LocalPartition { topic: topic.into(), topic_id, index, partition: registration(&[1], 0, 0) };
+    let changes = LocalReplicaChanges { leaders: (0..partitions).map(leader).collect(), ..Default::default() };
+    life.manager.apply(&changes, &MetadataImage::empty());
+    (0..partitions).map(|index| life.manager.get(topic_id, index).unwrap()).collect()
+}
+
+#[test]
+fn logs_that_are_created_in_parallel_are_spread_evenly() {
+    for half in [10, 100] {
+        let disk = disk();
+        let life = start(&disk, &[]);
+        life.lead(7, 0).unwrap();
+        create(&life, "many", 8, 2 * half as i32 - 1);
+        assert_eq!(DIRS.map(|dir| names(&disk, dir).len()), [half, half]);
+        life.delete(7);
+        assert_eq!(life.manager.replica_counts(), [half - 1, half]);
+    }
+}
+
+#[test]
+fn recovery_uses_all_cores_unless_the_number_of_threads_is_set() {
+    let threads = |overrides: &[&str]| start(&disk(), overrides).manager.recovery_threads.load(Ordering::Relaxed);
+    assert!(threads(&[]) >= std::thread::available_parallelism().unwrap().get().max(3));
+    assert_eq!(threads(&["num.recovery.threads.per.data.dir=2"]), 2);
+}
+
+/// Runs `work` while the partitions of `replicas` are locked, as they are by a write that hangs.
+fn while_locked(replicas: &[Arc<Replica>], work: &dyn Fn()) {
+    match replicas {
+        [] => work(),
+        [first, rest @ ..] => first.with_partition(|_, _| while_locked(rest, work)),
+    }
+}
+
+#[test]
+fn a_timed_flush_locks_no_other_partition() {
+    for others in [3, 30] {
+        let life = start(&disk(), &["log.flush.interval.ms=1"]);
+        let written = life.lead(7, 0).unwrap();
+        while_locked(&create(&life, "idle", 8, others), &|| {
+            let mut changes = life.manager.changes();
+            for end in 1..=3 {
+                life.append(&written).unwrap();
+                while written.with_partition(|partition, _| partition.log().flushed_end_offset()) < end {
+                    let changed = life.runtime.block_on(async { crate::time::timeout(TIMEOUT, changes.wait()).await });
+                    assert!(changed.is_ok(), "record {end} is not flushed");
+                }
+            }
+        });
+    }
+}
+
+#[test]
+fn a_directory_that_hangs_in_a_checkpoint_does_not_delay_another() {
+    let disk = disk();
+    let life = Arc::new(start(&disk, &[]));
+    let hung = life.lead(7, 0).unwrap();
+    life.manager.settled.store(true, Ordering::Relaxed);
+    let _checkpoints = life.manager.logs([0]);
+    while_locked(&[hung], &|| {
+        let (life, (done, is_done)) = (Arc::clone(&life), std::sync::mpsc::channel());
+        std::thread::spawn(move || {
+            life.append(&life.lead_named("other", 8, 0, 2).unwrap()).unwrap();
+            life.manager.checkpoint_in(1, &Checkpoint::ALL);
+            life.manager.check_retention(1);
+            done.send(()).unwrap();
+        });
+        is_done.recv_timeout(TIMEOUT).unwrap();
+    });
+    let written = checkpoints::read(&disk, Path::new("/b"), checkpoints::REPLICATION_OFFSET).unwrap();
+    assert_eq!(written, Offsets::from([(("other".to_owned(), 0), 1)]));
+}
+
+#[test]
+fn one_scan_serves_all_logs_that_are_due_for_compaction() {
+    for count in [4, 40] {
+        let disk = disk();
+        let life = start(&disk, &["log.cleanup.policy=compact", "log.cleaner.backoff.ms=3600000"]);
+        for replica in create(&life, "state", 8, count) {
+            life.append(&replica).unwrap();
+            replica.with_partition(|partition, now| partition.log_mut().roll(None, now)).unwrap();
+        }
+        for _ in 0..count {
+            let Look::Clean(job) = cleaner::look(&life.manager) else { panic!("a log is still dirty") };
+            assert!(job.run(&life.manager));
+        }
+        assert_eq!(life.manager.cleaner.backlog.lock().scans, 1);
+        assert!(matches!(cleaner::look(&life.manager), Look::Nothing { .. }));
+        for dir in DIRS {
+            let cleaned = checkpoints::read(&disk, Path::new(dir), checkpoints::CLEANER_OFFSET).unwrap();
+            assert_eq!(cleaned.len() as i32, count / 2);
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Bounds the number of open files of closed segments.
+//!
+//! Each file of a segment has a [`FileSlot`]. The slots of an active segment keep their files open, because an append
+//! must not run out of descriptors after its bytes are written. All other slots share a [`FileCache`], which closes the
+//! file that was opened longest ago.
+//!
+//! Invariants
+//! - Using an open file takes no lock of the cache. Opening one locks a single position of it, and no call to a disk is
+//!   made under that lock.
+//! - A reader that holds a handle can continue to use it after the slot has been closed.
+//! - The cache owns no file, so it does not delay freeing the disk space of a deleted segment.
+
+use super::files::lock;
+use ottla_base::storage::File;
+use std::fmt;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, Weak};
+
+type Entry = Mutex<Option<Arc<dyn File>>>;
+
+/// The most recently opened files of the closed segments in one log directory.
+pub struct FileCache {
+    ring: Box<[Mutex<Weak<Entry>>]>,
+    next: AtomicUsize,
+}
+
+impl FileCache {
+    /// Creates a cache that leaves at most `capacity` files open, and at least one.
+    pub fn new(capacity: usize) -> FileCache {
+        FileCache { ring: (0..capacity.max(1)).map(|_| Mutex::default()).collect(), next: AtomicUsize::new(0) }
+    }
+
+    fn admit(&self, file: Arc<dyn File>) -> Arc<Entry> {
+        let entry = Arc::new(Mutex::new(Some(file)));
+        let position = self.next.fetch_add(1, Ordering::Relaxed) % self.ring.len();
+        let oldest = std::mem::replace(&mut *lock(&self.ring[position]), Arc::downgrade(&entry));
+        let evicted = oldest.upgrade().and_then(|oldest| lock(&oldest).take());
+        drop(evicted);
+        entry
+    }
+}
+
+impl Default for FileCache {
+    /// Creates a cache for a single log.
+    fn default() -> FileCache {
+        FileCache::new(16)
+    }
+}
+
+impl fmt::Debug for FileCache {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("FileCache").field("capacity", &self.ring.len()).finish_non_exhaustive()
+    }
+}
+
+/// The handle of one file of a segment, if that file is open.
+#[derive(Debug)]
+pub(crate) enum FileSlot {
+    /// The file stays open until the slot is closed.
+    Pinned(Option<Arc<dyn File>>),
+    /// The cache may close the file at any time.
+    Cached(Option<Arc<Entry>>),
+}
+
+impl Default for FileSlot {
+    fn default() -> FileSlot {
+        FileSlot::Cached(None)
+    }
+}
+
+impl FileSlot {
+    pub fn get(&self) -> Option<Arc<dyn File>> {
+        match self {
+            FileSlot::Pinned(file) => file.clone(),
+            FileSlot::Cached(entry) => lock(entry.as_ref()?).clone(),
+        }
+    }
+
+    pub fn set(&mut self, opened: Arc<dyn File>, cache: &FileCache) {
+        match self {
+            FileSlot::Pinned(file) => *file = Some(opened),
+            FileSlot::Cached(entry) => *entry = Some(cache.admit(opened)),
+        }
+    }
+
+    pub fn close(&mut self) {
+        match self {
+            FileSlot::Pinned(file) => *file = None,
+            FileSlot::Cached(entry) => *entry = None,
+        }
+    }
+
+    pub fn close_unless_pinned(&mut self) {
+        if let FileSlot::Cached(entry) = self {
+            *entry = None;
+        }
+    }
+
+    pub fn pin(&mut self) {
+        *self = FileSlot::Pinned(self.get());
+    }
+
+    pub fn unpin(&mut self, cache: &FileCache) {
+        *self = FileSlot::Cached(self.get().map(|file| cache.admit(file)));
+    }
+}

@@ -1,0 +1,187 @@
+//! Counts the descriptors and bytes that a log uses at two sizes.
+
+use super::cleaner::{Candidate, CleanError, CleanerConfig};
+use super::tests::{EPOCH, now, offsets};
+use super::*;
+use ottla_base::storage::SimStorage;
+use ottla_record::batch::BatchBuilder;
+use std::path::Path;
+
+const CACHED_FILES: u64 = 4;
+
+fn open(disk: &SimStorage, params: OpenParams) -> Log {
+    let config = LogConfig { index_interval_bytes: 1, compact: true, retention_ms: 1000, ..LogConfig::default() };
+    let params = OpenParams { file_cache: Arc::new(FileCache::new(CACHED_FILES as usize)), ..params };
+    let mut log = Log::open(Arc::new(disk.clone()), Path::new("/logs/topic-0"), config, params, now(0)).unwrap();
+    log.set_high_watermark(log.log_end_offset());
+    log
+}
+
+fn restart(disk: &SimStorage, mut log: Log) -> Log {
+    log.close_clean(now(1)).unwrap();
+    open(disk, OpenParams { recovery_point: log.recovery_point(), ..OpenParams::default() })
+}
+
+/// Appends a record, always with the same key. `producer` is its id and the sequence.
+fn put(log: &mut Log, producer: Option<(i64, i32)>, value: &[u8]) -> AppendInfo {
+    let mut builder = BatchBuilder::new(0);
+    if let Some((id, sequence)) = producer {
+        builder.producer(id, 0, sequence);
+    }
+    builder.append_kv(now(0).wall_ms, Some(b"key"), Some(value));
+    let batch = AppendBatch::new(&builder.build().unwrap()).unwrap();
+    let info = log.append_as_leader(&[batch], AppendOrigin::Client, EPOCH, now(1)).unwrap();
+    log.set_high_watermark(log.log_end_offset());
+    info
+}
+
+fn add_segments(log: &mut Log, count: i64) {
+    for _ in 0..count {
+        put(log, None, b"first");
+        put(log, None, b"second");
+        log.roll(None, now(1)).unwrap();
+    }
+}
+
+fn compact(log: &mut Log) {
+    let candidate = Candidate::of(&log.snapshot(), log.config(), None, now(1).wall_ms).unwrap();
+    let mut cleaning = log.begin_cleaning(candidate, CleanerConfig::default(), 7, now(1)).unwrap().unwrap();
+    loop {
+        cleaning.work(&mut |_| true).unwrap();
+        if cleaning.advance(log, now(1)).unwrap() {
+            break;
+        }
+    }
+}
+
+#[test]
+fn any_number_of_segments_needs_the_same_few_descriptors() {
+    for segments in [15, 150] {
+        let disk = SimStorage::new();
+        disk.set_open_max(Some(CACHED_FILES + 10));
+        let mut log = open(&disk, OpenParams::default());
+        // No flush runs, as if the disk were slow.
+        add_segments(&mut log, segments);
+        assert_eq!(log.take_effects().len() as i64, segments);
+        drop(log);
+        let recovered = open(&disk, OpenParams { clean_shutdown: false, ..OpenParams::default() });
+        let mut log = restart(&disk, recovered);
+        for offset in 0..2 * segments {
+            let plan = log.snapshot().read(offset, 1, i64::MAX, true).unwrap();
+            assert_eq!(offsets(&plan.read_all().unwrap()), [(offset, offset)]);
+        }
+        assert!(disk.open_files() <= CACHED_FILES);
+        let mut scrub = log.begin_scrub(ScrubScope::All);
+        while scrub.step(&log.snapshot(), 1 << 20).unwrap().is_some() {}
+
+        let mut expiring = open(&disk.fork(), OpenParams { recovery_point: 2 * segments, ..OpenParams::default() });
+        assert_eq!(expiring.delete_old_segments(now(10_000)).unwrap() as i64, segments);
+        compact(&mut log);
+        assert_eq!(log.snapshot().segment_count(), 2);
+    }
+}
+
+#[test]
+fn a_flush_closes_the_segments_that_were_rolled() {
+    let disk = SimStorage::new();
+    let mut log = open(&disk, OpenParams::default());
+    add_segments(&mut log, 3);
+    log.flush_request(i64::MAX).unwrap().unwrap().run().unwrap();
+    assert_eq!(disk.open_files(), 1);
+}
+
+#[test]
+fn an_old_view_never_reads_a_later_segment_with_the_same_name() {
+    let disk = SimStorage::new();
+    let mut log = open(&disk, OpenParams::default());
+    add_segments(&mut log, 1);
+    let view = log.snapshot();
+    let read = || {
+        view.segments[0].close_files();
+        view.read(0, 1, 1, true).map(|plan| plan.read_all().unwrap())
+    };
+    let original = read().unwrap();
+    log.truncate_fully_and_start_at(0, None, now(1)).unwrap();
+    assert_eq!(read().unwrap(), original);
+    put(&mut log, None, b"other");
+    put(&mut log, None, b"record");
+    log.truncate_fully_and_start_at(0, None, now(1)).unwrap();
+    assert!(matches!(read(), Err(ReadError::Storage(_))));
+}
+
+#[test]
+fn a_cleaning_that_loses_its_files_to_a_truncation_reports_no_damage() {
+    let disk = SimStorage::new();
+    let mut log = open(&disk, OpenParams::default());
+    add_segments(&mut log, 3);
+    let view = log.snapshot();
+    let candidate = Candidate::of(&view, log.config(), None, now(1).wall_ms).unwrap();
+    let mut cleaning = log.begin_cleaning(candidate, CleanerConfig::default(), 7, now(1)).unwrap().unwrap();
+    cleaning.work(&mut |_| true).unwrap();
+    assert!(!cleaning.advance(&mut log, now(1)).unwrap());
+    // The first pause comes at the end of the first segment, before the second one is opened.
+    let result = cleaning.work(&mut |_| {
+        log.truncate_fully_and_start_at(100, None, now(1)).unwrap();
+        for effect in log.take_effects() {
+            if let LogEffect::DeleteFiles { paths, .. } = effect {
+                paths.iter().for_each(|path| log.files.storage.remove_file(path).unwrap());
+            }
+        }
+        view.segments.iter().for_each(|segment| segment.close_files());
+        true
+    });
+    assert!(matches!(result, Err(CleanError::Aborted)), "{result:?}");
+}
+
+#[test]
+fn a_clean_startup_reads_no_more_of_a_longer_log() {
+    let [short, long] = [30, 300].map(|batches| {
+        let disk = SimStorage::new();
+        let mut log = open(&disk, OpenParams::default());
+        (0..6).for_each(|sequence| _ = put(&mut log, Some((7, sequence)), b"goes silent"));
+        (0..batches).for_each(|sequence| _ = put(&mut log, Some((8, sequence)), &[0; 1000]));
+        let before = disk.bytes_read();
+        let mut log = restart(&disk, log);
+        let read = disk.bytes_read() - before;
+        assert!((1..6).all(|sequence| put(&mut log, Some((7, sequence)), b"goes silent").duplicate));
+        read
+    });
+    assert_eq!(short, long);
+}
+
+#[test]
+fn retries_are_recognised_when_their_batches_are_removed_after_a_restart() {
+    let expire = |log: &mut Log| assert_eq!(log.delete_old_segments(now(10_000)).unwrap(), 1);
+    for remove in [compact as fn(&mut Log), expire] {
+        let disk = SimStorage::new();
+        let mut log = open(&disk, OpenParams::default());
+        (0..6).for_each(|sequence| _ = put(&mut log, Some((7, sequence)), b"value"));
+        let mut log = restart(&disk, log);
+        // These bytes do not count towards the distance from the log's end.
+        (0..10).for_each(|_| _ = put(&mut log, None, &vec![0; 500_000]));
+        log.roll(None, now(1)).unwrap();
+        remove(&mut log);
+        for sequence in 1..6 {
+            assert_eq!(put(&mut log, Some((7, sequence)), b"value").first_offset, i64::from(sequence));
+        }
+    }
+}
+
+#[test]
+fn a_roll_writes_one_line_of_the_manifest() {
+    let [few, many] = [10, 100].map(|segments| {
+        let disk = SimStorage::new();
+        let mut log = open(&disk, OpenParams::default());
+        log.note_in_sync(InSync { partition_epoch: 1, end_offset: 0 });
+        add_segments(&mut log, segments);
+        let before = disk.bytes_written();
+        add_segments(&mut log, 1);
+        let written = disk.bytes_written() - before;
+        log.update_manifest();
+        assert_eq!(disk.bytes_written() - before, written, "the file is the same as a rewritten one");
+        let bytes = log.files.storage.read(&log.files.path(manifest::MANIFEST)).unwrap();
+        assert_eq!(manifest::Listing::parse(&bytes).segments.len() as i64, segments + 1);
+        written
+    });
+    assert!(many < few + 10, "{few} and {many} bytes");
+}
