@@ -49,6 +49,8 @@ final class Transactions implements Clients.Load {
         byte[] value = ByteBuffer.allocate(target.number("bytes")).putInt(number).array();
         producer.beginTransaction();
         producer.send(new ProducerRecord<>(target.topic, number % target.partitions.size(), null, value));
+        // Without this, a race in the client can send EndTxn before the record, which fails with INVALID_TXN_STATE.
+        producer.flush();
         producer.commitTransaction();
     }
 
