@@ -150,9 +150,9 @@ struct Active {
 enum SnapshotPurpose {
     /// Another voter needs the state at raft's `index`. The job began in `term`.
     Voter { term: u64, index: u64 },
-    /// It is this node's next snapshot, whose last record has the timestamp `last_ms`.
+    /// The snapshot goes to this node's disk. Its last record has the timestamp `last_ms`.
     Disk { begun: Now, last_ms: i64 },
-    /// It was meant for the disk, but the leader's snapshot has replaced the state since.
+    /// The snapshot was meant for the disk, but the leader's snapshot has replaced the state since.
     Superseded,
 }
 

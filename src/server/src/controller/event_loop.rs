@@ -2,7 +2,7 @@
 //!
 //! The loop takes the messages that wait, lets the core decide, writes once for all of them, hands the image to the
 //! publisher, and answers. Then it sleeps until the core's next deadline; in a quorum of one, only broker sessions have
-//! deadlines. If there are other voters, another thread syncs (`syncer`), so that heartbeats go on. During a long
+//! deadlines. If there are other voters, another thread syncs (`syncer`), so that heartbeats continue. During a long
 //! turn of the loop, `keep_alive` sends them.
 //!
 //! Invariant: an answer leaves after its records are on disk. An error of the core ends the process: a controller that

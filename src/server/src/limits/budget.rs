@@ -3,7 +3,7 @@
 //! Owner: the node, which has several; shared by all connections. Bytes are reserved by what a connection has sent, not by what it
 //! announces, so a client that announces much and has sent little holds little. When the budget is spent, readers wait and TCP pushes
 //! back. So that requests of which each holds a part cannot wait for each other for ever, one connection at a time may
-//! go on above the limit until its request is complete: the most that is ever held is the limit, an eighth of it for
+//! exceed the limit until its request is complete: the most that is ever held is the limit, an eighth of it for
 //! Produces that wait for followers, and one legal frame.
 //!
 //! No lock is taken while nobody waits. Freed bytes go to the smallest waiting reservations, and only those are woken. The

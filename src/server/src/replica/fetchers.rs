@@ -553,7 +553,7 @@ impl Fetcher {
                         out_of_range.push((replica, asked));
                         continue;
                     }
-                    // With this error, the field says where the leader's log goes on. Recording a loss takes a sync.
+                    // With this error, the field says where the leader's log continues. Recording a loss takes a sync.
                     Remedy::PassDamage => off_worker(|| replica.on_leader_damaged(&asked, partition.diverging)),
                     Remedy::StartBehindRemote => {
                         self.shared.remote.iter().for_each(|it| Arc::clone(it).begin(Arc::clone(&replica), asked));
