@@ -106,6 +106,17 @@ impl GroupCoordinators {
         self.copy(group, |coordinator, id| coordinator.describe_streams_group(id)).await.map_err(ApiError::bare)?
     }
 
+    /// Returns the type of a group, or `None` if it does not exist.
+    pub async fn type_of(&self, group: &str) -> Result<Option<GroupType>, KafkaError> {
+        self.copy(group, |coordinator, id| {
+            let classic = coordinator.classic_group(id).map(|_| GroupType::Classic);
+            let consumer = coordinator.consumer_group(id).map(|_| GroupType::Consumer);
+            let streams = coordinator.streams_group(id).map(|_| GroupType::Streams);
+            classic.or(consumer).or(streams).or(coordinator.share_group(id).map(|_| GroupType::Share))
+        })
+        .await
+    }
+
     /// Runs `read` on the coordinator of `group`. The read must be cheap for a group of any size.
     async fn copy<R: Send + 'static>(
         &self,

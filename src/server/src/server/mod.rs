@@ -5,6 +5,7 @@
 //! - [`connection`] orders the requests between `input` and [`output`]. [`request_time`] measures them, and [`tap`]
 //!   shows them to the test controls and the web UI.
 //! - [`routing`] finds a request's API, and [`handlers`] has one file for each. [`schema_registry`] reaches `_schemas`.
+//! - [`eviction`] removes a group member for a test.
 //! - `logged` records each rejection with its cause (`causes`), and `observe` shows requests to the diagnoses.
 //! - [`dispatch`] starts a request, here or at the controller. [`context`] is what a request knows, and an API's entry.
 //!
@@ -17,6 +18,7 @@ mod causes;
 pub mod connection;
 pub mod context;
 pub mod dispatch;
+pub mod eviction;
 mod faults;
 pub mod handlers;
 mod input;
