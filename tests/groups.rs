@@ -23,7 +23,7 @@ pub fn join_request(group_id: &str, member: &str, protocols: &[&str]) -> JoinGro
         .with_protocols(protocols.iter().map(protocol).collect())
 }
 
-fn sync_request(
+pub fn sync_request(
     group_id: &str,
     member: &str,
     generation: i32,

@@ -25,7 +25,7 @@ use std::path::Path;
 pub const SETTINGS: &[&str] =
     &["share.coordinator.state.topic.num.partitions=1", "group.share.assignment.interval.ms=0"];
 pub const EARLIEST: (&str, &str) = ("share.auto.offset.reset", "earliest");
-const ACCEPT: i8 = 1;
+pub const ACCEPT: i8 = 1;
 const REJECT: i8 = 3;
 
 /// A member of group "g" that reads partition 0 of "t".
@@ -117,7 +117,7 @@ impl Member {
         assert_eq!(self.acknowledge(-1, Vec::new()), None);
     }
 
-    fn consume(&mut self, types: &[i8]) -> (i64, i64) {
+    pub fn consume(&mut self, types: &[i8]) -> (i64, i64) {
         let (first_offset, last_offset) = self.take();
         let said = AcknowledgementBatch { first_offset, last_offset, acknowledge_types: types.to_vec() };
         assert_eq!(self.acknowledge(self.session_epoch, vec![said]), Some(0));

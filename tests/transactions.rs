@@ -8,6 +8,10 @@ use crate::fixture::*;
 use kafka_protocol::messages::describe_transactions_response::TransactionState;
 use kafka_protocol::messages::*;
 use ottla_broker::boot::Options;
+use ottla_protocol::generated::TxnOffsetCommitRequest;
+use ottla_protocol::generated::txn_offset_commit_request::{
+    TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+};
 use std::time::Duration;
 
 /// Lets a produce wait longer for the previous transaction's markers. The binaries of earlier releases need this
@@ -71,6 +75,20 @@ impl Producer {
     pub fn write(&mut self) -> i16 {
         let request = self.record();
         self.client.call(&request, 12).responses[0].partition_responses[0].error_code
+    }
+
+    /// Adds an offset of the group "g" to the transaction.
+    pub fn send_offset(&mut self, committed_offset: i64) -> i16 {
+        let partitions = vec![TxnOffsetCommitRequestPartition { committed_offset, ..Default::default() }];
+        let request = TxnOffsetCommitRequest {
+            transactional_id: id().0,
+            group_id: s("g"),
+            producer_id: self.id,
+            producer_epoch: self.epoch,
+            topics: vec![TxnOffsetCommitRequestTopic { name: s("t"), partitions, ..Default::default() }],
+            ..Default::default()
+        };
+        self.client.call(&request, 5).topics[0].partitions[0].error_code
     }
 
     pub fn end(&mut self, committed: bool) -> i16 {

@@ -4,6 +4,7 @@ mod changes;
 mod clock;
 mod diagnoses;
 mod faults;
+mod groups;
 mod guards;
 mod health;
 mod insights;

@@ -3,10 +3,12 @@
 //!
 //! In reading order: [`shards`] (any coordinator over any internal topic), [`groups`], `end_offsets` (for their lag),
 //! [`transactions`], `verification` and `markers` (between leaders and the transaction coordinator), `brokers`
-//! (connections), [`share_states`] and its client [`persister`], [`re2`] (patterns of clients), [`producing`].
+//! (connections), [`share_states`] and its client [`persister`], [`re2`] (patterns of clients), [`producing`],
+//! [`group_status`] (for the test controls).
 
 mod brokers;
 mod end_offsets;
+pub mod group_status;
 pub mod groups;
 mod markers;
 pub mod persister;

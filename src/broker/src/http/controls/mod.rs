@@ -8,10 +8,13 @@
 //! - A node runs one mutating control at a time. Steps never take that lock, or two nodes could deadlock.
 //! - Every control needs ALTER on the cluster.
 
+mod backlog;
 mod clients;
 mod clock;
+mod evict;
 mod faults;
 mod first_start;
+mod groups;
 mod leaders;
 mod nodes;
 mod requests;
@@ -20,12 +23,14 @@ mod settings;
 mod snapshots;
 mod state_file;
 mod support;
+mod wait;
 
 use self::nodes::{LocalNode, Nodes, Step};
 use self::snapshots::LocalSnapshots;
 use super::fields::unknown;
 use super::{Answer, Fields, Refusal, User};
 use crate::node::Node;
+use crate::server::eviction;
 use crate::time;
 use hyper::Method;
 use ottla_base::ids::is_internal_topic;
@@ -48,10 +53,12 @@ const CALLS_MAX: usize = 48;
 const HOLD_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The controls and their methods, for error messages.
-const ROUTES: [(&str, &str); 10] = [
+const ROUTES: [(&str, &str); 12] = [
     ("faults", "GET, POST, DELETE"),
     ("requests", "GET"),
     ("rebalance", "POST"),
+    ("evict", "POST"),
+    ("wait", "POST"),
     ("fence", "POST"),
     ("leader", "POST"),
     ("coordinator", "POST"),
@@ -67,6 +74,7 @@ pub struct TestControls {
     /// The admin listeners of the other nodes, by node id.
     peers: BTreeMap<i32, String>,
     calls: Arc<Semaphore>,
+    waits: Semaphore,
     mutation_lock: tokio::sync::Mutex<()>,
     /// Held while this node skips time.
     clock_lock: tokio::sync::Mutex<()>,
@@ -79,6 +87,7 @@ impl TestControls {
             node: Arc::clone(node),
             peers: peers.iter().filter(|(id, _)| *id != node.id).cloned().collect(),
             calls: Arc::new(Semaphore::new(CALLS_MAX)),
+            waits: Semaphore::new(wait::WAITS_MAX),
             mutation_lock: Default::default(),
             clock_lock: Default::default(),
             snapshots: Mutex::default(),
@@ -98,7 +107,8 @@ impl TestControls {
         if method == Method::POST && route == nodes::STEP_ROUTE {
             return self.run(Step::decode(&self.node, body)?).await;
         }
-        let _lock = if method == Method::GET { None } else { Some(self.mutation_lock.lock().await) };
+        let is_read_only = method == Method::GET || name == "wait";
+        let _lock = if is_read_only { None } else { Some(self.mutation_lock.lock().await) };
         let nodes = &mut Nodes::new(&self.node, Arc::<Self>::clone(&self), &self.peers, user);
         // Reject all fields, because an ignored selector would let a DELETE remove more than was intended.
         let body = if method == Method::POST { body } else { Fields::parse(body, &[])?.to_json() };
@@ -108,6 +118,8 @@ impl TestControls {
             ("DELETE", "faults", id) => faults::remove(nodes, id).await,
             ("GET", "requests", None) => requests::list(&self.node, nodes, user).await,
             ("POST", "rebalance", None) => clients::rebalance(nodes, body).await,
+            ("POST", "evict", None) => evict::evict(nodes, user, body).await,
+            ("POST", "wait", None) => wait::wait(nodes, user, &self.waits, body).await,
             ("POST", "fence", None) => clients::fence(nodes, body).await,
             ("POST", "produce", None) => clients::produce(&self.node, user, body).await,
             ("POST", "leader", None) => leaders::move_leader(nodes, body).await,
@@ -138,6 +150,12 @@ impl TestControls {
             Step::AddFault { id, asked } => faults::add_locally(node.id, state, id, asked)?,
             Step::RemoveFaults { id } => return Ok(faults::remove_locally(state, id)),
             Step::Rebalance { group } => clients::rebalance_locally(node, group).await?,
+            Step::GroupStatus { group } => return groups::status_locally(node, &group).await,
+            Step::Evict { group, member_ids } => return evict::evict_locally(node, &group, &member_ids).await,
+            Step::ReleaseRecords { except_node, .. } if except_node == node.id => {}
+            Step::ReleaseRecords { group, member_ids, .. } => {
+                member_ids.iter().for_each(|id| eviction::release_records(node, &group, id));
+            }
             Step::Fence { transactional_id } => clients::fence_locally(node, &transactional_id).await?,
             Step::Skip { ms } => {
                 let _lock = self.clock_lock.lock().await;

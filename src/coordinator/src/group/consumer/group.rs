@@ -204,6 +204,11 @@ impl ConsumerGroup {
             || self.kind.resolved.values().any(|resolved| is_among(&resolved.topics, topic))
     }
 
+    /// Whether a member subscribes to a regular expression whose topics are not known yet.
+    pub fn has_unresolved_regexes(&self) -> bool {
+        self.kind.regexes.iter().any(|(regex, _)| !self.kind.resolved.contains_key(regex))
+    }
+
     /// Whether all members name the same topics, or all have the same regular expression and nothing else.
     pub(super) fn is_homogeneous(&self) -> bool {
         let of_all = |counts: &Counts<Arc<str>>| counts.iter().all(|(_, count)| count == self.members.len());
