@@ -48,7 +48,7 @@ export function requestsView(scope) {
 /** @param {KafkaRequest} request */
 function failure({ errors, fault, closed, cause }) {
   if (!errors.length && fault === null && !closed && !cause) return absent();
-  return [errors.map((name) => badge(name, "bad")), fault !== null && badge(`fault ${fault}`, "busy"),
+  return [errors.map((name) => badge(name, "bad")), fault !== null && badge(fault ? `fault ${fault}` : "chaos", "busy"),
     closed && h("div", { class: "bad" }, "Closed: ", line(closed)),
     cause && cause !== closed && h("div", { class: "cause" }, line(cause, 1000))];
 }

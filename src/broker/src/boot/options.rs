@@ -34,6 +34,8 @@ pub struct Options {
     /// A file with topics, schemas and records.
     pub seed: Option<PathBuf>,
     pub test_controls: bool,
+    /// The seed and the kinds of `--chaos`, which needs `test_controls`.
+    pub chaos: Option<ottla_chaos::Settings>,
     pub ui: bool,
     /// Whether the web UI may make changes. `test_controls` allows that too.
     pub ui_write: bool,

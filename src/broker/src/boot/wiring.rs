@@ -21,6 +21,7 @@ use crate::limits::quotas::Quotas;
 use crate::node::Node;
 use crate::node::config::NodeConfig;
 use crate::node::configs::DynamicMaps;
+use crate::node::controls::Controls;
 use crate::node::lifecycle::SharedLifecycle;
 use crate::node::observer::{self, Observer};
 use crate::node::progress::Progress;
@@ -252,7 +253,7 @@ impl Wiring<'_> {
             cluster_id: self.dirs.cluster_id.clone(),
             clock: Arc::clone(&self.clock),
             skipped: Arc::clone(&self.skipped),
-            controls: self.options.test_controls.then(Default::default),
+            controls: self.options.test_controls.then(|| Controls::new(options.chaos)),
             request_log: self.options.ui.then(Default::default),
             observer,
             rejections: Arc::default(),

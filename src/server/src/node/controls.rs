@@ -3,6 +3,7 @@
 //!
 //! Invariant: a fault hits no more requests than it was set for, however many connections race for it.
 
+use super::chaos::Chaos;
 use super::consumers::Consumers;
 use crate::telemetry::failed_requests::{Digest, Failure};
 use crate::time::{self, Instant};
@@ -27,11 +28,13 @@ pub struct Controls {
     /// Whether a reset or a move of the clock may have removed the groups and transactional ids of clients that are
     /// alive.
     pub has_forgotten_clients: AtomicBool,
-    /// The epoch and sequence of a batch that a fault has rejected, by topic, partition and producer, until its retry.
-    refused: Mutex<BTreeMap<(String, i32, i64), (i16, i32)>>,
+    /// The epoch and sequence of a batch that a fault has rejected, until its retry. The key is the topic, partition,
+    /// producer and leader epoch. After a change of leader, the retry may have gone to another node.
+    refused: Mutex<BTreeMap<(String, i32, i64, i32), (i16, i32)>>,
     /// The metadata when the node first began to serve with the controls. A reset restores its settings.
     pub first_image: OnceLock<Arc<MetadataImage>>,
     pub consumers: Consumers,
+    pub chaos: Option<Chaos>,
     /// Client requests wait until this time.
     held_until: watch::Sender<Option<Instant>>,
 }
@@ -40,14 +43,18 @@ pub struct Controls {
 const REFUSED_MAX: usize = 10_000;
 
 impl Controls {
+    pub fn new(chaos: Option<ottla_chaos::Settings>) -> Controls {
+        Controls { chaos: chaos.map(Chaos::new), ..Controls::default() }
+    }
+
     /// Whether an idempotent producer's batch overtakes one that a fault has rejected. A log accepts any sequence from
     /// an unknown producer, and would then never accept the first batch; a real fault would have hit both.
-    pub fn overtakes(&self, topic: &str, index: i32, batch: &BatchHeader, is_refused: bool) -> bool {
+    pub fn overtakes(&self, topic: &str, index: i32, leader_epoch: i32, batch: &BatchHeader, is_refused: bool) -> bool {
         let mut refused = self.refused.lock();
         if refused.is_empty() && !is_refused || !batch.has_producer_id() {
             return false;
         }
-        let key = (topic.to_owned(), index, batch.producer_id);
+        let key = (topic.to_owned(), index, batch.producer_id, leader_epoch);
         let own = (batch.producer_epoch, batch.base_sequence);
         let overtakes = refused.get(&key).is_some_and(|first| first.0 == own.0 && first.1 < own.1);
         if refused.len() >= REFUSED_MAX {
@@ -132,6 +139,19 @@ pub struct Fault {
 }
 
 impl Fault {
+    /// The id of the faults that `--chaos` injects. Those that a test sets are numbered from 1.
+    const CHAOS_ID: u64 = 0;
+
+    /// Returns a fault for all of one request.
+    pub fn of_chaos(effect: Effect) -> Fault {
+        let (api_key, client_id, subject, times, until, hits, asked) = Default::default();
+        Fault { id: Fault::CHAOS_ID, api_key, client_id, subject, effect, times, until, hits, asked }
+    }
+
+    pub fn is_of_chaos(&self) -> bool {
+        self.id == Fault::CHAOS_ID
+    }
+
     pub fn is_active(&self) -> bool {
         self.times.is_none_or(|times| self.hits.load(Ordering::Relaxed) < times) && self.is_in_time()
     }

@@ -3,15 +3,17 @@
 //! In reading order: this file (the shared state), [`config`], [`configs`] (as DescribeConfigs reports them),
 //! [`lifecycle`] (the broker at its controller), [`progress`] (whether it should lead), [`shares`] (of share
 //! consumers), `topics` (automatic creation), `streams_topics` (those that streams groups ask for), [`controls`],
-//! [`consumers`] and [`as_version`] (for tests), [`schema_verdicts`] (the cache of schema validation), [`declared`]
-//! (what `--topic` and `--seed` ask for), [`observer`] (for diagnoses).
+//! [`consumers`], [`chaos`], [`leader_move`] and [`as_version`] (for tests), [`schema_verdicts`] (the cache of schema
+//! validation), [`declared`] (what `--topic` and `--seed` ask for), [`observer`] (for diagnoses).
 
 pub mod as_version;
+pub mod chaos;
 pub mod config;
 pub mod configs;
 pub mod consumers;
 pub mod controls;
 pub mod declared;
+pub mod leader_move;
 pub mod lifecycle;
 pub mod observer;
 pub mod progress;

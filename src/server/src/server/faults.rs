@@ -34,6 +34,7 @@ pub(super) struct Seen {
     pub cause: Option<Cause>,
     /// Whether a topic has failed. If so, `names` lists only the failed topics.
     has_failed_topic: bool,
+    is_claimed_by_chaos: bool,
 }
 
 /// The thing that a handler is about to work on.
@@ -73,6 +74,12 @@ impl Tap {
             (Some(resource), Err(_)) => self.note_failed(resource),
         }
         checked
+    }
+
+    /// Returns true at the first call, if the request has no fault.
+    pub(super) fn claim_for_chaos(&self) -> bool {
+        let mut seen = self.0.lock();
+        seen.hit.is_none() && !std::mem::replace(&mut seen.is_claimed_by_chaos, true)
     }
 
     fn note(&self, resource: Resource<'_>) {
@@ -129,8 +136,9 @@ impl Tap {
             Some(Effect::Delay(_) | Effect::LoseReply) | None => Ok(()),
         };
         let FaultTarget::Batch(topic, index, records) = target else { return injected };
-        let overtakes =
-            BatchHeader::parse(records).is_ok_and(|batch| controls.overtakes(topic, index, &batch, injected.is_err()));
+        let leader_epoch = node.find_replica(topic, index).map_or(-1, |replica| replica.view().leader_epoch);
+        let overtakes = BatchHeader::parse(records)
+            .is_ok_and(|batch| controls.overtakes(topic, index, leader_epoch, &batch, injected.is_err()));
         injected.and(if overtakes { Err(KafkaError::OutOfOrderSequenceNumber) } else { Ok(()) })
     }
 

@@ -117,7 +117,10 @@ fn report_failure(api: &Api, context: &RequestContext, reply: &Reply, seen: &mut
     // A response's message may name anything, so it cannot be filtered by a reader's permissions.
     let is_for_log_only = message.is_some() && node.security.authorization.is_some();
     let cause = explained.or(message).or_else(|| rejection.map(|error| causes::of_error(context, *error)));
-    let fault = seen.hit.as_ref().map(|fault| format!(" (fault {})", fault.id));
+    let fault = seen
+        .hit
+        .as_ref()
+        .map(|it| if it.is_of_chaos() { " (chaos)".to_owned() } else { format!(" (fault {})", it.id) });
     let failure = Failure {
         api: api.name.to_owned(),
         error: error.to_owned(),

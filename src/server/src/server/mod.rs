@@ -6,6 +6,7 @@
 //!   shows them to the test controls and the web UI.
 //! - [`routing`] finds a request's API, and [`handlers`] has one file for each. [`schema_registry`] reaches `_schemas`.
 //! - [`eviction`] removes a group member for a test.
+//! - `chaos` carries out the faults of `--chaos`.
 //! - `logged` records each rejection with its cause (`causes`), and `observe` shows requests to the diagnoses.
 //! - [`dispatch`] starts a request, here or at the controller. [`context`] is what a request knows, and an API's entry.
 //!
@@ -15,6 +16,7 @@
 
 mod admission;
 mod causes;
+mod chaos;
 pub mod connection;
 pub mod context;
 pub mod dispatch;

@@ -407,9 +407,20 @@ pub fn acknowledge(
 /// Ends a member's session, and frees what it holds.
 pub fn close_session(node: &Arc<Node>, member: &MemberKey) {
     let ids = node.shares.sessions.lock().close(member);
-    for handle in ids.into_iter().filter_map(|id| find(node, &key_of(&member.group_id, id))) {
-        change(node, &handle, &|partition, settings| partition.release(&member.member_id, settings));
+    for id in ids {
+        release(node, member, id);
     }
+}
+
+/// Frees what a member holds in one partition, as the expiry of its locks does. Returns whether it held any record.
+pub fn release(node: &Arc<Node>, member: &MemberKey, id: PartitionId) -> bool {
+    let Some(handle) = find(node, &key_of(&member.group_id, id)) else { return false };
+    let held_any = std::cell::Cell::new(false);
+    change(node, &handle, &|partition, settings| {
+        held_any.set(partition.release(&member.member_id, settings));
+        held_any.get()
+    });
+    held_any.get()
 }
 
 /// Closes the share sessions of a closed connection, and drops the partitions of groups that have no session left.

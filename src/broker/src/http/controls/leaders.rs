@@ -1,15 +1,11 @@
-//! `/control/leader` and `/control/coordinator`: reorders the replicas and elects the preferred one, as an operator
-//! would. The new order stays, or leader balancing would move the partition back.
+//! `/control/leader` and `/control/coordinator`: moves the leader of a partition to another in-sync replica.
 
 use super::nodes::Nodes;
-use super::support::{ask_controller, no_partition, rejected};
+use super::support::{TIMEOUT, controller_failed, no_partition};
 use crate::http::{Answer, Fields, Refusal};
-use ottla_base::errors::KafkaError;
+use crate::node::leader_move::LeaderMove;
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
-use ottla_metadata::requests::{AlterPartitionReassignments, ElectLeaders, Request, Response};
 use serde_json::{Value, json};
-
-const PREFERRED: i8 = 0;
 
 pub async fn move_leader(nodes: &mut Nodes, body: Value) -> Answer {
     let fields = Fields::parse(body, &["topic", "partition", "to"])?;
@@ -42,30 +38,16 @@ async fn elect(nodes: &mut Nodes, topic: &str, index: i32, to: Option<i32>) -> A
     if state.is_reassigning() {
         return Err(Refusal::conflict(format!("{topic}-{index} is being reassigned")));
     }
-    let is_eligible = |id: &i32| state.isr.contains(id) && image.broker(*id).is_some_and(|broker| broker.is_active());
     let what = format!("{topic}-{index} cannot move");
-    let from = state.leader;
-    let mut replicas = state.replicas.clone();
-    replicas.rotate_left(state.replicas.iter().position(|id| *id == from).unwrap_or(0));
-    let Some(at) = replicas.iter().position(|id| is_eligible(id) && to.map_or(*id != from, |to| *id == to)) else {
+    let Some(planned) = LeaderMove::plan(&image, topic, index, to) else {
         let wanted = to.map_or("another broker".to_owned(), |to| format!("broker {to}"));
         return Err(Refusal::conflict(format!("{what} to {wanted}: its in-sync replicas are {:?}", state.isr)));
     };
-    replicas.rotate_left(at);
-    let to = replicas[0];
-    let topics = vec![(topic.to_owned(), vec![(index, Some(replicas))])];
-    let reorder = AlterPartitionReassignments { topics, allow_replication_factor_change: false };
-    let topic_partitions = Some(vec![(topic.to_owned(), vec![index])]);
-    let election = ElectLeaders { election_type: PREFERRED, topic_partitions };
-    for request in [Request::AlterPartitionReassignments(reorder), Request::ElectLeaders(election)] {
-        let response = ask_controller(&nodes.node, &what, request).await?;
-        if let Response::AlterPartitionReassignments(topics) | Response::ElectLeaders(topics) = response
-            && let Some((_, error)) = topics.iter().flat_map(|(_, all)| all).find(|(_, error)| error.is_failure())
-            && error.error != KafkaError::ElectionNotNeeded
-        {
-            return Err(rejected(&what, error));
-        }
-    }
+    let LeaderMove { from, to, .. } = planned;
+    planned
+        .run(&nodes.node.controller, TIMEOUT)
+        .await
+        .map_err(|error| controller_failed(&nodes.node, &what, &error))?;
     nodes.catch_up().await?;
     tracing::info!("The leader of {topic}-{index} is moved from {from} to {to}");
     Ok(json!({ "from": from, "to": to }))

@@ -9,6 +9,7 @@
 //! - Every control needs ALTER on the cluster.
 
 mod backlog;
+mod chaos;
 mod clients;
 mod clock;
 mod evict;
@@ -35,6 +36,7 @@ use crate::time;
 use hyper::Method;
 use ottla_base::ids::is_internal_topic;
 use ottla_base::sync::Mutex;
+use ottla_chaos::Period;
 use ottla_metadata::acl::{Operation, Resource};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -53,9 +55,10 @@ const CALLS_MAX: usize = 48;
 const HOLD_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The controls and their methods, for error messages.
-const ROUTES: [(&str, &str); 12] = [
+const ROUTES: [(&str, &str); 13] = [
     ("faults", "GET, POST, DELETE"),
     ("requests", "GET"),
+    ("chaos", "GET"),
     ("rebalance", "POST"),
     ("evict", "POST"),
     ("wait", "POST"),
@@ -117,6 +120,7 @@ impl TestControls {
             ("GET", "faults", None) => faults::list(nodes).await,
             ("DELETE", "faults", id) => faults::remove(nodes, id).await,
             ("GET", "requests", None) => requests::list(&self.node, nodes, user).await,
+            ("GET", "chaos", None) => chaos::report(nodes, user, Period::SinceStartup).await,
             ("POST", "rebalance", None) => clients::rebalance(nodes, body).await,
             ("POST", "evict", None) => evict::evict(nodes, user, body).await,
             ("POST", "wait", None) => wait::wait(nodes, user, &self.waits, body).await,
@@ -147,6 +151,7 @@ impl TestControls {
         match step {
             Step::Faults => return Ok(faults::list_locally(state)),
             Step::FailedRequests => return Ok(requests::list_locally(state)),
+            Step::ChaosHistory => return chaos::history_locally(node).await,
             Step::AddFault { id, asked } => faults::add_locally(node.id, state, id, asked)?,
             Step::RemoveFaults { id } => return Ok(faults::remove_locally(state, id)),
             Step::Rebalance { group } => clients::rebalance_locally(node, group).await?,
@@ -182,6 +187,7 @@ impl TestControls {
                 faults::remove_locally(state, None);
                 *state.failed.lock() = Default::default();
                 node.observer.iter().for_each(|observer| observer.reset(node.clock.now().wall_ms));
+                state.chaos.iter().for_each(|chaos| chaos.reset(node.clock.now().wall_ms));
                 node.skipped.forget();
                 node.metadata.deleted_topics.clear();
                 node.replicas.remove_deleted_now();

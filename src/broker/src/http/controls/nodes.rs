@@ -38,6 +38,7 @@ const STEP_AGE_MS_MAX: i64 = 1000;
 pub enum Step {
     Faults,
     FailedRequests,
+    ChaosHistory,
     AddFault { id: u64, asked: Value },
     RemoveFaults { id: Option<u64> },
     Rebalance { group: String },

@@ -1,11 +1,13 @@
-//! `/control/requests`: the last failed requests of all nodes and the diagnoses, since the last reset.
+//! `/control/requests`: the last failed requests of all nodes, the diagnoses and the faults of chaos, since the last reset.
 
+use super::chaos;
 use super::nodes::{Nodes, Step};
+use super::support::log_time;
 use crate::http::{Answer, User, diagnoses};
 use crate::node::Node;
 use crate::node::controls::Controls;
 use crate::telemetry::failed_requests::{Digest, Failure, Repeated};
-use chrono::DateTime;
+use ottla_chaos::Period;
 use ottla_metadata::acl::Operation;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -27,7 +29,11 @@ pub async fn list(own: &Arc<Node>, nodes: &mut Nodes, user: &User) -> Answer {
         }
     }
     let failed = Vec::from_iter(Digest::merged(all).all().iter().map(describe));
-    Ok(json!({ "failed": failed, "diagnoses": diagnosed?["diagnoses"] }))
+    let mut answer = json!({ "failed": failed, "diagnoses": diagnosed?["diagnoses"] });
+    if chaos::of(own).is_some() {
+        answer["chaos"] = chaos::report(nodes, user, Period::SinceReset).await?;
+    }
+    Ok(answer)
 }
 
 pub fn list_locally(controls: &Controls) -> Value {
@@ -36,7 +42,6 @@ pub fn list_locally(controls: &Controls) -> Value {
 
 fn describe(entry: &Repeated<(i32, Failure), i64>) -> Value {
     let (node, failure) = &entry.what;
-    let time = ottla_base::clock::local(DateTime::from_timestamp_millis(entry.last).unwrap_or_default());
     json!({
         "time_ms": entry.last,
         "node": node,
@@ -46,6 +51,6 @@ fn describe(entry: &Repeated<(i32, Failure), i64>) -> Value {
         "subject": failure.names,
         "cause": failure.cause,
         "count": entry.count,
-        "text": format!("[{}] node {node}: {failure}{}", time.format("%Y-%m-%d %H:%M:%S,%3f"), entry.times()),
+        "text": format!("[{}] node {node}: {failure}{}", log_time(entry.last), entry.times()),
     })
 }

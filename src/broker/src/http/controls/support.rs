@@ -3,6 +3,7 @@
 use crate::http::{Answer, Refusal};
 use crate::node::Node;
 use crate::time::{self, Instant};
+use chrono::DateTime;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_metadata::requests::{Request, Response};
 use std::time::Duration;
@@ -15,10 +16,21 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// message.
 pub async fn ask_controller(node: &Node, what: &str, request: Request) -> Answer<Response> {
     let response = node.controller.request_and_apply(request, TIMEOUT.as_millis() as i32).await;
-    response.map_err(|error| match (error.error, node.controller.why_out_of_reach()) {
+    response.map_err(|error| controller_failed(node, what, &error))
+}
+
+/// Maps the controller's error, and explains a timeout.
+pub fn controller_failed(node: &Node, what: &str, error: &ApiError) -> Refusal {
+    match (error.error, node.controller.why_out_of_reach()) {
         (KafkaError::RequestTimedOut, Some(why)) => Refusal::unavailable(format!("{what}: {why}")),
-        _ => rejected(what, &error),
-    })
+        _ => rejected(what, error),
+    }
+}
+
+/// Formats a time as the node's log does.
+pub fn log_time(ms: i64) -> String {
+    let time = ottla_base::clock::local(DateTime::from_timestamp_millis(ms).unwrap_or_default());
+    time.format("%Y-%m-%d %H:%M:%S,%3f").to_string()
 }
 
 /// Maps a Kafka error to status 503 if it is retriable, and to 409 otherwise.

@@ -9,6 +9,7 @@
 
 use super::{RequestContext, ask_coordinator, text, typed_api};
 use crate::coordinator::re2;
+use crate::server::chaos;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_coordinator::group::consumer::api::{Heartbeat, HeartbeatResult, ResolvedRegexes};
@@ -33,7 +34,7 @@ async fn handle(context: RequestContext, request: ConsumerGroupHeartbeatRequest)
         Ok(HeartbeatResult { member_id, member_epoch, heartbeat_interval_ms, assignment, regexes_to_resolve }) => {
             response.member_id = Some(text(member_id));
             response.member_epoch = member_epoch;
-            response.heartbeat_interval_ms = heartbeat_interval_ms;
+            response.heartbeat_interval_ms = chaos::heartbeat_interval_ms(&context, heartbeat_interval_ms);
             response.assignment = assignment.map(|topics| {
                 let topic = |(id, partitions)| TopicPartitions::default().with_topic_id(id).with_partitions(partitions);
                 Assignment::default().with_topic_partitions(topics.into_iter().map(topic).collect())

@@ -6,6 +6,8 @@
 //! - 2: PRODUCER_FENCED. 5: the producer gets a new epoch (KIP-890).
 
 use super::{RequestContext, producer_code, typed_api};
+use crate::server::chaos::UnderChaos;
+use crate::server::faults::FaultTarget;
 use ottla_coordinator::runtime::TransactionResult;
 use ottla_coordinator::transaction::api::{Answer, EPOCH_BUMP_VERSION, Operation};
 use ottla_metadata::acl::{self, Resource};
@@ -23,6 +25,12 @@ async fn handle(context: RequestContext, request: EndTxnRequest) -> EndTxnRespon
     let response = EndTxnResponse::default();
     if let Err(error) = context.authorize(acl::Operation::Write, Resource::TransactionalId(&request.transactional_id)) {
         return response.with_error_code(error.code());
+    }
+    if let Some(chaos) = UnderChaos::of(&context) {
+        Box::pin(chaos.before_end_txn(&request.transactional_id)).await;
+        if let Err(error) = context.injected(FaultTarget::Request) {
+            return response.with_error_code(error.code());
+        }
     }
     match context.node().transactions.request(&request.transactional_id, operation).await {
         Ok(Answer::Producer(next)) => response.with_producer_id(ProducerId(next.id)).with_producer_epoch(next.epoch),

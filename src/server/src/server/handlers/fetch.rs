@@ -20,6 +20,7 @@
 //! - 5: log start offset. 7: sessions (KIP-227). 9: leader epoch. 11: preferred read replica. 12: diverging epoch.
 //!   13: topic ids. 15: replica state. 16: endpoints of current leaders.
 
+mod chaos;
 mod check;
 mod encode;
 mod metadata;
@@ -32,6 +33,7 @@ use super::permissions;
 use crate::node::Node;
 use crate::node::consumers::Pause;
 use crate::replica::Replica;
+use crate::server::chaos::UnderChaos;
 use crate::server::context::{Api, FETCH_KEY, Forwarding, RequestContext};
 use crate::server::reply::{HandlerFuture, Reply};
 use crate::time;
@@ -115,7 +117,7 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     let max_bytes = request.max_bytes.min(node.config.fetch_max_bytes).min(quota_bytes as i32);
     let pause = context.fetch_pause().filter(|_| replica_id < 0);
     let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
-    let params = Params {
+    let mut params = Params {
         version,
         replica_id,
         rack: request.rack_id.to_string(),
@@ -170,6 +172,9 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     }
     if reads.awaits_store {
         Box::pin(wait_for_store(&context, &params, &mut opened, &mut reads)).await;
+    }
+    if let Some(chaos) = UnderChaos::of(&context).filter(|_| replica_id < 0) {
+        Box::pin(chaos::apply(chaos, &context, &mut params, &mut opened, &mut reads)).await;
     }
     respond(&context, &params, &opened, reads)
 }

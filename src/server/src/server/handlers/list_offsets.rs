@@ -12,6 +12,7 @@
 
 use super::{RequestContext, typed_api};
 use crate::remote::Search;
+use crate::server::chaos::UnderChaos;
 use crate::server::faults::FaultTarget;
 use crate::server::observe::Observing;
 use crate::time::Instant;
@@ -52,6 +53,9 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
     let is_isolation_known = (0..=1).contains(&request.isolation_level);
     for topic in request.topics.iter().filter(|t| !t.partitions.is_empty()) {
         let allowed = context.authorize(Operation::Describe, Resource::Topic(&topic.name));
+        if let Some(chaos) = UnderChaos::of(&context).filter(|_| allowed.is_ok()) {
+            chaos.on_offset_listed(&topic.name, topic.partitions.iter().all(|p| p.timestamp == EARLIEST));
+        }
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for p in &topic.partitions {
             let partition = (&*topic.name, p.partition_index);

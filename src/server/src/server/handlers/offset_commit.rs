@@ -6,6 +6,7 @@
 //! - 2–4: retention time. 6: leader epoch. 7: static members. 9: KIP-848 errors. 10: topic ids (UNKNOWN_TOPIC_ID).
 
 use super::{RequestContext, typed_api};
+use crate::server::chaos::UnderChaos;
 use crate::server::faults::FaultTarget;
 use crate::server::observe::Observing;
 use ottla_base::errors::KafkaError;
@@ -86,7 +87,11 @@ pub(super) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>
     if let Some(observing) = Observing::of(context) {
         observing.committing(&asked);
     }
-    let (done, failed) = match ask(asked).await {
+    let answered = match UnderChaos::of(context) {
+        Some(chaos) => Box::pin(chaos.commit(asked, ask)).await,
+        None => ask(asked).await,
+    };
+    let (done, failed) = match answered {
         Ok(GroupResponse::OffsetCommit(done)) => (done.topics, KafkaError::UnknownServerError),
         other => (Vec::new(), other.err().unwrap_or(KafkaError::UnknownServerError)),
     };

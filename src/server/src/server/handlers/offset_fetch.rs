@@ -12,6 +12,7 @@
 //!   9: member id and epoch. 10: topic ids (UNKNOWN_TOPIC_ID).
 
 use super::{RequestContext, ResponseBudget, typed_api};
+use crate::server::chaos::UnderChaos;
 use crate::server::observe::Observing;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::KafkaError;
@@ -164,6 +165,9 @@ async fn fetch(
         fetched.topics.retain(|topic| authorize(&topic.name).is_ok());
     } else if let Some(observing) = observing {
         observing.got_committed_offsets(&fetched);
+        if let Some(chaos) = UnderChaos::of(context) {
+            chaos.on_offsets_fetched(&fetched);
+        }
     }
     for (topic, error) in denied.into_iter().filter(|_| fetched.error.is_none()) {
         let none = |partition| api::FetchedOffset {

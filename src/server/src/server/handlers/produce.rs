@@ -26,6 +26,7 @@ use crate::node::Node;
 use crate::replica::local::TopicReplicas;
 use crate::replica::replica::{ProduceToken, QueuedAppend, Replica};
 use crate::replica::validation::validate;
+use crate::server::chaos::UnderChaos;
 use crate::server::context::{Api, Forwarding, PRODUCE_KEY, RequestContext};
 use crate::server::faults::FaultTarget;
 use crate::server::logged;
@@ -453,6 +454,9 @@ async fn append(
         let why = format!("there is no partition {index}: the topic has {}", topic.partition_count());
         return reject(KafkaError::UnknownTopicOrPartition, why);
     }
+    if let Some(chaos) = UnderChaos::of(context) {
+        Box::pin(chaos.before_append(&topic.name, index, &records, acks)).await;
+    }
     if let Err(error) = context.injected(FaultTarget::Batch(&topic.name, index, &records)) {
         return refuse(error);
     }
@@ -514,6 +518,9 @@ async fn append(
     }
     if let Some(observing) = Observing::of(context) {
         observing.produced(topic, index, &validated, acks, shared.transactional_id);
+    }
+    if let Some(chaos) = UnderChaos::of(context) {
+        chaos.on_appending(&topic.name, &validated);
     }
     let (append, size, result) = entering(validated, txn, acks, frame_bytes);
     let work = QueuedAppend { append, memory: shared.memory.clone() };

@@ -7,6 +7,7 @@
 //! - 2: renewing locks (KIP-1222).
 
 use super::{RequestContext, text, typed_api, with_default_message};
+use crate::server::chaos::UnderChaos;
 use crate::share::partitions::{self, Acknowledged};
 use indexmap::IndexMap;
 use kafka_protocol::protocol::StrBytes;
@@ -114,6 +115,9 @@ pub(super) fn begin(
             }
             Ok(_) => {
                 is_any_taken = true;
+                if let Some(chaos) = UnderChaos::of(context) {
+                    chaos.before_acknowledge(member, id, &batches);
+                }
                 partitions::acknowledge(context.node(), member, id, &batches, settings)
                     .unwrap_or_else(|| refused(with_default_message(KafkaError::UnknownTopicOrPartition)))
             }

@@ -10,6 +10,7 @@
 
 use super::mutations::{EXCEEDED, Mutations};
 use super::{RequestContext, text, typed_api};
+use crate::server::chaos;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::is_internal_topic;
@@ -53,6 +54,8 @@ async fn handle(context: RequestContext, request: StreamsGroupHeartbeatRequest) 
                 let pause = 2 * Duration::from_millis(heartbeat_result.heartbeat_interval_ms.unsigned_abs().into());
                 status.detail.extend(begin_to_create(context.clone(), topics, pause));
             }
+            let interval_ms = &mut heartbeat_result.heartbeat_interval_ms;
+            *interval_ms = chaos::heartbeat_interval_ms(&context, *interval_ms);
             let steps =
                 heartbeat_result.endpoints.iter().flatten().map(|it| 1 + it.active.len() + it.standby.len()).sum();
             context.node().groups.make_answer(steps, || response(*heartbeat_result)).await

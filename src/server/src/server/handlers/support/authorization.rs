@@ -1,5 +1,6 @@
 //! Permissions that several handlers check in the same way.
 
+use crate::server::chaos::UnderChaos;
 use crate::server::context::RequestContext;
 use crate::server::observe::Observing;
 use ottla_base::errors::KafkaError;
@@ -36,6 +37,9 @@ pub async fn ask_coordinator(
     request: GroupRequest,
 ) -> Result<GroupResponse, KafkaError> {
     let node = context.node();
+    if let Some(chaos) = UnderChaos::of(context) {
+        Box::pin(chaos.before_member_request(group_id, &request)).await;
+    }
     let observed = Observing::of(context).and_then(|it| Some((it, it.member_request(group_id, &request)?)));
     let response = node.groups.request(group_id, request).await;
     if let Some((observing, pending)) = observed {

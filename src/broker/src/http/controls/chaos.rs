@@ -1,0 +1,48 @@
+//! `/control/chaos`: the faults that `--chaos` has injected on all nodes, and their effects.
+
+use super::nodes::{Nodes, Step};
+use super::support::log_time;
+use crate::http::{Answer, Refusal, User};
+use crate::node::Node;
+use crate::node::chaos::Chaos;
+use crate::telemetry::request_log::RESOURCE_BYTES_MAX;
+use ottla_chaos::{History, Name, Period, Report};
+use ottla_coordinator::transaction::TransactionState;
+use ottla_metadata::acl::{Operation, Resource};
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+const OPEN_TRANSACTIONS_MAX: usize = 20;
+
+pub fn of(node: &Node) -> Option<&Chaos> {
+    node.controls.as_ref()?.chaos.as_ref()
+}
+
+pub async fn report(nodes: &mut Nodes, user: &User, period: Period) -> Answer {
+    let settings = of(&nodes.node).ok_or_else(|| Refusal::missing("the broker runs without --chaos"))?.settings;
+    let answers = nodes.all(Step::ChaosHistory).await?.into_iter();
+    let histories: Vec<(i32, History)> =
+        answers.filter_map(|(id, answer)| Some((id, serde_json::from_value(answer).ok()?))).collect();
+    let may_describe = |name: &Name| {
+        let resource = match name {
+            Name::Topic(topic) => Resource::Topic(topic),
+            Name::Group(group) => Resource::Group(group),
+            Name::TransactionalId(id) => Resource::TransactionalId(id),
+        };
+        user.may(Operation::Describe, resource)
+    };
+    Ok(json!(Report::new(settings, &histories, period, &may_describe, &log_time)))
+}
+
+pub async fn history_locally(node: &Arc<Node>) -> Answer {
+    let Some(chaos) = of(node) else { return Ok(Value::Null) };
+    let own = Arc::clone(node);
+    let listing =
+        tokio::task::spawn_blocking(move || own.transactions.list(|it| it.state == TransactionState::Ongoing));
+    // A coordinator that is loading cannot list its transactions. The faults are still worth reporting.
+    let open = listing.await.map_err(|_| Refusal::stopping())?.unwrap_or_default();
+    let open = open.iter().map(|(id, ..)| id).filter(|id| id.len() <= RESOURCE_BYTES_MAX).take(OPEN_TRANSACTIONS_MAX);
+    let mut history = chaos.recorder.lock().history().clone();
+    history.open_transactions = open.map(ToString::to_string).collect();
+    Ok(json!(history))
+}

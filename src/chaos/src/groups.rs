@@ -1,0 +1,148 @@
+//! Tracks where groups would resume, to decide whether a member may be evicted.
+//!
+//! A consumer with `auto.offset.reset=latest`, which is the default, skips records if it is evicted before its group has
+//! committed an offset. No application code could prevent that. So a member is evicted only if each of the group's
+//! partitions has a committed offset, or the consumer was seen to start at the earliest offset.
+
+use crate::{ENTRIES_MAX, with_room};
+use ottla_diagnostics::TopicPartition;
+use std::collections::BTreeMap;
+
+#[derive(Debug, Default)]
+pub struct Groups {
+    groups: BTreeMap<String, Group>,
+    /// The number of partitions in `groups`.
+    partitions: usize,
+    /// The groups for which a client has found no committed offset, by client id and topic, until its next ListOffsets.
+    resetting: BTreeMap<(String, String), Vec<String>>,
+    /// The value of `deliveries` when a client last got records of a topic, by client id and topic.
+    delivered: BTreeMap<(String, String), u64>,
+    deliveries: u64,
+}
+
+#[derive(Debug, Default)]
+struct Group {
+    topics: BTreeMap<String, Topic>,
+    /// The value of [`Groups::deliveries`] at the last commit or assignment.
+    settled_deliveries: u64,
+    /// Whether this node has seen a member read the group's offsets. A new coordinator has not.
+    has_started: bool,
+    was_evicted: bool,
+}
+
+#[derive(Debug, Default)]
+struct Topic {
+    committed: BTreeMap<i32, Option<i64>>,
+    starts_at_earliest: bool,
+}
+
+impl Groups {
+    /// Notes the committed offset that a client has read.
+    pub fn on_offset_fetched(&mut self, group: &str, client_id: &str, partition: &TopicPartition, offset: Option<i64>) {
+        self.store(group, partition, offset).has_started = true;
+        if offset.is_none() {
+            let groups = with_room(&mut self.resetting).entry((client_id.into(), partition.topic.clone())).or_default();
+            if groups.len() < 2 && groups.iter().all(|it| it != group) {
+                groups.push(group.to_owned());
+            }
+        }
+    }
+
+    pub fn on_offset_listed(&mut self, client_id: &str, topic: &str, is_earliest: bool) {
+        // If two groups share the client id, the request could be for either.
+        if let Some([group]) = self.resetting.remove(&(client_id.into(), topic.into())).as_deref()
+            && let Some(topic) = self.groups.get_mut(group).and_then(|group| group.topics.get_mut(topic))
+        {
+            topic.starts_at_earliest |= is_earliest;
+        }
+    }
+
+    pub fn on_delivered(&mut self, client_id: &str, topic: &str) {
+        self.deliveries += 1;
+        with_room(&mut self.delivered).insert((client_id.into(), topic.into()), self.deliveries);
+    }
+
+    pub fn on_committed(&mut self, group: &str, partition: &TopicPartition, offset: i64) {
+        self.store(group, partition, Some(offset));
+    }
+
+    pub fn on_evicted(&mut self, group: &str) {
+        self.groups.get_mut(group).into_iter().for_each(|group| group.was_evicted = true);
+    }
+
+    /// Whether committing `offset` would mark further records as processed.
+    pub fn advances(&self, group: &str, partition: &TopicPartition, offset: i64) -> bool {
+        let committed = || *self.groups.get(group)?.topics.get(&partition.topic)?.committed.get(&partition.index)?;
+        offset > committed().unwrap_or(0)
+    }
+
+    /// Whether the group would skip no record after an eviction.
+    pub fn may_evict(&self, group: &str) -> bool {
+        let is_safe = |topic: &Topic| topic.starts_at_earliest || topic.committed.values().all(Option::is_some);
+        self.groups.get(group).is_some_and(|group| group.has_started && group.topics.values().all(is_safe))
+    }
+
+    /// Whether the client has records that the group has not committed, and no member has been evicted yet.
+    pub fn awaits_eviction(&self, group: &str, client_id: &str) -> bool {
+        self.groups.get(group).filter(|group| !group.was_evicted).is_some_and(|group| {
+            let delivered = |topic: &String| self.delivered.get(&(client_id.into(), topic.clone()));
+            group.topics.keys().filter_map(delivered).any(|at| *at > group.settled_deliveries)
+        })
+    }
+
+    fn store(&mut self, group: &str, partition: &TopicPartition, offset: Option<i64>) -> &mut Group {
+        if self.partitions >= ENTRIES_MAX {
+            *self = Groups::default();
+        }
+        let group = self.groups.entry(group.to_owned()).or_default();
+        let topic = group.topics.entry(partition.topic.clone()).or_default();
+        self.partitions += usize::from(topic.committed.insert(partition.index, offset).is_none());
+        group.settled_deliveries = self.deliveries;
+        group
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn started(is_earliest: bool) -> Groups {
+        let mut groups = Groups::default();
+        (0..2).for_each(|index| groups.on_offset_fetched("g", "c", &TopicPartition::new("t", index), None));
+        assert!(!groups.may_evict("g"));
+        groups.on_offset_listed("c", "t", is_earliest);
+        groups
+    }
+
+    #[test]
+    fn a_group_that_starts_at_the_end_is_spared_until_all_its_partitions_are_committed() {
+        assert!(started(true).may_evict("g"));
+        let mut groups = started(false);
+        groups.on_offset_listed("c", "t", true);
+        groups.on_committed("g", &TopicPartition::new("t", 0), 5);
+        assert!(!groups.may_evict("g"));
+        groups.on_committed("g", &TopicPartition::new("t", 1), 0);
+        assert!(groups.may_evict("g"));
+    }
+
+    #[test]
+    fn a_new_coordinator_does_not_know_where_the_group_would_resume() {
+        let mut groups = Groups::default();
+        groups.on_committed("g", &TopicPartition::new("t", 0), 5);
+        assert!(!groups.may_evict("g"));
+    }
+
+    #[test]
+    fn a_heartbeat_is_a_trigger_only_with_uncommitted_records_and_only_once() {
+        let (mut groups, partition) = (started(true), TopicPartition::new("t", 0));
+        groups.on_delivered("c", "other");
+        assert!(!groups.awaits_eviction("g", "c"));
+        groups.on_delivered("c", "t");
+        assert!(groups.awaits_eviction("g", "c"));
+        groups.on_committed("g", &partition, 5);
+        assert!(!groups.awaits_eviction("g", "c") && !groups.advances("g", &partition, 5));
+        groups.on_delivered("c", "t");
+        groups.on_evicted("g");
+        assert!(!groups.awaits_eviction("g", "c"));
+    }
+}

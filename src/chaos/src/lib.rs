@@ -1,0 +1,39 @@
+//! Decides which faults `--chaos` injects, and works out what they did to the clients.
+//!
+//! In reading order: [`Kinds`] (what the user allows), [`Trigger`] (the requests that can get a fault, and the
+//! [`Action`]s that Kafka could take on each), [`Planner`] (when, and which one), [`Groups`] (whether an eviction is
+//! useful and harmless), [`Recorder`] and [`History`] (what one node has seen), and [`Report`] (all nodes together).
+//!
+//! Pure: the caller passes the time, carries out the actions, and owns each value.
+//!
+//! Invariants
+//! - Every action is something that a healthy Kafka cluster or its network may do. None changes, copies or reorders
+//!   records, and only [`Action::Fence`] gives a client an error from which it cannot recover.
+//! - Every table is bounded. A full one forgets entries, which can cost a fault or a line of the report.
+
+mod groups;
+mod history;
+mod kinds;
+mod planner;
+mod recorder;
+mod report;
+mod trigger;
+
+pub use groups::Groups;
+pub use history::{History, Injected, Name, Stamp};
+pub use kinds::{Kind, Kinds, Settings, UnknownKind};
+pub use planner::{Planned, Planner};
+pub use recorder::Recorder;
+pub use report::{Period, Report};
+pub use trigger::{Action, Trigger};
+
+/// The maximum number of entries in one table.
+const ENTRIES_MAX: usize = 10_000;
+
+/// Returns `table` with room for another entry. A full table is emptied.
+fn with_room<K, V>(table: &mut std::collections::BTreeMap<K, V>) -> &mut std::collections::BTreeMap<K, V> {
+    if table.len() >= ENTRIES_MAX {
+        table.clear();
+    }
+    table
+}

@@ -1,0 +1,27 @@
+//! The state of `--chaos`. `server/chaos` shows it the requests and carries out its faults.
+
+use ottla_base::sync::Mutex;
+use ottla_chaos::{Groups, Planner, Recorder, Settings};
+
+/// No two of the locks are held together.
+#[derive(Debug)]
+pub struct Chaos {
+    pub settings: Settings,
+    pub planner: Mutex<Planner>,
+    pub groups: Mutex<Groups>,
+    pub recorder: Mutex<Recorder>,
+}
+
+impl Chaos {
+    pub fn new(settings: Settings) -> Chaos {
+        let planner = Mutex::new(Planner::new(settings));
+        Chaos { settings, planner, groups: Mutex::default(), recorder: Mutex::default() }
+    }
+
+    /// Begins the next test, at a reset of the test controls.
+    pub fn reset(&self, now_ms: i64) {
+        self.planner.lock().reset();
+        *self.groups.lock() = Groups::default();
+        self.recorder.lock().reset(now_ms);
+    }
+}

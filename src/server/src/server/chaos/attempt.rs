@@ -1,0 +1,118 @@
+//! Tries the actions of one planned fault until one is possible, and records it.
+
+use crate::node::chaos::Chaos;
+use crate::node::controls::{Effect, Fault};
+use crate::node::leader_move::LeaderMove;
+use crate::server::context::RequestContext;
+use crate::server::faults::Tap;
+use crate::telemetry::request_log::{RESOURCE_BYTES_MAX, shortened};
+use ottla_chaos::{Action, Injected, Planned, Trigger};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a request waits for the controller to move a leader.
+const MOVE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A client's request on a node with `--chaos`.
+#[derive(Clone, Copy)]
+pub struct UnderChaos<'a> {
+    pub(super) context: &'a RequestContext,
+    pub(super) chaos: &'a Chaos,
+    tap: &'a Tap,
+}
+
+impl<'a> UnderChaos<'a> {
+    /// Returns `None` without chaos, and for the requests of nodes.
+    #[inline]
+    pub fn of(context: &'a RequestContext) -> Option<UnderChaos<'a>> {
+        let tap = context.tap.as_deref()?;
+        let chaos = context.node().controls.as_ref()?.chaos.as_ref()?;
+        (!context.connection.is_own && !context.connection.is_of_node()).then_some(UnderChaos { context, chaos, tap })
+    }
+
+    pub(super) fn client_id(self) -> String {
+        shortened(self.context.client_id())
+    }
+
+    pub(super) fn now_ms(self) -> i64 {
+        self.context.node().clock.now().wall_ms
+    }
+
+    /// Counts the request, and returns its fault if one is due.
+    pub(super) fn attempt(self, trigger: Trigger, resource: &str) -> Option<Attempt<'a>> {
+        if resource.len() > RESOURCE_BYTES_MAX || self.context.may_be_hit() || !self.tap.claim_for_chaos() {
+            return None;
+        }
+        let now_ms = self.context.node().clock.now().mono_ms;
+        let Planned { actions, delay_ms } =
+            self.chaos.planner.lock().on_request(trigger, resource, &self.client_id(), now_ms)?;
+        Some(Attempt { request: self, trigger, resource: resource.to_owned(), actions: actions.into_iter(), delay_ms })
+    }
+}
+
+/// The methods that carry out an action return its outcome for the report, or `None` if the action is not possible.
+pub struct Attempt<'a> {
+    request: UnderChaos<'a>,
+    trigger: Trigger,
+    resource: String,
+    actions: std::vec::IntoIter<Action>,
+    delay_ms: u64,
+}
+
+impl Attempt<'_> {
+    /// Returns the next action to try. If none is left, the fault moves to the next request.
+    pub(super) fn next_action(&mut self) -> Option<Action> {
+        let next = self.actions.next();
+        if next.is_none() {
+            self.request.chaos.planner.lock().postpone(self.trigger, &self.resource);
+        }
+        next
+    }
+
+    /// Carries out an action that affects only this request.
+    pub(super) fn affect_request(&self, action: Action) -> Option<String> {
+        let (effect, outcome) = match action {
+            Action::LoseResponse => (Effect::LoseReply, "it was processed, but the response was lost".to_owned()),
+            Action::Disconnect => (Effect::Disconnect, "the connection was closed".to_owned()),
+            Action::Error(error) => (Effect::Error(error), format!("it failed with {}", error.name())),
+            Action::Delay => {
+                let delay = Duration::from_millis(self.delay_ms);
+                (Effect::Delay(delay), format!("the response was delayed by {} ms", self.delay_ms))
+            }
+            _ => return None,
+        };
+        self.request.tap.0.lock().hit = Some(Arc::new(Fault::of_chaos(effect)));
+        Some(outcome)
+    }
+
+    pub(super) async fn move_leader(&self, topic: &str, index: i32) -> Option<String> {
+        Some(format!("the leader of partition {index} moved to node {}", self.hand_over(topic, index).await?))
+    }
+
+    pub(super) async fn move_coordinator(&self, topic: &str, index: Option<i32>) -> Option<String> {
+        Some(format!("the coordinator moved to node {}", self.hand_over(topic, index?).await?))
+    }
+
+    /// Moves a partition that this node leads, and returns its new leader.
+    async fn hand_over(&self, topic: &str, index: i32) -> Option<i32> {
+        let node = self.request.context.node();
+        let planned = LeaderMove::plan(&node.metadata.image_full(), topic, index, None);
+        let planned = planned.filter(|it| it.from == node.id)?;
+        planned.run(&node.controller, MOVE_TIMEOUT).await.ok().map(|()| planned.to)
+    }
+
+    pub(super) fn record(self, action: Action, outcome: String) {
+        let UnderChaos { context, chaos, .. } = self.request;
+        let fault = Injected {
+            kind: action.kind(),
+            api: ottla_protocol::api::Api::of(context.header.api_key).map_or("", |api| api.name).to_owned(),
+            client_id: self.request.client_id(),
+            resource: self.trigger.resource(&self.resource),
+            outcome,
+        };
+        tracing::info!("Chaos injected {fault}");
+        let now = context.node().clock.now();
+        chaos.planner.lock().on_injected(self.trigger, &fault.client_id, now.mono_ms);
+        chaos.recorder.lock().on_injected(fault, now.wall_ms);
+    }
+}

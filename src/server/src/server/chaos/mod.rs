@@ -1,0 +1,16 @@
+//! Carries out the faults that `ottla-chaos` plans. Handlers call it with requests that they have authorized.
+//! `producers` and `consumers` have the triggers, and `attempt` has the actions that they share.
+//!
+//! Errors, delays and closed connections become the request's fault in its tap, like those that a test sets.
+//! Evictions and moves really happen, and the request then gets whatever response follows from them.
+//!
+//! Invariants
+//! - A request is counted at most once, and gets at most one fault.
+//! - Chaos leaves a request alone if a fault that the test has set may apply to it.
+
+mod attempt;
+mod consumers;
+mod producers;
+
+pub use attempt::UnderChaos;
+pub use consumers::heartbeat_interval_ms;
