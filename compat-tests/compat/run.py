@@ -9,6 +9,7 @@ import os
 import pty
 import re
 import select
+import shlex
 import signal
 import socket
 import subprocess
@@ -24,6 +25,7 @@ from .scripts import PATIENCE
 from .waiting import eventually
 
 TOPICS = 'ottla kafka-topics --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS"'
+PRODUCES = 'seq 50 | ottla kafka-console-producer --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS" --topic t --sync'
 # A script that waits for a signal. Its sleeps are short because the shell runs traps only between commands.
 WAITS = f"echo $KAFKA_BOOTSTRAP_SERVERS > address; for _ in $(seq {PATIENCE * 20}); do sleep 0.05; done"
 
@@ -322,6 +324,87 @@ def dropped_writes_get_one_warning_and_a_count(job: Job) -> None:
     assert re.search(r"This happened 2 more times .*without key", log), log
 
 
+def chaos_prints_its_seed_first_and_its_report_last(job: Job) -> None:
+    done = job.shell(f"ottla run --chaos=7 --topic t -- sh -c 'echo started >&2; {PRODUCES}'")
+    assert done.returncode == 0 and done.stderr.startswith("ottla: chaos with seed 7\nstarted\n"), done
+    assert re.search(r"Chaos with seed 7 injected [1-9]", done.stderr) and "to repeat this" not in done.stderr, done
+    done = job.shell("ottla run --chaos -- true")
+    assert done.returncode == 0 and "ottla: warning: " in done.stderr and "cannot get" not in done.stderr, done
+
+
+def injected_failures_are_printed_once(job: Job) -> None:
+    options = "--chaos=7 --chaos-only error --topic t --ui-on-failure=0s"
+    done = job.shell(f"ottla run {options} -- sh -c '{PRODUCES} 2>/dev/null; exit 3'")
+    before, *reports = re.split(r"Chaos with seed 7 injected [1-9]", done.stderr)
+    assert (done.returncode, len(reports)) == (3, 1) and "the web UI stays" in reports[0], done
+    assert not re.search(r"\(chaos\)|\(fault |WARN Chaos", before), done
+
+
+def repeat_stops_at_the_first_failure_and_prints_a_command_that_repeats_it(job: Job) -> None:
+    # Creating the topic would fail on a reused broker.
+    script = f'{TOPICS} --create --topic t >&2; printf "[%s]" $OTTLA_CHAOS $OTTLA_CHAOS_ONLY "$@"; echo'
+    command = ["sh", "-ec", f"{script}; [ $OTTLA_CHAOS != 8 ]", "sh", "it's $a", "", "--", "--chaos", "1"]
+    options = f"--repeat 5 --chaos-only=evict --log log --port {nodes.free_ports(1)[0]}"
+    done = job.shell(f"ottla run {options} {shlex.join(command)}", OTTLA_CHAOS="7")
+    first, second = (f"[{seed}][evict][it's $a][][--][--chaos][1]\n" for seed in (7, 8))
+    assert (done.returncode, done.stdout) == (1, first + second), done
+    assert "failed at seed 8, after 1 of 5 had passed" in done.stderr, done
+    assert re.findall(r"pass --chaos=(\d+)", (job.path / "log").read_text()) == ["8"]
+    line = done.stderr.splitlines()[-1]
+    assert "--repeat" not in line and "--log log" in line, line
+    again = job.shell(line)
+    assert (again.returncode, again.stdout, again.stderr.splitlines()[-1]) == (1, second, line), again
+
+
+def repeat_counts_faults_and_wraps_around_after_the_highest_seed(job: Job) -> None:
+    script = f"[ $OTTLA_CHAOS != 1 ] || {PRODUCES}"
+    done = job.shell(f"ottla run --chaos=4294967295 --repeat 2 --topic t -- sh -c '{script}'")
+    closing = r"seed 1 passed with (\d+ faults?)\nottla: 2 seeds \(4294967295 to 1\) passed with \1; warning: 1 of"
+    assert done.returncode == 0 and re.search(closing, done.stderr), done
+
+
+def a_signal_or_a_diagnosis_stops_repeat(job: Job) -> None:
+    script = f"trap 'exit 0' TERM; echo $OTTLA_CHAOS >> seeds; {WAITS}"
+    with job.started("run", "--chaos=7", "--repeat=3", "--", "sh", "-c", script) as process:
+        job.wait_for("address")
+        process.terminate()
+        assert (process.wait(PATIENCE), (job.path / "seeds").read_text()) == (128 + signal.SIGTERM, "7\n")
+    options = "--chaos=7 --chaos-only evict --repeat 3 --topic t --fail-on unsafe-producer"
+    done = job.shell(f"ottla run {options} -- sh -c '{PRODUCES} --request-required-acks 1'")
+    assert done.returncode == 124 and "--chaos=7" in done.stderr.splitlines()[-1], done
+
+
+def the_chaos_report_needs_only_one_running_node(job: Job) -> None:
+    done = job.shell("ottla run --chaos --nodes 3 -- ottla cluster kill 1")
+    assert done.returncode == 0 and "missing from this report" in done.stderr, done
+    done = job.shell("ottla run --chaos --nodes 2 -- ottla cluster stop")
+    assert done.returncode == 0 and "cannot get the chaos report" in done.stderr, done
+
+
+def all_nodes_share_a_random_seed_also_after_a_restart(job: Job) -> None:
+    with job.started("cluster", "--chaos", "--dir", "data", "--ready-file", "ready"):
+        job.wait_for("ready")
+        assert job.shell("ottla cluster restart 2 && ottla cluster stop", OTTLA_CLUSTER_DIR="data").returncode == 0
+    seeds = re.findall(r"pass --chaos=(\d+)", "".join(log.read_text() for log in job.path.glob("data/node-*/log")))
+    assert (len(seeds), len(set(seeds))) == (4, 1), seeds
+
+
+def invalid_chaos_options_are_explained(job: Job) -> None:
+    for line, code, said in [
+        ("ottla run --chaos 7 -- true", 2, "write --chaos=7"),
+        ("ottla cluster --chaos 7", 2, "write --chaos=7"),
+        ("ottla --chaos 7", 2, "write --chaos=7"),
+        ("ottla run --chaos=0 -- true", 2, "from 1 to 4294967295"),
+        ("ottla run --repeat 0 -- true", 2, "--repeat"),
+        ("OTTLA_CHAOS=maybe ottla run -- true", 125, 'OTTLA_CHAOS is "maybe"'),
+        ("ottla run --chaos-only flood -- true", 125, "lost-response"),
+        ("ottla run --chaos-only leader -- true", 125, "--nodes 3"),
+        ("ottla cluster --nodes 1 --chaos-only leader", 1, "--nodes 3"),
+    ]:
+        done = job.shell(line)
+        assert (done.returncode, said in done.stderr) == (code, True), done
+
+
 def main() -> int:
     report = summary.Report("run")
     for case in (
@@ -348,6 +431,14 @@ def main() -> int:
         a_port_in_listeners_is_taken_unless_it_is_the_default,
         seeded_records_that_will_expire_are_announced_also_after_a_success,
         dropped_writes_get_one_warning_and_a_count,
+        chaos_prints_its_seed_first_and_its_report_last,
+        injected_failures_are_printed_once,
+        repeat_stops_at_the_first_failure_and_prints_a_command_that_repeats_it,
+        repeat_counts_faults_and_wraps_around_after_the_highest_seed,
+        a_signal_or_a_diagnosis_stops_repeat,
+        the_chaos_report_needs_only_one_running_node,
+        all_nodes_share_a_random_seed_also_after_a_restart,
+        invalid_chaos_options_are_explained,
     ):
         with tempfile.TemporaryDirectory(prefix="ottla-run-") as path:
             job = Job(Path(path))

@@ -1,7 +1,9 @@
 //! The options for tests, which a node, `ottla cluster` and `ottla run` share.
 
+use crate::chaos::{self, ChaosArguments};
 use clap::Args;
 use ottla_broker::node::as_version::{self, Release};
+use ottla_chaos::Settings;
 
 const CONTROLS_VARIABLE: &str = "OTTLA_TEST_CONTROLS";
 const UI_VARIABLE: &str = "OTTLA_UI";
@@ -14,6 +16,9 @@ pub struct ForTests {
     /// Takes faults, moves of the clock and resets under /control/ of the admin listener. Never in production. Also $OTTLA_TEST_CONTROLS.
     #[arg(long)]
     test_controls: bool,
+
+    #[command(flatten)]
+    pub chaos: ChaosArguments,
 
     /// Serves a web page with topics, records and groups on the admin listener. Also $OTTLA_UI.
     #[arg(long)]
@@ -36,6 +41,7 @@ pub struct ForTests {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Chosen {
     pub test_controls: bool,
+    pub chaos: Option<Settings>,
     pub ui: bool,
     pub ui_write: bool,
     pub diagnoses: bool,
@@ -44,6 +50,7 @@ pub struct Chosen {
 
 impl ForTests {
     /// Combines the options with their environment variables. The error is a message for the user.
+    /// A random chaos seed differs from call to call.
     pub fn chosen(&self) -> Result<Chosen, String> {
         let named = self.as_version.clone().or_else(|| variable(AS_VERSION_VARIABLE));
         let as_version = named.map_or(Ok(None), |text| {
@@ -53,17 +60,20 @@ impl ForTests {
         let (test_controls, ui) = (self.test_controls || is_on(CONTROLS_VARIABLE)?, self.ui || is_on(UI_VARIABLE)?);
         let ui_write = self.ui_write || is_on(UI_WRITE_VARIABLE)?;
         let diagnoses = self.diagnoses || is_on(DIAGNOSES_VARIABLE)?;
-        Ok(Chosen { test_controls, ui: ui || ui_write, ui_write, diagnoses, as_version: as_version? })
+        let chaos = self.chaos.settings(variable).map_err(|error| error.to_string())?;
+        let test_controls = test_controls || chaos.is_some();
+        Ok(Chosen { test_controls, chaos, ui: ui || ui_write, ui_write, diagnoses, as_version: as_version? })
     }
 
-    /// Returns the options for a child process. The child inherits the variables.
-    pub fn arguments(&self) -> Vec<String> {
+    /// Returns the options for a child process with these chaos settings. The child inherits the variables.
+    pub fn arguments(&self, settings: Option<Settings>) -> Vec<String> {
         let flags = [(self.test_controls, "--test-controls"), (self.ui, "--ui"), (self.ui_write, "--ui-write")];
         let flags = flags
             .into_iter()
             .chain([(self.diagnoses, "--diagnoses")])
             .filter(|(is_set, _)| *is_set)
             .map(|(_, flag)| flag.to_owned());
+        let flags = flags.chain(settings.into_iter().flat_map(chaos::arguments));
         flags.chain(self.as_version.iter().map(|release| format!("--as-version={release}"))).collect()
     }
 }

@@ -6,6 +6,7 @@
 
 mod accept_loss;
 mod balance;
+mod chaos;
 mod cluster;
 mod declared;
 mod doctor;
@@ -41,6 +42,7 @@ const AFTER_HELP: &str = "\
 Examples:
   ottla                                   a broker on localhost:9092
   ottla run -- make test                  one for a command, which finds it in $KAFKA_BOOTSTRAP_SERVERS
+  ottla run --chaos -- make test          the same, with the faults that happen in production
   ottla --ephemeral --port 0              one on a free port, whose data goes away when it stops
   ottla --ephemeral --ui --test-controls  one with a web page, and with faults, a clock and a reset for tests
   ottla --topic orders:3 --seed seed.yml  one that starts with topics, schemas and records
@@ -217,7 +219,7 @@ fn main() -> ExitCode {
     if let Some(code) = run_if_about_tool(&words) {
         return code;
     }
-    let arguments = Arguments::try_parse().unwrap_or_else(|error| clarify_error(error).exit());
+    let arguments = parse_arguments(&words).unwrap_or_else(|error| error.exit());
     match arguments.command {
         Some(Command::Format(given)) => storage_tool::run("format", &given.arguments),
         Some(Command::Info(given)) => storage_tool::run("info", &given.arguments),
@@ -227,7 +229,7 @@ fn main() -> ExitCode {
         Some(Command::Tools(given)) => scripts::tools(&given),
         Some(Command::SchemaRegistry(given)) => schema_registry::run(&given),
         Some(Command::Strimzi(given)) => strimzi::run(given),
-        Some(Command::Run(given)) => run::run(&given),
+        Some(Command::Run(given)) => run::run(given),
         Some(Command::Cluster(given)) => cluster::run(given),
         Some(Command::AcceptLoss(given)) => accept_loss::run(given),
         Some(Command::Doctor(given)) => doctor::run(given),
@@ -257,6 +259,17 @@ fn main() -> ExitCode {
             )
         }
     }
+}
+
+/// Parses the process's arguments, of which `words` is a lossy copy.
+fn parse_arguments(words: &[String]) -> Result<Arguments, clap::Error> {
+    let parsed = Arguments::try_parse().map_err(clarify_error);
+    let of_command = match &parsed {
+        Ok(Arguments { command: Some(Command::Run(given)), .. }) => given.command_arguments(),
+        _ => 0,
+    };
+    let Some(seed) = chaos::detached_seed(&words[..words.len().saturating_sub(of_command)]) else { return parsed };
+    Err(clap::Error::raw(ErrorKind::NoEquals, format!("the seed needs an equals sign: write --chaos={seed}\n")))
 }
 
 /// Handles `ottla help TOOL` and unknown tool names. Clap cannot, because the tools parse their own arguments.
@@ -343,7 +356,7 @@ fn run_by(
     match for_tests.chosen() {
         Ok(it) => {
             (options.test_controls, options.ui, options.as_version) = (it.test_controls, it.ui, it.as_version);
-            (options.ui_write, options.diagnoses) = (it.ui_write, it.diagnoses);
+            (options.ui_write, options.diagnoses, options.chaos) = (it.ui_write, it.diagnoses, it.chaos);
         }
         Err(reason) => {
             eprintln!("ottla: {reason}");
@@ -353,6 +366,9 @@ fn run_by(
     if let Err(error) = logging::init() {
         eprintln!("ottla: the log cannot be written: {error}");
         return ExitCode::FAILURE;
+    }
+    if let Some(settings) = options.chaos {
+        chaos::log_usage(settings, !options.admin_peers.is_empty());
     }
     let typo_hint = typo_hint(options.properties.as_deref());
     let Err(error) = node(options) else {

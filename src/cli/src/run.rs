@@ -3,14 +3,22 @@
 //! The broker is a child process in a separate process group. Ctrl-C therefore reaches only the command, which can
 //! still use the broker to clean up. The broker does not share the command's standard streams.
 
+mod chaos_report;
 mod diagnoses;
+mod replay;
 mod report;
+mod seeds;
+mod signals;
 mod ui_on_failure;
 mod variables;
 
+use self::chaos_report::ChaosReport;
 use self::diagnoses::{Collected, Collector, FailOn};
 use self::report::Findings;
+use self::seeds::Seeds;
+use self::signals::Signals;
 use self::ui_on_failure::UiOnFailure;
+use crate::chaos;
 use crate::cluster::{self, node};
 use crate::declared::Declared;
 use crate::for_tests::ForTests;
@@ -19,6 +27,7 @@ use clap::Args;
 use ottla_broker::boot::{Options, ephemeral, explain_config};
 use ottla_broker::node::observer;
 use ottla_broker::seed;
+use ottla_chaos::Settings;
 use ottla_os::signal::Signal;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -30,7 +39,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::process::{Child, Command};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 const ADMIN_URL_VARIABLE: &str = "OTTLA_ADMIN_URL";
@@ -49,6 +58,7 @@ const AFTER_HELP: &str = "\
 Examples:
   ottla run -- make test
   ottla run --nodes 3 --override num.partitions=6 -- pytest
+  ottla run --chaos --repeat 10 -- make test
   ottla run -- sh -c 'ottla kafka-topics --bootstrap-server \"$KAFKA_BOOTSTRAP_SERVERS\" --list'
 
 The broker ignores KAFKA_* variables but KAFKA_CREATE_TOPICS; the command gets them. With several nodes it can call
@@ -92,6 +102,10 @@ pub struct RunArguments {
     #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = FailOn::parse)]
     fail_on: Vec<FailOn>,
 
+    /// Runs the command under chaos with N consecutive seeds, each on a new broker. Stops at the first failure.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    repeat: Option<u32>,
+
     /// Keeps the broker's log in this file. Those of several nodes are added when the command has ended.
     #[arg(long, value_name = "FILE")]
     log: Option<PathBuf>,
@@ -102,6 +116,11 @@ pub struct RunArguments {
 }
 
 impl RunArguments {
+    /// Returns the number of arguments that follow the command's name.
+    pub fn command_arguments(&self) -> usize {
+        self.command.len().saturating_sub(1)
+    }
+
     fn chooses_broker_port(&self) -> bool {
         let sets_listeners =
             self.overrides.iter().any(|text| text.split('=').next().map(str::trim) == Some("listeners"));
@@ -122,24 +141,52 @@ impl RunArguments {
     }
 }
 
-pub fn run(arguments: &RunArguments) -> ExitCode {
+pub fn run(mut arguments: RunArguments) -> ExitCode {
+    if arguments.repeat.is_some() {
+        arguments.for_tests.chaos.enable();
+    }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    ExitCode::from(runtime.and_then(|runtime| runtime.block_on(with_broker(arguments))).unwrap_or_else(|error| {
+    ExitCode::from(runtime.and_then(|runtime| runtime.block_on(execute(&arguments))).unwrap_or_else(|error| {
         eprintln!("ottla: {error}");
         NO_BROKER
     }))
 }
 
-async fn with_broker(arguments: &RunArguments) -> io::Result<u8> {
-    let mut signals = listen()?;
-    let mut broker = Broker::start(arguments)?;
+/// Runs the command once, or once for each seed of `--repeat`.
+async fn execute(arguments: &RunArguments) -> io::Result<u8> {
+    let mut signals = Signals::listen()?;
+    let settings = arguments.for_tests.chosen().map_err(io::Error::other)?.chaos;
+    chaos::check_nodes(settings, arguments.nodes).map_err(io::Error::other)?;
+    let Some(first) = settings else { return with_broker(arguments, None, &mut signals).await };
+    let mut seeds = Seeds::new(first, arguments.repeat, arguments.command.len());
+    while !seeds.have_all_passed() {
+        let code = with_broker(arguments, Some(&mut seeds), &mut signals).await;
+        let interruption = signals.interruption();
+        let code = match (code, interruption) {
+            // A command may exit with 0 at a signal, but 0 from `--repeat` means that all seeds have passed.
+            (Ok(0), Some(signal)) if arguments.repeat.is_some() => Ok(killed_by(signal.number())),
+            (code, _) => code,
+        };
+        if !matches!(code, Ok(0)) {
+            seeds.stop(interruption.is_some());
+            return code;
+        }
+        seeds.pass();
+    }
+    Ok(0)
+}
+
+async fn with_broker(arguments: &RunArguments, seeds: Option<&mut Seeds>, signals: &mut Signals) -> io::Result<u8> {
+    let mut broker = Broker::start(arguments, seeds.as_ref().map(|seeds| seeds.current))?;
     let code = tokio::select! {
         Some(signal) = signals.recv() => Ok(killed_by(signal.number())),
         bootstrap = broker.bootstrap() => match bootstrap {
             Ok(bootstrap) => {
-                warn_about_overrides(&arguments.overrides);
+                if seeds.as_deref().is_none_or(Seeds::is_first) {
+                    warn_about_overrides(&arguments.overrides);
+                }
                 broker.show_urgent_lines();
-                run_command(arguments, &bootstrap, &mut broker, &mut signals).await
+                run_command(arguments, &bootstrap, &mut broker, seeds, signals).await
             }
             Err(error) => Err(error),
         },
@@ -181,7 +228,8 @@ async fn run_command(
     arguments: &RunArguments,
     bootstrap: &str,
     broker: &mut Broker,
-    signals: &mut mpsc::Receiver<Signal>,
+    mut seeds: Option<&mut Seeds>,
+    signals: &mut Signals,
 ) -> io::Result<u8> {
     let (program, rest) = arguments.command.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let mut command = Command::new(program);
@@ -200,6 +248,11 @@ async fn run_command(
     }
     if let Ok(urls) = std::fs::read_to_string(broker.dir.join("schema-registry")) {
         command.envs(variables::REGISTRY.set_to(urls.trim(), arguments.chooses_registry_port()));
+    }
+    if let Some(seeds) = &seeds {
+        // Brokers that the command's test packages start are then under chaos too.
+        command.envs(chaos::variables(seeds.current));
+        seeds.announce();
     }
     let mut child = match command.spawn() {
         Ok(child) => child,
@@ -234,40 +287,31 @@ async fn run_command(
     };
     if code != 0 {
         broker.note_failure();
-        if let Some((time, url)) = broker.ui_time.zip(admin_url).filter(|_| broker_runs && !is_interrupted) {
-            keep_ui_open(broker, url, time, signals).await;
+    }
+    if let Some(seeds) = &mut seeds {
+        let report = ChaosReport::fetch(&admin).await;
+        broker.has_chaos_report = report.is_ok();
+        seeds.command_ended(report);
+    }
+    if let Some((time, url)) = broker.ui_time.zip(admin_url).filter(|_| code != 0 && broker_runs && !is_interrupted) {
+        broker.report_failure();
+        if let Some(seeds) = seeds {
+            seeds.show_report();
         }
+        keep_ui_open(broker, url, time, signals).await;
     }
     Ok(code)
 }
 
-async fn keep_ui_open(broker: &mut Broker, url: &str, time: Duration, signals: &mut mpsc::Receiver<Signal>) {
-    broker.report_failure();
+async fn keep_ui_open(broker: &mut Broker, url: &str, time: Duration, signals: &mut Signals) {
     let until = format!("until Enter or Ctrl-C, for at most {} s", time.as_secs());
     let _ = writeln!(io::stderr(), "ottla: the command has failed; the web UI stays at {url}/ {until}");
     tokio::select! {
         () = ui_on_failure::enter() => {}
         () = tokio::time::sleep(time) => {}
-        _ = signals.recv() => {}
+        () = signals.dismissal() => {}
         _ = broker.ended() => {}
     }
-}
-
-/// Listens for termination signals. A signal that was ignored at startup (`nohup`) stays ignored for the command.
-fn listen() -> io::Result<mpsc::Receiver<Signal>> {
-    let (sender, receiver) = mpsc::channel(1);
-    for signal in [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM].into_iter().filter(|it| !it.is_ignored()) {
-        let (mut listener, sender) = (signal.listen()?, sender.clone());
-        tokio::spawn(async move {
-            loop {
-                listener.arrived().await;
-                if sender.send(signal).await.is_err() {
-                    break;
-                }
-            }
-        });
-    }
-    Ok(receiver)
 }
 
 /// Converts a status to an exit code as a shell does.
@@ -309,6 +353,7 @@ struct Broker {
     output_end: oneshot::Receiver<()>,
     observations: Collector,
     has_failed: bool,
+    has_chaos_report: bool,
     /// The time of the command's failure. It is cleared when the failure is reported.
     failed_at: Option<String>,
     /// The timeout of `--ui-on-failure`.
@@ -336,7 +381,7 @@ fn follow(pipe: io::PipeReader, mut log: Option<File>) -> io::Result<(Arc<Mutex<
 }
 
 impl Broker {
-    fn start(arguments: &RunArguments) -> io::Result<Broker> {
+    fn start(arguments: &RunArguments, chaos: Option<Settings>) -> io::Result<Broker> {
         let id = ephemeral::random_id();
         let dir = std::path::absolute(ephemeral::dir(&id))?;
         let create = |path: &PathBuf| {
@@ -379,7 +424,7 @@ impl Broker {
             .arg(dir.join("ready"))
             .args(port.map(|port| format!("--port={port}")))
             .args(arguments.declared.arguments())
-            .args(arguments.for_tests.arguments())
+            .args(arguments.for_tests.arguments(chaos))
             .args(arguments.overrides.iter().map(|text| format!("--override={text}")))
             .stdin(Stdio::null())
             .env(report::LOG_VARIABLE, report::log_levels())
@@ -407,6 +452,7 @@ impl Broker {
             output_end,
             observations,
             has_failed: false,
+            has_chaos_report: false,
             failed_at: None,
             ui_time,
         })
@@ -479,7 +525,8 @@ impl Broker {
             findings
         };
         let of_nodes: Vec<_> = self.node_logs.iter_mut().map(of_node).collect();
-        let text = report::report(&Vec::from_iter(of_nodes.iter().chain([&*lock(&self.output)])));
+        let text =
+            report::report(&Vec::from_iter(of_nodes.iter().chain([&*lock(&self.output)])), self.has_chaos_report);
         let _ = io::stderr().write_all(text.as_bytes());
     }
 

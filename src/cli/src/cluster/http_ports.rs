@@ -3,6 +3,7 @@
 
 use super::ports::{Reservation, free_ports};
 use super::{ClusterArguments, NODES_MAX, say};
+use crate::chaos::REPORT_PATH;
 use crate::for_tests::Chosen;
 use ottla_broker::boot::write_ready_file;
 use std::io;
@@ -80,8 +81,7 @@ pub struct HttpPorts {
 }
 
 impl HttpPorts {
-    pub fn choose(arguments: &ClusterArguments) -> io::Result<HttpPorts> {
-        let chosen = arguments.for_tests.chosen().map_err(io::Error::other)?;
+    pub fn choose(arguments: &ClusterArguments, chosen: Chosen) -> io::Result<HttpPorts> {
         let is_needed = chosen.needs_admin_listener() || arguments.admin_file.is_some();
         let admin = arguments.admin_listener.clone().or_else(|| FirstPort::parse("0").ok().filter(|_| is_needed));
         let parse = |text: String| {
@@ -111,6 +111,9 @@ impl HttpPorts {
         let all = self.admin.urls(", ");
         if self.chosen.test_controls {
             say(&format!("the test controls are on, under /control/ of {all}; never use them in production"));
+        }
+        if let Some((chaos, address)) = self.chosen.chaos.zip(self.admin.addresses().next()) {
+            say(&format!("chaos is on with seed {}; the report is at http://{address}{REPORT_PATH}", chaos.seed));
         }
         if self.chosen.ui {
             say(&format!("the page is at {all}"));

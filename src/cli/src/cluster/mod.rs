@@ -192,7 +192,10 @@ fn say(line: &str) {
 /// Runs the cluster until it is stopped. Returns the control connection that requested the stop, if any.
 async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
     let mut signals = Signals::new()?;
-    let mut http_ports = HttpPorts::choose(arguments)?;
+    // A random seed is picked once, so that all nodes have the same one, also after a restart.
+    let chosen = arguments.for_tests.chosen().map_err(io::Error::other)?;
+    crate::chaos::check_nodes(chosen.chaos, arguments.nodes).map_err(io::Error::other)?;
+    let mut http_ports = HttpPorts::choose(arguments, chosen)?;
     let place = if arguments.ephemeral { "TMPDIR" } else { "--dir" };
     let unusable =
         |e| io::Error::other(format!("{} cannot be used: {e}; choose another {place}", arguments.dir.display()));
@@ -221,7 +224,7 @@ async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
         );
     }
     let mut reserved = http_ports.take_reservations();
-    let nodes = prepare::prepare(arguments, &http_ports, &mut reserved)?;
+    let nodes = prepare::prepare(arguments, chosen.chaos, &http_ports, &mut reserved)?;
     let nodes: Arc<[Mutex<Node>]> = nodes.into_iter().map(Mutex::new).collect();
     reserved.retain(|it| it.is_shared);
     let (started, has_started) = watch::channel(false);

@@ -6,6 +6,7 @@ use super::ports::{Reservation, free_ports};
 use super::{ClusterArguments, NODES_MAX};
 use ottla_base::config::properties::escape;
 use ottla_broker::boot::{self, Options};
+use ottla_chaos::Settings;
 use std::fmt::Write as _;
 use std::io;
 use std::path::Path;
@@ -27,6 +28,7 @@ pub fn check_declared(arguments: &ClusterArguments) -> io::Result<Vec<String>> {
 /// Writes the properties of new nodes, and formats their directories. Adds their ports to `reserved`.
 pub fn prepare(
     arguments: &ClusterArguments,
+    chaos: Option<Settings>,
     http_ports: &HttpPorts,
     reserved: &mut Vec<Reservation>,
 ) -> io::Result<Vec<Node>> {
@@ -40,7 +42,7 @@ pub fn prepare(
             [
                 http_ports.arguments(id),
                 arguments.declared.arguments(),
-                arguments.for_tests.arguments(),
+                arguments.for_tests.arguments(chaos),
                 overrides.clone(),
             ]
             .concat(),

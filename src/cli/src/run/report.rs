@@ -9,8 +9,10 @@ use std::io::{BufRead, BufReader, Read, Write};
 
 pub const LOG_VARIABLE: &str = "OTTLA_LOG";
 const WARNINGS_MAX: usize = 20;
-/// Every node with `--test-controls` logs this warning, so it says nothing about the failure.
-const STANDING_WARNING: &str = "The test controls are on";
+/// Every node with `--test-controls` or `--chaos` logs these warnings, so they say nothing about the failure.
+const STANDING_WARNINGS: [&str; 2] = ["The test controls are on", "Chaos is on"];
+/// Ends the kind of a failure that chaos has injected.
+const CHAOS_MARK: &str = " (chaos)";
 
 /// The prefix of the warning that seeded records will expire. It is shown immediately, because a short run succeeds
 /// before they expire, and warnings are otherwise shown only after a failure.
@@ -73,7 +75,7 @@ impl Findings {
         }
         let is_warning = text.starts_with("WARN ") || text.starts_with("ERROR ");
         let failure = || text.strip_prefix("DEBUG ")?.strip_suffix(')')?.strip_suffix(LOGGER)?.strip_suffix(" (");
-        if is_warning && !text.contains(STANDING_WARNING) {
+        if is_warning && !STANDING_WARNINGS.iter().any(|standing| text.contains(*standing)) {
             if self.warnings.len() == WARNINGS_MAX {
                 self.warnings.pop_front();
             }
@@ -92,11 +94,14 @@ impl Findings {
     }
 }
 
-/// Returns the report, which is empty if there were no warnings or failed requests.
-pub fn report(logs: &[&Findings]) -> String {
+/// Returns the report, which is empty if there were no warnings or failed requests. It omits the failures that a
+/// chaos report lists.
+pub fn report(logs: &[&Findings], has_chaos_report: bool) -> String {
     let mut warnings: Vec<_> = logs.iter().flat_map(|log| &log.warnings).collect();
     warnings.sort_by(|a, b| a.0.cmp(&b.0));
-    let failed = Digest::merged(logs.iter().flat_map(|log| log.failed.all()).cloned().collect());
+    let failed = logs.iter().flat_map(|log| log.failed.all());
+    let failed =
+        Digest::merged(failed.filter(|it| !(has_chaos_report && it.kind.ends_with(CHAOS_MARK))).cloned().collect());
     let mut out = String::new();
     if !warnings.is_empty() {
         out.push_str("ottla: the broker's last warnings:\n");
@@ -139,7 +144,15 @@ mod tests {
             "ottla: the last failed requests:",
             "  [5] node 1: Produce failed with INVALID_RECORD: topic \"t\"; cause: 10 bytes (2 times)",
         ];
-        assert_eq!(Vec::from_iter(report(&logs.each_ref()).lines()), wanted);
-        assert_eq!(report(&[&Findings::default()]), "");
+        assert_eq!(Vec::from_iter(report(&logs.each_ref(), false).lines()), wanted);
+        assert_eq!(report(&[&Findings::default()], false), "");
+    }
+
+    #[test]
+    fn failures_from_chaos_are_listed_only_without_a_chaos_report() {
+        let mut findings = Findings::default();
+        findings.note(b"[1] DEBUG Produce lost its connection (chaos): topic t (kafka.request.logger)");
+        assert_eq!(report(&[&findings], true), "");
+        assert!(report(&[&findings], false).contains("Produce lost its connection"));
     }
 }

@@ -1,0 +1,131 @@
+//! The options and variables of chaos, which a node, `ottla cluster` and `ottla run` share.
+
+use clap::Args;
+use ottla_base::rng::Rng;
+use ottla_chaos::{Kinds, Settings};
+
+const SEED_VARIABLE: &str = "OTTLA_CHAOS";
+const KINDS_VARIABLE: &str = "OTTLA_CHAOS_ONLY";
+pub const REPORT_PATH: &str = "/control/chaos";
+/// Random seeds are short, because people type them.
+const RANDOM_SEED_MAX: u64 = 999_999;
+
+#[derive(Clone, Debug, Default, Args)]
+pub struct ChaosArguments {
+    /// Injects faults that a correct application survives, chosen by SEED or a random seed. Implies --test-controls. Also $OTTLA_CHAOS.
+    #[arg(long, value_name = "SEED", num_args = 0..=1, require_equals = true, value_parser = parse_seed)]
+    chaos: Option<Option<u32>>,
+
+    /// Like --chaos, with only these comma-separated kinds: evict, lost-response, disconnect, error, delay, small-fetch,
+    /// share-lock, leader, coordinator, fence, or default (all but fence). Also $OTTLA_CHAOS_ONLY.
+    #[arg(long, value_name = "KINDS")]
+    chaos_only: Option<String>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("a seed is a number from 1 to 4294967295")]
+    Seed,
+    #[error("OTTLA_CHAOS is {0:?}: allowed are true, false, and a seed from 1 to 4294967295")]
+    Variable(String),
+    #[error("--chaos-only (OTTLA_CHAOS_ONLY) is {0:?}: {1}")]
+    Kinds(String, ottla_chaos::UnknownKind),
+    #[error("--chaos-only (OTTLA_CHAOS_ONLY) is \"{0}\", which needs several nodes: use --nodes 3, or add other kinds")]
+    SingleNode(Kinds),
+}
+
+impl ChaosArguments {
+    /// Acts as if `--chaos` had been given.
+    pub fn enable(&mut self) {
+        self.chaos = Some(self.chaos.flatten());
+    }
+
+    /// Combines the options with their variables. If neither has a seed, each call picks another one.
+    pub fn settings(&self, variable: impl Fn(&str) -> Option<String>) -> Result<Option<Settings>, Error> {
+        let (switch, inherited_seed) = match variable(SEED_VARIABLE) {
+            None => (None, None),
+            Some(text) => match &*text.to_lowercase() {
+                "true" | "yes" | "on" => (Some(true), None),
+                "0" | "false" | "no" | "off" => (Some(false), None),
+                number => (Some(true), Some(parse_seed(number).map_err(|_| Error::Variable(text.clone()))?)),
+            },
+        };
+        let kinds = self.chaos_only.clone().or_else(|| variable(KINDS_VARIABLE));
+        let is_on = self.chaos.is_some() || self.chaos_only.is_some() || switch.unwrap_or(kinds.is_some());
+        if !is_on {
+            return Ok(None);
+        }
+        let kinds = kinds.map(|text| text.parse::<Kinds>().map_err(|error| Error::Kinds(text, error))).transpose()?;
+        let random = || 1 + Rng::from_entropy().below(RANDOM_SEED_MAX) as u32;
+        let seed = self.chaos.flatten().or(inherited_seed).unwrap_or_else(random);
+        Ok(Some(Settings { seed, kinds: kinds.unwrap_or_default() }))
+    }
+}
+
+fn parse_seed(text: &str) -> Result<u32, Error> {
+    text.parse::<u32>().ok().filter(|seed| *seed != 0).ok_or(Error::Seed)
+}
+
+/// Rejects settings under which no fault could happen.
+pub fn check_nodes(settings: Option<Settings>, nodes: u16) -> Result<(), Error> {
+    match settings {
+        Some(Settings { kinds, .. }) if nodes == 1 && kinds.needs_cluster() => Err(Error::SingleNode(kinds)),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the options that give the same settings to a process that inherits this one's variables.
+pub fn arguments(Settings { seed, kinds }: Settings) -> Vec<String> {
+    let needs_kinds = kinds != Kinds::default() || std::env::var_os(KINDS_VARIABLE).is_some();
+    std::iter::once(format!("--chaos={seed}")).chain(needs_kinds.then(|| format!("--chaos-only={kinds}"))).collect()
+}
+
+pub fn variables(Settings { seed, kinds }: Settings) -> [(&'static str, String); 2] {
+    [(SEED_VARIABLE, seed.to_string()), (KINDS_VARIABLE, kinds.to_string())]
+}
+
+/// Returns the 7 of `--chaos 7`, which would otherwise be taken for a file or a command.
+pub fn detached_seed(words: &[String]) -> Option<u64> {
+    let options = words.windows(2).take_while(|pair| pair[0] != "--");
+    options.filter(|pair| pair[0] == "--chaos").find_map(|pair| pair[1].parse().ok())
+}
+
+/// Logs how to use a node's chaos. Unusable kinds are no error here, because a test's own node may have inherited them
+/// from `ottla run --nodes 3`.
+pub fn log_usage(Settings { seed, kinds }: Settings, has_peers: bool) {
+    tracing::info!(
+        target: "kafka.Kafka$",
+        "The chaos report is at {REPORT_PATH} of the admin listener. To use this seed again, pass --chaos={seed} or set {SEED_VARIABLE}={seed}"
+    );
+    if kinds.needs_cluster() && !has_peers {
+        tracing::warn!(
+            target: "kafka.Kafka$",
+            "Chaos is limited to {kinds}, so a single node gets no fault. Use `ottla cluster`, or add other kinds to --chaos-only"
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn seed(chaos: Option<Option<u32>>, variables: &[(&str, &str)]) -> Option<u32> {
+        let variable = |name: &str| variables.iter().find(|it| it.0 == name).map(|it| it.1.to_owned());
+        ChaosArguments { chaos, chaos_only: None }.settings(variable).unwrap().map(|settings| settings.seed)
+    }
+
+    #[test]
+    fn an_option_takes_precedence_over_the_variable() {
+        assert_eq!(seed(None, &[]), None);
+        assert_eq!(seed(None, &[(SEED_VARIABLE, "1")]), Some(1));
+        assert_eq!(seed(Some(None), &[(SEED_VARIABLE, "5")]), Some(5));
+        assert_eq!(seed(Some(Some(7)), &[(SEED_VARIABLE, "5")]), Some(7));
+        assert!(seed(Some(None), &[(SEED_VARIABLE, "off")]).is_some());
+    }
+
+    #[test]
+    fn inherited_kinds_enable_chaos_unless_it_is_turned_off() {
+        assert!(seed(None, &[(KINDS_VARIABLE, "evict")]).is_some());
+        assert_eq!(seed(None, &[(KINDS_VARIABLE, "evict"), (SEED_VARIABLE, "Off")]), None);
+    }
+}

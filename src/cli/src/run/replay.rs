@@ -1,0 +1,35 @@
+//! Builds the shell command that repeats one seed of this `ottla run`.
+
+use ottla_chaos::Settings;
+
+/// `command_words` is the number of words, at the end of this process's arguments, that belong to the user's command.
+pub fn command_line(settings: Settings, command_words: usize) -> String {
+    let words = Vec::from_iter(std::env::args_os().map(|word| word.to_string_lossy().into_owned()));
+    let (own, command) = words.split_at(words.len().saturating_sub(command_words));
+    let line =
+        [without_chaos(own), crate::chaos::arguments(settings), vec!["--".to_owned()], command.to_vec()].concat();
+    Vec::from_iter(line.iter().map(|word| quoted(word))).join(" ")
+}
+
+/// No value can be mistaken for an option here, because a separate value must not begin with a dash.
+fn without_chaos(own: &[String]) -> Vec<String> {
+    let mut kept = Vec::new();
+    let mut words = own.iter();
+    while let Some(word) = words.next() {
+        match word.split('=').next() {
+            Some("--chaos-only" | "--repeat") if !word.contains('=') => _ = words.next(),
+            Some("--chaos-only" | "--repeat" | "--chaos" | "--") => {}
+            _ => kept.push(word.clone()),
+        }
+    }
+    kept
+}
+
+fn quoted(word: &str) -> String {
+    let is_plain = word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-:,/@=".contains(&byte));
+    // zsh expands a word that begins with `=`.
+    if is_plain && !word.is_empty() && !word.starts_with('=') {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
