@@ -163,7 +163,7 @@ def python(project: Project) -> None:
     project.env.update(PATH=f"{project.directory}/.venv/bin:{project.env['PATH']}", PIP_CONSTRAINT="constraints.txt")
     project.build_foreign()
     fixtures.write_recipes(project.directory)
-    project.follow_page(says="= 43 passed in")
+    project.follow_page(says="= 50 passed in")
     for header, _, platform in FOREIGN.values():
         with project.case(f"pip chooses the wheel for {platform}"):
             project.shell('pip install --no-index --find-links "$DIST" --platform "$1" --only-binary :all: --target "$2" ottla',
@@ -182,7 +182,7 @@ def python(project: Project) -> None:
 def node(project: Project) -> None:
     project.env.update(npm_config_audit="false", npm_config_update_notifier="false")
     project.build_foreign()
-    project.follow_page(says=r"pass 26\b")
+    project.follow_page(says=r"pass 29\b")
     project.shell("node_modules/.bin/ottla --version", says=r"^ottla \d")
     with project.case("its command passes signals and the exit code on"):
         project.shell("node_modules/.bin/ottla run -- sh -c 'exit 7'", code=7)
@@ -231,7 +231,10 @@ def java(project: Project) -> None:
     with repository.with_suffix(".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         shutil.rmtree(repository / "ottla", ignore_errors=True)
-        project.follow_page(says="Tests run: 24, Failures: 0, Errors: 0, Skipped: 0")
+        project.follow_page(says="Tests run: 26, Failures: 0, Errors: 0, Skipped: 0")
+        with project.case("OTTLA_CHAOS puts a test under chaos, and its failure says how to repeat it"):
+            project.shell("OTTLA_CHAOS=7 OTTLA_CHAOS_ONLY=evict mvn -B test -Dtest=Failing", code=1,
+                          says=r"(?s)creates failed\n.*ottla: chaos:\n.*OTTLA_CHAOS=7 OTTLA_CHAOS_ONLY=evict\n.*ottla: [^\n]*seed 7")
         with project.case("a failed test shows warnings, failed requests and the UI, and an aborted one nothing"):
             project.shell("OTTLA_UI_ON_FAILURE=1s mvn -B test -Dtest=Failing", code=1, says=r"(?s)\A(?!.*isAborted failed).*creates failed\n"
                           r".*warnings:\n[^\n]*num.partitons.*requests:\n[^\n]*INVALID_REPLICATION_FACTOR.*UI is at http://\S+ for 1 s")
@@ -246,7 +249,7 @@ def java(project: Project) -> None:
 def go(project: Project) -> None:
     project.env.update(CGO_ENABLED="0", GOTOOLCHAIN="local")
     project.put_on_path(nodes.ottla_binary())
-    project.follow_page(says=r"(?s)(\n--- PASS.*?){21}")
+    project.follow_page(says=r"(?s)(\n--- PASS.*?){23}")
     with project.case("gofmt and go vet find nothing"):
         project.shell('"$(go env GOROOT)/bin/gofmt" -l . && go vet ottla/ottlatest ./holder', says=r"\A\Z")
     with project.case("it compiles for macOS"):

@@ -23,7 +23,7 @@ def use(project: "Project") -> None:
         project.shell("cargo fetch && cargo clean -p orders -p ottla-test", tries=3)
         project.shell("cargo build --tests --examples", seconds=1800)
         with project.case("the page's example and the crate's tests pass"):
-            project.shell(project.blocks["test"], says=r"(?s)ok\. 1 passed.*ok\. 22 passed")
+            project.shell(project.blocks["test"], says=r"(?s)ok\. 1 passed.*ok\. 24 passed")
         shutil.copy(target / "debug" / "examples" / "holder", project.directory / "hold")
     with project.case("rustfmt finds nothing"):
         project.shell('cargo fmt --check -- --config-path "$1"', cache.ROOT / "rustfmt.toml")

@@ -285,6 +285,15 @@ def the_action_starts_a_schema_registry(home: Path, server: str) -> None:
 
 
 @case
+def the_action_starts_chaos(home: Path, server: str) -> None:
+    with Job(home, server) as job:
+        expect_refusal(job, "chaos is 'much'; expected true, false", "v1.2.3", start="true", chaos="much")
+        job.uses("v1.2.3", cache.ROOT, **{"start": "true", "chaos": "7", "chaos-only": "evict"})
+        assert job.run('echo "$OTTLA_CHAOS $OTTLA_CHAOS_ONLY"').split() == ["7", "evict"]
+        assert '"seed":7' in job.run('curl --silent --fail --noproxy "*" "$OTTLA_ADMIN_URL/control/chaos"')
+
+
+@case
 def the_action_declares_topics(home: Path, server: str) -> None:
     (home / "seed.yaml").write_text("topics: [{name: c, records: [{value: 1}]}]")
     with Job(home, server) as job:

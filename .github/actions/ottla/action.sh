@@ -98,6 +98,14 @@ start() {
   [ -z "$INPUT_PORT" ] || options+=("--port=$INPUT_PORT")
   [ -z "$INPUT_SCHEMA_REGISTRY" ] || options+=("--schema-registry=$INPUT_SCHEMA_REGISTRY")
   [ -z "$INPUT_SEED" ] || options+=("--seed=$INPUT_SEED")
+  case $INPUT_CHAOS in
+    '') ;;
+    true) options+=(--chaos) ;;
+    false) unset OTTLA_CHAOS OTTLA_CHAOS_ONLY INPUT_CHAOS_ONLY ;;
+    0* | *[!0-9]*) fail "chaos is '$INPUT_CHAOS'; expected true, false, or a seed from 1 to 4294967295" ;;
+    *) options+=("--chaos=$INPUT_CHAOS") ;;
+  esac
+  [ -z "${INPUT_CHAOS_ONLY:-}" ] || options+=("--chaos-only=$INPUT_CHAOS_ONLY")
   while read -r topic; do
     [ -z "$topic" ] || options+=("--topic=$topic")
   done <<<"$INPUT_TOPICS"
@@ -124,6 +132,11 @@ hold() {
     echo "KAFKA_BOOTSTRAP_SERVERS=$KAFKA_BOOTSTRAP_SERVERS"
     [ -z "${OTTLA_CLUSTER_DIR:-}" ] || echo "OTTLA_CLUSTER_DIR=$OTTLA_CLUSTER_DIR"
     [ -z "$INPUT_SCHEMA_REGISTRY" ] || echo "SCHEMA_REGISTRY_URL=$SCHEMA_REGISTRY_URL"
+    if [[ ${OTTLA_CHAOS:-} == [1-9]* ]]; then
+      echo "OTTLA_CHAOS=$OTTLA_CHAOS"
+      [ -z "${OTTLA_CHAOS_ONLY:-}" ] || echo "OTTLA_CHAOS_ONLY=$OTTLA_CHAOS_ONLY"
+      [ -z "${OTTLA_ADMIN_URL:-}" ] || echo "OTTLA_ADMIN_URL=$OTTLA_ADMIN_URL"
+    fi
   } >"$1.partial"
   mv "$1.partial" "$1"
   exec sleep $((30 * 24 * 3600))

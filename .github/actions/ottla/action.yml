@@ -28,6 +28,14 @@ inputs:
   seed:
     description: The path of a file with topics, schemas and records.
     default: ""
+  chaos:
+    description: >-
+      With `true` or a seed, the broker injects faults. OTTLA_CHAOS then has the seed, and
+      `$OTTLA_ADMIN_URL/control/chaos` has the report.
+    default: ""
+  chaos-only:
+    description: The kinds of fault to inject, separated by commas. It implies `chaos`, unless that is `false`.
+    default: ""
 
 outputs:
   bootstrap-servers:
@@ -72,5 +80,7 @@ runs:
         INPUT_PORT: ${{ inputs.port }}
         INPUT_TOPICS: ${{ inputs.topics }}
         INPUT_SEED: ${{ inputs.seed }}
+        INPUT_CHAOS: ${{ inputs.chaos }}
+        INPUT_CHAOS_ONLY: ${{ inputs.chaos-only }}
         INPUT_OVERRIDES: ${{ inputs.overrides }}
         INPUT_SCHEMA_REGISTRY: ${{ inputs.schema-registry }}

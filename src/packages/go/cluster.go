@@ -51,8 +51,12 @@ func NewCluster(nodes int, settings Settings) (*Cluster, error) {
 
 // NewCluster is the function NewCluster with these options.
 func (o Options) NewCluster(nodes int, settings Settings) (*Cluster, error) {
+	chaos, err := o.chooseChaos()
+	if err != nil {
+		return nil, err
+	}
 	id := newID()
-	words := append([]string{"cluster", "--nodes=" + strconv.Itoa(nodes)}, o.flags(id, "0")...)
+	words := append([]string{"cluster", "--nodes=" + strconv.Itoa(nodes)}, o.flags(id, chaos, "0")...)
 	process, err := serve(id, settings, &output{}, "", words...)
 	if err != nil {
 		return nil, err
@@ -64,7 +68,7 @@ func (o Options) NewCluster(nodes int, settings Settings) (*Cluster, error) {
 		directory:         id.directory(),
 		process:           process,
 	}
-	c.reporter = &reporter{address: process.address, controls: c.Controls, warnings: c.warningsOfNodes}
+	c.reporter = &reporter{address: process.address, controls: c.Controls, warnings: c.warningsOfNodes, chaos: chaos}
 	return c, nil
 }
 
@@ -125,6 +129,7 @@ func (c *Cluster) ask(action string, node int) error {
 	if err != nil {
 		return fmt.Errorf("%s (%w)", strings.TrimSpace(string(said)), err)
 	}
+	c.skipsFaultCount.Store(true)
 	c.setSilent(node, action == "kill" || action == "pause")
 	return nil
 }

@@ -15,8 +15,11 @@ import (
 // AnyNode as the target of a move is the next in-sync replica.
 const AnyNode = 0
 
+// waitMax is the longest timeout that the broker accepts for Wait.
+const waitMax = 10 * time.Minute
+
 // A transport of its own uses no proxy, and keeps no connection to a broker that is killed.
-var client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 2 * patience}
+var transport = &http.Transport{DisableKeepAlives: true}
 
 // Controls are the test controls that Broker and Cluster have in common. The error of a rejected control is the
 // broker's message.
@@ -56,6 +59,21 @@ type FaultSpec struct {
 
 // Partition returns a value for FaultSpec.Partition.
 func Partition(index int32) *int32 { return &index }
+
+// Until says what Wait waits for. Without Members and CaughtUp, the group must be stable with at least one member.
+type Until struct {
+	// Members requires a stable group of exactly this size, in which each member has its assignment. Members(0)
+	// requires an empty group.
+	Members *int `json:"members,omitempty"`
+	// CaughtUp requires that the committed offsets have reached the end of the group's topics, or of Topics.
+	CaughtUp bool     `json:"caught_up,omitempty"`
+	Topics   []string `json:"topics,omitempty"`
+	// Timeout is 30 seconds by default, and at most 10 minutes.
+	Timeout time.Duration `json:"-"`
+}
+
+// Members returns a value for Until.Members.
+func Members(count int) *int { return &count }
 
 // Fault is a fault that is set.
 type Fault struct {
@@ -116,6 +134,24 @@ func (c *Controls) ClearFaults() error { return c.call("DELETE", "faults", nil, 
 
 // Rebalance makes a consumer group rebalance. It returns when that has begun.
 func (c *Controls) Rebalance(group string) error { return c.post("rebalance", fields{"group": group}) }
+
+// Evict removes every member from a group, so that uncommitted records are delivered again. It returns their ids.
+func (c *Controls) Evict(group string) ([]string, error) { return c.evict(fields{"group": group}) }
+
+// EvictMember is Evict for the members with a given member id, group.instance.id or client id.
+func (c *Controls) EvictMember(group, member string) ([]string, error) {
+	return c.evict(fields{"group": group, "member": member})
+}
+
+// Wait returns when a group is stable or has caught up. After the timeout, the error says what is still missing.
+func (c *Controls) Wait(group string, until Until) error {
+	body := struct {
+		Until
+		Group     string `json:"group"`
+		TimeoutMs int64  `json:"timeout_ms,omitempty"`
+	}{until, group, milliseconds(until.Timeout)}
+	return c.call("POST", "wait", body, nil)
+}
 
 // Fence fences a producer as a second one with its id would, and aborts its open transaction.
 func (c *Controls) Fence(transactionalID string) error {
@@ -219,6 +255,12 @@ func (f *Fault) askHits() (*int, error) {
 	return nil, nil
 }
 
+func (c *Controls) evict(body fields) ([]string, error) {
+	var response struct{ Evicted []string }
+	err := c.call("POST", "evict", body, &response)
+	return response.Evicted, err
+}
+
 func (c *Controls) move(path string, body fields, to int) (int, error) {
 	if to != AnyNode {
 		body["to"] = to
@@ -279,6 +321,10 @@ func (c *Controls) call(method, path string, body, answer any) (err error) {
 	}
 	if user != "" {
 		request.SetBasicAuth(user, password)
+	}
+	client := http.Client{Transport: transport, Timeout: 2 * patience}
+	if path == "wait" {
+		client.Timeout += waitMax
 	}
 	response, err := client.Do(request)
 	if err != nil {

@@ -30,13 +30,19 @@ type reporter struct {
 	address  string
 	controls *Controls
 	warnings func() []string
+	chaos    chaos
 
 	watchers       atomic.Int32 // the tests that may still ask for a report
 	requestsAtStop atomic.Pointer[requests]
+	// Set once a node was killed, paused, restarted or stopped, because its count of faults is then lost or out of reach.
+	skipsFaultCount atomic.Bool
 }
 
 // requests is the response of /control/requests. An older binary makes no diagnoses.
-type requests struct{ Diagnoses, Failed []entry }
+type requests struct {
+	Diagnoses, Failed []entry
+	Chaos             entry
+}
 
 type entry struct{ Text string }
 
@@ -52,6 +58,10 @@ func (r *reporter) Report() string {
 	}
 	if warnings := r.warnings(); len(warnings) > 0 {
 		parts = append(parts, "Warnings and errors:\n  "+strings.Join(warnings[max(len(warnings)-warningsMax, 0):], "\n  "))
+	}
+	if r.chaos.isOn() {
+		text := strings.TrimSpace(strings.TrimSpace(response.Chaos.Text) + "\n" + r.chaos.howToRepeat())
+		parts = append(parts, "Chaos:\n  "+strings.ReplaceAll(text, "\n", "\n  "))
 	}
 	return cmp.Or(strings.Join(parts, "\n"), "No warnings and no failed requests.")
 }
@@ -84,6 +94,20 @@ func (r *reporter) beforeStop() {
 	// A paused node would delay the response by seconds, also for a test that passes.
 	if r.watchers.Load() > 0 && r.controls.allRun() {
 		r.requestsAtStop.Store(r.askRequests())
+	}
+	r.warnIfNoFault()
+}
+
+func (r *reporter) warnIfNoFault() {
+	if !r.chaos.isOn() || r.skipsFaultCount.Swap(true) {
+		return
+	}
+	var response struct {
+		Count int64
+		Text  string
+	}
+	if err := r.controls.call("GET", "chaos", nil, &response); err == nil && response.Count == 0 {
+		fmt.Fprintln(os.Stderr, "ottla:", strings.TrimSpace(response.Text))
 	}
 }
 

@@ -32,10 +32,19 @@ type Options struct {
 	Seed string
 	// UI makes the broker serve the web UI on its admin listener.
 	UI bool
+	// Chaos makes the broker inject faults, with the seed in $OTTLA_CHAOS or else a random one.
+	Chaos bool
+	// ChaosSeed fixes the seed that chooses the faults. It implies Chaos.
+	ChaosSeed uint32
+	// ChaosOnly lists the kinds of fault to inject, such as "evict,delay". It implies Chaos.
+	ChaosOnly string
+	// NoChaos disables chaos, whatever $OTTLA_CHAOS and the other options say.
+	NoChaos bool
 }
 
 // flags returns flags rather than environment variables, so that an older binary rejects them.
-func (o Options) flags(id id, registryPort string) (flags []string) {
+func (o Options) flags(id id, chaos chaos, registryPort string) []string {
+	flags := chaos.flags()
 	if o.AsVersion != "" {
 		flags = append(flags, "--as-version="+o.AsVersion)
 	}
@@ -104,16 +113,20 @@ func (o Options) New(settings Settings) (*Broker, error) {
 	if seed, err := filepath.Abs(o.Seed); o.Seed != "" && err == nil {
 		o.Seed = seed
 	}
+	chaos, err := o.chooseChaos()
+	if err != nil {
+		return nil, err
+	}
 	b := &Broker{id: newID(), options: o, settings: Settings{"listeners": "PLAINTEXT://127.0.0.1:0"}}
 	maps.Copy(b.settings, settings)
-	process, err := serve(b.id, b.settings, &b.log, "0", o.flags(b.id, "0")...)
+	process, err := serve(b.id, b.settings, &b.log, "0", o.flags(b.id, chaos, "0")...)
 	if err != nil {
 		return nil, err
 	}
 	b.process, b.BootstrapServers, b.SchemaRegistryURL = process, process.address, process.registryURL
 	b.Controls, b.AdminURL = newControls(process.adminURLs), strings.Join(process.adminURLs, "")
 	warnings := func() []string { return warningsIn(b.Log()) }
-	b.reporter = &reporter{address: process.address, controls: b.Controls, warnings: warnings}
+	b.reporter = &reporter{address: process.address, controls: b.Controls, warnings: warnings, chaos: chaos}
 	return b, nil
 }
 
@@ -142,7 +155,7 @@ func (b *Broker) Restart() error {
 		port = []string{"--port", b.BootstrapServers[strings.LastIndex(b.BootstrapServers, ":")+1:]}
 	}
 	adminPort := cmp.Or(b.AdminURL[strings.LastIndex(b.AdminURL, ":")+1:], "0")
-	flags := b.options.flags(b.id, b.SchemaRegistryURL[strings.LastIndex(b.SchemaRegistryURL, ":")+1:])
+	flags := b.options.flags(b.id, b.chaos, b.SchemaRegistryURL[strings.LastIndex(b.SchemaRegistryURL, ":")+1:])
 	process, err := serve(b.id, b.settings, &b.log, adminPort, append(flags, port...)...)
 	b.process = process
 	if err == nil {
@@ -182,6 +195,7 @@ func (b *Broker) kill() (err error) {
 		b.janitor = janitor
 	}
 	b.setSilent(1, true)
+	b.skipsFaultCount.Store(true)
 	b.process.kill()
 	return nil
 }

@@ -7,6 +7,8 @@ const { json } = require("node:stream/consumers");
 const { keepsTopics } = require("./options");
 
 const PATIENCE_MS = 120_000;
+// The longest timeout that the broker accepts for `wait`.
+const WAIT_MS_MAX = 600_000;
 
 /**
  * @param {string[]} urls The admin listeners of the nodes 1, 2, …
@@ -29,7 +31,8 @@ function connect(urls, runs) {
     const url = runningUrl();
     if (!url) throw new Error("no broker runs that could take a test control");
     const body = fields && JSON.stringify(inSnakeCase(fields));
-    const { status, answer } = await exchange(`${url}/control/${path}`, { method, auth }, body).catch((cause) => {
+    const options = { method, auth, timeout: PATIENCE_MS + (path === "wait" ? WAIT_MS_MAX : 0) };
+    const { status, answer } = await exchange(`${url}/control/${path}`, options, body).catch((cause) => {
       throw new Error(`${url} did not answer a test control: ${cause.message}`, { cause });
     });
     if (status !== 200) throw new Error(answer.error);
@@ -66,12 +69,21 @@ function connect(urls, runs) {
     return handle;
   }
 
+  /** @type {import("./index").Controls["wait"]} */
+  async function wait(group, until = {}) {
+    // Spreading a number gives no fields, so `wait(group, 2)` would silently wait for only one member.
+    if (typeof until !== "object") throw new TypeError(`until is ${until}: expected an object such as { members: 2 }`);
+    await call("POST", "wait", { ...until, group });
+  }
+
   /** @type {import("./index").Controls} */
   const controls = {
     login: (user, password) => void (auth = `${user}:${password}`),
     fault,
     clearFaults: async () => void (await call("DELETE", "faults")),
     rebalance: async (group) => void (await call("POST", "rebalance", { group })),
+    evict: async (group, member) => (await call("POST", "evict", { group, member })).evicted,
+    wait,
     fence: async (transactionalId) => void (await call("POST", "fence", { transactionalId })),
     advance: async (advanceMs) => void (await call("POST", "clock", { advanceMs })),
     reset,
@@ -87,18 +99,24 @@ function connect(urls, runs) {
   };
   async function requests() {
     // An older binary makes no diagnoses.
-    /** @type {{diagnoses?: {text: string}[], failed: {text: string}[]}} */
-    const { diagnoses = [], failed } = await call("GET", "requests");
-    return { diagnoses: diagnoses.map((each) => each.text), failed: failed.map((each) => each.text) };
+    /** @type {{diagnoses?: {text: string}[], failed: {text: string}[], chaos?: {text: string}}} */
+    const { diagnoses = [], failed, chaos } = await call("GET", "requests");
+    return {
+      diagnoses: diagnoses.map((each) => each.text),
+      failed: failed.map((each) => each.text),
+      chaos: chaos?.text.trimEnd().split("\n"),
+    };
   }
-  return { controls, moves, runningUrl, allRun, requests };
+  /** @type {() => Promise<{count: number, text: string}>} */
+  const chaosSinceStartup = () => call("GET", "chaos");
+  return { controls, moves, runningUrl, allRun, requests, chaosSinceStartup };
 }
 
-/** @type {(url: string, options: object, body?: string) => Promise<{status: number, answer: any}>} */
+/** @type {(url: string, options: {timeout: number}, body?: string) => Promise<{status: number, answer: any}>} */
 async function exchange(url, options, body) {
   // The global agent may go through a proxy, and would keep a connection to a broker that is killed.
-  const sent = request(url, { ...options, agent: new Agent(), timeout: PATIENCE_MS });
-  sent.on("timeout", () => sent.destroy(new Error(`${PATIENCE_MS / 1000} s have passed`)));
+  const sent = request(url, { ...options, agent: new Agent() });
+  sent.on("timeout", () => sent.destroy(new Error(`${options.timeout / 1000} s have passed`)));
   // An error in the middle of the response also ends the reading of it, which reports it.
   sent.on("error", () => {});
   const [response] = await once(sent.end(body), "response");

@@ -33,18 +33,23 @@ let hasHook = false;
  * @param {string} address
  * @param {ReturnType<typeof import("./controls").connect>} admin
  * @param {() => string[]} warnings
+ * @param {string} [howToRepeat] The last line of the chaos report, or undefined without chaos.
  */
-function watch(address, { runningUrl, allRun, requests }, warnings) {
+function watch(address, { runningUrl, allRun, requests, chaosSinceStartup }, warnings, howToRepeat) {
+  /** @typedef {{diagnoses: string[], failed: string[], chaos?: string[]}} Requests */
+  /** @type {() => Promise<Requests>} */
   const askRequests = () => requests().catch((error) => ({ diagnoses: [], failed: [`unknown: ${error.message}`] }));
-  /** @type {{diagnoses: string[], failed: string[]} | undefined} */
+  let isFaultCountComplete = true;
+  /** @type {Requests | undefined} */
   let requestsAtStop;
 
   async function report() {
-    const { diagnoses, failed } = requestsAtStop ?? (await askRequests());
+    const { diagnoses, failed, chaos = [] } = requestsAtStop ?? (await askRequests());
     const parts = {
       "Diagnoses:": diagnoses,
       "Failed requests:": failed,
       "Warnings and errors:": warnings().slice(-WARNINGS_MAX),
+      "Chaos:": howToRepeat ? [...chaos, howToRepeat] : [],
     };
     const filled = Object.entries(parts).filter(([, lines]) => lines.length > 0);
     const text = filled.map(([title, lines]) => [title, ...lines].join("\n  ")).join("\n");
@@ -58,11 +63,23 @@ function watch(address, { runningUrl, allRun, requests }, warnings) {
     if (!hasHook || !server.isNew) servers.delete(server);
     // A paused node would delay the response by seconds, also for a test that passes.
     else if (allRun()) requestsAtStop = await askRequests();
+    if (howToRepeat && isFaultCountComplete) await warnIfNoFault();
+  }
+
+  async function warnIfNoFault() {
+    // The broker must stop even if it rejects the request, for example because it requires a login.
+    const chaos = await chaosSinceStartup().catch(() => undefined);
+    if (chaos?.count === 0) process.emitWarning(`ottla: ${chaos.text.trimEnd()}`);
+  }
+
+  /** Call this when a node is killed, paused or restarted, because its count of faults is then lost or out of reach. */
+  function forgetFaultCount() {
+    isFaultCountComplete = false;
   }
 
   const server = { address, runningUrl, report, isNew: true, isStopped: false };
   servers.add(server);
-  return { report, beforeStop };
+  return { report, beforeStop, forgetFaultCount };
 }
 
 /** @type {typeof import("./index").reportFailures} */

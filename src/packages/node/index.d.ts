@@ -14,6 +14,22 @@ export interface Options {
   readonly seed?: string | { readonly href: string };
   /** Whether to serve the web UI on the admin listener. */
   readonly ui?: boolean;
+  /** Whether to inject faults, or the seed that chooses them. By default, $OTTLA_CHAOS decides. */
+  readonly chaos?: boolean | number;
+  /** The kinds of fault to inject, such as `["evict"]`. It implies `chaos`. */
+  readonly chaosOnly?: readonly string[];
+}
+
+/** What `wait` waits for. Without `members` and `caughtUp`, the group must be stable with at least one member. */
+export interface Until {
+  /** The group is stable with exactly this many members, each with its assignment. 0 means that it is empty. */
+  readonly members?: number;
+  /** The committed offsets have reached the end of the group's topics. */
+  readonly caughtUp?: boolean;
+  /** The topics that `caughtUp` checks instead of the group's own. */
+  readonly topics?: readonly string[];
+  /** 30 seconds by default, and at most 10 minutes. */
+  readonly timeoutMs?: number;
 }
 
 export interface ResetOptions {
@@ -61,6 +77,13 @@ export interface Controls {
   clearFaults(): Promise<void>;
   /** Makes a consumer group rebalance. Resolves when that has begun. */
   rebalance(group: string): Promise<void>;
+  /**
+   * Removes a member from its group, so that its uncommitted records are delivered again. `member` is a member id, a
+   * group.instance.id or a client id. By default, every member is evicted. Resolves to the ids of the evicted members.
+   */
+  evict(group: string, member?: string): Promise<string[]>;
+  /** Waits until a group is stable or has caught up. After the timeout, it rejects with what is still missing. */
+  wait(group: string, until?: Until): Promise<void>;
   /** Fences a producer as a second one with its id would, and aborts its open transaction. */
   fence(transactionalId: string): Promise<void>;
   /** Moves the broker's clock forward. What became due, such as retention, has happened when this resolves. */

@@ -9,6 +9,7 @@ const { join } = require("node:path");
 // Not the global ones, which tests replace with fake timers.
 const { setTimeout, clearTimeout } = require("node:timers");
 const { promisify } = require("node:util");
+const { chooseChaos } = require("./chaos");
 const { connect } = require("./controls");
 const { holdSeconds, reportFailures, warningsIn, watch } = require("./failure");
 const { flagsOf } = require("./options");
@@ -28,7 +29,8 @@ function binary() {
 /** @type {typeof import("./index").start} */
 async function start(settings = {}, options = {}) {
   const { id, directory } = newDirectory();
-  const flags = flagsOf(settings, options);
+  const chaos = chooseChaos(options);
+  const flags = [...flagsOf(settings, options), ...(chaos?.flags ?? [])];
   const all = { listeners: "PLAINTEXT://127.0.0.1:0", ...settings };
   let running = await serve(flags, id, all, options.schemaRegistry ? "0" : "", "0");
   const { schemaRegistryUrl } = running;
@@ -42,13 +44,15 @@ async function start(settings = {}, options = {}) {
   let janitor;
   const log = () => earlierLog + running.log();
   const admin = connect(running.adminUrls, () => isRunning);
-  const { report, beforeStop } = watch(bootstrapServers, admin, () => warningsIn(log()));
+  const warnings = () => warningsIn(log());
+  const { report, beforeStop, forgetFaultCount } = watch(bootstrapServers, admin, warnings, chaos?.howToRepeat);
 
   async function kill() {
     if (isStopped) throw new Error("the broker is stopped, and its data are removed");
     // A broker that is down cannot remove its data when this process ends.
     janitor ??= await run("/bin/sh", ["-c", JANITOR, directory]);
     isRunning = false;
+    forgetFaultCount();
     await running.end("SIGKILL");
   }
 
@@ -102,7 +106,8 @@ async function start(settings = {}, options = {}) {
 /** @type {typeof import("./index").startCluster} */
 async function startCluster(nodes = 3, settings = {}, options = {}) {
   const { id, directory } = newDirectory();
-  const words = ["cluster", `--nodes=${nodes}`, ...flagsOf(settings, options)];
+  const chaos = chooseChaos(options);
+  const words = ["cluster", `--nodes=${nodes}`, ...flagsOf(settings, options), ...(chaos?.flags ?? [])];
   const registryPort = options.schemaRegistry ? "0" : "";
   const { address, adminUrls, schemaRegistryUrl, end } = await serve(words, id, settings, registryPort);
   const runningNodes = new Set(adminUrls.map((_, at) => at + 1));
@@ -110,6 +115,7 @@ async function startCluster(nodes = 3, settings = {}, options = {}) {
   const log = (/** @type {number} */ node) => readFileSync(join(directory, `node-${node}`, "log"), "utf8");
   const ask = (/** @type {string} */ action) => async (/** @type {number} */ node) => {
     await promisify(execFile)(binary(), ["cluster", action, `${node}`, `--dir=${directory}`], { env: environment() });
+    forgetFaultCount();
     if (action === "kill" || action === "pause") runningNodes.delete(Number(node));
     else runningNodes.add(Number(node));
   };
@@ -117,15 +123,16 @@ async function startCluster(nodes = 3, settings = {}, options = {}) {
   /** @type {string[] | undefined} */
   let warningsAtStop;
   function warnings() {
+    if (warningsAtStop) return warningsAtStop;
     const logged = address.split(",").map((_, at) => at + 1).filter(hasLog);
     const lines = logged.flatMap((node) => warningsIn(log(node)).map((line) => line.replace("] ", `] node ${node} `)));
     // Each line begins with its time.
     return lines.sort((one, other) => one.split("]")[0].localeCompare(other.split("]")[0]));
   }
-  const { report, beforeStop } = watch(address, admin, () => warningsAtStop ?? warnings());
+  const { report, beforeStop, forgetFaultCount } = watch(address, admin, warnings, chaos?.howToRepeat);
   async function stop() {
     if (hasLog(1)) showSetupWarnings(log(1));
-    warningsAtStop ??= warnings();
+    warningsAtStop = warnings();
     await beforeStop();
     runningNodes.clear();
     await end("SIGTERM");

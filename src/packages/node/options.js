@@ -5,7 +5,7 @@ const { resolve } = require("node:path");
 const { fileURLToPath } = require("node:url");
 const { inspect } = require("node:util");
 
-const OF_START = ["asVersion", "schemaRegistry", "topics", "seed", "ui"];
+const OF_START = ["asVersion", "schemaRegistry", "topics", "seed", "ui", "chaos", "chaosOnly"];
 
 /**
  * Flags, not variables, so that an older binary refuses them.

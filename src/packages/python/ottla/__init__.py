@@ -15,10 +15,11 @@ from concurrent.futures import Future
 from contextlib import AbstractContextManager, suppress
 from pathlib import Path
 
+from ._chaos import Chaos, NoFaultWarning, choose_chaos
 from ._controls import ControlError, Controls, Fault
 from ._failure import Server, hold_seconds, warnings_in
 
-__all__ = ["Broker", "Cluster", "ControlError", "Controls", "Fault", "StartError", "binary"]
+__all__ = ["Broker", "Cluster", "ControlError", "Controls", "Fault", "NoFaultWarning", "StartError", "binary"]
 
 _PATIENCE_SECONDS = 60
 # What the broker logs about an unknown setting, or about seeded records that will expire.
@@ -43,6 +44,8 @@ class Broker(Server, AbstractContextManager["Broker"]):
     With `schema_registry` it serves a schema registry at `schema_registry_url`, which is otherwise empty.
     It begins with `topics`, such as ["orders", "payments:3"] or {"payments": 3}, and with what the file `seed` declares.
     With `ui` it serves the web UI at `admin_url`.
+    `chaos` injects faults: it is True, a seed, or False to ignore $OTTLA_CHAOS. `chaos_only`, such as ["evict"], limits
+    the kinds of fault and implies `chaos`.
     """
 
     bootstrap_servers: str
@@ -51,8 +54,10 @@ class Broker(Server, AbstractContextManager["Broker"]):
 
     def __init__(self, settings: Mapping[str, str | float | bool] | None = None, *, as_version: str | None = None,
                  schema_registry: bool = False, topics: Iterable[str] | Mapping[str, int] | None = None,
-                 seed: str | os.PathLike[str] | None = None, ui: bool = False) -> None:
-        self._flags = _flags(as_version, topics, seed, ui)
+                 seed: str | os.PathLike[str] | None = None, ui: bool = False,
+                 chaos: bool | int | None = None, chaos_only: Iterable[str] | None = None) -> None:
+        chosen = choose_chaos(chaos, chaos_only)
+        self._flags = _flags(as_version, topics, seed, ui, chosen)
         self._id, self._directory = _new_directory()
         self._settings = {"listeners": "PLAINTEXT://127.0.0.1:0", **(settings or {})}
         self._lines: list[str] = []
@@ -63,7 +68,7 @@ class Broker(Server, AbstractContextManager["Broker"]):
         self.bootstrap_servers = self._process.address
         self.admin_url = "".join(self._process.admin_urls)
         self.schema_registry_url = self._process.registry_url
-        super().__init__(self._process.admin_urls)
+        super().__init__(self._process.admin_urls, chosen)
 
     def log(self) -> str:
         """What the broker has logged so far, also before restarts."""
@@ -79,6 +84,7 @@ class Broker(Server, AbstractContextManager["Broker"]):
                 ["/bin/sh", "-c", _JANITOR, self._directory], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL, env=_environment(), start_new_session=True)
             self._silent_nodes.add(1)
+            self._is_fault_count_complete = False
             self._process.kill()
 
     def restart(self) -> None:
@@ -114,6 +120,7 @@ class Broker(Server, AbstractContextManager["Broker"]):
                 self._janitor.communicate(b"\n")
             self._is_stopped = True
         _show_setup_warnings(self.log())
+        self._warn_if_no_fault()
 
     def __exit__(self, *raised: object) -> None:
         try:
@@ -136,15 +143,17 @@ class Cluster(Server, AbstractContextManager["Cluster"]):
     def __init__(self, nodes: int = 3, settings: Mapping[str, str | float | bool] | None = None, *,
                  as_version: str | None = None, schema_registry: bool = False,
                  topics: Iterable[str] | Mapping[str, int] | None = None, seed: str | os.PathLike[str] | None = None,
-                 ui: bool = False) -> None:
+                 ui: bool = False,
+                 chaos: bool | int | None = None, chaos_only: Iterable[str] | None = None) -> None:
+        chosen = choose_chaos(chaos, chaos_only)
         identity, self._directory = _new_directory()
-        self._process = _Process(["cluster", f"--nodes={nodes}", *_flags(as_version, topics, seed, ui)], identity,
-                                 settings or {}, [], registry_port="0" if schema_registry else "")
+        self._process = _Process(["cluster", f"--nodes={nodes}", *_flags(as_version, topics, seed, ui, chosen)],
+                                 identity, settings or {}, [], registry_port="0" if schema_registry else "")
         self._warnings_at_stop: list[str] = []
         self.bootstrap_servers = self._process.address
         self.admin_urls = list(self._process.admin_urls)
         self.schema_registry_url = self._process.registry_url
-        super().__init__(self._process.admin_urls)
+        super().__init__(self._process.admin_urls, chosen)
 
     def log(self, node: int) -> str:
         """What a node has logged so far. `stop` removes it."""
@@ -183,6 +192,7 @@ class Cluster(Server, AbstractContextManager["Cluster"]):
         self._silent_nodes.update(range(1, len(self._urls) + 1))
         self._process.stop()
         _show_setup_warnings(log)
+        self._warn_if_no_fault()
 
     def __exit__(self, *raised: object) -> None:
         try:
@@ -205,6 +215,7 @@ class Cluster(Server, AbstractContextManager["Cluster"]):
                               capture_output=True, encoding="utf-8", errors="replace", env=_environment(), check=False)
         if done.returncode:
             raise RuntimeError(done.stderr.strip())
+        self._is_fault_count_complete = False
         if action in ("kill", "pause"):
             self._silent_nodes.add(int(node))
         else:
@@ -289,7 +300,7 @@ def _new_directory() -> tuple[str, Path]:
 
 
 def _flags(as_version: str | None, topics: Iterable[str] | Mapping[str, int] | None, seed: str | os.PathLike[str] | None,
-           ui: bool) -> list[str]:
+           ui: bool, chaos: Chaos | None) -> list[str]:
     """Flags, not variables, so that an older binary refuses them."""
     if isinstance(topics, Mapping):
         topics = [f"{name}:{partitions}" for name, partitions in topics.items()]
@@ -299,6 +310,8 @@ def _flags(as_version: str | None, topics: Iterable[str] | Mapping[str, int] | N
     if seed is not None:
         # A restart may find another working directory.
         flags.append(f"--seed={Path(seed).absolute()}")
+    if chaos:
+        flags += chaos.flags()
     return [*flags, "--ui"] if ui else flags
 
 

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import base64
 import json
+from collections.abc import Iterable
 from contextlib import AbstractContextManager, closing
 from datetime import timedelta
 from typing import Any
 
 _TIMEOUT_SECONDS = 120
+# The longest timeout that the broker accepts for `wait`.
+_WAIT_SECONDS_MAX = 600
 
 
 class ControlError(RuntimeError):
@@ -79,6 +82,40 @@ class Controls:
         """Makes a consumer group rebalance. Returns when the rebalance has begun."""
         self._post("rebalance", group=group)
 
+    def evict(self, group: str, member: str | None = None) -> list[str]:
+        """Removes a member from its group, so that its uncommitted records are delivered again.
+
+        `member` is a member id, a group.instance.id or a client id. By default, every member is evicted. Returns the
+        ids of the evicted members.
+        """
+        return list(self._post("evict", group=group, member=member)["evicted"])
+
+    def wait(
+        self,
+        group: str,
+        *,
+        members: int | None = None,
+        caught_up: bool = False,
+        topics: Iterable[str] | None = None,
+        timeout: timedelta | None = None,
+    ) -> None:
+        """Waits until a group is stable with exactly `members` members, has `caught_up`, or both.
+
+        With neither, it waits until the group is stable with at least one member. A group has caught up when its
+        committed offsets have reached the end of its topics, or of `topics`. After the `timeout` (30 s by default, at
+        most 10 minutes), the error says what is still missing.
+        """
+        if isinstance(topics, str):
+            topics = [topics]
+        self._post(
+            "wait",
+            group=group,
+            members=members,
+            caught_up=caught_up or None,
+            topics=None if topics is None else list(topics),
+            timeout_ms=None if timeout is None else _milliseconds("timeout", timeout),
+        )
+
     def fence(self, transactional_id: str) -> None:
         """Fences a producer and aborts its open transaction, as a new producer with the same id would."""
         self._post("fence", transactional_id=transactional_id)
@@ -119,8 +156,9 @@ class Controls:
             raise ControlError("this ottla has no test controls: OTTLA_BIN names an older binary")
         if not (url := self._running_url()):
             raise ControlError("no broker runs that could take a test control")
+        timeout = _TIMEOUT_SECONDS + (_WAIT_SECONDS_MAX if path == "wait" else 0)
         try:
-            with closing(HTTPConnection(url.removeprefix("http://"), timeout=_TIMEOUT_SECONDS)) as connection:
+            with closing(HTTPConnection(url.removeprefix("http://"), timeout=timeout)) as connection:
                 content = None if body is None else json.dumps(body).encode()
                 connection.request(method, f"/control/{path}", content, self._headers)
                 response = connection.getresponse()

@@ -7,9 +7,11 @@ import re
 import select
 import sys
 import time
+import warnings
 from contextlib import suppress
 from dataclasses import dataclass, field
 
+from ._chaos import Chaos, NoFaultWarning
 from ._controls import Controls
 
 _WARNINGS_MAX = 20
@@ -39,15 +41,21 @@ class Server(Controls):
 
     bootstrap_servers: str
 
-    def __init__(self, urls: list[str]) -> None:
+    def __init__(self, urls: list[str], chaos: Chaos | None) -> None:
         super().__init__(urls)
+        self._chaos = chaos
+        # False once a node was killed, paused or restarted, because its count of faults is then lost or out of reach.
+        self._is_fault_count_complete = True
+        self._no_fault_warning = ""
         self._is_stopped = False
         self._sections_at_stop: dict[str, list[str]] | None = None
         WATCH.servers.append(self)
 
     def report(self) -> str:
-        """Returns the diagnoses, recent warnings and failed requests as text. Call this before `stop`."""
+        """Returns the diagnoses, warnings, failed requests and chaos report as text. Call this before `stop`."""
         parts = {**self._request_sections(), "Warnings and errors:": self._warnings()[-_WARNINGS_MAX:]}
+        if self._chaos:
+            parts["Chaos:"] = [*parts.pop("Chaos:", []), self._chaos.how_to_repeat()]
         text = "\n".join("\n  ".join([title, *lines]) for title, lines in parts.items() if lines)
         return text or "No warnings and no failed requests."
 
@@ -63,6 +71,7 @@ class Server(Controls):
                 # An older binary makes no diagnoses.
                 "Diagnoses:": [diagnosis["text"] for diagnosis in response.get("diagnoses", [])],
                 "Failed requests:": [request["text"] for request in response["failed"]],
+                "Chaos:": response.get("chaos", {}).get("text", "").splitlines(),
             }
         except Exception as error:  # A test may have mocked or forbidden sockets, and its own failure matters more.
             return {"Failed requests:": [f"unknown: {error}"]}
@@ -73,9 +82,20 @@ class Server(Controls):
         # Skip the report if a node is down or paused, because waiting for it would delay even a passing test.
         if WATCH.is_in_test and not self._silent_nodes and self._sections_at_stop is None:
             self._sections_at_stop = self._request_sections()
+        if self._chaos and self._is_fault_count_complete:
+            # The broker must stop even if it requires a login, or if the test has mocked sockets.
+            with suppress(Exception):
+                response = self._call("GET", "chaos")
+                self._no_fault_warning = "" if response["count"] else response["text"].strip()
         if not WATCH.is_under_pytest:
             with suppress(ValueError):
                 WATCH.servers.remove(self)
+
+    def _warn_if_no_fault(self) -> None:
+        """Call this after the broker has stopped, because a warnings filter may turn it into an exception."""
+        text, self._no_fault_warning = self._no_fault_warning, ""
+        if text:
+            warnings.warn(f"ottla: {text}", NoFaultWarning, stacklevel=3)
 
     def _before_exit(self, error: object = None) -> None:
         """Captures a failure that leaves a `with` block, because the broker stops before the test runner sees it."""

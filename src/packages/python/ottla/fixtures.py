@@ -47,13 +47,27 @@ def ottla_ui() -> bool:
 
 
 @pytest.fixture
+def ottla_chaos() -> bool | int | None:
+    """Whether `ottla_broker` and `ottla_cluster` inject faults: True, False or a seed. None follows $OTTLA_CHAOS."""
+    return None
+
+
+@pytest.fixture
+def ottla_chaos_only() -> list[str]:
+    """The kinds of fault that `ottla_broker` and `ottla_cluster` inject, such as ["evict"]. Any kind enables chaos."""
+    return []
+
+
+@pytest.fixture
 def ottla_broker(
     ottla_settings: dict[str, str], ottla_as_version: str | None, ottla_schema_registry: bool,
     ottla_topics: list[str] | dict[str, int], ottla_seed: str | os.PathLike[str] | None, ottla_ui: bool,
+    ottla_chaos: bool | int | None, ottla_chaos_only: list[str],
 ) -> Iterator[Broker]:
     """An empty Kafka broker for this test, at `ottla_broker.bootstrap_servers`."""
     with Broker(ottla_settings, as_version=ottla_as_version, schema_registry=ottla_schema_registry,
-                topics=ottla_topics, seed=ottla_seed, ui=ottla_ui) as broker:
+                topics=ottla_topics, seed=ottla_seed, ui=ottla_ui,
+                chaos=ottla_chaos, chaos_only=ottla_chaos_only) as broker:
         yield broker
 
 
@@ -61,10 +75,12 @@ def ottla_broker(
 def ottla_cluster(
     ottla_settings: dict[str, str], ottla_as_version: str | None, ottla_schema_registry: bool,
     ottla_topics: list[str] | dict[str, int], ottla_seed: str | os.PathLike[str] | None, ottla_ui: bool,
+    ottla_chaos: bool | int | None, ottla_chaos_only: list[str],
 ) -> Iterator[Cluster]:
     """An empty Kafka cluster of three nodes for this test, at `ottla_cluster.bootstrap_servers`."""
     with Cluster(3, ottla_settings, as_version=ottla_as_version, schema_registry=ottla_schema_registry,
-                 topics=ottla_topics, seed=ottla_seed, ui=ottla_ui) as cluster:
+                 topics=ottla_topics, seed=ottla_seed, ui=ottla_ui,
+                 chaos=ottla_chaos, chaos_only=ottla_chaos_only) as cluster:
         yield cluster
 
 

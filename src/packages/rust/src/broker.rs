@@ -1,5 +1,6 @@
 //! A single broker, which can be killed and started again on its data.
 
+use crate::chaos::Chaos;
 use crate::failure::{self, ReportOnPanic};
 use crate::process::{self, Addresses, Home, Output, Process};
 use crate::{Controls, Error, Options, Result, lock};
@@ -36,12 +37,14 @@ impl Broker {
 
     pub(crate) fn start_with(mut options: Options) -> Result<Broker> {
         let ui_on_failure = failure::read_variables(&mut options)?;
+        let chaos = options.chaos.choose()?;
         options.settings.entry("listeners".to_owned()).or_insert_with(|| "PLAINTEXT://127.0.0.1:0".to_owned());
         let (home, output) = (Home::new(), Output::default());
         let mut command = home.command(&[], &options, "0");
         command.env("OTTLA_ADMIN_LISTENER", "0");
+        command.args(chaos.iter().flat_map(Chaos::flags));
         let (process, addresses) = Process::serve(command, &home, &output)?;
-        let controls = Controls::new(addresses.admin_urls.clone());
+        let controls = Controls::new(addresses.admin_urls.clone(), chaos);
         failure::announce_ui(&controls);
         let state = Mutex::new(State::Running(process));
         Ok(Broker { home, options, addresses, output, controls, ui_on_failure, state })
@@ -80,6 +83,7 @@ impl Broker {
         let killed = std::mem::replace(&mut *state, State::Stopped);
         let mut command = self.home.command(&[], &self.options, port_of(self.schema_registry_url()));
         command.env("OTTLA_ADMIN_LISTENER", port_of(self.admin_url()));
+        command.args(self.controls.chaos.iter().flat_map(Chaos::flags));
         if self.options.settings["listeners"].contains(":0") {
             command.args(["--port", port_of(self.bootstrap_servers())]);
         }
@@ -93,6 +97,7 @@ impl Broker {
 
     /// Ends the broker and removes its data, as dropping it does. A second call does nothing.
     pub fn stop(&self) {
+        failure::warn_if_no_fault(&self.controls);
         let mut state = lock(&self.state);
         self.controls.set_silent(1);
         *state = State::Stopped;

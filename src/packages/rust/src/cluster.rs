@@ -1,5 +1,6 @@
 //! Several nodes, which `ottla cluster` runs, kills, pauses and restarts.
 
+use crate::chaos::Chaos;
 use crate::failure::{self, ReportOnPanic};
 use crate::options::flag;
 use crate::process::{self, Addresses, Home, Output, Process};
@@ -30,10 +31,12 @@ impl Cluster {
 
     pub(crate) fn start_with(mut options: Options, nodes: u16) -> Result<Cluster> {
         let ui_on_failure = failure::read_variables(&mut options)?;
+        let chaos = options.chaos.choose()?;
         let home = Home::new();
-        let command = home.command(&["cluster", &format!("--nodes={nodes}")], &options, "0");
+        let mut command = home.command(&["cluster", &format!("--nodes={nodes}")], &options, "0");
+        command.args(chaos.iter().flat_map(Chaos::flags));
         let (process, addresses) = Process::serve(command, &home, &Output::default())?;
-        let controls = Controls::new(addresses.admin_urls.clone());
+        let controls = Controls::new(addresses.admin_urls.clone(), chaos);
         failure::announce_ui(&controls);
         let cluster = Cluster { home, nodes, addresses, controls, ui_on_failure, process: Mutex::new(Some(process)) };
         cluster.log(1).unwrap_or_default().lines().for_each(process::show_setup_warning);
@@ -99,6 +102,7 @@ impl Cluster {
 
     /// Ends all nodes and removes their data, as dropping the cluster does. A second call does nothing.
     pub fn stop(&self) {
+        failure::warn_if_no_fault(&self.controls);
         (1..=self.nodes).for_each(|node| self.controls.set_silent(node));
         *lock(&self.process) = None;
     }

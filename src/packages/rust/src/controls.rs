@@ -1,12 +1,17 @@
 //! The test controls that a broker and a cluster have in common, and the choice of the node that takes them.
 
+use crate::chaos::Chaos;
 use crate::fault::{FaultBuilder, Handles};
-use crate::{Error, Result, http, lock};
+use crate::{Error, PATIENCE, Result, Until, http, lock};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+
+/// The longest timeout that the broker accepts for [`Controls::wait`].
+const WAIT_MAX: Duration = Duration::from_secs(600);
 
 /// The test controls of a [`Broker`](crate::Broker) or [`Cluster`](crate::Cluster). The error of a rejected control is
 /// the broker's message.
@@ -18,11 +23,21 @@ pub struct Controls {
     /// `user:password`.
     login: Mutex<Option<String>>,
     pub(crate) handles: Mutex<Handles>,
+    pub(crate) chaos: Option<Chaos>,
+    /// False once a node was killed, paused or restarted, because its count of faults is then lost or out of reach.
+    is_fault_count_complete: AtomicBool,
 }
 
 impl Controls {
-    pub(crate) fn new(urls: Vec<String>) -> Controls {
-        Controls { urls, silent: Mutex::default(), login: Mutex::default(), handles: Mutex::default() }
+    pub(crate) fn new(urls: Vec<String>, chaos: Option<Chaos>) -> Controls {
+        Controls {
+            urls,
+            silent: Mutex::default(),
+            login: Mutex::default(),
+            handles: Mutex::default(),
+            chaos,
+            is_fault_count_complete: AtomicBool::new(true),
+        }
     }
 
     /// Sets the PLAIN or SCRAM user of later controls, for a broker that requires authentication.
@@ -43,6 +58,21 @@ impl Controls {
     /// Makes a consumer group rebalance, and returns when that has begun.
     pub fn rebalance(&self, group: &str) -> Result {
         self.post("rebalance", json!({"group": group}))
+    }
+
+    /// Removes every member from a group, so that uncommitted records are delivered again. Returns their ids.
+    pub fn evict(&self, group: &str) -> Result<Vec<String>> {
+        self.evict_matching(json!({"group": group}))
+    }
+
+    /// As [`Controls::evict`], for the members with a given member id, `group.instance.id` or client id.
+    pub fn evict_member(&self, group: &str, member: &str) -> Result<Vec<String>> {
+        self.evict_matching(json!({"group": group, "member": member}))
+    }
+
+    /// Blocks until a group is stable or has caught up. After the timeout, the error says what is still missing.
+    pub fn wait(&self, group: &str, until: Until) -> Result {
+        self.post("wait", until.into_body(group))
     }
 
     /// Fences a producer as a second one with its id would, and aborts its open transaction.
@@ -81,11 +111,22 @@ impl Controls {
         self.post("reset", json!({"snapshot": name, "keep_topics": true}))
     }
 
+    /// The broker's warning, if chaos is on and is known to have injected no fault since startup.
+    pub(crate) fn no_fault_warning(&self) -> Option<String> {
+        if self.chaos.is_none() || !self.is_fault_count_complete.load(Ordering::Relaxed) {
+            return None;
+        }
+        let response = self.call("GET", "chaos", None).ok().filter(|response| response["count"] == 0)?;
+        response["text"].as_str().map(str::to_owned)
+    }
+
     pub(crate) fn set_silent(&self, node: u16) {
+        self.is_fault_count_complete.store(false, Ordering::Relaxed);
         lock(&self.silent).insert(node);
     }
 
     pub(crate) fn set_running(&self, node: u16) {
+        self.is_fault_count_complete.store(false, Ordering::Relaxed);
         lock(&self.silent).remove(&node);
     }
 
@@ -100,12 +141,19 @@ impl Controls {
         }
         let url = self.running_url().ok_or_else(|| Error("no broker runs that could take a test control".into()))?;
         let login = lock(&self.login).clone();
-        let (status, answer) = http::call(url, method, &format!("/control/{control}"), login.as_deref(), body)
+        let timeout = 2 * PATIENCE + if control == "wait" { WAIT_MAX } else { Duration::ZERO };
+        let (status, answer) = http::call(url, method, &format!("/control/{control}"), login.as_deref(), body, timeout)
             .map_err(|error| Error(format!("{url} did not answer a test control: {error}")))?;
         match status {
             200 => Ok(answer),
             _ => Err(Error(answer["error"].as_str().map_or_else(|| answer.to_string(), str::to_owned))),
         }
+    }
+
+    fn evict_matching(&self, body: Value) -> Result<Vec<String>> {
+        let response = self.call("POST", "evict", Some(body))?;
+        serde_json::from_value(response["evicted"].clone())
+            .map_err(|_| Error(format!("the response lists no members: {response}")))
     }
 
     fn post(&self, control: &str, body: Value) -> Result {

@@ -53,16 +53,32 @@ impl fmt::Debug for ReportOnPanic<'_> {
 pub(crate) fn report(controls: &Controls, bootstrap_servers: &str, log: &str) -> String {
     let warnings = Vec::from_iter(log.lines().filter(|line| is_warning(line)));
     let warnings = section("warnings", bootstrap_servers, &warnings[warnings.len().saturating_sub(WARNINGS_MAX)..]);
-    match controls.call("GET", "requests", None) {
+    let response = controls.call("GET", "requests", None);
+    let chaos = controls.chaos.as_ref().map_or_else(String::new, |chaos| {
+        let text = response.as_ref().ok().and_then(|response| response["chaos"]["text"].as_str());
+        let how_to_repeat = chaos.how_to_repeat();
+        let lines = Vec::from_iter(text.unwrap_or_default().lines().chain([how_to_repeat.as_str()]));
+        format!("ottla: chaos on {bootstrap_servers}:\n  {}\n", lines.join("\n  "))
+    });
+    match response {
         Ok(response) => {
             let diagnoses = match &texts(&response["diagnoses"])[..] {
                 [] => String::new(),
                 lines => format!("ottla: diagnoses of {bootstrap_servers}:\n  {}\n", lines.join("\n  ")),
             };
             let failed = section("failed requests", bootstrap_servers, &texts(&response["failed"]));
-            format!("{diagnoses}{warnings}{failed}")
+            format!("{diagnoses}{warnings}{failed}{chaos}")
         }
-        Err(error) => format!("{warnings}ottla: the failed requests of {bootstrap_servers} are not known: {error}\n"),
+        Err(error) => {
+            format!("{warnings}ottla: the failed requests of {bootstrap_servers} are not known: {error}\n{chaos}")
+        }
+    }
+}
+
+pub(crate) fn warn_if_no_fault(controls: &Controls) {
+    if let Some(warning) = controls.no_fault_warning() {
+        // The test harness would hide `eprintln!` of a test that passes.
+        let _ = writeln!(io::stderr(), "ottla: {}", warning.trim_end());
     }
 }
 
@@ -105,11 +121,11 @@ pub(crate) fn announce_ui(controls: &Controls) {
     }
 }
 
-fn variable(name: &str) -> String {
+pub(crate) fn variable(name: &str) -> String {
     env::var_os(name).unwrap_or_default().to_string_lossy().trim().to_owned()
 }
 
-fn switch(value: &str) -> Option<bool> {
+pub(crate) fn switch(value: &str) -> Option<bool> {
     match &*value.to_lowercase() {
         "1" | "true" | "yes" | "on" => Some(true),
         "" | "0" | "false" | "no" | "off" => Some(false),

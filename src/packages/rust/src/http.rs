@@ -3,10 +3,10 @@
 //! It speaks HTTP/1.0, whose response is not chunked and ends with the connection. So the crate needs no HTTP client,
 //! whose build would take longer than most test runs, and no proxy of the environment gets in the way.
 
-use crate::PATIENCE;
 use serde_json::Value;
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
+use std::time::Duration;
 
 /// Returns the status and the body, which is a string if it is not JSON. `login` is `user:password`.
 pub(crate) fn call(
@@ -15,6 +15,7 @@ pub(crate) fn call(
     path: &str,
     login: Option<&str>,
     body: Option<Value>,
+    timeout: Duration,
 ) -> io::Result<(u16, Value)> {
     let host = url.trim_start_matches("http://");
     let body = body.map(|body| body.to_string()).unwrap_or_default();
@@ -23,7 +24,7 @@ pub(crate) fn call(
         head += &format!("Authorization: Basic {}\r\n", base64(login.as_bytes()));
     }
     let mut stream = TcpStream::connect(host)?;
-    stream.set_read_timeout(Some(2 * PATIENCE))?;
+    stream.set_read_timeout(Some(timeout))?;
     stream.write_all(format!("{head}\r\n{body}").as_bytes())?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer)?;

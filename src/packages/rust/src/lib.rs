@@ -15,6 +15,7 @@
 #![warn(missing_debug_implementations, missing_docs)]
 
 mod broker;
+mod chaos;
 mod cluster;
 mod controls;
 mod failure;
@@ -22,6 +23,7 @@ mod fault;
 mod http;
 mod options;
 mod process;
+mod until;
 
 pub use broker::Broker;
 pub use cluster::Cluster;
@@ -29,6 +31,7 @@ pub use controls::Controls;
 pub use failure::ReportOnPanic;
 pub use fault::{Fault, FaultBuilder};
 pub use options::Options;
+pub use until::Until;
 
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -1,5 +1,6 @@
 //! What a broker or cluster is started with, and the flags that it becomes.
 
+use crate::chaos::ChaosOptions;
 use crate::{Broker, Cluster, Result};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -12,6 +13,7 @@ pub struct Options {
     pub(crate) settings: BTreeMap<String, String>,
     pub(crate) schema_registry: bool,
     pub(crate) ui: bool,
+    pub(crate) chaos: ChaosOptions,
     as_version: Option<String>,
     topics: Vec<String>,
     seed: Option<PathBuf>,
@@ -58,6 +60,30 @@ impl Options {
     /// Offers only the API versions of a Kafka release, such as `"3.6"`.
     pub fn as_version(mut self, release: &str) -> Options {
         self.as_version = Some(release.to_owned());
+        self
+    }
+
+    /// Injects faults, with the seed in `OTTLA_CHAOS` or else a random one.
+    pub fn chaos(mut self) -> Options {
+        self.chaos.is_on = Some(true);
+        self
+    }
+
+    /// Injects faults with a fixed seed, which must not be 0.
+    pub fn chaos_seed(mut self, seed: u32) -> Options {
+        self.chaos.seed = Some(seed);
+        self.chaos()
+    }
+
+    /// Injects only these kinds of fault, such as `&["evict"]`.
+    pub fn chaos_only(mut self, kinds: &[&str]) -> Options {
+        self.chaos.kinds = kinds.join(",");
+        self.chaos()
+    }
+
+    /// Disables chaos, even if `OTTLA_CHAOS` is set.
+    pub fn without_chaos(mut self) -> Options {
+        self.chaos.is_on = Some(false);
         self
     }
 

@@ -1,5 +1,6 @@
 //! The crate's tests, as far as compat/holders.py does not have them. This file has what they share.
 
+mod chaos;
 mod controls;
 mod failure;
 mod start;

@@ -5,6 +5,7 @@ import java.io.UncheckedIOException;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
@@ -59,6 +60,11 @@ public final class Broker extends Controls implements AutoCloseable {
     }
 
     @Override
+    Optional<Chaos> chaos() {
+        return runs.get(0).chaos;
+    }
+
+    @Override
     List<String> urls() {
         return runs.get(0).adminUrls;
     }
@@ -87,6 +93,7 @@ public final class Broker extends Controls implements AutoCloseable {
             }
         }
         silentNodes.add(1);
+        isFaultCountComplete = false;
         runs.get(runs.size() - 1).kill();
     }
 
@@ -115,6 +122,7 @@ public final class Broker extends Controls implements AutoCloseable {
     /** Ends the broker and removes its data. A second call does nothing. */
     @Override
     public synchronized void close() {
+        warnIfNoFault();
         isClosed = true;
         silentNodes.add(1);
         runs.get(runs.size() - 1).stop();

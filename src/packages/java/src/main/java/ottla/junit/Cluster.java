@@ -9,6 +9,7 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 
@@ -76,6 +77,11 @@ public final class Cluster extends Controls implements AutoCloseable {
      */
     public String schemaRegistryUrl() {
         return run.registryUrl;
+    }
+
+    @Override
+    Optional<Chaos> chaos() {
+        return run.chaos;
     }
 
     @Override
@@ -158,6 +164,7 @@ public final class Cluster extends Controls implements AutoCloseable {
     /** Ends all nodes and removes their data. A second call does nothing. */
     @Override
     public synchronized void close() {
+        warnIfNoFault();
         if (Files.exists(directory.resolve("node-1/log"))) {
             Run.showSetupWarnings(log(1));
         }
@@ -166,10 +173,11 @@ public final class Cluster extends Controls implements AutoCloseable {
     }
 
     private int move(String path, Map<String, ?> fields) {
-        return Integer.parseInt(post(path, fields).get("to"));
+        return Integer.parseInt(post(path, fields).get("to").text());
     }
 
     private void ask(String action, int node) {
+        isFaultCountComplete = false;
         try {
             var words = List.of(binary.path.toString(), "cluster", action, "" + node, "--dir=" + directory);
             Process asking = Binary.spawn(words, Map.of());

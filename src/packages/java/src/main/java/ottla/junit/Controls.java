@@ -11,13 +11,11 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Base64;
 import java.util.HashMap;
-import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
@@ -29,10 +27,8 @@ import java.util.stream.Stream;
  */
 public abstract class Controls {
     private static final int PATIENCE_MS = 120_000;
-    private static final String STRING = "\"((?:[^\"\\\\]++|\\\\.)*+)\"";
-    /** The start of a JSON object, or a name with its value if that is a string or a number. */
-    private static final Pattern TOKEN = Pattern.compile("\\{|" + STRING + "\\s*:\\s*(?:" + STRING + "|(-?\\d+))?");
-    private static final Pattern ESCAPE = Pattern.compile("\\\\(?:u(\\p{XDigit}{4})|(.))");
+    /** The longest timeout that the broker accepts for {@link #waitFor}. */
+    private static final int WAIT_MS_MAX = 600_000;
     private static final Pattern WARNING = Pattern.compile("\\[[^]]*] (WARN|ERROR) (?!The test controls are on)");
     private static final int WARNINGS_SHOWN = 20;
 
@@ -41,6 +37,8 @@ public abstract class Controls {
     /** A restarted broker may give out an id again, which then belongs to the newer handle. */
     private final Map<String, Fault> faults = new ConcurrentHashMap<>();
     private volatile String authorization;
+    /** False once a node was killed, paused or restarted, because its count of faults is then lost or out of reach. */
+    volatile boolean isFaultCountComplete = true;
 
     Controls() {}
 
@@ -49,6 +47,9 @@ public abstract class Controls {
 
     /** What all nodes have logged, oldest first. */
     abstract Stream<String> logLines();
+
+    /** Empty if chaos is off. */
+    abstract Optional<Chaos> chaos();
 
     /** Sets the PLAIN or SCRAM user of later controls, for a broker that requires authentication. */
     public void login(String user, String password) {
@@ -68,6 +69,26 @@ public abstract class Controls {
     /** Makes a consumer group rebalance. Returns when that has begun. */
     public void rebalance(String group) {
         post("rebalance", Map.of("group", group));
+    }
+
+    /** Removes every member from a group, so that uncommitted records are delivered again. Returns their ids. */
+    public List<String> evict(String group) {
+        return evictMatching(Map.of("group", group));
+    }
+
+    /** As {@link #evict(String)}, for the members with a given member id, group.instance.id or client id. */
+    public List<String> evict(String group, String member) {
+        return evictMatching(Map.of("group", group, "member", member));
+    }
+
+    /** Waits up to 30 seconds until a group is stable with at least one member. */
+    public void waitFor(String group) {
+        waitFor(group, new Until());
+    }
+
+    /** Waits until a group is stable or has caught up. After the timeout, the exception says what is still missing. */
+    public void waitFor(String group, Until until) {
+        post("wait", until.fieldsFor(group));
     }
 
     /** Fences a producer as a second one with its id would, and aborts its open transaction. */
@@ -108,7 +129,7 @@ public abstract class Controls {
         post("reset", Map.of("snapshot", name, "keep_topics", true));
     }
 
-    /** The diagnoses, the log's last warnings and errors, and the last failed requests. Empty if there are none. */
+    /** The diagnoses, the last warnings, errors and failed requests, and the chaos report. Empty if there are none. */
     public String report() {
         List<String> warnings = logLines()
                 .filter(line -> WARNING.matcher(line).lookingAt())
@@ -116,10 +137,23 @@ public abstract class Controls {
         List<String> last = warnings.subList(Math.max(0, warnings.size() - WARNINGS_SHOWN), warnings.size());
         List<String> diagnoses = new ArrayList<>();
         List<String> failed = new ArrayList<>();
-        readRequests(Map.of("diagnoses", diagnoses, "failed", failed));
+        List<String> chaosReport = new ArrayList<>();
+        if (runningUrl().isPresent()) {
+            try {
+                Json response = call("GET", "requests", null);
+                response.get("diagnoses").items().forEach(entry -> diagnoses.add(entry.get("text").text()));
+                response.get("failed").items().forEach(entry -> failed.add(entry.get("text").text()));
+                response.get("chaos").get("text").text().lines().forEach(chaosReport::add);
+            } catch (IllegalStateException error) {
+                // This must not hide the test's own failure.
+                failed.add("unknown: " + error.getMessage());
+            }
+        }
+        chaos().map(Chaos::howToRepeat).ifPresent(chaosReport::add);
         return section("diagnoses", diagnoses)
                 + section("the broker's last warnings", last)
-                + section("the last failed requests", failed);
+                + section("the last failed requests", failed)
+                + section("chaos", chaosReport);
     }
 
     /**
@@ -134,26 +168,24 @@ public abstract class Controls {
         runningUrl().ifPresent(url -> Ui.keepOpen(test, url));
     }
 
-    /** Adds the text of each entry to the list that it is in. An older binary makes no diagnoses. */
-    private void readRequests(Map<String, List<String>> lists) {
-        if (runningUrl().isEmpty()) {
+    /** Call this before the nodes stop. A second call does nothing. */
+    void warnIfNoFault() {
+        if (chaos().isEmpty() || !isFaultCountComplete) {
             return;
         }
+        isFaultCountComplete = false;
         try {
-            // The fields come without their nesting, so a text belongs to the list that was named last.
-            List<String> current = new ArrayList<>();
-            for (Map<String, String> object : call("GET", "requests", null)) {
-                for (Map.Entry<String, String> field : object.entrySet()) {
-                    current = lists.getOrDefault(field.getKey(), current);
-                    if (field.getKey().equals("text")) {
-                        current.add(field.getValue());
-                    }
-                }
+            Json response = call("GET", "chaos", null);
+            if (response.get("count").text().equals("0")) {
+                System.err.println("ottla: " + response.get("text").text().strip());
             }
-        } catch (IllegalStateException refusal) {
-            // This must not hide the test's own failure.
-            lists.get("failed").add("unknown: " + refusal.getMessage());
+        } catch (IllegalStateException ignored) {
+            // The broker must stop even if it rejects the request, for example because it requires a login.
         }
+    }
+
+    private List<String> evictMatching(Map<String, ?> fields) {
+        return post("evict", fields).get("evicted").items().stream().map(Json::text).collect(Collectors.toList());
     }
 
     private static String section(String title, List<String> lines) {
@@ -235,7 +267,7 @@ public abstract class Controls {
         }
 
         private Fault set() {
-            Fault fault = new Fault(post("faults", fields).get("id"));
+            Fault fault = new Fault(post("faults", fields).get("id").text());
             faults.put(fault.id, fault);
             return fault;
         }
@@ -260,7 +292,7 @@ public abstract class Controls {
         @Override
         public synchronized void close() {
             if (finalHits == null && askHits().isPresent()) {
-                finalHits = Long.valueOf(call("DELETE", "faults/" + id, null).get(0).get("hits"));
+                finalHits = Long.valueOf(call("DELETE", "faults/" + id, null).get("hits").text());
             }
         }
 
@@ -268,18 +300,15 @@ public abstract class Controls {
             if (faults.get(id) != this || runningUrl().isEmpty()) {
                 return Optional.empty();
             }
-            return call("GET", "faults", null).stream()
-                    .filter(fault -> id.equals(fault.get("id")))
-                    .map(fault -> Long.valueOf(fault.get("hits")))
+            return call("GET", "faults", null).get("faults").items().stream()
+                    .filter(fault -> id.equals(fault.get("id").text()))
+                    .map(fault -> Long.valueOf(fault.get("hits").text()))
                     .findFirst();
         }
     }
 
-    Map<String, String> post(String path, Map<String, ?> fields) {
-        String body = fields.entrySet().stream()
-                .map(field -> toJson(field.getKey()) + ":" + toJson(field.getValue()))
-                .collect(Collectors.joining(",", "{", "}"));
-        return call("POST", path, body).get(0);
+    Json post(String path, Map<String, ?> fields) {
+        return call("POST", path, Json.encode(fields));
     }
 
     Optional<String> runningUrl() {
@@ -289,7 +318,7 @@ public abstract class Controls {
                 .findFirst();
     }
 
-    private List<Map<String, String>> call(String method, String path, String body) {
+    private Json call(String method, String path, String body) {
         if (urls().isEmpty()) {
             throw new IllegalStateException("this ottla has no test controls: OTTLA_BIN names an older binary");
         }
@@ -300,7 +329,7 @@ public abstract class Controls {
             var http = (HttpURLConnection) URI.create(url + "/control/" + path).toURL().openConnection(Proxy.NO_PROXY);
             http.setRequestMethod(method);
             http.setConnectTimeout(PATIENCE_MS);
-            http.setReadTimeout(PATIENCE_MS);
+            http.setReadTimeout(PATIENCE_MS + (path.equals("wait") ? WAIT_MS_MAX : 0));
             http.setRequestProperty("Connection", "close");
             if (authorization != null) {
                 http.setRequestProperty("Authorization", authorization);
@@ -311,50 +340,18 @@ public abstract class Controls {
             }
             boolean isDone = http.getResponseCode() == HttpURLConnection.HTTP_OK;
             try (InputStream input = isDone ? http.getInputStream() : http.getErrorStream()) {
-                var objects = objectsOf(input == null ? "" : new String(input.readAllBytes(), UTF_8));
-                if (objects.isEmpty()) {
+                String content = input == null ? "" : new String(input.readAllBytes(), UTF_8);
+                if (!content.startsWith("{")) {
                     throw new IOException("status " + http.getResponseCode() + " without JSON");
                 }
+                Json response = Json.parse(content);
                 if (!isDone) {
-                    throw new IllegalStateException(objects.get(0).get("error"));
+                    throw new IllegalStateException(response.get("error").text());
                 }
-                return objects;
+                return response;
             }
         } catch (IOException error) {
             throw new IllegalStateException(url + " did not answer a test control: " + error.getMessage(), error);
         }
-    }
-
-    private static String toJson(Object value) {
-        if (!(value instanceof String)) {
-            return value.toString();
-        }
-        return value.toString().chars()
-                .mapToObj(c -> c < ' ' || c > '~' || c == '"' || c == '\\' ? String.format("\\u%04x", c) : "" + (char) c)
-                .collect(Collectors.joining("", "\"", "\""));
-    }
-
-    /** The strings and numbers after each opening brace of a response, in their order. The JDK reads no JSON. */
-    private static List<Map<String, String>> objectsOf(String json) {
-        List<Map<String, String>> objects = new ArrayList<>();
-        for (Matcher token = TOKEN.matcher(json); token.find(); ) {
-            if (token.group(1) == null) {
-                objects.add(new LinkedHashMap<>());
-            } else if (!objects.isEmpty()) {
-                String value = token.group(2) == null ? token.group(3) : unescape(token.group(2));
-                objects.get(objects.size() - 1).put(token.group(1), value);
-            }
-        }
-        return objects;
-    }
-
-    private static String unescape(String text) {
-        return ESCAPE.matcher(text).replaceAll(escape -> {
-            if (escape.group(1) != null) {
-                return Matcher.quoteReplacement(Character.toString(Integer.parseInt(escape.group(1), 16)));
-            }
-            int at = "bfnrt".indexOf(escape.group(2));
-            return Matcher.quoteReplacement(at < 0 ? escape.group(2) : "\b\f\n\r\t".substring(at, at + 1));
-        });
     }
 }

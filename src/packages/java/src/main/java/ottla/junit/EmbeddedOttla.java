@@ -84,4 +84,10 @@ public @interface EmbeddedOttla {
 
     /** Keeps to the API versions of a Kafka release, such as "3.6". */
     String asVersion() default "";
+
+    /** Whether to inject faults: "true", "false", or a seed such as "7". By default, OTTLA_CHAOS decides. */
+    String chaos() default "";
+
+    /** The kinds of fault to inject, such as "evict". It implies {@link #chaos}. */
+    String[] chaosOnly() default {};
 }

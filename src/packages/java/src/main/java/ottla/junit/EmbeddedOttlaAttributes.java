@@ -55,7 +55,8 @@ final class EmbeddedOttlaAttributes {
         if (!annotation.asVersion().isBlank()) {
             options = options.asVersion(placeholders.apply(annotation.asVersion()));
         }
-        return options;
+        String kinds = placeholders.apply(String.join(",", annotation.chaosOnly()));
+        return options.withChaosSettings(placeholders.apply(annotation.chaos()), kinds);
     }
 
     private Path seed() {

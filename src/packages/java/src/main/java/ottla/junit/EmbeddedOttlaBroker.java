@@ -300,6 +300,11 @@ public final class EmbeddedOttlaBroker extends Controls implements EmbeddedKafka
     }
 
     @Override
+    Optional<Chaos> chaos() {
+        return started().chaos();
+    }
+
+    @Override
     List<String> urls() {
         return started().urls();
     }

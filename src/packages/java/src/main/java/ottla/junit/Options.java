@@ -4,6 +4,7 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 
 /**
  * What is no key of server.properties: {@code new Options().withSchemaRegistry().start(settings)}. It is immutable,
@@ -19,30 +20,35 @@ public final class Options {
     final boolean hasUi;
     /** The port of the first node, or 0 for free ones. */
     private final int port;
+    /** These two have the syntax of OTTLA_CHAOS and OTTLA_CHAOS_ONLY, and are empty if not set. */
+    private final String chaos;
+    private final String chaosOnly;
 
     /** The defaults. */
     public Options() {
-        this(null, false, List.of(), null, false, 0);
+        this(null, false, List.of(), null, false, 0, "", "");
     }
 
     private Options(String asVersion, boolean hasSchemaRegistry, List<String> topics, Path seed, boolean hasUi,
-            int port) {
+            int port, String chaos, String chaosOnly) {
         this.asVersion = asVersion;
         this.hasSchemaRegistry = hasSchemaRegistry;
         this.topics = List.copyOf(topics);
         this.seed = seed;
         this.hasUi = hasUi;
         this.port = port;
+        this.chaos = chaos;
+        this.chaosOnly = chaosOnly;
     }
 
     /** These options, and the API versions of a Kafka release, such as "3.6". */
     public Options asVersion(String release) {
-        return new Options(release, hasSchemaRegistry, topics, seed, hasUi, port);
+        return new Options(release, hasSchemaRegistry, topics, seed, hasUi, port, chaos, chaosOnly);
     }
 
     /** These options, and a schema registry at {@link Broker#schemaRegistryUrl}. */
     public Options withSchemaRegistry() {
-        return new Options(asVersion, true, topics, seed, hasUi, port);
+        return new Options(asVersion, true, topics, seed, hasUi, port, chaos, chaosOnly);
     }
 
     /**
@@ -53,17 +59,40 @@ public final class Options {
     public Options withTopics(String... declared) {
         List<String> all = new ArrayList<>(topics);
         all.addAll(List.of(declared));
-        return new Options(asVersion, hasSchemaRegistry, all, seed, hasUi, port);
+        return new Options(asVersion, hasSchemaRegistry, all, seed, hasUi, port, chaos, chaosOnly);
     }
 
     /** These options, and the topics, schemas and records of a YAML or JSON file, at the start and after each reset. */
     public Options withSeed(Path file) {
-        return new Options(asVersion, hasSchemaRegistry, topics, file.toAbsolutePath(), hasUi, port);
+        return new Options(asVersion, hasSchemaRegistry, topics, file.toAbsolutePath(), hasUi, port, chaos, chaosOnly);
     }
 
     /** These options, and the web UI at {@link Broker#adminUrl}. OTTLA_UI=1 does the same for every broker. */
     public Options withUi() {
-        return new Options(asVersion, hasSchemaRegistry, topics, seed, true, port);
+        return new Options(asVersion, hasSchemaRegistry, topics, seed, true, port, chaos, chaosOnly);
+    }
+
+    /** Injects faults, with the seed in OTTLA_CHAOS or else a random one. */
+    public Options withChaos() {
+        return withChaosSettings("true", chaosOnly);
+    }
+
+    /** Injects faults with a fixed seed, from 1 to 4294967295. */
+    public Options withChaos(long chaosSeed) {
+        if (chaosSeed < 1) {
+            throw new IllegalArgumentException("chaosSeed is " + chaosSeed + ": expected a seed from 1 to 4294967295");
+        }
+        return withChaosSettings(Long.toString(chaosSeed), chaosOnly);
+    }
+
+    /** Injects only these kinds of fault, such as "evict". It implies {@link #withChaos()}. */
+    public Options withChaosOnly(String... kinds) {
+        return withChaosSettings(chaos, String.join(",", kinds));
+    }
+
+    /** Disables chaos, even if OTTLA_CHAOS is set. */
+    public Options withoutChaos() {
+        return withChaosSettings("false", chaosOnly);
     }
 
     /** As {@link Broker#start(Map)}, with these options. */
@@ -76,8 +105,17 @@ public final class Options {
         return Cluster.startWith(nodes, settings, this);
     }
 
+    Options withChaosSettings(String value, String kinds) {
+        return new Options(asVersion, hasSchemaRegistry, topics, seed, hasUi, port, value, kinds);
+    }
+
+    /** Every call gives the same settings, because a JVM's environment and its random seed do not change. */
+    Optional<Chaos> chooseChaos() {
+        return Chaos.choose(chaos, chaosOnly);
+    }
+
     Options withPort(int first) {
-        return new Options(asVersion, hasSchemaRegistry, topics, seed, hasUi, first);
+        return new Options(asVersion, hasSchemaRegistry, topics, seed, hasUi, first, chaos, chaosOnly);
     }
 
     List<String> portArguments() {

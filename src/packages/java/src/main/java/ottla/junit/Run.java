@@ -10,6 +10,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
@@ -23,6 +24,7 @@ final class Run {
     final String address;
     final List<String> adminUrls;
     final String registryUrl;
+    final Optional<Chaos> chaos;
     private final ByteArrayOutputStream log = new ByteArrayOutputStream();
     private final CompletableFuture<Void> logEnded = new CompletableFuture<>();
     private final Process process;
@@ -42,6 +44,8 @@ final class Run {
         if (options.seed != null) {
             words.add("--seed=" + options.seed);
         }
+        chaos = options.chooseChaos();
+        chaos.map(Chaos::flags).ifPresent(words::addAll);
         Path registryFile = directory(id).resolve("schema-registry");
         if (options.hasSchemaRegistry) {
             words.addAll(List.of("--schema-registry=" + registryPort, "--schema-registry-file=" + registryFile));
