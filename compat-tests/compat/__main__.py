@@ -80,6 +80,12 @@ def main():
     resetting = suites.add_parser("resets", help="running producers and listeners of four libraries go on through resets")
     resetting.add_argument("--client", action="append", choices=["java", "librdkafka", "franz-go", "kafkajs"], help="default: all")
     resetting.add_argument("--only", default="", help="a regular expression that names of cases match; default: all")
+    chaos = suites.add_parser("chaos", help="correct programs pass under `ottla run --chaos`, and planted bugs fail")
+    chaos.add_argument("--seeds", type=int, default=100 if os.environ.get("OTTLA_TEST_SIZE") == "full" else 3,
+                       help="how many seeds each correct program runs; default: 3, or 100 at full size")
+    chaos.add_argument("--first-seed", type=int, default=1, help="default: 1")
+    chaos.add_argument("--only", default="", metavar="REGEX", help="the programs whose names match; default: all")
+    chaos.add_argument("--jobs", type=int, default=min(4 * (os.cpu_count() or 1), 16), help="concurrent runs; default: four per core, at most 16")
     schemas = suites.add_parser("schema-registry", help="the schema registry by plain HTTP and with Confluent's client for Python")
     schemas.add_argument("--only", default="", help="a regular expression that names of cases, or `figures`, match; default: all")
     serializers = suites.add_parser("schema-clients", help="six clients of the schema registry read what each of them wrote")
@@ -255,6 +261,9 @@ def main():
     if args.suite == "resets":
         from . import resets
         return resets.main(args.client, args.only)
+    if args.suite == "chaos":
+        from . import chaos
+        return chaos.main(range(args.first_seed, args.first_seed + args.seeds), args.only, args.jobs)
     if args.suite == "schema-registry":
         from . import schema_registry
         return schema_registry.main(args.only)

@@ -21,8 +21,8 @@ from pathlib import Path
 from . import cache, frameworks, nodes, summary
 
 EXAMPLES = cache.ROOT / "docs" / "examples"
-# These examples are skipped here, because the `containers` and `packages` suites run them.
-ELSEWHERE = {"compose", "tests"}
+# These examples are skipped here, because the `chaos`, `containers` and `packages` suites run them.
+ELSEWHERE = {"chaos", "compose", "tests"}
 WITH_JVM = {"stream-processing", "connect", "mirror-maker"}
 WITH_KAFKA_HOME = {"connect", "mirror-maker"}
 KAFKA_SCRIPTS = {

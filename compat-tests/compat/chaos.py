@@ -1,0 +1,239 @@
+"""Runs the programs of compat-tests/chaos under `ottla run --chaos`.
+
+The correct programs must pass every seed, and each run must get a fault. Even seeds use the consumer group protocol
+(the streams protocol for Kafka Streams), and two seeds in eight use three nodes. Times are printed relative to one run
+of the same variant without chaos, and never fail the suite. They are only meaningful on a machine with idle CPU.
+
+Each planted bug must pass without chaos, and fail for its intended reason within five seeds. The counter of
+docs/chaos.md must pass those seeds once the page's diff is applied.
+
+A failed case keeps its directory, with the output, the broker's log and the chaos report.
+"""
+
+import json
+import os
+import re
+import shutil
+import statistics
+import subprocess
+import tempfile
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from . import cache, clients, frameworks, harness, nodes, summary
+from .first_use import Command
+
+FOLDER = cache.COMPAT / "chaos"
+PAGE = cache.ROOT / "docs" / "chaos.md"
+COUNTER = cache.ROOT / "docs" / "examples" / "chaos" / "counter.py"
+FIVE_SEEDS = ["--chaos=1", "--repeat", "5"]
+# The programs have their own deadline of 240 seconds. This one ends a hung `ottla run`.
+TIMEOUT_SECONDS = 600
+SHOWN_LINES = 80
+# Saves the report before the broker is removed. With --repeat, the last seed's report remains.
+SAVE_REPORT = '"$@"; code=$?; curl -sf --noproxy "*" -m 60 -o report.json "$OTTLA_ADMIN_URL/control/chaos"; exit $code'
+
+
+class Variant(NamedTuple):
+    protocol: str
+    nodes: int
+
+    @staticmethod
+    def of(seed: int) -> "Variant":
+        return Variant("classic" if seed % 2 else "consumer", 3 if seed % 8 in (3, 6) else 1)
+
+
+class Bug(NamedTuple):
+    source: Path
+    # A pattern for the program's own failure message.
+    message: str
+    # The effect that the report must name, if the broker can see one.
+    effect: str | None
+
+
+BUGS = {
+    "bug-counter": Bug(COUNTER, r"Counted (5[1-9]|[6-9]\d|\d{3,}) orders instead of 50", "redelivered"),
+    "bug-early-commit": Bug(FOLDER / "early_commit.py", r"committed but never shipped: \[", None),
+    "bug-retrying-producer": Bug(FOLDER / "retrying_producer.py", r"in the topic more than once: \[", "written-twice"),
+}
+PROGRAMS: dict[str, Callable[[], Command]] = {
+    "streams": lambda: java("StreamsCount"),
+    "java": lambda: java("Pipeline"),
+    "librdkafka": lambda: python(FOLDER / "pipeline.py"),
+    "franz-go": lambda: go(FOLDER / "pipeline.go"),
+}
+FIXED_COUNTER = "fixed-counter"
+
+
+@dataclass
+class Run:
+    home: Path
+    code: int
+    seconds: float
+    output: str
+    chaos: dict[str, Any]
+
+    def failure(self) -> str | None:
+        return f"the exit code is {self.code}" if self.code else None
+
+    def failure_under_chaos(self) -> str | None:
+        return self.failure() or (None if self.chaos.get("count") else "no fault was injected")
+
+    def missed(self, bug: Bug) -> str | None:
+        if self.code != 1 or not re.search(bug.message, self.output):
+            return f"expected exit code 1 and the message /{bug.message}/; the exit code is {self.code}"
+        effects = [effect["text"] for effect in self.chaos.get("effects", []) if effect["effect"] == bug.effect]
+        if bug.effect and not any(text in self.output for text in effects):
+            return f"the printed report does not name the effect {bug.effect}"
+        return None if self.chaos.get("count") else "no fault was injected"
+
+
+def main(seeds: range, only: str, jobs: int) -> int:
+    if not seeds or seeds.start < 1 or jobs < 1:
+        given = f"{seeds.stop - seeds.start}, {seeds.start} and {jobs}"
+        raise SystemExit(f"--seeds, --first-seed and --jobs are {given}, but each must be at least 1")
+    known = [*PROGRAMS, *BUGS, FIXED_COUNTER]
+    if not (names := [name for name in known if re.search(only, name)]):
+        raise SystemExit(f"--only {only} matches none of: {', '.join(known)}")
+    stage = Stage({name: build() for name, build in PROGRAMS.items() if name in names})
+    variants = sorted(set(map(Variant.of, seeds)))
+    pool = ThreadPoolExecutor(jobs)
+    try:
+        others = [pool.submit(stage.planted_bug, name) for name in names if name in BUGS]
+        if FIXED_COUNTER in names:
+            others.append(pool.submit(stage.fixed_counter))
+        # Alternating the programs keeps the JVMs from all starting at once.
+        plain = {(name, each): pool.submit(stage.correct, name, each) for each in variants for name in stage.commands}
+        runs = {
+            (name, seed): pool.submit(stage.correct, name, Variant.of(seed), seed)
+            for seed in seeds
+            for name in stage.commands
+        }
+        for other in others:
+            other.result()
+        for name in stage.commands:
+            baselines = {variant: plain[name, variant].result() for variant in variants}
+            print_figures(name, {seed: runs[name, seed].result() for seed in seeds}, baselines)
+    finally:
+        pool.shutdown(cancel_futures=True)
+    return stage.report.close()
+
+
+class Stage:
+    """Runs cases from several threads, and reports each failure as soon as it happens."""
+
+    def __init__(self, commands: dict[str, Command]) -> None:
+        self.commands, self.report, self.lock = commands, summary.Report("chaos"), threading.Lock()
+
+    def correct(self, name: str, variant: Variant, seed: int | None = None) -> Run:
+        flags = [f"--nodes={variant.nodes}", f"--chaos={seed}" if seed else "--test-controls"]
+        run = ottla_run(flags, [*self.commands[name], variant.protocol])
+        failure = run.failure_under_chaos() if seed else run.failure()
+        self.record(f"{name} {variant.protocol} {' '.join(flags)}", run, failure)
+        return run
+
+    def planted_bug(self, name: str) -> None:
+        bug = BUGS[name]
+        run = ottla_run(["--test-controls"], python(bug.source))
+        self.record(f"{name} passes without chaos", run, run.failure())
+        run = ottla_run(FIVE_SEEDS, python(bug.source))
+        self.record(f"{name} is found within five seeds", run, run.missed(bug))
+        if not run.missed(bug):
+            print(f"  {name}: found by seed {run.chaos['seed']}", flush=True)
+
+    def fixed_counter(self) -> None:
+        run = ottla_run(FIVE_SEEDS, python("-c", fixed_counter_source()))
+        self.record(f"{FIXED_COUNTER} passes five seeds", run, run.failure_under_chaos())
+
+    def record(self, case: str, run: Run, failure: str | None) -> None:
+        shown = "\n".join(line[:400] for line in run.output.splitlines()[-SHOWN_LINES:])
+        # `ottla run` has printed the report of a failed command.
+        report = "" if run.code else run.chaos.get("text", "")
+        with self.lock:
+            self.report.check(case, not failure, f"{failure}\n{shown}\n{report}\n  kept: {run.home}")
+        if not failure:
+            shutil.rmtree(run.home)
+
+
+def ottla_run(flags: list[str], command: Command) -> Run:
+    home, begin = Path(tempfile.mkdtemp(prefix="ottla-chaos-")), time.monotonic()
+    line: Command = [nodes.ottla_binary(), "run", *flags, "--log=broker.log", "sh", "-c", SAVE_REPORT, "sh", *command]
+    environment = {"PATH": os.environ["PATH"], "TMPDIR": str(home)}
+    with (
+        open(home / "output", "wb") as log,
+        subprocess.Popen(line, cwd=home, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log) as process,
+    ):
+        try:
+            process.wait(TIMEOUT_SECONDS)
+        except subprocess.TimeoutExpired:
+            process.kill()
+            log.write(f"`ottla run` was killed after {TIMEOUT_SECONDS} seconds.\n".encode())
+    seconds, saved = time.monotonic() - begin, home / "report.json"
+    chaos = json.loads(saved.read_text()) if saved.exists() else {}
+    return Run(home, process.returncode, seconds, (home / "output").read_text(errors="replace"), chaos)
+
+
+def print_figures(name: str, runs: dict[int, Run], baselines: dict[Variant, Run]) -> None:
+    kinds = Counter(fault["kind"] for run in runs.values() for fault in run.chaos.get("faults", []))
+    print(f"  {name}: {kinds.total()} faults: {', '.join(f'{count} {kind}' for kind, count in kinds.most_common())}")
+    pairs = {seed: (run, baselines[Variant.of(seed)]) for seed, run in runs.items()}
+    ratios = {seed: run.seconds / plain.seconds for seed, (run, plain) in pairs.items() if run.code == plain.code == 0}
+    if ratios:
+        slowest = max(ratios, key=ratios.__getitem__)
+        run, plain = pairs[slowest]
+        print(
+            f"  {name}: time relative to no chaos: median {statistics.median(ratios.values()):.1f}, "
+            f"maximum {ratios[slowest]:.1f} (seed {slowest}: {run.seconds:.1f} s instead of {plain.seconds:.1f} s)",
+            flush=True,
+        )
+
+
+def fixed_counter_source() -> str:
+    """Applies the diff in the manual page to the counter."""
+    (diff,) = re.findall(r"(?ms)^```diff\n(.*?)^```", PAGE.read_text())
+    before, after = ("".join(line[1:] for line in diff.splitlines(True) if line[0] != sign) for sign in "+-")
+    assert before in COUNTER.read_text(), f"the diff in {PAGE} does not apply to {COUNTER}"
+    return COUNTER.read_text().replace(before, after)
+
+
+def python(*arguments: str | Path) -> Command:
+    return [clients.python("librdkafka")[0], "-B", *arguments]
+
+
+def go(source: Path) -> Command:
+    """Builds the program in the Go module of the other suites, which pins franz-go."""
+    module = clients.CLIENTS / "franz-go"
+
+    def build(folder: Path) -> None:
+        env = {**os.environ, "CGO_ENABLED": "0", "GOFLAGS": "-mod=readonly", "GOTOOLCHAIN": "local"}
+        cache.command(["go", "build", "-o", folder / "pipeline", source], tries=3, cwd=module, env=env)
+
+    return [cache.ensure("chaos-franz-go", [module / "go.mod", module / "go.sum", source], build) / "pipeline"]
+
+
+def java(main_class: str) -> Command:
+    """Loading classes is most of a short JVM's CPU time, so a first run saves them in a class data sharing archive."""
+    libraries, sources = frameworks.jars(), sorted(FOLDER.glob("*.java"))
+
+    def compile_to(folder: Path) -> None:
+        cache.command(["javac", "-nowarn", "-proc:none", "-cp", f"{libraries}/*", "-d", folder / "classes", *sources])
+        # The JVM archives only classes that come from a jar.
+        shutil.make_archive(str(folder / "programs"), "zip", folder / "classes")
+
+    built = cache.ensure("chaos-classes", [libraries.name, *sources], compile_to)
+    classpath = ":".join(map(str, [built / "programs.zip", *sorted(libraries.glob("*.jar"))]))
+    words = [*harness.JVM_FLAGS, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classpath, main_class]
+
+    def archive_to(folder: Path) -> None:
+        # A failure is left for the cases to report. The JVM ignores an archive that is missing or outdated.
+        dump = f"-XX:ArchiveClassesAtExit={folder / 'classes.jsa'}"
+        shutil.rmtree(ottla_run(["--test-controls"], ["java", dump, *words, "consumer"]).home)
+
+    archive = cache.ensure(f"chaos-{main_class}", [built.name], archive_to) / "classes.jsa"
+    return ["java", f"-XX:SharedArchiveFile={archive}", *words]
