@@ -1,6 +1,7 @@
 //! The test controls and the web UI's data, with raw requests. Stock clients and clusters are in the suite `controls`.
 
 mod changes;
+mod chaos;
 mod clock;
 mod diagnoses;
 mod faults;
