@@ -152,7 +152,7 @@ fn an_evicted_share_consumer_loses_its_records() {
     assert_missing(&node, json!({}), "no member has fetched from t-0");
     assert_eq!(first.take(), (0, 9));
     assert_eq!(reached(&node, json!({}))["members"], 1);
-    assert_missing(&node, caught_up(), "t-0 ends at offset 10, and the group has committed 0");
+    assert_missing(&node, caught_up(), "t-0 has 10 unacknowledged");
     assert_eq!(evict(&node, None).as_array().unwrap().len(), 1);
     assert!(!node.broker.node().unwrap().node().shares.sessions.lock().has_group(&"g".into()));
     assert_eq!(Member::join(&node.broker).consume(&[ACCEPT]), (0, 9));

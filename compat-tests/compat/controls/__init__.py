@@ -16,9 +16,9 @@ import traceback
 from concurrent.futures import ThreadPoolExecutor
 
 from .. import nodes, summary
-from . import clock, cluster, faults, programs, reset, stage
+from . import clock, cluster, faults, groups, programs, reset, stage
 
-__all__ = ["clock", "cluster", "faults", "main", "reset"]
+__all__ = ["clock", "cluster", "faults", "groups", "main", "reset"]
 
 # How many cases run in parallel, by node count. They mostly wait for heartbeats and polls.
 PARALLELISM = {1: 6, 3: 3}

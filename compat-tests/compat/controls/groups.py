@@ -25,7 +25,8 @@ def check_redelivery(stage: Stage, protocol: str, nodes: list[int]) -> None:
         value = f"uncommitted {node}"
         producer.write("orders", value)
         same(consumer.values_to(value), [value])
-        status, answer = stage.broker.http("POST", "wait", {"group": "billing", "caught_up": True, "timeout_ms": 0}, node)
+        once = {"group": "billing", "caught_up": True, "timeout_ms": 0}
+        status, answer = stage.broker.http("POST", "wait", once, node)
         assert status == 504 and "orders-0" in answer["error"], answer
         same(len(stage.broker.post("evict", node, group="billing", member="consumer")["evicted"]), 1)
         same(set(consumer.values_to(value)), {value})
@@ -48,6 +49,7 @@ def an_eviction_releases_records_on_another_node(stage: Stage) -> None:
     consumer = stage.share_consumer("jobs", "billing")
     poll_until_reached(stage, consumer, 3, members=1)
     stage.broker.post("coordinator", group="billing", to=2)
+    poll_until_reached(stage, consumer, 3, members=1)
     stage.producer().write("jobs", "job")
     [first] = consumer.read_to("job")
     stage.broker.post("evict", 3, group="billing")

@@ -26,8 +26,15 @@ const GRACE_TIME: Duration = Duration::from_secs(5);
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(50);
 
-/// The committed offsets of a group, or the start offsets of a share group.
-type Positions = BTreeMap<Partition, i64>;
+#[derive(Clone, Copy, Debug)]
+struct Position {
+    /// The committed offset, or the start offset of a share group.
+    offset: i64,
+    /// The lag of a share group. Its stored start offset trails the last acknowledgement, so only this is exact.
+    lag: Option<i64>,
+}
+
+type Positions = BTreeMap<Partition, Position>;
 
 #[derive(Debug)]
 struct Goal {
@@ -147,7 +154,7 @@ impl Goal {
             return Ok(status
                 .offsets
                 .iter()
-                .map(|(topic, index, at)| ((topic.as_str().into(), *index), *at))
+                .map(|(topic, index, at)| ((topic.as_str().into(), *index), Position { offset: *at, lag: None }))
                 .collect());
         }
         let group = Group {
@@ -158,7 +165,7 @@ impl Goal {
         };
         let found = offsets::of_groups(node, &[group]).await.remove(&self.group);
         let found = found.ok_or_else(|| Unmet::NotYet("its start offsets cannot be read".to_owned()))?;
-        Ok(found.into_iter().map(|it| (it.partition, it.offset)).collect())
+        Ok(found.into_iter().map(|it| (it.partition, Position { offset: it.offset, lag: it.lag })).collect())
     }
 
     fn topics_to_read(&self, status: &GroupStatus, positions: &Positions) -> Result<BTreeSet<String>, Unmet> {
@@ -213,15 +220,20 @@ async fn check_caught_up(
         if status.pending.contains(&(topic.to_string(), *index)) {
             return not_yet("has an offset of the group in a transaction that is still open");
         }
-        let offset = positions.get(partition).copied();
-        return not_yet(&match (backlog::of(node, partition, offset.unwrap_or(start).max(start)..end).await, offset) {
-            (Ok(Backlog::None), _) => continue,
-            (Ok(Backlog::Records), Some(offset)) => {
-                format!("ends at offset {end}, and the group has committed {offset}")
-            }
-            (Ok(Backlog::Records), None) => format!("ends at offset {end}, and the group has committed no offset"),
-            (Ok(Backlog::OpenTransaction(first)), _) => format!("has an open transaction at offset {first}"),
-            (Err(error), _) => format!("cannot be read: {}", error.name()),
+        let position = positions.get(partition);
+        if position.is_some_and(|it| it.lag == Some(0)) {
+            continue;
+        }
+        let unread = position.map_or(start, |it| it.offset.max(start))..end;
+        return not_yet(&match backlog::of(node, partition, unread).await {
+            Ok(Backlog::None) => continue,
+            Ok(Backlog::Records) => match position {
+                Some(Position { lag: Some(lag), .. }) => format!("has {lag} unacknowledged record(s)"),
+                Some(Position { offset, .. }) => format!("ends at offset {end}, and the group has committed {offset}"),
+                None => format!("ends at offset {end}, and the group has committed no offset"),
+            },
+            Ok(Backlog::OpenTransaction(first)) => format!("has an open transaction at offset {first}"),
+            Err(error) => format!("cannot be read: {}", error.name()),
         });
     }
     Ok(())
