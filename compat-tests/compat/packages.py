@@ -163,7 +163,7 @@ def python(project: Project) -> None:
     project.env.update(PATH=f"{project.directory}/.venv/bin:{project.env['PATH']}", PIP_CONSTRAINT="constraints.txt")
     project.build_foreign()
     fixtures.write_recipes(project.directory)
-    project.follow_page(says="= 50 passed in")
+    project.follow_page(says="= 52 passed in")
     for header, _, platform in FOREIGN.values():
         with project.case(f"pip chooses the wheel for {platform}"):
             project.shell('pip install --no-index --find-links "$DIST" --platform "$1" --only-binary :all: --target "$2" ottla',

@@ -381,6 +381,12 @@ def the_chaos_report_needs_only_one_running_node(job: Job) -> None:
     assert done.returncode == 0 and "cannot get the chaos report" in done.stderr, done
 
 
+def a_signal_ends_the_wait_for_the_report_of_paused_nodes(job: Job) -> None:
+    script = "ottla cluster pause 1 && ottla cluster pause 2 && kill $PPID"
+    done = job.shell(f"ottla run --repeat 2 --nodes 2 -- sh -c '{script}'")
+    assert done.returncode == 128 + signal.SIGTERM and "interrupted before a node responded" in done.stderr, done
+
+
 def all_nodes_share_a_random_seed_also_after_a_restart(job: Job) -> None:
     with job.started("cluster", "--chaos", "--dir", "data", "--ready-file", "ready"):
         job.wait_for("ready")
@@ -437,6 +443,7 @@ def main() -> int:
         repeat_counts_faults_and_wraps_around_after_the_highest_seed,
         a_signal_or_a_diagnosis_stops_repeat,
         the_chaos_report_needs_only_one_running_node,
+        a_signal_ends_the_wait_for_the_report_of_paused_nodes,
         all_nodes_share_a_random_seed_also_after_a_restart,
         invalid_chaos_options_are_explained,
     ):

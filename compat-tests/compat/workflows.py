@@ -288,6 +288,7 @@ def the_action_starts_a_schema_registry(home: Path, server: str) -> None:
 def the_action_starts_chaos(home: Path, server: str) -> None:
     with Job(home, server) as job:
         expect_refusal(job, "chaos is 'much'; expected true, false", "v1.2.3", start="true", chaos="much")
+        expect_refusal(job, "chaos and chaos-only need 'start: true'", "v1.2.3", chaos="true")
         job.uses("v1.2.3", cache.ROOT, **{"start": "true", "chaos": "7", "chaos-only": "evict"})
         assert job.run('echo "$OTTLA_CHAOS $OTTLA_CHAOS_ONLY"').split() == ["7", "evict"]
         assert '"seed":7' in job.run('curl --silent --fail --noproxy "*" "$OTTLA_ADMIN_URL/control/chaos"')

@@ -89,7 +89,12 @@ build() (
 start() {
   case $INPUT_START in
     true) ;;
-    false) return ;;
+    false)
+      # Tests that pass without faults must not seem to have passed under chaos.
+      [[ $INPUT_CHAOS == false || -z $INPUT_CHAOS$INPUT_CHAOS_ONLY ]] ||
+        fail "chaos and chaos-only need 'start: true'; for brokers that later steps start, set OTTLA_CHAOS instead"
+      return
+      ;;
     *) fail "start is '$INPUT_START'; allowed are true and false" ;;
   esac
   local state setting topic options

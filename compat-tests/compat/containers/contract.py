@@ -1,5 +1,6 @@
 """What users of apache/kafka and confluentinc/cp-kafka rely on, case by case."""
 
+import json
 import tempfile
 import urllib.request
 from collections.abc import Callable, Sequence
@@ -278,6 +279,16 @@ def the_admin_listener_can_be_published() -> None:
     node.wait_for("its health", node.is_healthy)
     with urllib.request.urlopen("http://127.0.0.1:9644/metrics", timeout=engine.PATIENCE_SECONDS) as answer:
         assert b"kafka_server_" in answer.read()
+
+
+@case
+def variables_enable_chaos() -> None:
+    env = ["OTTLA_CHAOS=7", "OTTLA_CHAOS_ONLY=error", "OTTLA_ADMIN_LISTENER=0.0.0.0:9645"]
+    node = start(env=env, options=["-p", "9645:9645"])
+    node.shell("seq 50 | kafka-console-producer --bootstrap-server localhost:9092 --topic orders --sync")
+    with urllib.request.urlopen("http://127.0.0.1:9645/control/chaos", timeout=engine.PATIENCE_SECONDS) as response:
+        report = json.load(response)
+    assert (report["seed"], report["kinds"]) == (7, ["error"]) and report["count"] > 0, report
 
 
 @case

@@ -289,7 +289,8 @@ async fn run_command(
         broker.note_failure();
     }
     if let Some(seeds) = &mut seeds {
-        let report = ChaosReport::fetch(&admin).await;
+        let report = ChaosReport::fetch(&admin, signals).await;
+        is_interrupted |= signals.interruption().is_some();
         broker.has_chaos_report = report.is_ok();
         seeds.command_ended(report);
     }

@@ -1,15 +1,19 @@
 //! Fetches the chaos report from the broker's admin listeners, and formats it.
 
+use super::signals::Signals;
 use crate::chaos::REPORT_PATH;
 use ottla_security::http::{self, Method, Proxies, StatusCode, Url};
 use ottla_security::{JavaOptions, Keys};
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::time::Duration;
 
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 /// A node needs about ten seconds to give up on a paused peer.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// An interrupted run still gets the report of running nodes, but does not wait for paused ones.
+const TIMEOUT_AFTER_SIGNAL: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub struct ChaosReport {
@@ -29,11 +33,24 @@ pub enum Unavailable {
     Denied,
     #[error("the response, with status {0}, is not a report")]
     Unexpected(u16),
+    #[error("the run was interrupted before a node responded")]
+    Interrupted,
 }
 
 impl ChaosReport {
+    pub async fn fetch(admin_urls: &str, signals: &mut Signals) -> Result<ChaosReport, Unavailable> {
+        let mut fetching = pin!(ChaosReport::fetch_from_any(admin_urls));
+        if signals.interruption().is_none() {
+            tokio::select! {
+                report = &mut fetching => return report,
+                Some(_) = signals.recv() => {}
+            }
+        }
+        tokio::time::timeout(TIMEOUT_AFTER_SIGNAL, fetching).await.unwrap_or(Err(Unavailable::Interrupted))
+    }
+
     /// Tries the comma-separated URLs in turn, because the command may have killed or paused nodes.
-    pub async fn fetch(admin_urls: &str) -> Result<ChaosReport, Unavailable> {
+    async fn fetch_from_any(admin_urls: &str) -> Result<ChaosReport, Unavailable> {
         let client =
             http::Client::new(Keys::new(BTreeMap::new(), JavaOptions::of_tool(|_| None)), Proxies::new(|_| None));
         let mut urls = admin_urls.trim().split(',');

@@ -92,6 +92,9 @@ impl Seeds {
             count => format!("; warning: {count} of them injected no fault"),
         };
         say(&format!("{seeds} ({} to {}) passed{faults}{warning}", self.first_seed, self.current.seed));
+        if self.passed_without_fault > 0 {
+            say("these counts omit brokers that the command starts itself, and nodes that it kills or leaves paused");
+        }
     }
 
     /// Reports that the current seed has failed or was interrupted.
