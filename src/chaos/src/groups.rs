@@ -13,8 +13,8 @@ pub struct Groups {
     groups: BTreeMap<String, Group>,
     /// The number of partitions in `groups`.
     partitions: usize,
-    /// The groups for which a client has found no committed offset, by client id and topic, until its next ListOffsets.
-    resetting: BTreeMap<(String, String), Vec<String>>,
+    /// The clients that have found no committed offset, by client id and topic, until they fetch.
+    resetting: BTreeMap<(String, String), Reset>,
     /// The value of `deliveries` when a client last got records of a topic, by client id and topic.
     delivered: BTreeMap<(String, String), u64>,
     deliveries: u64,
@@ -33,33 +33,52 @@ struct Group {
 #[derive(Debug, Default)]
 struct Topic {
     committed: BTreeMap<i32, Option<i64>>,
-    starts_at_earliest: bool,
+    starts_at_earliest: Option<bool>,
+}
+
+#[derive(Debug, Default)]
+struct Reset {
+    /// At most two groups. If two share the client id, its requests could be for either.
+    groups: Vec<String>,
+    /// How many more earliest offsets than others the client has listed. Measuring lag lists both ends, which cancel out.
+    earliest_surplus: i64,
 }
 
 impl Groups {
     /// Notes the committed offset that a client has read.
     pub fn on_offset_fetched(&mut self, group: &str, client_id: &str, partition: &TopicPartition, offset: Option<i64>) {
-        self.store(group, partition, offset).has_started = true;
-        if offset.is_none() {
-            let groups = with_room(&mut self.resetting).entry((client_id.into(), partition.topic.clone())).or_default();
-            if groups.len() < 2 && groups.iter().all(|it| it != group) {
-                groups.push(group.to_owned());
+        let known = self.store(group, partition, offset);
+        known.has_started = true;
+        if offset.is_none() && known.topics.get(&partition.topic).is_some_and(|it| it.starts_at_earliest.is_none()) {
+            let reset = with_room(&mut self.resetting).entry((client_id.into(), partition.topic.clone())).or_default();
+            if reset.groups.len() < 2 && reset.groups.iter().all(|it| it != group) {
+                reset.groups.push(group.to_owned());
             }
         }
     }
 
+    /// Notes one partition of a ListOffsets request.
     pub fn on_offset_listed(&mut self, client_id: &str, topic: &str, is_earliest: bool) {
-        // If two groups share the client id, the request could be for either.
-        if let Some([group]) = self.resetting.remove(&(client_id.into(), topic.into())).as_deref()
-            && let Some(topic) = self.groups.get_mut(group).and_then(|group| group.topics.get_mut(topic))
-        {
-            topic.starts_at_earliest |= is_earliest;
+        if let Some(reset) = self.resetting.get_mut(&(client_id.into(), topic.into())) {
+            reset.earliest_surplus += if is_earliest { 1 } else { -1 };
         }
     }
 
-    pub fn on_delivered(&mut self, client_id: &str, topic: &str) {
-        self.deliveries += 1;
-        with_room(&mut self.delivered).insert((client_id.into(), topic.into()), self.deliveries);
+    pub fn on_fetched(&mut self, client_id: &str, topic: &str, has_records: bool) {
+        let key = (client_id.to_owned(), topic.to_owned());
+        if self.resetting.get(&key).is_some_and(|reset| reset.earliest_surplus != 0)
+            && let Some(reset) = self.resetting.remove(&key)
+        {
+            for group in &reset.groups {
+                if let Some(topic) = self.groups.get_mut(group).and_then(|group| group.topics.get_mut(topic)) {
+                    topic.starts_at_earliest = Some(reset.earliest_surplus > 0 && reset.groups.len() == 1);
+                }
+            }
+        }
+        if has_records {
+            self.deliveries += 1;
+            with_room(&mut self.delivered).insert(key, self.deliveries);
+        }
     }
 
     pub fn on_committed(&mut self, group: &str, partition: &TopicPartition, offset: i64) {
@@ -78,7 +97,8 @@ impl Groups {
 
     /// Whether the group would skip no record after an eviction.
     pub fn may_evict(&self, group: &str) -> bool {
-        let is_safe = |topic: &Topic| topic.starts_at_earliest || topic.committed.values().all(Option::is_some);
+        let is_safe =
+            |topic: &Topic| topic.starts_at_earliest == Some(true) || topic.committed.values().all(Option::is_some);
         self.groups.get(group).is_some_and(|group| group.has_started && group.topics.values().all(is_safe))
     }
 
@@ -110,7 +130,9 @@ mod tests {
         let mut groups = Groups::default();
         (0..2).for_each(|index| groups.on_offset_fetched("g", "c", &TopicPartition::new("t", index), None));
         assert!(!groups.may_evict("g"));
-        groups.on_offset_listed("c", "t", is_earliest);
+        // The application measures its lag before the consumer resets its position.
+        [true, false, is_earliest].into_iter().for_each(|is_earliest| groups.on_offset_listed("c", "t", is_earliest));
+        groups.on_fetched("c", "t", false);
         groups
     }
 
@@ -135,13 +157,13 @@ mod tests {
     #[test]
     fn a_heartbeat_is_a_trigger_only_with_uncommitted_records_and_only_once() {
         let (mut groups, partition) = (started(true), TopicPartition::new("t", 0));
-        groups.on_delivered("c", "other");
+        groups.on_fetched("c", "other", true);
         assert!(!groups.awaits_eviction("g", "c"));
-        groups.on_delivered("c", "t");
+        groups.on_fetched("c", "t", true);
         assert!(groups.awaits_eviction("g", "c"));
         groups.on_committed("g", &partition, 5);
         assert!(!groups.awaits_eviction("g", "c") && !groups.advances("g", &partition, 5));
-        groups.on_delivered("c", "t");
+        groups.on_fetched("c", "t", true);
         groups.on_evicted("g");
         assert!(!groups.awaits_eviction("g", "c"));
     }

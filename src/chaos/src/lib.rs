@@ -2,7 +2,8 @@
 //!
 //! In reading order: [`Kinds`] (what the user allows), [`Trigger`] (the requests that can get a fault, and the
 //! [`Action`]s that Kafka could take on each), [`Planner`] (when, and which one), [`Groups`] (whether an eviction is
-//! useful and harmless), [`Recorder`] and [`History`] (what one node has seen), and [`Report`] (all nodes together).
+//! useful and harmless), [`Sender`] (what a client library cannot handle), [`Recorder`] and [`History`] (what one node
+//! has seen), and [`Report`] (all nodes together).
 //!
 //! Pure: the caller passes the time, carries out the actions, and owns each value.
 //!
@@ -11,6 +12,7 @@
 //!   records, and only [`Action::Fence`] gives a client an error from which it cannot recover.
 //! - Every table is bounded. A full one forgets entries, which can cost a fault or a line of the report.
 
+mod clients;
 mod groups;
 mod history;
 mod kinds;
@@ -19,6 +21,7 @@ mod recorder;
 mod report;
 mod trigger;
 
+pub use clients::Sender;
 pub use groups::Groups;
 pub use history::{History, Injected, Name, Stamp};
 pub use kinds::{Kind, Kinds, Settings, UnknownKind};

@@ -27,6 +27,8 @@ pub struct Planner {
     resources: BTreeMap<Trigger, u64>,
     /// The client ids whose last request of a trigger got a fault. Their next one is probably the retry.
     retrying: BTreeMap<(Trigger, String), ()>,
+    /// The topics that a producer without idempotence has written to.
+    plain_topics: BTreeMap<String, ()>,
     faults: u64,
     last_fault_ms: u64,
 }
@@ -50,8 +52,8 @@ pub struct Planned {
 
 impl Planner {
     pub fn new(settings: Settings) -> Planner {
-        let (schedules, resources, retrying) = Default::default();
-        Planner { settings, schedules, resources, retrying, faults: 0, last_fault_ms: 0 }
+        let (schedules, resources, retrying, plain_topics) = Default::default();
+        Planner { settings, schedules, resources, retrying, plain_topics, faults: 0, last_fault_ms: 0 }
     }
 
     /// Counts a request, and returns its fault if one is due.
@@ -71,10 +73,17 @@ impl Planner {
         if self.faults >= UNSPACED_FAULTS && now_ms < self.last_fault_ms.saturating_add(SPACING_MS) {
             return None;
         }
-        let (planned, gap) = draw(self.settings, trigger, schedule);
+        let (mut planned, gap) = draw(self.settings, trigger, schedule);
+        planned.actions.retain(|action| *action != Action::MoveLeader || !self.plain_topics.contains_key(resource));
         schedule.faults += 1;
         schedule.gap = gap;
         Some(planned).filter(|planned| !planned.actions.is_empty())
+    }
+
+    /// Notes a batch without a producer id. The topic's leaders then stay, because a move could reorder such batches, and
+    /// lose those with `acks` 0 or 1.
+    pub fn on_plain_batch(&mut self, topic: &str) {
+        with_room(&mut self.plain_topics).insert(topic.to_owned(), ());
     }
 
     pub fn on_injected(&mut self, trigger: Trigger, client_id: &str, now_ms: u64) {
@@ -189,6 +198,14 @@ mod tests {
         let mut planner = Planner::new(Settings { seed: 1, kinds: "evict".parse().unwrap() });
         assert_eq!(faults(&mut planner, Fetch, &["t"; 100]), []);
         assert_eq!(faults(&mut planner, Commit, &["g"])[0].1.actions, [Action::Evict]);
+    }
+
+    #[test]
+    fn a_leader_stays_if_its_producer_is_not_idempotent() {
+        let mut planner = Planner::new(Settings { seed: 1, kinds: "leader".parse().unwrap() });
+        planner.on_plain_batch("plain");
+        assert_eq!(faults(&mut planner, Fetch, &["plain"; 100]), []);
+        assert_eq!(faults(&mut planner, Fetch, &["other"])[0].1.actions, [Action::MoveLeader]);
     }
 
     #[test]

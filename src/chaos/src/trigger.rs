@@ -10,6 +10,7 @@ pub enum Trigger {
     /// A Produce without a producer id that expects a response.
     PlainProduce,
     IdempotentProduce,
+    TransactionalProduce,
     /// A Fetch that has found records.
     Fetch,
     /// An OffsetCommit that advances an offset.
@@ -53,7 +54,7 @@ impl Trigger {
         match self {
             // Such a batch is never rejected, because the next one in flight would overtake it.
             Trigger::PlainProduce => [&[LoseResponse], &[Delay], &[LoseResponse], &[LoseResponse], &[Delay]],
-            Trigger::IdempotentProduce => {
+            Trigger::IdempotentProduce | Trigger::TransactionalProduce => {
                 [&[LoseResponse], &[FEW_REPLICAS, NOT_LEADER], &[LoseResponse], &[Disconnect], &[Delay, MoveLeader]]
             }
             Trigger::Fetch => [&[ShrinkFetch], &[MoveLeader], &[ShrinkFetch], &[Delay], &[Disconnect, NOT_LEADER]],
@@ -83,7 +84,9 @@ impl Trigger {
     pub fn resource(self, name: &str) -> Name {
         let name = name.to_owned();
         match self {
-            Trigger::PlainProduce | Trigger::IdempotentProduce | Trigger::Fetch => Name::Topic(name),
+            Trigger::PlainProduce | Trigger::IdempotentProduce | Trigger::TransactionalProduce | Trigger::Fetch => {
+                Name::Topic(name)
+            }
             Trigger::EndTransaction => Name::TransactionalId(name),
             _ => Name::Group(name),
         }

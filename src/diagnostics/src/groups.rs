@@ -260,6 +260,10 @@ impl Groups {
         }
     }
 
+    pub fn on_evicted(&mut self, group: &str, member_id: &str, now_ms: i64) {
+        self.remove(&(group.to_owned(), member_id.to_owned()), "was evicted by a test", Departure::Intended, now_ms);
+    }
+
     fn on_accepted(&mut self, key: &Key, epoch: i32, partitions: Option<usize>, now_ms: i64) {
         let Some(member) = self.members.get_mut(key) else { return };
         // A classic member keeps sending heartbeats of its old generation until it learns of a rebalance.

@@ -256,6 +256,11 @@ impl Observations {
         }
     }
 
+    /// Notes that a test has evicted a member. The rebalance that follows is not the application's mistake.
+    pub fn note_eviction(&mut self, group: &str, member_id: &str, now_ms: i64) {
+        self.groups.on_evicted(group, member_id, now_ms);
+    }
+
     /// Notes what an advertised host name of this node resolves to.
     pub fn note_resolved(&mut self, host: &str, addresses: Vec<IpAddr>) {
         self.hosts.insert(host.to_owned(), addresses);

@@ -9,8 +9,8 @@ use std::io::{BufRead, BufReader, Read, Write};
 
 pub const LOG_VARIABLE: &str = "OTTLA_LOG";
 const WARNINGS_MAX: usize = 20;
-/// Every node with `--test-controls` or `--chaos` logs these warnings, so they say nothing about the failure.
-const STANDING_WARNINGS: [&str; 2] = ["The test controls are on", "Chaos is on"];
+/// Every node with `--test-controls` logs this warning, so it says nothing about the failure.
+const STANDING_WARNING: &str = "The test controls are on";
 /// Ends the kind of a failure that chaos has injected.
 const CHAOS_MARK: &str = " (chaos)";
 
@@ -75,7 +75,7 @@ impl Findings {
         }
         let is_warning = text.starts_with("WARN ") || text.starts_with("ERROR ");
         let failure = || text.strip_prefix("DEBUG ")?.strip_suffix(')')?.strip_suffix(LOGGER)?.strip_suffix(" (");
-        if is_warning && !STANDING_WARNINGS.iter().any(|standing| text.contains(*standing)) {
+        if is_warning && !text.contains(STANDING_WARNING) {
             if self.warnings.len() == WARNINGS_MAX {
                 self.warnings.pop_front();
             }

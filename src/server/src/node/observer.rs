@@ -79,6 +79,10 @@ impl Observer {
         self.observations.lock().record(client, connection as u64, event, now_ms);
     }
 
+    pub fn note_eviction(&self, group: &str, member_id: &str, now_ms: i64) {
+        self.observations.lock().note_eviction(group, member_id, now_ms);
+    }
+
     pub fn note_commits(&self, group: &str, offsets: impl Iterator<Item = (TopicPartition, i64)>) {
         let mut observations = self.observations.lock();
         offsets.for_each(|(partition, offset)| observations.note_commit(group, partition, offset));

@@ -4,6 +4,7 @@ use super::context::{Api, ConnectionInfo, RequestContext};
 use super::reply::{Reply, body_position};
 use crate::telemetry::request_log::Names;
 use ottla_base::errors::KafkaError;
+use ottla_chaos::Kind;
 use ottla_diagnostics::{Cause, Spoken};
 use ottla_protocol::audit::error_message;
 use ottla_protocol::messages::ApiKey;
@@ -37,6 +38,8 @@ pub fn in_response(
 pub fn of_error(context: &RequestContext, error: KafkaError) -> Cause {
     use KafkaError::*;
     let config = &context.node().config;
+    let chaos = context.node().controls.as_ref().and_then(|controls| controls.chaos.as_ref());
+    let has_chaos = |kind| chaos.is_some_and(|chaos| chaos.settings.kinds.contains(kind));
     Cause::Stated(match error {
         InvalidTopicException => "a topic's name has 1 to 249 ASCII letters, digits, '.', '_' and '-'".to_owned(),
         UnknownTopicOrPartition => "the topic or the partition does not exist".to_owned(),
@@ -46,6 +49,13 @@ pub fn of_error(context: &RequestContext, error: KafkaError) -> Cause {
         | TransactionalIdAuthorizationFailed
         | ClusterAuthorizationFailed => {
             "no ACL allows it. kafka.authorizer.logger logs the missing permission".to_owned()
+        }
+        UnknownMemberId | IllegalGeneration if has_chaos(Kind::Evict) => {
+            "the group has no such member in this generation. See the chaos report for whether it was evicted"
+                .to_owned()
+        }
+        ProducerFenced | InvalidProducerEpoch if has_chaos(Kind::Fence) => {
+            "the producer is fenced. See the chaos report for whether that was injected".to_owned()
         }
         UnknownMemberId | IllegalGeneration => {
             "the group has no such member in this generation. A consumer is removed when it \

@@ -6,7 +6,7 @@ use crate::node::leader_move::LeaderMove;
 use crate::server::context::RequestContext;
 use crate::server::faults::Tap;
 use crate::telemetry::request_log::{RESOURCE_BYTES_MAX, shortened};
-use ottla_chaos::{Action, Injected, Planned, Trigger};
+use ottla_chaos::{Action, Injected, Planned, Sender, Trigger};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -62,7 +62,10 @@ pub struct Attempt<'a> {
 impl Attempt<'_> {
     /// Returns the next action to try. If none is left, the fault moves to the next request.
     pub(super) fn next_action(&mut self) -> Option<Action> {
-        let next = self.actions.next();
+        let context = self.request.context;
+        let software = context.connection.software.get().map_or("", |(name, _)| name);
+        let sender = Sender { software, correlation_id: context.header.correlation_id };
+        let next = self.actions.find(|action| sender.recovers_from(self.trigger, *action));
         if next.is_none() {
             self.request.chaos.planner.lock().postpone(self.trigger, &self.resource);
         }

@@ -16,11 +16,18 @@ use ottla_replication::share_partition::Acknowledgement;
 use ottla_replication::share_partition::sessions::{MemberKey, PartitionId};
 
 const HEARTBEAT_INTERVAL_MS_MAX: i32 = 500;
+const IDLE_FETCH_WAIT_MS_MAX: i32 = 50;
 
 /// Shortens the heartbeat interval that the broker gives a member. A member rejoins only when a heartbeat fails, so with
 /// the default interval each eviction would stall a test for five seconds.
 pub fn heartbeat_interval_ms(context: &RequestContext, configured_ms: i32) -> i32 {
     UnderChaos::of(context).map_or(configured_ms, |_| configured_ms.min(HEARTBEAT_INTERVAL_MS_MAX))
+}
+
+/// Shortens the wait of a fetch that any record would end. After a fault, librdkafka sends several requests to find its
+/// coordinator, and each one queues behind a waiting fetch.
+pub fn fetch_wait_ms(context: &RequestContext, max_wait_ms: i32, min_bytes: i32) -> i32 {
+    UnderChaos::of(context).filter(|_| min_bytes <= 1).map_or(max_wait_ms, |_| max_wait_ms.min(IDLE_FETCH_WAIT_MS_MAX))
 }
 
 impl<'a> UnderChaos<'a> {
@@ -49,9 +56,7 @@ impl<'a> UnderChaos<'a> {
 
     pub fn on_fetched(self, topic: &str, index: i32, offset: i64, has_records: bool) {
         let (client_id, partition) = (self.client_id(), TopicPartition::new(topic, index));
-        if has_records {
-            self.chaos.groups.lock().on_delivered(&client_id, topic);
-        }
+        self.chaos.groups.lock().on_fetched(&client_id, topic, has_records);
         let reader = (self.context.connection.number, &*client_id);
         self.chaos.recorder.lock().on_fetched(reader, partition, offset, has_records, self.now_ms());
     }
@@ -69,7 +74,9 @@ impl<'a> UnderChaos<'a> {
     }
 
     pub fn on_offset_listed(self, topic: &str, is_earliest: bool) {
-        self.chaos.groups.lock().on_offset_listed(&self.client_id(), topic, is_earliest);
+        if topic.len() <= RESOURCE_BYTES_MAX {
+            self.chaos.groups.lock().on_offset_listed(&self.client_id(), topic, is_earliest);
+        }
     }
 
     /// Runs an OffsetCommit or TxnOffsetCommit. `store` sends it to the coordinator.
@@ -91,7 +98,10 @@ impl<'a> UnderChaos<'a> {
             if done.topics.iter().flat_map(|topic| &topic.partitions).all(|(_, error)| error.is_none()));
         if is_stored && group.len() <= RESOURCE_BYTES_MAX {
             let mut groups = self.chaos.groups.lock();
-            offsets.iter().for_each(|(partition, offset)| groups.on_committed(&group, partition, *offset));
+            // A transaction may abort, so its offsets must not be what makes an eviction safe.
+            if !is_transactional || groups.may_evict(&group) {
+                offsets.iter().for_each(|(partition, offset)| groups.on_committed(&group, partition, *offset));
+            }
         }
         if let Some(attempt) = unfinished
             && let Some(outcome) = attempt.affect_request(Action::LoseResponse)

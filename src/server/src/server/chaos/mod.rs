@@ -13,4 +13,4 @@ mod consumers;
 mod producers;
 
 pub use attempt::UnderChaos;
-pub use consumers::heartbeat_interval_ms;
+pub use consumers::{fetch_wait_ms, heartbeat_interval_ms};

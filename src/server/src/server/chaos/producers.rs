@@ -1,26 +1,38 @@
 //! Chaos for Produce and EndTxn.
 
 use super::attempt::UnderChaos;
+use crate::time;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{TRANSACTION_STATE_TOPIC, is_internal_topic};
 use ottla_chaos::{Action, Trigger};
+use ottla_coordinator::transaction::TransactionState;
 use ottla_coordinator::transaction::api::Operation;
 use ottla_record::batch::{BatchHeader, RecordStream, ValidatedBatch};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::time::Duration;
 
 /// The limits for one batch whose records are compared with those that got no response.
 const COMPARED_BYTES_MAX: usize = 16 << 20;
 const COMPARED_RECORDS_MAX: usize = 100_000;
+const FENCE_TRIES_MAX: usize = 200;
+const FENCE_BACKOFF: Duration = Duration::from_millis(10);
 
 impl UnderChaos<'_> {
     /// Runs before a batch is validated. With `acks=0` a producer could not retry, so it gets no fault.
     pub async fn before_append(self, topic: &str, index: i32, records: &[u8], acks: i16) {
         let Ok(batch) = BatchHeader::parse(records) else { return };
+        if !batch.has_producer_id() {
+            self.chaos.planner.lock().on_plain_batch(topic);
+        }
         let is_leader = self.context.node().find_replica(topic, index).is_ok_and(|replica| replica.is_leader());
         if acks == 0 || !is_leader || is_internal_topic(topic) {
             return;
         }
-        let trigger = if batch.has_producer_id() { Trigger::IdempotentProduce } else { Trigger::PlainProduce };
+        let trigger = match (batch.has_producer_id(), batch.is_transactional()) {
+            (false, _) => Trigger::PlainProduce,
+            (true, false) => Trigger::IdempotentProduce,
+            (true, true) => Trigger::TransactionalProduce,
+        };
         let Some(mut attempt) = self.attempt(trigger, topic) else { return };
         while let Some(action) = attempt.next_action() {
             let outcome = match action {
@@ -66,12 +78,9 @@ impl UnderChaos<'_> {
                     let index = transactions.shards.partition_for(transactional_id);
                     attempt.move_coordinator(TRANSACTION_STATE_TOPIC, index).await
                 }
-                Action::Fence => {
-                    let successor = Operation::InitProducerId { timeout_ms: transaction.timeout_ms, expected: None };
-                    // The coordinator responds with this error while it aborts the fenced producer's transaction.
-                    let result = transactions.request(transactional_id, successor).await;
-                    matches!(result, Ok(_) | Err(KafkaError::ConcurrentTransactions))
-                        .then(|| "the producer was fenced, and its transaction aborted".to_owned())
+                Action::Fence if transaction.state == TransactionState::Ongoing => {
+                    let is_fenced = self.fence(transactional_id, transaction.timeout_ms).await;
+                    is_fenced.then(|| "the producer was fenced, and its transaction aborted".to_owned())
                 }
                 _ => attempt.affect_request(action),
             };
@@ -79,5 +88,17 @@ impl UnderChaos<'_> {
                 return attempt.record(action, outcome);
             }
         }
+    }
+
+    /// Does what a new producer with the same transactional id does: it retries while the open transaction is aborted.
+    async fn fence(self, transactional_id: &str, timeout_ms: i32) -> bool {
+        for tries in 0..FENCE_TRIES_MAX {
+            let successor = Operation::InitProducerId { timeout_ms, expected: None };
+            match self.context.node().transactions.request(transactional_id, successor).await {
+                Err(KafkaError::ConcurrentTransactions) => time::sleep(FENCE_BACKOFF).await,
+                result => return result.is_ok() || tries > 0,
+            }
+        }
+        true
     }
 }

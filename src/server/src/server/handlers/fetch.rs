@@ -33,7 +33,7 @@ use super::permissions;
 use crate::node::Node;
 use crate::node::consumers::Pause;
 use crate::replica::Replica;
-use crate::server::chaos::UnderChaos;
+use crate::server::chaos::{UnderChaos, fetch_wait_ms};
 use crate::server::context::{Api, FETCH_KEY, Forwarding, RequestContext};
 use crate::server::reply::{HandlerFuture, Reply};
 use crate::time;
@@ -116,7 +116,8 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     let quota_bytes = if replica_id >= 0 { f64::MAX } else { node.quotas.fetch.max_in_window(context.client()) };
     let max_bytes = request.max_bytes.min(node.config.fetch_max_bytes).min(quota_bytes as i32);
     let pause = context.fetch_pause().filter(|_| replica_id < 0);
-    let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
+    let max_wait_ms = fetch_wait_ms(&context, request.max_wait_ms, request.min_bytes);
+    let max_wait = Duration::from_millis(u64::try_from(max_wait_ms).unwrap_or(0));
     let mut params = Params {
         version,
         replica_id,

@@ -54,7 +54,7 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
     for topic in request.topics.iter().filter(|t| !t.partitions.is_empty()) {
         let allowed = context.authorize(Operation::Describe, Resource::Topic(&topic.name));
         if let Some(chaos) = UnderChaos::of(&context).filter(|_| allowed.is_ok()) {
-            chaos.on_offset_listed(&topic.name, topic.partitions.iter().all(|p| p.timestamp == EARLIEST));
+            topic.partitions.iter().for_each(|p| chaos.on_offset_listed(&topic.name, p.timestamp == EARLIEST));
         }
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for p in &topic.partitions {
