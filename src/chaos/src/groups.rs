@@ -42,6 +42,7 @@ struct Reset {
     groups: Vec<String>,
     /// How many more earliest offsets than others the client has listed. Measuring lag lists both ends, which cancel out.
     earliest_surplus: i64,
+    is_last_earliest: bool,
 }
 
 impl Groups {
@@ -61,6 +62,7 @@ impl Groups {
     pub fn on_offset_listed(&mut self, client_id: &str, topic: &str, is_earliest: bool) {
         if let Some(reset) = self.resetting.get_mut(&(client_id.into(), topic.into())) {
             reset.earliest_surplus += if is_earliest { 1 } else { -1 };
+            reset.is_last_earliest = is_earliest;
         }
     }
 
@@ -69,9 +71,10 @@ impl Groups {
         if self.resetting.get(&key).is_some_and(|reset| reset.earliest_surplus != 0)
             && let Some(reset) = self.resetting.remove(&key)
         {
+            let is_earliest = reset.earliest_surplus > 0 && reset.is_last_earliest && reset.groups.len() == 1;
             for group in &reset.groups {
                 if let Some(topic) = self.groups.get_mut(group).and_then(|group| group.topics.get_mut(topic)) {
-                    topic.starts_at_earliest = Some(reset.earliest_surplus > 0 && reset.groups.len() == 1);
+                    topic.starts_at_earliest = Some(is_earliest);
                 }
             }
         }
@@ -130,8 +133,8 @@ mod tests {
         let mut groups = Groups::default();
         (0..2).for_each(|index| groups.on_offset_fetched("g", "c", &TopicPartition::new("t", index), None));
         assert!(!groups.may_evict("g"));
-        // The application measures its lag before the consumer resets its position.
-        [true, false, is_earliest].into_iter().for_each(|is_earliest| groups.on_offset_listed("c", "t", is_earliest));
+        // The application lists offsets itself before the consumer resets its position.
+        [true, true, is_earliest].into_iter().for_each(|is_earliest| groups.on_offset_listed("c", "t", is_earliest));
         groups.on_fetched("c", "t", false);
         groups
     }

@@ -8,9 +8,9 @@
 
 use crate::kinds::Settings;
 use crate::trigger::{Action, CHOICES, Trigger};
-use crate::with_room;
+use crate::{ENTRIES_MAX, with_room};
 use ottla_base::rng::Rng;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// This many faults are independent of time. Later ones are at least [`SPACING_MS`] apart, because a test with hundreds
 /// of topics would otherwise spend most of its time in the clients' backoff.
@@ -27,8 +27,8 @@ pub struct Planner {
     resources: BTreeMap<Trigger, u64>,
     /// The client ids whose last request of a trigger got a fault. Their next one is probably the retry.
     retrying: BTreeMap<(Trigger, String), ()>,
-    /// The topics that a producer without idempotence has written to.
-    plain_topics: BTreeMap<String, ()>,
+    /// The topics that a producer without idempotence has written to. A full set stands for all topics.
+    plain_topics: BTreeSet<String>,
     faults: u64,
     last_fault_ms: u64,
 }
@@ -74,7 +74,9 @@ impl Planner {
             return None;
         }
         let (mut planned, gap) = draw(self.settings, trigger, schedule);
-        planned.actions.retain(|action| *action != Action::MoveLeader || !self.plain_topics.contains_key(resource));
+        if self.plain_topics.len() >= ENTRIES_MAX || self.plain_topics.contains(resource) {
+            planned.actions.retain(|action| *action != Action::MoveLeader);
+        }
         schedule.faults += 1;
         schedule.gap = gap;
         Some(planned).filter(|planned| !planned.actions.is_empty())
@@ -83,7 +85,9 @@ impl Planner {
     /// Notes a batch without a producer id. The topic's leaders then stay, because a move could reorder such batches, and
     /// lose those with `acks` 0 or 1.
     pub fn on_plain_batch(&mut self, topic: &str) {
-        with_room(&mut self.plain_topics).insert(topic.to_owned(), ());
+        if self.plain_topics.len() < ENTRIES_MAX {
+            self.plain_topics.insert(topic.to_owned());
+        }
     }
 
     pub fn on_injected(&mut self, trigger: Trigger, client_id: &str, now_ms: u64) {
@@ -190,7 +194,7 @@ mod tests {
         let faults = faults(&mut planner, IdempotentProduce, &topics);
         assert_eq!(faults.len() as u64, UNSPACED_FAULTS + 19);
         assert!(faults.windows(2).all(|pair| pair[1].0 > pair[0].0 + 1));
-        assert!(planner.schedules.len() <= crate::ENTRIES_MAX);
+        assert!(planner.schedules.len() <= ENTRIES_MAX);
     }
 
     #[test]
