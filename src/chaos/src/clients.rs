@@ -22,10 +22,15 @@ impl Sender<'_> {
             let is_produce = matches!(trigger, Trigger::IdempotentProduce | Trigger::TransactionalProduce);
             return !(closes && self.correlation_id <= 1 || is_produce && matches!(action, Action::Error(_)));
         }
-        // When librdkafka loses its last broker connection it bootstraps again, and `send_offsets_to_transaction` then waits
-        // forever for the discarded broker (https://github.com/confluentinc/librdkafka/issues/5511).
-        let is_in_transaction = matches!(trigger, Trigger::TransactionalProduce | Trigger::TransactionalCommit);
-        !(closes && is_in_transaction && LIBRDKAFKA.iter().any(|part| self.software.contains(part)))
+        match trigger {
+            _ if !LIBRDKAFKA.iter().any(|part| self.software.contains(part)) => true,
+            // When librdkafka loses its last broker connection it bootstraps again, and `send_offsets_to_transaction` then
+            // waits forever for the discarded broker (https://github.com/confluentinc/librdkafka/issues/5511).
+            Trigger::TransactionalCommit => !closes,
+            // In addition, a batch that is rejected while its transaction is being aborted blocks the abort for a minute.
+            Trigger::TransactionalProduce => action == Action::Delay,
+            _ => true,
+        }
     }
 }
 
