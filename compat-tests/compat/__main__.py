@@ -153,6 +153,9 @@ def main():
     examined.add_argument("--only", action="extend", nargs="+", metavar="NAME", help="these cases; default: all")
     diagnosed = suites.add_parser("diagnoses", help="common mistakes, made with stock clients, get their diagnoses")
     diagnosed.add_argument("--only", action="extend", nargs="+", metavar="NAME", help="these cases; default: all")
+    copied = suites.add_parser("copy", help="`ottla copy` from Apache Kafka: stock clients read the same from the source and the seed")
+    copied.add_argument("--only", default="", metavar="REGEX", help="the cases whose names match, or with --figures the sizes; default: all")
+    copied.add_argument("--figures", action="store_true", help="instead: measure the rate and memory for 100 MB and 1 GB")
     suites.add_parser("seed", help="declared topics, schemas and records: `ottla run`, resets, clusters, a kill during the start")
     suite("as-version", "`--as-version`: ApiVersions of each older release, stock clients, the tools, a cluster")
     older = suites.add_parser("older-kafka", help="real brokers of Apache Kafka 2.8 to 4.3 answer ApiVersions as recorded")
@@ -345,6 +348,9 @@ def main():
     if args.suite == "diagnoses":
         from . import diagnoses
         return diagnoses.main(args.only)
+    if args.suite == "copy":
+        from . import copying
+        return copying.main(args.only, args.figures)
     if args.suite == "seed":
         from . import seed
         return seed.main()
