@@ -90,7 +90,7 @@ pub fn run(given: BalanceArguments) -> ExitCode {
     balance::run_with(&options, Policy { rebalance: given.rebalance, allow_fewer_racks: given.allow_fewer_racks })
 }
 
-fn rate(text: &str) -> Result<u64, &'static str> {
+pub fn rate(text: &str) -> Result<u64, &'static str> {
     let units = [(['K', 'k'], 1 << 10), (['M', 'm'], 1 << 20), (['G', 'g'], 1 << 30)];
     let with_unit = units.into_iter().find_map(|(letters, unit)| Some((text.strip_suffix(letters)?, unit)));
     let (digits, unit) = with_unit.unwrap_or((text, 1));

@@ -8,6 +8,7 @@ mod accept_loss;
 mod balance;
 mod chaos;
 mod cluster;
+mod copy;
 mod declared;
 mod doctor;
 mod for_tests;
@@ -116,6 +117,8 @@ enum Command {
     Check(Configuration),
     /// Checks a running cluster, and says what is wrong and how to fix it. Only reads. Works on Apache Kafka too.
     Doctor(doctor::DoctorArguments),
+    /// Copies topics, schemas and group offsets from a cluster into a seed. Only reads. Works on Apache Kafka too.
+    Copy(copy::CopyArguments),
     /// Evens out replicas and leaders with the fewest copies, and drains brokers. Works on Apache Kafka too.
     Balance(balance::BalanceArguments),
     /// Gives up the lost offsets of a partition that no replica can restore, so that readers skip them.
@@ -233,6 +236,7 @@ fn main() -> ExitCode {
         Some(Command::Cluster(given)) => cluster::run(given),
         Some(Command::AcceptLoss(given)) => accept_loss::run(given),
         Some(Command::Doctor(given)) => doctor::run(given),
+        Some(Command::Copy(given)) => copy::run(given),
         Some(Command::Balance(given)) => balance::run(given),
         Some(Command::RecoverQuorum(given)) => recover_quorum::run(given),
         Some(Command::Config(configuration)) => print_config(&configuration.options()),

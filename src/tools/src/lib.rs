@@ -11,6 +11,7 @@ pub mod accept_loss;
 pub mod argparse;
 pub mod balance;
 pub mod connect;
+pub mod copy;
 pub mod doctor;
 pub mod failure;
 pub mod generated;

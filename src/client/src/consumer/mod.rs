@@ -17,6 +17,7 @@ mod unread;
 pub use config::ConsumerConfig;
 pub use ottla_record::batch::{RecordView, TimestampType};
 pub use share::{AcknowledgeType, ShareConsumer};
+pub use unread::{Position, Unread};
 
 use crate::layout::{Layout, MetadataRefresher};
 use crate::offsets::Stability;

@@ -19,13 +19,14 @@ type Corruption = Box<dyn std::error::Error>;
 
 /// The offset of the next record, and the leader epoch of the one before it, or -1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Position {
+pub struct Position {
     pub offset: i64,
     pub epoch: i32,
 }
 
+/// The undelivered records of one partition in a Fetch response.
 #[derive(Debug)]
-pub(super) struct Unread {
+pub struct Unread {
     /// The batches that have not been decoded yet. The last one may be truncated.
     batches: Bytes,
     /// The batch that is being read: the records that are left, and a header that counts only them.
@@ -38,7 +39,7 @@ pub(super) struct Unread {
 }
 
 impl Unread {
-    pub fn new(data: PartitionData, config: &ConsumerConfig) -> Option<Unread> {
+    pub(super) fn new(data: PartitionData, config: &ConsumerConfig) -> Option<Unread> {
         let batches = data.records.filter(|bytes| !bytes.is_empty())?;
         let mut aborted = BTreeSet::new();
         if config.isolation == Isolation::ReadCommitted {
@@ -47,8 +48,15 @@ impl Unread {
         Some(Unread { aborted, ..Unread::of_batches(batches, config) })
     }
 
+    /// Wraps the response to a `read_committed` fetch that the caller has sent itself.
+    pub fn committed(data: &PartitionData) -> Unread {
+        let aborted = data.aborted_transactions.iter().flatten().map(|it| (it.first_offset, it.producer_id.0));
+        let batches = data.records.clone().unwrap_or_default();
+        Unread { batches, current: None, aborted: aborted.collect(), aborting: BTreeSet::new(), checks_crcs: true }
+    }
+
     /// Wraps batches without filtering aborted transactions.
-    pub fn of_batches(batches: Bytes, config: &ConsumerConfig) -> Unread {
+    pub(super) fn of_batches(batches: Bytes, config: &ConsumerConfig) -> Unread {
         let checks_crcs = config.checks_crcs;
         Unread { batches, current: None, aborted: BTreeSet::new(), aborting: BTreeSet::new(), checks_crcs }
     }

@@ -14,7 +14,7 @@ mod read;
 mod report;
 mod rules;
 mod snapshot;
-mod text;
+pub(crate) mod text;
 
 pub use diagnoses::AdminUrl;
 

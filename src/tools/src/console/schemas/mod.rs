@@ -5,7 +5,7 @@
 //! Invariant: a record is encoded with the schema whose id it carries.
 
 pub(super) mod formatter;
-mod registry;
+pub(crate) mod registry;
 pub(super) mod serializer;
 mod settings;
 
@@ -57,7 +57,7 @@ fn command_line(mut args: Vec<String>, renamed: &[(&str, &str)], option: &str, c
 }
 
 impl SchemaType {
-    const ALL: [SchemaType; 3] = [SchemaType::Avro, SchemaType::Protobuf, SchemaType::Json];
+    pub(crate) const ALL: [SchemaType; 3] = [SchemaType::Avro, SchemaType::Protobuf, SchemaType::Json];
 
     /// Returns the schema type of a Confluent class name. `role` is `Reader` or `Formatter`.
     pub(super) fn of_class(class: &str, role: &str) -> Option<SchemaType> {
@@ -69,7 +69,7 @@ impl SchemaType {
     }
 
     /// Returns the type's name in the registry API.
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         self.pick(["AVRO", "PROTOBUF", "JSON"])
     }
 
@@ -93,7 +93,7 @@ impl SchemaType {
     }
 }
 
-enum Schema {
+pub(crate) enum Schema {
     Avro(Box<avro::Schema>),
     Protobuf(Box<protobuf::Schema>),
     Json(Box<json::Schema>),

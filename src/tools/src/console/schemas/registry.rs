@@ -24,7 +24,7 @@ const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 const REFERENCES_MAX: usize = 1000;
 
-pub(super) struct Registry {
+pub(crate) struct Registry {
     client: Client,
     /// The URLs are tried in this order.
     urls: Vec<Url>,
@@ -35,7 +35,7 @@ pub(super) struct Registry {
 }
 
 /// Why a schema could not be fetched or registered.
-pub(super) struct RegistryError {
+pub(crate) struct RegistryError {
     pub thrown: Exception,
     /// Whether the error concerns only this schema. Otherwise the registry is unavailable.
     pub is_schema_error: bool,
@@ -54,7 +54,14 @@ impl RegistryError {
 }
 
 impl Registry {
-    pub fn new(settings: Settings<'_>) -> Result<Registry, Exception> {
+    /// Creates a client for `url` that also receives the newer fields of schemas, such as their GUIDs.
+    pub fn at(url: &str, mut properties: Properties) -> Result<Registry, Exception> {
+        properties.insert(URL.to_owned(), url.to_owned());
+        properties.insert("request.header.Confluent-Accept-Unknown-Properties".to_owned(), "true".to_owned());
+        Registry::new(Settings(&properties))
+    }
+
+    pub(super) fn new(settings: Settings<'_>) -> Result<Registry, Exception> {
         // A client property with this prefix overrides the one without it.
         let mut properties = settings.0.clone();
         let prefixed =
@@ -244,7 +251,7 @@ fn text_of(entry: &Value) -> Result<&str, Exception> {
 
 /// Qualifies a referenced subject with its registry context. A reference without a context inherits the context of the
 /// referring schema.
-fn in_context_of(parent: &str, subject: &str) -> String {
+pub(crate) fn in_context_of(parent: &str, subject: &str) -> String {
     match parent.strip_prefix(":.").and_then(|rest| rest.split_once(':')) {
         Some((context, _)) if !subject.starts_with(":.") => format!(":.{context}:{subject}"),
         _ => subject.to_owned(),

@@ -1,0 +1,225 @@
+//! Collects the schema versions that a copy needs from the source's registry, with their references. It only reads.
+
+use super::error::{CopyError, Result};
+use super::progress::note;
+use crate::console::schemas::registry::{Registry, in_context_of};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+
+const VERSIONS_MAX: usize = 10_000;
+const TEXT_BYTES_MAX: usize = 64 << 20;
+/// How many subjects are copied for an id that the topic's own subject does not have.
+const SUBJECTS_PER_ID_MAX: usize = 20;
+pub const DELETED: (&str, &str) = ("deleted", "true");
+
+/// A subject, qualified with its context, and a version.
+pub type VersionKey = (String, i64);
+
+pub struct Version {
+    pub id: i64,
+    /// The registry's response.
+    pub entry: Value,
+    /// The name and target of each reference.
+    pub references: Vec<(String, VersionKey)>,
+    pub is_deleted: bool,
+    pub compatibility: Option<String>,
+}
+
+struct Subject {
+    live_versions: Vec<i64>,
+    compatibility: Option<String>,
+}
+
+pub struct Catalog {
+    registry: Registry,
+    subjects: BTreeMap<String, Subject>,
+    pub versions: BTreeMap<VersionKey, Version>,
+    text_bytes: usize,
+}
+
+impl Catalog {
+    pub fn new(registry: Registry) -> Catalog {
+        Catalog { registry, subjects: BTreeMap::new(), versions: BTreeMap::new(), text_bytes: 0 }
+    }
+
+    pub fn registry(&self) -> &Registry {
+        &self.registry
+    }
+
+    /// Returns the response to a GET, or null if the registry has no such item.
+    pub async fn get(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Value> {
+        let failure = match self.registry.get(path, query).await {
+            Ok(response) => return Ok(response),
+            Err(failure) => failure,
+        };
+        let why = failure.thrown.message;
+        let advice = match why.rsplit_once("error code: ").map_or("", |(_, code)| code) {
+            "40490" => ". Append /contexts/NAME to the URL",
+            _ if failure.is_schema_error => return Ok(Value::Null),
+            code if code.starts_with("401") => ". Check basic.auth.user.info or bearer.auth.token in --command-config",
+            code if code.starts_with("403") => ". The registry's user needs the permission to read it",
+            _ => "",
+        };
+        Err(CopyError::Registry { what: format!("/{}", path.join("/")), why: why + advice })
+    }
+
+    /// Adds all versions of a subject, if it exists.
+    pub async fn add_subject(&mut self, subject: &str) -> Result<()> {
+        let versions = self.get(&["subjects", subject, "versions"], &[DELETED]).await?;
+        self.add(items(&versions).filter_map(|it| Some((subject.to_owned(), it.as_i64()?))).collect()).await
+    }
+
+    /// Adds the schema with this id, and returns it if it exists. `scope` is the subject or context in which the id is
+    /// looked up first, and `own` is the topic's subject.
+    pub async fn add_id(&mut self, id: i64, scope: Option<&str>, own: &str) -> Result<Option<Value>> {
+        let number = id.to_string();
+        let mut query = Vec::from_iter(scope.map(|scope| ("subject", scope)));
+        let mut entry = self.get(&["schemas", "ids", &number], &query).await?;
+        if entry.is_null() && query.pop().is_some() {
+            entry = self.get(&["schemas", "ids", &number], &query).await?;
+        }
+        if !entry.is_object() {
+            return Ok(None);
+        }
+        query.push(DELETED);
+        let places = self.get(&["schemas", "ids", &number, "versions"], &query).await?;
+        let places = BTreeSet::from_iter(items(&places).filter_map(key_of));
+        if let Some((subject, _)) = places.first() {
+            entry["subject"] = subject.as_str().into();
+        }
+        if let Some(key) = places.iter().find(|(subject, _)| *subject == in_context_of(subject, own)) {
+            if !self.versions.contains_key(key) {
+                self.add_subject(&key.0).await?;
+                self.add(vec![key.clone()]).await?;
+            }
+        } else if !places.is_empty() {
+            self.add(places.into_iter().take(SUBJECTS_PER_ID_MAX).collect()).await?;
+        } else if !self.versions.values().any(|it| it.id == id && it.entry["schema"] == entry["schema"]) {
+            let subject = in_context_of(entry["subject"].as_str().unwrap_or_default(), &format!("ottla-copy-{id}"));
+            note(&format!("The registry names no subject for schema {id}, so it is copied as {subject}."));
+            self.subjects.insert(subject.clone(), Subject { live_versions: vec![1], compatibility: None });
+            let references = self.insert((subject, 1), id, entry.clone()).await?;
+            self.add(references).await?;
+        }
+        Ok(Some(entry))
+    }
+
+    async fn add(&mut self, mut wanted: Vec<VersionKey>) -> Result<()> {
+        let mut seen = BTreeSet::new();
+        while let Some(key) = wanted.pop() {
+            if !self.versions.contains_key(&key) && seen.insert(key.clone()) {
+                let (key, id, entry) = self.read_version(&key).await?;
+                wanted.extend(self.insert(key, id, entry).await?);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a version with its id and its actual key. The URL may add a context, and version -1 means the latest.
+    async fn read_version(&self, key: &VersionKey) -> Result<(VersionKey, i64, Value)> {
+        let query = (key.1 > 0).then_some(DELETED);
+        let entry = self.get(&["subjects", &key.0, "versions", &key.1.to_string()], query.as_slice()).await?;
+        let ((subject, version), id) =
+            key_of(&entry).zip(entry["id"].as_i64()).ok_or_else(|| unusable(key, "it does not exist"))?;
+        Ok(((in_context_of(&key.0, &subject), version), id, entry))
+    }
+
+    /// Stores a version, and returns the versions that it refers to.
+    async fn insert(&mut self, key: VersionKey, id: i64, entry: Value) -> Result<Vec<VersionKey>> {
+        if !entry["schema"].is_string() {
+            return Err(unusable(&key, "the response has no schema"));
+        }
+        self.text_bytes += entry.to_string().len();
+        if self.versions.len() >= VERSIONS_MAX || self.text_bytes > TEXT_BYTES_MAX {
+            let limit = format!("{VERSIONS_MAX} versions and {} MiB of schemas", TEXT_BYTES_MAX >> 20);
+            return Err(unusable(&key, &format!("a copy holds at most {limit}. Select fewer topics")));
+        }
+        let mut references = Vec::new();
+        for reference in items(&entry["references"]) {
+            let (name, (subject, version)) = reference["name"]
+                .as_str()
+                .zip(key_of(reference))
+                .ok_or_else(|| unusable(&key, "a reference is malformed"))?;
+            let mut target = (in_context_of(&key.0, &subject), version);
+            if !self.versions.contains_key(&target) {
+                target = self.read_version(&target).await?.0;
+            }
+            references.push((name.to_owned(), target));
+        }
+        if !self.subjects.contains_key(&key.0) {
+            self.subjects.insert(key.0.clone(), self.read_subject(&key.0).await?);
+        }
+        let subject = &self.subjects[&key.0];
+        let (is_deleted, compatibility) = (!subject.live_versions.contains(&key.1), subject.compatibility.clone());
+        let targets = references.iter().map(|(_, target)| target.clone()).collect();
+        self.versions.insert(key, Version { id, entry, references, is_deleted, compatibility });
+        Ok(targets)
+    }
+
+    async fn read_subject(&self, name: &str) -> Result<Subject> {
+        // Only newer registries flag a soft-deleted version, but all omit it from this list.
+        let live_versions =
+            items(&self.get(&["subjects", name, "versions"], &[]).await?).filter_map(Value::as_i64).collect();
+        // Reading the level needs a permission of its own, and records can be read without it.
+        let config = self.get(&["config", name], &[]).await.unwrap_or_else(|why| {
+            note(&format!("{why}. The subject gets the default compatibility level."));
+            Value::Null
+        });
+        Ok(Subject { live_versions, compatibility: config["compatibilityLevel"].as_str().map(str::to_owned) })
+    }
+}
+
+/// Sorts versions so that each follows its references and, where possible, the earlier versions of its subject.
+pub fn in_load_order(versions: &BTreeMap<VersionKey, Version>) -> Result<Vec<(&VersionKey, &Version)>> {
+    let (mut left, mut ordered) = (BTreeMap::from_iter(versions), Vec::new());
+    while let Some((&first, _)) = left.first_key_value() {
+        let mut ready = left
+            .iter()
+            .filter(|(_, it)| it.references.iter().all(|(_, target)| !left.contains_key(target)))
+            .map(|(key, _)| *key);
+        let is_oldest = |key: &&VersionKey| {
+            left.range::<VersionKey, _>(..*key).next_back().is_none_or(|(before, _)| before.0 != key.0)
+        };
+        let next = ready
+            .clone()
+            .find(is_oldest)
+            .or_else(|| ready.next())
+            .ok_or_else(|| unusable(first, "its references form a cycle"))?;
+        ordered.extend(left.remove_entry(next));
+    }
+    Ok(ordered)
+}
+
+pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn key_of(entry: &Value) -> Option<VersionKey> {
+    Some((entry["subject"].as_str()?.to_owned(), entry["version"].as_i64()?))
+}
+
+fn unusable((subject, version): &VersionKey, why: &str) -> CopyError {
+    CopyError::Registry { what: format!("version {version} of subject {subject}"), why: why.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn version(subject: &str, number: i64, target: Option<&str>) -> (VersionKey, Version) {
+        let references = Vec::from_iter(target.map(|it| (String::new(), (it.to_owned(), 1))));
+        (
+            (subject.to_owned(), number),
+            Version { id: 1, entry: Value::Null, references, is_deleted: false, compatibility: None },
+        )
+    }
+
+    #[test]
+    fn references_and_earlier_versions_come_first() {
+        let mut all = BTreeMap::from([version("a", 1, Some("z")), version("a", 3, None), version("z", 1, None)]);
+        let order = Vec::from_iter(in_load_order(&all).unwrap().iter().map(|(key, _)| format!("{}{}", key.0, key.1)));
+        assert_eq!(order, ["z1", "a1", "a3"]);
+        all.extend([version("z", 1, Some("a"))]);
+        assert!(in_load_order(&all).is_err());
+    }
+}

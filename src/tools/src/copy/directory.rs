@@ -1,0 +1,158 @@
+//! The directory that receives a copy.
+//!
+//! Invariants
+//! - `seed.yaml` appears last and atomically, after all other files are synced.
+//! - Dropping an unfinished directory removes what the copy has created, and nothing else.
+
+use super::error::{CopyError, Result};
+use super::progress::note;
+use ottla_os::file::{create_private, sync_all};
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, BufWriter, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+
+const STEM_CHARS_MAX: usize = 100;
+const BUFFER_BYTES: usize = 256 << 10;
+
+pub struct Directory {
+    root: PathBuf,
+    created_dirs: Vec<PathBuf>,
+    created_files: Vec<PathBuf>,
+    stems: Stems,
+}
+
+pub struct OpenFile {
+    path: PathBuf,
+    writer: BufWriter<File>,
+    pub bytes: usize,
+}
+
+impl Directory {
+    pub fn create(root: &Path) -> Result<Directory> {
+        let mut dir = Directory {
+            root: root.to_owned(),
+            created_dirs: Vec::new(),
+            created_files: Vec::new(),
+            stems: Stems::default(),
+        };
+        match fs::read_dir(root).map(|mut entries| entries.next().is_none()) {
+            Ok(true) => {}
+            Ok(false) => return Err(CopyError::NotEmpty { dir: root.to_owned() }),
+            Err(cause) if cause.kind() == ErrorKind::NotFound => dir.create_dirs(root)?,
+            Err(cause) => return Err(failure(root)(cause)),
+        }
+        Ok(dir)
+    }
+
+    fn create_dirs(&mut self, path: &Path) -> Result<()> {
+        for dir in Vec::from_iter(path.ancestors()).into_iter().rev() {
+            if !dir.as_os_str().is_empty() && !dir.exists() {
+                fs::create_dir(dir).map_err(failure(dir))?;
+                self.created_dirs.push(dir.to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    /// Reserves the beginning of a relative path for the files of `name`.
+    pub fn stem(&mut self, folder: &str, name: &str) -> String {
+        self.stems.reserve(folder, name)
+    }
+
+    pub fn open(&mut self, relative: &str) -> Result<OpenFile> {
+        let path = self.root.join(relative);
+        path.parent().map_or(Ok(()), |parent| self.create_dirs(parent))?;
+        let file = create_private(&path).map_err(failure(&path))?;
+        self.created_files.push(path.clone());
+        Ok(OpenFile { path, writer: BufWriter::with_capacity(BUFFER_BYTES, file), bytes: 0 })
+    }
+
+    pub fn write(&mut self, relative: &str, text: &str) -> Result<()> {
+        let mut file = self.open(relative)?;
+        file.append(text.as_bytes())?;
+        file.close()
+    }
+
+    /// Completes the copy, and returns the path of its seed.
+    pub fn finish(mut self, seed: &str) -> Result<PathBuf> {
+        const PARTIAL: &str = "seed.yaml.partial";
+        let sync = |dir: &PathBuf| File::open(dir).and_then(|it| sync_all(&it)).map_err(failure(dir));
+        self.write(PARTIAL, seed)?;
+        self.created_dirs.iter().chain([&self.root]).try_for_each(sync)?;
+        let path = self.root.join("seed.yaml");
+        fs::rename(self.root.join(PARTIAL), &path).map_err(failure(&path))?;
+        self.created_files.push(path.clone());
+        sync(&self.root)?;
+        self.created_files.clear();
+        self.created_dirs.clear();
+        Ok(path)
+    }
+}
+
+impl Drop for Directory {
+    fn drop(&mut self) {
+        let files = self.created_files.iter().rev().map(|path| (path, fs::remove_file(path)));
+        for (path, removed) in files.chain(self.created_dirs.iter().rev().map(|path| (path, fs::remove_dir(path)))) {
+            if let Some(cause) = removed.err().filter(|cause| cause.kind() != ErrorKind::NotFound) {
+                note(&format!("Cannot remove {} of the incomplete copy: {cause}. Delete it yourself.", path.display()));
+            }
+        }
+    }
+}
+
+impl OpenFile {
+    pub fn append(&mut self, bytes: &[u8]) -> Result<()> {
+        self.bytes += bytes.len();
+        self.writer.write_all(bytes).map_err(failure(&self.path))
+    }
+
+    pub fn close(mut self) -> Result<()> {
+        self.writer.flush().and_then(|()| sync_all(self.writer.get_ref())).map_err(failure(&self.path))
+    }
+}
+
+fn failure(path: &Path) -> impl FnOnce(io::Error) -> CopyError {
+    move |cause| CopyError::Write { path: path.to_owned(), cause }
+}
+
+/// Chooses short file names that are distinct even on a file system that ignores case.
+#[derive(Default)]
+struct Stems(BTreeSet<String>);
+
+impl Stems {
+    fn reserve(&mut self, folder: &str, name: &str) -> String {
+        let safe =
+            |(at, c): (usize, char)| if c.is_ascii_alphanumeric() || (at > 0 && ".-".contains(c)) { c } else { '_' };
+        let base = format!("{folder}/{}", String::from_iter(name.chars().take(STEM_CHARS_MAX).enumerate().map(safe)));
+        let (mut stem, mut number) = (base.clone(), 1);
+        while !self.0.insert(stem.to_ascii_lowercase()) {
+            number += 1;
+            stem = format!("{base}+{number}");
+        }
+        stem
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_names_are_short_distinct_and_inside_the_folder() {
+        let mut stems = Stems::default();
+        assert_eq!(["A.b", "a.b", "../x"].map(|it| stems.reserve("t", it)), ["t/A.b", "t/a.b+2", "t/_._x"]);
+        assert_eq!([248, 249].map(|length| stems.reserve("t", &"x".repeat(length)).len()), [102, 104]);
+    }
+
+    #[test]
+    fn only_a_finished_copy_remains() {
+        let root = std::env::temp_dir().join(format!("ottla-copy-test-{}", std::process::id()));
+        Directory::create(&root).unwrap().write("topics/a-0.jsonl", "{}").unwrap();
+        assert!(!root.exists());
+        let seed = Directory::create(&root).unwrap().finish("topics: []").unwrap();
+        assert!(matches!(Directory::create(&root), Err(CopyError::NotEmpty { .. })));
+        assert_eq!(fs::read_to_string(seed).unwrap(), "topics: []");
+        fs::remove_dir_all(root).unwrap();
+    }
+}

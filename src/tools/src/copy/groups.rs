@@ -1,0 +1,49 @@
+//! Reads the committed offsets of groups, and fits them to the copied slices.
+
+use super::error::{CopyError, Result};
+use super::plan::Topic;
+use super::progress::note;
+use crate::words::some_of;
+use ottla_client::{Client, Committed, TopicPartition};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub type Groups = BTreeMap<String, BTreeMap<TopicPartition, Committed>>;
+
+pub async fn read(client: &Client, names: &[String], topics: &[Topic]) -> Result<Groups> {
+    let copied = BTreeSet::from_iter(topics.iter().flat_map(|topic| &topic.partitions).map(|it| &it.name));
+    let mut groups = Groups::new();
+    for name in BTreeSet::from_iter(names) {
+        let offsets = client.committed_offsets(name, None).await;
+        let mut offsets = offsets.map_err(|cause| CopyError::of_request(cause, "DESCRIBE", format!("group {name}")))?;
+        offsets.retain(|partition, _| copied.contains(partition));
+        if offsets.is_empty() {
+            note(&format!(
+                "Group {name} has no committed offsets in these topics, so it is not copied. Check its name."
+            ));
+        } else {
+            groups.insert(name.clone(), offsets);
+        }
+    }
+    Ok(groups)
+}
+
+/// Moves each offset into its slice. Otherwise a consumer would fall back to `auto.offset.reset`.
+pub fn clamp(groups: &mut Groups, topics: &[Topic]) {
+    for (name, offsets) in groups {
+        let mut moved = Vec::new();
+        for partition in topics.iter().flat_map(|topic| &topic.partitions) {
+            let Some(Committed { offset, .. }) = offsets.get_mut(&partition.name) else { continue };
+            let clamped = (*offset).clamp(partition.slice.start, partition.slice.end);
+            if clamped != *offset {
+                moved.push(format!("{} from {offset} to {clamped}", partition.name));
+                *offset = clamped;
+            }
+        }
+        if !moved.is_empty() {
+            note(&format!(
+                "Group {name} has offsets outside the copied records. They were moved: {}.",
+                some_of(&moved)
+            ));
+        }
+    }
+}

@@ -1,0 +1,11 @@
+//! The limits of the broker's seed loader. A copy that exceeded one could not be loaded.
+
+pub const SEED_BYTES_MAX: u64 = 1 << 30;
+pub const FILE_BYTES_MAX: usize = 256 << 20;
+pub const PARTITIONS_MAX: usize = 9_000;
+/// What the loader counts for each record and each header, in addition to their bytes.
+pub const OVERHEAD_BYTES: usize = 100;
+/// What the loader counts for each key and value, in addition to their bytes.
+pub const PREFIX_BYTES: usize = 5;
+/// How deeply a decoded value may nest. The loader allows 100 levels for the entire line.
+pub const DEPTH_MAX: usize = 90;

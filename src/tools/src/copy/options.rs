@@ -1,0 +1,90 @@
+//! What the user asks `ottla copy` to do.
+
+use chrono::{DateTime, Utc};
+use ottla_base::pattern::Pattern;
+use std::path::PathBuf;
+use std::str::FromStr;
+
+#[derive(Clone, Debug)]
+pub struct Options {
+    pub bootstrap_server: String,
+    pub command_config: Option<String>,
+    pub schema_registry: Option<String>,
+    pub topics: Vec<TopicPattern>,
+    pub slice: Slice,
+    pub groups: Vec<String>,
+    /// The limit for fetched bytes per second.
+    pub rate: Option<u64>,
+    pub masks: Vec<String>,
+    pub mask_key_file: Option<PathBuf>,
+    pub to: PathBuf,
+}
+
+/// Which records of a partition are copied, unless its topic is compacted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Slice {
+    All,
+    Last(i64),
+    Since(Since),
+}
+
+/// A Java regular expression for entire topic names.
+#[derive(Clone, Debug)]
+pub struct TopicPattern {
+    pub(super) text: String,
+    pub(super) pattern: Pattern,
+}
+
+impl FromStr for TopicPattern {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<TopicPattern, String> {
+        let pattern =
+            Pattern::new(text).map_err(|why| format!("expected a regular expression, such as 'orders.*': {why}"))?;
+        Ok(TopicPattern { text: text.to_owned(), pattern })
+    }
+}
+
+/// A time in milliseconds since 1970. It is never negative, because ListOffsets gives such times other meanings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Since(pub(super) i64);
+
+impl FromStr for Since {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Since, Self::Err> {
+        time_ms(text, Utc::now().timestamp_millis()).map(|ms| Since(ms.max(0))).ok_or(
+            "expected an age such as 90s, 30m, 2h or 7d, a time such as 2026-03-01T12:00:00Z, a date, or milliseconds \
+             since 1970",
+        )
+    }
+}
+
+fn time_ms(text: &str, now_ms: i64) -> Option<i64> {
+    let number = |digits: &str| digits.parse::<i64>().ok().filter(|number| *number >= 0);
+    for (unit, unit_ms) in [('s', 1000), ('m', 60_000), ('h', 3_600_000), ('d', 86_400_000)] {
+        if let Some(digits) = text.strip_suffix(unit) {
+            return now_ms.checked_sub(number(digits)?.checked_mul(unit_ms)?);
+        }
+    }
+    // A time without a zone is in UTC, as for kafka-consumer-groups.
+    let completed =
+        |rest| DateTime::parse_from_str(&(text.replacen(' ', "T", 1) + rest), "%Y-%m-%dT%H:%M:%S%.f%#z").ok();
+    number(text).or_else(|| Some(["", "Z", ":00Z", "T00:00:00Z"].into_iter().find_map(completed)?.timestamp_millis()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn since_is_an_age_or_a_time() {
+        for text in ["2h", "120m", "86400000", "1970-01-02", "1970-01-02 00:00", "1970-01-02T01:00:00.000+01:00"] {
+            assert_eq!(time_ms(text, 26 * 3_600_000), Some(86_400_000), "{text}");
+        }
+        for text in ["", "h", "-1", "-2h", "yesterday", "9223372036854775807d"] {
+            assert_eq!(time_ms(text, 0), None, "{text}");
+        }
+        assert_eq!("1969-12-31T23:59:59.999Z".parse(), Ok(Since(0)));
+    }
+}

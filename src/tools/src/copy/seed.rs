@@ -1,0 +1,111 @@
+//! Writes the schema files and the text of `seed.yaml`. The text has no address or time, so equal data gives equal files.
+
+use super::catalog::{Version, VersionKey};
+use super::directory::Directory;
+use super::error::Result;
+use super::groups::Groups;
+use super::plan::Topic;
+use super::settings::Settings;
+use crate::doctor::text::{printable, printable_json};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+pub const HEADER: &str = "# Written by `ottla copy`. Start a broker with it: ottla --seed seed.yaml\n";
+
+pub fn schemas(versions: &[(&VersionKey, &Version)], dir: &mut Directory) -> Result<String> {
+    let mut out = String::from(if versions.is_empty() { "" } else { "schema_registry: true\nschemas:\n" });
+    let mut files = BTreeMap::new();
+    for ((subject, number), Version { id, entry, references, is_deleted, compatibility }) in versions {
+        let (text, schema_type) =
+            (entry["schema"].as_str().unwrap_or_default(), entry["schemaType"].as_str().unwrap_or("AVRO"));
+        let file: &mut String = files.entry((id, text)).or_default();
+        if file.is_empty() {
+            let extension = match schema_type {
+                "PROTOBUF" => "proto",
+                "JSON" => "json",
+                _ => "avsc",
+            };
+            *file = format!("{}.{extension}", dir.stem("schemas", &id.to_string()));
+            dir.write(file, text)?;
+        }
+        out += &format!("  - subject: {}\n    id: {id}\n    version: {number}\n", quoted(subject));
+        let fields = [
+            ("type", schema_type.into()),
+            ("file", file.as_str().into()),
+            ("guid", entry["guid"].clone()),
+            ("deleted", is_deleted.then_some(true).into()),
+            ("compatibility", compatibility.as_deref().into()),
+            ("metadata", entry["metadata"].clone()),
+            ("rule_set", entry["ruleSet"].clone()),
+        ];
+        for (name, value) in fields.iter().filter(|(_, value): &&(_, Value)| !value.is_null()) {
+            out += &format!("    {name}: {}\n", yaml(value));
+        }
+        out += &list(
+            "references",
+            references.iter().map(|(name, (subject, version))| {
+                format!("{{name: {}, subject: {}, version: {version}}}", quoted(name), quoted(subject))
+            }),
+        );
+    }
+    Ok(out)
+}
+
+pub fn topic(topic: &Topic, settings: &Settings, files: &[String]) -> String {
+    let mut out = format!("  - name: {}\n    partitions: {}\n", quoted(&topic.name), topic.partitions.len());
+    out.extend(settings.dropped.iter().map(|it| format!("    # Dropped from the source: {}\n", printable(it))));
+    out += "    config:\n";
+    out.extend(settings.config.iter().map(|(key, value)| format!("      {key}: {}\n", quoted(value))));
+    out += "    raw: true\n    keep_offsets: true\n";
+    out += &list(
+        "offsets",
+        topic.partitions.iter().map(|it| {
+            format!("{{partition: {}, start: {}, end: {}}}", it.name.partition, it.slice.start, it.slice.end)
+        }),
+    );
+    out + &list("records_file", files.iter().map(|it| quoted(it)))
+}
+
+pub fn groups(groups: &Groups) -> String {
+    let mut out = String::from(if groups.is_empty() { "" } else { "groups:\n" });
+    for (name, offsets) in groups {
+        out += &format!("  - name: {}\n", quoted(name));
+        out += &list(
+            "offsets",
+            offsets.iter().map(|(name, it)| {
+                let (topic, metadata) = (quoted(&name.topic), quoted(&it.metadata));
+                format!(
+                    "{{topic: {topic}, partition: {}, offset: {}, metadata: {metadata}}}",
+                    name.partition, it.offset
+                )
+            }),
+        );
+    }
+    out
+}
+
+/// Formats a field whose value is a list, or nothing if the list is empty.
+fn list(name: &str, items: impl Iterator<Item = String>) -> String {
+    let lines = String::from_iter(items.map(|item| format!("      - {item}\n")));
+    if lines.is_empty() { lines } else { format!("    {name}:\n{lines}") }
+}
+
+fn quoted(text: &str) -> String {
+    yaml(&text.into())
+}
+
+/// Formats a value as JSON that is also valid YAML, which forbids unprintable characters and surrogate escapes.
+fn yaml(value: &Value) -> String {
+    let escaped = |c: char| if c.len_utf16() == 1 { printable_json(&c.to_string()) } else { c.to_string() };
+    value.to_string().chars().map(escaped).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_stay_text() {
+        assert_eq!(["null", "a\"\n#b", "é\u{85}"].map(quoted), [r#""null""#, r#""a\"\n#b""#, r#""é\u0085""#]);
+    }
+}
