@@ -15,6 +15,7 @@ mod encoding_tests;
 pub mod json;
 mod json_text;
 pub mod protobuf;
+pub mod rewrite;
 
 /// The largest text of a schema. Together with its references it may be sixteen times as large.
 pub const TEXT_BYTES_MAX: usize = 1 << 20;

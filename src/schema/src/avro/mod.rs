@@ -12,6 +12,7 @@ mod logical;
 mod parse;
 mod print;
 mod readable;
+mod rewrite;
 #[cfg(test)]
 mod tests;
 mod types;
@@ -23,6 +24,7 @@ use self::parse::Parser;
 use self::print::Form;
 use self::types::{Id, Types};
 use crate::json_text::{Json, Keys};
+use crate::rewrite::{Rewriter, Unreadable};
 use crate::{Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
 
 #[derive(Debug)]
@@ -106,6 +108,11 @@ impl Schema {
     /// Like [`Schema::encode`], for the JSON that [`Language::decode`] prints. Fields with a default may be left out.
     pub fn encode_readable(&self, json: &str) -> Result<Option<Vec<u8>>, Invalid> {
         readable::record(&self.types, self.root, json)
+    }
+
+    /// Replaces the values that `rewriter` selects in the bytes after the schema id.
+    pub fn rewrite(&self, payload: &[u8], rewriter: &mut dyn Rewriter) -> Result<Vec<u8>, Unreadable> {
+        rewrite::record(&self.types, self.root, payload, rewriter)
     }
 
     /// Returns a template record for [`Schema::encode_readable`].

@@ -18,6 +18,7 @@ mod objects;
 mod pattern;
 mod proof;
 mod resolve;
+mod rewrite;
 mod scalars;
 #[cfg(test)]
 mod tests;
@@ -30,6 +31,7 @@ use std::sync::OnceLock;
 
 use self::compare::Policy;
 use self::node::Graph;
+pub use self::rewrite::rewrite;
 use crate::json_text::{self, Dialect, Json, Keys};
 use crate::{DECODED_BYTES_MAX, Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
 

@@ -20,6 +20,7 @@ mod link;
 mod options;
 mod pool;
 mod print;
+mod rewrite;
 mod rules;
 #[cfg(test)]
 mod tests;
@@ -37,6 +38,7 @@ use self::descriptor::Unresolved;
 use self::indexes::Positions;
 use self::pool::Pool;
 use self::print::Layout;
+use crate::rewrite::{Rewriter, Unreadable};
 use crate::{Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
 
 /// The longest full name. Every declaration holds a copy of the enclosing names.
@@ -158,6 +160,17 @@ impl Schema {
     /// Converts Protobuf's JSON mapping to the bytes after the schema id. The default message is the first one.
     pub fn encode(&self, message: Option<&str>, json: &str) -> Result<Vec<u8>, Invalid> {
         encode::record(&self.pool, message, json)
+    }
+
+    /// Replaces the values that `rewriter` selects in the bytes after the schema id. If the id is in a header,
+    /// `header_indexes` are the message indexes that follow it there. Otherwise they are empty.
+    pub fn rewrite(
+        &self,
+        header_indexes: &[u8],
+        payload: &[u8],
+        rewriter: &mut dyn Rewriter,
+    ) -> Result<Vec<u8>, Unreadable> {
+        rewrite::record(&self.pool, header_indexes, payload, rewriter)
     }
 
     pub fn decode_as(&self, payload: &[u8], style: Style) -> Result<String, Invalid> {

@@ -1,0 +1,101 @@
+//! Replaces selected values of an encoded record, and keeps the bytes of all others.
+//!
+//! Each language has a `rewrite` that walks a record and calls a [`Rewriter`]. It is stricter than decoding: bytes that
+//! the schema does not explain are an error, because they could hold a value that should have been replaced.
+
+use std::str::FromStr;
+
+use crate::{DEPTH_MAX, Invalid, Work};
+
+pub(crate) const NANOS_PER_SECOND: i128 = 1_000_000_000;
+pub(crate) const SECONDS_PER_DAY: i64 = 86_400;
+const SCALE_MAX: usize = 100;
+
+/// Selects values and supplies their replacements. A selected boolean becomes false, and an enum its first symbol.
+pub trait Rewriter {
+    /// Descends into a field or map entry, which is known by each of `names`.
+    fn enter(&mut self, names: &[&str]);
+
+    fn leave(&mut self);
+
+    /// Whether the values at the current position are to be replaced.
+    fn is_selected(&self) -> bool;
+
+    /// Returns a replacement in UTF-8, if any. Every string is passed, selected or not, because it may hold a document.
+    fn string(&mut self, value: &[u8]) -> Result<Option<Vec<u8>>, Unreadable>;
+
+    /// Like [`Rewriter::string`], but the replacement may be any bytes.
+    fn bytes(&mut self, value: &[u8]) -> Result<Option<Vec<u8>>, Unreadable>;
+
+    /// Returns as many bytes as `value` has.
+    fn fixed(&mut self, value: &[u8]) -> Vec<u8>;
+
+    /// Replaces a number such as `-12.50` with one that has as many places and fits the same types.
+    fn number(&mut self, value: &str) -> String;
+
+    /// Replaces nanoseconds since 1970, or since midnight, with seconds since 1970.
+    fn time(&mut self, nanos: i128) -> u32;
+}
+
+/// The reason why a record cannot be rewritten. It never includes a value of the record.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unreadable {
+    #[error("{0}")]
+    NotJson(Invalid),
+    #[error("it has embedded JSON that is invalid or nested too deeply")]
+    EmbeddedJson,
+    #[error("it is truncated or does not match its schema")]
+    Malformed,
+    #[error("it has bytes after the last field of its schema")]
+    TrailingBytes,
+    #[error("it is nested more than {DEPTH_MAX} levels deep")]
+    TooDeep,
+    #[error("it has more than {} values", Work::STEPS_MAX)]
+    TooManyValues,
+    #[error("it has a field number {number}, which the message `{message}` does not declare")]
+    UnknownField { message: String, number: i32 },
+    #[error("it has a `google.protobuf.Any` of a type that its schema does not declare")]
+    UnknownAny,
+    #[error("it has a `confluent.type.Variant`, whose fields cannot be read")]
+    Variant,
+    #[error("its message indexes could name several messages of its schema")]
+    AmbiguousMessage,
+    #[error("it has a number that exceeds its type or 128 bits")]
+    OutOfRange,
+}
+
+pub(crate) fn number<T: ToString + FromStr>(rewriter: &mut dyn Rewriter, value: T) -> Result<T, Unreadable> {
+    rewriter.number(&value.to_string()).parse().map_err(|_| Unreadable::OutOfRange)
+}
+
+pub(crate) fn float(rewriter: &mut dyn Rewriter, value: f32) -> Result<f32, Unreadable> {
+    Ok(if value.is_finite() { number(rewriter, value)?.clamp(f32::MIN, f32::MAX) } else { value })
+}
+
+pub(crate) fn double(rewriter: &mut dyn Rewriter, value: f64) -> Result<f64, Unreadable> {
+    Ok(if value.is_finite() { number(rewriter, value)?.clamp(f64::MIN, f64::MAX) } else { value })
+}
+
+/// Replaces the unscaled value of a decimal, in big-endian two's complement. The result has `size` bytes, if given.
+pub(crate) fn decimal(
+    rewriter: &mut dyn Rewriter,
+    bytes: &[u8],
+    scale: i64,
+    size: Option<usize>,
+) -> Result<Vec<u8>, Unreadable> {
+    let Some((&first, rest)) = bytes.split_first() else { return Ok(Vec::new()) };
+    let shift_in = |value: i128, &byte| Some(value.checked_mul(256)? | i128::from(byte));
+    let unscaled = rest.iter().try_fold(i128::from(first as i8), shift_in).ok_or(Unreadable::OutOfRange)?;
+    let scale = usize::try_from(scale).ok().filter(|scale| *scale <= SCALE_MAX).unwrap_or(0);
+    let mut text = format!("{unscaled:00$}", scale + 1 + usize::from(unscaled < 0));
+    if scale > 0 {
+        text.insert(text.len() - scale, '.');
+    }
+    let new: i128 = rewriter.number(&text).replace('.', "").parse().map_err(|_| Unreadable::OutOfRange)?;
+    let sign_bits = if new < 0 { new.leading_ones() } else { new.leading_zeros() };
+    let needed = (129 - sign_bits as usize).div_ceil(8);
+    let padding = size.unwrap_or(needed).checked_sub(needed).ok_or(Unreadable::OutOfRange)?;
+    let mut out = vec![if new < 0 { 0xff } else { 0 }; padding];
+    out.extend(&new.to_be_bytes()[16 - needed..]);
+    Ok(out)
+}

@@ -1,0 +1,247 @@
+//! `--mask`: replaces fields of records with pseudonyms, which are derived from a secret by HMAC-SHA-256. Pure.
+//!
+//! Invariants: a masked record is readable under its schema, everything that is not masked keeps its bytes, and no
+//! error shows the contents of a record.
+//!
+//! # What is masked
+//!
+//! - `email` selects the fields of that name at any depth, and `customer.email` those whose path ends so. This applies
+//!   to values, to keys that have a schema, and to keys and headers that are JSON.
+//! - Names are case-sensitive. Avro's aliases, Protobuf's JSON names and the keys of maps count as names, and a name
+//!   with dots counts as a path. Arrays, unions, and Protobuf's wrappers, `Struct` and `Any` add nothing to a path.
+//! - JSON inside a string or bytes field is searched too, up to 4 such levels.
+//! - In a selected record, array or map, every value is masked. So are the keys of an Avro or Protobuf map, but not the
+//!   names in a JSON object or a `Struct`.
+//! - `@key` selects the whole key, and `@header.NAME` a header. With only these, values are not decoded.
+//!
+//! # Pseudonyms
+//!
+//! With the same secret, equal values get equal pseudonyms in every field, topic and format.
+//!
+//! | Value | Pseudonym |
+//! |---|---|
+//! | Integer, decimal or float, also as text | Another number with the same sign and as many digits |
+//! | UUID, IP address | Another one |
+//! | Email address, URL | One at `example.com` |
+//! | Date, time or timestamp, also as ISO 8601 text | One between 1970 and 2038, in whole seconds |
+//! | Other text, also in a bytes field | 24 hexadecimal digits |
+//! | Fixed, and bytes that are not text | As many bytes; 4 or 8 count as a big-endian integer, and 16 as a UUID |
+//! | Boolean, Avro or Protobuf enum | `false`, the first symbol |
+//! | Null, unset, empty, zero, NaN, infinity | Unchanged |
+//!
+//! Different integers of up to 38 digits never share a pseudonym. Dates, times and IPv4 addresses can.
+//!
+//! # Errors
+//!
+//! - A value is neither empty, nor JSON, nor valid under its schema. This includes trailing bytes, Protobuf fields and
+//!   `Any` types that the schema lacks, `confluent.type.Variant`, more than 100 levels, more than 5,000,000 Avro or
+//!   Protobuf values, and a selected decimal of more than 128 bits.
+//! - A key, header or string begins like JSON and has a selected name in quotes, but cannot be parsed.
+//! - A pseudonym breaks a JSON Schema that the original record satisfies.
+//! - A key or header without fields is not selected, but equals a value that is masked in the same record. If it has at
+//!   most 1 KiB, it must not contain such a value of 8 bytes or more either.
+//! - A field or header occurs nowhere in the copy.
+//!
+//! # Limits
+//!
+//! - Pseudonyms show which values are equal, and the magnitude of numbers.
+//! - Free text, base64, XML, binary keys without a schema, and the schemas themselves are not searched.
+//! - A binary integer key whose bytes all happen to be printable is masked as text.
+//! - A record with a masked key stays in its partition, although a producer may choose another one for that key.
+
+mod error;
+mod numbers;
+mod pseudonyms;
+mod selection;
+#[cfg(test)]
+mod tests;
+mod visitor;
+
+use std::collections::{BTreeMap, HashSet};
+
+use ottla_schema::rewrite::{Rewriter, Unreadable};
+use ottla_schema::{avro, json, protobuf};
+
+pub(crate) use self::error::MaskError;
+use self::error::Place;
+use self::pseudonyms::Pseudonyms;
+use self::selection::Field;
+use self::visitor::Visitor;
+
+/// A shorter secret could be guessed from one known value and its pseudonym.
+const SECRET_BYTES_MIN: usize = 16;
+/// Shorter values occur inside keys and headers by chance.
+const CONTAINED_BYTES_MIN: usize = 8;
+/// Bounds the time spent on searching a key or header for each masked value.
+const SEARCHED_BYTES_MAX: usize = 1024;
+
+/// The schema that a key or value was written with.
+#[derive(Clone, Copy)]
+pub(crate) enum Schema<'a> {
+    Avro(&'a avro::Schema),
+    Protobuf(&'a protobuf::Schema),
+    Json(&'a json::Schema),
+}
+
+/// How a key or value is encoded.
+#[derive(Clone, Copy)]
+pub(crate) struct Encoding<'a> {
+    pub schema: Schema<'a>,
+    /// The length of the magic byte and the schema id: 5, or 17 with a GUID, or 0 if the id is in a header.
+    pub prefix_bytes: usize,
+    /// Protobuf's message indexes, if they follow the id in a header. Otherwise empty.
+    pub header_indexes: &'a [u8],
+}
+
+/// A key or value that is not null.
+#[derive(Clone, Copy)]
+pub(crate) struct Part<'a> {
+    /// All bytes, including the prefix.
+    pub bytes: &'a [u8],
+    /// `None` if there is no schema.
+    pub encoding: Option<Encoding<'a>>,
+}
+
+/// The parts of a masked record, with their original prefixes.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Masked {
+    pub key: Option<Vec<u8>>,
+    pub value: Option<Vec<u8>>,
+    /// The values of the headers, in their original order.
+    pub headers: Vec<Option<Vec<u8>>>,
+}
+
+/// Masks the records of one copy: call [`Masker::record`] for each, and then [`Masker::finish`].
+pub(crate) struct Masker {
+    pseudonyms: Pseudonyms,
+    fields: Vec<Field>,
+    /// The positions in `fields` of those that have occurred.
+    matched: HashSet<usize>,
+    masks_key: bool,
+    /// The selected headers, and whether each has occurred.
+    headers: BTreeMap<String, bool>,
+}
+
+impl Masker {
+    /// `options` are the values of `--mask`.
+    pub(crate) fn new(options: &[impl AsRef<str>], secret: &[u8]) -> Result<Masker, MaskError> {
+        if secret.len() < SECRET_BYTES_MIN {
+            return Err(MaskError::ShortSecret { bytes: secret.len(), min: SECRET_BYTES_MIN });
+        }
+        let mut fields = Vec::new();
+        let mut headers = BTreeMap::new();
+        let mut masks_key = false;
+        for option in options.iter().map(AsRef::as_ref) {
+            match option.strip_prefix("@header.") {
+                Some(name @ ("__key_schema_id" | "__value_schema_id")) => {
+                    return Err(MaskError::SchemaIdHeader(name.to_owned()));
+                }
+                Some(name) if !name.is_empty() => _ = headers.insert(name.to_owned(), false),
+                _ if option == "@key" => masks_key = true,
+                _ => fields.push(Field::parse(option).ok_or_else(|| MaskError::InvalidOption(option.to_owned()))?),
+            }
+        }
+        Ok(Masker { pseudonyms: Pseudonyms::new(secret), fields, matched: HashSet::new(), masks_key, headers })
+    }
+
+    /// Masks one record. `headers` are names and values. The caller adds the topic, partition and offset to an error.
+    pub(crate) fn record(
+        &mut self,
+        key: Option<Part<'_>>,
+        value: Option<Part<'_>>,
+        headers: &[(&[u8], Option<&[u8]>)],
+    ) -> Result<Masked, MaskError> {
+        let mut findings = Findings::default();
+        let value = match value {
+            Some(part) if self.fields.is_empty() => Some(part.bytes.to_vec()),
+            _ => value.map(|part| self.part(part, Place::Value, false, &mut findings)).transpose()?,
+        };
+        let key = key.map(|part| self.part(part, Place::Key, self.masks_key, &mut findings)).transpose()?;
+        let mut masked = Masked { key, value, headers: Vec::with_capacity(headers.len()) };
+        for (name, bytes) in headers {
+            let name = String::from_utf8_lossy(name).into_owned();
+            let is_selected = self.headers.get_mut(&name).map(|has_occurred| *has_occurred = true).is_some();
+            let part = bytes.map(|bytes| Part { bytes, encoding: None });
+            let header = part.map(|part| self.part(part, Place::Header(name), is_selected, &mut findings));
+            masked.headers.push(header.transpose()?);
+        }
+        match findings.clear.iter().find(|(_, bytes)| findings.is_revealed_by(bytes)) {
+            Some((place, _)) => Err(MaskError::Revealed(place.clone())),
+            None => Ok(masked),
+        }
+    }
+
+    /// Fails if a field or header has occurred in no record, which suggests a typo.
+    pub(crate) fn finish(&self) -> Result<(), MaskError> {
+        let fields = self.fields.iter().enumerate().filter(|(index, _)| !self.matched.contains(index));
+        let headers = self.headers.iter().filter(|(_, has_occurred)| !**has_occurred);
+        let mut unmatched = Vec::from_iter(fields.map(|(_, field)| field.option()));
+        unmatched.extend(headers.map(|(name, _)| format!("@header.{name}")));
+        if unmatched.is_empty() { Ok(()) } else { Err(MaskError::Unmatched(unmatched)) }
+    }
+
+    fn part(
+        &mut self,
+        part: Part<'_>,
+        place: Place,
+        is_selected: bool,
+        findings: &mut Findings,
+    ) -> Result<Vec<u8>, MaskError> {
+        let unreadable = |why| MaskError::Unreadable { place: place.clone(), why, has_schema: part.encoding.is_some() };
+        let mut visitor = Visitor::new(&self.pseudonyms, &self.fields, is_selected);
+        let masked = rewrite(part, &place, &mut visitor).map_err(unreadable)?;
+        if breaks_json_schema(part, &masked) {
+            let fields = visitor.selection.matched.iter().map(|index| self.fields[*index].option());
+            let options = fields.chain(is_selected.then(|| "@key".to_owned())).collect();
+            return Err(MaskError::BreaksSchema { place, options });
+        }
+        if place != Place::Value && !is_selected && !visitor.has_fields {
+            // A trial run yields the values in the form in which they are compared, whatever their encoding.
+            let mut trial = Visitor::recording();
+            rewrite(part, &place, &mut trial).map_err(unreadable)?;
+            findings.clear.extend(trial.originals.into_iter().map(|bytes| (place.clone(), bytes)));
+        }
+        findings.originals.extend(visitor.originals);
+        self.matched.extend(visitor.selection.matched);
+        Ok(masked)
+    }
+}
+
+/// The values of one record that were masked, and those of its plain key and headers that were not.
+#[derive(Default)]
+struct Findings {
+    originals: HashSet<Vec<u8>>,
+    clear: Vec<(Place, Vec<u8>)>,
+}
+
+impl Findings {
+    fn is_revealed_by(&self, clear: &[u8]) -> bool {
+        let is_inside = |original: &Vec<u8>| {
+            original.len() >= CONTAINED_BYTES_MIN && clear.windows(original.len()).any(|window| window == original)
+        };
+        self.originals.contains(clear) || (clear.len() <= SEARCHED_BYTES_MAX && self.originals.iter().any(is_inside))
+    }
+}
+
+fn rewrite(part: Part<'_>, place: &Place, visitor: &mut Visitor<'_>) -> Result<Vec<u8>, Unreadable> {
+    let Some(Encoding { schema, prefix_bytes, header_indexes }) = part.encoding else {
+        if *place == Place::Value && !part.bytes.is_empty() {
+            return json::rewrite(part.bytes, visitor);
+        }
+        return Ok(visitor.bytes(part.bytes)?.unwrap_or_else(|| part.bytes.to_vec()));
+    };
+    let (prefix, payload) = part.bytes.split_at_checked(prefix_bytes).ok_or(Unreadable::Malformed)?;
+    let payload = match schema {
+        Schema::Avro(schema) => schema.rewrite(payload, visitor)?,
+        Schema::Protobuf(schema) => schema.rewrite(header_indexes, payload, visitor)?,
+        Schema::Json(_) => json::rewrite(payload, visitor)?,
+    };
+    Ok([prefix, &payload].concat())
+}
+
+/// Serializers do not validate by default, so a record that was already invalid does not count.
+fn breaks_json_schema(part: Part<'_>, masked: &[u8]) -> bool {
+    let Some(Encoding { schema: Schema::Json(schema), prefix_bytes, .. }) = part.encoding else { return false };
+    let is_valid = |bytes: &[u8]| str::from_utf8(&bytes[prefix_bytes..]).is_ok_and(|text| schema.encode(text).is_ok());
+    masked != part.bytes && !is_valid(masked) && is_valid(part.bytes)
+}

@@ -1,0 +1,115 @@
+//! Derives a value's pseudonym. Its form depends on the value alone, never on the schema, so that it is the same in
+//! every format. Changing a derivation breaks joins with copies that were made earlier with the same secret.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, SecondsFormat, TimeDelta, Utc};
+use ottla_base::scram::ScramMechanism;
+
+use super::numbers;
+
+pub(super) struct Pseudonyms {
+    secret: Vec<u8>,
+}
+
+impl Pseudonyms {
+    pub fn new(secret: &[u8]) -> Pseudonyms {
+        Pseudonyms { secret: secret.to_vec() }
+    }
+
+    pub fn text(&self, value: &[u8]) -> String {
+        if value.is_empty() {
+            return String::new();
+        }
+        let text = str::from_utf8(value).unwrap_or_default();
+        let typed = numbers::decimal(&|parts| self.hash(parts), text)
+            .or_else(|| parse_uuid(text).map(|uuid| uuid_text(self.uuid(uuid))))
+            .or_else(|| self.time_text(text));
+        if let Some(typed) = typed {
+            return typed;
+        }
+        let hash = self.hash(&[b"text", value]);
+        let hex = format!("{:024x}", hash >> 32);
+        match text.parse() {
+            Ok(IpAddr::V4(_)) => Ipv4Addr::from_bits(hash as u32).to_string(),
+            Ok(IpAddr::V6(_)) => Ipv6Addr::from_bits(hash).to_string(),
+            _ if text.contains(char::is_whitespace) => hex,
+            _ if text.contains("://") => format!("https://example.com/{hex}"),
+            _ if text.contains('@') => format!("{hex}@example.com"),
+            _ => hex,
+        }
+    }
+
+    /// Returns as many bytes as `value` has.
+    pub fn binary(&self, value: &[u8]) -> Vec<u8> {
+        if let Some(integer) = big_endian(value) {
+            let magnitude = numbers::magnitude(&|parts| self.hash(parts), integer.unsigned_abs(), integer < 0);
+            return (magnitude as i128 * integer.signum()).to_be_bytes()[16 - value.len()..].to_vec();
+        }
+        if let Ok(uuid) = value.try_into() {
+            return self.uuid(u128::from_be_bytes(uuid)).to_be_bytes().to_vec();
+        }
+        let seed = self.hash(&[b"binary", value]).to_be_bytes();
+        let block = |index: u64| self.hash(&[b"block", &seed, &index.to_be_bytes()]).to_be_bytes();
+        (0..).flat_map(block).take(value.len()).collect()
+    }
+
+    /// Returns seconds since 1970, in a range that every client's date types can hold.
+    pub fn time(&self, nanos: i128) -> u32 {
+        self.hash(&[b"time", &nanos.to_be_bytes()]) as u32 >> 1
+    }
+
+    fn time_text(&self, text: &str) -> Option<String> {
+        let masked = |time: DateTime<Utc>| {
+            let nanos = i128::from(time.timestamp()) * 1_000_000_000 + i128::from(time.timestamp_subsec_nanos());
+            DateTime::UNIX_EPOCH + TimeDelta::seconds(self.time(nanos).into())
+        };
+        // The parser also accepts short forms such as 1-2-3 and 12:34, which are more likely ids.
+        match text.as_bytes() {
+            [_, _, _, _, b'-', _, _, b'-', _, _] => Some(
+                masked(text.parse::<NaiveDate>().ok()?.and_time(NaiveTime::MIN).and_utc()).date_naive().to_string(),
+            ),
+            [_, _, _, _, b'-', _, _, b'-', ..] => Some(match DateTime::parse_from_rfc3339(text) {
+                Ok(time) => masked(time.to_utc()).to_rfc3339_opts(SecondsFormat::Secs, true),
+                Err(_) => format!("{:?}", masked(text.parse::<NaiveDateTime>().ok()?.and_utc()).naive_utc()),
+            }),
+            [_, _, b':', _, _, b':', ..] => {
+                Some(self.time_text(&format!("1970-01-01T{text}"))?.split_once('T')?.1.to_owned())
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns a UUID with the version and variant bits of a random one.
+    fn uuid(&self, uuid: u128) -> u128 {
+        self.hash(&[b"uuid", &uuid.to_be_bytes()]) & !(0xf << 76 | 0x3 << 62) | 0x4 << 76 | 0x2 << 62
+    }
+
+    /// Returns the first 128 bits of the HMAC. The first part is a label that separates the uses.
+    fn hash(&self, parts: &[&[u8]]) -> u128 {
+        let hmac = ScramMechanism::Sha256.hmac(&self.secret, parts);
+        u128::from_be_bytes(std::array::from_fn(|index| hmac[index]))
+    }
+}
+
+/// Returns the integer or UUID that [`Pseudonyms::binary`] takes `value` for.
+pub(super) fn binary_as_text(value: &[u8]) -> Option<String> {
+    let uuid = || Some(uuid_text(u128::from_be_bytes(value.try_into().ok()?)));
+    big_endian(value).map(|integer| integer.to_string()).or_else(uuid)
+}
+
+/// Reads what Kafka's `IntegerSerializer` and `LongSerializer` write.
+fn big_endian(value: &[u8]) -> Option<i128> {
+    let int = value.try_into().map(|bytes| i32::from_be_bytes(bytes).into());
+    int.or_else(|_| value.try_into().map(|bytes| i64::from_be_bytes(bytes).into())).ok()
+}
+
+fn parse_uuid(text: &str) -> Option<u128> {
+    let hex = (text.len() == 36).then(|| text.replace('-', ""))?;
+    u128::from_str_radix(&hex, 16).ok().filter(|uuid| uuid_text(*uuid).eq_ignore_ascii_case(text))
+}
+
+fn uuid_text(uuid: u128) -> String {
+    let hex = format!("{uuid:032x}");
+    [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
+}

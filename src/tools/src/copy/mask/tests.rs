@@ -1,0 +1,197 @@
+use ottla_schema::Language;
+use serde_json::{Value, json};
+
+use super::*;
+
+const SECRET: &[u8] = b"0123456789abcdef";
+const PREFIX: &[u8] = &[0, 0, 0, 0, 7];
+const EMAIL: &str = "ann@corp.test";
+const UUID: &str = "123e4567-e89b-12d3-a456-426614174000";
+
+fn masker(options: &[&str]) -> Masker {
+    Masker::new(options, SECRET).unwrap()
+}
+
+fn pseudonym(text: &str) -> String {
+    Pseudonyms::new(SECRET).text(text.as_bytes())
+}
+
+fn plain(bytes: &[u8]) -> Option<Part<'_>> {
+    Some(Part { bytes, encoding: None })
+}
+
+fn mask_json(options: &[&str], text: &str) -> Result<String, MaskError> {
+    Ok(String::from_utf8(masker(options).record(None, plain(text.as_bytes()), &[])?.value.unwrap()).unwrap())
+}
+
+fn mask(options: &[&str], schema: Schema<'_>, payload: &[u8]) -> Result<Vec<u8>, MaskError> {
+    let encoding = Some(Encoding { schema, prefix_bytes: PREFIX.len(), header_indexes: &[] });
+    let masked = masker(options).record(None, Some(Part { bytes: &[PREFIX, payload].concat(), encoding }), &[])?;
+    Ok(masked.value.unwrap().strip_prefix(PREFIX).unwrap().to_vec())
+}
+
+fn reason<T: std::fmt::Debug>(result: Result<T, MaskError>) -> Unreadable {
+    match result {
+        Err(MaskError::Unreadable { why, .. }) => why,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn integers_are_permuted_and_fit_their_types() {
+    let masked = |value: i128| pseudonym(&value.to_string()).parse::<i128>().unwrap();
+    assert_eq!((-99..200).map(masked).collect::<HashSet<_>>().len(), 299);
+    assert!((1..100).all(|value| masked(value) != value));
+    assert_eq!(masked(0), 0);
+    for bits in [31, 32, 53, 63, 64] {
+        assert!((1..1 << bits).contains(&masked((1 << bits) - 1)));
+        assert!((-(1 << bits)..0).contains(&masked(-(1 << bits))));
+    }
+    for digits in [38, 39, 60] {
+        assert_eq!(pseudonym(&"9".repeat(digits)).len(), digits);
+    }
+    assert_eq!(pseudonym("12.50"), pseudonym("12.5") + "0");
+    assert_eq!(pseudonym("12.0"), pseudonym("12") + ".0");
+}
+
+#[test]
+fn pseudonyms_depend_on_the_secret() {
+    for text in [EMAIL, UUID, "Ann", "123456789012", "2001-02-03T04:05:06Z", "192.0.2.1"] {
+        assert_ne!(Pseudonyms::new(b"another").text(text.as_bytes()), pseudonym(text));
+    }
+}
+
+#[test]
+fn json_changes_only_in_the_selected_values() {
+    let text = r#" {"email": "X", "\u0065mail":["X", null, {"a":"X"}], "n":1.10e400, "user.email":"X", "e":{ },
+        "inner":"{\"email\":\"X\"}", "emails":"\u0061\"", "big":123456789012345678901234567890, "l":[[], true]} "#;
+    assert_eq!(mask_json(&["email"], &text.replace('X', EMAIL)).unwrap(), text.replace('X', &pseudonym(EMAIL)));
+    let text = r#"{"b":"kept","x":{"a":[{"b":"X"},{"c":{"b":"kept"}}]}}"#;
+    assert_eq!(mask_json(&["a.b"], text).unwrap(), text.replace('X', &pseudonym("X")));
+    assert_eq!(mask_json(&["a"], r#"{"a":[true,1.0E3]}"#), mask_json(&["a"], r#"{"a":[false,1000.0]}"#));
+}
+
+#[test]
+fn invalid_json_is_an_error_without_its_contents() {
+    let deep = "[".repeat(101) + &"]".repeat(101);
+    for text in [EMAIL, "{} ann@corp.test", r#"{"a":"{\"email\":\"ann@corp.test"}"#, &deep] {
+        let message = mask_json(&["email"], text).unwrap_err().to_string();
+        assert!(message.contains("cannot be decoded") && !message.contains(EMAIL), "{message}");
+    }
+}
+
+#[test]
+fn a_broken_json_schema_is_reported() {
+    let text = r#"{"properties":{"email":{"format":"email"},"at":{"format":"time"},"tier":{"enum":["gold"]}}}"#;
+    let schema = ottla_schema::json::Schema::parse(text, &[]).unwrap();
+    let record = br#"{"email":"a@b.test","at":"01:02:03Z","tier":"gold"}"#;
+    assert!(mask(&["email", "at"], Schema::Json(&schema), record).is_ok());
+    let broken = MaskError::BreaksSchema { place: Place::Value, options: vec!["tier".into()] };
+    assert_eq!(mask(&["tier"], Schema::Json(&schema), record), Err(broken));
+    assert!(mask(&["tier"], Schema::Json(&schema), br#"{"tier":"tin"}"#).is_ok());
+}
+
+#[test]
+fn avro_gets_the_same_pseudonyms_as_json() {
+    for (kind, value) in [
+        (json!(["null", "string"]), json!(EMAIL)),
+        (json!("bytes"), json!(EMAIL)),
+        (json!("int"), json!(i32::MIN)),
+        (json!("long"), json!(i64::MAX)),
+        (json!("double"), json!(12.5)),
+        (json!("boolean"), json!(true)),
+        (json!({"type": "array", "items": "long"}), json!([1, 22])),
+        (json!({"type": "int", "logicalType": "date"}), json!("1960-02-03")),
+        (json!({"type": "int", "logicalType": "time-millis"}), json!("04:05:06")),
+        (json!({"type": "long", "logicalType": "timestamp-micros"}), json!("2001-02-03T04:05:06.789Z")),
+        (json!({"type": "bytes", "logicalType": "decimal", "precision": 5, "scale": 2}), json!("-123.40")),
+        (json!({"type": "fixed", "name": "U", "size": 16, "logicalType": "uuid"}), json!(UUID)),
+    ] {
+        let fields = json!([{"name": "a", "type": kind}, {"name": "kept", "type": "long"}]);
+        let text = json!({"type": "record", "name": "R", "fields": fields}).to_string();
+        let schema = avro::Schema::parse(&text, &[]).unwrap();
+        let record = json!({"a": value, "kept": i64::MIN}).to_string();
+        let payload = schema.encode_readable(&record).unwrap().unwrap();
+        let masked = mask(&["a"], Schema::Avro(&schema), &payload).unwrap();
+        assert_ne!(masked, payload);
+        assert_eq!(schema.decode(&masked).unwrap(), mask_json(&["a"], &record).unwrap());
+        assert_eq!(mask(&["other"], Schema::Avro(&schema), &payload).unwrap(), payload);
+        for end in 0..payload.len() {
+            assert_eq!(reason(mask(&["a"], Schema::Avro(&schema), &payload[..end])), Unreadable::Malformed);
+        }
+    }
+}
+
+#[test]
+fn an_avro_block_gets_its_new_size() {
+    let schema = avro::Schema::parse(r#"{"type":"map","values":"string"}"#, &[]).unwrap();
+    let expected = [&[1, 54, 2, b'a', 48], pseudonym("X").as_bytes(), &[0]].concat();
+    assert_eq!(mask(&["a"], Schema::Avro(&schema), &[1, 8, 2, b'a', 2, b'X', 0]).unwrap(), expected);
+    assert_eq!(reason(mask(&["a"], Schema::Avro(&schema), &[0, 0])), Unreadable::TrailingBytes);
+}
+
+fn protobuf_schema() -> protobuf::Schema {
+    let text = r#"syntax = "proto3";
+        import "google/protobuf/any.proto"; import "google/protobuf/struct.proto";
+        import "google/protobuf/timestamp.proto"; import "google/protobuf/wrappers.proto";
+        message M {
+          string e_mail = 1; google.protobuf.Any any = 2; repeated sint32 ids = 3; map<string, string> tags = 4;
+          google.protobuf.Struct extra = 5; google.protobuf.Timestamp at = 6; google.protobuf.StringValue nick = 7;
+          oneof one { uint64 big = 8; M next = 9; } sfixed32 low = 10;
+        }"#;
+    protobuf::Schema::parse(text, &[]).unwrap()
+}
+
+#[test]
+fn protobuf_gets_the_same_pseudonyms_as_json() {
+    let schema = protobuf_schema();
+    let record = json!({
+        "eMail": EMAIL, "any": {"@type": "type.googleapis.com/M", "eMail": EMAIL}, "ids": [-5, 0, i32::MAX],
+        "tags": {"eMail": EMAIL, "b": "kept"}, "extra": {"a": [{"b": EMAIL}]}, "at": "2001-02-03T04:05:06Z",
+        "nick": "Ann", "next": {"big": u64::MAX.to_string()}, "low": -77,
+    })
+    .to_string();
+    let options = ["eMail", "ids", "extra.a.b", "at", "nick", "next.big", "low"];
+    let payload = schema.encode(None, &record).unwrap();
+    let masked = schema.decode(&mask(&options, Schema::Protobuf(&schema), &payload).unwrap()).unwrap();
+    assert!(!masked.contains(EMAIL));
+    assert_eq!(masked.parse::<Value>().unwrap(), mask_json(&options, &record).unwrap().parse::<Value>().unwrap());
+    assert_eq!(mask(&["other"], Schema::Protobuf(&schema), &payload).unwrap(), payload);
+}
+
+#[test]
+fn protobuf_hides_nothing_in_unknown_or_overwritten_fields() {
+    let schema = protobuf_schema();
+    let schema = Schema::Protobuf(&schema);
+    assert!(matches!(reason(mask(&["e_mail"], schema, b"\0\x7a\x01X")), Unreadable::UnknownField { number: 15, .. }));
+    assert_eq!(reason(mask(&["e_mail"], schema, b"\0\x12\x06\x0a\x01T\x12\x01X")), Unreadable::UnknownAny);
+    assert_eq!(reason(mask(&["e_mail"], schema, b"\0\x42\x01X")), Unreadable::Malformed);
+    let encoding = Some(Encoding { schema, prefix_bytes: 0, header_indexes: &[0] });
+    let masked = masker(&["e_mail"]).record(None, Some(Part { bytes: b"\x0a\x01X\x0a\x01X", encoding }), &[]);
+    assert_eq!(masked.unwrap().value.unwrap(), [&[0x0a, 24], pseudonym("X").as_bytes()].concat().repeat(2));
+}
+
+#[test]
+fn keys_and_headers_must_not_reveal_masked_values() {
+    let value = plain(br#"{"email":"ann@corp.test","id":42}"#);
+    let long = 42i64.to_be_bytes();
+    for key in [EMAIL.as_bytes(), b"user:ann@corp.test", b"42", b"\"42\"", &long] {
+        assert_eq!(masker(&["email", "id"]).record(plain(key), value, &[]), Err(MaskError::Revealed(Place::Key)));
+    }
+    let headers = [(&b"to"[..], Some(EMAIL.as_bytes())), (b"to", None), (b"other", Some(b"kept"))];
+    assert_eq!(masker(&["email"]).record(None, value, &headers), Err(MaskError::Revealed(Place::Header("to".into()))));
+    let masked = masker(&["email", "id", "@key", "@header.to"]).record(plain(&long), value, &headers).unwrap();
+    assert_eq!(masked.key.unwrap(), pseudonym("42").parse::<i64>().unwrap().to_be_bytes());
+    assert_eq!(masked.headers, [Some(pseudonym(EMAIL).into_bytes()), None, Some(b"kept".to_vec())]);
+}
+
+#[test]
+fn mistaken_options_are_errors() {
+    for option in ["", "a..b", "@header.", "@header.__value_schema_id"] {
+        assert!(Masker::new(&[option], SECRET).is_err(), "{option}");
+    }
+    assert!(Masker::new(&["a"], b"short").is_err());
+    let mut masker = masker(&["email", "emial", "@header.to"]);
+    masker.record(None, plain(br#"{"email":null}"#), &[]).unwrap();
+    assert_eq!(masker.finish(), Err(MaskError::Unmatched(vec!["emial".into(), "@header.to".into()])));
+}

@@ -1,0 +1,104 @@
+//! Visits the values of one key, value or header, and replaces the selected ones.
+
+use ottla_schema::json;
+use ottla_schema::rewrite::{Rewriter, Unreadable};
+
+use super::pseudonyms::{self, Pseudonyms};
+use super::selection::{Field, Selection};
+
+/// The most levels of JSON inside strings. Each may nest 100 deep, so this bounds the stack.
+const EMBEDDED_MAX: usize = 4;
+
+pub(super) struct Visitor<'a> {
+    /// `None` if values are only recorded.
+    pseudonyms: Option<&'a Pseudonyms>,
+    embedded: usize,
+    pub selection: Selection<'a>,
+    pub has_fields: bool,
+    /// The selected values. Numbers and UUIDs are also there as text.
+    pub originals: Vec<Vec<u8>>,
+}
+
+impl<'a> Visitor<'a> {
+    pub fn new(pseudonyms: &'a Pseudonyms, fields: &'a [Field], selects_all: bool) -> Visitor<'a> {
+        Visitor { pseudonyms: Some(pseudonyms), selection: Selection::new(fields, selects_all), ..Visitor::recording() }
+    }
+
+    /// Returns a visitor that collects all values in `originals`, without the cost of hashing them.
+    pub fn recording() -> Visitor<'a> {
+        let selection = Selection::new(&[], true);
+        Visitor { pseudonyms: None, embedded: 0, selection, has_fields: false, originals: Vec::new() }
+    }
+
+    /// Returns the masked JSON, or `None` if `bytes` are not a JSON object, array or string.
+    fn embedded_json(&mut self, bytes: &[u8]) -> Result<Option<Vec<u8>>, Unreadable> {
+        let Some(first @ (b'{' | b'[' | b'"')) = bytes.trim_ascii_start().first() else { return Ok(None) };
+        if self.embedded == EMBEDDED_MAX {
+            return Err(Unreadable::EmbeddedJson);
+        }
+        self.embedded += 1;
+        let masked = json::rewrite(bytes, self);
+        self.embedded -= 1;
+        let Err(Unreadable::NotJson(_)) = masked else { return masked.map(Some) };
+        if *first != b'"' && !self.is_selected() && self.selection.is_named_in(&String::from_utf8_lossy(bytes)) {
+            return Err(Unreadable::EmbeddedJson);
+        }
+        Ok(None)
+    }
+
+    fn remember(&mut self, value: &[u8]) {
+        // Empty values and zeros are not masked, so a key or header cannot reveal them.
+        if value != b"0" && value.iter().any(|byte| *byte != 0) {
+            self.originals.push(value.to_vec());
+        }
+    }
+}
+
+impl Rewriter for Visitor<'_> {
+    fn enter(&mut self, names: &[&str]) {
+        self.has_fields = true;
+        self.selection.enter(names);
+    }
+
+    fn leave(&mut self) {
+        self.selection.leave();
+    }
+
+    fn is_selected(&self) -> bool {
+        self.selection.is_selected()
+    }
+
+    fn string(&mut self, value: &[u8]) -> Result<Option<Vec<u8>>, Unreadable> {
+        let json = self.embedded_json(value)?;
+        if json.is_some() || !self.is_selected() {
+            return Ok(json.filter(|json| json != value));
+        }
+        self.remember(value);
+        Ok(self.pseudonyms.map(|pseudonyms| pseudonyms.text(value).into_bytes()))
+    }
+
+    fn bytes(&mut self, value: &[u8]) -> Result<Option<Vec<u8>>, Unreadable> {
+        let is_printable = |text: &str| text.chars().all(|letter| !letter.is_control() || letter.is_ascii_whitespace());
+        if self.is_selected() && !str::from_utf8(value).is_ok_and(is_printable) {
+            return Ok(Some(self.fixed(value)));
+        }
+        self.string(value)
+    }
+
+    fn fixed(&mut self, value: &[u8]) -> Vec<u8> {
+        self.remember(value);
+        if let Some(text) = pseudonyms::binary_as_text(value) {
+            self.remember(text.as_bytes());
+        }
+        self.pseudonyms.map_or_else(|| value.to_vec(), |pseudonyms| pseudonyms.binary(value))
+    }
+
+    fn number(&mut self, value: &str) -> String {
+        self.remember(value.as_bytes());
+        self.pseudonyms.map_or_else(|| value.to_owned(), |pseudonyms| pseudonyms.text(value.as_bytes()))
+    }
+
+    fn time(&mut self, nanos: i128) -> u32 {
+        self.pseudonyms.map_or(0, |pseudonyms| pseudonyms.time(nanos))
+    }
+}
