@@ -1,6 +1,7 @@
 //! The reasons why a copy fails. No message contains credentials or the content of a record.
 
 use super::limits::{PARTITIONS_MAX, SEED_BYTES_MAX};
+use super::mask::MaskError;
 use crate::words::bytes;
 use ottla_client::{Error, TopicPartition, codes};
 use std::path::PathBuf;
@@ -24,6 +25,10 @@ pub enum CopyError {
     SeedFull { topic: String },
     RecordTooLarge { partition: TopicPartition, offset: i64 },
     Registry { what: String, why: String },
+    Mask(MaskError),
+    MaskKey { path: PathBuf, cause: io::Error },
+    MaskRecord { partition: TopicPartition, offset: i64, cause: Box<MaskError> },
+    UnknownKeySchema { partition: TopicPartition, offset: i64 },
     NotEmpty { dir: PathBuf },
     Write { path: PathBuf, cause: io::Error },
 }
@@ -76,12 +81,11 @@ impl fmt::Display for CopyError {
             Self::Overtaken { partition, offset, log_start } => write!(
                 f,
                 "The records of {partition} from offset {offset} were deleted before they could be read, probably by \
-                 retention. The log now starts at {log_start}. Try again with a higher --rate, or with --last or --since"
+                 retention. The log now starts at {log_start}. Try a higher --rate, or use --last or --since"
             ),
-            Self::Truncated { partition, offset } => write!(
-                f,
-                "Offset {offset} of {partition} no longer exists, because the log was truncated during the copy. Try again"
-            ),
+            Self::Truncated { partition, offset } => {
+                write!(f, "Offset {offset} of {partition} no longer exists, because the log was truncated. Try again")
+            }
             Self::SourceTooLarge { stored_bytes } => write!(
                 f,
                 "The records take at least {} on the brokers, but a seed holds at most {limit} GiB. {COPY_LESS}",
@@ -95,6 +99,14 @@ impl fmt::Display for CopyError {
                 write!(f, "The record at offset {offset} of {partition} is too large for a seed's file")
             }
             Self::Registry { what, why } => write!(f, "Cannot read {what} from the schema registry: {why}"),
+            Self::Mask(cause) => write!(f, "{cause}"),
+            Self::MaskKey { path, cause } => write!(f, "Cannot read --mask-key-file {}: {cause}", path.display()),
+            Self::MaskRecord { partition, offset, cause } => write!(f, "At offset {offset} of {partition}, {cause}"),
+            Self::UnknownKeySchema { partition, offset } => write!(
+                f,
+                "At offset {offset} of {partition}, the key cannot be decoded for --mask: it seems to have a schema \
+                 id, which is not known. Use --schema-registry, or add --mask @key"
+            ),
             Self::NotEmpty { dir } => {
                 write!(f, "{} is not empty. --to must name a new or empty directory", dir.display())
             }

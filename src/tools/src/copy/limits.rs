@@ -7,5 +7,3 @@ pub const PARTITIONS_MAX: usize = 9_000;
 pub const OVERHEAD_BYTES: usize = 100;
 /// What the loader counts for each key and value, in addition to their bytes.
 pub const PREFIX_BYTES: usize = 5;
-/// How deeply a decoded value may nest. The loader allows 100 levels for the entire line.
-pub const DEPTH_MAX: usize = 90;

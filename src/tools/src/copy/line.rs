@@ -2,11 +2,11 @@
 //!
 //! Invariant: the loader restores the exact bytes of the key, the value and the header values.
 
-use super::limits::{DEPTH_MAX, OVERHEAD_BYTES, PREFIX_BYTES};
+use super::limits::{OVERHEAD_BYTES, PREFIX_BYTES};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ottla_client::consumer::TimestampType;
-use serde_json::Value;
+use ottla_schema::json;
 use std::io::{self, Write};
 
 pub struct Line<'a> {
@@ -40,11 +40,9 @@ impl Line<'_> {
         }
         for ((name, payload), decoded) in ["key", "value"].into_iter().zip(self.payloads).zip(&self.decoded) {
             field(name, payload, out)?;
-            // Parsing removes line breaks and repeated keys, which the loader would reject.
-            let decoded = decoded.as_deref().and_then(|json| serde_json::from_str::<Value>(json).ok());
-            if let Some(value) = decoded.filter(|value| depth(value) <= DEPTH_MAX) {
-                write!(out, r#","{name}_decoded":"#)?;
-                serde_json::to_writer(&mut *out, &value)?;
+            // A record of JSON Schema may have line breaks.
+            if let Some(json) = decoded.as_deref().and_then(|text| json::compact(text).ok()) {
+                write!(out, r#","{name}_decoded":{json}"#)?;
             }
         }
         for (index, (key, value)) in self.headers.iter().enumerate() {
@@ -68,14 +66,6 @@ fn field(name: &str, bytes: Option<&[u8]>, out: &mut Vec<u8>) -> io::Result<()> 
     out.extend(b"_base64\":\"");
     out.extend(STANDARD.encode(bytes).as_bytes());
     out.write_all(b"\"")
-}
-
-fn depth(value: &Value) -> usize {
-    match value {
-        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
-        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
-        _ => 0,
-    }
 }
 
 #[cfg(test)]

@@ -18,6 +18,8 @@ mod groups;
 mod last;
 mod limits;
 mod line;
+mod mask;
+mod masking;
 mod options;
 mod plan;
 mod progress;
@@ -36,6 +38,7 @@ use catalog::Catalog;
 use directory::Directory;
 use error::{CopyError, Result};
 use fetch::Fetcher;
+use masking::Masking;
 use ottla_base::ids::Uuid;
 use ottla_client::{Client, Error};
 use ottla_net::time::Instant;
@@ -72,7 +75,8 @@ async fn main(options: &Options) -> ottla_client::Result<u8> {
 
 async fn copy(options: &Options, progress: &Progress) -> Result<()> {
     let started = Instant::now();
-    let mut output = Output { dir: Directory::create(&options.to)?, records: 0, seed_bytes: 0 };
+    let mut output =
+        Output { masking: Masking::of(options)?, dir: Directory::create(&options.to)?, records: 0, seed_bytes: 0 };
     let (client, mut schemas) = connect(options).await?;
     let fetcher = Fetcher { client: &client, rate: options.rate, progress };
     let mut topics = plan::topics(&client, &options.topics).await?;
@@ -84,6 +88,7 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
     for topic in &mut topics {
         topic_entries += &copy_topic(&fetcher, topic, schemas.as_mut(), &mut output).await?;
     }
+    output.masking.as_ref().map_or(Ok(()), Masking::finish)?;
     groups::clamp(&mut groups, &topics);
     let versions = schemas.as_ref().map_or(Ok(Vec::new()), |it| catalog::in_load_order(&it.catalog.versions))?;
     let schema_entries = seed::schemas(&versions, &mut output.dir)?;
@@ -180,7 +185,7 @@ async fn copy_partition(
     let mut left = partition.slice.clone();
     while !left.is_empty() {
         let next = match fetcher.fetch(topic_id, partition, left.clone()).await {
-            // Before the first record, a later start leaves no hole. Failing would make a busy topic impossible to copy.
+            // Before the first record, a later start leaves no hole. A busy topic could not be copied otherwise.
             Err(CopyError::Overtaken { partition: name, offset, log_start })
                 if left == partition.slice && log_start < left.end =>
             {

@@ -63,7 +63,7 @@ impl Side {
 }
 
 impl Framing<'_> {
-    /// Whether this is probably a real schema id. Registries count up from 1 or 100,000, and 0 begins a small integer.
+    /// Whether this is probably a real schema id. Registries count up from 1 or 100,000.
     pub fn is_plausible(&self) -> bool {
         self.prefix_bytes == 0 || matches!(self.id, SchemaId::Number(1..1_000_000))
     }
@@ -74,7 +74,7 @@ fn split_id(bytes: &[u8]) -> Option<(SchemaId, &[u8])> {
         (0, rest) => {
             let (id, rest) = rest.split_first_chunk()?;
             let id = i32::from_be_bytes(*id);
-            (id >= 0).then_some((SchemaId::Number(id.into()), rest))
+            (id > 0).then_some((SchemaId::Number(id.into()), rest))
         }
         (1, rest) => rest.split_first_chunk().map(|(id, rest)| (SchemaId::Guid(Uuid::from_bytes(*id)), rest)),
         _ => None,

@@ -1,4 +1,4 @@
-//! Writes the schema files and the text of `seed.yaml`. The text has no address or time, so equal data gives equal files.
+//! Writes the schema files and the text of `seed.yaml`. Equal data gives equal files.
 
 use super::catalog::{Version, VersionKey};
 use super::directory::Directory;

@@ -4,6 +4,7 @@ use super::directory::{Directory, OpenFile};
 use super::error::{CopyError, Result};
 use super::limits::{FILE_BYTES_MAX, SEED_BYTES_MAX};
 use super::line::Line;
+use super::masking::Masking;
 use super::progress::note;
 use super::schemas::{Framing, Resolved, Side};
 use crate::console::schemas::Schema;
@@ -17,6 +18,7 @@ const ROLL_BYTES: usize = 64 << 20;
 
 /// The state that all topics share.
 pub struct Output {
+    pub masking: Option<Masking>,
     pub dir: Directory,
     pub records: usize,
     /// The size of all records, as the loader counts it.
@@ -37,7 +39,7 @@ pub struct Written {
     pub record_bytes_max: usize,
     /// The number of records that seem to have a schema which is not in the copy.
     pub without_schema: usize,
-    /// The number of records with a header name or a timestamp that Kafka's format does not allow.
+    /// The number of records with a header name that is not UTF-8.
     altered: usize,
 }
 
@@ -60,15 +62,19 @@ impl<'a> TopicWriter<'a> {
             is_schema_missing |= schema.is_none() && framing.is_plausible();
             Some((schema?, framing))
         });
-        let payloads = [record.fields.key, record.fields.value];
-        let headers = Vec::from_iter(record.fields.headers());
+        let mut payloads = [record.fields.key, record.fields.value];
+        let mut headers = Vec::from_iter(record.fields.headers());
+        let masked = self.output.masking.as_mut().map(|it| it.record(record, schemas, &headers)).transpose()?;
+        if let Some(masked) = &masked {
+            payloads = [masked.key.as_deref(), masked.value.as_deref()];
+            headers = headers.iter().zip(&masked.headers).map(|((name, _), value)| (*name, value.as_deref())).collect();
+        }
         self.written.without_schema += usize::from(is_schema_missing);
-        self.written.altered +=
-            usize::from(record.timestamp < -1 || headers.iter().any(|(key, _)| str::from_utf8(key).is_err()));
+        self.written.altered += usize::from(headers.iter().any(|(key, _)| str::from_utf8(key).is_err()));
         let line = Line {
             partition: record.partition.partition,
             offset: record.offset,
-            timestamp: record.timestamp.max(-1),
+            timestamp: record.timestamp,
             timestamp_type: record.timestamp_type,
             payloads,
             decoded: std::array::from_fn(|side| decode(schemas[side]?, payloads[side]?)),
@@ -107,8 +113,7 @@ impl<'a> TopicWriter<'a> {
         self.file.map_or(Ok(()), OpenFile::close)?;
         if self.written.altered > 0 {
             note(&format!(
-                "Topic {topic} has {} with a timestamp before 1970 or a header name that is not UTF-8. The copy has no \
-                 timestamp or a replacement character there.",
+                "Topic {topic} has {} with a header name that is not UTF-8. The invalid bytes were replaced.",
                 counted(self.written.altered, "record")
             ));
         }
