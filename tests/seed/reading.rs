@@ -94,6 +94,7 @@ fn a_record_has_bytes_headers_a_partition_and_a_time() {
         headers,
         partition: Some(1),
         timestamp_ms: Some(1000),
+        ..Record::default()
     };
     assert_eq!(loaded.declared.topics[0].records, [expected]);
     let warning = &loaded.warnings[0];
@@ -155,9 +156,25 @@ fn a_mistake_names_its_line() {
     let in_topic = |text: &str| format!("topics:\n- name: t\n  {text}\n");
     let in_record = |text: &str| in_topic(&format!("records:\n  - {text}"));
     let with_schema = |text: String| format!("{text}schemas:\n- subject: t-value\n  schema: {ORDER}\n");
+    let kept = |text: &str| in_topic(&format!("keep_offsets: true\n  {text}"));
+    let at = |offset: i64| format!("{{value: a, partition: 0, offset: {offset}}}");
+    let in_group = |text: &str| format!("topics: [{{name: t}}]\ngroups: [{{name: g, offsets: [{text}]}}]");
     let doubled = |level: i32| format!("a{level}: &a{level} [*a{0}, *a{0}]", level - 1);
     let bomb = format!("{{a0: &a0 {}, {}}}", "x".repeat(100_000), Vec::from_iter((1..20).map(doubled)).join(", "));
     for (seed, line, expected) in [
+        (in_topic("keep_offsets: yes"), 3, "allowed is true or false"),
+        (in_topic("offsets: []"), 3, "offsets needs `keep_offsets: true`"),
+        (in_topic("raw: true\n  value_subject: s"), 4, "needs a topic without `raw: true`"),
+        (in_record("{value: a, timestamp_type: LogAppendTime}"), 4, "needs `keep_offsets: true`"),
+        (kept("records: [{value: a, offset: 1}]"), 4, "partition and offset in every record"),
+        (kept(&format!("records: [{}, {}]", at(5), at(5))), 4, "at least 6"),
+        (kept(&format!("records: [{}, {}]", at(0), at(1 << 40))), 4, "below 1099511627776"),
+        (kept(&format!("offsets: [{{partition: 0, end: 5}}]\n  records: [{}]", at(5))), 5, "below 5"),
+        (kept("offsets: [{partition: 0, start: 5, end: 4}]"), 4, "from 5 to"),
+        (kept("offsets: [{partition: 0}, {partition: 0}]"), 4, "partition 0 is given twice"),
+        (in_group("{topic: u, partition: 0, offset: 0}"), 2, "a topic of this seed"),
+        (in_group("{topic: t, partition: 1, offset: 0}"), 2, "from 0 to 0"),
+        ("schemas:\n- {subject: s, version: 2, schema: x}".to_owned(), 2, "version needs the field id"),
         (in_topic("partitons: 3"), 3, "did you mean partitions?"),
         (in_topic("replication_factor: 1"), 3, "did you mean replicas?"),
         (in_topic("replicationFactor: 1"), 3, "did you mean replicas?"),
@@ -212,6 +229,26 @@ fn a_mistake_names_its_line() {
     let lines =
         [("s.yaml", &b"topics: [{name: t, records_file: r}]"[..]), ("r", &b"{\"value\":1}\n\n{\"vaule\":1}"[..])];
     assert!(said(&lines).starts_with("r, line 3: the field \"vaule\" is not known (did you mean value?)"));
+}
+
+#[test]
+fn json_lines_keep_every_character_and_ignore_decoded_fields() {
+    let text = String::from_iter(('\0'..'\u{3000}').chain("\u{feff}\u{ffff}😀\\u0041\"\\".chars()));
+    let deep = format!("{}\"]\"{}", "[".repeat(300), "]".repeat(300));
+    let first = format!(r#"{{"value_decoded":{deep},"key_decoded":1,"key":"","value":{}}}"#, serde_json::json!(text));
+    let second = br#"{ "key" : "null" , "value" : {"z": [1.50, {}, [], null], "key_decoded": -1e3} }"#;
+    let seed =
+        b"schemas: [{subject: t-value, schema: '\"int\"'}]\ntopics: [{name: t, raw: true, records_file: [a, b]}]";
+    let loaded = records(&[("s.yaml", seed), ("a", first.as_bytes()), ("b", second)]);
+    let expected = [
+        (payload(b""), payload(text.as_bytes())),
+        (payload(b"null"), payload(br#"{"z":[1.50,{},[],null],"key_decoded":-1e3}"#)),
+    ];
+    assert_eq!(Vec::from_iter(loaded.into_iter().map(|record| (record.key, record.value))), expected);
+    for (line, expected) in [(r#"{"value":1,"value":2}"#, "comes twice"), (r#"{"value":"\ud800"}"#, "not JSON")] {
+        let said = load(&[("s.yaml", seed), ("a", line.as_bytes())], |_| ()).unwrap_err();
+        assert!(said.starts_with("a, line 1: ") && said.contains(expected), "{said}");
+    }
 }
 
 fn described(loaded: &Loaded) -> Vec<String> {

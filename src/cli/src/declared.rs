@@ -1,6 +1,7 @@
 //! The options that declare topics, schemas and records, which a node, `ottla cluster` and `ottla run` share.
 
 use clap::Args;
+use ottla_broker::seed;
 use std::path::PathBuf;
 
 #[derive(Clone, Debug, Default, Args)]
@@ -15,6 +16,11 @@ pub struct Declared {
 }
 
 impl Declared {
+    /// Returns the seed that the option or its variable names.
+    pub fn seed_file(&self) -> Option<PathBuf> {
+        self.seed.clone().or_else(|| std::env::var_os(seed::VARIABLE).filter(|it| !it.is_empty()).map(PathBuf::from))
+    }
+
     /// Returns the options for a child process in the same working directory. The child inherits the variables.
     pub fn arguments(&self) -> Vec<String> {
         let topics = self.topics.iter().map(|topic| format!("--topic={topic}"));

@@ -411,12 +411,9 @@ impl Broker {
         if let Some(address) = admin_listener {
             command.arg(format!("--admin-listener={address}")).arg("--admin-file").arg(dir.join("admin"));
         }
-        if let Some(address) = arguments.registry.address() {
-            command
-                .arg(format!("--schema-registry={address}"))
-                .arg("--schema-registry-file")
-                .arg(dir.join("schema-registry"));
-        }
+        command.args(arguments.registry.address().map(|address| format!("--schema-registry={address}")));
+        // The seed can enable the registry too. Without a registry, the file is not written.
+        command.arg("--schema-registry-file").arg(dir.join("schema-registry"));
         let observations = Collector::new(arguments.nodes)?;
         let (reader, writer) = io::pipe()?;
         let (output, output_end) = follow(reader, log.as_ref().map(File::try_clone).transpose()?)?;

@@ -48,7 +48,8 @@ func (o Options) flags(id id, chaos chaos, registryPort string) []string {
 	if o.AsVersion != "" {
 		flags = append(flags, "--as-version="+o.AsVersion)
 	}
-	if o.SchemaRegistry {
+	// A registry that the seed has enabled keeps its port at a restart.
+	if o.SchemaRegistry || cmp.Or(registryPort, "0") != "0" {
 		flags = append(flags, "--schema-registry="+registryPort, "--schema-registry-file="+id.registryFile())
 	}
 	for _, topic := range strings.Fields(o.Topics) {

@@ -70,6 +70,7 @@ func serve(id id, settings Settings, log *output, adminPort string, words ...str
 	// Variables, not flags, so that an older binary starts too.
 	adminFile := filepath.Join(id.directory(), "admin")
 	p.cmd.Env = append(p.cmd.Env, "OTTLA_TEST_CONTROLS=1", "OTTLA_ADMIN_FILE="+adminFile, "OTTLA_UI="+ui)
+	p.cmd.Env = append(p.cmd.Env, "OTTLA_SCHEMA_REGISTRY_FILE="+id.registryFile())
 	if adminPort != "" {
 		p.cmd.Env = append(p.cmd.Env, "OTTLA_ADMIN_LISTENER="+adminPort)
 	}

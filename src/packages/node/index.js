@@ -159,16 +159,17 @@ function newDirectory() {
  */
 async function serve(words, id, settings, registryPort, adminListener) {
   const adminFile = join(tmpdir(), `ottla-${id}`, "admin");
+  const registryFile = join(tmpdir(), `ottla-${id}`, "schema-registry");
   // Variables, not flags, so that an older binary starts too.
   const variables = {
     OTTLA_TEST_CONTROLS: "1",
     OTTLA_ADMIN_FILE: adminFile,
+    OTTLA_SCHEMA_REGISTRY_FILE: registryFile, // The seed can enable the registry too.
     OTTLA_ADMIN_LISTENER: adminListener,
     OTTLA_UI: holdSeconds() ? "1" : process.env.OTTLA_UI,
   };
   const readyFile = join(tmpdir(), `ottla-${id}.ready`);
   const flags = ["--ephemeral", `--ephemeral-id=${id}`, "--stop-with-parent", `--ready-file=${readyFile}`];
-  const registryFile = join(tmpdir(), `ottla-${id}`, "schema-registry");
   if (registryPort) flags.push(`--schema-registry=${registryPort}`, `--schema-registry-file=${registryFile}`);
   const overrides = Object.entries(settings).map(([key, value]) => `--override=${key}=${value}`);
   const program = binary();
@@ -189,7 +190,7 @@ async function serve(words, id, settings, registryPort, adminListener) {
   // A killed broker would leave it behind, and the next start would seem ready at once.
   rmSync(readyFile);
   const adminUrls = existsSync(adminFile) ? readFileSync(adminFile, "utf8").trim().split(",") : [];
-  const schemaRegistryUrl = registryPort && readFileSync(registryFile, "utf8").trim();
+  const schemaRegistryUrl = existsSync(registryFile) ? readFileSync(registryFile, "utf8").trim() : "";
   return { address, adminUrls, schemaRegistryUrl, log, end };
 }
 

@@ -156,6 +156,7 @@ impl Registry {
             }
             Route::LookUp(subject) => response(register::look_up(state, request, &unaliased(&subject))),
             Route::Register(subject) => register::register(state, request, &unaliased(&subject)),
+            Route::Seed(subject) => register::seed(state, request, &subject),
             Route::Check(subject, version) => {
                 response(compatibility::check(state, request, &unaliased(&subject), version))
             }

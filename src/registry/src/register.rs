@@ -17,7 +17,7 @@ use crate::settings::IMPORT;
 use crate::state::State;
 use crate::version_property;
 use ottla_schema::{TEXT_BYTES_MAX, Work};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
 /// These fields are rejected, because Confluent's server would act on them. Unknown fields are ignored by both.
@@ -292,6 +292,39 @@ pub fn register(state: &State, request: &Request, subject: &str) -> Result<Decis
     });
     let records = [record(version, Some(stored))].into_iter().chain(replaced.map(|(older, _)| record(older, None)));
     Ok(Decision { records: context.into_iter().chain(records).collect(), reply: response.into() })
+}
+
+/// Imports a schema with its id, and with the optional fields `version`, `guid` and `deleted`. With `dryRun`, a schema
+/// that could be imported is reported as not found.
+///
+/// This needs no import mode, which brokers that start together would switch off for each other, and which a killed
+/// broker would leave on.
+pub fn seed(state: &State, request: &Request, subject: &str) -> Result<Decision> {
+    let body = request.body()?;
+    let is_set = |name: &str| body.get(name) == Some(&Value::Bool(true));
+    let sent = SchemaRequest::of(state, request, subject, true)?;
+    let mut submitted = SchemaRequest { normalization: Normalization::None, ..sent }.parse(state)?;
+    submitted.content.canonicalize_contract()?;
+    check_size(&submitted.content)?;
+    let guid = body.get("guid").and_then(|guid| guid.as_str()?.parse().ok());
+    submitted.content.stored_guid = guid.filter(|guid| *guid != submitted.content.guid());
+    let id = assign_id(state, &submitted)?;
+    let version = match state.versions(subject, true).rfind(|(_, stored)| stored.id == id) {
+        Some((version, _)) if submitted.version.is_none() => version,
+        _ => assign_version(state, subject, &submitted, true)?,
+    };
+    let response = json!({ "id": id, "version": version });
+    if state.at(subject, version).is_some_and(|stored| is_set("deleted") || !stored.is_deleted) {
+        return Ok(Decision::response(response));
+    }
+    state.check_writable(Some(subject))?;
+    let context = new_context(state, &submitted.content.context)?;
+    if is_set("dryRun") {
+        return Err(Code::SchemaNotFound.says("Schema not found"));
+    }
+    let stored = Some(Stored { id, content: Arc::new(submitted.content), is_deleted: is_set("deleted") });
+    let record = Record::Schema { subject: subject.to_owned(), version, stored };
+    Ok(Decision { records: context.into_iter().chain([record]).collect(), reply: response.into() })
 }
 
 /// Returns the record that a context needs before its first schema.

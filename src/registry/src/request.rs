@@ -13,6 +13,8 @@ use serde_json::{Map, Value};
 /// The maximum number of JSON values in a request body, because a parsed value takes far more memory than its text.
 /// This limits references, metadata and rules; the schema itself is a single string.
 const BODY_VALUES_MAX: usize = 50_000;
+/// The method of [`Route::Seed`]. HTTP allows no parentheses in a method, so this route is not part of the REST API.
+pub const SEED_METHOD: &str = "(SEED)";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Version {
@@ -54,6 +56,8 @@ pub enum Route {
     Version(String, Version, Aspect),
     LookUp(String),
     Register(String),
+    /// Imports a schema of a broker's seed.
+    Seed(String),
     Check(String, Option<Version>),
     Delete(String, Option<Version>),
     Config(Option<String>),
@@ -110,6 +114,7 @@ impl Request {
             | Route::Version(subject, ..)
             | Route::LookUp(subject)
             | Route::Register(subject)
+            | Route::Seed(subject)
             | Route::Check(subject, _)
             | Route::Delete(subject, _) => names::context_of(subject),
             Route::Config(scope)
@@ -181,7 +186,7 @@ impl Request {
             Route::SetConfig(None) | Route::DeleteConfig(None) | Route::SetMode(_) | Route::DeleteMode(_) => {
                 Some((Operation::AlterConfigs, Resource::Cluster))
             }
-            Route::DeleteContext(_) => Some((Operation::AlterConfigs, Resource::Cluster)),
+            Route::DeleteContext(_) | Route::Seed(_) => Some((Operation::AlterConfigs, Resource::Cluster)),
             _ => None,
         }
     }
@@ -251,6 +256,7 @@ fn route(method: &str, base: &str, segments: &[&str]) -> Result<Option<Route>> {
         ("DELETE", ["subjects", name]) => Route::Delete(named(name)?, None),
         ("GET", ["subjects", name, "versions"]) => Route::Versions(named(name)?),
         ("POST", ["subjects", name, "versions"]) => Route::Register(named(name)?),
+        (SEED_METHOD, ["subjects", name, "versions"]) => Route::Seed(named(name)?),
         ("DELETE", ["subjects", name, "versions", number]) => Route::Delete(named(name)?, Some(version(number)?)),
         ("GET", ["subjects", name, "versions", number, rest @ ..]) => {
             let aspect = match rest {

@@ -14,13 +14,18 @@ use std::path::Path;
 use tracing::warn;
 
 /// Reads and validates the declared topics, schemas and records, and logs the warnings. A controller-only node ignores
-/// the declarations.
-pub(super) fn load(options: &Options, config: &NodeConfig) -> Result<Declared, StartError> {
+/// the declarations. If the seed enables the schema registry and `options` has no address for it, one is added.
+pub(super) fn load(options: &mut Options, config: &NodeConfig) -> Result<Declared, StartError> {
     if !config.roles.broker {
         return Ok(Declared::default());
     }
     let Loaded { declared, warnings } = read(options, config, is_alone(config).then_some(1))?;
     warnings.iter().for_each(|warning| warn!("{warning}"));
+    if declared.enables_registry {
+        // `ottla run` and the test packages set the ephemeral id, and their brokers run side by side.
+        let uses_free_ports = options.port == Some(0) || options.ephemeral_id.is_some();
+        options.schema_registry.get_or_insert_with(|| seed::registry_port(uses_free_ports));
+    }
     Ok(declared)
 }
 
@@ -59,5 +64,5 @@ fn read(options: &Options, config: &BrokerConfig, brokers: Option<i16>) -> Resul
         registry: options.schema_registry.as_ref().map(|_| level.unwrap_or_default()),
         now_ms: options.clock.clone().unwrap_or_default().now().wall_ms,
     };
-    seed::load(&sources).map_err(failed)
+    seed::load_with_level(&sources, level.unwrap_or_default()).map_err(failed)
 }

@@ -149,7 +149,7 @@ fn boot(
 }
 
 fn start_with(
-    options: Options,
+    mut options: Options,
     pod: Option<&Pod>,
     mut config: NodeConfig,
     ephemeral: Option<PathBuf>,
@@ -162,7 +162,7 @@ fn start_with(
     if let Some(release) = options.as_version {
         info!(target: "kafka.server.KafkaRaftServer", "Clients get the APIs and versions of Kafka {}", release.name);
     }
-    let declared = declared::load(&options, &config)?;
+    let declared = declared::load(&mut options, &config)?;
     let security = Arc::new(Security::new(&config, &options.environment).map_err(failed)?);
     let store = remote_store(&config, &options.environment).map_err(failed)?;
     let remote = store.as_ref().map(|_| remote_runtime(&options)).transpose()?;

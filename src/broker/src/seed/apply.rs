@@ -4,14 +4,17 @@
 //! and the others wait until it has removed its [`SeedingMarker`]. Brokers keep replicating while their clients wait,
 //! so two brokers cannot deadlock.
 
+use super::commit::commit;
 use super::failure::Failure;
 use super::register::register;
+use super::restore::{Filled, restore};
 use super::write::{Progress, Writer, progress};
 use crate::node::Node;
 use crate::node::declared::{Declared, Topic};
 use crate::time::{self, Instant};
 use ottla_base::config::table::SEEDING;
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_metadata::requests::{
     AlterConfigOp, CreatableTopic, CreateTopics, IncrementalAlterConfigs, OpType, Request, Response,
 };
@@ -98,7 +101,7 @@ async fn in_background(node: Arc<Node>, declared: Arc<Declared>) {
 /// Registers the declared schemas, creates the declared topics that are missing, and writes the records of all of them.
 ///
 /// One node calls this for the cluster, while client requests are blocked. The declared topics must already be empty or
-/// deleted on every node.
+/// deleted on every node, and those with fixed offsets must be deleted.
 pub async fn after_reset(node: &Arc<Node>) -> Result<(), Failure> {
     let Some(declared) = node.seeding.declared.get() else { return Ok(()) };
     let image = node.metadata.image_full();
@@ -131,6 +134,8 @@ struct SeedingMarker {
     producer_id: i64,
     /// The [`checksum`] of the declaration that is being written.
     checksum: Option<i64>,
+    /// The default timestamp in a topic with `keep_offsets`, where a resumed load must build the same batches.
+    started_ms: Option<i64>,
 }
 
 impl SeedingMarker {
@@ -142,6 +147,7 @@ impl SeedingMarker {
             broker_epoch: next()?,
             producer_id: next()?,
             checksum: next(),
+            started_ms: next(),
         })
     }
 }
@@ -149,7 +155,7 @@ impl SeedingMarker {
 impl fmt::Display for SeedingMarker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}:{}", self.broker, self.broker_epoch, self.producer_id)?;
-        self.checksum.map_or(Ok(()), |checksum| write!(f, ":{checksum}"))
+        self.checksum.iter().chain(&self.started_ms).try_for_each(|number| write!(f, ":{number}"))
     }
 }
 
@@ -158,7 +164,13 @@ impl fmt::Display for SeedingMarker {
 fn checksum(topic: &Topic) -> i64 {
     let settings = format!("{:?} {:?}", topic.partitions, Vec::from_iter(&topic.config));
     let mut sum = crc32c::crc32c(settings.as_bytes());
+    if let Some(logs) = &topic.kept_offsets {
+        sum = crc32c::crc32c_append(sum, format!("{logs:?}").as_bytes());
+    }
     for record in &topic.records {
+        if let Some(offset) = record.offset {
+            sum = crc32c::crc32c_append(sum, &offset.to_be_bytes());
+        }
         sum = crc32c::crc32c_append(sum, &record.partition.unwrap_or(-1).to_be_bytes());
         for payload in [&record.key, &record.value] {
             let length = payload.as_ref().map_or(-1, |it| it.bytes.len() as i64);
@@ -172,7 +184,7 @@ fn checksum(topic: &Topic) -> i64 {
 /// Returns whether the topic exists and has its declared records. If this node declares no records, it does not wait
 /// for those that another node is writing.
 fn is_complete(image: &MetadataImage, topic: &Topic) -> bool {
-    image.topic(&topic.name).is_some() && (topic.records.is_empty() || SeedingMarker::of(image, &topic.name).is_none())
+    image.topic(&topic.name).is_some() && (!topic.has_content() || SeedingMarker::of(image, &topic.name).is_none())
 }
 
 /// A failure's text without the period that the controller's messages end with.
@@ -209,7 +221,9 @@ fn log_differences(image: &MetadataImage, declared: &Topic) {
              the topic or its declaration, so that they match.",
             differences.join(", ")
         );
-    } else if !declared.records.is_empty() {
+    } else if !declared.groups.is_empty() {
+        info!("{place}: {name} exists, so no records are written to it, and no offsets of groups are committed");
+    } else if declared.has_content() {
         info!("{place}: {name} exists, so no records are written to it");
     }
 }
@@ -232,6 +246,7 @@ impl<'a> Run<'a> {
         let config = &self.node.config;
         let default = config.topics.default_replication_factor;
         let replicas = self.topics.iter().map(|topic| topic.replicas.map_or(default, i32::from));
+        let replicas = replicas.chain(self.topics.iter().filter_map(|topic| self.replicas_for_groups(topic)));
         let Some(replicas) = replicas.chain(self.replicas_for_schemas()).max() else { return 0 };
         let voters = config.quorum.voters.len().max(config.quorum.bootstrap_servers.len());
         usize::try_from(replicas).unwrap_or(0).max(if config.roles.controller { voters } else { 0 })
@@ -244,6 +259,25 @@ impl<'a> Run<'a> {
         (is_missing && !self.declared.schemas.is_empty()).then_some(replicas)
     }
 
+    /// Returns the replication factor of the offsets topic, if that still has to be created for the groups of `topic`.
+    fn replicas_for_groups(&self, topic: &Topic) -> Option<i32> {
+        let is_missing = self.node.metadata.image().topic(CONSUMER_OFFSETS_TOPIC).is_none();
+        let replicas = self.node.config.groups.offsets_topic_replication_factor.into();
+        (is_missing && !topic.groups.is_empty()).then_some(replicas)
+    }
+
+    /// Returns why a topic could not be filled if it were created now.
+    fn filling_failure(&self, topic: &Topic) -> Option<Failure> {
+        let Topic { name, place, .. } = topic;
+        if topic.kept_offsets.is_some() && self.node.controller.is_kafka() {
+            let why = format!("{place}: {name} cannot have keep_offsets while the controllers run Apache Kafka");
+            return Some(Failure::Rejected(why));
+        }
+        let replicas = self.replicas_for_groups(topic).filter(|it| *it as usize > alive_brokers(self.node))?;
+        let why = format!("the groups of {name} need {replicas} brokers, by offsets.topic.replication.factor");
+        Some(Failure::TooFewBrokers(why))
+    }
+
     async fn attempt(&mut self) -> Result<(), Failure> {
         let image = self.node.metadata.image_full();
         self.topics.retain(|topic| !is_complete(&image, topic));
@@ -252,7 +286,7 @@ impl<'a> Run<'a> {
         let mut creatable = Vec::new();
         let mut postponed = None;
         for (topic, error) in self.create(&missing, Creation::ValidateOnly).await? {
-            match creation_failure(topic, &error) {
+            match creation_failure(topic, &error).or_else(|| self.filling_failure(topic)) {
                 None => creatable.push(topic),
                 Some(Failure::Rejected(why)) if topic.is_optional => {
                     warn!("{}. The topic is skipped. Fix its entry in KAFKA_CREATE_TOPICS.", clause(&why));
@@ -304,16 +338,19 @@ impl<'a> Run<'a> {
                 self.remove_markers(&[topic]).await?;
                 continue;
             }
-            match progress(self.node, topic, mark.producer_id).await {
+            let progress = match declared.kept_offsets {
+                // The leaders skip the batches that they have.
+                Some(_) => Some(Progress::Written(Vec::new())),
+                None => progress(self.node, topic, mark.producer_id).await,
+            };
+            match progress {
                 None => return Err(Failure::Unavailable(format!("{what}, and one of its leaders does not respond"))),
-                Some(Progress::Unknown) => {
-                    warn!("{what}. The rest is not written, because clients may have written to the topic. {RESEED}");
-                }
+                Some(Progress::Unknown) => warn_of_clients(declared),
                 Some(Progress::Written(counts)) => {
                     info!("{what}. Writing the rest");
                     let writer =
                         Writer { node: self.node, producer_id: mark.producer_id, schema_ids: &self.schema_ids };
-                    writer.write_after(declared, topic, &counts).await?;
+                    fill(writer, declared, topic, &counts, mark.started_ms).await?;
                 }
             }
             self.remove_markers(&[topic]).await?;
@@ -325,14 +362,15 @@ impl<'a> Run<'a> {
         if topics.is_empty() {
             return Ok(());
         }
-        let has_records = topics.iter().any(|topic| !topic.records.is_empty());
-        let writer = if has_records { Some(self.writer().await?) } else { None };
+        let has_content = topics.iter().any(|topic| topic.has_content());
+        let writer = if has_content { Some(self.writer().await?) } else { None };
         // Apache Kafka's controllers reject unknown topic settings.
         let mark = writer.filter(|_| !self.node.controller.is_kafka()).map(|writer| SeedingMarker {
             broker: self.node.id,
             broker_epoch: self.node.controller.broker_epoch(),
             producer_id: writer.producer_id,
             checksum: None,
+            started_ms: Some(self.node.data_time().wall_ms),
         });
         let results = self.create(topics, Creation::Create(mark)).await?;
         self.catch_up().await?;
@@ -343,12 +381,12 @@ impl<'a> Run<'a> {
                 return Err(failure);
             }
             let Some(topic) = image.topic(&declared.name).filter(|_| !error.is_failure()) else { continue };
-            if let Some(writer) = writer.filter(|_| !declared.records.is_empty()) {
+            if let Some(writer) = writer.filter(|_| declared.has_content()) {
                 // Another node may have filled the topic while this one was disconnected.
                 if SeedingMarker::of(&image, &declared.name).map(|it| it.producer_id) != mark.map(|it| it.producer_id) {
                     continue;
                 }
-                writer.write(declared, topic).await?;
+                fill(writer, declared, topic, &[], mark.and_then(|mark| mark.started_ms)).await?;
                 filled.push(topic);
             }
             info!("The declared topic {} is created, with {} records", declared.name, declared.records.len());
@@ -395,7 +433,7 @@ impl<'a> Run<'a> {
         let mut topic = self.node.creatable_topic(&declared.name);
         topic.replication_factor = declared.replicas.unwrap_or(topic.replication_factor);
         topic.configs = declared.config.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
-        if !declared.records.is_empty() {
+        if declared.has_content() {
             // The records were checked against this broker's default, and the controller may have another.
             topic.num_partitions = self.node.config.topics.num_partitions;
             if let Creation::Create(Some(mark)) = creation {
@@ -438,6 +476,31 @@ impl<'a> Run<'a> {
             _ => Err(Failure::Unavailable("this node does not get the new metadata".to_owned())),
         }
     }
+}
+
+/// Writes a topic's records after the first `counts` of each partition, and then commits the offsets of its groups.
+async fn fill(
+    writer: Writer<'_>,
+    declared: &Topic,
+    topic: &TopicImage,
+    counts: &[usize],
+    started_ms: Option<i64>,
+) -> Result<(), Failure> {
+    let now_ms = started_ms.unwrap_or_else(|| writer.node.data_time().wall_ms);
+    if declared.kept_offsets.is_none() {
+        writer.write_after(declared, topic, counts).await?;
+    } else if Box::pin(restore(writer, declared, topic, now_ms)).await? == Filled::Partly {
+        warn_of_clients(declared);
+        return Ok(());
+    }
+    Box::pin(commit(writer.node, declared)).await
+}
+
+fn warn_of_clients(Topic { name, place, .. }: &Topic) {
+    warn!(
+        "{place}: {name} has only some of its records. The rest is not written, because clients may have written to \
+         the topic. {RESEED}"
+    );
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -4,6 +4,7 @@ use super::error::{LoadError, SchemaError};
 use crate::node::declared::Schema;
 use ottla_registry::call::{Call, Reply};
 use ottla_registry::machine::Registry;
+use ottla_registry::request::SEED_METHOD;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
@@ -45,12 +46,27 @@ pub fn submit(purpose: Purpose, schema: &Schema, earlier: &[Option<Registered>])
     });
     let references = references.collect::<Option<Value>>()?;
     let subject = encoded(&schema.subject);
+    let mut body = json!({
+        "schemaType": schema.schema_type,
+        "schema": schema.text,
+        "references": references,
+        "metadata": schema.metadata,
+        "ruleSet": schema.rule_set,
+    });
+    if let Some(import) = schema.import {
+        body["id"] = import.id.into();
+        body["version"] = import.version.into();
+        body["guid"] = import.guid.map(|guid| guid.to_string()).into();
+        body["deleted"] = import.is_deleted.into();
+        body["dryRun"] = (!matches!(purpose, Purpose::Register)).into();
+        let target = format!("/subjects/{subject}/versions");
+        return Some(Call { method: SEED_METHOD.to_owned(), target, body: body.to_string().into() });
+    }
     let target = match purpose {
         Purpose::LookUp => format!("/subjects/{subject}"),
         Purpose::CheckCompatibility => format!("/compatibility/subjects/{subject}/versions?verbose=true"),
         Purpose::Register => format!("/subjects/{subject}/versions"),
     };
-    let body = json!({ "schemaType": schema.schema_type, "schema": schema.text, "references": references });
     Some(Call { method: "POST".to_owned(), target, body: body.to_string().into() })
 }
 

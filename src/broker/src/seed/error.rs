@@ -13,6 +13,14 @@ use thiserror::Error;
 pub enum LoadError {
     #[error("the seed {} cannot be read: {source}", path.display())]
     Unreadable { path: PathBuf, source: io::Error },
+    #[error("the seed {} is a directory: name the file in it, {}", path.display(), file.display())]
+    Directory { path: PathBuf, file: PathBuf },
+    #[error(
+        "the seed cannot be read: the directory {} has no seed.yaml. If `ottla copy` wrote it, the copy is incomplete: \
+         copy again into an empty directory",
+        dir.display()
+    )]
+    NotInDirectory { dir: PathBuf },
     /// `place` is a file and a line, a command-line option, or an entry of a variable.
     #[error("{place}: {cause}")]
     Invalid { place: String, cause: Cause },
@@ -87,6 +95,8 @@ pub enum FieldError {
     Unknown { name: String, hint: String, parent: &'static str, allowed: String },
     #[error("the field {name} is missing")]
     Missing { name: String },
+    #[error("{name} needs {needed}")]
+    Needs { name: &'static str, needed: &'static str },
     #[error("{name} is given twice")]
     Duplicate { name: String },
     #[error("{name} is {value}; allowed is {allowed}")]
@@ -119,7 +129,10 @@ pub enum TopicError {
 /// A schema cannot be registered, or a topic cannot use it.
 #[derive(Debug, Error)]
 pub enum SchemaError {
-    #[error("schemas need the schema registry: add --schema-registry PORT, or set OTTLA_SCHEMA_REGISTRY")]
+    #[error(
+        "schemas need the schema registry: add --schema-registry PORT, or set OTTLA_SCHEMA_REGISTRY, or add \
+         `schema_registry: true` to the seed"
+    )]
     NoRegistry,
     #[error("a schema needs either the field schema or the field file")]
     NotOneSource,

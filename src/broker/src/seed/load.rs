@@ -1,10 +1,11 @@
 //! Reads and validates the declarations in `--topic`, the seed file and `KAFKA_CREATE_TOPICS`. It changes nothing.
 
 use super::error::{LoadError, SchemaError, TopicError};
+use super::offsets::KeptOffsets;
 use super::records::Records;
 use super::schemas::Schemas;
-use super::yaml::{self, Value};
-use super::{text, topics};
+use super::yaml::{self, Kind, Value};
+use super::{groups, text, topics};
 use crate::node::declared::{Declared, Topic};
 use ottla_base::config::{BrokerConfig, TopicSettings};
 use ottla_registry::settings::CompatibilityLevel;
@@ -14,6 +15,9 @@ use std::path::Path;
 pub const VARIABLE: &str = "OTTLA_SEED_FILE";
 pub const TOPICS_VARIABLE: &str = "KAFKA_CREATE_TOPICS";
 pub const SEPARATOR_VARIABLE: &str = "KAFKA_CREATE_TOPICS_SEPARATOR";
+const FIELDS: [&str; 4] = ["topics", "schemas", "groups", "schema_registry"];
+/// The name of the seed in a directory that `ottla copy` writes.
+const COPY_FILE: &str = "seed.yaml";
 
 #[derive(Debug)]
 pub struct Sources<'a> {
@@ -26,7 +30,7 @@ pub struct Sources<'a> {
     pub config: &'a BrokerConfig,
     /// The number of brokers, if no more are expected to join.
     pub brokers: Option<i16>,
-    /// The default compatibility level of the schema registry, if the node has a registry.
+    /// The default compatibility level of the schema registry, if the node's options enable a registry.
     pub registry: Option<CompatibilityLevel>,
     pub now_ms: i64,
 }
@@ -39,6 +43,11 @@ pub struct Loaded {
 
 /// Reads and validates all declarations.
 pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
+    load_with_level(sources, sources.registry.unwrap_or_default())
+}
+
+/// As [`load`]. `level` is the default compatibility level, also of a registry that only the seed enables.
+pub fn load_with_level(sources: &Sources<'_>, level: CompatibilityLevel) -> Result<Loaded, LoadError> {
     let mut option_topics: Vec<Topic> = Vec::new();
     for text in sources.topics {
         let topic = topics::from_option(text, format!("--topic {text}"))?;
@@ -49,7 +58,7 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
     }
     let mut loader = Loader { sources, loaded: Loaded::default(), option_topics, names: BTreeMap::new(), bytes: 0 };
     if let Some(path) = sources.seed {
-        loader.seed(path)?;
+        loader.seed(path, level)?;
     }
     for topic in std::mem::take(&mut loader.option_topics) {
         loader.check(&topic)?;
@@ -66,6 +75,34 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
     Ok(loader.loaded)
 }
 
+/// Returns whether a seed has `schema_registry: true`, without reading its other files. [`load`] reports errors.
+pub fn enables_registry(path: &Path) -> bool {
+    let read = || {
+        let file = text::read(path, None).ok().filter(|file| file.text.contains("schema_registry"))?;
+        yaml::parse(&file).ok()?.fields("a seed", &FIELDS).ok()?.flag("schema_registry").ok()
+    };
+    read().unwrap_or(false)
+}
+
+/// Returns the port of a schema registry that only the seed enables: Confluent's default, or any free port.
+pub fn registry_port(uses_free_ports: bool) -> String {
+    if uses_free_ports { "0" } else { "8081" }.to_owned()
+}
+
+/// Explains the usual mistakes with the directory of a copy.
+fn check_path(path: &Path) -> Result<(), LoadError> {
+    let file = path.join(COPY_FILE);
+    let is_missing = path.ends_with(COPY_FILE) && path.try_exists().is_ok_and(|exists| !exists);
+    let dir = if is_missing { path.parent().unwrap_or(path) } else { path };
+    if !dir.is_dir() {
+        Ok(())
+    } else if file.try_exists().unwrap_or(true) {
+        Err(LoadError::Directory { path: path.to_owned(), file })
+    } else {
+        Err(LoadError::NotInDirectory { dir: dir.to_owned() })
+    }
+}
+
 struct Loader<'a> {
     sources: &'a Sources<'a>,
     loaded: Loaded,
@@ -78,7 +115,8 @@ struct Loader<'a> {
 }
 
 impl Loader<'_> {
-    fn seed(&mut self, path: &Path) -> Result<(), LoadError> {
+    fn seed(&mut self, path: &Path, level: CompatibilityLevel) -> Result<(), LoadError> {
+        check_path(path)?;
         let root = yaml::parse(&text::read(path, None)?)?;
         if root.is_null() {
             self.loaded.warnings.push(format!(
@@ -87,17 +125,21 @@ impl Loader<'_> {
             ));
             return Ok(());
         }
-        let fields = root.fields("a seed", &["topics", "schemas"])?;
+        let fields = root.fields("a seed", &FIELDS)?;
+        self.loaded.declared.enables_registry = fields.flag("schema_registry")?;
         let dir = path.parent().unwrap_or(Path::new(""));
-        let mut schemas = Schemas::new(self.sources.registry.unwrap_or_default());
+        let mut schemas = Schemas::new(level);
         for schema in fields.items("schemas")? {
-            if self.sources.registry.is_none() {
+            if self.sources.registry.is_none() && !self.loaded.declared.enables_registry {
                 return Err(schema.place.error(SchemaError::NoRegistry));
             }
             schemas.add(schema, dir)?;
         }
         for topic in fields.items("topics")? {
             self.add_seed_topic(topic, &mut schemas, dir)?;
+        }
+        for group in fields.items("groups")? {
+            groups::add(group, &mut self.loaded.declared.topics, self.sources.config)?;
         }
         self.loaded.declared.schemas = schemas.declared;
         Ok(())
@@ -110,9 +152,11 @@ impl Loader<'_> {
             topics::merge(&mut topic, self.option_topics.remove(at))?;
         }
         let settings = self.check(&topic)?;
+        let partitions = topic.partitions.unwrap_or(self.sources.config.topics.num_partitions);
         let mut records = Records {
             settings: &settings,
-            partitions: topic.partitions.unwrap_or(self.sources.config.topics.num_partitions),
+            partitions,
+            kept_offsets: KeptOffsets::of(fields, partitions)?,
             key_schema: schemas.encoder(&topic.name, fields, "key")?,
             value_schema: schemas.encoder(&topic.name, fields, "value")?,
             now_ms: self.sources.now_ms,
@@ -121,7 +165,12 @@ impl Loader<'_> {
             expired: None,
         };
         fields.items("records")?.iter().try_for_each(|record| records.add(record))?;
-        if let Some(path) = fields.get("records_file") {
+        let paths = match fields.get("records_file") {
+            Some(Value { kind: Kind::List(paths), .. }) => &paths[..],
+            Some(path) => std::slice::from_ref(path),
+            None => &[],
+        };
+        for path in paths {
             records.add_file(&text::read(&dir.join(path.text("records_file")?), Some(&path.place))?)?;
         }
         self.loaded.warnings.extend(records.expired.map(|place| {
@@ -133,6 +182,8 @@ impl Loader<'_> {
             )
         }));
         topic.records = records.records;
+        topic.records.shrink_to_fit();
+        topic.kept_offsets = records.kept_offsets.map(KeptOffsets::into_ranges);
         self.loaded.declared.topics.push(topic);
         Ok(())
     }

@@ -1,21 +1,26 @@
 //! Declared state: the topics, schemas and records of `--topic`, `KAFKA_CREATE_TOPICS` and `--seed`.
 //!
-//! [`load`] reads and validates everything before the node touches a directory: `text` decodes a file, `yaml` parses
-//! it, and `schemas`, `topics` and `records` interpret it. `apply` creates what is missing, using `register` and
-//! `write`.
+//! [`load`] reads and validates everything before the node touches a directory: `text` decodes a file, `yaml` or
+//! `json_line` parses it, and `schemas`, `topics`, `records`, `offsets` and `groups` interpret it. `apply` creates what
+//! is missing, using `register` for schemas, `write` or `restore` for records, and `commit` for groups.
 //!
 //! Invariants
 //! - Startup deletes nothing, and never changes a complete topic. The node that creates a topic writes its records.
-//! - A topic has a marker in its configuration from its creation until all its records are written. If its writer is
-//!   gone and no client has written to it, the next startup writes the remaining records.
+//! - A topic has a marker in its configuration from its creation until its records and its groups' offsets are written.
+//!   If its writer is gone and no client has written to it, the next startup writes the rest.
 
 mod apply;
 mod calls;
+mod commit;
 pub mod error;
 mod failure;
+mod groups;
+mod json_line;
 mod load;
+mod offsets;
 mod records;
 mod register;
+mod restore;
 mod schemas;
 mod text;
 mod topics;
@@ -24,4 +29,7 @@ mod yaml;
 
 pub use apply::{after_reset, at_start};
 pub use failure::Failure;
-pub use load::{Loaded, SEPARATOR_VARIABLE, Sources, TOPICS_VARIABLE, VARIABLE, load};
+pub use load::{
+    Loaded, SEPARATOR_VARIABLE, Sources, TOPICS_VARIABLE, VARIABLE, enables_registry, load, load_with_level,
+    registry_port,
+};

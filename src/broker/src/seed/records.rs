@@ -1,6 +1,8 @@
 //! Reads and encodes the records of a declared topic, and validates them as the leader will.
 
 use super::error::{FieldError, LoadError, RecordError};
+use super::json_line;
+use super::offsets::KeptOffsets;
 use super::schemas::Encoder;
 use super::text::{File, Place};
 use super::yaml::{self, Fields, Kind, Value, json_string};
@@ -10,11 +12,28 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use chrono::DateTime;
 use ottla_base::config::TopicSettings;
 use ottla_base::config::topic::TimestampType;
-use ottla_record::batch::{self, BatchBuilder};
+use ottla_record::batch::{self, BatchBuilder, NO_TIMESTAMP};
 
-/// The allowed fields of a record. `topic` and `offset` are accepted and ignored, so that an export can be loaded.
-const FIELDS: [&str; 9] =
-    ["key", "value", "key_base64", "value_base64", "headers", "partition", "timestamp", "topic", "offset"];
+/// The allowed fields of a record. `topic` is ignored, so that an export can be loaded, and so is `offset` unless the
+/// topic has `keep_offsets`.
+const FIELDS: [&str; 12] = [
+    "key",
+    "value",
+    "key_base64",
+    "value_base64",
+    "headers",
+    "partition",
+    "timestamp",
+    "timestamp_type",
+    "topic",
+    "offset",
+    "key_decoded",
+    "value_decoded",
+];
+/// The fields that a copy has only for human readers.
+const DECODED_FIELDS: [&str; 2] = ["key_decoded", "value_decoded"];
+/// With `keep_offsets`, a record of this size is accepted in any topic, because its source may have compressed it.
+const KEPT_RECORD_BYTES_MAX: usize = 64 << 20;
 /// The memory limit for the records of all topics.
 const BYTES_MAX: usize = 1 << 30;
 /// The prefix of Confluent's wire format: a zero byte and the schema id.
@@ -27,6 +46,7 @@ pub const OVERHEAD_BYTES: usize = 100;
 pub struct Records<'a> {
     pub settings: &'a TopicSettings,
     pub partitions: i32,
+    pub kept_offsets: Option<KeptOffsets>,
     pub key_schema: Option<Encoder>,
     pub value_schema: Option<Encoder>,
     pub now_ms: i64,
@@ -47,7 +67,7 @@ impl Records<'_> {
             // Concatenated files may have a byte order mark in the middle.
             let line = line.trim_start_matches('\u{feff}').trim_end();
             if !line.is_empty() {
-                self.add(&yaml::parse_json(line, &file.start.plus_lines(lines))?)?;
+                self.add(&json_line::parse(line, &file.start.plus_lines(lines), &DECODED_FIELDS)?)?;
             }
         }
         Ok(())
@@ -58,16 +78,32 @@ impl Records<'_> {
         if fields.given("value").is_none() && fields.given("value_base64").is_none() {
             return Err(fields.place.error(RecordError::MissingValue));
         }
-        let record = Record {
+        let partition = fields.get("partition").map(|it| it.number("partition", 0, self.partitions - 1)).transpose()?;
+        let mut record = Record {
             key: payload(fields, ["key", "key_base64"], self.key_schema.as_ref())?,
             value: payload(fields, ["value", "value_base64"], self.value_schema.as_ref())?,
             headers: fields.get("headers").map_or(Ok(Vec::new()), headers)?,
-            partition: fields.get("partition").map(|it| it.number("partition", 0, self.partitions - 1)).transpose()?,
+            partition,
+            offset: self.kept_offsets.as_mut().map(|kept| kept.add(fields, partition)).transpose()?,
+            is_log_append_time: self.is_log_append_time(fields)?,
             timestamp_ms: fields.get("timestamp").map(|it| self.timestamp(it)).transpose()?,
         };
         self.check(&record).map_err(|why| fields.place.error(why))?;
+        record.headers.shrink_to_fit();
         self.records.push(record);
         Ok(())
+    }
+
+    fn is_log_append_time(&self, fields: Fields<'_>) -> Result<bool, LoadError> {
+        let Some(value) = fields.get("timestamp_type") else { return Ok(false) };
+        if self.kept_offsets.is_none() {
+            fields.reject(&["timestamp_type"], "`keep_offsets: true` in its topic")?;
+        }
+        match value.scalar() {
+            Some("CreateTime") => Ok(false),
+            Some("LogAppendTime") => Ok(true),
+            _ => Err(value.invalid("timestamp_type", "CreateTime or LogAppendTime")),
+        }
     }
 
     fn timestamp(&mut self, value: &Value) -> Result<i64, LoadError> {
@@ -79,9 +115,10 @@ impl Records<'_> {
         };
         let ms = value.scalar().and_then(|text| text.parse::<i64>().ok().or_else(|| as_time(text)));
         let allowed = "milliseconds since 1970, or a time with its zone, such as 2026-03-01T12:00:00Z";
-        let ms = ms.filter(|ms| *ms >= 0).ok_or_else(|| value.invalid("timestamp", allowed))?;
+        let is_kept = self.kept_offsets.is_some();
+        let ms = ms.filter(|ms| is_kept || *ms >= NO_TIMESTAMP).ok_or_else(|| value.invalid("timestamp", allowed))?;
         let settings = self.settings;
-        if settings.message_timestamp_type == TimestampType::LogAppendTime {
+        if ms < 0 || !is_kept && settings.message_timestamp_type == TimestampType::LogAppendTime {
             return Ok(ms);
         }
         let age_ms = self.now_ms - ms;
@@ -89,7 +126,7 @@ impl Records<'_> {
             (age_ms, "message.timestamp.before.max.ms", settings.message_timestamp_before_max_ms),
             (-age_ms, "message.timestamp.after.max.ms", settings.message_timestamp_after_max_ms),
         ] {
-            if distance_ms > limit {
+            if distance_ms > limit && !is_kept {
                 return Err(value.invalid("timestamp", format_args!("a time within {key}={limit} from now")));
             }
         }
@@ -100,10 +137,12 @@ impl Records<'_> {
     }
 
     fn check(&mut self, record: &Record) -> Result<(), RecordError> {
-        if self.settings.compact && record.key.is_none() {
+        // A topic may hold records from before its present settings, so kept records need not satisfy those.
+        let is_kept = self.kept_offsets.is_some();
+        if self.settings.compact && record.key.is_none() && !is_kept {
             return Err(RecordError::MissingKey);
         }
-        if let Some(validation) = &self.settings.schema_validation {
+        if let Some(validation) = self.settings.schema_validation.as_ref().filter(|_| !is_kept) {
             for (side, strategy, payload) in
                 [("key", validation.key, &record.key), ("value", validation.value, &record.value)]
             {
@@ -115,6 +154,7 @@ impl Records<'_> {
         }
         let bytes = bytes_at_most(record);
         let limit = usize::try_from(self.settings.max_message_bytes.min(self.settings.segment_bytes)).unwrap_or(0);
+        let limit = if is_kept { limit.max(KEPT_RECORD_BYTES_MAX) } else { limit };
         if bytes > limit && batch_bytes(record) > limit {
             return Err(RecordError::TooLarge { bytes: batch_bytes(record), bytes_max: limit });
         }
@@ -180,8 +220,10 @@ fn encode(value: &Value, name: &str, schema: &Encoder) -> Result<Option<Vec<u8>>
 }
 
 fn base64(value: &Value, name: &str) -> Result<Vec<u8>, LoadError> {
-    let text: String = value.text(name)?.split_whitespace().collect();
-    STANDARD_NO_PAD.decode(text.trim_end_matches('=')).map_err(|_| value.invalid(name, "base64"))
+    let decode = |text: &str| STANDARD_NO_PAD.decode(text.trim_end_matches('='));
+    let text = value.text(name)?;
+    let decoded = decode(text).or_else(|_| decode(&String::from_iter(text.split_whitespace())));
+    decoded.map_err(|_| value.invalid(name, "base64"))
 }
 
 fn headers(value: &Value) -> Result<Vec<(String, Option<Vec<u8>>)>, LoadError> {

@@ -40,7 +40,14 @@ async fn look_up(node: &Arc<Node>, schemas: &[Schema]) -> Result<Vec<Option<Regi
     }
     for (index, schema) in schemas.iter().enumerate() {
         let Some(call) = calls::submit(Purpose::LookUp, schema, &registered) else { continue };
-        registered[index] = Registered::of(schema, &ask(node, schema, &call).await?);
+        let reply = ask(node, schema, &call).await?;
+        registered[index] = Registered::of(schema, &reply);
+        // An import has no compatibility check, and its look-up fails if another schema has its id or version.
+        match (schema.import, reply.status) {
+            (None, _) => {}
+            (Some(_), 200 | 404) => continue,
+            (Some(_), _) => return Err(rejected(schema, &reply)),
+        }
         // A new compatibility level, or a new intermediate version, may make the schema compatible.
         let may_change = |at: usize| {
             let other = &schemas[at];

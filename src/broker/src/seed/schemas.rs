@@ -5,14 +5,30 @@ use super::calls::{self, Registered};
 use super::error::{LoadError, SchemaError};
 use super::text;
 use super::yaml::{Fields, Value, hint};
-use crate::node::declared::Schema;
+use crate::node::declared::{Import, Schema};
 use ottla_registry::Invalid;
+use ottla_registry::call::Reply;
+use ottla_registry::errors::Code;
 use ottla_registry::machine::{Registry, RegistryConfig};
+use ottla_registry::names;
 use ottla_registry::parsed::Parsed;
 use ottla_registry::settings::CompatibilityLevel;
 use std::path::Path;
 
-const FIELDS: [&str; 6] = ["subject", "schema", "file", "type", "references", "compatibility"];
+const FIELDS: [&str; 12] = [
+    "subject",
+    "schema",
+    "file",
+    "type",
+    "references",
+    "compatibility",
+    "metadata",
+    "rule_set",
+    "id",
+    "version",
+    "guid",
+    "deleted",
+];
 const TYPES: [&str; 3] = ["AVRO", "PROTOBUF", "JSON"];
 
 #[derive(Debug)]
@@ -60,12 +76,23 @@ impl Schemas {
             (None, Some("json")) => "JSON",
             (None, _) => "AVRO",
         };
-        let references = fields.items("references")?.iter().map(|it| self.reference(it)).collect::<Result<_, _>>()?;
+        let references =
+            fields.items("references")?.iter().map(|it| self.reference(&subject, it)).collect::<Result<_, _>>()?;
         let compatibility = fields.get("compatibility").map(level).transpose()?;
         let place = fields.place.to_string();
-        let schema = Schema { subject, place, schema_type: schema_type.to_owned(), text, references, compatibility };
+        let schema = Schema {
+            subject,
+            place,
+            schema_type: schema_type.to_owned(),
+            text,
+            references,
+            compatibility,
+            metadata: object(fields, "metadata")?,
+            rule_set: object(fields, "rule_set")?,
+            import: import(fields)?,
+        };
         let registered = calls::rehearse(&mut self.registry, &schema, &self.registered).map_err(|reply| {
-            let is_guessed = fields.get("type").is_none() && reply.status == 422;
+            let is_guessed = fields.get("type").is_none() && reply.status == 422 && !is_conflict(&reply);
             calls::rejection(&schema, &reply, is_guessed.then_some(schema_type))
         })?;
         self.registered.push(registered);
@@ -73,25 +100,34 @@ impl Schemas {
         Ok(())
     }
 
-    fn reference(&self, value: &Value) -> Result<(String, usize), LoadError> {
+    fn reference(&self, referrer: &str, value: &Value) -> Result<(String, usize), LoadError> {
         let fields = value.fields("a reference", &["name", "subject", "version"])?;
         let name = fields.required("name")?.text("name")?.to_owned();
         let subject = fields.required("subject")?.text("subject")?;
         let version = fields.get("version").map(|it| it.number("version", 1, i32::MAX)).transpose()?;
-        let index = self.find(subject, version).ok_or_else(|| {
+        let in_context = self.find(&names::within(names::context_of(referrer), subject), version);
+        let index = in_context.or_else(|| self.find(subject, version)).ok_or_else(|| {
             fields.place.error(SchemaError::UnresolvedReference { subject: subject.to_owned(), version })
         })?;
         Ok((name, index))
     }
 
-    /// Returns the index of a subject's version among the declared schemas. Without a version, it finds the last one.
+    /// Returns the index of a subject's version among the declared schemas. Without a version, it finds the last one
+    /// that is not deleted.
     fn find(&self, subject: &str, version: Option<i32>) -> Option<usize> {
-        let is_match = |it: &Registered| it.subject == subject && version.is_none_or(|version| version == it.version);
-        self.registered.iter().rposition(|it| it.as_ref().is_some_and(is_match))
+        self.declared.iter().zip(&self.registered).rposition(|(schema, registered)| {
+            let is_live = schema.import.is_none_or(|import| !import.is_deleted);
+            let is_version = |it: &Registered| version.map_or(is_live, |version| version == it.version);
+            registered.as_ref().is_some_and(|it| it.subject == subject && is_version(it))
+        })
     }
 
     /// Returns the schema of a topic's `side`, which is `key` or `value`, if it has one.
     pub fn encoder(&mut self, topic: &str, fields: Fields<'_>, side: &str) -> Result<Option<Encoder>, LoadError> {
+        if fields.flag("raw")? {
+            let names = ["key_subject", "value_subject", "key_message", "value_message"];
+            return fields.reject(&names, "a topic without `raw: true`").map(|()| None);
+        }
         let (subject_field, message_field) = (format!("{side}_subject"), format!("{side}_message"));
         let named = fields.get(&subject_field);
         let subject = match named {
@@ -119,6 +155,32 @@ impl Schemas {
         };
         Ok(Some(Encoder { index, subject, parsed, message }))
     }
+}
+
+/// Whether the registry has rejected a schema's id or version, and not its text.
+fn is_conflict(reply: &Reply) -> bool {
+    [Code::NotPermitted, Code::IdDoesNotMatch].into_iter().any(|code| reply.json()["error_code"] == code as u32)
+}
+
+fn import(fields: Fields<'_>) -> Result<Option<Import>, LoadError> {
+    let Some(id) = fields.get("id") else {
+        return fields.reject(&["version", "guid", "deleted"], "the field id").map(|()| None);
+    };
+    let guid = |value: &Value| value.text("guid")?.parse().map_err(|_| value.invalid("guid", "a UUID"));
+    Ok(Some(Import {
+        id: id.number("id", 1, i32::MAX)?,
+        version: fields.get("version").map(|it| it.number("version", 1, i32::MAX)).transpose()?,
+        guid: fields.get("guid").map(guid).transpose()?,
+        is_deleted: fields.flag("deleted")?,
+    }))
+}
+
+/// Reads a JSON object that is written as a mapping or as text.
+fn object(fields: Fields<'_>, name: &str) -> Result<Option<serde_json::Value>, LoadError> {
+    let Some(value) = fields.get(name) else { return Ok(None) };
+    let json = value.scalar().map_or_else(|| value.json(), |text| Ok(text.to_owned()))?;
+    let object = serde_json::from_str(&json).map_err(|_| value.invalid(name, "a mapping, or a JSON object as text"))?;
+    Ok(Some(serde_json::Value::Object(object)))
 }
 
 fn level(value: &Value) -> Result<String, LoadError> {

@@ -11,7 +11,7 @@ use ottla_controller::topics::validate_topic_name;
 const PARTITIONS_MAX: i32 = 9_000;
 const FORM: &str = "NAME[:PARTITIONS[:REPLICAS[:CLEANUP_POLICY]]]";
 
-pub const FIELDS: [&str; 10] = [
+pub const FIELDS: [&str; 13] = [
     "name",
     "partitions",
     "replicas",
@@ -22,6 +22,9 @@ pub const FIELDS: [&str; 10] = [
     "value_subject",
     "key_message",
     "value_message",
+    "raw",
+    "keep_offsets",
+    "offsets",
 ];
 
 /// Parses the syntax of `--topic`. An empty part takes its default.

@@ -62,7 +62,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn batch_bytes_max(&self, topic: &str) -> usize {
+    pub fn batch_bytes_max(&self, topic: &str) -> usize {
         let image = self.node.metadata.image();
         let overrides = image.topic_configs(topic).into_iter().flatten();
         let overrides = TopicOverrides::from_iter(overrides.map(|(key, value)| (key.clone(), value.clone())));
@@ -72,7 +72,7 @@ impl Writer<'_> {
     }
 
     /// Assigns the records to partitions. Returns `None` if a record names a partition that does not exist.
-    fn by_partition<'r>(&self, records: &'r [Record], count: usize) -> Option<Vec<Vec<&'r Record>>> {
+    pub fn by_partition<'r>(&self, records: &'r [Record], count: usize) -> Option<Vec<Vec<&'r Record>>> {
         let mut partitions = vec![Vec::new(); count];
         let mut round_robin = (0..count).cycle();
         for record in records {
@@ -101,13 +101,19 @@ impl Writer<'_> {
             if !builder.is_empty() && builder.uncompressed_size() + bytes_at_most(record) > bytes_max {
                 break;
             }
-            let key = record.key.as_ref().map(|key| self.bytes(key));
-            let value = record.value.as_ref().map(|value| self.bytes(value));
-            let headers = &Vec::from_iter(record.headers.iter().map(|(key, value)| (key.as_str(), value.as_deref())));
-            let timestamp = record.timestamp_ms.unwrap_or(now_ms);
-            builder.append(batch::Record { timestamp, key: key.as_deref(), value: value.as_deref(), headers });
+            let offset = builder.next_offset();
+            self.append(&mut builder, offset, record, now_ms);
         }
         builder
+    }
+
+    /// Adds a record to a batch. `now_ms` is its default timestamp.
+    pub fn append(&self, builder: &mut BatchBuilder, offset: i64, record: &Record, now_ms: i64) {
+        let key = record.key.as_ref().map(|key| self.bytes(key));
+        let value = record.value.as_ref().map(|value| self.bytes(value));
+        let headers = &Vec::from_iter(record.headers.iter().map(|(key, value)| (key.as_str(), value.as_deref())));
+        let timestamp = record.timestamp_ms.unwrap_or(now_ms);
+        builder.append_at(offset, batch::Record { timestamp, key: key.as_deref(), value: value.as_deref(), headers });
     }
 
     async fn send(&self, topic: &TopicImage, index: i32, batch: Bytes) -> Result<(), ApiError> {
@@ -136,6 +142,22 @@ impl Writer<'_> {
         let of_record = result.record_errors.iter().find_map(|it| it.batch_index_error_message.as_ref());
         let message = of_record.or(result.error_message.as_ref()).map(ToString::to_string);
         checked(result.error_code).map_err(|error| ApiError { error, message })
+    }
+}
+
+/// Repeats `attempt` while a leader or a coordinator is unavailable, for as long as a batch is retried.
+pub async fn retry<F: Future<Output = Result<(), KafkaError>>>(attempt: impl Fn() -> F) -> Result<(), KafkaError> {
+    let deadline = Instant::now() + BATCH_TIME_MAX;
+    loop {
+        // Kafka does not count an unreachable broker as retriable, but another broker will take over its partitions.
+        let result = attempt().await.map_err(|error| match error {
+            KafkaError::BrokerNotAvailable => KafkaError::LeaderNotAvailable,
+            other => other,
+        });
+        match result {
+            Err(error) if error.is_retriable() && Instant::now() < deadline => time::sleep(RETRY_INTERVAL).await,
+            result => return result,
+        }
     }
 }
 

@@ -54,20 +54,21 @@ pub struct Entry {
 pub fn parse(file: &File) -> Result<Value, LoadError> {
     let is_like_json = file.text.trim_start().starts_with(['{', '[']);
     if is_like_json && (file.extension == "json" || serde_json::from_str::<IgnoredAny>(&file.text).is_ok()) {
-        parse_json(&file.text, &file.start)
+        check_json(&file.text, &file.start)?;
+        parse_yaml(&json_as_yaml(&file.text), &file.start)
     } else {
         parse_yaml(&file.text, &file.start)
     }
 }
 
-pub fn parse_json(text: &str, start: &Place) -> Result<Value, LoadError> {
+pub fn check_json(text: &str, start: &Place) -> Result<(), LoadError> {
     if let Err(error) = serde_json::from_str::<IgnoredAny>(text) {
         let message = error.to_string();
         let why = message.rsplit_once(" at line ").map_or(&*message, |(why, _)| why);
         let place = start.plus_lines(error.line().saturating_sub(1));
         return Err(place.error(SyntaxError::Json { reason: why.to_owned(), column: error.column() }));
     }
-    parse_yaml(&json_as_yaml(text), start)
+    Ok(())
 }
 
 /// Converts JSON to text that the YAML parser accepts, by replacing tabs and escaped UTF-16 surrogate pairs.
@@ -256,7 +257,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn check_depth(depth: usize, place: &Place) -> Result<(), LoadError> {
+pub fn check_depth(depth: usize, place: &Place) -> Result<(), LoadError> {
     if depth > DEPTH_MAX { Err(place.error(SyntaxError::TooDeep)) } else { Ok(()) }
 }
 
@@ -398,7 +399,7 @@ pub fn json_string(text: &str) -> String {
     serde_json::to_string(text).unwrap_or_default()
 }
 
-fn shown(text: &str) -> String {
+pub fn shown(text: &str) -> String {
     match text.char_indices().nth(SHOWN_CHARS_MAX) {
         Some((end, _)) => format!("{:?}…", &text[..end]),
         None => format!("{text:?}"),
@@ -433,6 +434,19 @@ impl<'a> Fields<'a> {
     /// The field, unless it is null.
     pub fn get(&self, name: &str) -> Option<&'a Value> {
         self.given(name).filter(|value| !value.is_null())
+    }
+
+    /// A boolean field, which is false by default.
+    pub fn flag(&self, name: &str) -> Result<bool, LoadError> {
+        let Some(value) = self.get(name) else { return Ok(false) };
+        let flag = value.scalar().and_then(|text| text.to_lowercase().parse().ok());
+        flag.ok_or_else(|| value.invalid(name, "true or false"))
+    }
+
+    /// Fails if one of these fields is set. `needed` is the condition under which they are allowed.
+    pub fn reject(&self, names: &[&'static str], needed: &'static str) -> Result<(), LoadError> {
+        let found = names.iter().find_map(|name| Some((*name, self.get(name)?)));
+        found.map_or(Ok(()), |(name, value)| Err(value.place.error(FieldError::Needs { name, needed })))
     }
 
     pub fn required(&self, name: &str) -> Result<&'a Value, LoadError> {

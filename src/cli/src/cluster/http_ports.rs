@@ -6,6 +6,7 @@ use super::{ClusterArguments, NODES_MAX, say};
 use crate::chaos::REPORT_PATH;
 use crate::for_tests::Chosen;
 use ottla_broker::boot::write_ready_file;
+use ottla_broker::seed;
 use std::io;
 use std::path::PathBuf;
 
@@ -87,7 +88,11 @@ impl HttpPorts {
         let parse = |text: String| {
             FirstPort::parse(&text).map_err(|why| io::Error::other(format!("--schema-registry is {text:?}: {why}")))
         };
-        let registry = arguments.registry.address().map(parse).transpose()?;
+        let of_seed = || {
+            let is_enabled = seed::enables_registry(&arguments.declared.seed_file()?);
+            is_enabled.then(|| seed::registry_port(arguments.port.is_none() || arguments.ephemeral_id.is_some()))
+        };
+        let registry = arguments.registry.address().or_else(of_seed).map(parse).transpose()?;
         Ok(HttpPorts {
             chosen,
             admin: Row::from(admin, arguments.nodes)?,

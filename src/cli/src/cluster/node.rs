@@ -14,6 +14,8 @@ use tokio::sync::Mutex;
 
 /// How long a node may take to become ready.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a node with a seed may take, which can have a gigabyte of records to read and replicate.
+const SEEDED_START_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long a node may take to stop before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -38,6 +40,12 @@ pub struct Node {
 impl Node {
     pub fn new(id: u16, dir: PathBuf, arguments: Vec<String>) -> Node {
         Node { id, dir, arguments, child: None, is_paused: false }
+    }
+
+    fn start_timeout(&self) -> Duration {
+        let has_seed = self.arguments.iter().any(|argument| argument.starts_with("--seed="))
+            || std::env::var_os(ottla_broker::seed::VARIABLE).is_some_and(|path| !path.is_empty());
+        if has_seed { SEEDED_START_TIMEOUT } else { START_TIMEOUT }
     }
 
     fn ready_file(&self) -> PathBuf {
@@ -151,14 +159,14 @@ impl Node {
 
 /// Returns the nodes' bootstrap addresses once all are ready. Fails as soon as one exits.
 pub async fn addresses(nodes: &[Mutex<Node>]) -> io::Result<Vec<String>> {
-    let deadline = tokio::time::Instant::now() + START_TIMEOUT;
+    let began = tokio::time::Instant::now();
     loop {
         let mut addresses = Vec::new();
         for node in nodes {
             let mut node = node.lock().await;
             match node.address() {
                 Some(address) => addresses.push(address),
-                None if !node.runs() || tokio::time::Instant::now() > deadline => return Err(node.not_ready_error()),
+                None if !node.runs() || began.elapsed() > node.start_timeout() => return Err(node.not_ready_error()),
                 None => {}
             }
         }

@@ -237,6 +237,7 @@ class _Process:
         command = [binary(), *words, "--ephemeral", f"--ephemeral-id={identity}", "--stop-with-parent", f"--ready-file={ready_file}"]
         command += [f"--override={key}={value}" for key, value in settings.items()]
         registry_file = admin_file.with_name("schema-registry")
+        self._env["OTTLA_SCHEMA_REGISTRY_FILE"] = str(registry_file)  # The seed can enable the registry too.
         if registry_port:
             command += [f"--schema-registry={registry_port}", f"--schema-registry-file={registry_file}"]
         self._lines = lines
@@ -247,7 +248,7 @@ class _Process:
         try:
             self.address = self._wait_for(ready_file)
             self.admin_urls = admin_file.read_text(encoding="utf-8").strip().split(",") if admin_file.exists() else []
-            self.registry_url = registry_file.read_text(encoding="utf-8").strip() if registry_port else ""
+            self.registry_url = registry_file.read_text(encoding="utf-8").strip() if registry_file.exists() else ""
         except BaseException:
             self.stop()
             raise

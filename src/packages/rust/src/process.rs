@@ -43,12 +43,14 @@ impl Home {
         command.args(words).args(options.flags());
         command.args(["--ephemeral", "--stop-with-parent"]);
         command.args([flag("ephemeral-id", &self.id), flag("ready-file", self.ready_file())]);
-        if options.schema_registry {
+        // A registry that the seed has enabled keeps its port at a restart.
+        if options.schema_registry || registry_port != "0" {
             command.arg(flag("schema-registry", registry_port));
             command.arg(flag("schema-registry-file", self.directory.join("schema-registry")));
         }
         // These are variables and not flags, so that an older binary starts too.
         command.env("OTTLA_TEST_CONTROLS", "1").env("OTTLA_ADMIN_FILE", self.directory.join("admin"));
+        command.env("OTTLA_SCHEMA_REGISTRY_FILE", self.directory.join("schema-registry"));
         command
     }
 

@@ -1,6 +1,9 @@
 //! The topics, schemas and records that a node is started with, after they were checked. `seed` reads and applies them.
 
 use ottla_base::config::TopicOverrides;
+use ottla_base::ids::Uuid;
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::Notify;
@@ -42,6 +45,8 @@ pub struct Declared {
     pub topics: Vec<Topic>,
     /// Each schema stands after those that it refers to.
     pub schemas: Vec<Schema>,
+    /// Whether the seed has `schema_registry: true`.
+    pub enables_registry: bool,
 }
 
 impl Declared {
@@ -61,6 +66,28 @@ pub struct Topic {
     pub records: Vec<Record>,
     /// Whether the topic is from `KAFKA_CREATE_TOPICS`, which never keeps a node from starting.
     pub is_optional: bool,
+    /// With `keep_offsets`, the log start and end offsets of the partitions that do not end at 0.
+    pub kept_offsets: Option<BTreeMap<i32, Range<i64>>>,
+    /// The offsets to commit, by group and partition.
+    pub groups: BTreeMap<String, BTreeMap<i32, CommittedOffset>>,
+}
+
+impl Topic {
+    /// Whether anything must be written after the topic is created.
+    pub fn has_content(&self) -> bool {
+        !self.records.is_empty() || self.has_fixed_offsets()
+    }
+
+    /// Whether the declaration names offsets, which are valid only in a new topic.
+    pub fn has_fixed_offsets(&self) -> bool {
+        self.kept_offsets.is_some() || !self.groups.is_empty()
+    }
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct CommittedOffset {
+    pub offset: i64,
+    pub metadata: String,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -70,6 +97,9 @@ pub struct Record {
     pub headers: Vec<(String, Option<Vec<u8>>)>,
     pub partition: Option<i32>,
     pub timestamp_ms: Option<i64>,
+    /// Set for all records of a topic with `keep_offsets`, and for no others.
+    pub offset: Option<i64>,
+    pub is_log_append_time: bool,
 }
 
 /// A key or a value.
@@ -89,4 +119,16 @@ pub struct Schema {
     /// Each has a name, and an index into [`Declared::schemas`].
     pub references: Vec<(String, usize)>,
     pub compatibility: Option<String>,
+    pub metadata: Option<serde_json::Value>,
+    pub rule_set: Option<serde_json::Value>,
+    pub import: Option<Import>,
+}
+
+/// What a schema with an `id` keeps from the registry that it comes from.
+#[derive(Clone, Copy, Debug)]
+pub struct Import {
+    pub id: i32,
+    pub version: Option<i32>,
+    pub guid: Option<Uuid>,
+    pub is_deleted: bool,
 }

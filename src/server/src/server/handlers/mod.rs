@@ -76,6 +76,7 @@ pub mod refusals;
 pub mod remove_raft_voter;
 pub mod sasl;
 pub mod schema_call;
+pub mod seeded_batches;
 pub mod share_acknowledge;
 pub mod share_fetch;
 pub mod share_group_describe;

@@ -12,7 +12,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// The first byte of the body. The other requests in the same API begin with 0x51 to 0x54.
+/// The first byte of the body. The other requests in the same API begin with 0x51 to 0x54, or 0x56.
 pub const TAG: u8 = 0x55;
 /// Bounds the memory of responses that are being made.
 static TURNS: Semaphore = Semaphore::const_new(2);

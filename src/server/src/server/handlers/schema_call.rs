@@ -4,9 +4,10 @@
 //! - The caller needs CLUSTER_ACTION, or READ and WRITE on `_schemas`, with which any client could do the same. A node
 //!   that passes a call on has authorized its user.
 //! - A call from a broker is not forwarded again. A call from `ottla schema-registry` is forwarded to the leader.
-//! - A body that begins with the tag of `delegated`, `lost_offsets` or `observations` is no such call, and is handled there.
+//! - A body that begins with the tag of `delegated`, `lost_offsets`, `observations` or `seeded_batches` is no such call,
+//!   and is handled there.
 
-use super::{delegated, lost_offsets, observations, permissions};
+use super::{delegated, lost_offsets, observations, permissions, seeded_batches};
 use crate::server::context::{Api, Forwarding, RequestContext};
 use crate::server::reply::{HandlerFuture, Reply};
 use crate::server::schema_registry::calls;
@@ -38,6 +39,9 @@ fn handle(context: RequestContext, body: Bytes) -> HandlerFuture {
     }
     if body.first() == Some(&observations::TAG) {
         return Box::pin(observations::handle(context, body.slice(1..)));
+    }
+    if body.first() == Some(&seeded_batches::TAG) {
+        return Box::pin(seeded_batches::handle(context, body.slice(1..)));
     }
     Box::pin(async move {
         let Some((sender, call)) = Call::decode(&body) else {

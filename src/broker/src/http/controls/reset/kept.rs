@@ -21,10 +21,15 @@ pub struct KeptTopics {
 
 impl KeptTopics {
     /// Reads the topics that `snapshot` does not bring back. `_schemas` is the registry's state, and is not kept.
+    /// Neither is a topic for which the seed names offsets, because the seed recreates it with those.
     pub async fn read(node: &Arc<Node>, snapshot: Option<&Snapshot>) -> KeptTopics {
         let image = node.metadata.image_full();
-        let is_kept =
-            |name: &str| name != ottla_registry::TOPIC && snapshot.is_none_or(|it| it.image.topic(name).is_none());
+        let declared = node.seeding.declared.get().map_or(&[][..], |declared| &declared.topics);
+        let comes_back = |name: &str| match snapshot {
+            Some(snapshot) => snapshot.image.topic(name).is_some(),
+            None => declared.iter().any(|topic| topic.has_fixed_offsets() && topic.name == name),
+        };
+        let is_kept = |name: &str| name != ottla_registry::TOPIC && !comes_back(name);
         let kept = Vec::from_iter(snapshots::topics(&image).filter(|topic| is_kept(&topic.name)));
         let topics = kept.iter().map(|topic| with_same_leaders(topic, &image)).collect();
         let mut partitions = Vec::new();

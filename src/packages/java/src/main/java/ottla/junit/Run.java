@@ -47,12 +47,14 @@ final class Run {
         chaos = options.chooseChaos();
         chaos.map(Chaos::flags).ifPresent(words::addAll);
         Path registryFile = directory(id).resolve("schema-registry");
-        if (options.hasSchemaRegistry) {
+        // A registry that the seed has enabled keeps its port at a restart.
+        if (options.hasSchemaRegistry || !List.of("", "0").contains(registryPort)) {
             words.addAll(List.of("--schema-registry=" + registryPort, "--schema-registry-file=" + registryFile));
         }
         // Variables, not flags, so that an older binary starts too.
         Path adminFile = directory(id).resolve("admin");
         var variables = new HashMap<>(Map.of("OTTLA_TEST_CONTROLS", "1", "OTTLA_ADMIN_FILE", adminFile.toString()));
+        variables.put("OTTLA_SCHEMA_REGISTRY_FILE", registryFile.toString());
         if (adminPort != null) {
             variables.put("OTTLA_ADMIN_LISTENER", adminPort);
         }
@@ -71,7 +73,7 @@ final class Run {
         }
         address = waitFor(readyFile);
         adminUrls = Files.exists(adminFile) ? List.of(Files.readString(adminFile).strip().split(",")) : List.of();
-        registryUrl = options.hasSchemaRegistry ? Files.readString(registryFile).strip() : "";
+        registryUrl = Files.exists(registryFile) ? Files.readString(registryFile).strip() : "";
     }
 
     /** An --ephemeral-id. It is short, because a cluster has a socket in its directory, whose path has a limit. */

@@ -1,0 +1,77 @@
+//! Commits the offsets that a seed declares for the groups of one topic. An existing offset is never changed.
+
+use super::failure::Failure;
+use super::write::retry;
+use crate::node::Node;
+use crate::node::declared::{CommittedOffset, Topic};
+use crate::server::admin_client::{ask, checked};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
+use ottla_client::text;
+use ottla_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use ottla_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
+use ottla_protocol::messages::{OffsetCommitRequest, OffsetFetchRequest};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use tracing::warn;
+
+/// The offsets of one request must fit into one batch of the coordinator, each with up to 4 KiB of metadata.
+const OFFSETS_PER_REQUEST: usize = 100;
+
+pub async fn commit(node: &Arc<Node>, topic: &Topic) -> Result<(), Failure> {
+    let Topic { name, place, .. } = topic;
+    for (group, offsets) in &topic.groups {
+        let what = format!("{place}: the offsets of the group {group:?} in {name} cannot be committed");
+        match retry(|| commit_missing(node, group, name, offsets)).await {
+            Ok(()) => {}
+            Err(KafkaError::UnknownMemberId | KafkaError::GroupIdNotFound) => warn!(
+                "{what}: the group has members, or is not a consumer group. It is left unchanged. Stop its members, \
+                 and set the offsets with kafka-consumer-groups."
+            ),
+            Err(error) => return Err(Failure::of(&what, &ApiError::bare(error))),
+        }
+    }
+    Ok(())
+}
+
+async fn commit_missing(
+    node: &Arc<Node>,
+    group: &str,
+    topic: &str,
+    offsets: &BTreeMap<i32, CommittedOffset>,
+) -> Result<(), KafkaError> {
+    node.ensure_internal_topic(CONSUMER_OFFSETS_TOPIC).await?;
+    let coordinator = node.groups.leader_for(group, &node.metadata.image_full());
+    let coordinator = coordinator.ok_or(KafkaError::CoordinatorNotAvailable)?;
+    let committed = committed_partitions(node, coordinator, group, topic).await?;
+    let missing = Vec::from_iter(offsets.iter().filter(|(index, _)| !committed.contains(index)).map(|(index, it)| {
+        OffsetCommitRequestPartition {
+            partition_index: *index,
+            committed_offset: it.offset,
+            committed_leader_epoch: -1,
+            committed_metadata: Some(text(&it.metadata)),
+        }
+    }));
+    for chunk in missing.chunks(OFFSETS_PER_REQUEST) {
+        let topic = OffsetCommitRequestTopic { name: text(topic), partitions: chunk.to_vec(), ..Default::default() };
+        let request = OffsetCommitRequest { group_id: text(group), topics: vec![topic], ..Default::default() };
+        let response = ask(node, coordinator, &request, 8).await?;
+        response.topics.iter().flat_map(|topic| &topic.partitions).try_for_each(|it| checked(it.error_code))?;
+    }
+    Ok(())
+}
+
+async fn committed_partitions(
+    node: &Arc<Node>,
+    coordinator: i32,
+    group: &str,
+    topic: &str,
+) -> Result<BTreeSet<i32>, KafkaError> {
+    let asked = OffsetFetchRequestGroup { group_id: text(group), topics: None, ..Default::default() };
+    let response = ask(node, coordinator, &OffsetFetchRequest { groups: vec![asked], ..Default::default() }, 8).await?;
+    let found = response.groups.first().ok_or(KafkaError::UnknownServerError)?;
+    checked(found.error_code)?;
+    let partitions = found.topics.iter().filter(|it| &*it.name == topic).flat_map(|it| &it.partitions);
+    partitions.clone().try_for_each(|it| checked(it.error_code))?;
+    Ok(partitions.filter(|it| it.committed_offset >= 0).map(|it| it.partition_index).collect())
+}

@@ -1,0 +1,119 @@
+//! Writes the records of a topic with `keep_offsets`, as batches that have their final offsets and timestamps.
+//!
+//! Invariants
+//! - Every offset from the log start to the log end belongs to a batch. A gap lies inside a batch, as after compaction,
+//!   so neither recovery nor a follower takes it for a loss, and a consumer's position reaches the end.
+//! - The same declaration and time give the same bytes, by which a leader recognizes what it has already.
+
+use super::failure::Failure;
+use super::records::bytes_at_most;
+use super::write::{Writer, retry};
+use crate::node::Node;
+use crate::node::declared::{Record, Topic};
+use crate::server::admin_client::checked;
+use crate::server::handlers::seeded_batches::{self, CHUNK_OFFSETS_MAX, Chunk, FOREIGN_RECORDS};
+use bytes::{Buf, Bytes};
+use ottla_base::config::table::SEEDING;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_metadata::TopicImage;
+use ottla_protocol::api::PEER;
+use ottla_record::batch::BatchBuilder;
+use std::io;
+use std::ops::Range;
+
+/// A chunk is sent once it has this size.
+const CHUNK_BYTES: usize = 1 << 20;
+const RESPONSE_BYTES_MAX: usize = 1 << 10;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Filled {
+    Completely,
+    /// The topic is incomplete, because it may have records that are not from the seed.
+    Partly,
+}
+
+/// Writes what the topic is missing. `now_ms` is the timestamp of records that declare none.
+pub async fn restore(writer: Writer<'_>, declared: &Topic, topic: &TopicImage, now_ms: i64) -> Result<Filled, Failure> {
+    let what = format!("{}: the records of {} cannot be written", declared.place, declared.name);
+    let partitions = writer.by_partition(&declared.records, topic.partition_count());
+    let partitions = partitions.ok_or_else(|| Failure::Rejected(format!("{what}: it has too few partitions")))?;
+    let bytes_max = writer.batch_bytes_max(&declared.name);
+    for (partition, records) in (0_i32..).zip(&partitions) {
+        let Some(log) = declared.kept_offsets.as_ref().and_then(|logs| logs.get(&partition)) else { continue };
+        let mut remaining = Remaining { writer, records, offsets: log.clone(), bytes_max, now_ms };
+        // An empty partition gets a chunk too, which sets its log start offset.
+        loop {
+            let batches = remaining.take_chunk().map_err(|error| Failure::Rejected(format!("{what}: {error}")))?;
+            let chunk = Chunk { topic_id: topic.id, partition, log: log.clone(), batches };
+            match retry(|| send(writer.node, &chunk)).await {
+                Ok(()) if remaining.offsets.is_empty() => break,
+                Ok(()) => {}
+                Err(FOREIGN_RECORDS) => return Ok(Filled::Partly),
+                Err(error) => return Err(Failure::of(&what, &ApiError::bare(error))),
+            }
+        }
+    }
+    Ok(Filled::Completely)
+}
+
+async fn send(node: &Node, chunk: &Chunk) -> Result<(), KafkaError> {
+    let image = node.metadata.image_full();
+    let topic = image.topic_by_id(chunk.topic_id).ok_or(KafkaError::UnknownTopicId)?;
+    if image.topic_configs(&topic.name).is_none_or(|settings| settings.get(SEEDING.name).is_none()) {
+        // Another broker has completed the topic.
+        return Err(KafkaError::DuplicateSequenceNumber);
+    }
+    let leader = topic.partition(chunk.partition).ok_or(KafkaError::UnknownTopicOrPartition)?.leader;
+    if leader == node.id {
+        return seeded_batches::append(node, chunk.clone()).await;
+    }
+    let mut response = Box::pin(node.admin_brokers.call(leader, PEER, &chunk.encode(), RESPONSE_BYTES_MAX)).await?;
+    checked(response.try_get_i16().map_err(|_| KafkaError::UnknownServerError)?)
+}
+
+/// The records and offsets of a partition that are not in a batch yet.
+struct Remaining<'a> {
+    writer: Writer<'a>,
+    records: &'a [&'a Record],
+    offsets: Range<i64>,
+    /// The size limit of a batch with several records.
+    bytes_max: usize,
+    now_ms: i64,
+}
+
+impl Remaining<'_> {
+    fn take_chunk(&mut self) -> io::Result<Bytes> {
+        let limit = self.offsets.end.min(self.offsets.start + CHUNK_OFFSETS_MAX);
+        let mut chunk = Vec::new();
+        while self.offsets.start < limit && chunk.len() < CHUNK_BYTES {
+            chunk.extend_from_slice(&self.take_batch(limit).build()?);
+        }
+        Ok(chunk.into())
+    }
+
+    /// Builds the next batch. If no further record lies below `limit`, the batch covers all offsets up to there.
+    fn take_batch(&mut self, limit: i64) -> BatchBuilder {
+        let now_ms = self.now_ms;
+        // A batch has one append time for all its records.
+        let append_time = |record: &Record| record.is_log_append_time.then(|| record.timestamp_ms.unwrap_or(now_ms));
+        let batch_time = self.records.first().and_then(|record| append_time(record));
+        let mut builder = BatchBuilder::new(self.offsets.start);
+        while let [record, rest @ ..] = self.records
+            && let Some(offset) = record.offset.filter(|offset| *offset < limit)
+        {
+            let is_full = builder.uncompressed_size() + bytes_at_most(record) > self.bytes_max;
+            if !builder.is_empty() && (is_full || append_time(record) != batch_time) {
+                self.offsets.start = builder.next_offset();
+                return builder;
+            }
+            if let Some(ms) = batch_time {
+                builder.log_append_time(ms);
+            }
+            self.writer.append(&mut builder, offset, record, now_ms);
+            self.records = rest;
+        }
+        builder.last_offset(limit - 1);
+        self.offsets.start = limit;
+        builder
+    }
+}
