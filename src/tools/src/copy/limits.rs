@@ -1,6 +1,6 @@
 //! The limits of the broker's seed loader. A copy that exceeded one could not be loaded.
 
-pub const SEED_BYTES_MAX: u64 = 1 << 30;
+pub const SEED_BYTES_MAX: u64 = 2 << 30;
 pub const FILE_BYTES_MAX: usize = 256 << 20;
 pub const PARTITIONS_MAX: usize = 9_000;
 /// What the loader counts for each record and each header, in addition to their bytes.
