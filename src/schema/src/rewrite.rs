@@ -21,6 +21,9 @@ pub trait Rewriter {
     /// Whether the values at the current position are to be replaced.
     fn is_selected(&self) -> bool;
 
+    /// Returns a replacement for a name in a JSON object or a `Struct`, which may be a field name or the key of a map.
+    fn name(&mut self, name: &str) -> Option<String>;
+
     /// Returns a replacement in UTF-8, if any. Every string is passed, selected or not, because it may hold a document.
     fn string(&mut self, value: &[u8]) -> Result<Option<Vec<u8>>, Unreadable>;
 

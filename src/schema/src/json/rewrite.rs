@@ -33,9 +33,13 @@ impl<'a> Walker<'a> {
                 self.value()?;
                 continue;
             }
-            let name = self.token()?;
-            self.out += name;
-            self.rewriter.enter(&[&unquoted(name)?]);
+            let quoted = self.token()?;
+            let name = unquoted(quoted)?;
+            match self.rewriter.name(&name) {
+                Some(new) => json_text::quote(&new, &mut self.out),
+                None => self.out += quoted,
+            }
+            self.rewriter.enter(&[&name]);
             self.value()?;
             self.rewriter.leave();
         }

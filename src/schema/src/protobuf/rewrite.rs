@@ -134,8 +134,11 @@ impl Walker<'_> {
         };
         for item in items {
             match item.number {
-                // The keys of a `Struct` are field names, and replacing boolean keys would merge the entries.
-                1 if kind == Type::Bool || entry.name.starts_with("google.protobuf.Struct.") => item.write(None, out),
+                // Replacing boolean keys would merge the entries.
+                1 if kind == Type::Bool => item.write(None, out),
+                1 if entry.name.starts_with("google.protobuf.Struct.") => {
+                    item.write(self.rewriter.name(&name).map(String::into_bytes), out);
+                }
                 1 => self.item(item, out)?,
                 _ => {
                     self.rewriter.enter(&[&name]);
@@ -166,6 +169,8 @@ impl Walker<'_> {
             (Type::String, _) => self.rewriter.string(item.contents())?,
             (Type::Bytes, _) => self.rewriter.bytes(item.contents())?,
             _ if !self.rewriter.is_selected() => None,
+            // Writers omit the default of such a field, so an explicit one would show that the original was different.
+            (Type::Bool | Type::Enum, _) if field.label != Label::Repeated && !field.has_presence => return Ok(()),
             (_, Raw::Bytes(packed)) => Some(self.packed(field, packed)?),
             (_, raw) => return self.number(field, raw).map(|new| wire::put(out, item.number, new)),
         };

@@ -23,6 +23,16 @@ pub(crate) enum MaskError {
     Unmatched(Vec<String>),
 }
 
+impl Place {
+    fn advise(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Place::Key => f.write_str("Add --mask @key, or mask the field that holds it"),
+            Place::Value => f.write_str("Mask the field that holds it, or leave the topic out"),
+            Place::Header(name) => write!(f, "Add --mask @header.{}", name.escape_debug()),
+        }
+    }
+}
+
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -51,6 +61,10 @@ impl fmt::Display for MaskError {
                 "{place} cannot be decoded for --mask: it has no known schema, and {why}. \
                  Use --schema-registry if it has a schema, or leave the topic out"
             ),
+            MaskError::Unreadable { place, why: why @ Unreadable::EmbeddedJson, .. } => {
+                write!(f, "{place} cannot be decoded for --mask: {why}, and could reveal a masked field. ")?;
+                place.advise(f)
+            }
             MaskError::Unreadable { place, why, .. } => {
                 write!(f, "{place} cannot be decoded for --mask: {why}. Leave the topic out, or copy later records")
             }
@@ -61,11 +75,8 @@ impl fmt::Display for MaskError {
                 options.join(", --mask ")
             ),
             MaskError::Revealed(place) => {
-                write!(f, "{place} would reveal a value that is masked in the same record. Add --mask ")?;
-                match place {
-                    Place::Header(name) => write!(f, "@header.{}", name.escape_debug()),
-                    _ => f.write_str("@key"),
-                }
+                write!(f, "{place} would reveal a value that is masked in the same record. ")?;
+                place.advise(f)
             }
             MaskError::Unmatched(options) => write!(
                 f,

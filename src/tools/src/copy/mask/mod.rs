@@ -10,8 +10,8 @@
 //! - Names are case-sensitive. Avro's aliases, Protobuf's JSON names and the keys of maps count as names, and a name
 //!   with dots counts as a path. Arrays, unions, and Protobuf's wrappers, `Struct` and `Any` add nothing to a path.
 //! - JSON inside a string or bytes field is searched too, up to 4 such levels.
-//! - In a selected record, array or map, every value is masked. So are the keys of an Avro or Protobuf map, but not the
-//!   names in a JSON object or a `Struct`.
+//! - In a selected record, array or map, every value is masked. So are the keys of an Avro or Protobuf map, and those
+//!   names in a JSON object or a `Struct` that look like data.
 //! - `@key` selects the whole key, and `@header.NAME` a header. With only these, values are not decoded.
 //!
 //! # Pseudonyms
@@ -29,17 +29,16 @@
 //! | Boolean, Avro or Protobuf enum | `false`, the first symbol |
 //! | Null, unset, empty, zero, NaN, infinity | Unchanged |
 //!
-//! Different integers of up to 38 digits never share a pseudonym. Dates, times and IPv4 addresses can.
+//! Different integers of up to 38 digits never share a pseudonym. Times, and dates outside 1970 to 2037, can.
 //!
 //! # Errors
 //!
 //! - A value is neither empty, nor JSON, nor valid under its schema. This includes trailing bytes, Protobuf fields and
 //!   `Any` types that the schema lacks, `confluent.type.Variant`, more than 100 levels, more than 5,000,000 Avro or
 //!   Protobuf values, and a selected decimal of more than 128 bits.
-//! - A key, header or string begins like JSON and has a selected name in quotes, but cannot be parsed.
+//! - A key, header or string has a piece of JSON with a selected name, but cannot be parsed.
 //! - A pseudonym breaks a JSON Schema that the original record satisfies.
-//! - A key or header without fields is not selected, but equals a value that is masked in the same record. If it has at
-//!   most 1 KiB, it must not contain such a value of 8 bytes or more either.
+//! - A key or header equals a value that is masked in the same record, or contains one of 8 bytes or more.
 //! - A field or header occurs nowhere in the copy.
 //!
 //! # Limits
@@ -50,6 +49,7 @@
 //! - A record with a masked key stays in its partition, although a producer may choose another one for that key.
 
 mod error;
+mod findings;
 mod numbers;
 mod pseudonyms;
 mod selection;
@@ -64,16 +64,13 @@ use ottla_schema::{avro, json, protobuf};
 
 pub(crate) use self::error::MaskError;
 use self::error::Place;
+use self::findings::Findings;
 use self::pseudonyms::Pseudonyms;
 use self::selection::Field;
 use self::visitor::Visitor;
 
 /// A shorter secret could be guessed from one known value and its pseudonym.
 const SECRET_BYTES_MIN: usize = 16;
-/// Shorter values occur inside keys and headers by chance.
-const CONTAINED_BYTES_MIN: usize = 8;
-/// Bounds the time spent on searching a key or header for each masked value.
-const SEARCHED_BYTES_MAX: usize = 1024;
 
 /// The schema that a key or value was written with.
 #[derive(Clone, Copy)]
@@ -156,7 +153,7 @@ impl Masker {
             Some(part) if self.fields.is_empty() => Some(part.bytes.to_vec()),
             _ => value.map(|part| self.part(part, Place::Value, false, &mut findings)).transpose()?,
         };
-        let key = key.map(|part| self.part(part, Place::Key, self.masks_key, &mut findings)).transpose()?;
+        let key = key.map(|part| self.key(part, &mut findings)).transpose()?;
         let mut masked = Masked { key, value, headers: Vec::with_capacity(headers.len()) };
         for (name, bytes) in headers {
             let name = String::from_utf8_lossy(name).into_owned();
@@ -165,8 +162,8 @@ impl Masker {
             let header = part.map(|part| self.part(part, Place::Header(name), is_selected, &mut findings));
             masked.headers.push(header.transpose()?);
         }
-        match findings.clear.iter().find(|(_, bytes)| findings.is_revealed_by(bytes)) {
-            Some((place, _)) => Err(MaskError::Revealed(place.clone())),
+        match findings.revealing() {
+            Some(place) => Err(MaskError::Revealed(place.clone())),
             None => Ok(masked),
         }
     }
@@ -178,6 +175,15 @@ impl Masker {
         let mut unmatched = Vec::from_iter(fields.map(|(_, field)| field.option()));
         unmatched.extend(headers.map(|(name, _)| format!("@header.{name}")));
         if unmatched.is_empty() { Ok(()) } else { Err(MaskError::Unmatched(unmatched)) }
+    }
+
+    fn key(&mut self, part: Part<'_>, findings: &mut Findings) -> Result<Vec<u8>, MaskError> {
+        // From 2^24 on, the bytes of `LongSerializer` begin like a schema id, which the registry may happen to have.
+        let may_be_long = part.bytes.len() == 8 && part.encoding.is_some_and(|encoding| encoding.prefix_bytes > 0);
+        match self.part(part, Place::Key, self.masks_key, findings) {
+            Err(MaskError::Unreadable { .. }) if may_be_long => self.key(Part { encoding: None, ..part }, findings),
+            masked => masked,
+        }
     }
 
     fn part(
@@ -195,31 +201,15 @@ impl Masker {
             let options = fields.chain(is_selected.then(|| "@key".to_owned())).collect();
             return Err(MaskError::BreaksSchema { place, options });
         }
-        if place != Place::Value && !is_selected && !visitor.has_fields {
+        if place != Place::Value && !is_selected {
             // A trial run yields the values in the form in which they are compared, whatever their encoding.
             let mut trial = Visitor::recording();
             rewrite(part, &place, &mut trial).map_err(unreadable)?;
-            findings.clear.extend(trial.originals.into_iter().map(|bytes| (place.clone(), bytes)));
+            findings.add_clear(place, trial.originals, &visitor.originals, visitor.has_fields);
         }
         findings.originals.extend(visitor.originals);
         self.matched.extend(visitor.selection.matched);
         Ok(masked)
-    }
-}
-
-/// The values of one record that were masked, and those of its plain key and headers that were not.
-#[derive(Default)]
-struct Findings {
-    originals: HashSet<Vec<u8>>,
-    clear: Vec<(Place, Vec<u8>)>,
-}
-
-impl Findings {
-    fn is_revealed_by(&self, clear: &[u8]) -> bool {
-        let is_inside = |original: &Vec<u8>| {
-            original.len() >= CONTAINED_BYTES_MIN && clear.windows(original.len()).any(|window| window == original)
-        };
-        self.originals.contains(clear) || (clear.len() <= SEARCHED_BYTES_MAX && self.originals.iter().any(is_inside))
     }
 }
 

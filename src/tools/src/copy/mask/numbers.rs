@@ -27,8 +27,15 @@ pub(super) fn decimal(hash: Hash<'_>, text: &str) -> Option<String> {
         let significant = places.trim_end_matches('0');
         let tweak = hash(&[b"whole", whole.as_bytes()]).to_be_bytes();
         let tweaked = |parts: &[&[u8]]| hash(&[b"places", &tweak, &parts.concat()]);
+        // Below 1, leading zeros are kept and none is added, because the precision of a decimal depends on them.
+        let inner = if whole == "0" { significant.trim_start_matches('0') } else { significant };
+        let mut reversed = digits(&tweaked, &String::from_iter(inner.chars().rev()), false);
+        while whole == "0" && reversed.ends_with('0') {
+            reversed = digits(&tweaked, &reversed, false);
+        }
         masked.push('.');
-        masked.extend(digits(&tweaked, &String::from_iter(significant.chars().rev()), false).chars().rev());
+        masked += &significant[..significant.len() - inner.len()];
+        masked.extend(reversed.chars().rev());
         masked += &places[significant.len()..];
     }
     Some(masked)
@@ -58,11 +65,15 @@ pub(super) fn magnitude(hash: Hash<'_>, value: u128, is_negative: bool) -> u128 
             start = start.max(limit);
         }
     }
+    start + permute(hash, value - start, end - start)
+}
+
+/// Maps `0..size` onto itself. Precondition: `value` is in that range.
+pub(super) fn permute(hash: Hash<'_>, value: u128, size: u128) -> u128 {
     // Taking the successor in a secret order ensures that no number is its own pseudonym.
-    let size = end - start;
     let order = Order { hash, size, side: size.isqrt() + 1 };
-    let rank = order.walk(value - start, Order::forward);
-    start + order.walk((rank + 1) % size, Order::backward)
+    let rank = order.walk(value, Order::forward);
+    order.walk((rank + 1) % size, Order::backward)
 }
 
 /// A permutation of `0..size`: a Feistel network on a square that covers the range, with cycle walking.

@@ -8,6 +8,11 @@ use ottla_base::scram::ScramMechanism;
 
 use super::numbers;
 
+const SECONDS_PER_DAY: u32 = 86_400;
+const NANOS_PER_DAY: u128 = SECONDS_PER_DAY as u128 * 1_000_000_000;
+/// The whole days from 1970 until 32-bit time ends in 2038.
+const DAYS: u128 = 24_855;
+
 pub(super) struct Pseudonyms {
     secret: Vec<u8>,
 }
@@ -24,6 +29,7 @@ impl Pseudonyms {
         let text = str::from_utf8(value).unwrap_or_default();
         let typed = numbers::decimal(&|parts| self.hash(parts), text)
             .or_else(|| parse_uuid(text).map(|uuid| uuid_text(self.uuid(uuid))))
+            .or_else(|| parse_compact_uuid(text).map(|uuid| format!("{:032x}", self.uuid(uuid))))
             .or_else(|| self.time_text(text));
         if let Some(typed) = typed {
             return typed;
@@ -31,7 +37,7 @@ impl Pseudonyms {
         let hash = self.hash(&[b"text", value]);
         let hex = format!("{:024x}", hash >> 32);
         match text.parse() {
-            Ok(IpAddr::V4(_)) => Ipv4Addr::from_bits(hash as u32).to_string(),
+            Ok(IpAddr::V4(ip)) => Ipv4Addr::from_bits(self.permute(ip.to_bits().into(), 1 << 32) as u32).to_string(),
             Ok(IpAddr::V6(_)) => Ipv6Addr::from_bits(hash).to_string(),
             _ if text.contains(char::is_whitespace) => hex,
             _ if text.contains("://") => format!("https://example.com/{hex}"),
@@ -49,6 +55,10 @@ impl Pseudonyms {
         if let Ok(uuid) = value.try_into() {
             return self.uuid(u128::from_be_bytes(uuid)).to_be_bytes().to_vec();
         }
+        if value.len() < 16 {
+            let number = value.iter().fold(0u128, |number, byte| (number << 8) | u128::from(*byte));
+            return self.permute(number, 1u128 << (8 * value.len())).to_be_bytes()[16 - value.len()..].to_vec();
+        }
         let seed = self.hash(&[b"binary", value]).to_be_bytes();
         let block = |index: u64| self.hash(&[b"block", &seed, &index.to_be_bytes()]).to_be_bytes();
         (0..).flat_map(block).take(value.len()).collect()
@@ -56,7 +66,16 @@ impl Pseudonyms {
 
     /// Returns seconds since 1970, in a range that every client's date types can hold.
     pub fn time(&self, nanos: i128) -> u32 {
-        self.hash(&[b"time", &nanos.to_be_bytes()]) as u32 >> 1
+        let seconds = self.hash(&[b"time", &nanos.to_be_bytes()]) as u32 >> 1;
+        match u128::try_from(nanos).map(|nanos| (nanos / NANOS_PER_DAY, nanos % NANOS_PER_DAY)) {
+            Ok((day, 0)) if day < DAYS => self.permute(day, DAYS) as u32 * SECONDS_PER_DAY + seconds % SECONDS_PER_DAY,
+            _ => seconds,
+        }
+    }
+
+    /// Replaces a value of a small range, in which hashes would collide and merge different keys.
+    fn permute(&self, value: u128, size: u128) -> u128 {
+        numbers::permute(&|parts| self.hash(parts), value, size)
     }
 
     fn time_text(&self, text: &str) -> Option<String> {
@@ -107,6 +126,11 @@ fn big_endian(value: &[u8]) -> Option<i128> {
 fn parse_uuid(text: &str) -> Option<u128> {
     let hex = (text.len() == 36).then(|| text.replace('-', ""))?;
     u128::from_str_radix(&hex, 16).ok().filter(|uuid| uuid_text(*uuid).eq_ignore_ascii_case(text))
+}
+
+/// Reads a UUID without hyphens, which Python accepts for Avro's `uuid` type.
+fn parse_compact_uuid(text: &str) -> Option<u128> {
+    u128::from_str_radix(text, 16).ok().filter(|_| text.len() == 32 && !text.starts_with('+'))
 }
 
 fn uuid_text(uuid: u128) -> String {

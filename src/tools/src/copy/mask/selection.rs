@@ -69,8 +69,15 @@ impl<'a> Selection<'a> {
         self.current = self.outer.pop().unwrap_or_default();
     }
 
-    /// Whether `text` has the last name of a field in quotes.
-    pub fn is_named_in(&self, text: &str) -> bool {
-        self.fields.iter().filter_map(|field| field.0.last()).any(|name| text.contains(&format!("\"{name}\"")))
+    /// Whether `text` has a piece of JSON with the last name of a field, such as a record quoted in an error message.
+    pub fn is_named_in(&self, text: &[u8]) -> bool {
+        let Some(start) = text.iter().position(|byte| *byte == b'{') else { return false };
+        let text = String::from_utf8_lossy(&text[start..]);
+        self.fields.iter().filter_map(|field| field.0.last()).any(|name| {
+            text.match_indices(name.as_str()).any(|(at, _)| {
+                let after = || text[at + name.len()..].trim_start_matches('\\').strip_prefix('"');
+                text[..at].ends_with(['"', '.']) && after().is_some_and(|rest| rest.trim_start().starts_with(':'))
+            })
+        })
     }
 }

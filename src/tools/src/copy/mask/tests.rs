@@ -195,3 +195,93 @@ fn mistaken_options_are_errors() {
     masker.record(None, plain(br#"{"email":null}"#), &[]).unwrap();
     assert_eq!(masker.finish(), Err(MaskError::Unmatched(vec!["emial".into(), "@header.to".into()])));
 }
+
+#[test]
+fn structured_keys_and_long_headers_must_not_reveal_masked_values() {
+    let value = plain(br#"{"email":["ann@corp.test","ann@corp.test a"],"age":42}"#);
+    let with_key = |key: &str| masker(&["email", "age"]).record(plain(key.replace('X', EMAIL).as_bytes()), value, &[]);
+    for key in [r#"{"id":"X"}"#, r#"{"email":"X","id":"X"}"#, r#"{"X":1}"#] {
+        assert_eq!(with_key(key), Err(MaskError::Revealed(Place::Key)), "{key}");
+    }
+    assert!(with_key(r#"{"email":"X","shard":42,"id":"bob@corp.test"}"#).is_ok());
+    let trace = format!("{}{EMAIL} is unknown", "at Main.java\n".repeat(1000));
+    let masked = masker(&["email"]).record(None, value, &[(&b"trace"[..], Some(trace.as_bytes()))]);
+    assert_eq!(masked, Err(MaskError::Revealed(Place::Header("trace".into()))));
+}
+
+#[test]
+fn a_key_must_not_reveal_a_masked_date() {
+    let schema = avro::Schema::parse(r#"{"type":"map","values":{"type":"int","logicalType":"date"}}"#, &[]).unwrap();
+    let encoding = Some(Encoding { schema: Schema::Avro(&schema), prefix_bytes: 0, header_indexes: &[] });
+    let value = Some(Part { bytes: &[2, 2, b'a', 2, 0], encoding });
+    assert_eq!(masker(&["a"]).record(plain(b"1970-01-02"), value, &[]), Err(MaskError::Revealed(Place::Key)));
+}
+
+#[test]
+fn a_field_in_json_inside_other_text_is_an_error() {
+    for text in [r#"Rejected {"email" : "X"}"#, "\u{feff}{\"user.email\":\"X\"}", r#"{"a":"{\"email\":\"X"#] {
+        let record = json!({"error": text}).to_string();
+        assert_eq!(reason(mask_json(&["email"], &record)), Unreadable::EmbeddedJson);
+        assert!(!mask_json(&["email", "error"], &record).unwrap().contains('X'));
+    }
+    let record = json!({"error": r#"[WARN] {"no_email":1} lacks "email""#}).to_string();
+    assert_eq!(mask_json(&["email"], &record).unwrap(), record);
+}
+
+#[test]
+fn names_that_are_data_are_masked() {
+    let schema = protobuf_schema();
+    let text = r#"{"extra":{"X":{"@id":{"sha256":null}}}}"#;
+    for name in [EMAIL, UUID, "42", "192.0.2.1"] {
+        let (record, expected) = (text.replace('X', name), text.replace('X', &pseudonym(name)));
+        assert_eq!(mask_json(&["extra"], &record).unwrap(), expected);
+        assert_eq!(mask_json(&["other"], &record).unwrap(), record);
+        let masked = mask(&["extra"], Schema::Protobuf(&schema), &schema.encode(None, &record).unwrap());
+        assert_eq!(masked.unwrap(), schema.encode(None, &expected).unwrap());
+    }
+}
+
+#[test]
+fn protobuf_bytes_do_not_reveal_a_boolean_or_enum() {
+    let text = r#"syntax = "proto3"; import "google/protobuf/wrappers.proto"; enum E { A = 0; B = 1; }
+        message M { bool a = 1; E b = 2; google.protobuf.BoolValue c = 3; optional bool d = 4; repeated E e = 5; }"#;
+    let schema = protobuf::Schema::parse(text, &[]).unwrap();
+    let defaults: &[u8] = b"\0\x1a\0\x20\0\x2a\x01\0";
+    for payload in [defaults, b"\0\x08\x01\x10\x01\x1a\x02\x08\x01\x20\x01\x2a\x01\x01"] {
+        assert_eq!(mask(&["a", "b", "c", "d", "e"], Schema::Protobuf(&schema), payload).unwrap(), defaults);
+    }
+}
+
+#[test]
+fn a_proto2_group_keeps_its_required_fields() {
+    let text = r#"syntax = "proto2"; enum E { A = 5; B = 6; }
+        message M { optional group G = 1 { required bool a = 2; required E b = 3; } }"#;
+    let schema = protobuf::Schema::parse(text, &[]).unwrap();
+    let masked = mask(&["g"], Schema::Protobuf(&schema), b"\0\x0b\x10\x01\x18\x06\x0c");
+    assert_eq!(masked.unwrap(), b"\0\x0b\x10\0\x18\x05\x0c");
+}
+
+#[test]
+fn a_long_key_may_begin_like_a_schema_id() {
+    let schema = protobuf_schema();
+    let encoding = Some(Encoding { schema: Schema::Protobuf(&schema), prefix_bytes: 5, header_indexes: &[] });
+    let masked = masker(&["@key"]).record(Some(Part { bytes: &20_000_000i64.to_be_bytes(), encoding }), None, &[]);
+    assert_eq!(masked.unwrap().key.unwrap(), pseudonym("20000000").parse::<i64>().unwrap().to_be_bytes());
+}
+
+#[test]
+fn values_of_small_ranges_stay_distinct() {
+    let pseudonyms = Pseudonyms::new(SECRET);
+    let days = (0..600i128).map(|day| pseudonyms.time(day * 86_400_000_000_000) / 86_400);
+    assert_eq!(days.collect::<HashSet<_>>().len(), 600);
+    assert_eq!((0..=255).map(|byte| pseudonyms.binary(&[byte])).collect::<HashSet<_>>().len(), 256);
+    assert!(pseudonyms.binary(&[]).is_empty());
+}
+
+#[test]
+fn fractions_keep_their_precision_and_uuids_their_form() {
+    let fractions: HashSet<String> = (0..100).map(|digits| format!("0.00{digits:02}")).collect();
+    assert_eq!(fractions.iter().map(|text| pseudonym(text)).collect::<HashSet<_>>(), fractions);
+    assert_ne!(pseudonym("0.0012"), "0.0012");
+    assert_eq!(pseudonym(&UUID.replace('-', "")), pseudonym(UUID).replace('-', ""));
+}

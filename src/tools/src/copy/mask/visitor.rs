@@ -1,5 +1,6 @@
 //! Visits the values of one key, value or header, and replaces the selected ones.
 
+use chrono::{DateTime, NaiveTime};
 use ottla_schema::json;
 use ottla_schema::rewrite::{Rewriter, Unreadable};
 
@@ -8,6 +9,8 @@ use super::selection::{Field, Selection};
 
 /// The most levels of JSON inside strings. Each may nest 100 deep, so this bounds the stack.
 const EMBEDDED_MAX: usize = 4;
+/// A name with this many digits is taken for an id. Field names such as `sha256` have fewer.
+const ID_DIGITS_MIN: usize = 4;
 
 pub(super) struct Visitor<'a> {
     /// `None` if values are only recorded.
@@ -15,7 +18,7 @@ pub(super) struct Visitor<'a> {
     embedded: usize,
     pub selection: Selection<'a>,
     pub has_fields: bool,
-    /// The selected values. Numbers and UUIDs are also there as text.
+    /// The selected values. Numbers, UUIDs and times are also there as text.
     pub originals: Vec<Vec<u8>>,
 }
 
@@ -32,15 +35,18 @@ impl<'a> Visitor<'a> {
 
     /// Returns the masked JSON, or `None` if `bytes` are not a JSON object, array or string.
     fn embedded_json(&mut self, bytes: &[u8]) -> Result<Option<Vec<u8>>, Unreadable> {
-        let Some(first @ (b'{' | b'[' | b'"')) = bytes.trim_ascii_start().first() else { return Ok(None) };
-        if self.embedded == EMBEDDED_MAX {
-            return Err(Unreadable::EmbeddedJson);
+        if matches!(bytes.trim_ascii_start().first(), Some(b'{' | b'[' | b'"')) {
+            if self.embedded == EMBEDDED_MAX {
+                return Err(Unreadable::EmbeddedJson);
+            }
+            self.embedded += 1;
+            let masked = json::rewrite(bytes, self);
+            self.embedded -= 1;
+            if !matches!(masked, Err(Unreadable::NotJson(_))) {
+                return masked.map(Some);
+            }
         }
-        self.embedded += 1;
-        let masked = json::rewrite(bytes, self);
-        self.embedded -= 1;
-        let Err(Unreadable::NotJson(_)) = masked else { return masked.map(Some) };
-        if *first != b'"' && !self.is_selected() && self.selection.is_named_in(&String::from_utf8_lossy(bytes)) {
+        if !self.is_selected() && self.selection.is_named_in(bytes) {
             return Err(Unreadable::EmbeddedJson);
         }
         Ok(None)
@@ -66,6 +72,14 @@ impl Rewriter for Visitor<'_> {
 
     fn is_selected(&self) -> bool {
         self.selection.is_selected()
+    }
+
+    fn name(&mut self, name: &str) -> Option<String> {
+        if !self.is_selected() || !is_data(name) {
+            return None;
+        }
+        self.remember(name.as_bytes());
+        self.pseudonyms.map(|pseudonyms| pseudonyms.text(name.as_bytes()))
     }
 
     fn string(&mut self, value: &[u8]) -> Result<Option<Vec<u8>>, Unreadable> {
@@ -99,6 +113,18 @@ impl Rewriter for Visitor<'_> {
     }
 
     fn time(&mut self, nanos: i128) -> u32 {
+        let seconds = i64::try_from(nanos.div_euclid(1_000_000_000)).ok().filter(|seconds| *seconds != 0);
+        if let Some(time) = seconds.and_then(|seconds| DateTime::from_timestamp(seconds, 0)) {
+            let time = time.naive_utc();
+            let text = if time.time() == NaiveTime::MIN { time.date().to_string() } else { format!("{time:?}") };
+            self.remember(text.as_bytes());
+        }
         self.pseudonyms.map_or(0, |pseudonyms| pseudonyms.time(nanos))
     }
+}
+
+/// Whether a name in a JSON object looks like the key of a map. Field names must stay, or consumers would miss them.
+fn is_data(name: &str) -> bool {
+    let digits = name.bytes().filter(u8::is_ascii_digit).count();
+    digits >= ID_DIGITS_MIN || digits == name.len() || name.trim_start_matches('@').contains('@')
 }
