@@ -131,11 +131,22 @@ impl Walker<'_> {
                     Some(LogicalType::Decimal { scale }) => {
                         rewrite::decimal(self.rewriter, value, scale as i64, Some(*size)).map(Some)
                     }
+                    Some(LogicalType::Other) if *size == 12 => self.duration(value).map(Some),
                     _ => Ok(Some(self.rewriter.fixed(value))),
                 }
             }
             _ => Err(Unreadable::Malformed),
         }
+    }
+
+    /// Replaces the months, days and milliseconds one by one. Arbitrary bytes would overflow Python's `timedelta`.
+    fn duration(&mut self, mut value: &[u8]) -> Result<Vec<u8>, Unreadable> {
+        let mut out = Vec::new();
+        while !value.is_empty() {
+            let part = u32::from_le_bytes(read_array(&mut value)?);
+            out.extend(rewrite::number(self.rewriter, part)?.to_le_bytes());
+        }
+        Ok(out)
     }
 
     fn integer(&mut self, this: &Type, value: i64) -> Result<i64, Unreadable> {

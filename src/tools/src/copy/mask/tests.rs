@@ -285,3 +285,13 @@ fn fractions_keep_their_precision_and_uuids_their_form() {
     assert_ne!(pseudonym("0.0012"), "0.0012");
     assert_eq!(pseudonym(&UUID.replace('-', "")), pseudonym(UUID).replace('-', ""));
 }
+
+#[test]
+fn an_avro_duration_keeps_its_magnitude() {
+    let text = r#"{"type":"record","name":"R","fields":[
+        {"name":"a","type":{"type":"fixed","name":"D","size":12,"logicalType":"duration"}}]}"#;
+    let schema = avro::Schema::parse(text, &[]).unwrap();
+    let parts = [0u32, 14, 5000];
+    let expected = parts.map(|part| pseudonym(&part.to_string()).parse::<u32>().unwrap().to_le_bytes());
+    assert_eq!(mask(&["a"], Schema::Avro(&schema), &parts.map(u32::to_le_bytes).concat()).unwrap(), expected.concat());
+}
