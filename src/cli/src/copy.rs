@@ -81,3 +81,18 @@ pub fn run(given: CopyArguments) -> ExitCode {
 fn rate(text: &str) -> Result<u64, &'static str> {
     crate::balance::rate(text).map_err(|_| "expected at least 1K bytes per second, such as 1000000 or 10M")
 }
+
+#[cfg(test)]
+mod tests {
+    use ottla_broker::seed;
+    use ottla_tools::copy::limits;
+
+    #[test]
+    fn a_copy_has_the_limits_of_the_seed_loader() {
+        assert_eq!(limits::SEED_BYTES_MAX, seed::BYTES_MAX as u64);
+        assert_eq!(limits::FILE_BYTES_MAX as u64, seed::FILE_BYTES_MAX);
+        assert_eq!(limits::PARTITIONS_MAX, seed::PARTITIONS_MAX as usize);
+        assert_eq!(limits::OVERHEAD_BYTES, seed::OVERHEAD_BYTES);
+        assert_eq!(limits::PREFIX_BYTES, seed::PREFIX_BYTES);
+    }
+}

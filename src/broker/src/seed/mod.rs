@@ -33,3 +33,6 @@ pub use load::{
     Loaded, SEPARATOR_VARIABLE, Sources, TOPICS_VARIABLE, VARIABLE, enables_registry, load, load_with_level,
     registry_port,
 };
+pub use records::{BYTES_MAX, OVERHEAD_BYTES, PREFIX_BYTES};
+pub use text::FILE_BYTES_MAX;
+pub use topics::PARTITIONS_MAX;

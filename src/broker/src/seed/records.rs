@@ -35,7 +35,7 @@ const DECODED_FIELDS: [&str; 2] = ["key_decoded", "value_decoded"];
 /// With `keep_offsets`, a record of this size is accepted in any topic, because its source may have compressed it.
 const KEPT_RECORD_BYTES_MAX: usize = 64 << 20;
 /// The memory limit for the records of all topics.
-const BYTES_MAX: usize = 2 << 30;
+pub const BYTES_MAX: usize = 2 << 30;
 /// The prefix of Confluent's wire format: a zero byte and the schema id.
 pub const PREFIX_BYTES: usize = 5;
 /// An upper bound for the framing of a batch with one record, and also for the framing of one header.

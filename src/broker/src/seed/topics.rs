@@ -8,7 +8,7 @@ use ottla_base::ids::{CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, is_inte
 use ottla_controller::topics::validate_topic_name;
 
 /// The controller writes at most 10,000 records per request: one for the topic, and one per partition and setting.
-const PARTITIONS_MAX: i32 = 9_000;
+pub const PARTITIONS_MAX: i32 = 9_000;
 const FORM: &str = "NAME[:PARTITIONS[:REPLICAS[:CLEANUP_POLICY]]]";
 
 pub const FIELDS: [&str; 13] = [

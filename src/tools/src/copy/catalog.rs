@@ -55,6 +55,8 @@ impl Catalog {
         let why = failure.thrown.message;
         let advice = match why.rsplit_once("error code: ").map_or("", |(_, code)| code) {
             "40490" => ". Append /contexts/NAME to the URL",
+            // Binary data can look like a GUID, and a registry without GUIDs may reject the path in plain text.
+            "404" if path.starts_with(&["schemas", "guids"]) => return Ok(Value::Null),
             _ if failure.is_schema_error => return Ok(Value::Null),
             code if code.starts_with("401") => ". Check basic.auth.user.info or bearer.auth.token in --command-config",
             code if code.starts_with("403") => ". The registry's user needs the permission to read it",
@@ -212,6 +214,23 @@ mod tests {
             (subject.to_owned(), number),
             Version { id: 1, entry: Value::Null, references, is_deleted: false, compatibility: None },
         )
+    }
+
+    #[test]
+    fn registry_accepts_an_applications_properties() {
+        let accepts = |pair: &str| Registry::at("http://localhost", crate::properties::of_pairs(&[pair])).is_ok();
+        assert!(accepts("specific.avro.reader=true"));
+        assert!(!accepts("schema.registry.proxy.host=localhost"));
+    }
+
+    #[test]
+    fn unescaped_password_is_not_taken_for_a_path() {
+        let failure = |url: &str| Registry::at(url, ottla_client::Properties::new()).err().map(|it| it.message);
+        for url in ["http://user:/secret@localhost", "http://user:1#secret@localhost", "http://user:a/secret@localhost"]
+        {
+            assert!(failure(url).is_some_and(|it| it.contains("%2F") && !it.contains("secret")), "{url}");
+        }
+        assert_eq!(failure("http://user:a%2Fb@localhost/,http://user:b@localhost/contexts/.a"), None);
     }
 
     #[test]

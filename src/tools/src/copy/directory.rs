@@ -36,11 +36,9 @@ impl Directory {
             created_files: Vec::new(),
             stems: Stems::default(),
         };
-        match fs::read_dir(root).map(|mut entries| entries.next().is_none()) {
-            Ok(true) => {}
-            Ok(false) => return Err(CopyError::NotEmpty { dir: root.to_owned() }),
-            Err(cause) if cause.kind() == ErrorKind::NotFound => dir.create_dirs(root)?,
-            Err(cause) => return Err(failure(root)(cause)),
+        dir.create_dirs(root)?;
+        if fs::read_dir(root).map_err(failure(root))?.next().is_some() {
+            return Err(CopyError::NotEmpty { dir: root.to_owned() });
         }
         Ok(dir)
     }
@@ -81,6 +79,10 @@ impl Directory {
         self.write(PARTIAL, seed)?;
         self.created_dirs.iter().chain([&self.root]).try_for_each(sync)?;
         let path = self.root.join("seed.yaml");
+        // Another copy may have finished here meanwhile. None can do so now, because this one owns the partial file.
+        if path.symlink_metadata().is_ok() {
+            return Err(CopyError::NotEmpty { dir: self.root.clone() });
+        }
         fs::rename(self.root.join(PARTIAL), &path).map_err(failure(&path))?;
         self.created_files.push(path.clone());
         sync(&self.root)?;
@@ -143,6 +145,18 @@ mod tests {
         let mut stems = Stems::default();
         assert_eq!(["A.b", "a.b", "../x"].map(|it| stems.reserve("t", it)), ["t/A.b", "t/a.b+2", "t/_._x"]);
         assert_eq!([248, 249].map(|length| stems.reserve("t", &"x".repeat(length)).len()), [102, 104]);
+    }
+
+    #[test]
+    fn another_seed_is_never_replaced() {
+        let root = std::env::temp_dir().join(format!("ottla-copy-twice-{}", std::process::id()));
+        let (first, second) = (Directory::create(&root).unwrap(), Directory::create(&root).unwrap());
+        let seed = first.finish("first").unwrap();
+        assert!(matches!(second.finish("second"), Err(CopyError::NotEmpty { .. })));
+        assert!(matches!(Directory::create(&root.join("new/..")), Err(CopyError::NotEmpty { .. })));
+        assert_eq!(fs::read_to_string(seed).unwrap(), "first");
+        assert_eq!(fs::read_dir(&root).unwrap().count(), 1);
+        fs::remove_dir_all(root).unwrap();
     }
 
     #[test]

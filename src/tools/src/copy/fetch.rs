@@ -2,11 +2,12 @@
 //!
 //! The client's consumer does not fit here: it waits indefinitely, and does not report passing a transaction marker.
 //!
-//! Invariant: a fetch advances, or fails after `default.api.timeout.ms`. It never skips an offset.
+//! Invariant: a fetch advances, or fails after `default.api.timeout.ms`. It skips only the empty end of a compacted
+//! log, with a warning.
 
 use super::error::{CopyError, Result};
 use super::plan::{self, EARLIEST, Partition};
-use super::progress::Progress;
+use super::progress::{Progress, note};
 use ottla_base::ids::Uuid;
 use ottla_client::admin::topics::TopicDescription;
 use ottla_client::consumer::{ConsumerRecord, Position, Unread};
@@ -43,10 +44,17 @@ impl Fetcher<'_> {
     /// Fetches the first records of `range`, which must not be empty.
     pub async fn fetch(&self, topic_id: Uuid, partition: &mut Partition, range: Range<i64>) -> Result<Chunk> {
         let (deadline, mut backoff) = (self.client.deadline(), Backoff::new(self.client.config()));
+        // Before Kafka 4.0, compaction can remove a log's last batches. Slow tiered storage gives the same empty
+        // responses for a while, so only those during an entire timeout count.
+        let mut may_be_gap = partition.is_compacted;
         loop {
             let cause = match self.attempt(partition, range.clone()).await {
-                Ok(chunk) => return Ok(chunk),
-                Err(cause) => cause,
+                Ok(Some(chunk)) => return Ok(chunk),
+                Ok(None) => Error::timeout("The leader returned no records".to_owned()),
+                Err(cause) => {
+                    may_be_gap = false;
+                    cause
+                }
             };
             let (name, offset) = (partition.name.clone(), range.start);
             if cause.code == codes::TOPIC_AUTHORIZATION_FAILED {
@@ -65,6 +73,14 @@ impl Fetcher<'_> {
                 });
             }
             if !cause.is_retriable() || cause.code == codes::CORRUPT_MESSAGE || !backoff.wait(deadline).await {
+                if may_be_gap {
+                    note(&format!(
+                        "The leader of {name} returns no records for offsets {offset} to {}, so the copy has none \
+                         there. Compaction has probably removed them.",
+                        range.end - 1
+                    ));
+                    return Ok(Chunk { partition: name, data: PartitionData::default(), offsets: range });
+                }
                 return Err(Error::kafka(format!("Cannot read {name} at offset {offset}")).caused_by(cause).into());
             }
             self.client.doubt(To::Any);
@@ -85,7 +101,8 @@ impl Fetcher<'_> {
         }
     }
 
-    async fn attempt(&self, partition: &Partition, range: Range<i64>) -> ottla_client::Result<Chunk> {
+    /// Returns `None` if the leader has the entire range, but returns no batch of it.
+    async fn attempt(&self, partition: &Partition, range: Range<i64>) -> ottla_client::Result<Option<Chunk>> {
         let leader = partition.leader.ok_or_else(|| Error::of(codes::LEADER_NOT_AVAILABLE))?;
         let (name, started) = (&partition.name, Instant::now());
         let call = self.client.call("fetch", To::Node(leader)).versions(VERSIONS).once();
@@ -94,6 +111,9 @@ impl Fetcher<'_> {
         // A broker that enforces a quota returns no partitions.
         let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
         Error::check(data.error_code, None)?;
+        if response.throttle_time_ms == 0 && is_empty_up_to(&data, range.end) {
+            return Ok(None);
+        }
         let batches = data.records.as_deref().unwrap_or_default();
         self.progress.fetched_bytes.update(|bytes| bytes + batches.len() as u64);
         if let Some(rate) = self.rate {
@@ -110,7 +130,7 @@ impl Fetcher<'_> {
         if end == range.start {
             return Err(Error::timeout(format!("Broker {leader} returned no records")));
         }
-        Ok(Chunk { partition: name.clone(), data, offsets: range.start..end.min(range.end) })
+        Ok(Some(Chunk { partition: name.clone(), data, offsets: range.start..end.min(range.end) }))
     }
 
     fn request(&self, name: &TopicPartition, offset: i64) -> FetchRequest {
@@ -130,6 +150,11 @@ impl Fetcher<'_> {
     }
 }
 
+/// Whether a response has no batch, although the offsets below `end` are readable. A new leader's may not be yet.
+fn is_empty_up_to(data: &PartitionData, end: i64) -> bool {
+    data.last_stable_offset >= end && data.records.as_deref().unwrap_or_default().is_empty()
+}
+
 impl Chunk {
     /// Passes each committed record to `visit`. One batch at a time is decompressed.
     pub fn for_each(&self, mut visit: impl FnMut(&ConsumerRecord<'_>) -> Result<()> + Send) -> Result<()> {
@@ -142,5 +167,19 @@ impl Chunk {
             if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         outcome
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lagging_leader_or_a_truncated_batch_is_not_a_gap() {
+        assert!(!is_empty_up_to(&PartitionData::default(), 1));
+        let data = PartitionData { last_stable_offset: 10, ..PartitionData::default() };
+        assert!(is_empty_up_to(&data, 10));
+        assert!(!is_empty_up_to(&data, 11));
+        assert!(!is_empty_up_to(&PartitionData { records: Some(vec![0_u8].into()), ..data }, 10));
     }
 }

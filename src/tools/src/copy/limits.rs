@@ -1,4 +1,6 @@
 //! The limits of the broker's seed loader. A copy that exceeded one could not be loaded.
+//!
+//! This crate does not depend on the broker, so a test of the command line compares the two definitions.
 
 pub const SEED_BYTES_MAX: u64 = 2 << 30;
 pub const FILE_BYTES_MAX: usize = 256 << 20;

@@ -58,8 +58,10 @@ fn field(name: &str, bytes: Option<&[u8]>, out: &mut Vec<u8>) -> io::Result<()> 
     out.extend(b",\"");
     out.extend(name.as_bytes());
     let Some(bytes) = bytes else { return out.write_all(b"\":null") };
-    let is_control = |byte: &u8| matches!(byte, 0..=8 | 11 | 12 | 14..=31 | 127);
-    if let Some(text) = str::from_utf8(bytes).ok().filter(|_| !bytes.iter().any(is_control)) {
+    let is_control = |byte: u8| (byte < b' ' && byte != b'\t' && byte != b'\n' && byte != b'\r') || byte == 127;
+    // Unlike `any`, a loop without an early exit can be vectorized.
+    let has_control = || bytes.iter().fold(false, |found, byte| found | is_control(*byte));
+    if let Some(text) = str::from_utf8(bytes).ok().filter(|_| !has_control()) {
         out.extend(b"\":");
         return Ok(serde_json::to_writer(out, text)?);
     }

@@ -16,7 +16,7 @@ mod estimate;
 mod fetch;
 mod groups;
 mod last;
-mod limits;
+pub mod limits;
 mod line;
 mod mask;
 mod masking;

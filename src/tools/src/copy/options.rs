@@ -53,6 +53,13 @@ impl FromStr for Since {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Since, Self::Err> {
+        // As milliseconds, seconds since 1970 or an age without its unit would select every record.
+        if matches!(text.parse::<i64>(), Ok(1..100_000_000_000)) {
+            return Err(
+                "as milliseconds since 1970, this is before 1974. Multiply seconds by 1000, or give an age its \
+                        unit, as in 30m",
+            );
+        }
         time_ms(text, Utc::now().timestamp_millis()).map(|ms| Since(ms.max(0))).ok_or(
             "expected an age such as 90s, 30m, 2h or 7d, a time such as 2026-03-01T12:00:00Z, a date, or milliseconds \
              since 1970",
@@ -86,5 +93,13 @@ mod tests {
             assert_eq!(time_ms(text, 0), None, "{text}");
         }
         assert_eq!("1969-12-31T23:59:59.999Z".parse(), Ok(Since(0)));
+    }
+
+    #[test]
+    fn since_rejects_numbers_that_are_not_meant_as_milliseconds() {
+        for text in ["30", "20260301", "1772366400"] {
+            assert!(text.parse::<Since>().is_err(), "{text}");
+        }
+        assert_eq!(["0", "1772366400000"].map(Since::from_str), [Ok(Since(0)), Ok(Since(1_772_366_400_000))]);
     }
 }

@@ -28,6 +28,7 @@ pub struct Topic {
 pub struct Partition {
     pub name: TopicPartition,
     pub leader: Option<i32>,
+    pub is_compacted: bool,
     /// From the log start offset to the high watermark.
     pub log: Range<i64>,
     /// The offsets to copy.
@@ -53,6 +54,7 @@ pub async fn topics(client: &Client, patterns: &[TopicPattern]) -> Result<Vec<To
         let partitions = Vec::from_iter(described.partitions.iter().map(|it| Partition {
             name: TopicPartition::new(&name, it.partition),
             leader: it.leader,
+            is_compacted: false,
             log: 0..0,
             slice: 0..0,
         }));
@@ -146,6 +148,7 @@ pub async fn fix_offsets(client: &Client, topics: &mut [Topic], slice: Slice) ->
             if end < high_watermark {
                 held_back.push(format!("{name} (at offset {end} of {high_watermark})"));
             }
+            partition.is_compacted = is_compacted;
             partition.log = log_start..high_watermark.max(end);
             partition.slice = start.clamp(log_start, end)..end;
         }

@@ -15,7 +15,7 @@ use ottla_security::http::{self, Answer, Client, Method, Proxies, Url};
 use ottla_security::{JavaOptions, Keys};
 use serde_json::Value;
 
-use super::settings::Settings;
+use super::settings::{Settings, is_for_serializers};
 use super::{Schema, SchemaType, config_error, serialization_error};
 use crate::failure::Exception;
 
@@ -56,6 +56,17 @@ impl RegistryError {
 impl Registry {
     /// Creates a client for `url` that also receives the newer fields of schemas, such as their GUIDs.
     pub fn at(url: &str, mut properties: Properties) -> Result<Registry, Exception> {
+        // Such a character ends the host, so the password would be sent to a host that is named like the user.
+        let is_unescaped = |url: &str| {
+            let login = url.split_once("://").and_then(|(_, rest)| rest.rsplit_once('@'));
+            login.is_some_and(|(login, _)| login.contains(['/', '\\', '?', '#']))
+        };
+        if url.split(',').any(is_unescaped) {
+            let message = "the credentials in the URL must be percent-encoded, such as %2F for a slash. \
+                           Alternatively, set basic.auth.user.info";
+            return Err(config_error(message.to_owned()));
+        }
+        properties.retain(|key, _| !is_for_serializers(key));
         properties.insert(URL.to_owned(), url.to_owned());
         properties.insert("request.header.Confluent-Accept-Unknown-Properties".to_owned(), "true".to_owned());
         Registry::new(Settings(&properties))

@@ -35,6 +35,11 @@ const FIXED: [(&str, &str); 18] = [
     ("value.schema.id.serializer", PREFIX_SERIALIZER),
 ];
 
+/// Whether this is an unimplemented property that does not matter to a client which only reads schemas.
+pub(super) fn is_for_serializers(key: &str) -> bool {
+    key != "proxy.host" && FIXED.iter().any(|(fixed, _)| *fixed == key)
+}
+
 #[derive(Clone, Copy)]
 pub(super) struct Settings<'a>(pub &'a Properties);
 
