@@ -34,12 +34,20 @@ pub struct Catalog {
     registry: Registry,
     subjects: BTreeMap<String, Subject>,
     pub versions: BTreeMap<VersionKey, Version>,
+    /// The ids of the default context that a topic uses, although its own subject does not have them.
+    borrowed_ids: BTreeSet<i64>,
     text_bytes: usize,
 }
 
 impl Catalog {
     pub fn new(registry: Registry) -> Catalog {
-        Catalog { registry, subjects: BTreeMap::new(), versions: BTreeMap::new(), text_bytes: 0 }
+        Catalog {
+            registry,
+            subjects: BTreeMap::new(),
+            versions: BTreeMap::new(),
+            borrowed_ids: BTreeSet::new(),
+            text_bytes: 0,
+        }
     }
 
     pub fn registry(&self) -> &Registry {
@@ -94,7 +102,10 @@ impl Catalog {
                 self.add_subject(&key.0).await?;
                 self.add(vec![key.clone()]).await?;
             }
-        } else if !places.is_empty() {
+        } else if let Some((subject, _)) = places.first() {
+            if in_context_of(subject, "").is_empty() {
+                self.borrowed_ids.insert(id);
+            }
             self.add(places.into_iter().take(SUBJECTS_PER_ID_MAX).collect()).await?;
         } else if !self.versions.values().any(|it| it.id == id && it.entry["schema"] == entry["schema"]) {
             let subject = in_context_of(entry["subject"].as_str().unwrap_or_default(), &format!("ottla-copy-{id}"));
@@ -104,6 +115,19 @@ impl Catalog {
             self.add(references).await?;
         }
         Ok(Some(entry))
+    }
+
+    /// Adds what the other copied contexts have under each borrowed id. The registry that loads the copy would take a
+    /// gap there for a deleted schema, and reject a deserializer's request for that id as ambiguous.
+    pub async fn fill_gaps(&mut self) -> Result<()> {
+        for (context, id) in gaps(&self.versions, &self.borrowed_ids) {
+            let path = ["schemas", "ids", &id.to_string(), "versions"];
+            // No record needs this schema, so the user may have no permission to read it.
+            let places = self.get(&path, &[("subject", context.as_str()), DELETED]).await.unwrap_or_default();
+            let first = items(&places).filter_map(key_of).min();
+            self.add(Vec::from_iter(first)).await?;
+        }
+        Ok(())
     }
 
     async fn add(&mut self, mut wanted: Vec<VersionKey>) -> Result<()> {
@@ -171,6 +195,19 @@ impl Catalog {
     }
 }
 
+/// Returns each context with those of `ids` that it lacks below its highest id.
+fn gaps(versions: &BTreeMap<VersionKey, Version>, ids: &BTreeSet<i64>) -> Vec<(String, i64)> {
+    let mut contexts: BTreeMap<String, BTreeSet<i64>> = BTreeMap::new();
+    for ((subject, _), version) in versions {
+        contexts.entry(in_context_of(subject, "")).or_default().insert(version.id);
+    }
+    let mut found = Vec::new();
+    for (context, own) in &contexts {
+        found.extend(ids.difference(own).filter(|id| Some(*id) < own.last()).map(|id| (context.clone(), *id)));
+    }
+    found
+}
+
 /// Sorts versions so that each follows its references and, where possible, the earlier versions of its subject.
 pub fn in_load_order(versions: &BTreeMap<VersionKey, Version>) -> Result<Vec<(&VersionKey, &Version)>> {
     let (mut left, mut ordered) = (BTreeMap::from_iter(versions), Vec::new());
@@ -231,6 +268,15 @@ mod tests {
             assert!(failure(url).is_some_and(|it| it.contains("%2F") && !it.contains("secret")), "{url}");
         }
         assert_eq!(failure("http://user:a%2Fb@localhost/,http://user:b@localhost/contexts/.a"), None);
+    }
+
+    #[test]
+    fn gaps_lie_below_the_highest_id_of_a_context() {
+        let all = [("a", 2), ("b", 4), ("c", 9), (":.x:a", 4), (":.x:b", 5)].map(|(subject, id)| {
+            let (key, plain) = version(subject, 1, None);
+            (key, Version { id, ..plain })
+        });
+        assert_eq!(gaps(&BTreeMap::from(all), &BTreeSet::from([2, 4, 9])), [(":.x:".to_owned(), 2)]);
     }
 
     #[test]

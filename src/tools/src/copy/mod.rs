@@ -90,6 +90,9 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
     }
     output.masking.as_ref().map_or(Ok(()), Masking::finish)?;
     groups::clamp(&mut groups, &topics);
+    if let Some(schemas) = &mut schemas {
+        schemas.catalog.fill_gaps().await?;
+    }
     let versions = schemas.as_ref().map_or(Ok(Vec::new()), |it| catalog::in_load_order(&it.catalog.versions))?;
     let schema_entries = seed::schemas(&versions, &mut output.dir)?;
     let path = output
