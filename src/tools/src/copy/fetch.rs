@@ -177,9 +177,9 @@ mod tests {
     #[test]
     fn a_lagging_leader_or_a_truncated_batch_is_not_a_gap() {
         assert!(!is_empty_up_to(&PartitionData::default(), 1));
-        let data = PartitionData { last_stable_offset: 10, ..PartitionData::default() };
+        let data = PartitionData::default().with_last_stable_offset(10);
         assert!(is_empty_up_to(&data, 10));
         assert!(!is_empty_up_to(&data, 11));
-        assert!(!is_empty_up_to(&PartitionData { records: Some(vec![0_u8].into()), ..data }, 10));
+        assert!(!is_empty_up_to(&data.with_records(Some(vec![0_u8].into())), 10));
     }
 }
