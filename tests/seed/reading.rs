@@ -232,6 +232,18 @@ fn a_mistake_names_its_line() {
 }
 
 #[test]
+fn record_count_detects_missing_and_extra_lines() {
+    let seed = b"topics:\n- name: t\n  record_count: 3\n  records: [{value: 1}]\n  records_file: r";
+    let with = |lines: usize| load(&[("s.yaml", seed), ("r", "{\"value\":1}\n".repeat(lines).as_bytes())], |_| ());
+    assert_eq!(with(2).unwrap().declared.topics[0].records.len(), 3);
+    for lines in [0, 1, 3] {
+        let said = with(lines).unwrap_err();
+        let expected = format!("s.yaml, line 3: record_count is 3, but the number of records of t is {}.", lines + 1);
+        assert!(said.starts_with(&expected), "{said}");
+    }
+}
+
+#[test]
 fn json_lines_keep_every_character_and_ignore_decoded_fields() {
     let text = String::from_iter(('\0'..'\u{3000}').chain("\u{feff}\u{ffff}😀\\u0041\"\\".chars()));
     let deep = format!("{}\"]\"{}", "[".repeat(300), "]".repeat(300));

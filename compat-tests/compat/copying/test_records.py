@@ -35,6 +35,28 @@ def test_restart_and_kill(stage):
         compare_everything(stage, broker.start())
 
 
+def test_a_truncated_records_file_is_rejected(stage):
+    copy = stage.copy("--topic events").succeeds()
+    (file,) = copy.directory.glob("topics/*")
+    file.write_bytes(b"".join(file.read_bytes().splitlines(keepends=True)[:-1]))
+    broker = stage.plain("--seed", str(copy.seed)).launch()
+    broker.timeout = TIMEOUT
+    assert broker.ended() != 0 and "record_count is 23" in broker.log(), broker.log()
+
+
+def test_a_second_copy_on_the_same_data_directory_gets_a_warning(stage):
+    first, second = stage.copy("--topic events"), stage.copy("--topic events --last 1")
+    broker = stage.load(first)
+    broker.stop()
+    warning = "its records and group offsets are not loaded"
+    assert warning not in broker.log()
+    for name, content in second.succeeds().files().items():
+        (first.directory / name).write_bytes(content)
+    stage.compare(Client(broker.start().bootstrap), "events")
+    broker.stop()
+    assert any("] WARN " in line and warning in line for line in broker.log().splitlines()), broker.log()
+
+
 def test_reset(stage):
     broker = stage.load(stage.copy(EVERYTHING), "--test-controls --admin-listener 0 --admin-file admin")
     broker.control("produce", topic="events", value="of a test")

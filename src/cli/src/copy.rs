@@ -8,7 +8,7 @@ use std::process::ExitCode;
 const AFTER_HELP: &str = "\
 Example:
   ottla copy --bootstrap-server kafka:9092 --topic 'orders.*' --last 1000 --group billing --to slice
-  ottla --seed slice/seed.yaml
+  ottla --ephemeral --seed slice/seed.yaml
 
 Exit codes:
   0         the copy is complete

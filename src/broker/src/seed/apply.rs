@@ -221,6 +221,14 @@ fn log_differences(image: &MetadataImage, declared: &Topic) {
              the topic or its declaration, so that they match.",
             differences.join(", ")
         );
+    }
+    if declared.kept_offsets.is_some() {
+        // Two copies of a topic can have the same settings and offsets, for example if only one of them is masked.
+        warn!(
+            "{place}: the topic {name} exists already, so its records and group offsets are not loaded. If it came \
+             from another seed, clients still read that seed's records. To load this one, start with --ephemeral or \
+             an empty data directory."
+        );
     } else if !declared.groups.is_empty() {
         info!("{place}: {name} exists, so no records are written to it, and no offsets of groups are committed");
     } else if declared.has_content() {

@@ -118,6 +118,11 @@ pub enum TopicError {
     Conflict { name: String, setting: String, other_place: String },
     #[error("{name} cannot have more replicas than there are brokers: {brokers}")]
     TooFewBrokers { name: String, brokers: i16 },
+    #[error(
+        "record_count is {declared}, but the number of records of {name} is {found}. Restore its records files if one \
+         is truncated. If you added or removed records, update or remove record_count"
+    )]
+    RecordCount { name: String, declared: usize, found: usize },
     #[error("--config {text} is not of the form KEY=VALUE")]
     MalformedSetting { text: String },
     #[error("{key:?} is no key of a topic{hint}")]

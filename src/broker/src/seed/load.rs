@@ -173,6 +173,13 @@ impl Loader<'_> {
         for path in paths {
             records.add_file(&text::read(&dir.join(path.text("records_file")?), Some(&path.place))?)?;
         }
+        // Without the count, lines that are missing from a file would pass for a gap in the offsets.
+        if let Some(count) = fields.get("record_count") {
+            let (declared, found) = (count.number("record_count", 0, usize::MAX)?, records.records.len());
+            if declared != found {
+                return Err(count.place.error(TopicError::RecordCount { name: topic.name.clone(), declared, found }));
+            }
+        }
         self.loaded.warnings.extend(records.expired.map(|place| {
             // `ottla run` and the test packages recognize this warning by its first words, and show it to the user.
             format!(

@@ -11,7 +11,7 @@ use ottla_controller::topics::validate_topic_name;
 pub const PARTITIONS_MAX: i32 = 9_000;
 const FORM: &str = "NAME[:PARTITIONS[:REPLICAS[:CLEANUP_POLICY]]]";
 
-pub const FIELDS: [&str; 13] = [
+pub const FIELDS: [&str; 14] = [
     "name",
     "partitions",
     "replicas",
@@ -25,6 +25,7 @@ pub const FIELDS: [&str; 13] = [
     "raw",
     "keep_offsets",
     "offsets",
+    "record_count",
 ];
 
 /// Parses the syntax of `--topic`. An empty part takes its default.

@@ -109,7 +109,11 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
         started.elapsed().as_secs_f64(),
         bytes(progress.fetched_bytes.get())
     );
-    outln!("Start a broker with this copy:\n  ottla {}", printable(&option("--seed", &path.to_string_lossy())));
+    // The default data directory would keep these topics, and a later copy would not replace them.
+    outln!(
+        "Start a broker with this copy:\n  ottla --ephemeral {}",
+        printable(&option("--seed", &path.to_string_lossy()))
+    );
     Ok(())
 }
 
@@ -175,7 +179,7 @@ async fn copy_topic(
     if !settings.dropped.is_empty() {
         note(&format!("Dropped settings of topic {name}: {}.", settings.dropped.join(", ")));
     }
-    Ok(seed::topic(topic, &settings, &written.files))
+    Ok(seed::topic(topic, &settings, &written.files, written.records))
 }
 
 async fn copy_partition(

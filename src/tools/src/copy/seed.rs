@@ -10,7 +10,7 @@ use crate::doctor::text::{printable, printable_json};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-pub const HEADER: &str = "# Written by `ottla copy`. Start a broker with it: ottla --seed seed.yaml\n";
+pub const HEADER: &str = "# Written by `ottla copy`. Start a broker with it: ottla --ephemeral --seed seed.yaml\n";
 
 pub fn schemas(versions: &[(&VersionKey, &Version)], dir: &mut Directory) -> Result<String> {
     let mut out = String::from(if versions.is_empty() { "" } else { "schema_registry: true\nschemas:\n" });
@@ -51,7 +51,7 @@ pub fn schemas(versions: &[(&VersionKey, &Version)], dir: &mut Directory) -> Res
     Ok(out)
 }
 
-pub fn topic(topic: &Topic, settings: &Settings, files: &[String]) -> String {
+pub fn topic(topic: &Topic, settings: &Settings, files: &[String], records: usize) -> String {
     let mut out = format!("  - name: {}\n    partitions: {}\n", quoted(&topic.name), topic.partitions.len());
     out.extend(settings.dropped.iter().map(|it| format!("    # Dropped from the source: {}\n", printable(it))));
     out += "    config:\n";
@@ -63,6 +63,7 @@ pub fn topic(topic: &Topic, settings: &Settings, files: &[String]) -> String {
             format!("{{partition: {}, start: {}, end: {}}}", it.name.partition, it.slice.start, it.slice.end)
         }),
     );
+    out += &format!("    record_count: {records}\n");
     out + &list("records_file", files.iter().map(|it| quoted(it)))
 }
 

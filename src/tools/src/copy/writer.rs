@@ -36,6 +36,7 @@ pub struct TopicWriter<'a> {
 #[derive(Default)]
 pub struct Written {
     pub files: Vec<String>,
+    pub records: usize,
     pub record_bytes_max: usize,
     /// The number of records that seem to have a schema which is not in the copy.
     pub without_schema: usize,
@@ -82,6 +83,7 @@ impl<'a> TopicWriter<'a> {
         };
         let bytes = line.seed_bytes();
         self.written.record_bytes_max = self.written.record_bytes_max.max(bytes);
+        self.written.records += 1;
         self.output.records += 1;
         self.output.seed_bytes += bytes as u64;
         if self.output.seed_bytes > SEED_BYTES_MAX {
