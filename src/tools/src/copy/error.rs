@@ -64,6 +64,9 @@ impl fmt::Display for CopyError {
                 "The permission {operation} on {resource} is missing. Grant it with kafka-acls, or name another user \
                  in --command-config"
             ),
+            Self::NoMatch { pattern } if pattern.contains(',') && !pattern.contains('{') => {
+                write!(f, "No topic matches --topic {pattern}. To copy several topics, repeat --topic")
+            }
             Self::NoMatch { pattern } => write!(
                 f,
                 "No topic matches --topic {pattern}. The pattern must match the entire name, and a topic is invisible \

@@ -58,6 +58,14 @@ pub fn run(options: &Options) -> ExitCode {
 
 async fn main(options: &Options) -> ottla_client::Result<u8> {
     let (mut interrupt, mut terminate) = (Signal::INT.listen()?, Signal::TERM.listen()?);
+    // A listener would undo `nohup`, which ignores the signal.
+    let hang_up = if Signal::HUP.is_ignored() { None } else { Some(Signal::HUP.listen()?) };
+    let hung_up = async move {
+        match hang_up {
+            Some(mut listener) => listener.arrived().await,
+            None => std::future::pending().await,
+        }
+    };
     let progress = Progress::default();
     // Cancelling the copy drops its directory, which removes the files.
     let (code, why) = tokio::select! {
@@ -65,6 +73,7 @@ async fn main(options: &Options) -> ottla_client::Result<u8> {
             Ok(()) => return Ok(0),
             Err(error) => (1, error.to_string()),
         },
+        () = hung_up => (129, "Interrupted".to_owned()),
         () = interrupt.arrived() => (130, "Interrupted".to_owned()),
         () = terminate.arrived() => (143, "Interrupted".to_owned()),
         never = progress.show() => match never {},

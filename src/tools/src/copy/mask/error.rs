@@ -78,6 +78,14 @@ impl fmt::Display for MaskError {
                 write!(f, "{place} would reveal a value that is masked in the same record. ")?;
                 place.advise(f)
             }
+            MaskError::Unmatched(options) if options.iter().any(|option| option.contains([',', '$', '*', '['])) => {
+                write!(
+                    f,
+                    "--mask {} matched nothing in the copied records. Repeat --mask for each field, and write a path as \
+                 customer.email, without wildcards or array indexes",
+                    options.join(", --mask ")
+                )
+            }
             MaskError::Unmatched(options) => write!(
                 f,
                 "--mask {} matched nothing in the copied records. Check the spelling: names are case-sensitive",
