@@ -13,7 +13,7 @@ Example:
 Exit codes:
   0         the copy is complete
   1, 2      a failure; wrong options
-  130, 143  Ctrl-C; SIGTERM. As after a failure, the incomplete copy is removed";
+  128+N     signal N, such as Ctrl-C. As after a failure, the incomplete copy is removed";
 
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
