@@ -4,9 +4,9 @@
 use crate::variant;
 use rustix::fs::{Access, access};
 use rustix::io::{pread, pwritev, retry_on_intr};
-use std::fs::File;
+use std::fs::{DirBuilder, File};
 use std::io::{self, IoSlice};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::Path;
 
 /// Whether [`read_cached_at`] ever reads. Where it does not, every read of a file may wait for the disk.
@@ -119,6 +119,11 @@ pub fn create_executable(path: &Path) -> io::Result<File> {
 /// Makes a file that only its owner may read and write. It must not exist.
 pub fn create_private(path: &Path) -> io::Result<File> {
     File::options().write(true).create_new(true).mode(0o600).open(path)
+}
+
+/// Makes a directory that only its owner may list and enter. It must not exist.
+pub fn create_private_dir(path: &Path) -> io::Result<()> {
+    DirBuilder::new().mode(0o700).create(path)
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 
 use super::error::{CopyError, Result};
 use super::progress::note;
-use ottla_os::file::{create_private, sync_all};
+use ottla_os::file::{create_private, create_private_dir, sync_all};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, ErrorKind, Write};
@@ -46,7 +46,7 @@ impl Directory {
     fn create_dirs(&mut self, path: &Path) -> Result<()> {
         for dir in Vec::from_iter(path.ancestors()).into_iter().rev() {
             if !dir.as_os_str().is_empty() && !dir.exists() {
-                fs::create_dir(dir).map_err(failure(dir))?;
+                create_private_dir(dir).map_err(failure(dir))?;
                 self.created_dirs.push(dir.to_owned());
             }
         }
