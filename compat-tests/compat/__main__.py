@@ -85,7 +85,7 @@ def main():
                        help="how many seeds each correct program runs; default: 3, or 100 at full size")
     chaos.add_argument("--first-seed", type=int, default=1, help="default: 1")
     chaos.add_argument("--only", default="", metavar="REGEX", help="the programs whose names match; default: all")
-    chaos.add_argument("--jobs", type=int, default=min(4 * (os.cpu_count() or 1), 16), help="concurrent runs; default: four per core, at most 16")
+    chaos.add_argument("--jobs", type=int, default=min(2 * (os.cpu_count() or 1), 16), help="concurrent runs; default: two per core, at most 16")
     schemas = suites.add_parser("schema-registry", help="the schema registry by plain HTTP and with Confluent's client for Python")
     schemas.add_argument("--only", default="", help="a regular expression that names of cases, or `figures`, match; default: all")
     serializers = suites.add_parser("schema-clients", help="six clients of the schema registry read what each of them wrote")
