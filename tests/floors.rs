@@ -123,17 +123,41 @@ fn no_kind_of_group_uses_the_dispatcher_and_the_frame_uses_no_kind() {
 
 /// The names that only the crate `os` may use, in code and in manifests. The rule covers unit tests, but not this
 /// directory.
-const OF_THE_SYSTEM: [&str; 10] =
-    ["rustix", "libc", "socket2", "std::os", "os::unix", "os::fd", "signal::unix", "/proc", "target_os", "unsafe_code"];
+const OF_THE_SYSTEM: [&str; 18] = [
+    "rustix",
+    "libc",
+    "socket2",
+    "windows_sys",
+    "windows-sys",
+    "std::os",
+    "os::unix",
+    "os::windows",
+    "os::fd",
+    "signal::unix",
+    "signal::windows",
+    "net::windows",
+    "UnixListener",
+    "UnixStream",
+    "/proc",
+    "target_os",
+    "target_family",
+    "unsafe_code",
+];
+/// The conditions that only the crate `os` may use in `cfg`. Elsewhere these are ordinary words.
+const SYSTEM_CONDITIONS: [&str; 2] = ["unix", "windows"];
+/// The one exception, as a file and a line: it enables AWS-LC's prebuilt assembly. Build scripts read `TARGET` instead.
+const EXEMPT: (&str, &str) = ("security/Cargo.toml", "[target.'cfg(windows)'.dependencies]");
 
-/// The first of [`OF_THE_SYSTEM`] that a line has as a whole word, outside a comment.
+/// The first of [`OF_THE_SYSTEM`] and [`SYSTEM_CONDITIONS`] that a line has as a whole word, outside a comment.
 fn named_of_the_system(line: &str) -> Option<&'static str> {
     let is_of_name = |c: char| c.is_alphanumeric() || c == '_';
     let is_whole = |(at, word): (usize, &str)| {
         !line[..at].ends_with(is_of_name) && !line[at + word.len()..].starts_with(is_of_name)
     };
     let is_comment = ["//", "# "].iter().any(|start| line.trim_start().starts_with(start));
-    OF_THE_SYSTEM.into_iter().find(|word| !is_comment && line.match_indices(word).any(is_whole))
+    let has_condition = ["cfg(", "cfg!(", "cfg_attr("].iter().any(|start| line.contains(start));
+    let conditions = SYSTEM_CONDITIONS.into_iter().filter(|_| has_condition);
+    OF_THE_SYSTEM.into_iter().chain(conditions).find(|word| !is_comment && line.match_indices(word).any(is_whole))
 }
 
 /// The code and the manifests below `path`.
@@ -148,6 +172,8 @@ fn sources(path: &Path) -> Vec<PathBuf> {
 #[test]
 fn only_the_crate_os_names_the_operating_system() {
     assert_eq!(named_of_the_system(r#"read("/proc/self/io")"#), Some("/proc"));
+    assert_eq!(named_of_the_system("#[cfg(not(windows))]"), Some("windows"));
+    assert_eq!(named_of_the_system("offsets.windows(2)"), None);
     assert_eq!(named_of_the_system("use std::{fs, os::unix::fs::FileExt};"), Some("os::unix"));
     assert_eq!(named_of_the_system(r#"use ottla_os::file; glibc("/process");"#), None);
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../src");
@@ -158,6 +184,7 @@ fn only_the_crate_os_names_the_operating_system() {
         for (number, line) in std::fs::read_to_string(&path).unwrap().lines().enumerate() {
             match named_of_the_system(line) {
                 Some(_) if path.starts_with(root.join("os")) => in_os += 1,
+                Some(_) if path.ends_with(EXEMPT.0) && line == EXEMPT.1 => {}
                 Some(word) => wrong.push(format!("{}:{}: {word} belongs in src/os", path.display(), number + 1)),
                 None => {}
             }

@@ -52,8 +52,31 @@ jobs:
           path: target/dist/${{ matrix.target }}
           if-no-files-found: error
 
+  binary-windows:
+    needs: tag
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    # The Wine suite tests a binary from this Debian's MinGW-w64, and the notices describe that runtime.
+    container: debian:12
+    env:
+      TARGET: x86_64-pc-windows-gnu
+    steps:
+      - run: >-
+          apt-get -q update && apt-get -q install -y --no-install-recommends
+          ca-certificates gcc-mingw-w64-x86-64-win32 git
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/debian
+      - run: scripts/release --target "$TARGET"
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: ${{ env.TARGET }}
+          path: target/dist/${{ env.TARGET }}
+          if-no-files-found: error
+
   gather:
-    needs: binary
+    needs: [binary, binary-windows]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     # The image takes its programs from the Debian that builds it.
@@ -97,8 +120,28 @@ jobs:
           path: release
       - run: scripts/compat installed release
 
+  try-windows:
+    needs: gather
+    strategy:
+      matrix:
+        runner: [windows-2022, windows-2025]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/languages
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: release
+          path: release
+      - run: python scripts/smoke-windows release
+        # Most Windows users have no bash, so the test does not run inside one.
+        shell: pwsh
+
   publish:
-    needs: [test, try]
+    needs: [test, try, try-windows]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
@@ -166,7 +209,7 @@ jobs:
           name: release
           path: release
       # The binaries come first, because the last package depends on them.
-      - run: for file in ./release/ottla-{linux,darwin}-*.tgz ./release/ottla-*-registry.tgz; do npm publish "$file"; done
+      - run: for file in ./release/ottla-{linux,darwin,win32}-*.tgz ./release/ottla-*-registry.tgz; do npm publish "$file"; done
         env:
           # npm tries trusted publishing first, and then this token, which the first publication of a name needs.
           NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}

@@ -113,9 +113,27 @@ jobs:
       - run: scripts/packages --binary target/*-apple-darwin/release/ottla --out target/packages
       - run: scripts/compat installed target/packages
 
+  # The release is cross-compiled with MinGW-w64, but `cargo install` on Windows uses MSVC.
+  windows:
+    runs-on: windows-2025
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/languages
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
+      - run: cargo test --locked -p ottla-os
+      - run: cargo install --locked --path src/cli --root target/installed
+      - run: python scripts/smoke-windows target/installed/bin/ottla.exe
+
   action:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, windows-2025]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 90
     env:
       # A variable for the job's application, which would stop a broker that saw it.
       KAFKA_COMPRESSION_TYPE: none

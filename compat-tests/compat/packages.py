@@ -210,8 +210,8 @@ def node_on_other_platforms(project: Project) -> None:
             project.shell('npm ci --prefer-offline --os "$1" --cpu "$2"', *platform.split("-"), tries=3)
             assert [binary.read_bytes() for binary in modules.glob("ottla*/ottla")] == [header]
             assert (modules / "ottla" / "README.md").exists()
-    with project.case("it installs on Windows, and says that there is no binary"):
-        project.shell("npm ci --prefer-offline --os win32", tries=3)
+    with project.case("it installs on FreeBSD, and says that there is no binary"):
+        project.shell("npm ci --prefer-offline --os freebsd", tries=3)
         assert "the package with Ottla's binary, is not installed" in project.holder("node", project.directory / "holder.js").refusal()
     with project.case("the package for one platform needs no other file"):
         project.shell('mkdir ../alone; cd ../alone; echo {} > package.json; cp "$DIST"/ottla-*-linux-x64.tgz .;'

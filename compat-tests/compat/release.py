@@ -1,6 +1,6 @@
 """A release as the workflow makes it: gathered, installed, and pushed to a registry on loopback.
 
-Without `--binaries`, the four platform binaries are faked from the binary under test and patched executable headers.
+Without `--binaries`, the five platform binaries are faked from the binary under test and patched executable headers.
 """
 
 import contextlib
@@ -12,10 +12,11 @@ import struct
 import subprocess
 import tarfile
 import tempfile
+import zipfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from tooling import dist, helm
+from tooling import dist, helm, pe
 
 from . import cache, dockerfile, installed, nodes, runner, shipped, summary
 from .waiting import until
@@ -24,6 +25,7 @@ VERSION = installed.VERSION
 TAG = f"v{VERSION}"
 SCRIPTS = cache.ROOT / "scripts"
 WORKFLOW = {"GITHUB_SERVER_URL": "https://github.example", "GITHUB_REPOSITORY": runner.REPOSITORY}
+WINDOWS = "x86_64-pc-windows-gnu"
 USER, PASSWORD = "publisher", "a 'password' $here"
 PASSWORD_BCRYPT = "$2b$04$KW6wUFWuUMpfsLrB3tvMu.QP0XMn/AxvidKQOA6TM9ox3I5VBeo.W"
 
@@ -41,6 +43,7 @@ def main(binaries: Path | None) -> int:
                 env=os.environ | WORKFLOW,
             )
             check_files(report, binaries, out)
+            check_windows_packages(report, binaries, out)
             check_notices(report, out)
             check_npm_repository(report, out)
             with runner.github(TAG, out) as server, runner.Job(scratch / "job", server) as job:
@@ -53,15 +56,15 @@ def main(binaries: Path | None) -> int:
 
 def stand_ins(folder: Path) -> Path:
     commit = dockerfile.commit(cache.ROOT).encode()
+    exe = struct.pack("<2s58xI4sH16xHH", b"MZ", 64, b"PE", pe.MACHINE_AMD64, pe.FILE_EXECUTABLE, pe.PE32_PLUS)
     elf = shipped.binary().read_bytes()
     for target in dist.TARGETS:
         arch = "amd64" if target.startswith("x86_64") else "arm64"
         processor = {"amd64": 0x0100_0007, "arm64": 0x0100_000C}[arch]
         mach_o = struct.pack("<8I", 0xFEEDFACF, processor, 0, 2, 0, 0, 0, 0)
         (folder / target).mkdir(parents=True)
-        (folder / target / "ottla").write_bytes(
-            (mach_o if "apple" in target else dockerfile.as_program_for(arch, elf)) + commit
-        )
+        program = exe if target == WINDOWS else mach_o if "apple" in target else dockerfile.as_program_for(arch, elf)
+        (folder / target / dist.binary_name(target)).write_bytes(program + commit)
         (folder / target / "ottla.debug").write_text(f"the symbols of {target}")
         shipped.write_notices(folder / target, target)
     return folder
@@ -133,10 +136,25 @@ def check_files(report: summary.Report, binaries: Path, out: Path) -> None:
     verified = cache.command(["sha256sum", "--check", "--strict", "SHA256SUMS"], cwd=out).splitlines()
     report.check("SHA256SUMS has every other file", len(verified) == len(list(out.iterdir())) - 1, verified)
     for target in dist.TARGETS:
-        for ending, name, mode in (("", "ottla", 0o755), ("-symbols", "ottla.debug", 0o644)):
-            with tarfile.open(out / f"ottla-{VERSION}-{target}{ending}.tar.gz") as archive:
-                found = dockerfile.content(archive, name), archive.getmember(name).mode
+        for ending, name, mode in (("", dist.binary_name(target), 0o755), ("-symbols", "ottla.debug", 0o644)):
+            if target == WINDOWS:
+                with zipfile.ZipFile(out / f"ottla-{VERSION}-{target}{ending}.zip") as zipped:
+                    found = zipped.read(name), zipped.getinfo(name).external_attr >> 16 & 0o777
+            else:
+                with tarfile.open(out / f"ottla-{VERSION}-{target}{ending}.tar.gz") as archive:
+                    found = dockerfile.content(archive, name), archive.getmember(name).mode
             report.check(f"{target}: {name} is packed", found == ((binaries / target / name).read_bytes(), mode))
+
+
+def check_windows_packages(report: summary.Report, binaries: Path, out: Path) -> None:
+    binary = (binaries / WINDOWS / "ottla.exe").read_bytes()
+    for name, place in {
+        f"ottla-{VERSION}-py3-none-win_amd64.whl": "ottla/ottla.exe",
+        f"ottla-win32-x64-{VERSION}.tgz": "package/ottla.exe",
+        f"ottla-{VERSION}-win32-x64.tgz": "package/ottla.exe",
+        f"ottla-junit-{VERSION}-windows-amd64.jar": "ottla/junit/Windows-amd64/ottla.exe",
+    }.items():
+        report.check(f"{name} has {place}", shipped.member(out / name, place) == binary)
 
 
 def check_notices(report: summary.Report, out: Path) -> None:
@@ -145,8 +163,9 @@ def check_notices(report: summary.Report, out: Path) -> None:
     for name, text in sorted(notices.items()):
         processor = "aarch64" if re.search("aarch64|arm64", name) else "x86_64"
         system = "apple-darwin" if re.search("darwin|macos", name) else "unknown-linux-musl"
+        target = WINDOWS if "-win" in name else f"{processor}-{system}"
         missing = shipped.missing_phrases(text)
-        report.check(f"{name} has its target's notices", f"for {processor}-{system}" in text and not missing, missing)
+        report.check(f"{name} has its target's notices", f"for {target}" in text and not missing, missing)
     others = {file.name.replace(f"-{VERSION}", "") for file in out.iterdir() if file.name not in notices}
     without_binary = {"ottla.tgz", "ottla-registry.tgz", "ottla-chart.tgz", "SHA256SUMS"}
     without_binary |= {"ottlatest.tar.gz", "ottla-test.crate"}
@@ -157,7 +176,7 @@ def check_npm_repository(report: summary.Report, out: Path) -> None:
     expected = {"type": "git", "url": f"git+{WORKFLOW['GITHUB_SERVER_URL']}/{runner.REPOSITORY}.git"}
     published = [*out.glob(f"ottla-*-*-{VERSION}.tgz"), out / f"ottla-{VERSION}-registry.tgz"]
     named = [json.loads(shipped.member(file, "package/package.json")).get("repository") for file in published]
-    report.check("the five packages for npm name the workflow's repository", named == [expected] * 5, named)
+    report.check("the six packages for npm name the workflow's repository", named == [expected] * 6, named)
 
 
 def check_push(report: summary.Report, scratch: Path, out: Path, image: str) -> None:

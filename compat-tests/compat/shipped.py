@@ -20,10 +20,12 @@ PLACES = {
     "*.whl": f"ottla-*.dist-info/licenses/{NOTICES}",
     "*-linux-*.tgz": f"package/{NOTICES}",
     "*-darwin-*.tgz": f"package/{NOTICES}",
+    "*-win32-*.tgz": f"package/{NOTICES}",
     "*.jar": f"META-INF/{NOTICES}",
     "*.deb": "./usr/share/doc/ottla/copyright",
     "*-musl.tar.gz": NOTICES,
     "*-darwin.tar.gz": NOTICES,
+    "*.zip": NOTICES,
     "*-symbols.tar.gz": NOTICES,
 }
 IN_IMAGE = f"usr/share/doc/ottla/{NOTICES}"
@@ -60,7 +62,7 @@ def notices_by_package(folder: Path) -> dict[str, str]:
 
 
 def member(package: Path, pattern: str) -> bytes:
-    if package.suffix in (".whl", ".jar"):
+    if package.suffix in (".whl", ".jar", ".zip"):
         with zipfile.ZipFile(package) as zipped:
             return b"".join(zipped.read(name) for name in zipped.namelist() if fnmatchcase(name, pattern))
     is_debian = package.suffix == ".deb"

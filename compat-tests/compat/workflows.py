@@ -10,6 +10,7 @@ import tarfile
 import tempfile
 import tomllib
 import traceback
+import zipfile
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -54,7 +55,7 @@ def main() -> int:
 
 
 def publish(release: Path) -> None:
-    """Publishes this machine's archive, a macOS archive with a wrong checksum, and one missing from SHA256SUMS."""
+    """Publishes archives for this machine and Windows, one with a wrong checksum, and one missing from SHA256SUMS."""
     release.mkdir()
     with tarfile.open(release / ARCHIVE, "w:gz", compresslevel=0) as archive:
         archive.add(nodes.ottla_binary().resolve(), "ottla")
@@ -62,7 +63,11 @@ def publish(release: Path) -> None:
     for name in (damaged, unlisted):
         os.link(release / ARCHIVE, release / name)
     digest = hashlib.sha256((release / ARCHIVE).read_bytes()).hexdigest()
-    (release / "SHA256SUMS").write_text(f"{digest[::-1]}  {damaged}\n{digest}  {ARCHIVE}\n")
+    windows = release / "ottla-1.2.3-x86_64-pc-windows-gnu.zip"
+    with zipfile.ZipFile(windows, "w") as zipped:
+        zipped.write(nodes.ottla_binary(), "ottla.exe")
+    sums = {damaged: digest[::-1], ARCHIVE: digest, windows.name: hashlib.sha256(windows.read_bytes()).hexdigest()}
+    (release / "SHA256SUMS").write_text("".join(f"{value}  {name}\n" for name, value in sums.items()))
 
 
 def case(function: Callable[[Path, str], None]) -> Callable[[Path, str], None]:
@@ -136,7 +141,7 @@ def only_jobs_that_publish_may_write_and_they_wait_for_the_tests(*_: object) -> 
     assert all(read_yaml(path)["permissions"] == {"contents": "read"} for path in WORKFLOWS)
     special = {name: (job["permissions"], job["needs"]) for name, job in jobs().items() if "permissions" in job}
     assert special == {
-        "release/publish": ({"contents": "write", "packages": "write"}, ["test", "try"]),
+        "release/publish": ({"contents": "write", "packages": "write"}, ["test", "try", "try-windows"]),
         "release/pypi": ({"id-token": "write"}, "publish"),
         "release/npm": ({"id-token": "write"}, "publish"),
     }, special
@@ -200,7 +205,8 @@ def what_is_repeated_of_cargo_toml_is_the_same(*_: object) -> None:
     assert {read_yaml(path)["env"]["RUSTUP_TOOLCHAIN"] for path in WORKFLOWS} == {rust}
     dockerfile = (cache.ROOT / "src" / "packages" / "image" / "Dockerfile").read_text()
     assert re.findall(r"rust:([\d.]+)|image\.version=(\S+)", dockerfile) == [(rust, ""), ("", PACKAGE["version"])]
-    assert sorted(jobs()["release/binary"]["strategy"]["matrix"]["target"]) == sorted(dist.TARGETS)
+    targets = jobs()["release/binary"]["strategy"]["matrix"]["target"]
+    assert sorted([*targets, jobs()["release/binary-windows"]["env"]["TARGET"]]) == sorted(dist.TARGETS)
 
 
 @case
@@ -213,11 +219,21 @@ def the_action_installs_a_release_and_starts_nothing_unasked(home: Path, server:
 
 
 @case
+def the_action_takes_the_zip_archive_on_windows(home: Path, server: str) -> None:
+    # The archive holds this machine's binary, so the stub of Git Bash's cygpath leaves paths as they are.
+    (home / "cygpath").write_text('#!/bin/sh\necho "$2"\n')
+    (home / "cygpath").chmod(0o755)
+    with Job(home, server, RUNNER_OS="Windows", RUNNER_ARCH="X64", PATH=f"{home}:{os.environ['PATH']}") as job:
+        job.uses("v1.2.3", start="true", topics="orders")
+        assert "orders" in job.run('ottla.exe kafka-topics --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS" --list')
+
+
+@case
 def the_action_says_why_it_installs_nothing(home: Path, server: str) -> None:
     for variables, ref, version, reason in (
         ({"RUNNER_OS": "macOS", "RUNNER_ARCH": "ARM64"}, "v1.2.3", "", r"has the SHA-256 \w+, but SHA256SUMS has \w+"),
         ({"RUNNER_OS": "macOS", "RUNNER_ARCH": "X64"}, "v1.2.3", "", "SHA256SUMS has none for it"),
-        ({"RUNNER_OS": "Windows"}, "v1.2.3", "", "the runner is Windows on .*; allowed are Linux and macOS"),
+        ({"RUNNER_ARCH": "X86"}, "v1.2.3", "", "the runner is Linux on X86; allowed are Linux and macOS"),
         ({}, "v9.9.9", "", f"cannot download {server}/{runner.REPOSITORY}/releases/download/v9.9.9/"),
         ({}, "v1.2.3", "$(id)", r"version is '\$\(id\)'; allowed is a release"),
     ):

@@ -1,7 +1,7 @@
 """Builds the binary of a release. musl and the linker come with Rust, the C compiler is a pinned Zig.
 
 A binary for macOS needs nothing of Apple's SDK: lists of symbols stand in for its libraries. On a Mac it is built with
-Apple's tools.
+Apple's tools. A binary for Windows is compiled and linked by the machine's MinGW-w64.
 """
 
 import os
@@ -13,10 +13,17 @@ from pathlib import Path
 
 from . import cache, macho
 
-TARGETS = ["x86_64-unknown-linux-musl", "aarch64-unknown-linux-musl", "x86_64-apple-darwin", "aarch64-apple-darwin"]
+TARGETS = [
+    "x86_64-unknown-linux-musl",
+    "aarch64-unknown-linux-musl",
+    "x86_64-apple-darwin",
+    "aarch64-apple-darwin",
+    "x86_64-pc-windows-gnu",
+]
 ON_MACOS = sys.platform == "darwin"
 NATIVE = platform.machine().replace("arm64", "aarch64") + ("-apple-darwin" if ON_MACOS else "-unknown-linux-musl")
 BUILT = cache.ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
+MINGW = "x86_64-w64-mingw32-gcc"
 ZIG = "ziglang==0.15.2"
 # This release of Zig lists what the C library of macOS 11 exports. Later ones list only a newer library.
 ZIG_WITH_MACOS_11 = "ziglang==0.10.1.post1"
@@ -39,6 +46,14 @@ exports:
 
 def is_for_macos(target: str) -> bool:
     return target.endswith("-apple-darwin")
+
+
+def is_for_windows(target: str) -> bool:
+    return "-windows-" in target
+
+
+def binary_name(target: str) -> str:
+    return "ottla.exe" if is_for_windows(target) else "ottla"
 
 
 def pip_install(package: str, folder: Path) -> None:
@@ -83,7 +98,9 @@ def environment(target: str) -> dict[str, str]:
     flags = ["-Cforce-unwind-tables=yes", "-Csymbol-mangling-version=v0"]
     env = {name: value for name, value in os.environ.items() if not name.startswith(("CARGO_PROFILE_", "CFLAGS"))}
     env["SOURCE_DATE_EPOCH"] = "0"
-    if not is_for_macos(target):
+    if is_for_windows(target):
+        flags.append("-Clink-arg=-Wl,--no-insert-timestamp")
+    elif not is_for_macos(target):
         # Include the build id, which tools use to find the symbol file.
         flags = ["-Clinker=rust-lld", *flags, "-Clink-arg=--build-id=sha1"]
         env |= zig_as_compiler(target, target.replace("-unknown", ""))
@@ -119,10 +136,12 @@ def zig_as_compiler(target: str, name_in_zig: str) -> dict[str, str]:
 
 def build(target: str) -> Path:
     """Builds the binary for `target`, and returns the path of the unstripped file."""
+    if is_for_windows(target) and not shutil.which(MINGW):
+        sys.exit(f"the build for Windows needs {MINGW}: on Debian or Ubuntu, install gcc-mingw-w64-x86-64-win32")
     command = ["cargo", "build", "--profile", "dist", "--locked", "--target", target, "-p", "ottla", "--bin", "ottla"]
     if subprocess.run(command, cwd=cache.ROOT, env=environment(target), check=False).returncode:
         raise SystemExit(1)
-    return BUILT / target / "dist" / "ottla"
+    return BUILT / target / "dist" / binary_name(target)
 
 
 def split_symbols(linked: Path, binary: Path) -> Path:
@@ -132,8 +151,8 @@ def split_symbols(linked: Path, binary: Path) -> Path:
     objcopy = next(libraries.glob("rustlib/*/bin/rust-objcopy"))
     env = {**os.environ, "LD_LIBRARY_PATH": str(libraries), "DYLD_FALLBACK_LIBRARY_PATH": str(libraries)}
     symbols = binary.with_suffix(".debug")
-    if macho.is_one(linked):
-        # Mach-O has no symbols-only file. objcopy signs its output if the input was signed.
+    if macho.is_one(linked) or linked.suffix == ".exe":
+        # For Mach-O and PE, the symbol file is the unstripped program. objcopy signs a Mach-O file if its input was.
         shutil.copy(linked, symbols)
         cache.command([objcopy, "--strip-all", linked, binary], env=env)
         return symbols

@@ -1,16 +1,24 @@
 //! Determines the commit that `ottla --version` prints. It also makes the linker pack relocations if the C library
 //! supports that (glibc 2.36 or later). A position-independent program reads all relocations at startup, and unpacked
-//! they take over 1 MB.
+//! they take over 1 MB. On Windows, it sets the size of the main thread's stack.
 
 use std::env;
 use std::path::Path;
 use std::process::Command;
 
 const COMMIT_DIGITS: usize = 12;
+/// The usual size on Linux and macOS. The linkers for Windows default to 1 or 2 MiB.
+const STACK_BYTES: usize = 8 << 20;
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
     println!("cargo:rustc-env=OTTLA_BUILT_FROM={}", commit().unwrap_or_else(|| "unknown".to_owned()));
+    let target = env::var("TARGET").unwrap_or_default();
+    if target.contains("-windows-") {
+        let option = if target.ends_with("-msvc") { "/STACK:" } else { "-Wl,--stack," };
+        println!("cargo:rustc-link-arg-bins={option}{STACK_BYTES}");
+        return;
+    }
     // When cross-compiling, the target's C library may differ from this machine's.
     if env::var("HOST") == env::var("TARGET") && glibc().is_some_and(|version| version >= (2, 36)) {
         println!("cargo:rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");

@@ -61,6 +61,11 @@ class Notices(unittest.TestCase):
         self.assertEqual(linux - macos, {"musl", "LLVM's libunwind and start-up files"})
         self.assertIn("Apache Kafka", macos)
 
+    def test_only_windows_has_the_mingw_runtime(self):
+        targets = "x86_64-pc-windows-gnu", MACOS
+        windows, macos = ({part.name for part in self.notices["other_parts"](target)} for target in targets)
+        self.assertEqual(windows - macos, {"The MinGW-w64 runtime"})
+
     def test_the_file_beside_a_binary_serves_its_own_target_only(self):
         binary, text = self.folder("ottla") / "ottla", self.notices["render"](LINUX, [])
         binary.with_name("THIRD-PARTY-NOTICES").write_text(text)

@@ -1,12 +1,23 @@
 #!/usr/bin/env bash
 # The steps of action.yml, which names their variables: action.sh choose|install|start.
-# This script has to run on macOS too, with bash 3.2 and without GNU's tools.
+# This script has to run on macOS too, with bash 3.2 and without GNU's tools, and in Git Bash on Windows.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../../.." && pwd)
 # The runner unpacks an action to _actions/OWNER/REPOSITORY/REF; one in `uses: ./…` is of the job's own repository.
 # github.action_repository and github.action_ref would name the outer action, where another one uses this one.
 repository=${GITHUB_REPOSITORY:-} ref=''
 if [[ $root =~ /_actions/([^/]+/[^/]+)/(.+)$ ]]; then repository=${BASH_REMATCH[1]} ref=${BASH_REMATCH[2]}; fi
+program=ottla
+if [ "${RUNNER_OS:-}" = Windows ]; then
+  program=ottla.exe
+  # Both Git Bash and Windows programs understand a path such as D:/a/_temp.
+  RUNNER_TEMP=$(cygpath --mixed "$RUNNER_TEMP")
+fi
+
+# Prints a path in the form that programs outside this shell expect.
+native_path() {
+  if [ "$RUNNER_OS" = Windows ]; then cygpath --windows "$1"; else echo "$1"; fi
+}
 
 fail() {
   echo "ottla: $1" >&2
@@ -23,7 +34,8 @@ target() {
     Linux-ARM64) echo aarch64-unknown-linux-musl ;;
     macOS-X64) echo x86_64-apple-darwin ;;
     macOS-ARM64) echo aarch64-apple-darwin ;;
-    *) fail "the runner is $RUNNER_OS on $RUNNER_ARCH; allowed are Linux and macOS, on X64 and ARM64" ;;
+    Windows-X64) echo x86_64-pc-windows-gnu ;;
+    *) fail "the runner is $RUNNER_OS on $RUNNER_ARCH; allowed are Linux and macOS on X64 and ARM64, and Windows on X64" ;;
   esac
 }
 
@@ -47,21 +59,22 @@ choose() {
 }
 
 install() {
-  if [ ! -x "$FOLDER/ottla" ]; then
+  if [ ! -x "$FOLDER/$program" ]; then
     scratch=$(mktemp -d "$RUNNER_TEMP/ottla-install.XXXXXX")
     trap 'rm -rf "$scratch"' EXIT
     mkdir -p "$scratch/bin" "$FOLDER"
     if [ -n "$RELEASE" ]; then download; else build; fi
-    mv "$scratch/bin/ottla" "$FOLDER"
+    mv "$scratch/bin/$program" "$FOLDER"
   fi
-  "$FOLDER/ottla" --version
-  echo "$FOLDER" >>"$GITHUB_PATH"
+  "$FOLDER/$program" --version
+  native_path "$FOLDER" >>"$GITHUB_PATH"
 }
 
 download() {
   local archive file expected actual
   local address=$GITHUB_SERVER_URL/$repository/releases/download/$RELEASE
-  archive=ottla-${RELEASE#v}-$(target).tar.gz
+  archive=ottla-${RELEASE#v}-$(target)
+  if [ "$RUNNER_OS" = Windows ]; then archive+=.zip; else archive+=.tar.gz; fi
   for file in SHA256SUMS "$archive"; do
     curl --fail --silent --show-error --location --retry 3 --output "$scratch/$file" "$address/$file" ||
       fail "cannot download $address/$file. To build from source instead, name a commit after the @ of 'uses'."
@@ -69,7 +82,10 @@ download() {
   expected=$(awk -v name="$archive" '$2 == name { print $1 }' "$scratch/SHA256SUMS")
   actual=$(sha256 <"$scratch/$archive")
   [ "$actual" = "$expected" ] || fail "$archive has the SHA-256 $actual, but SHA256SUMS has ${expected:-none for it}"
-  tar -xzf "$scratch/$archive" -C "$scratch/bin" ottla
+  case $archive in
+    *.zip) unzip -q "$scratch/$archive" "$program" -d "$scratch/bin" ;;
+    *) tar -xzf "$scratch/$archive" -C "$scratch/bin" "$program" ;;
+  esac
 }
 
 build() (
@@ -97,7 +113,7 @@ start() {
       ;;
     *) fail "start is '$INPUT_START'; allowed are true and false" ;;
   esac
-  local state setting topic options
+  local state setting topic options holder
   state=$(mktemp -d "$RUNNER_TEMP/ottla.XXXXXX")
   options=("--nodes=$INPUT_NODES" "--log=$state/log")
   [ -z "$INPUT_PORT" ] || options+=("--port=$INPUT_PORT")
@@ -118,10 +134,15 @@ start() {
     [ -z "$setting" ] || options+=("--override=$setting")
   done <<<"$INPUT_OVERRIDES"
 
+  # Windows cannot run a script directly, and a plain `bash` may be that of WSL.
+  holder=("$(native_path "$BASH")" "$root/.github/actions/ottla/action.sh" hold "$state/variables")
+  # Git Bash would otherwise rewrite settings that look like Unix paths.
+  export MSYS2_ARG_CONV_EXCL='*'
+
   # `ottla run` hides the job's KAFKA_* variables from the broker, and keeps the broker for as long as `hold` lasts.
   # At the job's end the runner ends both, and empties RUNNER_TEMP. A step does not end while its pipes are open.
-  OTTLA_CLUSTER_DIR='' TMPDIR=$RUNNER_TEMP \
-    "$FOLDER/ottla" run "${options[@]}" -- "$0" hold "$state/variables" </dev/null >"$state/errors" 2>&1 &
+  OTTLA_CLUSTER_DIR='' TMPDIR=$RUNNER_TEMP TMP=$RUNNER_TEMP \
+    "$FOLDER/$program" run "${options[@]}" -- "${holder[@]}" </dev/null >"$state/errors" 2>&1 &
   until [ -e "$state/variables" ]; do
     kill -0 $! 2>/dev/null || fail "the broker did not start: $(cat "$state/errors")"
     sleep 0.02

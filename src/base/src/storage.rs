@@ -1,5 +1,5 @@
 //! The interface for all disk access by state machines: a synchronous trait with two implementations, [`DiskStorage`]
-//! and the simulated disk of `storage::sim`.
+//! and the simulated disk of `storage::sim`. Both behave as POSIX specifies, on Windows too (`storage::windows`).
 //!
 //! State machines append and read cached data inline. Calls that may block for long (fsync, unlink, directory sync) are
 //! requested as effects, and made by the code that executes those effects.
@@ -7,18 +7,20 @@
 //! Invariants: a file handle may be used from several threads (positions are explicit); a failed `sync` is never
 //! retried on the same file by a caller (the kernel may have dropped the dirty pages).
 
+mod disk;
 pub mod failure;
 pub mod sim;
+mod windows;
 
+pub use disk::DiskStorage;
 pub use failure::Failure;
 pub use ottla_os::file::Space;
 pub use ottla_os::lock;
 pub use sim::SimStorage;
 
-use ottla_os::file as os;
 use std::fmt::Debug;
 use std::fs;
-use std::io::{self, IoSlice, Write};
+use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -93,7 +95,7 @@ pub trait File: Send + Sync + Debug {
         Ok(())
     }
 
-    /// The underlying file for zero-copy sends; `None` on a simulated disk.
+    /// The underlying file for zero-copy sends; `None` on a simulated disk and on Windows.
     fn as_std(&self) -> Option<&fs::File> {
         None
     }
@@ -195,14 +197,9 @@ pub fn copy_file(storage: &dyn Storage, from: &Path, to: &Path) -> io::Result<()
 pub(crate) fn sync_error(error: io::Error) -> io::Error {
     match error.kind() {
         io::ErrorKind::OutOfMemory | io::ErrorKind::Interrupted => io::Error::other(error),
+        _ if failure::is_busy(&error) => io::Error::other(error),
         _ => error,
     }
-}
-
-/// The machine's file system.
-#[derive(Clone, Copy, Debug)]
-pub struct DiskStorage {
-    sync: SyncMode,
 }
 
 /// Whether a sync reaches the disk.
@@ -212,175 +209,4 @@ pub enum SyncMode {
     Durable,
     /// Syncs return immediately. This is for `--ephemeral`, where data does not outlive the process.
     Ephemeral,
-}
-
-impl DiskStorage {
-    /// A view of the file system.
-    pub const fn new(sync: SyncMode) -> DiskStorage {
-        DiskStorage { sync }
-    }
-}
-
-#[derive(Debug)]
-struct DiskFile {
-    file: fs::File,
-    sync: SyncMode,
-}
-
-impl File for DiskFile {
-    fn set_modified_ms(&self, wall_ms: i64) -> io::Result<()> {
-        let since = std::time::Duration::from_millis(u64::try_from(wall_ms).unwrap_or(0));
-        self.file.set_modified(std::time::SystemTime::UNIX_EPOCH + since)
-    }
-
-    fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        os::read_at(&self.file, buf, offset)
-    }
-
-    fn read_at_now(&self, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
-        os::read_cached_at(&self.file, buf, offset)
-    }
-
-    fn write_vectored_at(&self, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()> {
-        os::write_all_at(&self.file, parts, offset)
-    }
-
-    fn len(&self) -> io::Result<u64> {
-        Ok(self.file.metadata()?.len())
-    }
-
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.file.set_len(len)
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        match self.sync {
-            // A file system may treat directory entries as metadata, which `fdatasync` can skip. Use a full sync.
-            SyncMode::Durable if self.file.metadata()?.is_dir() => os::sync_all(&self.file).map_err(sync_error),
-            SyncMode::Durable => os::sync_data(&self.file).map_err(sync_error),
-            SyncMode::Ephemeral => Ok(()),
-        }
-    }
-
-    fn as_std(&self) -> Option<&fs::File> {
-        Some(&self.file)
-    }
-}
-
-impl Storage for DiskStorage {
-    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
-        let mut options = fs::OpenOptions::new();
-        options.read(true);
-        match mode {
-            OpenMode::Read => &mut options,
-            OpenMode::ReadWrite => options.write(true),
-            OpenMode::Create => options.write(true).create(true),
-            OpenMode::CreateNew => options.write(true).create_new(true),
-        };
-        Ok(Arc::new(DiskFile { file: options.open(path)?, sync: self.sync }))
-    }
-
-    fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
-        let mut out = Vec::new();
-        for entry in fs::read_dir(path)? {
-            let entry = entry?;
-            let meta = match entry.metadata() {
-                Ok(meta) => meta,
-                // Skip an entry that was removed after it was listed.
-                Err(e) if e.kind() == io::ErrorKind::NotFound => continue,
-                Err(e) => return Err(e),
-            };
-            let (meta, link) = match meta.is_symlink().then(|| fs::metadata(entry.path())) {
-                None => (meta, None),
-                Some(Ok(target)) => (target, Some(Link::Followed)),
-                Some(Err(e)) if Failure::of(&e).passes() => return Err(e),
-                Some(Err(_)) => (meta, Some(Link::Broken)),
-            };
-            let modified = meta.modified().ok().and_then(|t| t.duration_since(std::time::UNIX_EPOCH).ok());
-            out.push(DirEntry {
-                link,
-                name: entry.file_name().to_string_lossy().into_owned(),
-                is_dir: meta.is_dir(),
-                len: if meta.is_dir() { 0 } else { meta.len() },
-                modified_ms: modified.map_or(0, |d| i64::try_from(d.as_millis()).unwrap_or(i64::MAX)),
-            });
-        }
-        out.sort();
-        Ok(out)
-    }
-
-    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        fs::create_dir_all(path)
-    }
-
-    fn remove_file(&self, path: &Path) -> io::Result<()> {
-        fs::remove_file(path)
-    }
-
-    fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        fs::remove_dir_all(path)
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::rename(from, to)
-    }
-
-    fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        match self.sync {
-            SyncMode::Durable => os::sync_all(&fs::File::open(path)?).map_err(sync_error),
-            SyncMode::Ephemeral => Ok(()),
-        }
-    }
-
-    fn exists(&self, path: &Path) -> bool {
-        path.exists()
-    }
-
-    fn sync_all(&self, path: &Path) -> io::Result<()> {
-        match self.sync {
-            SyncMode::Durable => os::sync_tree(path),
-            SyncMode::Ephemeral => Ok(()),
-        }
-    }
-
-    fn space(&self, path: &Path) -> io::Result<Space> {
-        os::space(path)
-    }
-
-    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        fs::read(path)
-    }
-
-    fn write_atomically(&self, path: &Path, content: &[u8]) -> io::Result<()> {
-        let mut tmp = path.as_os_str().to_owned();
-        tmp.push(".tmp");
-        let tmp = PathBuf::from(tmp);
-        let mut file = fs::File::create(&tmp)?;
-        file.write_all(content)?;
-        if self.sync == SyncMode::Durable {
-            os::sync_all(&file)?;
-        }
-        drop(file);
-        fs::rename(&tmp, path)?;
-        match path.parent() {
-            Some(dir) => self.sync_dir(dir),
-            None => Ok(()),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn atomic_write_replaces_and_leaves_no_temporary_file() {
-        let dir = tempfile::tempdir().unwrap();
-        let disk = DiskStorage::new(SyncMode::Durable);
-        let path = dir.path().join("checkpoint");
-        disk.write_atomically(&path, b"one").unwrap();
-        disk.write_atomically(&path, b"two").unwrap();
-        assert_eq!(disk.read(&path).unwrap(), b"two");
-        assert_eq!(disk.read_dir(dir.path()).unwrap().len(), 1);
-    }
 }

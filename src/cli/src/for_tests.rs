@@ -88,7 +88,8 @@ fn variable(name: &str) -> Option<String> {
     std::env::var_os(name).map(|value| value.to_string_lossy().trim().to_owned()).filter(|value| !value.is_empty())
 }
 
-fn is_on(name: &str) -> Result<bool, String> {
+/// Reads a boolean environment variable. The error is a message for the user.
+pub fn is_on(name: &str) -> Result<bool, String> {
     let Some(value) = variable(name) else { return Ok(false) };
     match &*value.to_lowercase() {
         "1" | "true" | "yes" | "on" => Ok(true),

@@ -13,6 +13,7 @@ mod declared;
 mod doctor;
 mod for_tests;
 mod image;
+mod janitor;
 mod logging;
 mod recover_quorum;
 mod run;
@@ -38,6 +39,7 @@ const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("OTTLA_BUILT
 const ADMIN_LISTENER_VARIABLE: &str = "OTTLA_ADMIN_LISTENER";
 const ADMIN_FILE_VARIABLE: &str = "OTTLA_ADMIN_FILE";
 const READY_FILE_VARIABLE: &str = "OTTLA_READY_FILE";
+const STOP_WITH_STDIN_VARIABLE: &str = "OTTLA_STOP_WITH_STDIN";
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -105,6 +107,10 @@ struct Arguments {
     /// Stops when the process that started it ends, however that ends. On Linux: the thread that started it.
     #[arg(long)]
     stop_with_parent: bool,
+
+    /// Stops when standard input ends, as at SIGTERM. Also $OTTLA_STOP_WITH_STDIN.
+    #[arg(long)]
+    stop_with_stdin: bool,
 }
 
 #[derive(Debug, Subcommand)]
@@ -132,6 +138,9 @@ enum Command {
     /// Runs the node of a pod of Strimzi's operator, for the image's /opt/kafka/kafka_run.sh.
     #[command(hide = true)]
     Strimzi(strimzi::PodArguments),
+    /// Removes the directory of a killed ephemeral node at the end of standard input, for the test packages.
+    #[command(hide = true)]
+    Janitor(janitor::JanitorArguments),
     /// Lists Kafka's console tools that this program has. Run one as `ottla kafka-topics …`, or by a link of its name.
     Tools(scripts::ToolsArguments),
     /// Formats the log directories of a node, as `kafka-storage format` does.
@@ -197,7 +206,7 @@ fn path_in(variable: &str) -> Option<PathBuf> {
 }
 
 fn environment() -> Vec<(String, String)> {
-    std::env::vars_os().filter_map(|(k, v)| Some((k.into_string().ok()?, v.into_string().ok()?))).collect()
+    ottla_os::environment::variables()
 }
 
 /// Makes a panic end the process in the tests' build too, as `panic = "abort"` does in a release. Otherwise a broken
@@ -211,11 +220,16 @@ fn abort_on_panic() {
 }
 
 fn main() -> ExitCode {
+    ottla_os::startup::prepare();
     abort_on_panic();
     if let Some(code) = scripts::run_if_called() {
         return code;
     }
     let words: Vec<String> = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
+    if let Some(word) = words.first().filter(|word| image::is_unavailable(word)) {
+        eprintln!("ottla: `ottla {word}` is part of the Linux container image, and is not available on this system");
+        return ExitCode::FAILURE;
+    }
     if words.first().is_some_and(|word| word == "rpk") && image::is_active() {
         return image::rpk::run(&words[1..]);
     }
@@ -232,6 +246,7 @@ fn main() -> ExitCode {
         Some(Command::Tools(given)) => scripts::tools(&given),
         Some(Command::SchemaRegistry(given)) => schema_registry::run(&given),
         Some(Command::Strimzi(given)) => strimzi::run(given),
+        Some(Command::Janitor(given)) => janitor::run(&given),
         Some(Command::Run(given)) => run::run(given),
         Some(Command::Cluster(given)) => cluster::run(given),
         Some(Command::AcceptLoss(given)) => accept_loss::run(given),
@@ -243,6 +258,10 @@ fn main() -> ExitCode {
         Some(Command::Check(configuration)) => print_verdict(&configuration.options()),
         None => {
             if arguments.stop_with_parent && !stop_with_parent() {
+                return ExitCode::FAILURE;
+            }
+            if let Err(error) = stop_with_stdin(arguments.stop_with_stdin) {
+                eprintln!("ottla: {error}");
                 return ExitCode::FAILURE;
             }
             run(
@@ -295,7 +314,7 @@ fn run_if_about_tool(words: &[String]) -> Option<ExitCode> {
         eprintln!("ottla: there is neither a command nor a file {word}; did you mean `ottla {tool}`?");
         return Some(ExitCode::FAILURE);
     }
-    let name = word.strip_suffix(".sh").unwrap_or(word);
+    let name = scripts::without_extension(word);
     let is_like_tool =
         name.starts_with("kafka-") && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     (is_like_tool && !Path::new(word).exists()).then(|| {
@@ -317,6 +336,14 @@ fn stop_with_parent() -> bool {
         eprintln!("ottla: the end of the parent process will not be noticed: {error}");
     }
     !has_reader_gone(io::stdout())
+}
+
+/// Requests a signal for when standard input ends, if the flag or its variable is set.
+fn stop_with_stdin(has_flag: bool) -> io::Result<()> {
+    if has_flag || for_tests::is_on(STOP_WITH_STDIN_VARIABLE).map_err(io::Error::other)? {
+        ottla_os::parent::terminate_at_end_of_input()?;
+    }
+    Ok(())
 }
 
 /// Rewords the error for a second file argument, which clap reports as a subcommand.

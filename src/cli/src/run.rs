@@ -1,6 +1,6 @@
 //! `ottla run -- COMMAND` runs an ephemeral broker or cluster for the duration of one command.
 //!
-//! The broker is a child process in a separate process group. Ctrl-C therefore reaches only the command, which can
+//! The broker is a child process detached from the terminal. Ctrl-C therefore reaches only the command, which can
 //! still use the broker to clean up. The broker does not share the command's standard streams.
 
 mod chaos_report;
@@ -28,11 +28,13 @@ use ottla_broker::boot::{Options, ephemeral, explain_config};
 use ottla_broker::node::observer;
 use ottla_broker::seed;
 use ottla_chaos::Settings;
+use ottla_os::child::{Terminal, detach, spawn_in_job};
+use ottla_os::shell;
 use ottla_os::signal::Signal;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{self, IsTerminal, Seek, Write};
+use std::io::{self, Seek, Write};
 use std::path::PathBuf;
 use std::process::{ExitCode, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -44,10 +46,10 @@ use tokio::task::JoinHandle;
 
 const ADMIN_URL_VARIABLE: &str = "OTTLA_ADMIN_URL";
 /// These are the exit codes of `env` and `timeout`, which other commands rarely use.
-const DIAGNOSED: u8 = 124;
-const NO_BROKER: u8 = 125;
-const NOT_EXECUTABLE: u8 = 126;
-const NOT_FOUND: u8 = 127;
+const DIAGNOSED: i32 = 124;
+const NO_BROKER: i32 = 125;
+const NOT_EXECUTABLE: i32 = 126;
+const NOT_FOUND: i32 = 127;
 const READY_POLL: Duration = Duration::from_millis(1);
 /// How long the broker may take to stop before it is killed. A cluster's timeout for its nodes is shorter.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -146,14 +148,16 @@ pub fn run(mut arguments: RunArguments) -> ExitCode {
         arguments.for_tests.chaos.enable();
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    ExitCode::from(runtime.and_then(|runtime| runtime.block_on(execute(&arguments))).unwrap_or_else(|error| {
+    let code = runtime.and_then(|runtime| runtime.block_on(execute(&arguments))).unwrap_or_else(|error| {
         eprintln!("ottla: {error}");
         NO_BROKER
-    }))
+    });
+    // `ExitCode` has 8 bits, but exit codes on Windows have 32.
+    u8::try_from(code).map_or_else(|_| std::process::exit(code), ExitCode::from)
 }
 
 /// Runs the command once, or once for each seed of `--repeat`.
-async fn execute(arguments: &RunArguments) -> io::Result<u8> {
+async fn execute(arguments: &RunArguments) -> io::Result<i32> {
     let mut signals = Signals::listen()?;
     let settings = arguments.for_tests.chosen().map_err(io::Error::other)?.chaos;
     chaos::check_nodes(settings, arguments.nodes).map_err(io::Error::other)?;
@@ -176,7 +180,7 @@ async fn execute(arguments: &RunArguments) -> io::Result<u8> {
     Ok(0)
 }
 
-async fn with_broker(arguments: &RunArguments, seeds: Option<&mut Seeds>, signals: &mut Signals) -> io::Result<u8> {
+async fn with_broker(arguments: &RunArguments, seeds: Option<&mut Seeds>, signals: &mut Signals) -> io::Result<i32> {
     let mut broker = Broker::start(arguments, seeds.as_ref().map(|seeds| seeds.current))?;
     let code = tokio::select! {
         Some(signal) = signals.recv() => Ok(killed_by(signal.number())),
@@ -202,7 +206,7 @@ async fn with_broker(arguments: &RunArguments, seeds: Option<&mut Seeds>, signal
 }
 
 /// Returns the exit code of `--fail-on` after a command that has succeeded.
-fn enforce(arguments: &RunArguments, collected: Option<Collected>) -> io::Result<u8> {
+fn enforce(arguments: &RunArguments, collected: Option<Collected>) -> io::Result<i32> {
     let Some(Collected { mut diagnoses, nodes }) = collected.filter(|collected| collected.nodes > 0) else {
         return Err(io::Error::other("--fail-on cannot be checked, because no broker has saved its observations"));
     };
@@ -230,9 +234,10 @@ async fn run_command(
     broker: &mut Broker,
     mut seeds: Option<&mut Seeds>,
     signals: &mut Signals,
-) -> io::Result<u8> {
+) -> io::Result<i32> {
     let (program, rest) = arguments.command.split_first().ok_or(io::ErrorKind::InvalidInput)?;
-    let mut command = Command::new(program);
+    let mut command = Command::new(shell::find_program(program));
+    command.env_remove(crate::STOP_WITH_STDIN_VARIABLE);
     command.args(rest).envs(variables::BROKER.set_to(bootstrap, arguments.chooses_broker_port()));
     if broker.nodes > 1 {
         command.env(cluster::DIR_VARIABLE, &broker.dir);
@@ -254,14 +259,13 @@ async fn run_command(
         command.envs(chaos::variables(seeds.current));
         seeds.announce();
     }
-    let mut child = match command.spawn() {
-        Ok(child) => child,
+    let (mut child, _job) = match spawn_in_job(&mut command, Terminal::Shared) {
+        Ok(spawned) => spawned,
         Err(error) => {
             eprintln!("ottla: {} cannot be run: {error}", program.display());
             return Ok(if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE });
         }
     };
-    let at_terminal = io::stdin().is_terminal() || io::stdout().is_terminal() || io::stderr().is_terminal();
     let mut broker_runs = true;
     let mut is_interrupted = false;
     let code = loop {
@@ -278,8 +282,7 @@ async fn run_command(
                 is_interrupted = true;
                 // The terminal has already sent this signal to the command, and a second Ctrl-C often skips its
                 // cleanup.
-                let is_already_delivered = at_terminal && [Signal::INT, Signal::QUIT].contains(&signal);
-                if let Some(id) = child.id().filter(|_| !is_already_delivered) {
+                if let Some(id) = child.id().filter(|_| !signal.is_from_terminal()) {
                     let _ = signal.send_to(id);
                 }
             }
@@ -316,15 +319,15 @@ async fn keep_ui_open(broker: &mut Broker, url: &str, time: Duration, signals: &
 }
 
 /// Converts a status to an exit code as a shell does.
-fn exit_code(status: ExitStatus) -> u8 {
+fn exit_code(status: ExitStatus) -> i32 {
     match Signal::that_ended(status) {
         Some(number) => killed_by(number),
-        None => status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX),
+        None => status.code().unwrap_or(255),
     }
 }
 
-fn killed_by(signal: i32) -> u8 {
-    u8::try_from(128 + signal).unwrap_or(u8::MAX)
+fn killed_by(signal: i32) -> i32 {
+    128 + signal
 }
 
 /// Prints warnings about the overrides. The broker's log is hidden, so a mistyped property would go unnoticed.
@@ -397,10 +400,10 @@ impl Broker {
             arguments.port.or((!arguments.listeners_have_port()).then_some(0))
         };
         let kafka_variables =
-            std::env::vars_os().map(|(name, _)| name).filter(|it| it.as_encoded_bytes().starts_with(b"KAFKA_"));
+            crate::environment().into_iter().map(|(name, _)| name).filter(|name| name.starts_with("KAFKA_"));
         let kafka_variables =
             kafka_variables.filter(|name| name != seed::TOPICS_VARIABLE && name != seed::SEPARATOR_VARIABLE);
-        for name in kafka_variables.chain(node::per_node_variables().map(OsString::from)) {
+        for name in kafka_variables.chain(node::per_node_variables()) {
             command.env_remove(name);
         }
         let chosen = arguments.for_tests.chosen().map_err(io::Error::other)?;
@@ -417,6 +420,8 @@ impl Broker {
         let observations = Collector::new(arguments.nodes)?;
         let (reader, writer) = io::pipe()?;
         let (output, output_end) = follow(reader, log.as_ref().map(File::try_clone).transpose()?)?;
+        // The broker is in no job: if this process is killed, it stops by itself and removes its directory.
+        detach(command.as_std_mut());
         let mut child = command
             .args(["--ephemeral", "--ephemeral-id", &id, "--stop-with-parent", "--ready-file"])
             .arg(dir.join("ready"))
@@ -429,7 +434,6 @@ impl Broker {
             .env(observer::DIR_VARIABLE, &observations.dir)
             .stdout(writer)
             .stderr(Stdio::piped())
-            .process_group(0)
             .spawn()?;
         let errors = child.stderr.take().map(|mut pipe| {
             tokio::spawn(async move {
@@ -538,7 +542,7 @@ impl Broker {
             let _ = self.child.kill().await;
         }
         // A killed broker leaves its directory behind.
-        let _ = std::fs::remove_dir_all(&self.dir);
+        ephemeral::remove(&self.dir);
         // The log is complete only after the broker has stopped.
         let _ = tokio::time::timeout(LAST_LINES_TIMEOUT, &mut self.output_end).await;
         self.report_failure();

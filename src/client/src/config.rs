@@ -11,7 +11,6 @@ use ottla_base::java;
 use ottla_security::kubernetes::{Kubernetes, Patience};
 use ottla_security::{Credentials, JavaOptions};
 use std::collections::BTreeMap;
-use std::ffi::OsString;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -118,8 +117,7 @@ pub fn resolved(properties: &Properties) -> Result<Properties> {
     if !properties.values().any(|value| value.contains("${")) {
         return Ok(properties.clone());
     }
-    let text = |(name, value): (OsString, OsString)| Some((name.into_string().ok()?, value.into_string().ok()?));
-    let environment: Vec<_> = std::env::vars_os().filter_map(text).collect();
+    let environment = ottla_os::environment::variables();
     let (machine, java) = (Machine(&environment), java_options());
     let places = Kubernetes::new(&machine, &java, Patience::Start);
     Ok(providers::resolve_of_client(properties, java.get(providers::AUTOMATIC), &places)?)

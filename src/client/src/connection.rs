@@ -19,7 +19,7 @@ use std::pin::pin;
 use std::task::{Context, Waker};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 
 /// The most memory that is allocated for a response before its body arrives.
 const INITIAL_BUFFER_BYTES: usize = 1 << 20;
@@ -76,13 +76,20 @@ async fn connect(addresses: &[SocketAddr], port: u16, deadline: Instant) -> io::
     for (n, mut address) in addresses.iter().copied().enumerate() {
         address.set_port(port);
         let share = left_until(deadline) / u32::try_from(addresses.len() - n).unwrap_or(u32::MAX);
-        match time::timeout(share, TcpStream::connect(address)).await {
+        match time::timeout(share, connect_to(address)).await {
             Ok(Ok(stream)) => return Ok(stream),
             Ok(Err(error)) => failure = error,
             Err(elapsed) => failure = elapsed.into(),
         }
     }
     Err(failure)
+}
+
+async fn connect_to(address: SocketAddr) -> io::Result<TcpStream> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    let address = ottla_os::socket::connectable(address);
+    ottla_os::socket::prepare_to_connect(&socket, address);
+    socket.connect(address).await
 }
 
 /// An in-flight request whose response has not been read yet.

@@ -1,23 +1,27 @@
 //! Where this machine keeps the certificates of the authorities that it trusts. They are files on macOS too: its
 //! keychain is not read, because only Apple's frameworks can, and a build without Apple's SDK cannot link those.
 
+use crate::system::authorities as system;
 use std::collections::HashSet;
 use std::ffi::OsString;
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
-use std::{env, fs};
-
-/// The bundle that comes with macOS. openssl-probe knows those of Linux.
-const BUNDLE_OF_MACOS: &str = "/etc/ssl/cert.pem";
+use std::path::PathBuf;
+use std::{env, fs, io};
 
 /// Returns the files named by `SSL_CERT_FILE` and `SSL_CERT_DIR`, or the system's if neither is set. Unreadable paths
 /// are included, so that the caller gets the error when it opens them.
 pub fn pem_files() -> Vec<PathBuf> {
-    let (file, dirs) = named(env::var_os("SSL_CERT_FILE"), env::var_os("SSL_CERT_DIR")).unwrap_or_else(|| {
-        let found = openssl_probe::probe();
-        (found.cert_file.or_else(|| Path::new(BUNDLE_OF_MACOS).canonicalize().ok()), found.cert_dir)
-    });
+    let (file, dirs) = named_by_variables().unwrap_or_else(system::pem_locations);
     files_of(file, &dirs)
+}
+
+/// Returns the DER certificates in the system's certificate store, which only Windows has. `SSL_CERT_FILE` and
+/// `SSL_CERT_DIR` replace the store.
+pub fn stored_certificates() -> io::Result<Vec<Vec<u8>>> {
+    if named_by_variables().is_some() { Ok(Vec::new()) } else { system::stored_certificates() }
+}
+
+fn named_by_variables() -> Option<(Option<PathBuf>, Vec<PathBuf>)> {
+    named(env::var_os("SSL_CERT_FILE"), env::var_os("SSL_CERT_DIR"))
 }
 
 fn named(file: Option<OsString>, dirs: Option<OsString>) -> Option<(Option<PathBuf>, Vec<PathBuf>)> {
@@ -35,7 +39,7 @@ fn files_of(file: Option<PathBuf>, dirs: &[PathBuf]) -> Vec<PathBuf> {
     }
     // Remove duplicates, because `openssl rehash` links each file under a second name.
     let mut seen = HashSet::new();
-    files.retain(|path| fs::metadata(path).map_or(true, |file| seen.insert((file.dev(), file.ino()))));
+    files.retain(|path| system::identity(path).map_or(true, |file| seen.insert(file)));
     files
 }
 
@@ -48,9 +52,10 @@ mod tests {
         assert_eq!(named(None, None), None);
         assert_eq!(named(None, Some("".into())), None);
         assert_eq!(named(Some("a.pem".into()), None), Some((Some("a.pem".into()), vec![])));
-        assert_eq!(named(None, Some("a::b".into())), Some((None, vec!["a".into(), "b".into()])));
+        assert_eq!(named(None, env::join_paths(["a", "", "b"]).ok()), Some((None, vec!["a".into(), "b".into()])));
     }
 
+    #[cfg(unix)]
     #[test]
     fn each_file_is_listed_once_and_so_is_a_place_that_is_missing() {
         let dir = tempfile::tempdir().unwrap();
@@ -58,8 +63,8 @@ mod tests {
         fs::write(&bundle, "").unwrap();
         fs::write(&other, "").unwrap();
         fs::create_dir(dir.path().join("folder")).unwrap();
-        crate::file::symlink(&bundle, &dir.path().join("0a1b2c3d.0")).unwrap();
-        crate::file::symlink(&missing, &dir.path().join("dangling.0")).unwrap();
+        std::os::unix::fs::symlink(&bundle, dir.path().join("0a1b2c3d.0")).unwrap();
+        std::os::unix::fs::symlink(&missing, dir.path().join("dangling.0")).unwrap();
         assert_eq!(files_of(Some(bundle.clone()), &[dir.path().into(), missing.clone()]), [bundle, other, missing]);
     }
 }

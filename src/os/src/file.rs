@@ -1,82 +1,89 @@
 //! Files: reads and writes at a position, syncs, and free space on a volume. A call that a signal interrupts is
-//! retried.
+//! retried. On Windows, a read or write at a position also moves the cursor, and syncing a file needs write access.
 
-use crate::variant;
-use rustix::fs::{Access, access};
-use rustix::io::{pread, pwritev, retry_on_intr};
-use std::fs::{DirBuilder, File};
+use crate::system::file as system;
+use std::fs::File;
 use std::io::{self, IoSlice};
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::Path;
+use std::time::Duration;
 
 /// Whether [`read_cached_at`] ever reads. Where it does not, every read of a file may wait for the disk.
-pub const READS_CACHED: bool = variant::READS_CACHED;
+pub const READS_CACHED: bool = system::READS_CACHED;
 
-/// `IOV_MAX`: the kernel rejects a vectored write with more buffers.
-const PARTS_MAX: usize = 1024;
+/// Whether an open file can be replaced or deleted, and its directory renamed, as POSIX specifies.
+pub const RENAMES_OPEN_FILES: bool = system::RENAMES_OPEN_FILES;
+
+/// Whether a call failed because another program, such as a virus scanner, holds the file. Never true on Unix.
+pub fn is_busy(error: &io::Error) -> bool {
+    system::is_busy(error)
+}
+
+/// Repeats `attempt` for about two seconds while its error `is_transient`. `pause` waits between the attempts.
+pub fn retry_while<T>(
+    is_transient: impl Fn(&io::Error) -> bool,
+    pause: impl Fn(Duration),
+    mut attempt: impl FnMut() -> io::Result<T>,
+) -> io::Result<T> {
+    for pause_ms in [1, 2, 5, 10, 30, 50].into_iter().chain([100; 19]) {
+        match attempt() {
+            Err(error) if is_transient(&error) => pause(Duration::from_millis(pause_ms)),
+            result => return result,
+        }
+    }
+    attempt()
+}
+
+/// As `std::fs::rename`, but waits briefly if another program holds one of the files.
+pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    // Windows reports an open target as a denied access.
+    let is_held =
+        |error: &io::Error| is_busy(error) || (!RENAMES_OPEN_FILES && error.kind() == io::ErrorKind::PermissionDenied);
+    retry_while(is_held, std::thread::sleep, || std::fs::rename(from, to))
+}
+
+/// Opens a file for reading, or a directory for [`sync_all`].
+pub fn open_file_or_dir(path: &Path) -> io::Result<File> {
+    system::open_file_or_dir(path)
+}
 
 /// Reads up to `buf.len()` bytes; 0 at or past the end.
 pub fn read_at(file: &File, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-    Ok(retry_on_intr(|| pread(file, &mut *buf, offset))?)
+    system::read_at(file, buf, offset)
 }
 
 /// Fills `buf`, or fails with `UnexpectedEof`.
 pub fn read_exact_at(file: &File, buf: &mut [u8], offset: u64) -> io::Result<()> {
-    file.read_exact_at(buf, offset)
+    system::read_exact_at(file, buf, offset)
 }
 
 /// As [`read_at`], from the page cache only. `None` if the read might wait for the disk.
 pub fn read_cached_at(file: &File, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
-    variant::read_cached_at(file, buf, offset)
+    system::read_cached_at(file, buf, offset)
 }
 
 /// Writes all of `parts`, one after the other. After an error any prefix may have been written.
-pub fn write_all_at(file: &File, parts: &[IoSlice<'_>], mut offset: u64) -> io::Result<()> {
-    if let [one] = parts {
-        return file.write_all_at(one, offset);
-    }
-    let total: usize = parts.iter().map(|part| part.len()).sum();
-    let mut written = write_some_at(file, parts, offset)?;
-    if written == total {
-        return Ok(());
-    }
-    let mut slices = parts.to_vec();
-    let mut rest = &mut slices[..];
-    loop {
-        if written == 0 {
-            return Err(io::ErrorKind::WriteZero.into());
-        }
-        offset += written as u64;
-        IoSlice::advance_slices(&mut rest, written);
-        if rest.is_empty() {
-            return Ok(());
-        }
-        written = write_some_at(file, rest, offset)?;
-    }
-}
-
-fn write_some_at(file: &File, parts: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
-    Ok(retry_on_intr(|| pwritev(file, &parts[..parts.len().min(PARTS_MAX)], offset))?)
+pub fn write_all_at(file: &File, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()> {
+    system::write_all_at(file, parts, offset)
 }
 
 /// Blocks until the content and the length of a file are on disk.
 pub fn sync_data(file: &File) -> io::Result<()> {
-    variant::sync_data(file)
+    system::sync_data(file)
 }
 
 /// As [`sync_data`], with all metadata. This is the sync for a directory.
 pub fn sync_all(file: &File) -> io::Result<()> {
-    variant::sync_all(file)
+    system::sync_all(file)
 }
 
 /// Syncs everything in a log directory that lies on the directory's own file system.
 pub fn sync_tree(dir: &Path) -> io::Result<()> {
-    variant::sync_tree(dir)
+    system::sync_tree(dir)
 }
 
 /// Allocates disk space for a range of a file. The contents of that range may be overwritten.
 pub fn allocate(file: &File, offset: u64, bytes: u64) -> io::Result<()> {
-    variant::allocate(file, offset, bytes)
+    system::allocate(file, offset, bytes)
 }
 
 /// The size of a volume.
@@ -87,43 +94,37 @@ pub struct Space {
     pub usable_bytes: u64,
 }
 
-#[cfg(target_vendor = "apple")]
-pub use crate::apple::space;
-
 /// Returns the size of the volume that has `path`.
-#[cfg(not(target_vendor = "apple"))]
 pub fn space(path: &Path) -> io::Result<Space> {
-    let volume = rustix::fs::statvfs(path)?;
-    let bytes = |blocks: u64| blocks.saturating_mul(volume.f_frsize);
-    Ok(Space { total_bytes: bytes(volume.f_blocks), usable_bytes: bytes(volume.f_bavail) })
+    system::space(path)
 }
 
 pub fn is_writable(path: &Path) -> bool {
-    access(path, Access::WRITE_OK).is_ok()
+    system::is_writable(path)
 }
 
 /// Whether `point` is a mount whose content outlives the container of this process.
 pub fn is_lasting_mount(point: &str) -> bool {
-    variant::is_lasting_mount(point)
+    system::is_lasting_mount(point)
 }
 
 pub fn symlink(target: &Path, link: &Path) -> io::Result<()> {
-    std::os::unix::fs::symlink(target, link)
+    system::symlink(target, link)
 }
 
 /// Makes a file that may be run as a program. It must not exist.
 pub fn create_executable(path: &Path) -> io::Result<File> {
-    File::options().write(true).create_new(true).mode(0o777).open(path)
+    system::create_executable(path)
 }
 
 /// Makes a file that only its owner may read and write. It must not exist.
 pub fn create_private(path: &Path) -> io::Result<File> {
-    File::options().write(true).create_new(true).mode(0o600).open(path)
+    system::create_private(path)
 }
 
 /// Makes a directory that only its owner may list and enter. It must not exist.
 pub fn create_private_dir(path: &Path) -> io::Result<()> {
-    DirBuilder::new().mode(0o700).create(path)
+    system::create_private_dir(path)
 }
 
 #[cfg(test)]
@@ -140,6 +141,20 @@ mod tests {
         read_exact_at(&file, &mut read, 7).unwrap();
         assert_eq!(read, many.concat());
         assert_eq!(read_at(&file, &mut read, 12_007).unwrap(), 0);
+    }
+
+    #[test]
+    fn private_files_are_new_and_usable_by_their_owner() {
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path().join("private");
+        let path = dir.join("file");
+        create_private_dir(&dir).unwrap();
+        write_all_at(&create_private(&path).unwrap(), &[IoSlice::new(b"secret")], 0).unwrap();
+        assert_eq!(create_private_dir(&dir).unwrap_err().kind(), io::ErrorKind::AlreadyExists);
+        assert_eq!(create_private(&path).unwrap_err().kind(), io::ErrorKind::AlreadyExists);
+        sync_all(&open_file_or_dir(&dir).unwrap()).unwrap();
+        assert!(is_writable(&dir) && is_writable(&path));
+        assert_eq!(std::fs::read(&path).unwrap(), b"secret");
     }
 
     #[test]

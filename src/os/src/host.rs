@@ -1,20 +1,17 @@
 //! This machine's names. No resolver is asked, so nothing here waits for a network.
 
+use crate::system::host::{hosts_file, node_name};
 use std::net::IpAddr;
 
 /// Returns the host name to advertise when no host is configured. Clients may know the machine by its full name only,
-/// as the pods of Kubernetes do. Java gets that from the resolver (`getCanonicalHostName`), Ottla from `/etc/hosts`.
+/// as the pods of Kubernetes do. Java gets that from the resolver (`getCanonicalHostName`), Ottla from the hosts file.
 pub fn own_name() -> String {
     let name = node_name();
     if name.is_empty() {
         return "localhost".to_owned();
     }
-    let hosts = std::fs::read_to_string("/etc/hosts").unwrap_or_default();
+    let hosts = std::fs::read_to_string(hosts_file()).unwrap_or_default();
     canonical_name(&hosts, &name).map_or(name, str::to_owned)
-}
-
-fn node_name() -> String {
-    rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
 /// Returns the canonical name for `name` in a hosts file, which is the first name listed for its address on any line.

@@ -8,32 +8,50 @@
 //! Deliberately absent: log lines. The caller knows the logger, and what a failure means.
 
 pub mod authorities;
+#[cfg(feature = "tokio")]
+pub mod channel;
+#[cfg(feature = "tokio")]
+pub mod child;
+pub mod environment;
 pub mod file;
 pub mod host;
 pub mod limits;
+pub mod locations;
 pub mod lock;
 pub mod memory;
 pub mod output;
 pub mod parent;
+pub mod path;
 pub mod process;
 pub mod resolver;
+pub mod shell;
 pub mod signal;
 pub mod socket;
+pub mod startup;
 pub mod usage;
 pub mod zone;
 
 #[cfg(target_vendor = "apple")]
 mod apple;
+mod command_line;
 #[cfg(all(target_os = "linux", any(test, not(feature = "portable"))))]
 mod linux;
 #[cfg(all(target_arch = "x86_64", target_os = "linux", any(test, target_env = "musl")))]
 mod memmove;
-#[cfg(any(test, feature = "portable", not(target_os = "linux")))]
+#[cfg(all(unix, any(test, feature = "portable", not(target_os = "linux"))))]
 mod portable;
-#[cfg(test)]
+#[cfg(unix)]
+mod unix;
+#[cfg(all(unix, test))]
 mod variant_tests;
+#[cfg(windows)]
+mod windows;
 
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 use linux as variant;
-#[cfg(any(feature = "portable", not(target_os = "linux")))]
+#[cfg(all(unix, any(feature = "portable", not(target_os = "linux"))))]
 use portable as variant;
+#[cfg(unix)]
+use unix as system;
+#[cfg(windows)]
+use windows as system;

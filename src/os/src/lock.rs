@@ -3,10 +3,13 @@
 //! Java's `FileChannel.tryLock` is a POSIX record lock (fcntl), so each variant takes one to keep Apache Kafka out. A
 //! record lock does not keep out its own process, and ends as soon as *any* descriptor of the file is closed there. So
 //! this process keeps a list of the directories that it has locked, and checks it before it opens the file.
+//! On Windows, both Java and Ottla use `LockFileEx`.
 
-use crate::variant;
-use rustix::fs::{FlockOperation, fcntl_lock};
-use rustix::io::Errno;
+use crate::file::{is_busy, retry_while};
+use crate::path::verbatim;
+use crate::system::file as system;
+#[cfg(unix)]
+pub(crate) use crate::system::file::try_record_lock;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
@@ -49,14 +52,15 @@ impl DirLock {
     pub fn acquire(dir: &Path) -> Result<DirLock, LockError> {
         let error = |source: io::Error| LockError::Io { dir: dir.into(), source };
         let held = || LockError::Held { dir: dir.into() };
-        let key = dir.canonicalize().map_err(error)?;
+        let key = verbatim(dir).canonicalize().map_err(error)?;
         let mut all = HELD.lock().unwrap_or_else(PoisonError::into_inner);
         if all.contains(&key) {
             return Err(held());
         }
-        let open = fs::OpenOptions::new().read(true).write(true).create(true).truncate(false).open(dir.join(LOCK_FILE));
-        let file = open.map_err(error)?;
-        match variant::try_lock(&file) {
+        let path = dir.join(LOCK_FILE);
+        let open = || fs::OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path);
+        let file = retry_while(is_busy, std::thread::sleep, open).map_err(error)?;
+        match system::try_lock(&file) {
             Ok(()) => {}
             Err(fs::TryLockError::WouldBlock) => return Err(held()),
             Err(fs::TryLockError::Error(source)) => return Err(error(source)),
@@ -76,14 +80,6 @@ impl Drop for DirLock {
         }
         HELD.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.key);
     }
-}
-
-/// Takes a record lock on the whole file, without waiting.
-pub(crate) fn try_record_lock(file: &fs::File) -> Result<(), fs::TryLockError> {
-    fcntl_lock(file, FlockOperation::NonBlockingLockExclusive).map_err(|error| match error {
-        Errno::AGAIN | Errno::ACCESS => fs::TryLockError::WouldBlock,
-        other => fs::TryLockError::Error(other.into()),
-    })
 }
 
 #[cfg(test)]

@@ -14,15 +14,15 @@ pub const IS_PER_THREAD: bool = cfg!(target_env = "musl");
 unsafe extern "C" {
     #[cfg(target_env = "musl")]
     safe fn mi_collect(force: bool);
-    #[cfg(target_env = "gnu")]
+    #[cfg(all(unix, target_env = "gnu"))]
     safe fn malloc_trim(pad: usize) -> std::ffi::c_int;
 }
 
-/// Gives freed memory back to the system.
+/// Gives freed memory back to the system. The heap of Windows does that by itself.
 pub fn release() {
     #[cfg(target_env = "musl")]
     mi_collect(true);
-    #[cfg(target_env = "gnu")]
+    #[cfg(all(unix, target_env = "gnu"))]
     malloc_trim(0);
     #[cfg(target_vendor = "apple")]
     crate::apple::release_memory();

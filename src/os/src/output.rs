@@ -1,60 +1,38 @@
 //! Unbuffered standard output and error: their destinations, and whether they still have a reader.
 
-use crate::variant;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::fs::{FileType, fstat};
-use rustix::io::{Errno, retry_on_intr};
-use std::os::fd::AsFd;
+use crate::system::output::{self as system, Output};
 
 /// Writes `bytes`, blocking if necessary. Returns how many bytes were written: all, unless the write has failed.
-pub fn write(output: impl AsFd, bytes: &[u8]) -> usize {
-    let mut size = 0;
-    while size < bytes.len() {
-        match rustix::io::write(&output, &bytes[size..]) {
-            Ok(more @ 1..) => size += more,
-            Err(Errno::INTR) => {}
-            // Another process may have made a shared pipe or terminal non-blocking.
-            Err(Errno::AGAIN) if events(&output, PollFlags::OUT, None) == PollFlags::OUT => {}
-            Ok(0) | Err(_) => break,
-        }
-    }
-    size
+///
+/// Files and pipes get the bytes unchanged. A Windows console shows them as UTF-8, with U+FFFD for invalid sequences.
+pub fn write(output: impl Output, bytes: &[u8]) -> usize {
+    system::write(output, bytes)
 }
 
-pub fn is_pipe(output: impl AsFd) -> bool {
-    fstat(output).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Fifo)
+pub fn is_pipe(output: impl Output) -> bool {
+    system::is_pipe(output)
 }
 
-/// Returns the bytes in a pipe that were not read yet. On macOS they are 0 once the reader has gone. Precondition:
-/// [`is_pipe`].
-pub fn unread_bytes(output: impl AsFd) -> u64 {
-    variant::unread_bytes(output.as_fd())
+/// Returns the bytes in a pipe that were not read yet. On macOS they are 0 once the reader has gone, and on Windows
+/// always. Precondition: [`is_pipe`].
+pub fn unread_bytes(output: impl Output) -> u64 {
+    system::unread_bytes(output)
 }
 
 /// Whether two outputs end in the same terminal, file or pipe.
-pub fn is_one_place(one: impl AsFd, other: impl AsFd) -> bool {
-    let place = |output: &dyn AsFd| fstat(output.as_fd()).map(|stat| (stat.st_dev, stat.st_ino));
-    matches!((place(&one), place(&other)), (Ok(one), Ok(other)) if one == other)
+pub fn is_one_place(one: impl Output, other: impl Output) -> bool {
+    system::is_one_place(one, other)
 }
 
-/// Whether the other end of a pipe, a socket or a terminal is closed.
-pub fn has_reader_gone(output: impl AsFd) -> bool {
-    is_closed_within(output, Some(&Timespec::default()))
+/// Whether the other end of a pipe, a socket or a terminal is closed. Windows reports this only for pipes, and first
+/// waits for a write that is in progress.
+pub fn has_reader_gone(output: impl Output) -> bool {
+    system::has_reader_gone(output)
 }
 
 /// Blocks until [`has_reader_gone`], which for a file may be for ever. False if the system cannot watch this output.
-pub fn wait_until_reader_has_gone(output: impl AsFd) -> bool {
-    is_closed_within(output, None)
-}
-
-fn is_closed_within(output: impl AsFd, timeout: Option<&Timespec>) -> bool {
-    // Linux reports a hang-up without being asked. macOS does not.
-    events(output, PollFlags::HUP, timeout).intersects(PollFlags::ERR | PollFlags::HUP)
-}
-
-fn events(output: impl AsFd, wanted: PollFlags, timeout: Option<&Timespec>) -> PollFlags {
-    let mut watched = [PollFd::new(&output, wanted)];
-    retry_on_intr(|| poll(&mut watched, timeout)).map_or(PollFlags::empty(), |_| watched[0].revents())
+pub fn wait_until_reader_has_gone(output: impl Output) -> bool {
+    system::wait_until_reader_has_gone(output)
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"fmt"
+	"io"
 	"os"
 	"regexp"
 	"strings"
@@ -151,18 +152,18 @@ func (r *reporter) hold(t testing.TB) {
 
 // terminal is where the user sees a line at once: go test keeps a package's output until its end. Without a terminal
 // it is standard error, and the channel is nil. One goroutine reads for all tests, because a read cannot be cancelled.
-var terminal = sync.OnceValues(func() (*os.File, chan struct{}) {
-	file, err := os.OpenFile("/dev/tty", os.O_RDWR, 0)
+var terminal = sync.OnceValues(func() (io.Writer, chan struct{}) {
+	keys, screen, err := openTerminal()
 	if err != nil {
 		return os.Stderr, nil
 	}
 	enters := make(chan struct{})
 	go func() {
-		for lines := bufio.NewScanner(file); lines.Scan(); {
+		for lines := bufio.NewScanner(keys); lines.Scan(); {
 			enters <- struct{}{}
 		}
 	}()
-	return file, enters
+	return screen, enters
 })
 
 // holdDuration returns for how long a failed test keeps its broker running.

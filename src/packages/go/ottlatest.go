@@ -14,9 +14,6 @@ import (
 	"testing"
 )
 
-// Removes a directory at the end of its input, which comes when this process ends in whatever way.
-const janitorScript = `trap "" HUP INT TERM; read line; rm -rf "$0"`
-
 // Settings holds properties of Kafka's server.properties. It may be nil.
 type Settings map[string]string
 
@@ -83,7 +80,7 @@ type Broker struct {
 	mu           sync.Mutex // guards what follows
 	process      *process   // nil after Stop
 	janitor      *exec.Cmd  // runs while the broker is down
-	janitorInput io.Closer
+	janitorInput io.WriteCloser
 }
 
 // Start returns an empty broker that serves until the test ends. If it cannot, the test fails with the reason.
@@ -161,7 +158,7 @@ func (b *Broker) Restart() error {
 	b.process = process
 	if err == nil {
 		b.setSilent(1, false)
-		_ = b.janitor.Process.Kill() // fails only when it has ended already
+		_, _ = io.WriteString(b.janitorInput, "keep\n") // fails only when it has ended already
 	}
 	b.endJanitor()
 	return err
@@ -184,9 +181,9 @@ func (b *Broker) kill() (err error) {
 	if b.process == nil {
 		return errors.New("the broker is stopped, and its data are removed")
 	}
-	// A broker that is down cannot remove its data when this process ends.
+	// A broker that is down cannot remove its data when this process ends. The janitor does so at the end of its input.
 	if b.janitor == nil {
-		janitor := command("/bin/sh", "-c", janitorScript, b.id.directory())
+		janitor := janitorCommand(b.id)
 		if b.janitorInput, err = janitor.StdinPipe(); err != nil {
 			return err
 		}
@@ -201,7 +198,7 @@ func (b *Broker) kill() (err error) {
 	return nil
 }
 
-// endJanitor lets the janitor remove the data, unless it was killed.
+// endJanitor lets the janitor remove the data, unless it was told to keep them.
 func (b *Broker) endJanitor() {
 	if b.janitor != nil {
 		_ = b.janitorInput.Close()

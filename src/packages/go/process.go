@@ -11,7 +11,6 @@ import (
 	"runtime"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 )
 
@@ -50,6 +49,7 @@ type process struct {
 	adminURLs   []string
 	registryURL string
 	cmd         *exec.Cmd
+	requestStop func() error
 	ended       chan struct{}
 }
 
@@ -93,7 +93,7 @@ func serve(id id, settings Settings, log *output, adminPort string, words ...str
 }
 
 func (p *process) stop() {
-	_ = p.cmd.Process.Signal(syscall.SIGTERM) // fails only when it has ended already
+	_ = p.requestStop() // fails only when it has ended already
 	timer := time.AfterFunc(patience, p.kill)
 	defer timer.Stop()
 	<-p.ended
@@ -104,19 +104,18 @@ func (p *process) kill() {
 	<-p.ended
 }
 
-func binary() string { return cmp.Or(os.Getenv("OTTLA_BIN"), "ottla") }
+func binary() string { return cmp.Or(os.Getenv("OTTLA_BIN"), executable) }
 
 func command(program string, words ...string) *exec.Cmd {
 	cmd := exec.Command(program, words...)
 	// KAFKA_* of the application under test would configure the broker.
-	cmd.Env = []string{"TMPDIR=" + os.TempDir()}
+	cmd.Env = systemVariables()
 	for _, key := range []string{"OTTLA_LOG", "PATH", "TZ"} {
 		if value, isSet := os.LookupEnv(key); isSet {
 			cmd.Env = append(cmd.Env, key+"="+value)
 		}
 	}
-	// In a session of its own it can still clean up when the whole process group is killed.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	cmd.SysProcAttr = detached()
 	return cmd
 }
 
@@ -126,6 +125,9 @@ func (p *process) run(spawned chan<- error, log *output) {
 	defer runtime.UnlockOSThread()
 	defer close(p.ended)
 	pipe, err := p.cmd.StdoutPipe()
+	if err == nil {
+		p.requestStop, err = prepareStop(p.cmd)
+	}
 	if err == nil {
 		p.cmd.Stderr = p.cmd.Stdout
 		err = p.cmd.Start()
@@ -154,10 +156,11 @@ func showSetupWarning(line string) {
 func (p *process) waitFor(readyFile string) error {
 	deadline := time.After(patience)
 	for {
-		if address, err := os.ReadFile(readyFile); err == nil {
+		// A killed broker would leave the file behind, and the next start would seem ready at once.
+		// On Windows, the removal fails while another process has the file open.
+		if address, err := os.ReadFile(readyFile); err == nil && os.Remove(readyFile) == nil {
 			p.address = strings.TrimSpace(string(address))
-			// A killed broker would leave the file behind, and the next start would seem ready at once.
-			return os.Remove(readyFile)
+			return nil
 		}
 		select {
 		case <-p.ended:

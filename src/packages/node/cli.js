@@ -5,10 +5,10 @@
 const { spawn } = require("node:child_process");
 const { constants } = require("node:os");
 const { packed } = require("./packed");
+const { system } = require("./system");
 
 // Node.js 20 cannot replace itself by another program, so it stays, and passes signals and the exit code on.
-for (const signal of /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"])) {
-  process.on(signal, () => child.kill(signal));
-}
+for (const signal of system.forwardedSignals) process.on(signal, () => child.kill(signal));
+for (const signal of system.sharedSignals) process.on(signal, () => {});
 const child = spawn(packed(), process.argv.slice(2), { stdio: "inherit" });
 child.on("exit", (code, signal) => process.exit(signal ? 128 + constants.signals[signal] : code));

@@ -1,10 +1,10 @@
 // What a failed test shows of its brokers: a report and, with $OTTLA_UI_ON_FAILURE, the web UI.
 "use strict";
 
-const { openSync, writeSync } = require("node:fs");
+const { writeSync } = require("node:fs");
 // Not the global ones, which tests replace with fake timers.
 const { setTimeout, clearTimeout } = require("node:timers");
-const { ReadStream } = require("node:tty");
+const { system } = require("./system");
 
 const WARNINGS_MAX = 20;
 const WARNING = /^\[[^\]\n]*\] (?:WARN|ERROR) (?!The test controls are on).*/gm;
@@ -152,12 +152,11 @@ function holdSeconds() {
 async function hold(urls, failure) {
   const seconds = holdSeconds();
   if (seconds === 0 || urls.length === 0) return;
+  const text = (/** @type {string} */ until) =>
+    `\nottla: ${failure}\n${urls.map((url) => `ottla: the web UI stays at ${url}/ ${until}\n`).join("")}`;
   // Runners keep a test's output until it has ended.
-  const terminal = openTerminal();
-  const until = terminal === undefined ? `for ${seconds} s` : `until Enter, for at most ${seconds} s`;
-  const addresses = urls.map((url) => `ottla: the web UI stays at ${url}/ ${until}\n`);
-  writeSync(terminal ?? 2, `\nottla: ${failure}\n${addresses.join("")}`);
-  const keys = terminal === undefined ? undefined : new ReadStream(terminal);
+  const keys = promptIfTerminal(text(`until Enter, for at most ${seconds} s`));
+  if (!keys) writeSync(2, text(`for ${seconds} s`));
   let timer;
   await new Promise((resolve) => {
     timer = setTimeout(resolve, seconds * 1000);
@@ -167,9 +166,10 @@ async function hold(urls, failure) {
   keys?.destroy();
 }
 
-function openTerminal() {
+/** @param {string} text */
+function promptIfTerminal(text) {
   try {
-    return openSync("/dev/tty", "r+");
+    return system.prompt(text);
   } catch {
     return undefined;
   }

@@ -3,7 +3,7 @@
 const { execFile, spawn } = require("node:child_process");
 const { randomBytes } = require("node:crypto");
 const { once } = require("node:events");
-const { existsSync, readFileSync, rmSync } = require("node:fs");
+const { existsSync, readFileSync, unlinkSync } = require("node:fs");
 const { tmpdir } = require("node:os");
 const { join } = require("node:path");
 // Not the global ones, which tests replace with fake timers.
@@ -14,12 +14,11 @@ const { connect } = require("./controls");
 const { holdSeconds, reportFailures, warningsIn, watch } = require("./failure");
 const { flagsOf } = require("./options");
 const { packed } = require("./packed");
+const { system } = require("./system");
 
 const PATIENCE_MS = 60_000;
 // What the broker logs about an unknown setting, or about seeded records that will expire.
 const SETUP_WARNING = /is no key of a broker|were supplied but are not used|WARN Seeded records/;
-// Removes a directory at a line or at the end of its input, which comes when this process ends in whatever way.
-const JANITOR = 'trap "" HUP INT TERM; read line; rm -rf "$0"';
 
 /** @type {typeof import("./index").binary} */
 function binary() {
@@ -50,7 +49,7 @@ async function start(settings = {}, options = {}) {
   async function kill() {
     if (isStopped) throw new Error("the broker is stopped, and its data are removed");
     // A broker that is down cannot remove its data when this process ends.
-    janitor ??= await run("/bin/sh", ["-c", JANITOR, directory]);
+    janitor ??= await run(...system.janitorCommand(binary(), id, directory));
     isRunning = false;
     forgetFaultCount();
     await running.end("SIGKILL");
@@ -68,7 +67,8 @@ async function start(settings = {}, options = {}) {
     earlierLog += running.log();
     running = next;
     isRunning = true;
-    await janitor?.end("SIGKILL");
+    janitor?.child.stdin.write("keep\n");
+    await janitor?.end(0);
     janitor = undefined;
   }
 
@@ -78,7 +78,7 @@ async function start(settings = {}, options = {}) {
     await beforeStop();
     isRunning = false;
     await running.end("SIGTERM");
-    janitor?.child.stdin.end();
+    janitor?.child.stdin.destroy();
     await janitor?.end(0);
   }
 
@@ -114,7 +114,8 @@ async function startCluster(nodes = 3, settings = {}, options = {}) {
   const admin = connect([...adminUrls], (node) => runningNodes.has(node));
   const log = (/** @type {number} */ node) => readFileSync(join(directory, `node-${node}`, "log"), "utf8");
   const ask = (/** @type {string} */ action) => async (/** @type {number} */ node) => {
-    await promisify(execFile)(binary(), ["cluster", action, `${node}`, `--dir=${directory}`], { env: environment() });
+    const args = ["cluster", action, `${node}`, `--dir=${directory}`];
+    await promisify(execFile)(binary(), args, { env: environment(), windowsHide: true });
     forgetFaultCount();
     if (action === "kill" || action === "pause") runningNodes.delete(Number(node));
     else runningNodes.add(Number(node));
@@ -162,6 +163,7 @@ async function serve(words, id, settings, registryPort, adminListener) {
   const registryFile = join(tmpdir(), `ottla-${id}`, "schema-registry");
   // Variables, not flags, so that an older binary starts too.
   const variables = {
+    ...system.serverVariables,
     OTTLA_TEST_CONTROLS: "1",
     OTTLA_ADMIN_FILE: adminFile,
     OTTLA_SCHEMA_REGISTRY_FILE: registryFile, // The seed can enable the registry too.
@@ -177,7 +179,8 @@ async function serve(words, id, settings, registryPort, adminListener) {
     throw new Error(`${program} cannot be run (OTTLA_BIN names the binary): ${cause.message}`, { cause });
   });
   child.once("close", () => showSetupWarnings(log()));
-  for (let waitedMs = 0; !existsSync(readyFile); waitedMs++) {
+  let address;
+  for (let waitedMs = 0; (address = take(readyFile)) === undefined; waitedMs++) {
     const code = child.exitCode ?? child.signalCode;
     if (code !== null || waitedMs > PATIENCE_MS) {
       await end("SIGTERM");
@@ -186,12 +189,24 @@ async function serve(words, id, settings, registryPort, adminListener) {
     }
     await new Promise((resolve) => setTimeout(resolve, 1));
   }
-  const address = readFileSync(readyFile, "utf8").trim();
-  // A killed broker would leave it behind, and the next start would seem ready at once.
-  rmSync(readyFile);
   const adminUrls = existsSync(adminFile) ? readFileSync(adminFile, "utf8").trim().split(",") : [];
   const schemaRegistryUrl = existsSync(registryFile) ? readFileSync(registryFile, "utf8").trim() : "";
   return { address, adminUrls, schemaRegistryUrl, log, end };
+}
+
+/**
+ * Reads and removes the file. Returns undefined if it is missing or, on Windows, still in use by another process.
+ * @param {string} readyFile
+ */
+function take(readyFile) {
+  try {
+    const address = readFileSync(readyFile, "utf8").trim();
+    // A killed broker would leave it behind, and the next start would seem ready at once.
+    unlinkSync(readyFile);
+    return address;
+  } catch {
+    return undefined;
+  }
 }
 
 /**
@@ -202,9 +217,12 @@ async function serve(words, id, settings, registryPort, adminListener) {
  */
 async function run(program, args, variables) {
   // In a session of its own it can still clean up when the whole process group is killed.
-  const child = spawn(program, args, { env: { ...environment(), ...variables }, detached: true });
+  // On Windows, a child that is not detached is killed as soon as this process exits.
+  const child = spawn(program, args, { env: { ...environment(), ...variables }, detached: true, windowsHide: true });
   const closed = new Promise((resolve) => child.once("close", resolve));
   await once(child, "spawn");
+  // Writing to a child that has exited must not fail the test.
+  child.stdin.on("error", () => {});
   let log = "";
   for (const output of /** @type {import("node:net").Socket[]} */ ([child.stdout, child.stderr])) {
     output.setEncoding("utf8").on("data", (text) => (log += text)).unref();
@@ -214,7 +232,8 @@ async function run(program, args, variables) {
   /** @param {NodeJS.Signals | 0} signal With 0 it only waits. */
   async function end(signal) {
     child.ref();
-    child.kill(signal);
+    if (signal === "SIGTERM") system.requestStop(child);
+    else if (signal) child.kill(signal);
     const timer = setTimeout(() => child.kill("SIGKILL"), PATIENCE_MS);
     await closed;
     clearTimeout(timer);
@@ -225,7 +244,7 @@ async function run(program, args, variables) {
 /** KAFKA_* of the application under test would configure the broker. */
 function environment() {
   const { OTTLA_LOG, PATH, TZ } = process.env;
-  return { OTTLA_LOG, PATH, TZ, TMPDIR: tmpdir() };
+  return { OTTLA_LOG, PATH, TZ, ...system.variables() };
 }
 
 /** @param {string} log */

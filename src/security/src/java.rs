@@ -1,5 +1,6 @@
 //! Java's system properties: the `-Dname=value` that Kafka's scripts would hand to the JVM.
 
+use ottla_os::environment::{HOME, USER};
 use std::collections::BTreeMap;
 
 /// The variables with JVM options, in the order in which `kafka-run-class.sh` passes them. A later value wins.
@@ -19,7 +20,7 @@ const VARIABLES: [(&str, Reader); 10] = [
 const SERVER_ONLY_VARIABLE: &str = "EXTRA_ARGS";
 
 /// The environment variables that Kerberos reads, or from which built-in system properties are derived.
-const RETAINED_VARIABLES: [&str; 5] = ["HOME", "KRB5CCNAME", "KRB5_CONFIG", "LOGNAME", "USER"];
+const RETAINED_VARIABLES: [&str; 5] = [HOME, "KRB5CCNAME", "KRB5_CONFIG", "LOGNAME", USER];
 
 /// Prefixes of the system properties that affect Java's TLS, authentication and connections to identity providers.
 const SECURITY_PREFIXES: [&str; 9] = [
@@ -106,9 +107,9 @@ impl JavaOptions {
     pub(crate) fn property(&self, name: &str) -> Option<String> {
         let own = match name {
             _ if self.values.contains_key(name) => self.get(name),
-            "/" | "file.separator" => Some("/"),
-            "user.home" => self.variable("HOME"),
-            "user.name" => self.variable("USER").or(self.variable("LOGNAME")),
+            "/" | "file.separator" => Some(std::path::MAIN_SEPARATOR_STR),
+            "user.home" => self.variable(HOME),
+            "user.name" => self.variable(USER).or(self.variable("LOGNAME")),
             "user.dir" => return Some(std::env::current_dir().ok()?.display().to_string()),
             _ => None,
         };
@@ -147,6 +148,8 @@ fn words(text: &str, reader: Reader) -> Vec<String> {
             (_, Some(open)) if letter == open => quote = None,
             (' ', Some(_)) if text[at..].starts_with(" -") => words.push(std::mem::take(&mut word)),
             (_, Some(_)) => word.push(letter),
+            // Kafka's batch files keep a path in double quotes together.
+            ('"', None) if ottla_os::locations::HAS_DRIVES => quote = Some(letter),
             ('"' | '\'', None) => quote = (reader == Reader::Java).then_some(letter),
             _ if letter.is_whitespace() => words.push(std::mem::take(&mut word)),
             _ => word.push(letter),

@@ -64,13 +64,22 @@ impl Credentials {
 
 /// Reads a regular file of bounded size. The path may come from the network, so devices and pipes are rejected.
 pub fn read_file(path: &str) -> io::Result<Vec<u8>> {
-    let metadata = std::fs::metadata(path)?;
+    let metadata = std::fs::metadata(path).map_err(|error| with_backslash_hint(error, path))?;
     if !metadata.is_file() || metadata.len() > FILE_BYTES_MAX {
         return Err(io::Error::other("it is no file of at most 32 MiB"));
     }
     let mut bytes = Vec::new();
     std::fs::File::open(path)?.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
     Ok(bytes)
+}
+
+/// Explains a path such as `C:keys`, which is what remains of `"C:\keys"` in a JAAS configuration.
+fn with_backslash_hint(error: io::Error, path: &str) -> io::Error {
+    if ottla_os::locations::after_drive(path).is_none_or(|rest| rest.starts_with(['/', '\\'])) {
+        return error;
+    }
+    let hint = "The path's backslashes were probably read as escapes: use forward slashes, as in C:/keys";
+    io::Error::new(error.kind(), format!("{error}. {hint}"))
 }
 
 /// Returns cryptographically secure random bytes.

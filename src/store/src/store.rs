@@ -22,6 +22,7 @@ use object_store::{
     Attribute, Attributes, GetOptions, GetResult, GetResultPayload, ObjectStore, ObjectStoreExt, PutPayload,
 };
 use ottla_base::config::{BrokerConfig, ConfigError, keys};
+use ottla_os::path::RESERVES_NAMES;
 use ottla_record::batch::{BatchHeader, COMPRESSION_CODEC_MASK, RECORD_BATCH_OVERHEAD};
 use ottla_security::http::Client;
 use ottla_storage::log::SegmentData;
@@ -70,7 +71,7 @@ impl Store {
         let settings = Settings::of(config)?;
         let timeouts = Timeouts::new(&settings)?;
         let Backend { objects, directory, secured, prefix, name } = Backend::of(&settings, environment, timeouts)?;
-        let root = directory.as_ref().map(|path| format!("{}/", path.to_string_lossy().trim_matches('/')));
+        let root = directory.as_deref().map(directory::key_prefix).transpose()?;
         let class = settings.get("storage.s3.storage.class").filter(|class| *class != "STANDARD" && root.is_none());
         let upload_rate = settings.number("upload.rate.limit.bytes.per.second", 1..=u64::MAX)?;
         let key_prefix = settings.get("key.prefix").unwrap_or_default();
@@ -124,6 +125,11 @@ impl Store {
             let key = keys::REMOTE_LOG_METADATA_CUSTOM_METADATA_MAX_BYTES.name;
             let max = self.custom_metadata_bytes_max;
             return Err(Error(format!("its custom metadata has {custom} bytes, and {key} is {max}")));
+        }
+        if RESERVES_NAMES && self.directory.is_some() {
+            let file = directory::file_of(&self.names.of(segment, LOG)?);
+            let create = tokio::task::spawn_blocking(move || directory::create_folders(&file));
+            self.with_timeout(async { Ok(create.await?) }).await??;
         }
         let (log_size, compressed) = self.copy_log(segment, data).await?;
         let parts =
@@ -257,7 +263,7 @@ impl Store {
                 }
             })
             .await?;
-            files.push(format!("/{path}"));
+            files.push(directory::file_of(&path));
         }
         let Some(root) = self.directory.clone() else { return Ok(()) };
         let finish = tokio::task::spawn_blocking(move || directory::finish_deletion(&root, &files));

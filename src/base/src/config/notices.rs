@@ -11,6 +11,7 @@ use super::validate;
 use crate::java;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::Path;
 
 /// One sentence for the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -192,11 +193,11 @@ fn directories(config: &BrokerConfig) -> Vec<Notice> {
     let key = if settings.get("log.dirs").is_some() { "log.dirs" } else { "log.dir" };
     let metadata = settings.get("metadata.log.dir").map(|_| ("metadata.log.dir", &config.metadata_log_dir));
     let all = config.log_dirs.iter().map(|dir| (key, dir)).chain(metadata);
-    let is_odd = |dir: &str| !dir.starts_with('/') || dir.contains(['#', ';', '=', '"', '\'', '$']);
+    let is_odd = |dir: &str| !Path::new(dir).has_root() || dir.contains(['#', ';', '=', '"', '\'', '$']);
     all.filter(|(key, dir)| !matches!(settings.origin(key), Origin::Sample | Origin::Default) && is_odd(dir))
         .map(|(key, dir)| {
             let place = place(key, settings.origin(key));
-            let below = if dir.starts_with('/') { "" } else { ", relative to the working directory" };
+            let below = if Path::new(dir).has_root() { "" } else { ", relative to the working directory" };
             Notice::Warning(format!(
                 "{place} names the directory {dir:?}, which is used literally{below}. The data may not be where you \
                  expect. Use an absolute path without ~, variables, quotes or comments, and move any existing data \

@@ -2,6 +2,11 @@
 //! in it can be an escape, a line that ends in a backslash continues on the next, and `\uXXXX` are UTF-16 units, two of
 //! which may be one character.
 
+use ottla_os::locations::HAS_DRIVES;
+
+/// The last words of the keys whose values are paths.
+const PATH_WORDS: [&str; 8] = ["dir", "dirs", "file", "location", "path", "paths", "root", "url"];
+
 /// One setting of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Property {
@@ -12,23 +17,53 @@ pub struct Property {
 }
 
 /// The settings of a file in their order; of a key that comes twice the last one counts. Fails, as Java does, on a `\u`
-/// without four hexadecimal digits outside of comments.
+/// without four hexadecimal digits outside of comments. On Windows it also fails on a path with single backslashes,
+/// which Java would silently turn into another path.
 pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, String> {
-    parse_characters(&bytes.iter().map(|byte| char::from(*byte)).collect::<Vec<_>>())
+    parse_characters(&bytes.iter().map(|byte| char::from(*byte)).collect::<Vec<_>>(), HAS_DRIVES)
 }
 
 /// As [`parse`], where Java reads characters and not bytes.
 pub fn parse_text(text: &str) -> Result<Vec<Property>, String> {
-    parse_characters(&text.chars().collect::<Vec<_>>())
+    parse_characters(&text.chars().collect::<Vec<_>>(), HAS_DRIVES)
 }
 
-fn parse_characters(file: &[char]) -> Result<Vec<Property>, String> {
+fn parse_characters(file: &[char], checks_paths: bool) -> Result<Vec<Property>, String> {
     let property = |(line, text): (usize, Vec<char>)| {
         let (key, value) = split(&text);
+        if checks_paths && has_unescaped_path(key, value) {
+            return Err(format!(
+                "{} in line {line} has a path with single backslashes, which a properties file treats as escapes. \
+                 Use forward slashes, as in C:/data, or double each backslash",
+                String::from_iter(key)
+            ));
+        }
         let unescaped = |text| unescape(text).ok_or_else(|| format!("Malformed \\uxxxx encoding in line {line}"));
         Ok(Property { line, key: unescaped(key)?, value: unescaped(value)? })
     };
     logical_lines(file).into_iter().map(property).collect()
+}
+
+/// Whether unescaping would damage a Windows path: the value of a key that names a path, or a path with a drive inside
+/// quotes or a provider's variable.
+fn has_unescaped_path(key: &[char], value: &[char]) -> bool {
+    let key = String::from_iter(key);
+    let is_path = key.rsplit_once('.').is_some_and(|(_, word)| PATH_WORDS.contains(&word));
+    let mut at = 0;
+    while at < value.len() {
+        let is_separator = match &value[at..] {
+            ['\\', 'u', rest @ ..] => !rest.get(..4).is_some_and(|digits| digits.iter().all(char::is_ascii_hexdigit)),
+            // `Properties.store` escapes these characters.
+            ['\\', next, ..] => !matches!(next, '\\' | ':' | '=' | '#' | '!' | ' '),
+            _ => false,
+        };
+        let follows_drive = matches!(value[..at], [.., '"' | ':', 'A'..='Z' | 'a'..='z', ':']);
+        if is_separator && (is_path || follows_drive) {
+            return true;
+        }
+        at += if value[at] == '\\' { 2 } else { 1 };
+    }
+    false
 }
 
 /// Describes invisible bytes at the start of a file, such as a byte order mark, which Java takes for a part of the
@@ -173,6 +208,24 @@ mod tests {
     fn an_escape_without_digits_is_rejected_with_its_line() {
         for file in ["\na=\\u12", "\na=\\users", "\n\\u+123=b"] {
             assert_eq!(parse(file.as_bytes()), Err("Malformed \\uxxxx encoding in line 2".to_owned()), "{file}");
+        }
+    }
+
+    #[test]
+    fn a_windows_path_with_single_backslashes_is_rejected_with_the_cause() {
+        let check = |text: &str| parse_characters(&text.chars().collect::<Vec<_>>(), true);
+        for text in [
+            r"log.dirs=C:\data\new",
+            r"log.dirs=C:\users",
+            r"log.dir=.\data",
+            r"ssl.keystore.location=C:\\a\b",
+            r"a=${file:C:\x:key}",
+            r#"sasl.jaas.config=a.B required keyTab="C:\k";"#,
+        ] {
+            assert!(check(text).unwrap_err().contains("in line 1 has a path with single backslashes"), "{text}");
+        }
+        for text in ["log.dirs=C:/a,\\\n D:/b", r"log.dirs=C\:\\data\\\u00e9", r"ssl.key.password=a:\n", r"a=b\tc"] {
+            assert!(check(text).is_ok(), "{text}");
         }
     }
 

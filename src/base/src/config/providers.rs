@@ -12,6 +12,8 @@ use super::layers::{Origin, Settings};
 use super::properties;
 use super::value::ConfigError;
 use crate::pattern::Pattern;
+use ottla_os::environment::is_same_name;
+use ottla_os::locations::HAS_DRIVES;
 use regex::Regex;
 use std::collections::BTreeMap;
 use std::io;
@@ -61,7 +63,7 @@ impl Places for Machine<'_> {
     }
 
     fn variable(&self, name: &str) -> Option<String> {
-        self.0.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone())
+        self.0.iter().find(|(own, _)| is_same_name(own, name)).map(|(_, value)| value.clone())
     }
 }
 
@@ -258,6 +260,9 @@ fn replace(value: &str, providers: &BTreeMap<String, Provider>, places: &dyn Pla
 
 impl Provider {
     fn look_up(&self, path: &str, key: &str, places: &dyn Places) -> Result<Option<String>, ConfigError> {
+        let has_drives = HAS_DRIVES && matches!(self, Provider::File(_) | Provider::Directory(_));
+        let joined = join_drive(path, key).filter(|_| has_drives);
+        let (path, key) = joined.as_ref().map_or((path, key), |(path, key)| (path.as_str(), *key));
         match self {
             Provider::Environment(_) if !path.is_empty() => {
                 Err(ConfigError(format!("Path is not supported for EnvVarConfigProvider, invalid value '{path}'")))
@@ -271,8 +276,13 @@ impl Provider {
                 Some(file) => {
                     let failed = || ConfigError(format!("Could not read properties from file {path}"));
                     let bytes = places.read(&file).map_err(|_| failed())?;
+                    if bytes.starts_with(&[0xff, 0xfe]) {
+                        return Err(ConfigError(format!("{}: it is UTF-16. Save it as UTF-8", failed())));
+                    }
                     // This provider reads UTF-8, whereas a broker's own file is Latin-1.
-                    let properties = properties::parse_text(&String::from_utf8_lossy(&bytes)).map_err(|_| failed())?;
+                    let text = String::from_utf8_lossy(&bytes);
+                    let properties = properties::parse_text(text.trim_start_matches('\u{feff}'))
+                        .map_err(|why| ConfigError(format!("{}: {why}", failed())))?;
                     Ok(properties.into_iter().rfind(|property| property.key == key).map(|property| property.value))
                 }
             },
@@ -304,6 +314,13 @@ impl Provider {
             }
         }
     }
+}
+
+/// Restores the path and key of `${file:C:/secrets:key}`, which Kafka's syntax splits at the colon of the drive.
+fn join_drive<'a>(path: &str, key: &'a str) -> Option<(String, &'a str)> {
+    let (rest, key) = key.split_once(':')?;
+    let is_drive = matches!(path.as_bytes(), [letter] if letter.is_ascii_alphabetic());
+    (is_drive && rest.starts_with(['/', '\\'])).then(|| (format!("{path}:{rest}"), key))
 }
 
 /// A glob pattern of Java's `PathMatcher`. It has no `{a,b}`, since the first `}` ends a variable.
@@ -466,5 +483,12 @@ mod tests {
         ] {
             assert_eq!(resolved(value, more.as_slice()), Err(text.to_owned()));
         }
+    }
+
+    #[test]
+    fn the_colon_of_a_drive_does_not_end_the_path() {
+        assert_eq!(join_drive("C", r"\x:key"), Some((r"C:\x".to_owned(), "key")));
+        assert_eq!(join_drive("d", "/x:a:b"), Some(("d:/x".to_owned(), "a:b")));
+        assert_eq!([join_drive("C", "a:b"), join_drive("ab", "/x:k"), join_drive("C", "/x")], [None, None, None]);
     }
 }

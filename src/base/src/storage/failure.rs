@@ -5,7 +5,8 @@ use std::io;
 /// The source of a failure, which determines whether a retry may succeed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// The process: it has no descriptor or no memory left, or was interrupted. Nothing was done.
+    /// The process: it has no descriptor or no memory left, was interrupted, or must wait for another program to
+    /// close a file. Nothing was done.
     Process,
     /// The device is full, or a disk quota is exhausted.
     Room,
@@ -22,7 +23,7 @@ impl Failure {
     pub fn of(error: &io::Error) -> Failure {
         use io::ErrorKind as Kind;
         match error.kind() {
-            _ if ottla_os::limits::is_exhausted(error) => Failure::Process,
+            _ if ottla_os::limits::is_exhausted(error) || is_busy(error) => Failure::Process,
             Kind::OutOfMemory | Kind::Interrupted => Failure::Process,
             Kind::StorageFull | Kind::QuotaExceeded => Failure::Room,
             Kind::NotFound
@@ -43,6 +44,11 @@ impl Failure {
     pub fn passes(self) -> bool {
         matches!(self, Failure::Process | Failure::Room)
     }
+}
+
+/// Whether another program holds the file. The `EBUSY` of Unix, which has an error code, means something else.
+pub(super) fn is_busy(error: &io::Error) -> bool {
+    ottla_os::file::is_busy(error) || (error.kind() == io::ErrorKind::ResourceBusy && error.raw_os_error().is_none())
 }
 
 #[cfg(test)]

@@ -8,15 +8,18 @@
 //! - Operations that change something are counted; a test stops the world at the n-th ([`SimStorage::stop_at`]) for all
 //!   n, or has the n-th fail ([`SimStorage::fail_at`]). The disk can be made small, the process can run
 //!   out of descriptors, and bits can be flipped.
+//! - With `OTTLA_TEST_WINDOWS_FILES=1`, the disk has the rules of Windows and their emulation (`storage::windows`).
 //!
 //! Shared by its clones. Handles that were opened before a crash or kill fail afterwards.
 
+use super::windows::{self, Emulated, Strict, Volume, is_tombstone};
 use super::{DirEntry, File, OpenMode, Storage, sync_error};
 use crate::rng::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 use std::path::{Component, Path};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 const SECTOR: usize = 512;
 const ROOT: u64 = 0;
@@ -24,7 +27,17 @@ const ROOT: u64 = 0;
 /// A handle on a simulated disk.
 #[derive(Clone, Debug)]
 pub struct SimStorage {
+    plain: SimVolume,
+    /// The emulation of the current process, if the tests run under the rules of Windows.
+    emulated: Option<Arc<parking_lot::Mutex<Emulated>>>,
+}
+
+/// The disk with POSIX behaviour.
+#[derive(Clone, Debug)]
+struct SimVolume {
     disk: Arc<Mutex<Disk>>,
+    /// If set, this view fails after a crash or kill.
+    generation: Option<u64>,
 }
 
 #[derive(Clone, Debug)]
@@ -167,6 +180,15 @@ impl Disk {
         }
     }
 
+    fn entry(&self, name: String, node: u64) -> DirEntry {
+        match self.nodes.get(&node) {
+            Some(Node::File(f)) => {
+                DirEntry { name, is_dir: false, len: f.content.len() as u64, modified_ms: f.modified_ms, link: None }
+            }
+            _ => DirEntry { name, is_dir: true, len: 0, modified_ms: 0, link: None },
+        }
+    }
+
     fn change_dir(&mut self, node: u64, op: DirOp) -> io::Result<()> {
         let dir = self.dir(node)?;
         apply_dir_op(&mut dir.entries, &op);
@@ -228,7 +250,9 @@ impl Disk {
     /// The disk space in use, excluding removed files.
     fn used(&self) -> u64 {
         let len = |id: &u64| if let Some(Node::File(f)) = self.nodes.get(id) { f.content.len() as u64 } else { 0 };
-        self.reachable(|dir| dir.entries.values().copied().collect()).iter().map(len).sum()
+        let is_removed = |name: &str| windows::is_under_test() && is_tombstone(name);
+        let children = |dir: &DirNode| dir.entries.iter().filter(|it| !is_removed(it.0)).map(|it| *it.1).collect();
+        self.reachable(children).iter().map(len).sum()
     }
 
     fn reachable(&self, children: impl Fn(&DirNode) -> Vec<u64>) -> BTreeSet<u64> {
@@ -290,16 +314,47 @@ impl SimStorage {
             open_max: None,
             clock_ms: 0,
         };
-        SimStorage { disk: Arc::new(Mutex::new(disk)) }
+        SimStorage::of(disk)
+    }
+
+    fn of(disk: Disk) -> SimStorage {
+        let plain = SimVolume { disk: Arc::new(Mutex::new(disk)), generation: None };
+        let mut storage = SimStorage { plain, emulated: None };
+        storage.emulated = windows::is_under_test().then(|| Arc::new(storage.new_emulation().into()));
+        storage
+    }
+
+    /// Returns the disk without any emulation, for use until the next crash or kill.
+    pub(super) fn volume(&self) -> Arc<dyn Volume> {
+        Arc::new(SimVolume { disk: self.plain.disk.clone(), generation: Some(self.lock().generation) })
+    }
+
+    fn new_emulation(&self) -> Emulated {
+        Emulated::new(Arc::new(Strict::new(self.volume())))
+    }
+
+    /// Starts a new process, which has no open files.
+    fn restart(&self) {
+        self.lock().restart();
+        if let Some(emulated) = &self.emulated {
+            *emulated.lock() = self.new_emulation();
+        }
+    }
+
+    fn with_backend<T>(&self, action: impl FnOnce(&dyn Storage) -> T) -> T {
+        match self.emulated.as_ref().map(|emulated| emulated.lock().clone()) {
+            Some(emulated) => action(&emulated),
+            None => action(&self.plain),
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Disk> {
-        self.disk.lock().unwrap_or_else(PoisonError::into_inner)
+        self.plain.lock()
     }
 
     /// Returns an independent copy of this disk, with both its cached and its durable state.
     pub fn fork(&self) -> SimStorage {
-        SimStorage { disk: Arc::new(Mutex::new(Disk { open: 0, ..self.lock().clone() })) }
+        SimStorage::of(Disk { open: 0, ..self.lock().clone() })
     }
 
     /// How many operations have changed something.
@@ -392,15 +447,14 @@ impl SimStorage {
 
     /// Simulates a process crash, which loses no written data.
     pub fn kill(&self) {
-        let mut disk = self.lock();
-        disk.restart();
-        disk.drop_unreachable();
+        self.restart();
+        self.lock().drop_unreachable();
     }
 
     /// Simulates a power failure. `rng` decides whether unsynced data is lost partly or completely.
     pub fn crash(&self, rng: &mut Rng) {
+        self.restart();
         let mut disk = self.lock();
-        disk.restart();
         for node in disk.nodes.values_mut() {
             match node {
                 Node::Dir(dir) => {
@@ -433,10 +487,66 @@ impl SimStorage {
         }
         Ok(())
     }
+}
+
+impl Storage for SimStorage {
+    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
+        self.with_backend(|disk| disk.open(path, mode))
+    }
+
+    fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
+        self.with_backend(|disk| disk.read_dir(path))
+    }
+
+    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.with_backend(|disk| disk.create_dir_all(path))
+    }
+
+    fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.with_backend(|disk| disk.remove_file(path))
+    }
+
+    fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.with_backend(|disk| disk.remove_dir_all(path))
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.with_backend(|disk| disk.rename(from, to))
+    }
+
+    fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        self.with_backend(|disk| disk.sync_dir(path))
+    }
+
+    fn exists(&self, path: &Path) -> bool {
+        self.with_backend(|disk| disk.exists(path))
+    }
+
+    fn sync_all(&self, path: &Path) -> io::Result<()> {
+        self.with_backend(|disk| disk.sync_all(path))
+    }
+}
+
+impl SimVolume {
+    fn lock(&self) -> MutexGuard<'_, Disk> {
+        self.disk.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn open_node(&self, disk: &mut Disk, node: u64, mode: OpenMode) -> io::Result<Arc<dyn File>> {
+        let writable = mode != OpenMode::Read;
+        if writable {
+            disk.file(node)?;
+        }
+        disk.open += 1;
+        Ok(Arc::new(SimFile { disk: self.clone(), node, generation: disk.generation, writable }))
+    }
 
     fn run<T>(&self, action: impl FnOnce(&mut Disk) -> io::Result<T>) -> io::Result<T> {
         let mut disk = self.lock();
         disk.check_running()?;
+        if self.generation.is_some_and(|generation| generation != disk.generation) {
+            return Err(stopped());
+        }
         action(&mut disk)
     }
 }
@@ -482,7 +592,7 @@ fn apply_surviving_ops(durable: &mut Vec<u8>, pending: Vec<FileOp>, rng: &mut Rn
 
 #[derive(Debug)]
 struct SimFile {
-    disk: SimStorage,
+    disk: SimVolume,
     node: u64,
     generation: u64,
     writable: bool,
@@ -577,7 +687,7 @@ impl File for SimFile {
     }
 }
 
-impl Storage for SimStorage {
+impl Storage for SimVolume {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         self.run(|disk| {
             disk.take_descriptor()?;
@@ -594,12 +704,7 @@ impl Storage for SimStorage {
                 }
                 (Err(e), _) => return Err(e),
             };
-            let writable = mode != OpenMode::Read;
-            if writable {
-                disk.file(node)?;
-            }
-            disk.open += 1;
-            Ok(Arc::new(SimFile { disk: self.clone(), node, generation: disk.generation, writable }) as Arc<dyn File>)
+            self.open_node(disk, node, mode)
         })
     }
 
@@ -608,17 +713,7 @@ impl Storage for SimStorage {
             disk.take_descriptor()?;
             let node = disk.node_of(path)?;
             let entries = disk.dir(node)?.entries.clone();
-            let entry = |(name, node): (String, u64)| match disk.nodes.get(&node) {
-                Some(Node::File(f)) => DirEntry {
-                    name,
-                    is_dir: false,
-                    len: f.content.len() as u64,
-                    modified_ms: f.modified_ms,
-                    link: None,
-                },
-                _ => DirEntry { name, is_dir: true, len: 0, modified_ms: 0, link: None },
-            };
-            Ok(entries.into_iter().map(entry).collect())
+            Ok(entries.into_iter().map(|(name, node)| disk.entry(name, node)).collect())
         })
     }
 
@@ -699,6 +794,41 @@ impl Storage for SimStorage {
     fn exists(&self, path: &Path) -> bool {
         self.run(|disk| disk.node_of(path)).is_ok()
     }
+}
+
+impl Volume for SimVolume {
+    fn describe(&self, path: &Path) -> io::Result<DirEntry> {
+        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        self.run(|disk| Ok(disk.entry(name, disk.node_of(path)?)))
+    }
+
+    fn is_same(&self, first: &Path, second: &Path) -> bool {
+        first == second
+    }
+
+    fn reopen(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
+        self.run(|disk| {
+            let node = disk.node_of(path)?;
+            self.open_node(disk, node, mode)
+        })
+    }
+
+    fn link(&self, path: &Path, tombstone: &Path) -> io::Result<()> {
+        self.run(|disk| {
+            let (node, (parent, name)) = (disk.node_of(path)?, disk.parent_of(tombstone)?);
+            disk.change_dir(parent, DirOp::Link(name, node))
+        })
+    }
+
+    fn discard(&self, tombstone: &Path) -> io::Result<()> {
+        self.run(|disk| {
+            disk.node_of(tombstone)?;
+            let (parent, name) = disk.parent_of(tombstone)?;
+            disk.change_dir(parent, DirOp::Unlink(name))
+        })
+    }
+
+    fn pause(&self, _: Duration) {}
 }
 
 #[cfg(test)]

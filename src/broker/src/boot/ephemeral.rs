@@ -3,13 +3,27 @@
 use ottla_base::ids::{random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// Shorter ids could name `ottla-logs` or `ottla-cluster`, whose data are to be kept.
 const ID_LENGTHS: RangeInclusive<usize> = 8..=32;
+const REMOVE_ATTEMPTS: usize = 50;
+const REMOVE_BACKOFF: Duration = Duration::from_millis(20);
 
 pub fn dir(id: &str) -> PathBuf {
     std::env::temp_dir().join(format!("ottla-{id}"))
+}
+
+/// Removes the directory if it can. It retries for about a second, because a starting node may still be adding files,
+/// and on Windows a virus scanner may hold one.
+pub fn remove(dir: &Path) {
+    for _ in 0..REMOVE_ATTEMPTS {
+        if std::fs::remove_dir_all(dir).is_ok() || !dir.is_dir() {
+            return;
+        }
+        std::thread::sleep(REMOVE_BACKOFF);
+    }
 }
 
 pub fn random_id() -> String {

@@ -8,7 +8,8 @@ pub fn write_ready_file(path: &Path, bootstrap: &str) -> Result<(), StartError> 
     let mut temporary = path.as_os_str().to_owned();
     // The suffix is appended: the ready files of several nodes may differ only in their extensions.
     temporary.push(".tmp");
-    let written = std::fs::write(&temporary, format!("{bootstrap}\n")).and_then(|()| std::fs::rename(&temporary, path));
+    let written = std::fs::write(&temporary, format!("{bootstrap}\n"))
+        .and_then(|()| ottla_os::file::rename(Path::new(&temporary), path));
     written.map_err(|e| failed(format!("the ready file {} cannot be written: {e}", path.display())))
 }
 

@@ -179,7 +179,7 @@ impl RunningNode {
         }
         self.node.replicas.shut_down(epoch);
         if let Some(dir) = &self.ephemeral {
-            let _ = std::fs::remove_dir_all(dir);
+            super::ephemeral::remove(dir);
         }
         info!(target: "kafka.server.BrokerServer", "[BrokerServer id={id}] shut down completed");
         Ok(())

@@ -67,10 +67,7 @@ impl Signals {
             // Startup continues meanwhile, and would recreate the directory. It either finishes shortly, or waits for
             // other nodes.
             let _ = crate::time::timeout(Duration::from_secs(1), served).await;
-            while dir.exists()
-                && std::fs::remove_dir_all(&dir).is_err_and(|e| e.kind() == io::ErrorKind::DirectoryNotEmpty)
-            {
-            }
+            super::ephemeral::remove(&dir);
         }
         std::process::exit(128 + signal.number())
     }

@@ -143,7 +143,7 @@ fn boot(
     let result = start_with(options, pod, config, ephemeral_dir, storage, control, Rng::from_entropy());
     if let (Err(_), Some(dir)) = (&result, &own_dir) {
         // An ephemeral node leaves nothing behind, even if it did not start.
-        let _ = std::fs::remove_dir_all(dir);
+        ephemeral::remove(dir);
     }
     result
 }

@@ -4,7 +4,7 @@
 
 use super::guard::Hosts;
 use crate::server::listeners::{bind_addresses, bind_host};
-use ottla_os::socket::{SocketOptions, listen};
+use ottla_os::socket::{SocketOptions, is_port_taken, listen};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::task::Poll;
@@ -70,7 +70,7 @@ fn bind_sockets(host: Option<&str>, port: u16) -> io::Result<Vec<std::net::TcpLi
     };
     for _ in 0..FREE_PORT_RETRIES {
         match attempt() {
-            Err(error) if port == 0 && error.kind() == io::ErrorKind::AddrInUse => {}
+            Err(error) if port == 0 && is_port_taken(&error) => {}
             result => return result,
         }
     }
@@ -84,7 +84,7 @@ fn bind_sockets(host: Option<&str>, port: u16) -> io::Result<Vec<std::net::TcpLi
 fn bind_one(host: &str, port: u16, error: &io::Error) -> Option<(SocketAddr, std::net::TcpListener)> {
     let addresses = (host, port).to_socket_addrs().ok()?;
     let socket = addresses
-        .filter(|address| address.is_ipv4() || error.kind() != io::ErrorKind::AddrInUse)
+        .filter(|address| address.is_ipv4() || !is_port_taken(error))
         .find_map(|address| listen(address, OPTIONS).ok())?;
     Some((socket.local_addr().ok()?, socket))
 }

@@ -5,12 +5,12 @@
 
 use super::node::{Node, addresses};
 use super::say;
+use ottla_os::channel::{Listener, ServerStream, connect};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
 
@@ -18,35 +18,11 @@ pub const SOCKET: &str = "control.sock";
 /// How long a client may take to send its command. On a busy machine it may stall for seconds.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The maximum length of a socket path on macOS. Linux allows four more bytes.
-const SOCKET_PATH_MAX: usize = 103;
-
-pub async fn connect(dir: &Path) -> io::Result<UnixStream> {
-    at_socket(dir, async |path| UnixStream::connect(path).await).await
-}
-
-pub async fn listen(dir: &Path) -> io::Result<UnixListener> {
-    at_socket(dir, async |path| UnixListener::bind(path)).await
-}
-
-/// Calls `open` with the socket's path. A path that is too long, as in Bazel's temporary directories, is made relative
-/// by changing the working directory. Precondition: no other task uses the working directory.
-async fn at_socket<T>(dir: &Path, open: impl AsyncFnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
-    let path = dir.join(SOCKET);
-    if path.as_os_str().len() <= SOCKET_PATH_MAX {
-        return open(&path).await;
-    }
-    let before = std::env::current_dir()?;
-    std::env::set_current_dir(dir)?;
-    let opened = open(Path::new(SOCKET)).await;
-    std::env::set_current_dir(before)?;
-    opened
-}
-
 /// Sends `command` to the cluster in `dir`, and prints the response.
 pub async fn send_command(command: &str, dir: &Path) -> io::Result<()> {
-    let mut stream =
-        connect(dir).await.map_err(|e| io::Error::other(format!("no cluster runs in {}: {e}", dir.display())))?;
+    let mut stream = connect(dir, SOCKET)
+        .await
+        .map_err(|e| io::Error::other(format!("no cluster runs in {}: {e}", dir.display())))?;
     stream.write_all(format!("{command}\n").as_bytes()).await?;
     let mut response = String::new();
     stream.read_to_string(&mut response).await?;
@@ -62,7 +38,7 @@ pub async fn send_command(command: &str, dir: &Path) -> io::Result<()> {
 
 /// The connection of a client that has sent `stop`, and is waiting for the shutdown to finish.
 #[derive(Debug)]
-pub struct Stopper(UnixStream);
+pub struct Stopper(ServerStream);
 
 impl Stopper {
     pub async fn confirm(mut self) {
@@ -74,7 +50,7 @@ impl Stopper {
 /// Executes commands until one is `stop`. Commands that act on a node wait until the cluster has started, because they
 /// could make its startup fail. Dropping the future cancels the commands in progress.
 pub async fn serve(
-    listener: &UnixListener,
+    listener: &mut Listener,
     nodes: &Arc<[Mutex<Node>]>,
     has_started: watch::Receiver<bool>,
 ) -> io::Result<Stopper> {
@@ -82,7 +58,7 @@ pub async fn serve(
     loop {
         tokio::select! {
             accepted = listener.accept() => {
-                commands.spawn(handle_connection(Arc::clone(nodes), accepted?.0, has_started.clone()));
+                commands.spawn(handle_connection(Arc::clone(nodes), accepted?, has_started.clone()));
             }
             Some(ended) = commands.join_next() => {
                 if let Ok(Some(stopper)) = ended {
@@ -95,7 +71,7 @@ pub async fn serve(
 
 async fn handle_connection(
     nodes: Arc<[Mutex<Node>]>,
-    stream: UnixStream,
+    stream: ServerStream,
     mut has_started: watch::Receiver<bool>,
 ) -> Option<Stopper> {
     let mut stream = BufReader::new(stream);

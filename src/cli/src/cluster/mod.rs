@@ -20,6 +20,7 @@ use http_ports::{FirstPort, HttpPorts};
 use node::{Node, addresses};
 use ottla_broker::boot::{Signals, ephemeral, write_ready_file};
 use ottla_os::signal::Signal;
+use ottla_os::{channel, shell};
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -56,6 +57,10 @@ pub struct ClusterArguments {
     /// Stops when the process that started it ends, however that ends.
     #[arg(long)]
     stop_with_parent: bool,
+
+    /// Stops when standard input ends, as at SIGTERM. Also $OTTLA_STOP_WITH_STDIN.
+    #[arg(long)]
+    stop_with_stdin: bool,
 
     /// Port of the first node; the others follow. Without it, free ones are taken.
     #[arg(long, value_name = "N")]
@@ -162,6 +167,7 @@ async fn execute(mut arguments: ClusterArguments) -> io::Result<()> {
     if let Some((command, place)) = arguments.action.as_ref().map(Action::command) {
         return control::send_command(&command, &place.dir).await;
     }
+    crate::stop_with_stdin(arguments.stop_with_stdin)?;
     arguments.admin_file = arguments.admin_file.or_else(|| crate::path_in(ADMIN_FILE_VARIABLE));
     arguments.schema_registry_file =
         arguments.schema_registry_file.or_else(|| crate::path_in(schema_registry::FILE_VARIABLE));
@@ -175,7 +181,7 @@ async fn execute(mut arguments: ClusterArguments) -> io::Result<()> {
     let served = serve(&arguments).await;
     let is_in_use = served.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::ResourceBusy);
     if arguments.ephemeral && !is_in_use {
-        let _ = std::fs::remove_dir_all(&arguments.dir);
+        ephemeral::remove(&arguments.dir);
     }
     if let Some(stopper) = served? {
         stopper.confirm().await;
@@ -196,17 +202,17 @@ async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
     let chosen = arguments.for_tests.chosen().map_err(io::Error::other)?;
     crate::chaos::check_nodes(chosen.chaos, arguments.nodes).map_err(io::Error::other)?;
     let mut http_ports = HttpPorts::choose(arguments, chosen)?;
-    let place = if arguments.ephemeral { "TMPDIR" } else { "--dir" };
+    let place = if arguments.ephemeral { shell::TEMP_DIR_VARIABLE } else { "--dir" };
     let unusable =
         |e| io::Error::other(format!("{} cannot be used: {e}; choose another {place}", arguments.dir.display()));
     std::fs::create_dir_all(&arguments.dir).map_err(unusable)?;
     let socket = arguments.dir.join(SOCKET);
-    if control::connect(&arguments.dir).await.is_ok() {
+    if channel::connect(&arguments.dir, SOCKET).await.is_ok() {
         let text = format!("a cluster runs in {} already", arguments.dir.display());
         return Err(io::Error::new(io::ErrorKind::ResourceBusy, text));
     }
     let _ = std::fs::remove_file(&socket);
-    let control = control::listen(&arguments.dir).await.map_err(unusable)?;
+    let mut control = channel::listen(&arguments.dir, SOCKET).await.map_err(unusable)?;
     let remove_ready_files = || {
         arguments
             .ready_file
@@ -236,7 +242,7 @@ async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
     let served = tokio::select! {
         _ = signals.next() => Ok(None),
         failed = start => failed,
-        stopper = control::serve(&control, &nodes, has_started) => stopper.map(Some),
+        stopper = control::serve(&mut control, &nodes, has_started) => stopper.map(Some),
     };
     remove_ready_files();
     let mut stopping = JoinSet::new();
@@ -270,7 +276,7 @@ async fn start(nodes: &[Mutex<Node>], arguments: &ClusterArguments, http_ports: 
     if arguments.dir != default_dir() {
         eprintln!(
             "ottla: in another terminal: ottla cluster kill|pause|resume|restart NODE --dir {} (also status and stop)",
-            arguments.dir.display()
+            shell::quoted(&arguments.dir.to_string_lossy())
         );
     }
     http_ports.announce(arguments)?;

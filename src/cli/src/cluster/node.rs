@@ -4,6 +4,7 @@ use ottla_base::config::layers::environment_key;
 use ottla_base::storage::lock::{DirLock, LockError};
 use ottla_broker::http::FIRST_SETTINGS_FILE;
 use ottla_broker::http::schema_registry::VARIABLE;
+use ottla_os::child::{Job, Terminal, spawn_in_job};
 use ottla_os::signal::Signal;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -34,12 +35,14 @@ pub struct Node {
     /// Arguments in addition to the properties file and the ready file.
     arguments: Vec<String>,
     child: Option<Child>,
+    /// Ends even a paused node, which cannot notice that its parent has exited.
+    job: Option<Job>,
     is_paused: bool,
 }
 
 impl Node {
     pub fn new(id: u16, dir: PathBuf, arguments: Vec<String>) -> Node {
-        Node { id, dir, arguments, child: None, is_paused: false }
+        Node { id, dir, arguments, child: None, job: None, is_paused: false }
     }
 
     fn start_timeout(&self) -> Duration {
@@ -59,7 +62,7 @@ impl Node {
         for name in per_node_variables() {
             command.env_remove(name);
         }
-        let child = command
+        command
             .arg(self.dir.join("server.properties"))
             .arg("--ready-file")
             .arg(self.ready_file())
@@ -68,11 +71,10 @@ impl Node {
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)
-            // Only the supervising process should get Ctrl-C, because it coordinates the shutdown.
-            .process_group(0)
-            .kill_on_drop(true)
-            .spawn()?;
-        (self.child, self.is_paused) = (Some(child), false);
+            .kill_on_drop(true);
+        // Only the supervising process should get Ctrl-C, because it coordinates the shutdown.
+        let (child, job) = spawn_in_job(&mut command, Terminal::Detached)?;
+        (self.child, self.job, self.is_paused) = (Some(child), Some(job), false);
         Ok(())
     }
 
@@ -154,6 +156,7 @@ impl Node {
             let _ = child.kill().await;
         }
         self.child = None;
+        self.job.take();
     }
 }
 
@@ -179,7 +182,7 @@ pub async fn addresses(nodes: &[Mutex<Node>]) -> io::Result<Vec<String>> {
 
 /// Returns the environment variables that nodes must not inherit, because each node needs its own value.
 pub fn per_node_variables() -> impl Iterator<Item = String> {
-    std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(|name| is_chosen(name))
+    ottla_os::environment::variables().into_iter().map(|(name, _)| name).filter(|name| is_chosen(name))
 }
 
 /// Whether a variable sets something that this command chooses for its nodes.
@@ -199,7 +202,7 @@ fn is_chosen(variable: &str) -> bool {
     ];
     let of_http =
         [crate::ADMIN_LISTENER_VARIABLE, crate::ADMIN_FILE_VARIABLE, VARIABLE, crate::schema_registry::FILE_VARIABLE];
-    ["CLUSTER_ID", crate::READY_FILE_VARIABLE].contains(&variable)
+    ["CLUSTER_ID", crate::READY_FILE_VARIABLE, crate::STOP_WITH_STDIN_VARIABLE].contains(&variable)
         || of_http.contains(&variable)
         || environment_key(variable).is_some_and(|key| KEYS.contains(&&*key))
 }

@@ -5,6 +5,7 @@
 //! clusters skip the port, but the node can listen on it because both sockets set `SO_REUSEADDR`.
 
 use ottla_base::rng::Rng;
+use ottla_os::socket::{REUSES_ADDRESSES, check_overlap, is_port_taken};
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use tokio::net::TcpSocket;
@@ -13,7 +14,8 @@ use tokio::net::TcpSocket;
 #[derive(Debug)]
 pub struct Reservation {
     pub port: u16,
-    /// Whether a node can listen on the port meanwhile. If not, as on macOS, drop this before the node starts.
+    /// Whether a node can listen on the port meanwhile. If not, as on macOS and Windows, drop this before the node
+    /// starts.
     pub is_shared: bool,
     _socket: TcpSocket,
 }
@@ -27,7 +29,7 @@ pub fn free_ports(host: &str, count: u16) -> io::Result<Vec<Reservation>> {
     while found.len() < usize::from(count) {
         match reserve(host, 10_000 + u16::try_from(rng.below(span)).unwrap_or(0)) {
             Ok(reservation) => found.push(reservation),
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
+            Err(error) if is_port_taken(&error) => {}
             Err(error) => return Err(io::Error::other(format!("no port of {host} can be taken: {error}"))),
         }
     }
@@ -36,14 +38,16 @@ pub fn free_ports(host: &str, count: u16) -> io::Result<Vec<Reservation>> {
 
 fn reserve(host: &str, port: u16) -> io::Result<Reservation> {
     // A node uses the first address of the host that can be bound.
-    let mut address = TcpListener::bind((host, 0))?.local_addr()?;
+    // The error is wrapped so that it is not taken for a port in use, which would be retried for ever.
+    let mut address = TcpListener::bind((host, 0)).map_err(io::Error::other)?.local_addr()?;
     address.set_port(port);
+    check_overlap(address)?;
     // Only a socket without SO_REUSEADDR conflicts with another reservation.
     socket_for(address)?.bind(address)?;
     let socket = socket_for(address)?;
-    socket.set_reuseaddr(true)?;
+    socket.set_reuseaddr(REUSES_ADDRESSES)?;
     socket.bind(address)?;
-    Ok(Reservation { port, is_shared: TcpListener::bind(address).is_ok(), _socket: socket })
+    Ok(Reservation { port, is_shared: REUSES_ADDRESSES && TcpListener::bind(address).is_ok(), _socket: socket })
 }
 
 fn socket_for(address: SocketAddr) -> io::Result<TcpSocket> {

@@ -7,6 +7,7 @@ use super::{ClusterArguments, NODES_MAX};
 use ottla_base::config::properties::escape;
 use ottla_broker::boot::{self, Options};
 use ottla_chaos::Settings;
+use ottla_os::child::detach;
 use std::fmt::Write as _;
 use std::io;
 use std::path::Path;
@@ -74,8 +75,9 @@ pub fn prepare(
     let ports = ports(arguments, reserved)?;
     let (clients, controllers) = ports.split_at(usize::from(arguments.nodes));
     let program = std::env::current_exe()?;
+    // The helpers are detached because Windows would open a window for each if this process has no console.
     let random_id = || {
-        let made = std::process::Command::new(&program).arg("random-uuid").output()?;
+        let made = detach(&mut std::process::Command::new(&program)).arg("random-uuid").output()?;
         Ok::<_, io::Error>(String::from_utf8_lossy(&made.stdout).trim().to_owned())
     };
     let cluster_id = random_id()?;
@@ -92,8 +94,10 @@ pub fn prepare(
         for name in per_node_variables() {
             format.env_remove(name);
         }
-        let formatted =
-            format.args(["format", "-t", &cluster_id, "-I", &voters.join(","), "-c"]).arg(&path).output()?;
+        let formatted = detach(&mut format)
+            .args(["format", "-t", &cluster_id, "-I", &voters.join(","), "-c"])
+            .arg(&path)
+            .output()?;
         if !formatted.status.success() {
             std::fs::remove_dir_all(&dir)?;
             return Err(io::Error::other(String::from_utf8_lossy(&formatted.stderr).trim().to_owned()));
@@ -128,8 +132,12 @@ fn properties(id: u16, port: u16, controller: u16, controllers: &[u16], dir: &Pa
     // A duplicate property would cause a warning at every startup.
     let is_overridden = |line: &str| overrides.iter().any(|text| text.split('=').next() == line.split('=').next());
     let kept = defaults.lines().filter(|line| !is_overridden(line));
+    let escaped = overrides.iter().map(|text| match text.split_once('=') {
+        Some((key, value)) => format!("{key}={}", escape(value.trim_start())),
+        None => text.clone(),
+    });
     let mut out = String::new();
-    for line in kept.chain(overrides.iter().map(String::as_str)) {
+    for line in kept.map(str::to_owned).chain(escaped) {
         // Writing to a String cannot fail.
         let _ = writeln!(out, "{line}");
     }
@@ -148,5 +156,16 @@ fn ports(arguments: &ClusterArguments, reserved: &mut Vec<Reservation>) -> io::R
             reserved.extend(free);
             Ok(ports)
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backslashes_in_the_directory_and_in_overrides_are_escaped() {
+        let text = properties(1, 2, 3, &[3], Path::new(r"C:\temp"), &[r"ssl.keystore.location=C:\users\k".to_owned()]);
+        assert!(text.contains(r"log.dirs=C:\\temp") && text.contains(r"location=C:\\users\\k"), "{text}");
     }
 }

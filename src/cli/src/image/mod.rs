@@ -7,9 +7,16 @@ pub mod legacy_flags;
 pub mod rpk;
 mod zookeeper;
 
+use ottla_os::process::RUNS_IN_IMAGE;
+
+/// Returns whether `command` is an entry point of the image that cannot work on this system.
+pub fn is_unavailable(command: &str) -> bool {
+    !RUNS_IN_IMAGE && ["rpk", "strimzi"].contains(&command)
+}
+
 /// Returns whether this process runs in the image.
 pub fn is_active() -> bool {
-    variable(ottla_base::config::VOLUME_VARIABLE).is_some()
+    RUNS_IN_IMAGE && variable(ottla_base::config::VOLUME_VARIABLE).is_some()
 }
 
 /// Returns the value of an environment variable, unless it is empty.

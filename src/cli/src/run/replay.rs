@@ -1,6 +1,7 @@
 //! Builds the shell command that repeats one seed of this `ottla run`.
 
 use ottla_chaos::Settings;
+use ottla_os::shell::quoted;
 
 /// `command_words` is the number of words, at the end of this process's arguments, that belong to the user's command.
 pub fn command_line(settings: Settings, command_words: usize) -> String {
@@ -23,13 +24,4 @@ fn without_chaos(own: &[String]) -> Vec<String> {
         }
     }
     kept
-}
-
-fn quoted(word: &str) -> String {
-    let is_plain = word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-:,/@=".contains(&byte));
-    // zsh expands a word that begins with `=`.
-    if is_plain && !word.is_empty() && !word.starts_with('=') {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }

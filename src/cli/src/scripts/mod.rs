@@ -1,6 +1,7 @@
 //! Runs the binary as one of the scripts in Kafka's `bin/`, either through a link (`kafka-topics`, `kafka-topics.sh`)
 //! or as `ottla kafka-topics …`. The scripts that need the broker's code are here, and the others are in `ottla_tools`.
 
+mod batch_files;
 mod links;
 mod server_start;
 mod server_stop;
@@ -8,6 +9,7 @@ mod server_stop;
 use crate::{image, storage_tool};
 use clap::Args;
 use ottla_broker::boot::Options;
+use ottla_os::shell;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -19,6 +21,7 @@ const STORAGE: &str = "kafka-storage";
 #[derive(Debug, Args)]
 pub struct ToolsArguments {
     /// Puts the tools into a directory instead: for each a link to this program, and a script of its name with `.sh`.
+    /// On Windows, a `.bat` file for each.
     #[arg(long, value_name = "DIR")]
     link: Option<PathBuf>,
 }
@@ -58,7 +61,13 @@ fn linked_as(program: &str) -> Option<&'static str> {
 }
 
 fn named(word: &str) -> Option<&'static str> {
-    names().find(|name| *name == word.strip_suffix(".sh").unwrap_or(word))
+    let word = without_extension(word);
+    names().find(|name| *name == word)
+}
+
+/// Removes `.sh` from a script's name, and on Windows also `.bat` or `.exe`.
+pub fn without_extension(word: &str) -> String {
+    shell::command_name(word.strip_suffix(".sh").unwrap_or(word))
 }
 
 fn names() -> impl Iterator<Item = &'static str> {
@@ -80,7 +89,8 @@ pub fn tools(arguments: &ToolsArguments) -> ExitCode {
         let _ = writeln!(io::stdout(), "{}", names.join("\n"));
         return ExitCode::SUCCESS;
     };
-    match links::make(dir) {
+    let made = if shell::RUNS_BATCH_FILES { batch_files::make(dir) } else { links::make(dir) };
+    match made {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => fail(&format!("ottla: links cannot be made in {}: {error}", dir.display())),
     }

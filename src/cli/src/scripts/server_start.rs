@@ -3,13 +3,13 @@
 
 use super::{SERVER_START, fail, linked_as};
 use ottla_broker::boot::Options;
+use ottla_os::process::spawn_daemon;
 use ottla_tools::failure::exit_code;
 use ottla_tools::generated::SERVER_START as SYNTAX;
 use ottla_tools::jopt;
 use std::fs::File;
-use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode, Stdio};
+use std::process::ExitCode;
 
 /// Runs `kafka-server-start`. `program` is the first word of the command line.
 pub fn run(program: &str, arguments: &[String]) -> ExitCode {
@@ -57,7 +57,10 @@ fn options(given: Arguments) -> Options {
 fn daemon(program: &str, arguments: &[String]) -> ExitCode {
     let dir = log_dir(program);
     let path = dir.join("kafkaServer.out");
-    match std::fs::create_dir_all(dir).and_then(|()| File::create(&path)).map(|log| spawn(arguments, log)) {
+    match std::fs::create_dir_all(dir)
+        .and_then(|()| File::create(&path))
+        .map(|log| spawn_daemon(SERVER_START, arguments, log))
+    {
         Ok(Ok(())) => ExitCode::SUCCESS,
         Ok(Err(error)) => fail(&format!("{SERVER_START}: the process cannot be started: {error}")),
         Err(error) => fail(&format!(
@@ -67,26 +70,17 @@ fn daemon(program: &str, arguments: &[String]) -> ExitCode {
     }
 }
 
-fn spawn(arguments: &[String], log: File) -> io::Result<()> {
-    ottla_os::process::as_daemon(&mut Command::new(std::env::current_exe()?), SERVER_START)
-        .args(arguments)
-        .stdin(Stdio::null())
-        .stdout(log.try_clone()?)
-        .stderr(log)
-        .spawn()
-        .map(drop)
-}
-
 /// Returns `$LOG_DIR`, or else `../logs` relative to the link. Without a link, it is `logs` in the working directory.
 fn log_dir(program: &str) -> PathBuf {
     let chosen = std::env::var_os("LOG_DIR").filter(|dir| !dir.is_empty()).map(PathBuf::from);
-    chosen.or_else(|| Some(dir_of_link(program)?.join("../logs"))).unwrap_or_else(|| PathBuf::from("logs"))
+    chosen.or_else(|| Some(dir_of_link(program)?.join("..").join("logs"))).unwrap_or_else(|| PathBuf::from("logs"))
 }
 
 fn dir_of_link(program: &str) -> Option<PathBuf> {
     linked_as(program)?;
-    if program.contains('/') {
+    if program.contains(std::path::is_separator) {
         return Path::new(program).parent().map(Path::to_owned);
     }
-    std::env::split_paths(&std::env::var_os("PATH")?).find(|dir| dir.join(program).exists())
+    let file = format!("{program}{}", std::env::consts::EXE_SUFFIX);
+    std::env::split_paths(&std::env::var_os("PATH")?).find(|dir| dir.join(program).exists() || dir.join(&file).exists())
 }

@@ -7,6 +7,7 @@ use super::server_start::Arguments;
 use super::{SERVER_START, SERVER_STOP, called, fail, linked_as};
 use ottla_base::config::{Settings, Sources, keys};
 use ottla_os::process::{self, Process};
+use ottla_os::shell::command_name;
 use ottla_os::signal::Signal;
 use std::path::Path;
 use std::process::ExitCode;
@@ -76,7 +77,7 @@ impl Server {
         let (_, arguments) = called(line).filter(|(name, _)| *name == SERVER_START)?;
         // `less kafka-server-start.sh …` has the name in the same place as `ottla kafka-server-start …`.
         let is_ours = linked_as(&line[0]).is_some()
-            || Path::new(&line[0]).ends_with("ottla")
+            || Path::new(&line[0]).file_name().is_some_and(|name| command_name(&name.to_string_lossy()) == "ottla")
             || process.program().ok()? == std::env::current_exe().ok()?.canonicalize().ok()?;
         let arguments = Arguments::read(arguments).ok().filter(|_| is_ours)?;
         Some(Server { process, arguments })

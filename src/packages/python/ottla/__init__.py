@@ -18,14 +18,13 @@ from pathlib import Path
 from ._chaos import Chaos, NoFaultWarning, choose_chaos
 from ._controls import ControlError, Controls, Fault
 from ._failure import Server, hold_seconds, warnings_in
+from ._system import system
 
 __all__ = ["Broker", "Cluster", "ControlError", "Controls", "Fault", "NoFaultWarning", "StartError", "binary"]
 
 _PATIENCE_SECONDS = 60
 # What the broker logs about an unknown setting, or about seeded records that will expire.
 _SETUP_WARNING = ("is no key of a broker", "were supplied but are not used", "WARN Seeded records")
-# Removes a directory at a line or at the end of its input, which comes when this process ends in whatever way.
-_JANITOR = 'trap "" HUP INT TERM; read line; rm -rf "$0"'
 
 
 class StartError(RuntimeError):
@@ -34,7 +33,7 @@ class StartError(RuntimeError):
 
 def binary() -> str:
     """$OTTLA_BIN, or the binary of this package."""
-    return os.environ.get("OTTLA_BIN") or str(Path(__file__).with_name("ottla"))
+    return os.environ.get("OTTLA_BIN") or str(Path(__file__).with_name(system.EXECUTABLE))
 
 
 class Broker(Server, AbstractContextManager["Broker"]):
@@ -79,10 +78,11 @@ class Broker(Server, AbstractContextManager["Broker"]):
         with self._lock:
             if self._is_stopped:
                 raise RuntimeError("the broker is stopped, and its data are removed")
-            # A broker that is down cannot remove its data when this process ends.
+            # A broker that is down cannot remove its data when this process ends. The janitor does so at the end of
+            # its input, or at any line but "keep".
             self._janitor = self._janitor or subprocess.Popen(
-                ["/bin/sh", "-c", _JANITOR, self._directory], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL,
-                stderr=subprocess.DEVNULL, env=_environment(), start_new_session=True)
+                system.janitor_command(binary(), self._id, self._directory), stdin=subprocess.PIPE,
+                stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=_environment(), **system.DETACHED)
             self._silent_nodes.add(1)
             self._is_fault_count_complete = False
             self._process.kill()
@@ -104,8 +104,7 @@ class Broker(Server, AbstractContextManager["Broker"]):
                 raise
             self._silent_nodes.clear()
             if self._janitor:
-                self._janitor.kill()
-                self._janitor.communicate()
+                self._janitor.communicate(b"keep\n")
                 self._janitor = None
 
     def stop(self) -> None:
@@ -212,7 +211,8 @@ class Cluster(Server, AbstractContextManager["Cluster"]):
 
     def _ask(self, action: str, node: int) -> None:
         done = subprocess.run([binary(), "cluster", action, str(node), f"--dir={self._directory}"], stdin=subprocess.DEVNULL,
-                              capture_output=True, encoding="utf-8", errors="replace", env=_environment(), check=False)
+                              capture_output=True, encoding="utf-8", errors="replace", env=_environment(), check=False,
+                              **system.DETACHED)
         if done.returncode:
             raise RuntimeError(done.stderr.strip())
         self._is_fault_count_complete = False
@@ -230,6 +230,7 @@ class _Process:
         admin_file = Path(tempfile.gettempdir(), f"ottla-{identity}", "admin")
         # Variables, not flags, so that an older binary starts too. A cluster chooses its admin ports itself.
         self._env = {**_environment(), "OTTLA_TEST_CONTROLS": "1", "OTTLA_ADMIN_FILE": str(admin_file)}
+        self._env.update(system.SERVER_VARIABLES)
         self._env["OTTLA_UI"] = "1" if hold_seconds() else os.environ.get("OTTLA_UI", "")
         if admin_listener:
             self._env["OTTLA_ADMIN_LISTENER"] = admin_listener
@@ -262,16 +263,15 @@ class _Process:
         self._process.wait()
 
     def stop(self) -> None:
-        self._process.terminate()
+        system.request_stop(self._process)
         self._parent.join(_PATIENCE_SECONDS)
         self.kill()
 
     def _run(self, command: list[str], spawned: Future[subprocess.Popen[str]]) -> None:
         """For --stop-with-parent the parent is a thread, so this one lives as long as the broker."""
         try:
-            # In a session of its own it can still clean up when the whole process group is killed.
-            process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                                       encoding="utf-8", errors="replace", env=self._env, start_new_session=True)
+            process = subprocess.Popen(command, stdin=system.SERVER_INPUT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                                       encoding="utf-8", errors="replace", env=self._env, **system.DETACHED)
         except (OSError, ValueError) as error:
             spawned.set_exception(StartError(f"{command[0]} cannot be run (OTTLA_BIN names the binary): {error}"))
             return
@@ -282,16 +282,24 @@ class _Process:
 
     def _wait_for(self, ready_file: Path) -> str:
         deadline = time.monotonic() + _PATIENCE_SECONDS
-        while not ready_file.exists():
+        while (address := _take(ready_file)) is None:
             if not self._parent.is_alive():
                 raise StartError(f"ottla ended with exit code {self._process.returncode}:\n{self.log()}")
             if time.monotonic() > deadline:
                 raise StartError(f"ottla did not serve within {_PATIENCE_SECONDS} s:\n{self.log()}")
             time.sleep(0.001)
+        return address
+
+
+def _take(ready_file: Path) -> str | None:
+    """Reads and removes the file. Returns None if it is missing or, on Windows, still in use by another process."""
+    try:
         address = ready_file.read_text(encoding="utf-8").strip()
         # A killed broker would leave it behind, and the next start would seem ready at once.
         ready_file.unlink()
-        return address
+    except OSError:
+        return None
+    return address
 
 
 def _new_directory() -> tuple[str, Path]:
@@ -319,7 +327,7 @@ def _flags(as_version: str | None, topics: Iterable[str] | Mapping[str, int] | N
 def _environment() -> dict[str, str]:
     """KAFKA_* of the application under test would configure the broker."""
     env = {key: os.environ[key] for key in ("OTTLA_LOG", "TZ") if key in os.environ}
-    return {**env, "TMPDIR": tempfile.gettempdir(), "PATH": os.environ.get("PATH", os.defpath)}
+    return {**env, **system.variables(), "PATH": os.environ.get("PATH", os.defpath)}
 
 
 def _show_setup_warnings(log: str) -> None:
@@ -331,4 +339,4 @@ def _show_setup_warnings(log: str) -> None:
 
 def _main() -> None:
     """The command `ottla`. It ignores $OTTLA_BIN, which may name this very command."""
-    os.execv(Path(__file__).with_name("ottla"), ["ottla", *sys.argv[1:]])
+    system.replace_process(Path(__file__).with_name(system.EXECUTABLE), sys.argv[1:])

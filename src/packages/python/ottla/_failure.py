@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import select
 import sys
 import time
 import warnings
@@ -13,6 +12,7 @@ from dataclasses import dataclass, field
 
 from ._chaos import Chaos, NoFaultWarning
 from ._controls import Controls
+from ._system import system
 
 _WARNINGS_MAX = 20
 _WARNING = re.compile(r"^\[[^\]\n]*\] (?:WARN|ERROR) (?!The test controls are on).*", re.MULTILINE)
@@ -130,20 +130,14 @@ def hold(servers: list[Server], failure: str) -> None:
     urls = [url for server in servers if (url := server._running_url())]
     if not urls or WATCH.is_interrupted or not (seconds := hold_seconds()):
         return
-    terminal = None
-    with suppress(OSError):
-        terminal = os.open("/dev/tty", os.O_RDWR)
-    until = f"for {seconds} s" if terminal is None else f"until Enter, for at most {seconds} s"
-    text = f"\nottla: {failure}\n" + "".join(f"ottla: the web UI stays at {url}/ {until}\n" for url in urls)
+
+    def text(until: str) -> str:
+        return f"\nottla: {failure}\n" + "".join(f"ottla: the web UI stays at {url}/ {until}\n" for url in urls)
+
     try:
-        os.write(WATCH.stderr if terminal is None else terminal, text.encode(errors="replace"))
-        if terminal is None:
+        if not system.prompt(text(f"until Enter, for at most {seconds} s"), seconds, WATCH.stderr):
+            os.write(WATCH.stderr, text(f"for {seconds} s").encode(errors="replace"))
             time.sleep(seconds)
-        elif select.select([terminal], [], [], seconds)[0]:
-            os.read(terminal, 4096)
     except KeyboardInterrupt:
         # Do not raise the interrupt here, because it would hide the test's own failure.
         WATCH.is_interrupted = True
-    finally:
-        if terminal is not None:
-            os.close(terminal)

@@ -2,14 +2,14 @@
 
 use crate::chaos::Chaos;
 use crate::failure::{self, ReportOnPanic};
-use crate::process::{self, Addresses, Home, Output, Process};
+use crate::process::{Addresses, Home, Output, Process};
 use crate::{Controls, Error, Options, Result, lock};
+use std::fmt;
+use std::io::Write;
 use std::ops::Deref;
-use std::path::Path;
 use std::process::{Child, Stdio};
 use std::sync::Mutex;
 use std::time::Duration;
-use std::{fmt, io};
 
 /// A running broker, with the methods of [`Controls`]. It ends when it is dropped, and with this process at the latest.
 #[must_use = "the broker ends when it is dropped"]
@@ -116,8 +116,7 @@ impl Broker {
     fn kill_in(&self, state: &mut State) -> Result {
         match state {
             State::Running(process) => {
-                let janitor = Janitor::start(&self.home.directory)
-                    .map_err(|error| Error(format!("/bin/sh cannot be run: {error}")))?;
+                let janitor = Janitor::start(&self.home)?;
                 self.controls.set_silent(1);
                 process.kill();
                 *state = State::Killed(janitor);
@@ -160,21 +159,24 @@ fn port_of(address: &str) -> &str {
 struct Janitor(Child);
 
 impl Janitor {
-    fn start(directory: &Path) -> io::Result<Janitor> {
-        let mut command = process::command("/bin/sh");
-        command.args(["-c", r#"trap "" HUP INT TERM; read line; rm -rf "$0""#]).arg(directory);
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().map(Janitor)
+    fn start(home: &Home) -> Result<Janitor> {
+        let mut command = home.janitor_command();
+        let child = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+        let program = command.get_program().to_string_lossy();
+        child.map(Janitor).map_err(|error| Error(format!("{program} cannot be run: {error}")))
     }
 
     /// Leaves the directory as it is.
     fn dismiss(mut self) {
-        let _ = self.0.kill();
+        if let Some(input) = &mut self.0.stdin {
+            let _ = input.write_all(b"keep\n");
+        }
     }
 }
 
 impl Drop for Janitor {
     fn drop(&mut self) {
-        // Waiting closes the shell's input first.
+        // Waiting closes the janitor's input first.
         let _ = self.0.wait();
     }
 }

@@ -1,6 +1,6 @@
 //! What a failed test shows: diagnoses, warnings, failed requests and, if a variable asks for it, the web UI.
 
-use crate::{Controls, Error, Options, Result, lock};
+use crate::{Controls, Error, Options, Result, lock, system};
 use serde_json::Value;
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
@@ -172,6 +172,6 @@ fn test_name() -> String {
 fn tell_user(text: &str) {
     let _ = io::stderr().write_all(text.as_bytes());
     if !io::stderr().is_terminal() {
-        let _ = File::options().write(true).open("/dev/tty").and_then(|mut tty| tty.write_all(text.as_bytes()));
+        let _ = File::options().write(true).open(system::TERMINAL).and_then(|mut tty| tty.write_all(text.as_bytes()));
     }
 }

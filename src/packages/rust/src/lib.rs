@@ -23,7 +23,16 @@ mod fault;
 mod http;
 mod options;
 mod process;
+#[cfg(unix)]
+mod unix;
 mod until;
+#[cfg(windows)]
+mod windows;
+
+#[cfg(unix)]
+use unix as system;
+#[cfg(windows)]
+use windows as system;
 
 pub use broker::Broker;
 pub use cluster::Cluster;

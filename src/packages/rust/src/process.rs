@@ -4,15 +4,12 @@
 //! `--stop-with-parent` watches is a thread, and a broker in a `static` must outlive the test that used it first.
 
 use crate::options::flag;
-use crate::{Error, Options, PATIENCE, Result, lock};
+use crate::{Error, Options, PATIENCE, Result, lock, system};
 use std::ffi::{OsStr, OsString};
 use std::hash::{BuildHasher, RandomState};
-use std::io::{self, BufRead, BufReader, Write};
-use std::os::fd::OwnedFd;
-use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt;
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command};
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -54,6 +51,11 @@ impl Home {
         command
     }
 
+    /// The command that removes this directory at the end of its input, unless it reads the line `keep`.
+    pub fn janitor_command(&self) -> Command {
+        system::janitor_command(&binary(), &self.id, &self.directory)
+    }
+
     fn ready_file(&self) -> PathBuf {
         self.directory.with_extension("ready")
     }
@@ -90,25 +92,27 @@ impl Process {
 
     /// Ends the process as a crash does, and returns when its output is read.
     pub fn kill(&mut self) {
+        // Waiting would close the input, which asks a server that is still running to remove its data.
+        let _input = self.child.stdin.take();
         // Both fail only for a process that has ended already.
         let _ = self.child.kill();
         let _ = self.child.wait();
         self.wait_for_end_of_output();
     }
 
-    fn spawn(mut command: Command, output: Output) -> io::Result<Process> {
-        let (reader, writer) = UnixStream::pair()?;
-        command.stdout(OwnedFd::from(writer.try_clone()?)).stderr(OwnedFd::from(writer));
+    fn spawn(command: Command, output: Output) -> io::Result<Process> {
         let (sender, spawned) = mpsc::channel();
         let parent = thread::Builder::new().name("ottla".to_owned()).spawn(move || {
-            let _ = sender.send(command.spawn());
-            // The command holds the writing end, and the output would never end.
-            drop(command);
-            for line in BufReader::new(reader).split(b'\n').map_while(io::Result::ok) {
-                let line = format!("{}\n", String::from_utf8_lossy(&line));
-                show_setup_warning(&line);
-                lock(&output).push_str(&line);
-            }
+            let (child, readers) = match system::spawn_server(command) {
+                Ok((child, readers)) => (Ok(child), readers),
+                Err(error) => (Err(error), Vec::new()),
+            };
+            let _ = sender.send(child);
+            thread::scope(|scope| {
+                for reader in readers {
+                    scope.spawn(|| collect(reader, &output));
+                }
+            });
         })?;
         Ok(Process { child: spawned.recv().map_err(io::Error::other)??, parent })
     }
@@ -116,9 +120,10 @@ impl Process {
     fn wait_for(&mut self, ready_file: &Path) -> Result<String, String> {
         let deadline = Instant::now() + PATIENCE;
         while Instant::now() < deadline {
-            if let Ok(address) = fs::read_to_string(ready_file) {
-                // A killed broker would leave the file behind, and the next start would seem ready at once.
-                let _ = fs::remove_file(ready_file);
+            // A killed broker would leave the file behind, and the next start would seem ready at once.
+            // On Windows, the removal can fail while another process has the file open.
+            let taken = fs::read_to_string(ready_file).and_then(|text| fs::remove_file(ready_file).map(|()| text));
+            if let Ok(address) = taken {
                 return Ok(address.trim().to_owned());
             }
             if let Ok(Some(status)) = self.child.try_wait() {
@@ -143,8 +148,7 @@ impl Drop for Process {
     fn drop(&mut self) {
         // The id of a process that was waited for may belong to another by now.
         if let Ok(None) = self.child.try_wait() {
-            // The standard library sends only SIGKILL, after which the data would stay.
-            let _ = command("/bin/sh").args(["-c", r#"kill -TERM "$0""#, &self.child.id().to_string()]).status();
+            system::request_stop(&mut self.child);
             self.wait_for_end_of_output();
         }
         self.kill();
@@ -156,13 +160,18 @@ pub(crate) fn binary() -> OsString {
 }
 
 pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
-    let mut command = Command::new(program);
     // KAFKA_* of the application under test would configure the broker.
-    command.env_clear().env("TMPDIR", env::temp_dir());
-    command.envs(["OTTLA_LOG", "PATH", "TZ"].into_iter().filter_map(|name| Some((name, env::var_os(name)?))));
-    // In a process group of its own it can still clean up when that of the test is killed.
-    command.process_group(0).stdin(Stdio::null());
+    let mut command = system::command(program);
+    command.envs(["OTTLA_LOG", "TZ"].into_iter().filter_map(|name| Some((name, env::var_os(name)?))));
     command
+}
+
+fn collect(reader: impl Read, output: &Output) {
+    for line in BufReader::new(reader).split(b'\n').map_while(io::Result::ok) {
+        let line = format!("{}\n", String::from_utf8_lossy(&line));
+        show_setup_warning(&line);
+        lock(output).push_str(&line);
+    }
 }
 
 /// Shows a line about an unknown setting or expiring seeded records, which a passing test would hide.

@@ -12,7 +12,6 @@ const FILE_OPTION: &str = "java.security.krb5.conf";
 const REALM_OPTION: &str = "java.security.krb5.realm";
 const KDC_OPTION: &str = "java.security.krb5.kdc";
 const FILES_VARIABLE: &str = "KRB5_CONFIG";
-const DEFAULT_FILE: &str = "/etc/krb5.conf";
 const DEFAULTS: &str = "libdefaults";
 
 /// The numbers and the names of the encryption types, in the order in which Java prefers them.
@@ -35,7 +34,7 @@ pub struct Config {
 opaque!(Config);
 
 impl Config {
-    /// Reads the file of `-Djava.security.krb5.conf`, or else those of `KRB5_CONFIG`, or else `/etc/krb5.conf`.
+    /// Reads the file of `-Djava.security.krb5.conf`, or else those of `KRB5_CONFIG`, or else the system's.
     pub fn find(java: &JavaOptions) -> Result<Config> {
         let named = match (java.get(REALM_OPTION), java.get(KDC_OPTION)) {
             (Some(realm), Some(kdcs)) => Some((realm.to_owned(), kdcs_of_option(kdcs))),
@@ -47,13 +46,14 @@ impl Config {
             }
         };
         let mut profile = Profile::default();
+        let default_files = ottla_os::locations::kerberos_config_files();
         let source = match java.get(FILE_OPTION) {
             Some(file) if named.is_some() && !Path::new(file).exists() => file,
             Some(file) => profile.read(Path::new(file)).map(|()| file)?,
             None => {
-                let files = java.variable(FILES_VARIABLE).unwrap_or(DEFAULT_FILE);
-                let mut present = files.split(':').map(Path::new).filter(|file| file.is_file());
-                present.try_for_each(|file| profile.read(file))?;
+                let files = java.variable(FILES_VARIABLE).unwrap_or(&default_files);
+                let mut present = std::env::split_paths(files).filter(|file| file.is_file());
+                present.try_for_each(|file| profile.read(&file))?;
                 files
             }
         };

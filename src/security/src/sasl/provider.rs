@@ -41,7 +41,8 @@ impl Url {
         let malformed = || keys.invalid(key, "it is a URL of http, https or file");
         let (scheme, rest) = url.split_once(':').ok_or_else(malformed)?;
         if scheme.eq_ignore_ascii_case("file") {
-            return Ok(Url::File(rest.strip_prefix("//").unwrap_or(rest).to_owned()));
+            let path = ottla_os::locations::of_url_path(rest.strip_prefix("//").unwrap_or(rest));
+            return Ok(Url::File(path.to_owned()));
         }
         let url = http::Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
         let url = url.ok_or_else(malformed)?;

@@ -157,6 +157,10 @@ pub fn trusted_for_clients(keys: &Keys) -> Result<Vec<CertificateDer<'static>>> 
 /// Loads the system's CA certificates, skipping unreadable files and certificates.
 fn system_authorities() -> Vec<CertificateDer<'static>> {
     let (mut found, mut errors) = (Vec::new(), String::new());
+    match ottla_os::authorities::stored_certificates() {
+        Ok(stored) => found.extend(stored.into_iter().map(CertificateDer::from)),
+        Err(error) => errors += &format!("; the system's certificate store: {error}"),
+    }
     for path in ottla_os::authorities::pem_files() {
         let read: Vec<_> =
             CertificateDer::pem_file_iter(&path).map_or_else(|error| vec![Err(error)], Iterator::collect);

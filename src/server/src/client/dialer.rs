@@ -168,5 +168,6 @@ fn log(host: &str, port: u16, stage: Stage, cause: &str) {
 
 /// Whether an error says that the other side has closed the connection.
 pub fn is_hang_up(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset)
+    matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::BrokenPipe)
+        || ottla_os::socket::is_reset(error)
 }

@@ -53,7 +53,8 @@ impl DiskRetry {
         self.retry_while(|failure| failure == Failure::Room, path, attempt)
     }
 
-    /// Repeats an `attempt` that first opens a file, while it fails for lack of disk space, descriptors or memory.
+    /// Repeats an `attempt` that first opens a file, while it fails for lack of disk space, descriptors or memory, or
+    /// because another program holds the file. On Windows, a rename opens the file too.
     fn retry_open<T>(&self, path: &Path, attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         self.retry_while(Failure::passes, path, attempt)
     }
@@ -161,7 +162,7 @@ impl Storage for RetryingStorage {
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.disk.remove_file(path)
+        self.disk_retry.retry_while(|failure| failure == Failure::Process, path, || self.disk.remove_file(path))
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -169,7 +170,7 @@ impl Storage for RetryingStorage {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.disk_retry.retry_write(to, || self.disk.rename(from, to))
+        self.disk_retry.retry_open(to, || self.disk.rename(from, to))
     }
 
     fn sync_all(&self, path: &Path) -> io::Result<()> {

@@ -12,7 +12,7 @@ use crate::node::Node;
 use crate::time;
 use ottla_diagnostics::Cause;
 use ottla_os::limits::{descriptor_number, next_descriptor_number, open_files_max};
-use ottla_os::socket::{Remembered, configure_accepted};
+use ottla_os::socket::{Remembered, configure_accepted, is_reset};
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -82,6 +82,8 @@ pub async fn accept_loop(
         };
         let (stream, peer) = match accepted {
             Ok(accepted) => accepted,
+            // The client gave up while it was in the backlog.
+            Err(error) if is_reset(&error) => continue,
             Err(error) => {
                 // The usual cause is too many open files. Wait for some to be closed instead of spinning.
                 let what = format!("Cannot accept a connection on listener {name}: {error}");

@@ -81,8 +81,9 @@ impl Source {
             return None;
         }
         let named = variable(environment, "GOOGLE_APPLICATION_CREDENTIALS").map(str::to_owned);
-        let usual = |home| format!("{home}/.config/gcloud/application_default_credentials.json");
-        named.or_else(|| variable(environment, "HOME").map(usual)).map(Source::File)
+        let (base_variable, dir) = ottla_os::locations::GCLOUD_DIR;
+        let usual = |base| format!("{base}/{dir}/application_default_credentials.json");
+        named.or_else(|| variable(environment, base_variable).map(usual)).map(Source::File)
     }
 
     fn read(&self) -> Result<Value, CredentialError> {

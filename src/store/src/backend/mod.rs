@@ -154,10 +154,11 @@ fn directory(settings: &Settings, path: &str) -> Result<PathBuf, ConfigError> {
         Some(_) => ConfigError(format!("{STORAGE_URL} is file://{path}: {why}")),
         None => settings.invalid("storage.root", why),
     };
-    match std::fs::canonicalize(path) {
-        Ok(found) if found.is_dir() => Ok(found),
+    let root = ottla_os::path::from_url_path(path);
+    match std::fs::canonicalize(&root) {
+        Ok(found) if found.is_dir() => Ok(ottla_os::path::ordinary(&found).into_owned()),
         Ok(_) => Err(rejection(&"that is no directory")),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound && settings.url.is_some() => Ok(path.into()),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound && settings.url.is_some() => Ok(root),
         Err(error) => Err(rejection(&error)),
     }
 }

@@ -31,7 +31,7 @@ pub(super) enum ProfileCredentials {
 impl Profile {
     pub fn of(environment: Environment<'_>) -> Profile {
         let file = |named: &str, usual: &str| {
-            let usual = || Some(format!("{}/.aws/{usual}", variable(environment, "HOME")?));
+            let usual = || Some(format!("{}/.aws/{usual}", variable(environment, ottla_os::environment::HOME)?));
             variable(environment, named).map(str::to_owned).or_else(usual)
         };
         let name = variable(environment, "AWS_PROFILE");

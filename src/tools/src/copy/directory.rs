@@ -6,7 +6,8 @@
 
 use super::error::{CopyError, Result};
 use super::progress::note;
-use ottla_os::file::{create_private, create_private_dir, sync_all};
+use ottla_os::file::{create_private, create_private_dir, open_file_or_dir, rename, sync_all};
+use ottla_os::path::is_device_name;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, ErrorKind, Write};
@@ -75,7 +76,7 @@ impl Directory {
     /// Completes the copy, and returns the path of its seed.
     pub fn finish(mut self, seed: &str) -> Result<PathBuf> {
         const PARTIAL: &str = "seed.yaml.partial";
-        let sync = |dir: &PathBuf| File::open(dir).and_then(|it| sync_all(&it)).map_err(failure(dir));
+        let sync = |dir: &PathBuf| open_file_or_dir(dir).and_then(|it| sync_all(&it)).map_err(failure(dir));
         self.write(PARTIAL, seed)?;
         self.created_dirs.iter().chain([&self.root]).try_for_each(sync)?;
         let path = self.root.join("seed.yaml");
@@ -83,7 +84,7 @@ impl Directory {
         if path.symlink_metadata().is_ok() {
             return Err(CopyError::NotEmpty { dir: self.root.clone() });
         }
-        fs::rename(self.root.join(PARTIAL), &path).map_err(failure(&path))?;
+        rename(&self.root.join(PARTIAL), &path).map_err(failure(&path))?;
         self.created_files.push(path.clone());
         sync(&self.root)?;
         self.created_files.clear();
@@ -126,7 +127,9 @@ impl Stems {
     fn reserve(&mut self, folder: &str, name: &str) -> String {
         let safe =
             |(at, c): (usize, char)| if c.is_ascii_alphanumeric() || (at > 0 && ".-".contains(c)) { c } else { '_' };
-        let base = format!("{folder}/{}", String::from_iter(name.chars().take(STEM_CHARS_MAX).enumerate().map(safe)));
+        let name = String::from_iter(name.chars().take(STEM_CHARS_MAX).enumerate().map(safe));
+        // A copy from any system may be checked out on Windows.
+        let base = format!("{folder}/{}{name}", if is_device_name(&name) { "_" } else { "" });
         let (mut stem, mut number) = (base.clone(), 1);
         while !self.0.insert(stem.to_ascii_lowercase()) {
             number += 1;
@@ -144,6 +147,7 @@ mod tests {
     fn file_names_are_short_distinct_and_inside_the_folder() {
         let mut stems = Stems::default();
         assert_eq!(["A.b", "a.b", "../x"].map(|it| stems.reserve("t", it)), ["t/A.b", "t/a.b+2", "t/_._x"]);
+        assert_eq!(["con.x", "_con.x"].map(|it| stems.reserve("t", it)), ["t/_con.x", "t/_con.x+2"]);
         assert_eq!([248, 249].map(|length| stems.reserve("t", &"x".repeat(length)).len()), [102, 104]);
     }
 

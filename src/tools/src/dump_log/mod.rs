@@ -20,6 +20,7 @@ use crate::generated::DUMP_LOG;
 use crate::java;
 use crate::jopt::Options;
 use std::collections::BTreeMap;
+use std::path::{Component, MAIN_SEPARATOR_STR, Path, is_separator};
 
 pub(crate) async fn main(args: Vec<String>) -> Outcome {
     let options = Options::parse(&DUMP_LOG, &args)?;
@@ -43,8 +44,11 @@ pub(crate) async fn main(args: Vec<String>) -> Outcome {
 
 /// Normalises a path like `java.io.File`: removes repeated and trailing slashes, but keeps dots.
 fn normalize_path(path: &str) -> String {
-    let root = if path.starts_with('/') { "/" } else { "" };
-    root.to_owned() + &java::join(path.split('/').filter(|part| !part.is_empty()), "/")
+    // A network path on Windows begins with two separators.
+    let has_prefix = matches!(Path::new(path).components().next(), Some(Component::Prefix(_)));
+    let leading = path.chars().take_while(|c| is_separator(*c)).take(if has_prefix { 2 } else { 1 }).count();
+    let parts = path.split(is_separator).filter(|part| !part.is_empty());
+    MAIN_SEPARATOR_STR.repeat(leading) + &java::join(parts, MAIN_SEPARATOR_STR)
 }
 
 fn absolute(path: &str) -> String {
@@ -52,7 +56,7 @@ fn absolute(path: &str) -> String {
 }
 
 fn file_name(path: &str) -> &str {
-    path.rsplit('/').next().unwrap_or(path)
+    path.rsplit(is_separator).next().unwrap_or(path)
 }
 
 /// Returns the file name up to its first dot.

@@ -6,27 +6,34 @@ use crate::kerberos::asn1::{Asn1, Flags};
 use crate::kerberos::crypto::{EncryptionType, Key};
 use crate::kerberos::messages::{INVALID, RENEWABLE, Ticket};
 use crate::kerberos::name::Principal;
+use ottla_os::{environment, locations};
 
 /// Returns the default path of a user's ticket cache.
 pub fn default_path(user_id: u32) -> String {
+    if locations::HAS_TICKET_CACHE_IN_HOME {
+        let [home, user] = [environment::HOME, environment::USER].map(|name| std::env::var(name).unwrap_or_default());
+        return format!("{home}{}krb5cc_{user}", std::path::MAIN_SEPARATOR);
+    }
     format!("/tmp/krb5cc_{user_id}")
 }
 
 /// Resolves a cache name, which may have a type prefix and MIT's placeholders, to a file path.
 pub fn path(name: &str, user_id: u32) -> Result<String, TicketError> {
-    let path = match name.split_once(':').filter(|(kind, _)| !kind.contains('/')) {
-        Some((kind, path)) if kind.eq_ignore_ascii_case("FILE") => path,
-        Some((kind, _)) => {
-            return Err(TicketError::CacheType {
-                name: name.into(),
-                kind: kind.into(),
-                default_path: default_path(user_id),
-            });
-        }
-        None => name,
-    };
+    let path =
+        match name.split_once(':').filter(|(kind, _)| !kind.contains('/') && locations::after_drive(name).is_none()) {
+            Some((kind, path)) if kind.eq_ignore_ascii_case("FILE") => path,
+            Some((kind, _)) => {
+                return Err(TicketError::CacheType {
+                    name: name.into(),
+                    kind: kind.into(),
+                    default_path: default_path(user_id),
+                });
+            }
+            None => name,
+        };
+    let path = path.replace("%{TEMP}", &locations::kerberos_temp_dir());
     let with_user = |path: String, placeholder| path.replace(placeholder, &user_id.to_string());
-    Ok(["%{uid}", "%{euid}", "%{USERID}"].into_iter().fold(path.replace("%{TEMP}", "/tmp"), with_user))
+    Ok(["%{uid}", "%{euid}", "%{USERID}"].into_iter().fold(path, with_user))
 }
 
 /// Returns the TGT for the default principal's own realm. If there are several, the one that expires last is chosen.

@@ -16,21 +16,28 @@ final class Binary implements AutoCloseable {
     final Path path;
     private Path directory;
 
-    /** A copy goes into this directory, which must not exist yet. */
+    /** A copy goes into this directory, which must not exist yet. Windows uses a shared copy instead. */
     Binary(Path directory) throws IOException {
         String named = System.getenv("OTTLA_BIN");
         if (named != null && !named.isEmpty()) {
             path = Path.of(named);
             return;
         }
-        String platform = System.getProperty("os.name") + "-" + System.getProperty("os.arch");
-        try (InputStream packed = Binary.class.getResourceAsStream(platform + "/ottla")) {
+        // On Windows, os.name includes the release.
+        String system = Windows.IS_CURRENT ? "Windows" : System.getProperty("os.name");
+        String name = Windows.IS_CURRENT ? "ottla.exe" : "ottla";
+        String platform = system + "-" + System.getProperty("os.arch");
+        try (InputStream packed = Binary.class.getResourceAsStream(platform + "/" + name)) {
             if (packed == null) {
                 throw new IllegalStateException("this jar has no ottla for " + platform + ", and OTTLA_BIN names none");
             }
+            if (Windows.IS_CURRENT) {
+                path = Windows.extract(packed);
+                return;
+            }
             var ownerOnly = PosixFilePermissions.fromString("rwx------");
             this.directory = Files.createDirectory(directory, PosixFilePermissions.asFileAttribute(ownerOnly));
-            path = directory.resolve("ottla");
+            path = directory.resolve(name);
             synchronized (Binary.class) {
                 Files.copy(packed, path);
             }
@@ -42,8 +49,14 @@ final class Binary implements AutoCloseable {
     static synchronized Process spawn(List<String> words, Map<String, String> variables) throws IOException {
         ProcessBuilder command = new ProcessBuilder(words).redirectErrorStream(true);
         // KAFKA_* of the application under test would configure the broker.
-        command.environment().keySet().retainAll(Set.of("OTTLA_LOG", "PATH", "TZ"));
-        command.environment().put("TMPDIR", TEMPORARY);
+        command.environment().keySet().retainAll(Set.of("OTTLA_LOG", "PATH", "Path", "TZ"));
+        if (Windows.IS_CURRENT) {
+            command.command(words.stream().map(Windows::escape).toArray(String[]::new));
+            // The SYSTEM account takes its temporary directory from SystemTemp. Java adds SystemRoot, which sockets need.
+            command.environment().putAll(Map.of("TMP", TEMPORARY, "TEMP", TEMPORARY, "SystemTemp", TEMPORARY));
+        } else {
+            command.environment().put("TMPDIR", TEMPORARY);
+        }
         command.environment().putAll(variables);
         return command.start();
     }

@@ -12,14 +12,11 @@ import java.util.stream.Stream;
 
 /** A new Kafka broker on a free port. It ends with this JVM at the latest. This class needs no JUnit. */
 public final class Broker extends Controls implements AutoCloseable {
-    /** Removes a directory at the end of its input, which comes when this JVM ends in whatever way. */
-    private static final String JANITOR = "trap '' HUP INT TERM; read line; rm -rf \"$0\"";
-
     private final String id = Run.newId();
     private final Map<String, Object> settings;
     private final Options options;
     private final List<Run> runs = new CopyOnWriteArrayList<>();
-    private Process janitor;
+    private Janitor janitor;
     private boolean isClosed;
 
     /**
@@ -87,7 +84,7 @@ public final class Broker extends Controls implements AutoCloseable {
         // A broker that is down cannot remove its data when this JVM ends.
         if (janitor == null) {
             try {
-                janitor = Binary.spawn(List.of("/bin/sh", "-c", JANITOR, Run.directory(id).toString()), Map.of());
+                janitor = new Janitor(id);
             } catch (IOException error) {
                 throw new UncheckedIOException(error);
             }
@@ -113,9 +110,7 @@ public final class Broker extends Controls implements AutoCloseable {
             throw error;
         }
         silentNodes.clear();
-        // Process.destroyForcibly would close the janitor's input too, at which it removes the data.
-        janitor.toHandle().destroyForcibly();
-        janitor.onExit().join();
+        janitor.dismiss();
         janitor = null;
     }
 
@@ -127,12 +122,7 @@ public final class Broker extends Controls implements AutoCloseable {
         silentNodes.add(1);
         runs.get(runs.size() - 1).stop();
         if (janitor != null) {
-            try {
-                janitor.getOutputStream().close();
-            } catch (IOException error) {
-                throw new UncheckedIOException(error);
-            }
-            janitor.onExit().join();
+            janitor.removeDirectory();
             janitor = null;
         }
     }

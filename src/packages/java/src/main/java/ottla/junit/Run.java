@@ -58,6 +58,9 @@ final class Run {
         if (adminPort != null) {
             variables.put("OTTLA_ADMIN_LISTENER", adminPort);
         }
+        if (Windows.IS_CURRENT) {
+            variables.put("OTTLA_STOP_WITH_STDIN", "1");
+        }
         if (Ui.isAskedFor() || options.hasUi) {
             variables.put("OTTLA_UI", "1");
         }
@@ -100,12 +103,25 @@ final class Run {
 
     void kill() {
         process.toHandle().destroyForcibly();
-        stop();
+        awaitExit();
     }
 
     void stop() {
-        // Process.destroy would truncate the log.
-        process.toHandle().destroy();
+        if (Windows.IS_CURRENT) {
+            // Here destroy would kill the broker, and leave its data behind.
+            try {
+                process.getOutputStream().close();
+            } catch (IOException error) {
+                process.toHandle().destroyForcibly();
+            }
+        } else {
+            // Process.destroy would truncate the log.
+            process.toHandle().destroy();
+        }
+        awaitExit();
+    }
+
+    private void awaitExit() {
         logEnded.completeOnTimeout(null, PATIENCE_SECONDS, TimeUnit.SECONDS).join();
         process.destroyForcibly().onExit().join();
     }
@@ -126,9 +142,10 @@ final class Run {
         }
     }
 
-    private String waitFor(Path readyFile) throws IOException {
+    private String waitFor(Path readyFile) {
         long begin = System.nanoTime();
-        while (!Files.exists(readyFile)) {
+        Optional<String> addresses;
+        while ((addresses = take(readyFile)).isEmpty()) {
             boolean isLate = System.nanoTime() - begin > TimeUnit.SECONDS.toNanos(PATIENCE_SECONDS);
             if (isLate || !process.isAlive()) {
                 stop();
@@ -137,9 +154,18 @@ final class Run {
             }
             LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(1));
         }
-        String addresses = Files.readString(readyFile).strip();
-        // A killed broker would leave the file behind, and the next start would seem ready at once.
-        Files.delete(readyFile);
-        return addresses;
+        return addresses.get();
+    }
+
+    /** Reads and removes the file. Returns nothing if it is missing or, on Windows, still in use by another process. */
+    private static Optional<String> take(Path readyFile) {
+        try {
+            String addresses = Files.readString(readyFile).strip();
+            // A killed broker would leave the file behind, and the next start would seem ready at once.
+            Files.delete(readyFile);
+            return Optional.of(addresses);
+        } catch (IOException missingOrInUse) {
+            return Optional.empty();
+        }
     }
 }

@@ -23,7 +23,7 @@ final class Ui {
     private static final Duration DEFAULT_WAIT = Duration.ofMinutes(10);
     private static final long POLL_MS = 50;
     /** Maven and Gradle take the standard streams of a test's JVM for themselves. */
-    private static final String TERMINAL = "/dev/tty";
+    private static final String TERMINAL = Windows.IS_CURRENT ? "CONOUT$" : "/dev/tty";
 
     private Ui() {}
 
@@ -44,7 +44,8 @@ final class Ui {
         }
         String address = "ottla: " + test + " failed. Its broker's UI is at " + url + "/";
         System.err.println(address + " for " + wait.toSeconds() + " s");
-        try (InputStream keys = new FileInputStream(TERMINAL); OutputStream screen = new FileOutputStream(TERMINAL)) {
+        try (InputStream keys = Windows.IS_CURRENT ? Windows.enters() : new FileInputStream(TERMINAL);
+                OutputStream screen = new FileOutputStream(TERMINAL)) {
             screen.write(("\n" + address + "\nottla: Enter goes on, Ctrl-C ends the tests\n").getBytes(UTF_8));
             waitForEnter(keys, wait);
         } catch (IOException noTerminal) {

@@ -1,0 +1,46 @@
+//! `ottla janitor ID`: removes the directory of a killed ephemeral node when the test process exits.
+//!
+//! A test package starts the janitor before it kills a node, and holds its standard input open. The input ends however
+//! the test process exits. The line `keep` dismisses the janitor, once a restarted node owns the directory again.
+
+use clap::Args;
+use ottla_broker::boot::ephemeral;
+use std::io::{self, BufRead};
+use std::process::ExitCode;
+
+const KEEP: &[u8] = b"keep";
+const LINE_BYTES_MAX: u64 = 64;
+
+#[derive(Debug, Args)]
+pub struct JanitorArguments {
+    /// The node's --ephemeral-id.
+    #[arg(value_name = "ID", value_parser = ephemeral::parse_id)]
+    id: String,
+}
+
+pub fn run(arguments: &JanitorArguments) -> ExitCode {
+    if is_dismissed(io::stdin().lock()) {
+        return ExitCode::SUCCESS;
+    }
+    let dir = ephemeral::dir(&arguments.id);
+    ephemeral::remove(&dir);
+    // No package reads the janitor's output, so only the exit code reports a failure.
+    if dir.exists() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+}
+
+/// Waits for a line or the end of the input.
+fn is_dismissed(input: impl BufRead) -> bool {
+    let mut line = Vec::new();
+    input.take(LINE_BYTES_MAX).read_until(b'\n', &mut line).is_ok() && line.trim_ascii() == KEEP
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_line_keep_dismisses_the_janitor() {
+        let dismissed = ["keep\n", "keep\r\n", "", "\n", "keeps\n"].map(|input| is_dismissed(input.as_bytes()));
+        assert_eq!(dismissed, [true, true, false, false, false]);
+    }
+}

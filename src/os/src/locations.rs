@@ -1,0 +1,59 @@
+//! How settings refer to files on this system, and where other programs keep the files that Ottla reads.
+
+/// Whether paths have drive letters and backslashes.
+pub const HAS_DRIVES: bool = cfg!(windows);
+
+/// The directory of Google's `gcloud`: an environment variable, and a path below its value.
+pub const GCLOUD_DIR: (&str, &str) = if cfg!(windows) { ("APPDATA", "gcloud") } else { ("HOME", ".config/gcloud") };
+
+/// Whether Java's default Kerberos ticket cache is `krb5cc_NAME` in the home directory, instead of `/tmp/krb5cc_ID`.
+pub const HAS_TICKET_CACHE_IN_HOME: bool = cfg!(windows);
+
+/// Returns the default Kerberos configuration files, as a list like `PATH`. On Windows they are Java's, then MIT's.
+pub fn kerberos_config_files() -> String {
+    if cfg!(unix) {
+        return "/etc/krb5.conf".to_owned();
+    }
+    let dir = |name, default: &str| std::env::var(name).unwrap_or_else(|_| default.to_owned());
+    let (windows, data) = (dir("SystemRoot", r"C:\Windows"), dir("ProgramData", r"C:\ProgramData"));
+    format!(r"{windows}\krb5.ini;{data}\MIT\Kerberos5\krb5.ini")
+}
+
+/// Returns the directory that `%{TEMP}` stands for in the name of a Kerberos ticket cache.
+pub fn kerberos_temp_dir() -> String {
+    if cfg!(unix) { "/tmp".to_owned() } else { std::env::temp_dir().display().to_string() }
+}
+
+/// Returns what follows the drive, such as `C:`, if this system has drives and `path` starts with one.
+pub fn after_drive(path: &str) -> Option<&str> {
+    strip_drive(path).filter(|_| HAS_DRIVES)
+}
+
+fn strip_drive(path: &str) -> Option<&str> {
+    path.strip_prefix(|letter: char| letter.is_ascii_alphabetic())?.strip_prefix(':')
+}
+
+/// Converts the path of a `file:` URL to a path of this system: `/C:/data` is `C:/data` on Windows.
+pub fn of_url_path(path: &str) -> &str {
+    if HAS_DRIVES { without_slashes_before_drive(path) } else { path }
+}
+
+fn without_slashes_before_drive(path: &str) -> &str {
+    let trimmed = path.trim_start_matches('/');
+    if strip_drive(trimmed).is_some() { trimmed } else { path }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_url_path_loses_only_the_slashes_before_a_drive() {
+        for path in ["C:/a", "/C:/a", "///C:/a"] {
+            assert_eq!(without_slashes_before_drive(path), "C:/a");
+        }
+        for path in ["", "/a/b", "//host/share", "/ab:c", "/1:"] {
+            assert_eq!(without_slashes_before_drive(path), path);
+        }
+    }
+}

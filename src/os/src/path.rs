@@ -1,0 +1,115 @@
+//! The forms of a path. On Unix there is only one, and the conversions return their argument.
+//!
+//! Windows treats a last component such as `aux.events-0` as a device, and limits a path to 260 characters, unless the
+//! path is verbatim: absolute, with backslashes only, and prefixed with `\\?\`. Use that form for system calls only.
+
+use std::borrow::Cow;
+use std::path::{Path, PathBuf};
+
+/// Whether the names of [`is_device_name`] need a [`verbatim`] path.
+pub const RESERVES_NAMES: bool = cfg!(windows);
+
+/// Returns the form of `path` in which any topic name is an ordinary file name.
+#[inline]
+pub fn verbatim(path: &Path) -> Cow<'_, Path> {
+    if !cfg!(windows) || path.as_os_str().is_empty() {
+        return path.into();
+    }
+    // The extra component keeps Windows from resolving the last one to a device.
+    let absolute = std::path::absolute(path.join("x")).ok();
+    let text = absolute.as_deref().and_then(Path::parent).and_then(Path::to_str);
+    text.map_or(path.into(), |text| PathBuf::from(add_prefix(text)).into())
+}
+
+/// Returns the form of `path` for messages and other programs. On Windows, `canonicalize` returns verbatim paths.
+pub fn ordinary(path: &Path) -> Cow<'_, Path> {
+    path.to_str().filter(|_| cfg!(windows)).and_then(remove_prefix).map_or(path.into(), |it| PathBuf::from(it).into())
+}
+
+/// Converts the decoded path of a `file:` URL, such as `/C:/data`, to an absolute path.
+pub fn from_url_path(path: &str) -> PathBuf {
+    if !cfg!(windows) {
+        return path.into();
+    }
+    let path = path.strip_prefix('/').filter(|rest| has_drive(rest)).unwrap_or(path);
+    std::path::absolute(path).unwrap_or_else(|_| path.into())
+}
+
+/// The inverse of [`from_url_path`]. Returns `None` for a network path, whose URL would need a host.
+pub fn to_url_path(path: &Path) -> Option<String> {
+    let text = ordinary(path).to_string_lossy().into_owned();
+    if cfg!(windows) { has_drive(&text).then(|| format!("/{}", text.replace('\\', "/"))) } else { Some(text) }
+}
+
+/// Whether Windows treats a file with this name as a device. The result is the same on all systems.
+pub fn is_device_name(name: &str) -> bool {
+    let stem = name.split('.').next().unwrap_or(name).trim_end_matches(' ').to_ascii_lowercase();
+    matches!(
+        stem.as_bytes(),
+        b"con" | b"prn" | b"aux" | b"nul" | [b'c', b'o', b'm', b'0'..=b'9'] | [b'l', b'p', b't', b'0'..=b'9']
+    )
+}
+
+fn has_drive(path: &str) -> bool {
+    matches!(path.as_bytes(), [letter, b':', ..] if letter.is_ascii_alphabetic())
+}
+
+fn add_prefix(absolute: &str) -> String {
+    let local = absolute.strip_prefix(r"\\?\").or_else(|| absolute.strip_prefix(r"\\.\")).unwrap_or(absolute);
+    match local.strip_prefix(r"\\") {
+        Some(share) => format!(r"\\?\UNC\{share}"),
+        None => format!(r"\\?\{local}"),
+    }
+}
+
+fn remove_prefix(verbatim: &str) -> Option<String> {
+    let rest = verbatim.strip_prefix(r"\\?\")?;
+    match rest.strip_prefix(r"UNC\") {
+        Some(share) => Some(format!(r"\\{share}")),
+        None => has_drive(rest).then(|| rest.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_prefix_is_added_once_and_can_be_removed() {
+        for (plain, prefixed) in [(r"C:\a b\aux.x-0", r"\\?\C:\a b\aux.x-0"), (r"\\host\c\d", r"\\?\UNC\host\c\d")] {
+            assert_eq!([add_prefix(plain), add_prefix(prefixed)], [prefixed; 2]);
+            assert_eq!(remove_prefix(prefixed).as_deref(), Some(plain));
+            assert_eq!(remove_prefix(plain), None);
+        }
+        assert_eq!(remove_prefix(r"\\?\Volume{1}\d"), None);
+    }
+
+    #[test]
+    fn a_device_name_ends_at_the_first_dot() {
+        assert!(["aux", "CON.x-0", "nul.", "com1.a.b", "Lpt9"].into_iter().all(is_device_name));
+        assert!(!["aux-0", "console", "com10", "x.aux", ""].into_iter().any(is_device_name));
+    }
+
+    #[test]
+    fn any_topic_name_makes_a_directory() {
+        let root = tempfile::tempdir().unwrap();
+        for topic in ["aux", "con.x", "nul.", "dots..", &"x".repeat(249)] {
+            let name = format!("{topic}-0");
+            let dir = root.path().join(format!("./{name}"));
+            std::fs::create_dir(verbatim(&dir)).unwrap();
+            std::fs::write(verbatim(&dir.join("0.log")), topic).unwrap();
+            // The tools and the directory store open files by their ordinary paths.
+            assert_eq!(std::fs::read_to_string(dir.join("0.log")).unwrap(), topic);
+            assert_eq!(root.path().read_dir().unwrap().next().unwrap().unwrap().file_name(), *name);
+            std::fs::remove_dir_all(verbatim(&dir)).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_path_survives_the_conversion_to_a_url() {
+        let path = std::env::temp_dir().join("a b");
+        let url = to_url_path(&verbatim(&path)).unwrap();
+        assert!(url.starts_with('/') && url.ends_with("/a b"), "{url}");
+        assert_eq!(from_url_path(&url), path);
+    }
+}

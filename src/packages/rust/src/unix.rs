@@ -1,0 +1,39 @@
+//! Processes and the terminal on Linux and macOS. The module `windows` has the same items.
+
+use std::ffi::OsStr;
+use std::io::{self, Read};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+pub(crate) const TERMINAL: &str = "/dev/tty";
+
+/// A command with only the variables that the system needs.
+pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(program);
+    command.env_clear().env("TMPDIR", std::env::temp_dir()).envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
+    // In a process group of its own it can still clean up when that of the test is killed.
+    command.process_group(0).stdin(Stdio::null());
+    command
+}
+
+/// Returns the server and its outputs. The command is consumed, because it would keep them open.
+pub(crate) fn spawn_server(mut command: Command) -> io::Result<(Child, Vec<Box<dyn Read + Send>>)> {
+    let (reader, writer) = UnixStream::pair()?;
+    command.stdout(OwnedFd::from(writer.try_clone()?)).stderr(OwnedFd::from(writer));
+    Ok((command.spawn()?, vec![Box::new(reader)]))
+}
+
+pub(crate) fn request_stop(server: &mut Child) {
+    // The standard library sends only SIGKILL, after which the data would stay.
+    let _ = command("/bin/sh").args(["-c", r#"kill -TERM "$0""#, &server.id().to_string()]).status();
+}
+
+/// Does the same as `ottla janitor`, which an older binary lacks.
+pub(crate) fn janitor_command(_binary: &OsStr, _id: &str, directory: &Path) -> Command {
+    let mut command = command("/bin/sh");
+    command.args(["-c", r#"trap "" HUP INT TERM; read line; [ "$line" = keep ] || rm -rf "$0""#]).arg(directory);
+    command
+}
