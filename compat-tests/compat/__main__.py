@@ -106,6 +106,12 @@ def main():
     portable.add_argument("--client", action="append", help="a client of scenarios.toml; default: all")
     arm64 = suites.add_parser("arm64", help="the binary for Linux on arm64 under qemu: a stock client, TLS, codecs, restarts, three nodes")
     arm64.add_argument("--program", type=Path, help="that binary; default: scripts/release builds it")
+    on_windows = suites.add_parser("windows", help="ottla.exe under Wine: stock clients, crashes, open files, a cluster, the packages")
+    on_windows.add_argument("--exe", type=Path, default=os.environ.get("OTTLA_WINDOWS_BIN") or None, metavar="PATH",
+                            help="that binary (also $OTTLA_WINDOWS_BIN); default: scripts/release builds it")
+    on_windows.add_argument("--only", default="", metavar="REGEX", help="the cases whose names match; default: all")
+    in_wine = suites.add_parser("wine", help="runs a Windows program under Wine: a file, cmd, python.exe, node.exe or java.exe")
+    in_wine.add_argument("command", nargs=argparse.PARSER, metavar="-- PROGRAM")
     built = suites.add_parser("dockerfile", help="the Dockerfile under podman: its image is that of scripts/image")
     built.add_argument("--from-source", action="store_true", help="compile in the build, instead of taking the binary under test")
     suites.add_parser("workflows", help="the workflows for GitHub under actionlint, and the steps of the action")
@@ -291,6 +297,12 @@ def main():
     if args.suite == "arm64":
         from . import arm64
         return arm64.main(args.program)
+    if args.suite == "windows":
+        from . import windows
+        return windows.main(args.exe, args.only)
+    if args.suite == "wine":
+        from .windows import wine
+        return wine.main(args.command[1:] if args.command[0] == "--" else args.command)
     if args.suite == "dockerfile":
         from . import dockerfile
         return dockerfile.main(args.from_source)

@@ -62,7 +62,9 @@ def command(args: Sequence[object], tries: int = 1, **options: Any) -> str:
     raise SystemExit(f"failed with exit code {done.returncode}: {' '.join(map(str, args))[:300]}")
 
 
-def debian_packages(name: str, packages: list[str], arch: str, *, with_dependencies: bool = False) -> Path:
+def debian_packages(
+    name: str, packages: list[str], arch: str, *, with_dependencies: bool = False, apt_options: Sequence[str] = ()
+) -> Path:
     """Downloads these .deb files to a folder. With private package lists, apt needs no root for any architecture."""
 
     def fetch(folder: Path) -> None:
@@ -75,7 +77,7 @@ def debian_packages(name: str, packages: list[str], arch: str, *, with_dependenc
             hooks.write_text("#clear APT::Update;\n#clear Acquire::IndexTargets::deb::DEP-11;\n")
             options = [f"Dir::State::Lists={state}", f"Dir::Cache={state}", "Dir::State::status=/dev/null"]
             options += [f"APT::Architecture={arch}", f"APT::Architectures={arch}"]
-            options += ["Acquire::Languages=none", "Acquire::Retries=3"]
+            options += ["Acquire::Languages=none", "Acquire::Retries=3", *apt_options]
             apt = ["apt-get", "-qq", *(f"-o{option}" for option in options)]
             # A failing apt source may be irrelevant to these packages.
             subprocess.run([*apt, "-c", hooks, "update"], stdout=sys.stderr, check=False)

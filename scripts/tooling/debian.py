@@ -4,10 +4,13 @@ No package script runs, so this needs no root and works for any architecture. Th
 would create, such as the `awk` link.
 """
 
+import contextlib
 import io
 import re
 import subprocess
 import tarfile
+import tempfile
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from email.message import Message
 from email.parser import HeaderParser
@@ -52,6 +55,19 @@ class Root:
 
     files: dict[str, bytes] = field(default_factory=dict)
     links: dict[str, str] = field(default_factory=dict)
+
+
+@contextlib.contextmanager
+def release_options(release: str) -> Iterator[list[str]]:
+    """Yields apt options that select another Debian release from the mirror that this machine already uses."""
+    query = ["apt-get", "indextargets", "--no-release-info", "--format", "$(REPO_URI) $(RELEASE) $(COMPONENT)"]
+    mirror = re.search(r"(?m)^(\S+) (bookworm|trixie|forky|stable) main$", subprocess.check_output(query, text=True))
+    if not mirror:
+        raise SystemExit(f"apt has no Debian mirror to download {release} from. Use Debian 12 or later")
+    with tempfile.NamedTemporaryFile("w", suffix=".list") as sources:
+        keyring = "/usr/share/keyrings/debian-archive-keyring.gpg"
+        print(f"deb [signed-by={keyring}] {mirror[1]} {release} main", file=sources, flush=True)
+        yield [f"Dir::Etc::SourceList={sources.name}", "Dir::Etc::SourceParts=/dev/null"]
 
 
 def select(folder: Path, names: list[str], arch: str) -> list[Package]:
