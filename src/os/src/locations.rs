@@ -9,14 +9,13 @@ pub const GCLOUD_DIR: (&str, &str) = if cfg!(windows) { ("APPDATA", "gcloud") } 
 /// Whether Java's default Kerberos ticket cache is `krb5cc_NAME` in the home directory, instead of `/tmp/krb5cc_ID`.
 pub const HAS_TICKET_CACHE_IN_HOME: bool = cfg!(windows);
 
-/// Returns the default Kerberos configuration files, as a list like `PATH`. On Windows they are Java's, then MIT's.
-pub fn kerberos_config_files() -> String {
+/// Returns Java's default Kerberos configuration file. MIT's file below `%ProgramData%` is not a default, because any
+/// user of the machine can create it, and could then choose the node's keytab.
+pub fn kerberos_config_file() -> String {
     if cfg!(unix) {
         return "/etc/krb5.conf".to_owned();
     }
-    let dir = |name, default: &str| std::env::var(name).unwrap_or_else(|_| default.to_owned());
-    let (windows, data) = (dir("SystemRoot", r"C:\Windows"), dir("ProgramData", r"C:\ProgramData"));
-    format!(r"{windows}\krb5.ini;{data}\MIT\Kerberos5\krb5.ini")
+    format!(r"{}\krb5.ini", std::env::var("SystemRoot").as_deref().unwrap_or(r"C:\Windows"))
 }
 
 /// Returns the directory that `%{TEMP}` stands for in the name of a Kerberos ticket cache.

@@ -41,6 +41,12 @@ pub fn to_url_path(path: &Path) -> Option<String> {
     if cfg!(windows) { has_drive(&text).then(|| format!("/{}", text.replace('\\', "/"))) } else { Some(text) }
 }
 
+/// Whether `path` names a network share or a device instead of a drive. This does not access the path. To access a
+/// share, Windows logs in to its host with the user's credentials.
+pub fn is_share_or_device(path: &Path) -> bool {
+    cfg!(windows) && !has_drive(&ordinary(&verbatim(path)).to_string_lossy())
+}
+
 /// Whether Windows treats a file with this name as a device. The result is the same on all systems.
 pub fn is_device_name(name: &str) -> bool {
     let stem = name.split('.').next().unwrap_or(name).trim_end_matches(' ').to_ascii_lowercase();
@@ -82,6 +88,16 @@ mod tests {
             assert_eq!(remove_prefix(plain), None);
         }
         assert_eq!(remove_prefix(r"\\?\Volume{1}\d"), None);
+    }
+
+    #[test]
+    fn shares_and_devices_are_recognized_in_each_form() {
+        for path in [r"\\host\c\d", "//host/c/d", r"\\?\UNC\host\c\d", r"\\.\pipe\a"] {
+            assert_eq!(is_share_or_device(Path::new(path)), cfg!(windows), "{path}");
+        }
+        for path in ["C:/a", r"\\?\C:\a"] {
+            assert!(!is_share_or_device(Path::new(path)), "{path}");
+        }
     }
 
     #[test]

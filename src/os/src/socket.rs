@@ -14,6 +14,10 @@ pub const SENDS_FILES: bool = system::SENDS_FILES;
 /// allows that anyway, and there the option would let two listeners share a port.
 pub const REUSES_ADDRESSES: bool = cfg!(unix);
 
+/// The most bytes to pass to one write. While its send buffer has any room, Windows accepts a write of any size into
+/// kernel memory, where a peer that does not read would keep it.
+pub const WRITE_BYTES_MAX: usize = if cfg!(windows) { UNSENT_BYTES_MAX as usize } else { usize::MAX };
+
 /// The limit on unsent bytes queued in the kernel for a slow peer. The sender wakes when half of them have been sent.
 const UNSENT_BYTES_MAX: u32 = 256 * 1024;
 
@@ -41,6 +45,7 @@ impl Remembered {
     }
 
     /// Shuts the connection down, unless its owner has closed it. Both the owner and the peer then read end of stream.
+    /// On Windows, the owner may notice only when it writes or when the peer closes.
     pub fn shut_down(&self) {
         let Ok(copy) = system::duplicate(self.descriptor) else { return };
         if copy.local_addr().ok().zip(copy.peer_addr().ok()) == Some(self.addresses) {

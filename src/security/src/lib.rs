@@ -68,8 +68,13 @@ pub fn read_file(path: &str) -> io::Result<Vec<u8>> {
     if !metadata.is_file() || metadata.len() > FILE_BYTES_MAX {
         return Err(io::Error::other("it is no file of at most 32 MiB"));
     }
+    let file = std::fs::File::open(path)?;
+    // On Windows, the metadata of a named pipe is that of a regular file.
+    if ottla_os::output::is_pipe(&file) {
+        return Err(io::Error::other("it is a pipe, not a regular file"));
+    }
     let mut bytes = Vec::new();
-    std::fs::File::open(path)?.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
+    file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 

@@ -12,8 +12,9 @@ use super::layers::{Origin, Settings};
 use super::properties;
 use super::value::ConfigError;
 use crate::pattern::Pattern;
-use ottla_os::environment::is_same_name;
+use ottla_os::environment::{is_same_name, stored_name};
 use ottla_os::locations::HAS_DRIVES;
+use ottla_os::path::{is_share_or_device, verbatim};
 use regex::Regex;
 use std::collections::BTreeMap;
 use std::io;
@@ -28,6 +29,10 @@ pub trait Places {
     /// Resolves all symbolic links in `path`. Returns `None` if there is no such file or directory.
     fn real_path(&self, path: &Path) -> Option<PathBuf>;
     fn variable(&self, name: &str) -> Option<String>;
+    /// The actual name of the variable that `name` finds, which on Windows may differ in case.
+    fn variable_name(&self, name: &str) -> String {
+        stored_name(name)
+    }
     /// The data of an object of Kubernetes. `path` is `NAMESPACE/NAME` or `NAME`.
     fn object(&self, kind: ObjectKind, path: &str) -> Result<ObjectData, ConfigError> {
         Err(ConfigError(format!("{kind:?} {path} cannot be read: this program does not ask Kubernetes")))
@@ -268,7 +273,8 @@ impl Provider {
                 Err(ConfigError(format!("Path is not supported for EnvVarConfigProvider, invalid value '{path}'")))
             }
             Provider::Environment(allowed) => {
-                let is_allowed = allowed.matches(key).map_err(|error| ConfigError(error.to_string()))?;
+                let name = places.variable_name(key);
+                let is_allowed = allowed.matches(&name).map_err(|error| ConfigError(error.to_string()))?;
                 Ok(places.variable(key).filter(|_| is_allowed))
             }
             Provider::File(allowed) => match allowed.path(path, places) {
@@ -281,14 +287,15 @@ impl Provider {
                     }
                     // This provider reads UTF-8, whereas a broker's own file is Latin-1.
                     let text = String::from_utf8_lossy(&bytes);
+                    // The parser's error quotes the file, which has secrets, and this error may go to a client.
+                    let hint = if HAS_DRIVES { ": double each backslash, or use forward slashes in paths" } else { "" };
                     let properties = properties::parse_text(text.trim_start_matches('\u{feff}'))
-                        .map_err(|why| ConfigError(format!("{}: {why}", failed())))?;
+                        .map_err(|_| ConfigError(format!("{}{hint}", failed())))?;
                     Ok(properties.into_iter().rfind(|property| property.key == key).map(|property| property.value))
                 }
             },
             Provider::Directory(allowed) => match allowed.path(path, places) {
-                // The key must be a file's name, not a path.
-                Some(dir) if Path::new(key).components().count() == 1 && places.real_path(&dir.join(key)).is_some() => {
+                Some(dir) if is_file_name(key) && places.real_path(&dir.join(key)).is_some() => {
                     let file = dir.join(key);
                     let read = places.read(&file).ok().and_then(|bytes| String::from_utf8(bytes).ok());
                     read.map(Some).ok_or_else(|| {
@@ -314,6 +321,11 @@ impl Provider {
             }
         }
     }
+}
+
+/// Whether joining `key` to a directory stays in that directory. On Windows, `\\?\UNC\host\share` is one component too.
+fn is_file_name(key: &str) -> bool {
+    Path::new(key).file_name().is_some_and(|name| name == key)
 }
 
 /// Restores the path and key of `${file:C:/secrets:key}`, which Kafka's syntax splits at the colon of the drive.
@@ -374,9 +386,14 @@ impl Allowed {
             return None;
         }
         let Some(allowed) = &self.0 else { return Some(PathBuf::from(path)) };
+        let is_allowed = |path: &Path| allowed.iter().any(|dir| path.starts_with(dir));
+        let path = verbatim(Path::new(path));
+        // Resolving links would already connect to the host that the path names.
+        if is_share_or_device(&path) && !is_allowed(&path) {
+            return None;
+        }
         // A link in an allowed directory may lead out of it.
-        let path = places.real_path(Path::new(path))?;
-        allowed.iter().any(|dir| path.starts_with(dir)).then_some(path)
+        places.real_path(&path).filter(|path| is_allowed(path))
     }
 }
 
@@ -407,6 +424,7 @@ mod tests {
             match path.to_str() {
                 Some("/secrets/db.properties") => Ok("key=from file\ndir=/gr\u{f6}\u{df}e/\u{1f600}\u{901f}".into()),
                 Some("/secrets/password") => Ok(b"from directory".to_vec()),
+                Some("/malformed") => Ok(br"secret.dir=C:\users".to_vec()),
                 Some("/other" | "/secrets/link") => Ok(b"key=from outside".to_vec()),
                 _ => Err(io::ErrorKind::NotFound.into()),
             }
@@ -419,6 +437,10 @@ mod tests {
 
         fn variable(&self, name: &str) -> Option<String> {
             (name.starts_with("MY_")).then(|| "from environment".to_owned())
+        }
+
+        fn variable_name(&self, name: &str) -> String {
+            name.to_ascii_uppercase()
         }
     }
 
@@ -466,6 +488,25 @@ mod tests {
         }
         let names = [("config.providers.env.param.allowlist.pattern", "MY_A.*")];
         assert_eq!(resolved("${env:MY_AGE} ${env:MY_NAME}", &names).unwrap(), "from environment ${env:MY_NAME}");
+    }
+
+    #[test]
+    fn another_case_does_not_bypass_the_allowlist() {
+        let names = [("config.providers.env.param.allowlist.pattern", "(?!MY_SECRET).*")];
+        assert_eq!(resolved("${env:MY_age} ${env:MY_secret}", &names).unwrap(), "from environment ${env:MY_secret}");
+    }
+
+    #[test]
+    fn a_key_of_a_directory_is_a_plain_file_name() {
+        assert!(is_file_name(".a.b"));
+        assert!(!["", ".", "..", "/", "a/b"].into_iter().any(is_file_name));
+        assert_eq!(["C:a", r"..\a", r"\\?\UNC\host\share"].map(is_file_name), [!HAS_DRIVES; 3]);
+    }
+
+    #[test]
+    fn an_error_does_not_quote_the_file() {
+        let error = resolved("${file:/malformed:key}", &[]).unwrap_err();
+        assert!(!error.contains("secret") && !error.contains("line"), "{error}");
     }
 
     #[test]

@@ -4,9 +4,9 @@
 
 use super::guard::Hosts;
 use crate::server::listeners::{bind_addresses, bind_host};
-use ottla_os::socket::{SocketOptions, is_port_taken, listen};
+use ottla_os::socket::{SocketOptions, connectable, is_port_taken, listen};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::task::Poll;
 use tokio::net::{TcpListener, TcpStream};
 
@@ -56,7 +56,7 @@ pub fn bind(address: &str, what: &str, set_by: &str) -> Result<Bound, BindError>
             sockets,
             address,
             hosts: Hosts::new(host),
-            url: format!("http://{}", reachable(address)),
+            url: format!("http://{}", connectable(address)),
         })
     };
     bound().map_err(|source| BindError::Io { what: what.into(), host: host.into(), port, source })
@@ -87,15 +87,6 @@ fn bind_one(host: &str, port: u16, error: &io::Error) -> Option<(SocketAddr, std
         .filter(|address| address.is_ipv4() || !is_port_taken(error))
         .find_map(|address| listen(address, OPTIONS).ok())?;
     Some((socket.local_addr().ok()?, socket))
-}
-
-/// Replaces the wildcard address with loopback.
-fn reachable(bound: SocketAddr) -> SocketAddr {
-    match bound.ip() {
-        IpAddr::V4(ip) if ip.is_unspecified() => (Ipv4Addr::LOCALHOST, bound.port()).into(),
-        IpAddr::V6(ip) if ip.is_unspecified() => (Ipv6Addr::LOCALHOST, bound.port()).into(),
-        _ => bound,
-    }
 }
 
 /// Accepts connections on all sockets of a port, so that they share one connection limit.
@@ -162,7 +153,7 @@ mod tests {
             let sockets = bind(given, "the port", "--port").unwrap().sockets;
             Vec::from_iter(sockets.iter().map(|socket| socket.local_addr().unwrap().ip()))
         };
-        assert!(ips("0").iter().all(IpAddr::is_loopback));
+        assert!(ips("0").iter().all(std::net::IpAddr::is_loopback));
         assert_eq!(ips("127.0.0.1:0"), [Ipv4Addr::LOCALHOST]);
     }
 }

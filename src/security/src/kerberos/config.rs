@@ -46,12 +46,12 @@ impl Config {
             }
         };
         let mut profile = Profile::default();
-        let default_files = ottla_os::locations::kerberos_config_files();
+        let default_file = ottla_os::locations::kerberos_config_file();
         let source = match java.get(FILE_OPTION) {
             Some(file) if named.is_some() && !Path::new(file).exists() => file,
             Some(file) => profile.read(Path::new(file)).map(|()| file)?,
             None => {
-                let files = java.variable(FILES_VARIABLE).unwrap_or(&default_files);
+                let files = java.variable(FILES_VARIABLE).unwrap_or(&default_file);
                 let mut present = std::env::split_paths(files).filter(|file| file.is_file());
                 present.try_for_each(|file| profile.read(&file))?;
                 files

@@ -10,7 +10,7 @@
 use crate::limits::budget::Budget;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_base::storage::File;
-use ottla_os::socket::{SENDS_FILES, send_before_file, send_file};
+use ottla_os::socket::{SENDS_FILES, WRITE_BYTES_MAX, send_before_file, send_file};
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -283,17 +283,24 @@ impl Output {
             n
         } else {
             let mut slices = [IoSlice::new(&[]); SLICES_MAX];
-            let mut count = 0;
-            for (slice, part) in slices.iter_mut().zip(&self.parts) {
-                let Part::Bytes(bytes) = part else { break };
-                *slice = IoSlice::new(bytes);
-                count += 1;
-            }
+            let count = self.gather(&mut slices, WRITE_BYTES_MAX);
             let n = ready!(Pin::new(stream).poll_write_vectored(cx, &slices[..count]))?;
             self.advance(n);
             n
         };
         Poll::Ready(if n == 0 { Err(io::ErrorKind::WriteZero.into()) } else { Ok(n) })
+    }
+
+    /// Fills `slices` with at most `room` bytes of the leading parts that are in memory. Returns how many it filled.
+    fn gather<'a>(&'a self, slices: &mut [IoSlice<'a>], mut room: usize) -> usize {
+        let mut count = 0;
+        for (slice, part) in slices.iter_mut().zip(&self.parts) {
+            let (Part::Bytes(bytes), 1..) = (part, room) else { break };
+            *slice = IoSlice::new(&bytes[..bytes.len().min(room)]);
+            room -= slice.len();
+            count += 1;
+        }
+        count
     }
 
     /// Sets the bytes that are charged to the budget for the chunk.
@@ -440,6 +447,17 @@ mod tests {
 
     fn pattern(len: usize, salt: usize) -> Vec<u8> {
         (0..len).map(|i| ((i * 31 + salt) % 251) as u8).collect()
+    }
+
+    #[test]
+    fn one_write_is_limited_in_size() {
+        let mut output = Output::new(&Budget::new(1 << 20));
+        (0..3).for_each(|salt| output.push(Part::Bytes(pattern(10, salt).into())));
+        for (room, count, lens) in [(10, 1, [10, 0, 0]), (15, 2, [10, 5, 0]), (usize::MAX, 3, [10; 3])] {
+            let mut slices = [IoSlice::new(&[]); 3];
+            assert_eq!(output.gather(&mut slices, room), count);
+            assert_eq!(slices.map(|slice| slice.len()), lens);
+        }
     }
 
     #[tokio::test]
