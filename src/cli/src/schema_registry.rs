@@ -45,7 +45,7 @@ pub struct FrontArguments {
 }
 
 pub fn run(arguments: &FrontArguments) -> ExitCode {
-    let forget_ready = || arguments.ready_file.iter().for_each(|path| drop(std::fs::remove_file(path)));
+    let forget_ready = || arguments.ready_file.iter().for_each(|path| drop(ottla_os::file::remove(path)));
     forget_ready();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let logged =

@@ -41,6 +41,11 @@ pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     retry_while(is_held, std::thread::sleep, || std::fs::rename(from, to))
 }
 
+/// As `std::fs::remove_file`, but waits briefly if another program holds the file.
+pub fn remove(path: &Path) -> io::Result<()> {
+    retry_while(is_busy, std::thread::sleep, || std::fs::remove_file(path))
+}
+
 /// Opens a file for reading, or a directory for [`sync_all`].
 pub fn open_file_or_dir(path: &Path) -> io::Result<File> {
     system::open_file_or_dir(path)

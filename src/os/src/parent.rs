@@ -13,8 +13,9 @@ pub fn terminate_at_its_end() -> io::Result<()> {
 /// Discards standard input on a thread, and sends SIGTERM to this process when the input ends or cannot be read. The
 /// signal is held back until it has a listener, because the first process of a container would lose it.
 pub fn terminate_at_end_of_input() -> io::Result<()> {
-    let watch = || {
-        let _ = io::copy(&mut io::stdin(), &mut io::sink());
+    let mut input = system::take_input()?;
+    let watch = move || {
+        let _ = io::copy(&mut input, &mut io::sink());
         TERM_IS_HANDLED.wait();
         let _ = Signal::TERM.send_to(std::process::id());
     };

@@ -15,7 +15,7 @@ pub fn write_ready_file(path: &Path, bootstrap: &str) -> Result<(), StartError> 
 
 /// Removes a ready file left by a killed process, which would wrongly indicate that this node is ready.
 pub(super) fn remove_stale(path: &Path) -> Result<(), StartError> {
-    match std::fs::remove_file(path) {
+    match ottla_os::file::remove(path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             Err(failed(format!("the ready file {} cannot be removed: {error}", path.display())))
         }

@@ -137,7 +137,7 @@ impl RunningNode {
         }
         self.node.rejections.log_counts();
         for path in self.ready_file.iter().chain(self.url_files.iter().map(|(path, _)| path)) {
-            let _ = std::fs::remove_file(path);
+            let _ = ottla_os::file::remove(path);
         }
         let epoch = self.node.controller.broker_epoch();
         let controlled = self.node.config.roles.broker && self.node.config.values.of(keys::CONTROLLED_SHUTDOWN_ENABLE);

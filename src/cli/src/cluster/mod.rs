@@ -211,7 +211,7 @@ async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
         let text = format!("a cluster runs in {} already", arguments.dir.display());
         return Err(io::Error::new(io::ErrorKind::ResourceBusy, text));
     }
-    let _ = std::fs::remove_file(&socket);
+    let _ = ottla_os::file::remove(&socket);
     let mut control = channel::listen(&arguments.dir, SOCKET).await.map_err(unusable)?;
     let remove_ready_files = || {
         arguments
@@ -219,7 +219,7 @@ async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
             .iter()
             .chain(&arguments.admin_file)
             .chain(&arguments.schema_registry_file)
-            .for_each(|path| drop(std::fs::remove_file(path)))
+            .for_each(|path| drop(ottla_os::file::remove(path)))
     };
     // A killed cluster may have left these files behind.
     remove_ready_files();
@@ -256,7 +256,7 @@ async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
         });
     }
     stopping.join_all().await;
-    let _ = std::fs::remove_file(&socket);
+    let _ = ottla_os::file::remove(&socket);
     served
 }
 

@@ -28,7 +28,7 @@ pub enum Unavailable {
     #[error("no node responds ({0})")]
     Unreachable(String),
     #[error(
-        "the test controls require an authorized user, as whom the command can read $OTTLA_ADMIN_URL/control/chaos"
+        "the test controls require an authorized user, as whom the command can read /control/chaos at OTTLA_ADMIN_URL"
     )]
     Denied,
     #[error("the response, with status {0}, is not a report")]

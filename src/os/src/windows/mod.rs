@@ -3,10 +3,10 @@
 #![allow(unsafe_code)]
 
 pub mod authorities;
+#[cfg(feature = "tokio")]
 pub mod channel;
 #[cfg(feature = "tokio")]
 pub mod child;
-#[cfg(feature = "tokio")]
 pub mod file;
 pub mod host;
 pub mod limits;

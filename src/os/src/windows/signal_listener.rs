@@ -4,10 +4,10 @@ use super::process_handle::ProcessHandle;
 use super::signal::{Kind, event_name};
 use super::{check, owned};
 use std::io;
-use std::os::windows::io::AsRawHandle;
+use std::os::windows::io::{AsRawHandle, OwnedHandle};
 use std::sync::{Mutex, PoisonError};
 use tokio::sync::watch;
-use windows_sys::Win32::Foundation::WAIT_OBJECT_0;
+use windows_sys::Win32::Foundation::{ERROR_ALREADY_EXISTS, GetLastError, SetLastError, WAIT_OBJECT_0};
 use windows_sys::Win32::System::Console::{
     CTRL_BREAK_EVENT, CTRL_C_EVENT, CTRL_CLOSE_EVENT, CTRL_SHUTDOWN_EVENT, SetConsoleCtrlHandler,
 };
@@ -36,9 +36,7 @@ pub fn listen(kind: Kind) -> io::Result<Listener> {
         // SAFETY: the handler may run on any thread at any time.
         check(unsafe { SetConsoleCtrlHandler(Some(on_console_event), 1) })?;
     }
-    let name = event_name(&ProcessHandle::current()?, kind)?;
-    // SAFETY: the name ends with a zero, and the handle is new.
-    let event = unsafe { owned(CreateEventW(std::ptr::null(), 0, 0, name.as_ptr())) }?;
+    let event = create_event(kind)?;
     std::thread::Builder::new().name("signal".to_owned()).spawn(move || {
         // SAFETY: this thread owns the handle.
         while unsafe { WaitForSingleObject(event.as_raw_handle(), INFINITE) } == WAIT_OBJECT_0 {
@@ -48,6 +46,21 @@ pub fn listen(kind: Kind) -> io::Result<Listener> {
     let (sender, receiver) = watch::channel(());
     handled.push((kind, sender));
     Ok(Listener(receiver))
+}
+
+/// Fails if the event exists. Any user can work out its name, and whoever creates it decides who may set it.
+fn create_event(kind: Kind) -> io::Result<OwnedHandle> {
+    let name = event_name(&ProcessHandle::current()?, kind)?;
+    // SAFETY: the name ends with a zero, and the handle is new.
+    let (event, status) = unsafe {
+        SetLastError(0);
+        (owned(CreateEventW(std::ptr::null(), 0, 0, name.as_ptr()))?, GetLastError())
+    };
+    if status == ERROR_ALREADY_EXISTS {
+        let text = format!("another process has created the event for signal {} of this process", kind.as_raw());
+        return Err(io::Error::new(io::ErrorKind::AlreadyExists, text));
+    }
+    Ok(event)
 }
 
 /// Returns false if the signal is not handled.
@@ -74,6 +87,12 @@ extern "system" fn on_console_event(event: u32) -> BOOL {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_existing_event_is_refused() {
+        let _event = create_event(Kind::CONT).unwrap();
+        assert_eq!(create_event(Kind::CONT).unwrap_err().kind(), io::ErrorKind::AlreadyExists);
+    }
 
     #[tokio::test]
     async fn named_events_and_console_events_reach_a_listener() {

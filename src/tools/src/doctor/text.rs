@@ -1,5 +1,6 @@
 //! Makes names from the cluster safe for a terminal and for a shell. Any client can choose such a name.
 
+use ottla_os::shell;
 use std::fmt::Write;
 
 /// Escapes control characters, and those that are invisible or change the direction of text.
@@ -36,6 +37,9 @@ fn is_printable(c: char) -> bool {
 
 /// Quotes one argument of a command that the user may paste into a shell.
 pub fn quoted(word: &str) -> String {
+    if shell::RUNS_BATCH_FILES {
+        return shell::quoted(if is_quotable_on_windows(word) { word } else { "(insert the name here)" });
+    }
     let is_plain = !word.is_empty() && word.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-:,/@".contains(&it));
     if is_plain {
         return word.to_owned();
@@ -43,6 +47,12 @@ pub fn quoted(word: &str) -> String {
     // A backslash goes outside the quotes too, because inside them fish would let it escape the closing quote.
     let escaped = word.chars().map(|c| if matches!(c, '\'' | '\\') { format!(r"'\{c}'") } else { c.to_string() });
     format!("'{}'", String::from_iter(escaped))
+}
+
+/// Whether double quotes make `word` safe in both `cmd.exe` and PowerShell. These expand `%` and `$` inside quotes, and
+/// PowerShell drops the quotes around `a&b` when it calls a batch file.
+fn is_quotable_on_windows(word: &str) -> bool {
+    word.chars().all(|c| c.is_alphanumeric() || r" ._-:;,/\@=+#~'()[]{}".contains(c))
 }
 
 /// Formats an option and its quoted value. A value that starts with a dash is attached with `=`, so that it is not
@@ -74,6 +84,14 @@ mod tests {
     fn a_name_is_one_word_of_a_command() {
         assert_eq!(["a:1,b:2", "", "x; y", "it's"].map(quoted), ["a:1,b:2", "''", "'x; y'", r"'it'\''s'"]);
         assert_eq!(quoted(r"a\'; b"), r"'a'\\''\''; b'");
+    }
+
+    #[test]
+    fn a_name_that_a_windows_shell_would_interpret_is_not_quotable() {
+        assert!(["[::1]:1,b:2", r"C:\José (2)\a.properties", "it's"].into_iter().all(is_quotable_on_windows));
+        for name in ["a&b", "a|b", "a>b", "$(a)", "%a%", "!a!", "a`", "a^", "a\"", "a”", "a\n"] {
+            assert!(!is_quotable_on_windows(name), "{name}");
+        }
     }
 
     #[test]
