@@ -180,9 +180,11 @@ async function serve(words, id, settings, registryPort, adminListener) {
   });
   child.once("close", () => showSetupWarnings(log()));
   let address;
-  for (let waitedMs = 0; (address = take(readyFile)) === undefined; waitedMs++) {
+  // Fake timers leave this clock alone. Sleeps cannot be counted instead, because each takes up to 16 ms on Windows.
+  const deadline = process.uptime() + PATIENCE_MS / 1000;
+  while ((address = take(readyFile)) === undefined) {
     const code = child.exitCode ?? child.signalCode;
-    if (code !== null || waitedMs > PATIENCE_MS) {
+    if (code !== null || process.uptime() > deadline) {
       await end("SIGTERM");
       const what = code === null ? `did not serve within ${PATIENCE_MS / 1000} s` : `ended with exit code ${code}`;
       throw new Error(`ottla ${what}:\n${log()}`);
