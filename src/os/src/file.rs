@@ -13,6 +13,9 @@ pub const READS_CACHED: bool = system::READS_CACHED;
 /// Whether an open file can be replaced or deleted, and its directory renamed, as POSIX specifies.
 pub const RENAMES_OPEN_FILES: bool = system::RENAMES_OPEN_FILES;
 
+/// Whether `File::open` opens a directory. Where it does not, libraries skip their directory syncs.
+pub const OPENS_DIRECTORIES: bool = cfg!(unix);
+
 /// Whether a call failed because another program, such as a virus scanner, holds the file. Never true on Unix.
 pub fn is_busy(error: &io::Error) -> bool {
     system::is_busy(error)
@@ -35,15 +38,17 @@ pub fn retry_while<T>(
 
 /// As `std::fs::rename`, but waits briefly if another program holds one of the files.
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    // Windows reports an open target as a denied access.
-    let is_held =
-        |error: &io::Error| is_busy(error) || (!RENAMES_OPEN_FILES && error.kind() == io::ErrorKind::PermissionDenied);
-    retry_while(is_held, std::thread::sleep, || std::fs::rename(from, to))
+    retry_while(may_be_held, std::thread::sleep, || std::fs::rename(from, to))
 }
 
 /// As `std::fs::remove_file`, but waits briefly if another program holds the file.
-pub fn remove(path: &Path) -> io::Result<()> {
-    retry_while(is_busy, std::thread::sleep, || std::fs::remove_file(path))
+pub fn remove(path: impl AsRef<Path>) -> io::Result<()> {
+    retry_while(may_be_held, std::thread::sleep, || std::fs::remove_file(path.as_ref()))
+}
+
+/// Windows denies access when an open file is replaced, or a mapped one removed.
+fn may_be_held(error: &io::Error) -> bool {
+    is_busy(error) || (!RENAMES_OPEN_FILES && error.kind() == io::ErrorKind::PermissionDenied)
 }
 
 /// Opens a file for reading, or a directory for [`sync_all`].

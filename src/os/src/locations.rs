@@ -25,34 +25,5 @@ pub fn kerberos_temp_dir() -> String {
 
 /// Returns what follows the drive, such as `C:`, if this system has drives and `path` starts with one.
 pub fn after_drive(path: &str) -> Option<&str> {
-    strip_drive(path).filter(|_| HAS_DRIVES)
-}
-
-fn strip_drive(path: &str) -> Option<&str> {
-    path.strip_prefix(|letter: char| letter.is_ascii_alphabetic())?.strip_prefix(':')
-}
-
-/// Converts the path of a `file:` URL to a path of this system: `/C:/data` is `C:/data` on Windows.
-pub fn of_url_path(path: &str) -> &str {
-    if HAS_DRIVES { without_slashes_before_drive(path) } else { path }
-}
-
-fn without_slashes_before_drive(path: &str) -> &str {
-    let trimmed = path.trim_start_matches('/');
-    if strip_drive(trimmed).is_some() { trimmed } else { path }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_url_path_loses_only_the_slashes_before_a_drive() {
-        for path in ["C:/a", "/C:/a", "///C:/a"] {
-            assert_eq!(without_slashes_before_drive(path), "C:/a");
-        }
-        for path in ["", "/a/b", "//host/share", "/ab:c", "/1:"] {
-            assert_eq!(without_slashes_before_drive(path), path);
-        }
-    }
+    path.get(2..).filter(|_| HAS_DRIVES && crate::path::has_drive(path))
 }

@@ -26,13 +26,9 @@ pub fn ordinary(path: &Path) -> Cow<'_, Path> {
     path.to_str().filter(|_| cfg!(windows)).and_then(remove_prefix).map_or(path.into(), |it| PathBuf::from(it).into())
 }
 
-/// Converts the decoded path of a `file:` URL, such as `/C:/data`, to an absolute path.
-pub fn from_url_path(path: &str) -> PathBuf {
-    if !cfg!(windows) {
-        return path.into();
-    }
-    let path = path.strip_prefix('/').filter(|rest| has_drive(rest)).unwrap_or(path);
-    std::path::absolute(path).unwrap_or_else(|_| path.into())
+/// Converts the path of a `file:` URL to a path of this system: `/C:/data` is `C:/data` on Windows.
+pub fn from_url_path(path: &str) -> &str {
+    if cfg!(windows) { without_slashes_before_drive(path) } else { path }
 }
 
 /// The inverse of [`from_url_path`]. Returns `None` for a network path, whose URL would need a host.
@@ -56,7 +52,12 @@ pub fn is_device_name(name: &str) -> bool {
     )
 }
 
-fn has_drive(path: &str) -> bool {
+fn without_slashes_before_drive(path: &str) -> &str {
+    let trimmed = path.trim_start_matches('/');
+    if has_drive(trimmed) { trimmed } else { path }
+}
+
+pub(crate) fn has_drive(path: &str) -> bool {
     matches!(path.as_bytes(), [letter, b':', ..] if letter.is_ascii_alphabetic())
 }
 
@@ -126,6 +127,16 @@ mod tests {
         let path = std::env::temp_dir().join("a b");
         let url = to_url_path(&verbatim(&path)).unwrap();
         assert!(url.starts_with('/') && url.ends_with("/a b"), "{url}");
-        assert_eq!(from_url_path(&url), path);
+        assert_eq!(Path::new(from_url_path(&url)), path);
+    }
+
+    #[test]
+    fn a_url_path_loses_only_the_slashes_before_a_drive() {
+        for path in ["C:/a", "/C:/a", "///C:/a"] {
+            assert_eq!(without_slashes_before_drive(path), "C:/a");
+        }
+        for path in ["", "/a/b", "//host/share", "/ab:c", "/1:"] {
+            assert_eq!(without_slashes_before_drive(path), path);
+        }
     }
 }

@@ -49,7 +49,7 @@ pub fn modules(keys: &Keys) -> Result<Vec<Module>> {
             // A second `=` in the system property tells Java to read only this file.
             let path = keys.java.get(FILE_OPTION).ok_or_else(|| missing("not set"))?.trim_start_matches('=');
             let place = format!("The JAAS file {path}");
-            let bytes = crate::read_file(path.strip_prefix("file:").map_or(path, ottla_os::locations::of_url_path));
+            let bytes = crate::read_file(path.strip_prefix("file:").map_or(path, ottla_os::path::from_url_path));
             let bytes = bytes.map_err(|error| ConfigError(format!("{place} cannot be read: {error}")))?;
             if bytes.starts_with(&[0xff, 0xfe]) {
                 return Err(ConfigError(format!("{place} is UTF-16: save it as UTF-8")));

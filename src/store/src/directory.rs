@@ -4,6 +4,7 @@
 //! mounted.
 
 use ottla_base::config::ConfigError;
+use ottla_os::file::{open_file_or_dir, remove, sync_all};
 use ottla_os::path::{from_url_path, to_url_path, verbatim};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -21,12 +22,18 @@ pub(crate) fn key_prefix(root: &Path) -> Result<String, ConfigError> {
 }
 
 pub(crate) fn file_of(key: &object_store::path::Path) -> PathBuf {
-    from_url_path(&format!("/{key}"))
+    from_url_path(&format!("/{key}")).into()
 }
 
 /// Creates the folders of `file`. On Windows, `object_store` cannot create the folder of a topic such as `aux.events`.
 pub(crate) fn create_folders(file: &Path) -> io::Result<()> {
     file.parent().map_or(Ok(()), |folder| std::fs::create_dir_all(verbatim(folder)))
+}
+
+/// Syncs the folders of `file` up to `root`, which `object_store` does only on Unix.
+pub(crate) fn sync_folders(root: &Path, file: &Path) -> io::Result<()> {
+    let mut folders = file.ancestors().skip(1).take_while(|folder| folder.starts_with(root));
+    folders.try_for_each(|folder| sync_all(&open_file_or_dir(&verbatim(folder))?))
 }
 
 /// Finishes the deletion of a segment's `objects`: removes the temporary files of interrupted uploads, and the folders
@@ -39,7 +46,7 @@ pub(crate) fn finish_deletion(root: &Path, objects: &[PathBuf]) -> io::Result<()
     }
     for path in objects.iter().map(|path| path.display()) {
         // `object_store` writes to the first of these names that is free.
-        (1..).take_while(|number| std::fs::remove_file(format!("{path}#{number}")).is_ok()).for_each(drop);
+        (1..).take_while(|number| remove(format!("{path}#{number}")).is_ok()).for_each(drop);
     }
     // Create the placeholder first, because a crash or another broker's deletion may follow at any moment. If that
     // fails, as on a full disk, keep the empty directories.

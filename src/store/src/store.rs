@@ -22,6 +22,7 @@ use object_store::{
     Attribute, Attributes, GetOptions, GetResult, GetResultPayload, ObjectStore, ObjectStoreExt, PutPayload,
 };
 use ottla_base::config::{BrokerConfig, ConfigError, keys};
+use ottla_os::file::OPENS_DIRECTORIES;
 use ottla_os::path::RESERVES_NAMES;
 use ottla_record::batch::{BatchHeader, COMPRESSION_CODEC_MASK, RECORD_BATCH_OVERHEAD};
 use ottla_security::http::Client;
@@ -148,6 +149,11 @@ impl Store {
         let sizes = [(LOG, log_size), (INDEXES, end), (MANIFEST, manifest.len() as u64)];
         self.put(&self.names.of(segment, INDEXES)?, parts.into_iter().cloned().collect(), CallKind::Upload).await?;
         self.put(&self.names.of(segment, MANIFEST)?, manifest.into(), CallKind::Upload).await?;
+        if !OPENS_DIRECTORIES && let Some(root) = self.directory.clone() {
+            let file = directory::file_of(&self.names.of(segment, LOG)?);
+            let sync = tokio::task::spawn_blocking(move || directory::sync_folders(&root, &file));
+            self.with_timeout(async { Ok(sync.await?) }).await??;
+        }
         for (suffix, size) in sizes {
             let path = self.names.of(segment, suffix)?;
             let shown = self.timeouts.watch(CallKind::Upload, self.objects.head(&path)).await?.size;

@@ -19,7 +19,7 @@ const FULL_BELOW_BYTES: u64 = 1 << 20;
 /// Frees the entire reserve before startup writes anything.
 pub(super) fn release(metadata_dir: &Path) {
     // The file does not exist at the first startup.
-    let _ = std::fs::remove_file(metadata_dir.join(FILE_NAME));
+    let _ = ottla_os::file::remove(metadata_dir.join(FILE_NAME));
 }
 
 #[derive(Debug)]

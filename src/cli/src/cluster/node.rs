@@ -56,7 +56,7 @@ impl Node {
     }
 
     pub fn start(&mut self) -> io::Result<()> {
-        let _ = ottla_os::file::remove(&self.ready_file());
+        let _ = ottla_os::file::remove(self.ready_file());
         let log = std::fs::OpenOptions::new().create(true).append(true).open(log_of(&self.dir))?;
         let mut command = Command::new(std::env::current_exe()?);
         for name in per_node_variables() {
@@ -89,7 +89,7 @@ impl Node {
 
     /// Deletes the saved baseline settings, so that a test reset restores those of this run and not of an earlier one.
     pub fn remove_baseline_settings(&self) {
-        let _ = ottla_os::file::remove(&self.dir.join("data").join(FIRST_SETTINGS_FILE));
+        let _ = ottla_os::file::remove(self.dir.join("data").join(FIRST_SETTINGS_FILE));
     }
 
     pub fn runs(&mut self) -> bool {

@@ -9,7 +9,7 @@ use super::name::Principal;
 use crate::jaas::{self, Module};
 use crate::{Keys, Result};
 use ottla_base::config::ConfigError;
-use ottla_os::locations::of_url_path;
+use ottla_os::path::from_url_path;
 use std::path::Path;
 
 const SERVICE_KEY: &str = "sasl.kerberos.service.name";
@@ -108,7 +108,7 @@ fn keytab(module: &Module, config: &Config, keys: &Keys) -> String {
     let defaults = || config.default_keytab_name().into_iter().flat_map(str::split_whitespace).map(without_type);
     let named = module.get("keyTab").map(without_type);
     match named.or_else(|| defaults().find(|path| Path::new(path).exists())).or_else(|| defaults().next_back()) {
-        Some(path) => of_url_path(path).to_owned(),
+        Some(path) => from_url_path(path).to_owned(),
         None => format!("{}/krb5.keytab", keys.java.property("user.home").as_deref().unwrap_or(".")),
     }
 }
@@ -138,7 +138,7 @@ fn translated(ibm: &Module) -> Module {
         ("useCcache", "useDefaultCcache", "useTicketCache", "ticketCache"),
     ] {
         if let Some(url) = ibm.get(own) {
-            set(path, url.strip_prefix("file://").map_or(url, of_url_path));
+            set(path, url.strip_prefix("file://").map_or(url, from_url_path));
         }
         if ibm.get(own).is_some() || is_set(ibm, default) {
             set(flag, "true");

@@ -41,7 +41,7 @@ impl Url {
         let malformed = || keys.invalid(key, "it is a URL of http, https or file");
         let (scheme, rest) = url.split_once(':').ok_or_else(malformed)?;
         if scheme.eq_ignore_ascii_case("file") {
-            let path = ottla_os::locations::of_url_path(rest.strip_prefix("//").unwrap_or(rest));
+            let path = ottla_os::path::from_url_path(rest.strip_prefix("//").unwrap_or(rest));
             return Ok(Url::File(path.to_owned()));
         }
         let url = http::Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"));

@@ -83,7 +83,18 @@ impl Log {
 
 /// Returns the topic id in a partition's directory; `None` when there is none that can be read.
 pub fn read_topic_id(storage: &dyn Storage, dir: &Path) -> Option<Uuid> {
-    parse_partition_metadata(&storage.read(&dir.join(PARTITION_METADATA)).ok()?)
+    try_read_topic_id(storage, dir).ok().flatten()
+}
+
+/// As [`read_topic_id`], but fails if the file exists and a later attempt may read it. Use this before a directory is
+/// renamed or removed because of its id.
+pub fn try_read_topic_id(storage: &dyn Storage, dir: &Path) -> Result<Option<Uuid>, StorageError> {
+    let path = dir.join(PARTITION_METADATA);
+    match storage.read(&path).map_err(|error| StorageError::new(&path, error)) {
+        Ok(bytes) => Ok(parse_partition_metadata(&bytes)),
+        Err(error) if error.passes() && storage.exists(&path) => Err(error),
+        Err(_) => Ok(None),
+    }
 }
 
 /// Returns the topic id of a `partition.metadata`; `None` when it is malformed.
@@ -96,4 +107,20 @@ pub fn parse_partition_metadata(bytes: &[u8]) -> Option<Uuid> {
     }
     let id = lines.next()?.split_once(':').filter(|(key, _)| key.trim() == "topic_id")?.1;
     uuid_from_text(id.trim()).filter(|id| !id.is_nil())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_that_cannot_be_read_now_is_not_missing() {
+        let (disk, dir) = (ottla_base::storage::SimStorage::new(), Path::new("/t-0"));
+        disk.create_dir_all(dir).unwrap();
+        disk.write_atomically(&dir.join(PARTITION_METADATA), b"").unwrap();
+        assert_eq!(try_read_topic_id(&disk, dir).unwrap(), None);
+        disk.set_descriptors(Some(0));
+        assert!(try_read_topic_id(&disk, dir).unwrap_err().passes());
+        assert_eq!(try_read_topic_id(&disk, Path::new("/u-0")).unwrap(), None);
+    }
 }

@@ -14,6 +14,7 @@ use crate::timeouts::Timeouts;
 use object_store::local::LocalFileSystem;
 use object_store::{BackoffConfig, ObjectStore, RetryConfig};
 use ottla_base::config::{ConfigError, STORAGE_URL};
+use ottla_os::path::{from_url_path, ordinary, verbatim};
 use ottla_security::http::{Client, Proxies};
 use ottla_security::{JavaOptions, Keys};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -154,9 +155,10 @@ fn directory(settings: &Settings, path: &str) -> Result<PathBuf, ConfigError> {
         Some(_) => ConfigError(format!("{STORAGE_URL} is file://{path}: {why}")),
         None => settings.invalid("storage.root", why),
     };
-    let root = ottla_os::path::from_url_path(path);
+    // On Windows, the two conversions add the current drive to a path that has none.
+    let root = ordinary(&verbatim(std::path::Path::new(from_url_path(path)))).into_owned();
     match std::fs::canonicalize(&root) {
-        Ok(found) if found.is_dir() => Ok(ottla_os::path::ordinary(&found).into_owned()),
+        Ok(found) if found.is_dir() => Ok(ordinary(&found).into_owned()),
         Ok(_) => Err(rejection(&"that is no directory")),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound && settings.url.is_some() => Ok(root),
         Err(error) => Err(rejection(&error)),

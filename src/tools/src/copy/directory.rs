@@ -6,7 +6,7 @@
 
 use super::error::{CopyError, Result};
 use super::progress::note;
-use ottla_os::file::{create_private, create_private_dir, open_file_or_dir, rename, sync_all};
+use ottla_os::file::{create_private, create_private_dir, open_file_or_dir, remove, rename, sync_all};
 use ottla_os::path::is_device_name;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -95,7 +95,7 @@ impl Directory {
 
 impl Drop for Directory {
     fn drop(&mut self) {
-        let files = self.created_files.iter().rev().map(|path| (path, fs::remove_file(path)));
+        let files = self.created_files.iter().rev().map(|path| (path, remove(path)));
         for (path, removed) in files.chain(self.created_dirs.iter().rev().map(|path| (path, fs::remove_dir(path)))) {
             if let Some(cause) = removed.err().filter(|cause| cause.kind() != ErrorKind::NotFound) {
                 note(&format!("Cannot remove {} of the incomplete copy: {cause}. Delete it yourself.", path.display()));

@@ -3,7 +3,7 @@
 //! | operation | method |
 //! |---|---|
 //! | rename a directory | close its files, rename it, reopen them |
-//! | remove a file | rename it to a tombstone |
+//! | remove a file | rename it to a tombstone, which is deleted when its last handle is closed |
 //! | replace a file | close it, link it to a tombstone, rename over it, reopen the tombstone |
 //! | remove a directory | first rename its open files to tombstones in its parent |
 //!
@@ -15,7 +15,7 @@
 use super::Volume;
 use super::handles::{Affected, Handles};
 use super::tombstones::is_tombstone;
-use crate::storage::{DirEntry, File, OpenMode, Space, Storage, SyncMode};
+use crate::storage::{DirEntry, Failure, File, OpenMode, Space, Storage, SyncMode};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -99,6 +99,21 @@ impl Emulated {
         }
         Ok(!handles.is_empty())
     }
+
+    /// Removes a file that is not open here. It is renamed first, because a scanner may have it open. Older releases of
+    /// Windows would then keep its name, and deny access to it, until the scan ends.
+    fn remove_closed(&self, path: &Path) -> io::Result<()> {
+        if self.volume().describe(path).is_ok_and(|entry| !entry.is_dir) {
+            let tombstone = self.handles.tombstones.reserve(self.volume(), path);
+            let renamed = self.change(|| self.volume().rename(path, &tombstone));
+            self.handles.tombstones.discard(self.volume(), &tombstone);
+            // A full disk may have no room for the new name.
+            if !renamed.as_ref().is_err_and(|error| Failure::of(error) == Failure::Room) {
+                return renamed;
+            }
+        }
+        self.change(|| self.volume().remove_file(path))
+    }
 }
 
 impl Storage for Emulated {
@@ -131,8 +146,10 @@ impl Storage for Emulated {
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
+        // While the disk is full, checkpoints fail before their rename, so only this call frees the leftovers.
+        self.handles.tombstones.sweep(self.volume(), path.parent().unwrap_or(path));
         let _claim = self.handles.claims.exclusive(&[path]);
-        if self.remove_if_open(path, path)? { Ok(()) } else { self.change(|| self.volume().remove_file(path)) }
+        if self.remove_if_open(path, path)? { Ok(()) } else { self.remove_closed(path) }
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {

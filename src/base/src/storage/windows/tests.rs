@@ -193,6 +193,31 @@ fn a_scanned_tombstone_is_removed_later() {
 }
 
 #[test]
+fn a_removed_name_is_free_while_another_program_reads_the_file() {
+    let (strict, disk) = simulated();
+    let scanner = create(&*strict, "/d/f", "old");
+    disk.remove_file(path("/d/f")).unwrap();
+    assert!(!disk.exists(path("/d/f")));
+    assert_eq!(disk.open(path("/d/f"), OpenMode::Read).unwrap_err().kind(), ErrorKind::NotFound);
+    create(&disk, "/d/f", "new");
+    assert_eq!(content(&*scanner), b"old");
+    assert_eq!(names(&*strict, path("/d")), ["f"]);
+}
+
+#[test]
+fn a_removal_on_a_full_disk_succeeds_and_frees_leftovers() {
+    let machine = SimStorage::new();
+    let volume = machine.volume();
+    create(&*volume, "/d/ottla-open-7.deleted", "left by a crash");
+    create(&*volume, "/d/f", "");
+    let disk = Emulated::new(Arc::new(Strict::new(volume.clone())));
+    assert_eq!(names(&disk, path("/d")), ["f"]);
+    machine.fail_at(machine.ops(), ErrorKind::StorageFull);
+    disk.remove_file(path("/d/f")).unwrap();
+    assert_eq!(names(&*volume, path("/d")), [""; 0]);
+}
+
+#[test]
 fn a_claim_does_not_block_other_directories() {
     let claims = Claims::default();
     let held = claims.exclusive(&[path("/logs/t-1")]);

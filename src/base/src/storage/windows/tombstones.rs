@@ -1,8 +1,8 @@
 //! The names under which deleted and replaced files are kept until their last handle is closed.
 //!
 //! A crash leaves such files behind. Kafka deletes them in a partition's directory because of their suffix, and ignores
-//! them in a log directory. Here a listing notes them and a later rename removes them, so that a process that only
-//! reads changes nothing.
+//! them in a log directory. Here a listing notes them and a later rename or removal deletes them, so that a process
+//! that only reads changes nothing.
 
 use super::Volume;
 use parking_lot::Mutex;

@@ -94,8 +94,10 @@ impl ReplicaManager {
             return Some((directory, renamed));
         }
         let known = failed?.known;
-        if self.other_owner(topic, topic_id, index, &known).is_some() {
-            return None;
+        match self.other_owner(topic, topic_id, index, &known) {
+            Ok(None) => {}
+            Ok(Some(_)) => return None,
+            Err(error) => return Some((known.directory, Err(error.into()))),
         }
         let directory = known.directory;
         let delay_ms = u64::try_from(self.config.topic_settings.file_delete_delay_ms).unwrap_or(0);
@@ -132,9 +134,11 @@ impl ReplicaManager {
         let mut gone = ByDirectory::<BTreeSet<_>>::new();
         let found = std::mem::take(&mut *self.found.lock());
         for ((topic, partition), known) in found {
-            if !self.is_open_in_other_case(&topic, partition, known.directory)
-                && let Err(error) = self.rename_stray(&topic, partition, known.directory)
-            {
+            let renamed = match self.is_open_in_other_case(&topic, partition, known.directory) {
+                Ok(false) => self.rename_stray(&topic, partition, known.directory),
+                other => other.map(drop),
+            };
+            if let Err(error) = renamed {
                 tracing::error!(
                     "Cannot rename the stray replica {topic}-{partition}, which is not in the metadata of the cluster: \
                      {error}. It is not served, and the next startup tries again. Check the disk and its permissions."

@@ -5,8 +5,8 @@ use ottla_base::config::keys;
 use ottla_base::ids::Uuid;
 use ottla_metadata::changes::{Changes, LocalPartition, LocalReplicaChanges};
 use ottla_metadata::image::{ConfigResource, MetadataImage};
-use ottla_storage::log::LogError;
-use ottla_storage::log::topic_id::read_topic_id;
+use ottla_storage::log::topic_id::try_read_topic_id;
+use ottla_storage::log::{LogError, StorageError};
 use ottla_storage::log_dirs::names::log_dir_name;
 use ottla_storage::log_manager::{self, KnownLog};
 use std::collections::BTreeSet;
@@ -32,7 +32,7 @@ impl ReplicaManager {
                  remote.storage.enable=false,remote.log.delete.on.disable=true on the topic"
             )));
         }
-        let owner = self.other_owner(topic, change.topic_id, change.index, known);
+        let owner = self.other_owner(topic, change.topic_id, change.index, known)?;
         match owner.and_then(|id| image.topic_by_id(id)) {
             Some(owner) => Err(LogError::Refused(format!(
                 "the directory {} holds a log of the topic {}, as happens on a file system that ignores the case of names. Delete \
@@ -45,17 +45,31 @@ impl ReplicaManager {
     }
 
     /// Returns the id of another topic whose log occupies the path of a new log.
-    pub(super) fn other_owner(&self, topic: &str, topic_id: Uuid, index: i32, known: &KnownLog) -> Option<Uuid> {
-        let dir = known.is_new.then(|| self.directories.path(known.directory).join(log_dir_name(topic, index)))?;
-        read_topic_id(&*self.storage, &dir).filter(|id| *id != topic_id)
+    pub(super) fn other_owner(
+        &self,
+        topic: &str,
+        topic_id: Uuid,
+        index: i32,
+        known: &KnownLog,
+    ) -> Result<Option<Uuid>, StorageError> {
+        if !known.is_new {
+            return Ok(None);
+        }
+        let dir = self.directories.path(known.directory).join(log_dir_name(topic, index));
+        Ok(try_read_topic_id(&*self.storage, &dir)?.filter(|id| *id != topic_id))
     }
 
     /// Whether a name that was found at startup now leads to the open log of another topic, as it does on a file system
     /// that ignores the case of names.
-    pub(super) fn is_open_in_other_case(&self, topic: &str, index: i32, directory: usize) -> bool {
+    pub(super) fn is_open_in_other_case(
+        &self,
+        topic: &str,
+        index: i32,
+        directory: usize,
+    ) -> Result<bool, StorageError> {
         let dir = self.directories.path(directory).join(log_dir_name(topic, index));
-        let replica = read_topic_id(&*self.storage, &dir).and_then(|id| self.get(id, index));
-        replica.is_some_and(|replica| replica.topic.eq_ignore_ascii_case(topic))
+        let replica = try_read_topic_id(&*self.storage, &dir)?.and_then(|id| self.get(id, index));
+        Ok(replica.is_some_and(|replica| replica.topic.eq_ignore_ascii_case(topic)))
     }
 
     /// Returns the unopened logs that may be openable after `changes`: their topic's configuration has changed, or a
