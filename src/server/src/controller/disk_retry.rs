@@ -48,14 +48,9 @@ impl DiskRetry {
         self.is_disk_full.subscribe()
     }
 
-    /// Repeats `attempt` while it fails for lack of disk space.
-    fn retry_write<T>(&self, path: &Path, attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-        self.retry_while(|failure| failure == Failure::Room, path, attempt)
-    }
-
-    /// Repeats an `attempt` that first opens a file, while it fails for lack of disk space, descriptors or memory, or
-    /// because another program holds the file. On Windows, a rename opens the file too.
-    fn retry_open<T>(&self, path: &Path, attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    /// Repeats `attempt` while it fails for lack of disk space, descriptors or memory, or because another program holds
+    /// the file.
+    fn retry<T>(&self, path: &Path, attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         self.retry_while(Failure::passes, path, attempt)
     }
 
@@ -127,7 +122,7 @@ impl File for RetryingFile {
     }
 
     fn write_vectored_at(&self, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()> {
-        self.disk_retry.retry_write(&self.path, || self.file.write_vectored_at(parts, offset))
+        self.disk_retry.retry(&self.path, || self.file.write_vectored_at(parts, offset))
     }
 
     fn len(&self) -> io::Result<u64> {
@@ -135,7 +130,7 @@ impl File for RetryingFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.disk_retry.retry_write(&self.path, || self.file.set_len(len))
+        self.disk_retry.retry(&self.path, || self.file.set_len(len))
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -149,16 +144,16 @@ impl File for RetryingFile {
 
 impl Storage for RetryingStorage {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
-        let file = self.disk_retry.retry_open(path, || self.disk.open(path, mode))?;
+        let file = self.disk_retry.retry(path, || self.disk.open(path, mode))?;
         Ok(Arc::new(RetryingFile { file, path: path.into(), disk_retry: self.disk_retry.clone() }))
     }
 
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
-        self.disk_retry.retry_open(path, || self.disk.read_dir(path))
+        self.disk_retry.retry(path, || self.disk.read_dir(path))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.disk_retry.retry_write(path, || self.disk.create_dir_all(path))
+        self.disk_retry.retry(path, || self.disk.create_dir_all(path))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
@@ -166,11 +161,11 @@ impl Storage for RetryingStorage {
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.disk_retry.retry_open(path, || self.disk.remove_dir_all(path))
+        self.disk_retry.retry(path, || self.disk.remove_dir_all(path))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.disk_retry.retry_open(to, || self.disk.rename(from, to))
+        self.disk_retry.retry(to, || self.disk.rename(from, to))
     }
 
     fn sync_all(&self, path: &Path) -> io::Result<()> {
@@ -186,7 +181,7 @@ impl Storage for RetryingStorage {
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        self.disk_retry.retry_open(path, || self.disk.read(path))
+        self.disk_retry.retry(path, || self.disk.read(path))
     }
 }
 
@@ -205,13 +200,11 @@ mod tests {
         let path = Path::new("/log");
         // ENOMEM, ENFILE, EMFILE, ENOSPC, EIO.
         let codes = [12, 23, 24, 28, 5];
-        let opened = codes.map(|code| disk_retry.retry_open(path, fails_once(code)).is_ok());
+        let opened = codes.map(|code| disk_retry.retry(path, fails_once(code)).is_ok());
         assert_eq!(opened, [true, true, true, true, false]);
-        let written = codes.map(|code| disk_retry.retry_write(path, fails_once(code)).is_ok());
-        assert_eq!(written, [false, false, false, true, false]);
         let synced = codes.map(|code| disk_retry.retry_sync(path, fails_once(code)).is_ok());
         assert_eq!(synced, [true, true, true, false, false]);
         disk_retry.disable();
-        assert!(disk_retry.retry_open(path, fails_once(24)).is_err(), "a node that stops waits for nothing");
+        assert!(disk_retry.retry(path, fails_once(24)).is_err(), "a node that stops waits for nothing");
     }
 }

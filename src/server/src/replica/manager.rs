@@ -3,7 +3,7 @@
 //! The jobs are in `manager/`: `roles` (leader or follower), `opening` and `refusals` (logs), `placement` (which
 //! directory), `future_logs` (moves), `deletion` (deleted topics, strays), `failures` (failed and full disks),
 //! `log_events`, `settings`, `retention`, `hung` (directories that do not respond), `checks` and `repair` (of lost
-//! offsets), `checkpointing`, `cleaned` (the cleaner's checkpoint).
+//! offsets), `checkpointing`, `cleaned` (the cleaner's checkpoint), `leftovers` (failed renames).
 //!
 //! Owner: the node. Only the `metadata` thread creates and deletes replicas and changes their roles. Any thread looks
 //! them up.
@@ -59,6 +59,7 @@ mod deletion;
 mod failures;
 mod future_logs;
 mod hung;
+mod leftovers;
 mod log_events;
 mod opening;
 mod placement;
@@ -105,6 +106,7 @@ pub struct ReplicaManager {
     settled: AtomicBool,
     /// See [`ReplicaManager::take_has_left_logs`].
     has_left_logs: AtomicBool,
+    leftovers: Mutex<leftovers::Leftovers>,
     pub(super) replicas: RwLock<LocalReplicas>,
     failed: RwLock<HashMap<Key, FailedLog>>,
     /// Wakes the retry of logs that failed for lack of memory or file descriptors.
@@ -191,6 +193,7 @@ impl ReplicaManager {
             recovery: Recovery::default(),
             settled: AtomicBool::new(false),
             has_left_logs: AtomicBool::new(false),
+            leftovers: Mutex::default(),
             replicas: RwLock::default(),
             failed: RwLock::default(),
             transient_failure: Notify::new(),

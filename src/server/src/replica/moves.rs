@@ -190,6 +190,7 @@ impl ReplicaManager {
         let storage = &self.storage;
         let dirs = self.directories();
         let name = (replica.topic.to_string(), replica.index);
+        self.check_no_leftover(&name.0, name.1)?;
         let source = dirs.index_of(replica.directory());
         let (live, gone) = {
             let mut rng = self.rng.lock();
@@ -211,6 +212,10 @@ impl ReplicaManager {
         this.end.store(future.log().log_end_offset(), Ordering::Release);
         if !done? {
             return Ok(Step::Copied(0));
+        }
+        // `future` now holds the old log, which keeps its name if the rename has failed.
+        if future.log().dir().ends_with(&live) {
+            self.add_leftover(&name.0, name.1, source, DirKind::Delete);
         }
         *guard = Future::Ended;
         drop(guard);

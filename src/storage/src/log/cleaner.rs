@@ -34,7 +34,7 @@ pub use offset_map::{BYTES_PER_ENTRY, OffsetMap};
 use super::abort_check::{self, Correction};
 use super::deletion::{DeleteReason, Permit};
 use super::error::{Damage, ReadError, StorageError};
-use super::files::{DELETED_SUFFIX, LogFiles, SWAP_SUFFIX, lock};
+use super::files::{CLEANED_SUFFIX, DELETED_SUFFIX, LogFiles, SWAP_SUFFIX, lock};
 use super::flush::FlushRequest;
 use super::manifest::ListedSegment;
 use super::reader::{BatchReader, Next};
@@ -374,11 +374,13 @@ impl Log {
             if let Err(error) = segment.remove_files() {
                 tracing::error!(
                     "Cannot delete the temporary segment of an aborted compaction of {}: {error}. If it is a .swap \
-                     file, the log goes offline until a restart; otherwise it only takes disk space until then. Check \
-                     the disk and its permissions.",
+                     file, the log goes offline until it is reopened; otherwise it only takes disk space until the \
+                     next compaction. Check the disk and its permissions.",
                     self.label
                 );
-                self.health.is_offline |= segment.suffix() == SWAP_SUFFIX;
+                if segment.suffix() == SWAP_SUFFIX {
+                    self.health.on_partial_change(error.passes());
+                }
             }
             self.note_change(None);
         }
@@ -397,6 +399,7 @@ impl Log {
         &mut self,
         new: &Arc<Segment>,
         old: &[Arc<Segment>],
+        guard: &Guard,
         _: &Permit,
         now: Now,
     ) -> Result<(), CleanError> {
@@ -405,6 +408,8 @@ impl Log {
         let present = range.clone().and_then(|range| self.segments.get(range));
         let same = present.is_some_and(|found| found.iter().zip(old).all(|(a, b)| Arc::ptr_eq(a, b)));
         let (Some(range), true) = (range, same) else { return Err(CleanError::Aborted) };
+        // From here on the new segment may be the only copy, so no failure may remove it.
+        *lock(&guard.pending) = None;
         // The positions in the tail cache refer to the old files.
         self.tail.clear();
         Arc::make_mut(&mut self.segments).splice(range, [new.clone()]);
@@ -419,9 +424,8 @@ impl Log {
             Ok(())
         });
         let renamed = renamed.and_then(|()| self.list_replacing(None));
-        // After a partial replacement the state of the files is unknown. The next startup completes it.
-        self.health.is_offline |= renamed.is_err();
-        renamed?;
+        // After a partial replacement the state of the files is unknown. Reopening the log completes it.
+        renamed.inspect_err(|error| self.health.on_partial_change(error.passes()))?;
         self.note_change(None);
         let due_mono_ms = now.mono_ms.saturating_add(self.config.file_delete_delay_ms);
         self.effects.push(LogEffect::DeleteFiles { paths, due_mono_ms });
@@ -483,6 +487,7 @@ impl Cleaning {
                 request.run().map_err(|source| classify_sync_error(StorageError::Io { path: self.files.dir(), source }))
             }
             Stage::Map => {
+                self.files.remove_abandoned()?;
                 self.check_old_batches(pace)?;
                 self.build_map(pace)?;
                 let corrections = self.compare_aborts(pace)?;
@@ -531,8 +536,13 @@ impl Cleaning {
                 let offsets = new.read_next_offset()?..end.unwrap_or(last_base);
                 log.list_replacing(Some(ListedSegment { base_offset: new.base_offset, size: new.size(), offsets }))?;
                 if let Err(error) = new.rename_files(SWAP_SUFFIX) {
+                    *lock(&self.guard.pending) = None;
                     // The next startup would swap a leftover .swap file in, and replace newer data with it.
-                    log.health.is_offline |= new.remove_files().is_err();
+                    match new.remove_files() {
+                        Ok(()) => {}
+                        Err(StorageError::Io { path, .. }) if path.to_string_lossy().ends_with(CLEANED_SUFFIX) => {}
+                        Err(error) => log.health.on_partial_change(error.passes()),
+                    }
                     return Err(error.into());
                 }
                 Stage::Swap(new)
@@ -544,8 +554,7 @@ impl Cleaning {
                 let permit = log.permit(new.base_offset..end.unwrap_or(last_base), DeleteReason::Compaction);
                 let permit = permit.map_err(|error| CleanError::Uncleanable(error.to_string()))?;
                 log.compaction.purged_end = log.compaction.purged_end.max(self.purged_end);
-                log.replace_segments(&new, &old, &permit, now)?;
-                *lock(&self.guard.pending) = None;
+                log.replace_segments(&new, &old, &self.guard, &permit, now)?;
                 Stage::Placed(new)
             }
             Stage::Placed(new) => {
@@ -553,7 +562,7 @@ impl Cleaning {
                 if new.suffix() == SWAP_SUFFIX
                     && let Err(error) = new.rename_files("")
                 {
-                    log.health.is_offline = true;
+                    log.health.on_partial_change(error.passes());
                     return Err(error.into());
                 }
                 log.note_change(None);
@@ -799,7 +808,7 @@ impl Drop for Cleaning {
         {
             tracing::warn!(
                 "Cannot delete the temporary segment of an unfinished compaction of {}: {error}. It takes disk space \
-                 until the next startup cleans it up. Check the disk and its permissions.",
+                 until the next compaction or startup. Check the disk and its permissions.",
                 self.label
             );
         }

@@ -53,11 +53,20 @@ pub(crate) struct LogFiles {
     pub(super) cache: Arc<FileCache>,
     /// The deleted segments that readers may still have, by base offset. Each owns the `.deleted` names of its offset.
     pub(super) deleted: Mutex<BTreeMap<i64, Weak<dyn NameOwner>>>,
+    /// The base offset of a temporary segment whose files could not be removed.
+    abandoned: Mutex<Option<i64>>,
 }
 
 impl LogFiles {
     pub fn new(storage: Arc<dyn Storage>, dir: PathBuf, cache: Arc<FileCache>) -> LogFiles {
-        LogFiles { storage, dir: RwLock::new(dir), findings: Findings::default(), cache, deleted: Mutex::default() }
+        LogFiles {
+            storage,
+            dir: RwLock::new(dir),
+            findings: Findings::default(),
+            cache,
+            deleted: Mutex::default(),
+            abandoned: Mutex::default(),
+        }
     }
 
     pub fn dir(&self) -> PathBuf {
@@ -91,6 +100,28 @@ impl LogFiles {
 
     pub fn error(&self, name: &str, source: io::Error) -> StorageError {
         StorageError::new(self.path(name), source)
+    }
+
+    /// Removes all files of a segment that has not replaced others yet. A failed rename leaves a mix of both suffixes.
+    /// The `.cleaned` files are removed last, because startup drops `.swap` files only while one exists.
+    pub fn remove_temporary(&self, base_offset: i64) -> Result<(), StorageError> {
+        for suffix in [SWAP_SUFFIX, CLEANED_SUFFIX] {
+            for kind in [LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX] {
+                let path = self.path(&format!("{}{suffix}", file_name(base_offset, kind)));
+                if let Err(error) = remove_if_exists(self.storage.as_ref(), &path) {
+                    *lock(&self.abandoned) = Some(base_offset);
+                    return Err(StorageError::new(path, error));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Retries a failed [`Self::remove_temporary`]. Call it before any swap: a leftover `.cleaned` file makes startup
+    /// drop the `.swap` files above it, even if their old segments are already deleted.
+    pub fn remove_abandoned(&self) -> Result<(), StorageError> {
+        let abandoned = lock(&self.abandoned).take();
+        abandoned.map_or(Ok(()), |base_offset| self.remove_temporary(base_offset))
     }
 
     /// Replaces a small file without a sync; a later flush makes it durable. A crash of the machine may leave an empty

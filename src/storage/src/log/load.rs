@@ -68,6 +68,7 @@ impl Log {
             files,
             topic_id: None,
             segments: Arc::new(loaded.segments),
+            undeleted: Vec::new(),
             active: Active::default(),
             log_start_offset,
             copied_end: 0,

@@ -178,17 +178,17 @@ struct Active {
 #[derive(Debug, Default)]
 struct Health {
     is_offline: bool,
-    /// Whether the log went offline only because disk space, file descriptors or memory ran out.
+    /// Whether the log went offline only because of transient errors.
     may_reopen: bool,
     /// The broken invariant that took the log offline.
     violation: Option<Violation>,
 }
 
 impl Health {
-    /// Takes the log offline after a truncation or a repair has failed halfway.
-    fn on_partial_change(&mut self, error: &LogError) {
+    /// Takes the log offline after a truncation, a compaction or a repair has failed halfway.
+    fn on_partial_change(&mut self, is_transient: bool) {
+        self.may_reopen = is_transient && (self.may_reopen || !self.is_offline);
         self.is_offline = true;
-        self.may_reopen = error.passes();
     }
 }
 
@@ -200,6 +200,8 @@ pub struct Log {
     config: LogConfig,
     topic_id: Option<Uuid>,
     segments: Arc<Vec<Arc<Segment>>>,
+    /// Segments that have left the log, but whose files could not be renamed yet, in the order of their deletion.
+    undeleted: Vec<Arc<Segment>>,
     active: Active,
     log_start_offset: i64,
     /// The offset up to which the local records are also in remote storage.
@@ -440,7 +442,7 @@ impl Log {
         self.health.is_offline
     }
 
-    /// Whether the log is offline only because a truncation ran out of disk space or descriptors. What was written is
+    /// Whether the log is offline only because a transient error interrupted a change. What was written is
     /// not in doubt then, and this process may open the log again.
     pub fn may_reopen(&self) -> bool {
         self.health.is_offline && self.health.may_reopen

@@ -238,10 +238,9 @@ impl FutureLog {
             return Err(error.into());
         }
         if let Err(error) = current.rename_dir(gone) {
-            // The next startup retries the rename.
             tracing::error!(
                 "Cannot rename the old log of {} after its move to another log directory: {error}. The move is \
-                 complete, and the next startup removes the old log. Check the disk that it was on.",
+                 complete, and the old log is removed later. Check the disk that it was on.",
                 current.label
             );
         }

@@ -132,6 +132,7 @@ impl Log {
         if let Some((base_offset, last)) = replacement.new.list.last() {
             let permit =
                 self.permit(replacement.origin.first_offset..replacement.old_end, DeleteReason::Repair(&replacement))?;
+            self.files.remove_abandoned()?;
             self.close_clean(now)?;
             // Record these losses before the swap, because the new segments show no trace of corruption that the merge
             // has found.
@@ -151,7 +152,7 @@ impl Log {
                 return Err(LogError::Refused(format!("{}: the manifest cannot be written", self.label)));
             }
             if let Err(error) = self.swap_in(&replacement, &permit, now) {
-                self.health.on_partial_change(&error);
+                self.health.on_partial_change(error.passes());
                 return Err(error);
             }
         }

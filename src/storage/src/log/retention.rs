@@ -138,6 +138,9 @@ impl Log {
             // As in Kafka: segments that are being cleaned are not deleted meanwhile.
             return Ok(0);
         }
+        if !self.undeleted.is_empty() {
+            self.finish_deletions(now)?;
+        }
         let start = self.log_start_offset;
         let is_below_start = |_: &Segment, next: Option<i64>| Ok(next.is_some_and(|base| base <= start));
         let mut deleted = self.delete_while(DeleteReason::BelowStartOffset, now, is_below_start)?;
@@ -260,19 +263,30 @@ impl Log {
         _: &Permit,
         now: Now,
     ) -> Result<(), StorageError> {
+        self.undeleted.extend_from_slice(removed);
+        self.finish_deletions(now)
+    }
+
+    /// Renames the segments that have left the log. It stops at the first failure, and the next call continues there: a
+    /// skipped segment would return at the next startup, with a gap after it.
+    fn finish_deletions(&mut self, now: Now) -> Result<(), StorageError> {
         self.write_manifest()?;
         let mut paths = Vec::new();
-        for segment in removed {
+        let mut renamed = 0;
+        let result = self.undeleted.iter().try_for_each(|segment| -> Result<(), StorageError> {
             paths.extend(segment.rename_files(DELETED_SUFFIX)?);
+            renamed += 1;
             let marked = self.producers.mark_snapshot_deleted(&self.files, segment.base_offset);
             paths.extend(marked.map_err(|e| self.files.error("producer snapshot", e))?);
-        }
+            Ok(())
+        });
+        self.undeleted = self.undeleted.split_off(renamed);
         if !paths.is_empty() {
             self.note_change(None);
             let due_mono_ms = now.mono_ms.saturating_add(self.config.file_delete_delay_ms);
             self.effects.push(LogEffect::DeleteFiles { paths, due_mono_ms });
         }
-        Ok(())
+        result
     }
 }
 

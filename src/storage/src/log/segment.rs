@@ -9,8 +9,8 @@ use super::checked::Checked;
 use super::corruption::{header_at, intact_batch_at, may_be_marker, next_intact_batch, rename_aside};
 use super::error::{Damage, ReadError, StorageError};
 use super::files::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, DETACHED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, LogFiles, NameOwner, SWAP_SUFFIX,
-    TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name, lock, remove_if_exists, rename_if_exists,
+    CLEANED_SUFFIX, DELETED_SUFFIX, DETACHED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, LogFiles, NameOwner, TIME_INDEX_SUFFIX,
+    TXN_INDEX_SUFFIX, file_name, lock, remove_if_exists, rename_if_exists,
 };
 use super::index::{IndexFile, OffsetEntry, TimeEntry};
 use super::open_files::FileSlot;
@@ -155,11 +155,13 @@ impl Segment {
     /// Renames all files of the segment so that they end with `suffix`, and returns their new paths. Readers that open
     /// them later find them.
     pub fn rename_files(self: &Arc<Self>, suffix: &'static str) -> Result<Vec<PathBuf>, StorageError> {
+        let mut is_retry = false;
         if suffix == DELETED_SUFFIX {
             // An earlier segment with this base offset may still use the `.deleted` names, after a compaction or
             // truncation. Detach it, so that its readers do not open this segment's files.
             let earlier = lock(&self.files.deleted).insert(self.base_offset, Arc::<Segment>::downgrade(self));
-            if let Some(earlier) = earlier.and_then(|earlier| earlier.upgrade()) {
+            is_retry = earlier.as_ref().is_some_and(|earlier| std::ptr::addr_eq(earlier.as_ptr(), Arc::as_ptr(self)));
+            if let Some(earlier) = earlier.filter(|_| !is_retry).and_then(|earlier| earlier.upgrade()) {
                 earlier.detach();
             }
         }
@@ -172,7 +174,7 @@ impl Segment {
             let from = self.files.path(&format!("{name}{}", log.suffix));
             let to = self.files.path(&format!("{name}{suffix}"));
             let renamed = rename_if_exists(self.files.storage.as_ref(), &from, &to);
-            if renamed.map_err(|e| StorageError::new(&from, e))? {
+            if renamed.map_err(|e| StorageError::new(&from, e))? || (is_retry && self.files.storage.exists(&to)) {
                 paths.push(to);
             } else if kind == LOG_SUFFIX && suffix == DELETED_SUFFIX {
                 // If a file with the new name exists, it belongs to an earlier segment.
@@ -194,16 +196,9 @@ impl Segment {
         Ok(())
     }
 
-    /// Removes all files of a segment that has not replaced others yet. A failed [`Self::rename_files`] leaves a mix of
-    /// both suffixes. The `.cleaned` files are removed last, because startup drops `.swap` files only while one exists.
+    /// Removes all files of a segment that has not replaced others yet.
     pub fn remove_files(&self) -> Result<(), StorageError> {
-        for suffix in [SWAP_SUFFIX, CLEANED_SUFFIX] {
-            for kind in [LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX] {
-                let path = self.files.path(&format!("{}{suffix}", file_name(self.base_offset, kind)));
-                remove_if_exists(self.files.storage.as_ref(), &path).map_err(|e| StorageError::new(&path, e))?;
-            }
-        }
-        Ok(())
+        self.files.remove_temporary(self.base_offset)
     }
 
     /// Syncs all files of a segment that is no longer written to.

@@ -43,6 +43,7 @@ impl Log {
             return Ok(false);
         }
         let permit = self.permit(offset..self.log_end_offset, reason)?;
+        self.begin_truncation()?;
         self.note_corruption();
         let offset = self.end_without_loss(offset);
         tracing::info!("[UnifiedLog partition={}] Truncating to offset {offset}", self.label);
@@ -57,7 +58,7 @@ impl Log {
     /// As [`Log::truncate_to`], for committed records: the removed records are saved in `aside-*` files.
     pub fn truncate_keeping_aside(&mut self, offset: i64, now: Now) -> Result<bool, LogError> {
         self.check_online()?;
-        self.abort_cleaning();
+        self.begin_truncation()?;
         let kept = self.segments.partition_point(|s| s.base_offset <= offset);
         if let Some(segment) = kept.checked_sub(1).and_then(|index| self.segments.get(index)) {
             let size = segment.size();
@@ -82,16 +83,21 @@ impl Log {
         aside_bytes(&self.files) < self.size().max(ASIDE_BYTES_MIN)
     }
 
+    /// Aborts a compaction. Fails if its `.swap` file remains, which would bring truncated records back.
+    fn begin_truncation(&mut self) -> Result<(), StorageError> {
+        self.abort_cleaning();
+        self.check_online()
+    }
+
     /// Takes the log offline if a truncation has failed halfway, or has broken an invariant.
     fn finish_truncation(&mut self, result: &Result<(), LogError>) {
         if let Err(error) = result {
-            self.health.on_partial_change(error);
+            self.health.on_partial_change(error.passes());
         }
         self.check_after_change();
     }
 
     fn truncate_within(&mut self, offset: i64, permit: &Permit, now: Now) -> Result<(), LogError> {
-        self.abort_cleaning();
         self.generation += 1;
         self.copied_end = 0;
         self.durability.on_truncated(offset);
@@ -198,6 +204,7 @@ impl Log {
         check_offset(&self.label, offset)?;
         let reason = DeleteReason::Restart { offset: offset.max(log_start_offset.unwrap_or(0)) };
         let permit = self.permit(0..self.log_end_offset, reason)?;
+        self.begin_truncation()?;
         let result = self.restart_at(offset, log_start_offset, below, &permit, now);
         self.finish_truncation(&result);
         result
@@ -211,7 +218,6 @@ impl Log {
         permit: &Permit,
         now: Now,
     ) -> Result<(), LogError> {
-        self.abort_cleaning();
         self.generation += 1;
         self.copied_end = 0;
         self.tail.clear();

@@ -50,9 +50,13 @@ impl ReplicaManager {
                 Ok(to_remove) => renamed.push(to_remove),
                 Err(error) => {
                     self.has_left_logs.store(true, Ordering::Relaxed);
+                    if error.passes() {
+                        self.add_leftover(topic, *index, directory, kind);
+                    }
                     tracing::error!(
                         "Cannot rename the log directory of the removed replica {topic}-{index}: {error}. It is no \
-                         longer served, but keeps using disk space. Check the disk and its permissions."
+                         longer served, but keeps using disk space. This is retried if the cause is temporary; \
+                         otherwise check the disk and its permissions."
                     );
                 }
             }
@@ -64,8 +68,8 @@ impl ReplicaManager {
     }
 
     /// Takes a replica out of service and renames its directory to `*-delete` or `*-stray`, without a sync. Returns the
-    /// log directory, with the new path and the delay of its removal in ms. `None` if nothing is known of the
-    /// partition.
+    /// log directory, with the new path and the delay of its removal in ms. `None` if no directory is known to
+    /// belong to the partition.
     fn rename_deleted(
         &self,
         topic_id: Uuid,
@@ -97,7 +101,15 @@ impl ReplicaManager {
         match self.other_owner(topic, topic_id, index, &known) {
             Ok(None) => {}
             Ok(Some(_)) => return None,
-            Err(error) => return Some((known.directory, Err(error.into()))),
+            // This must not become a leftover, because the retry could remove the live log of another topic.
+            Err(error) => {
+                self.has_left_logs.store(true, Ordering::Relaxed);
+                tracing::warn!(
+                    "Cannot check which topic owns the directory of the removed replica {topic}-{index}: {error}. The \
+                     directory is kept. If it is unused, the next startup reports it as a stray."
+                );
+                return None;
+            }
         }
         let directory = known.directory;
         let delay_ms = u64::try_from(self.config.topic_settings.file_delete_delay_ms).unwrap_or(0);
@@ -135,7 +147,11 @@ impl ReplicaManager {
         let found = std::mem::take(&mut *self.found.lock());
         for ((topic, partition), known) in found {
             let renamed = match self.is_open_in_other_case(&topic, partition, known.directory) {
-                Ok(false) => self.rename_stray(&topic, partition, known.directory),
+                Ok(false) => self.rename_stray(&topic, partition, known.directory).inspect_err(|error| {
+                    if error.passes() {
+                        self.add_leftover(&topic, partition, known.directory, DirKind::Stray);
+                    }
+                }),
                 other => other.map(drop),
             };
             if let Err(error) = renamed {

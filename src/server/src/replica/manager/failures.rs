@@ -118,10 +118,10 @@ impl ReplicaManager {
         }
     }
 
-    /// Waits for a transient failure: a full directory, or a log that could not be opened for now.
+    /// Waits for a transient failure: a full directory, or a log that could not be opened or renamed for now.
     pub async fn wait_for_transient_failure(&self) {
         let mut changes = self.directories.subscribe();
-        while !self.directories.any_full() && !self.has_transient_failure() {
+        while !self.directories.any_full() && !self.has_transient_failure() && self.leftovers.lock().is_empty() {
             tokio::select! {
                 // The sender lives as long as the manager.
                 _ = changes.changed() => {}
@@ -135,8 +135,10 @@ impl ReplicaManager {
         self.failed.read().values().any(|failed| failed.lacked)
     }
 
-    /// Checks whether full directories have free space again. True if logs that could not be opened should be retried.
+    /// Retries failed renames, and checks whether full directories have free space again. True if logs that could not
+    /// be opened should be retried.
     pub fn probe_directories(&self) -> bool {
+        self.retry_leftovers();
         let has_space = self.directories.probe(&*self.storage);
         if has_space {
             // Retry the writes that failed.

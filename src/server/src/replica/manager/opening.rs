@@ -58,7 +58,8 @@ impl ReplicaManager {
                 if is_news {
                     tracing::error!(
                         "Cannot open the log of {}-{}: {error}. The replica is offline. This is retried if disk space, \
-                         memory or file descriptors ran out; otherwise fix the cause, and restart the node.",
+                         memory or file descriptors ran out, or a file is in use; otherwise fix the cause, and \
+                         restart the node.",
                         change.topic,
                         change.index
                     );
@@ -181,6 +182,9 @@ impl ReplicaManager {
 
     fn open(&self, change: &LocalPartition, known: &KnownLog, config: LogConfig) -> Result<Log, LogError> {
         let name = (change.topic.to_string(), change.index);
+        if known.is_new {
+            self.check_no_leftover(&change.topic, change.index)?;
+        }
         self.logs([known.directory]).prepare(&*self.storage, known, &name)?;
         if known.was_missing {
             self.note_recreated([name.clone()])?;

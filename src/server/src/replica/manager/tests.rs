@@ -938,3 +938,38 @@ fn the_log_of_a_topic_that_is_merely_missing_in_the_metadata_is_kept() {
     assert_eq!(end_of(&node.lead(8, 0).unwrap()), 0);
     assert!(disk.exists(&segment));
 }
+
+#[test]
+fn a_deletion_whose_rename_fails_is_completed_before_the_name_is_reused() {
+    for directory in [1, 2] {
+        let disk = disk();
+        let node = start(&disk, &[]);
+        node.append(&node.lead(7, 0).unwrap()).unwrap();
+        disk.fail_at(disk.ops(), ErrorKind::Interrupted);
+        node.delete(7);
+        assert_eq!(names(&disk, "/a"), ["t-0"]);
+        assert!(node.lead_in(8, 0, directory).is_none());
+        assert!(node.manager.probe_directories(), "the new log is due for a retry");
+        assert!(matches!(&names(&disk, "/a")[..], [name] if name.ends_with("-delete")));
+        let replica = node.lead_in(8, 0, directory).unwrap();
+        assert_eq!(end_of(&replica), 0);
+        node.manager.probe_directories();
+        assert!(disk.exists(&node.manager.path_of(&replica)));
+    }
+}
+
+#[test]
+fn a_deletion_spares_a_directory_whose_owner_cannot_be_read() {
+    let disk = disk();
+    let node = start(&disk, &[]);
+    node.append(&node.lead(7, 0).unwrap()).unwrap();
+    // Two topics share a path, as they do on a file system that ignores case.
+    let known = KnownLog { is_new: true, ..KnownLog::default() };
+    let failed = FailedLog { topic: "t".into(), known, was_open: false, lacked: false };
+    node.manager.failed.write().insert((id_of(8), 0), failed);
+    disk.set_descriptors(Some(0));
+    node.delete(8);
+    disk.set_descriptors(None);
+    node.manager.probe_directories();
+    assert_eq!(names(&disk, "/a"), ["t-0"]);
+}

@@ -665,3 +665,64 @@ fn messages_of_old_formats_are_compacted_into_batches() {
     assert_eq!(rows(&mut log), expected);
     assert!(read_batches(&mut log).iter().all(|batch| BatchHeader::parse(batch).is_ok()));
 }
+
+/// Returns a synced log with several closed segments and 100 distinct keys.
+fn log_of_distinct_keys() -> (SimStorage, Log) {
+    let (disk, mut log) = new_log(&config());
+    for i in 0..100u64 {
+        put(&mut log, &format!("key {i}"), Some("v"), i);
+    }
+    log.roll(None, now(100)).unwrap();
+    log.close_clean(now(100)).unwrap();
+    (disk, log)
+}
+
+#[test]
+fn a_cleaning_that_fails_at_any_operation_loses_nothing() {
+    for kind in [std::io::ErrorKind::ResourceBusy, std::io::ErrorKind::Other] {
+        for op in 0.. {
+            let (disk, mut log) = log_of_distinct_keys();
+            let before = rows(&mut log);
+            let failing = disk.ops() + op;
+            disk.fail_at(failing, kind);
+            let _ = clean(&mut log, None, 200);
+            if disk.ops() < failing {
+                break;
+            }
+            disk.calm();
+            assert_eq!(log.may_reopen(), log.is_offline() && kind == std::io::ErrorKind::ResourceBusy);
+            drop(log);
+            assert_eq!(rows(&mut open(&disk, &config(), Some(100), 300)), before, "{kind} at {op}");
+        }
+    }
+}
+
+#[test]
+fn a_cleaning_first_removes_an_abandoned_segment() {
+    let (disk, mut log) = log_of_distinct_keys();
+    let path = log.files.path(&Segment::create_cleaned(log.files.clone(), 1).unwrap().log_name());
+    (disk.ops()..disk.ops() + 9).for_each(|op| disk.fail_at(op, std::io::ErrorKind::Interrupted));
+    assert!(log.files.remove_temporary(1).is_err() && disk.exists(&path));
+    disk.calm();
+    clean(&mut log, None, 200).unwrap();
+    assert!(!disk.exists(&path));
+}
+
+#[test]
+fn retention_completes_a_deletion_that_failed_halfway() {
+    for op in 0..30 {
+        let (disk, mut log) = log_of_distinct_keys();
+        log.increment_log_start_offset(100).unwrap();
+        disk.fail_at(disk.ops() + op, std::io::ErrorKind::Interrupted);
+        let _ = log.delete_old_segments(now(200));
+        disk.calm();
+        log.delete_old_segments(now(300)).unwrap();
+        for effect in log.take_effects() {
+            if let LogEffect::DeleteFiles { paths, .. } = effect {
+                paths.iter().for_each(|path| disk.remove_file(path).unwrap());
+            }
+        }
+        let left = disk.read_dir(Path::new(DIR)).unwrap();
+        assert_eq!(left.iter().filter(|entry| entry.name.contains(".log")).count(), 1, "{op}: {left:?}");
+    }
+}
