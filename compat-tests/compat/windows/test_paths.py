@@ -60,8 +60,10 @@ def test_special_topic_names(stage: Stage) -> None:
 def test_topics_that_differ_in_case_do_not_share_files(stage: Stage) -> None:
     broker = stage.broker()
     broker.client().round_trip("orders")
-    output = stage.ottla("kafka-topics", "--bootstrap-server", broker.bootstrap, "--create", "--topic=Orders", code=1)
-    assert "orders" in output
+    topics = ["kafka-topics", "--bootstrap-server", broker.bootstrap, "--topic=Orders"]
+    stage.ottla(*topics, "--create")
+    TIMEOUT.until("the conflict is logged", lambda: "holds a log of the topic orders" in broker.output())
+    stage.ottla(*topics, "--delete")
     assert broker.client().read("orders") == ["first", "second"]
     broker.stop()
 

@@ -10,7 +10,7 @@ use crate::path::verbatim;
 use crate::system::file as system;
 #[cfg(unix)]
 pub(crate) use crate::system::file::try_record_lock;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,8 @@ use thiserror::Error;
 /// Name of the lock file.
 pub const LOCK_FILE: &str = ".lock";
 
-static HELD: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+/// The locked directories and their lock files. A file is `None` after [`close_within`].
+static HELD: Mutex<BTreeMap<PathBuf, Option<fs::File>>> = Mutex::new(BTreeMap::new());
 
 /// Why a directory was not locked.
 #[derive(Debug, Error)]
@@ -43,8 +44,6 @@ pub enum LockError {
 #[derive(Debug)]
 pub struct DirLock {
     key: PathBuf,
-    /// The lock file. It is `None` only during `drop`.
-    file: Option<fs::File>,
 }
 
 impl DirLock {
@@ -54,7 +53,7 @@ impl DirLock {
         let held = || LockError::Held { dir: dir.into() };
         let key = verbatim(dir).canonicalize().map_err(error)?;
         let mut all = HELD.lock().unwrap_or_else(PoisonError::into_inner);
-        if all.contains(&key) {
+        if all.contains_key(&key) {
             return Err(held());
         }
         let path = dir.join(LOCK_FILE);
@@ -65,21 +64,28 @@ impl DirLock {
             Err(fs::TryLockError::WouldBlock) => return Err(held()),
             Err(fs::TryLockError::Error(source)) => return Err(error(source)),
         }
-        all.insert(key.clone());
-        Ok(DirLock { key, file: Some(file) })
+        all.insert(key.clone(), Some(file));
+        Ok(DirLock { key })
     }
 }
 
 impl Drop for DirLock {
     fn drop(&mut self) {
-        // Close the file before leaving the list. Closing it later would release the record lock of the next holder in
+        // Close the file while the list is locked. Closing it later would release the record lock of the next holder in
         // this process.
-        if let Some(file) = self.file.take() {
+        let mut all = HELD.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(file) = all.remove(&self.key).flatten() {
             // Unlock explicitly, because a forked child shares the flock until it calls `exec`.
             let _ = file.unlock();
         }
-        HELD.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.key);
     }
+}
+
+/// Closes the lock files at or below `dir`, which is about to be removed. On Windows an open file can prevent that.
+pub fn close_within(dir: &Path) {
+    let Ok(root) = verbatim(dir).canonicalize() else { return };
+    let mut all = HELD.lock().unwrap_or_else(PoisonError::into_inner);
+    all.iter_mut().filter(|(key, _)| key.starts_with(&root)).for_each(|(_, file)| *file = None);
 }
 
 #[cfg(test)]
@@ -100,7 +106,7 @@ mod tests {
     fn a_directory_is_free_although_a_child_still_has_its_file() {
         let dir = tempfile::tempdir().unwrap();
         let lock = DirLock::acquire(dir.path()).unwrap();
-        let _of_child = lock.file.as_ref().unwrap().try_clone().unwrap();
+        let _of_child = HELD.lock().unwrap()[&lock.key].as_ref().unwrap().try_clone().unwrap();
         drop(lock);
         DirLock::acquire(dir.path()).unwrap();
     }

@@ -10,6 +10,16 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+/// There is one for the process, because a rename must find the files that any `DiskStorage` has opened.
+static DURABLE: LazyLock<Emulated> = LazyLock::new(|| {
+    let volume = Arc::new(SystemVolume { sync: SyncMode::Durable });
+    Emulated::new(if windows::is_under_test() { Arc::new(Strict::new(volume)) } else { volume })
+});
+
+fn is_emulated() -> bool {
+    !os::RENAMES_OPEN_FILES || windows::is_under_test()
+}
+
 /// The machine's file system.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskStorage {
@@ -22,19 +32,21 @@ impl DiskStorage {
         DiskStorage { sync }
     }
 
+    /// Closes this process's files below `dir`, if they could prevent its removal. Their handles fail from then on.
+    pub fn close_within(dir: &Path) {
+        if is_emulated() {
+            DURABLE.close_within(&verbatim(dir));
+            ottla_os::lock::close_within(dir);
+        }
+    }
+
     fn backend(&self) -> &'static dyn Storage {
-        /// There is one for the process, because a rename must find the files that any `DiskStorage` has opened.
-        static DURABLE: LazyLock<Emulated> = LazyLock::new(|| {
-            let volume = Arc::new(SystemVolume { sync: SyncMode::Durable });
-            Emulated::new(if windows::is_under_test() { Arc::new(Strict::new(volume)) } else { volume })
-        });
         static EPHEMERAL: LazyLock<Emulated> = LazyLock::new(|| DURABLE.ephemeral());
-        let is_native = os::RENAMES_OPEN_FILES && !windows::is_under_test();
         match self.sync {
-            SyncMode::Durable if is_native => &SystemVolume { sync: SyncMode::Durable },
-            SyncMode::Ephemeral if is_native => &SystemVolume { sync: SyncMode::Ephemeral },
-            SyncMode::Durable => &*DURABLE,
-            SyncMode::Ephemeral => &*EPHEMERAL,
+            SyncMode::Durable if is_emulated() => &*DURABLE,
+            SyncMode::Ephemeral if is_emulated() => &*EPHEMERAL,
+            SyncMode::Durable => &SystemVolume { sync: SyncMode::Durable },
+            SyncMode::Ephemeral => &SystemVolume { sync: SyncMode::Ephemeral },
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use ottla_base::ids::{random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
+use ottla_base::storage::DiskStorage;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -22,6 +23,7 @@ pub fn remove(dir: &Path) {
         if std::fs::remove_dir_all(dir).is_ok() || !dir.is_dir() {
             return;
         }
+        DiskStorage::close_within(dir);
         std::thread::sleep(REMOVE_BACKOFF);
     }
 }

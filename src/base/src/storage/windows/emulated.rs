@@ -36,6 +36,14 @@ impl Emulated {
         Emulated { handles: self.handles.clone(), sync: SyncMode::Ephemeral }
     }
 
+    /// Closes the files at or below `dir` permanently.
+    pub fn close_within(&self, dir: &Path) {
+        let _claim = self.handles.claims.exclusive(&[dir]);
+        let open = self.handles.within(dir);
+        open.iter().for_each(Affected::close);
+        self.handles.forget(&open);
+    }
+
     fn volume(&self) -> &dyn Volume {
         &*self.handles.volume
     }
