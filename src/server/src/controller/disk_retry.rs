@@ -75,8 +75,8 @@ impl DiskRetry {
                         error!(
                             target: "kafka.server.ControllerServer",
                             "Cannot write the metadata log at {}: {error}. This node keeps retrying, and cannot make \
-                             or receive metadata changes meanwhile. Free disk space on that volume, or raise `ulimit \
-                             -n` if too many files are open.",
+                             or receive metadata changes meanwhile. Free disk space on that volume, raise `ulimit -n` \
+                             if too many files are open, or close the program that holds the file.",
                             path.display()
                         );
                     }

@@ -140,6 +140,8 @@ impl Log {
         }
         if !self.undeleted.is_empty() {
             self.finish_deletions(now)?;
+            // The failed deletion did not reach the sync that it needs for unflushed segments.
+            self.files.storage.sync_dir(&self.files.dir()).map_err(|error| self.files.error("", error))?;
         }
         let start = self.log_start_offset;
         let is_below_start = |_: &Segment, next: Option<i64>| Ok(next.is_some_and(|base| base <= start));
