@@ -32,7 +32,7 @@ final class Binary implements AutoCloseable {
                 throw new IllegalStateException("this jar has no ottla for " + platform + ", and OTTLA_BIN names none");
             }
             if (Windows.IS_CURRENT) {
-                path = Windows.extract(packed);
+                path = Windows.extract(Binary.class.getResource(platform + "/" + name));
                 return;
             }
             var ownerOnly = PosixFilePermissions.fromString("rwx------");

@@ -3,13 +3,15 @@ package ottla.junit;
 import java.io.FileInputStream;
 import java.io.IOException;
 import java.io.InputStream;
+import java.io.OutputStream;
 import java.math.BigInteger;
+import java.net.URL;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
+import java.security.DigestInputStream;
 import java.security.MessageDigest;
 import java.security.NoSuchAlgorithmException;
-import java.util.Arrays;
 import java.util.Objects;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
@@ -30,13 +32,13 @@ final class Windows {
      * Returns a copy of the binary that all of the user's JVMs share. A running program cannot be deleted, so a copy for
      * each broker would outlast a killed JVM. The temporary directory is avoided, because other users may write to it.
      */
-    static synchronized Path extract(InputStream packed) throws IOException {
+    static synchronized Path extract(URL packed) throws IOException {
         if (extracted == null || !Files.exists(extracted)) {
-            byte[] content = packed.readAllBytes();
+            String digest = digest(packed.openStream());
             String home = Objects.requireNonNullElse(System.getenv("LOCALAPPDATA"), System.getProperty("user.home"));
-            Path file = Path.of(home, "ottla-junit", digest(content), "ottla.exe");
-            if (!hasContent(file, content)) {
-                write(file, content);
+            Path file = Path.of(home, "ottla-junit", digest, "ottla.exe");
+            if (!hasDigest(file, digest)) {
+                write(file, packed, digest);
             }
             extracted = file;
         }
@@ -86,11 +88,13 @@ final class Windows {
     }
 
     /** The move fails if another JVM already runs its copy, or while a virus scanner reads the new file. */
-    private static void write(Path file, byte[] content) throws IOException {
+    private static void write(Path file, URL packed, String digest) throws IOException {
         Path partial = Files.createTempFile(Files.createDirectories(file.getParent()), "ottla", ".tmp");
         try {
-            Files.write(partial, content);
-            for (int attempt = 1; !hasContent(file, content); attempt++) {
+            try (InputStream content = packed.openStream(); OutputStream copy = Files.newOutputStream(partial)) {
+                content.transferTo(copy);
+            }
+            for (int attempt = 1; !hasDigest(file, digest); attempt++) {
                 try {
                     Files.move(partial, file, StandardCopyOption.ATOMIC_MOVE);
                     return;
@@ -107,17 +111,19 @@ final class Windows {
         }
     }
 
-    private static boolean hasContent(Path file, byte[] content) {
+    private static boolean hasDigest(Path file, String digest) {
         try {
-            return Arrays.equals(Files.readAllBytes(file), content);
+            return digest(Files.newInputStream(file)).equals(digest);
         } catch (IOException missingOrInUse) {
             return false;
         }
     }
 
-    private static String digest(byte[] content) {
-        try {
-            return new BigInteger(1, MessageDigest.getInstance("SHA-256").digest(content), 0, 8).toString(16);
+    /** Reads and closes the stream. The binary is never held in memory, because a test's heap may be small. */
+    private static String digest(InputStream content) throws IOException {
+        try (var reader = new DigestInputStream(content, MessageDigest.getInstance("SHA-256"))) {
+            reader.transferTo(OutputStream.nullOutputStream());
+            return new BigInteger(1, reader.getMessageDigest().digest(), 0, 16).toString(16);
         } catch (NoSuchAlgorithmException error) {
             throw new IllegalStateException(error);
         }
