@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
+from .. import holders
 from . import downloads
 from .client import TIMEOUT, Client
 from .wine import GUESTS, TEMP, Wine
@@ -168,6 +169,18 @@ class Stage:
     def wait_for_no_leftovers(self) -> None:
         self.wait_for_no_programs()
         TIMEOUT.until("%TEMP% is empty", lambda: not os.listdir(self.temp), lambda: list(self.temp.rglob("*"))[:10])
+
+
+def wait_until_down(addresses: str) -> None:
+    """Wine reports the end of a killed process before Linux has closed its sockets."""
+
+    def are_down() -> bool:
+        try:
+            return all(holders.is_down(address) for address in addresses.split(","))
+        except ConnectionResetError:
+            return False
+
+    TIMEOUT.until(f"nothing listens on {addresses}", are_down)
 
 
 def with_parent(*words: Word) -> list[Word]:

@@ -4,7 +4,7 @@ import signal
 
 from .. import holders
 from .client import Client, Load
-from .stage import SMALL_INTERNAL_TOPICS, TIMEOUT, Broker, Stage, overrides, with_parent
+from .stage import SMALL_INTERNAL_TOPICS, TIMEOUT, Broker, Stage, overrides, wait_until_down, with_parent
 
 
 def start_cluster(stage: Stage) -> Broker:
@@ -29,7 +29,7 @@ def test_records_survive_kill_pause_and_restart(stage: Stage) -> None:
         load.wait_for_progress()
         leader = leader_when_in_sync(client)
         stage.ottla("cluster", "kill", str(leader))
-        assert holders.is_down(addresses[leader])
+        wait_until_down(addresses[leader])
         load.wait_for_progress()
         stage.ottla("cluster", "restart", str(leader))
 
@@ -71,4 +71,4 @@ def test_no_node_outlives_a_killed_cluster(stage: Stage) -> None:
     stage.ottla("cluster", "pause", "2")
     cluster.tell("terminate")
     stage.wait_for_no_programs()
-    assert all(holders.is_down(address) for address in cluster.bootstrap.split(","))
+    wait_until_down(cluster.bootstrap)

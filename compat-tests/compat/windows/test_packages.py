@@ -9,7 +9,7 @@ from .. import cache, holders
 from . import builds, downloads
 from .builds import HOLDERS
 from .client import Client
-from .stage import Program, Stage, Word, with_parent
+from .stage import Program, Stage, Word, wait_until_down, with_parent
 
 AWKWARD = 'a "b" c\\ %PATH% &d\\'
 
@@ -35,7 +35,7 @@ def restarts_and_stops_cleanly(stage: Stage, *command: Word) -> None:
     client.round_trip("con.x")
     assert client.admin.describe_cluster().result().nodes[0].rack == AWKWARD
     ask(holder, "kill")
-    assert holders.is_down(bootstrap)
+    wait_until_down(bootstrap)
     for action in ("restart", "restart", "clear"):
         ask(holder, action)
     assert Client(bootstrap).read("con.x") == ["first", "second"]
@@ -58,6 +58,7 @@ def controls_a_cluster(stage: Stage, *command: Word) -> None:
     stage.variables["NODES"] = "3"
     holder, bootstrap = hold(stage, *command)
     ask(holder, "kill 2")
+    wait_until_down(bootstrap.split(",")[1])
     assert [holders.is_down(address) for address in bootstrap.split(",")] == [False, True, False]
     ask(holder, "restart 2")
     assert holders.answers(bootstrap.split(",")[1])
