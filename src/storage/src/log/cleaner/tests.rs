@@ -518,7 +518,7 @@ fn a_cleaning_that_is_aborted_while_it_writes_leaves_no_file() {
 }
 
 #[test]
-fn a_cleaned_segment_that_cannot_be_renamed_is_gone_or_the_log_is_offline() {
+fn a_failed_rename_leaves_no_swap_file_or_the_log_is_offline() {
     for renamed in 0..3 {
         for can_remove in [true, false] {
             let (disk, mut log, mut cleaning) = begun(2);
@@ -530,8 +530,14 @@ fn a_cleaned_segment_that_cannot_be_renamed_is_gone_or_the_log_is_offline() {
                 disk.fail_at(disk.ops() + renamed + 1, std::io::ErrorKind::Other);
             }
             assert!(matches!(cleaning.advance(&mut log, now(200)), Err(CleanError::Storage(_))));
-            assert_eq!(log.is_offline(), !can_remove);
             drop(cleaning);
+            let has_swap = unfinished(&disk).iter().any(|name| name.ends_with(".swap"));
+            assert_eq!(has_swap, !can_remove && renamed > 0);
+            assert_eq!(log.is_offline(), has_swap);
+            if !can_remove {
+                drop(log);
+                log = open(&disk, &config(), Some(50), 300);
+            }
             assert_eq!(unfinished(&disk), [""; 0], "{renamed}");
             assert_eq!(rows(&mut log).len(), 50);
         }
