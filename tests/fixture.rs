@@ -141,9 +141,14 @@ pub fn keep_default_waits(options: &mut Options) {
 
 /// Waits for a condition; fails after two minutes.
 pub fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
+    wait_for_ok(what, || condition().then_some(()).ok_or_else(String::new));
+}
+
+/// Like [`wait_for`], but a timeout also prints the last error of `check`.
+pub fn wait_for_ok(what: &str, mut check: impl FnMut() -> Result<(), String>) {
     let deadline = Instant::now() + Duration::from_secs(120);
-    while !condition() {
-        assert!(Instant::now() < deadline, "timed out waiting for: {what}");
+    while let Err(last) = check() {
+        assert!(Instant::now() < deadline, "timed out waiting for: {what}\n{last}");
         std::thread::sleep(Duration::from_millis(2));
     }
 }

@@ -279,10 +279,17 @@ fn fill_cluster(client: &mut Client) {
 fn check_cluster(brokers: &[Broker]) {
     let mut client = brokers[0].connect();
     assert_eq!(client.call(&DescribeClusterRequest::default(), 0).cluster_id.as_str(), CLUSTER_ID);
-    wait_for("all replicas in sync", || {
+    wait_for_ok("all replicas in sync", || {
         let metadata = client.call(&MetadataRequest::default().with_topics(None), 12);
         let topic = metadata.topics.iter().find(|t| t.name == Some(name("replicated"))).unwrap();
-        topic.partitions.iter().all(|p| p.isr_nodes.len() == 3 && p.leader_id.0 >= 0)
+        if topic.partitions.iter().all(|p| p.isr_nodes.len() == 3 && p.leader_id.0 >= 0) {
+            return Ok(());
+        }
+        let nodes = Vec::from_iter(brokers.iter().map(|it| (it.address, it.node().unwrap().node().metadata.applied())));
+        Err(format!(
+            "{:?}\n{:?}\nAddress and metadata offset of each node: {nodes:?}",
+            topic.partitions, metadata.brokers
+        ))
     });
     for index in 0..3 {
         let expected: Vec<_> = (0..10).map(|record| (record, format!("{index} {record}"))).collect();
@@ -436,7 +443,8 @@ fn a_cluster_whose_quorum_a_release_has_recovered_opens() {
 /// Starts the stopped and the killed cluster of this name, each twice.
 fn check_clusters(dir: &Path, name: &str) {
     for end in ["stopped", "killed"] {
-        for _ in 0..2 {
+        for round in 0..2 {
+            println!("Starting {name}-{end}, round {round}");
             let brokers = start_cluster(NODES.map(|id| dir.join(format!("{name}-{end}/{id}"))));
             check_cluster(&brokers);
             let stopping: Vec<_> = brokers.into_iter().map(|b| std::thread::spawn(move || b.stop())).collect();
