@@ -358,6 +358,22 @@ fn reconnects_to_a_leader_use_an_increasing_backoff() {
     assert!(begun.elapsed() >= Duration::from_millis(5 * 127));
 }
 
+#[test]
+fn a_follower_reconnects_when_the_address_of_its_leader_changes() {
+    let broker = leader();
+    let old = Follower::join(&broker);
+    let (topic_id, asked) = followed(&broker, &old, 1);
+    let new = Follower::join(&broker);
+    let port = new.listener.local_addr().unwrap().port();
+    let metadata = &broker.node().unwrap().node().metadata;
+    wait_for("the new address", || metadata.image().broker(2).unwrap().listeners["PLAINTEXT"].port == port);
+    // Another broker now has the old address. It keeps the connection open, and responds NOT_LEADER_OR_FOLLOWER.
+    let mut stale = asked.respond(topic_id, vec![fetch_response::PartitionData::default().with_error_code(6)]);
+    assert!(stale.is_closed(), "the follower still fetches from the old address");
+    let asked = Asked::next(Client::on(new.listener.accept().unwrap().0));
+    assert_eq!((asked.request.session_epoch, asked.named()), (0, vec![(0, 0)]));
+}
+
 /// Produces one record to each partition, and lets the follower confirm it.
 fn fill(client: &mut Client, follower: &mut Follower, topic: &str, partitions: i32) {
     for index in 0..partitions {

@@ -16,6 +16,7 @@ use crate::replica::Replica;
 use crate::replica::blocking::off_worker;
 use crate::time;
 use bytes::Bytes;
+use ottla_metadata::registration::Endpoint;
 use ottla_net::task::boxed;
 use ottla_replication::partition::{FetchPosition, Fetched, Follow};
 use std::collections::{BTreeMap, HashMap};
@@ -79,7 +80,7 @@ fn followers_by_leader(node: &Node) -> BTreeMap<i32, Vec<Arc<Replica>>> {
 }
 
 async fn round(node: Arc<Node>, leader: i32, link: Option<Link>, followers: &[Arc<Replica>]) -> io::Result<Link> {
-    let mut link = match link {
+    let mut link = match link.filter(Link::has_current_endpoint) {
         Some(link) => link,
         None => Link::open(node, leader).await?,
     };
@@ -94,6 +95,7 @@ async fn round(node: Arc<Node>, leader: i32, link: Option<Link>, followers: &[Ar
 struct Link {
     node: Arc<Node>,
     leader: i32,
+    endpoint: Endpoint,
     connection: Connection,
     rounds: u32,
 }
@@ -105,7 +107,11 @@ impl Link {
         let endpoint = endpoint.ok_or_else(|| io::Error::other("the leader has not told where it listens"))?;
         let client_id = format!("broker-{}-log-starts", node.id);
         let connection = node.security.brokers.open(&endpoint.host, endpoint.port, &client_id, TIMEOUT).await?;
-        Ok(Link { node, leader, connection, rounds: 0 })
+        Ok(Link { node, leader, endpoint: endpoint.clone(), connection, rounds: 0 })
+    }
+
+    fn has_current_endpoint(&self) -> bool {
+        self.node.metadata.has_endpoint(self.leader, &self.node.config.inter_broker_listener, &self.endpoint)
     }
 
     fn position(&self, replica: &Replica) -> Option<FetchPosition> {

@@ -4,6 +4,7 @@ use super::deleted_topics::DeletedTopics;
 use crate::time;
 use arc_swap::{ArcSwap, Guard};
 use ottla_metadata::image::MetadataImage;
+use ottla_metadata::registration::Endpoint;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
 use std::time::Duration;
@@ -46,6 +47,11 @@ impl MetadataCache {
     /// from the next one, so responses that name a new leader use it.
     pub fn latest(&self) -> Guard<Arc<MetadataImage>> {
         self.latest.load()
+    }
+
+    /// Whether `broker` still has `endpoint`. If not, a connection to that endpoint may have reached another broker.
+    pub fn has_endpoint(&self, broker: i32, listener: &str, endpoint: &Endpoint) -> bool {
+        self.latest().broker(broker).and_then(|broker| broker.listeners.get(listener)) == Some(endpoint)
     }
 
     /// Waits until the latest image is published, for at most `wait`.

@@ -9,6 +9,7 @@
 use super::{ControllerHandle, MetadataCache};
 use crate::client::connection::reach;
 use crate::time;
+use ottla_metadata::registration::BrokerRegistration;
 use ottla_metadata::requests::Request;
 use std::io;
 use std::time::Duration;
@@ -25,24 +26,25 @@ pub async fn probe_broker(broker: i32, listener: &str, metadata: &MetadataCache,
     for pause in PROBE_PAUSES_MS {
         time::sleep(Duration::from_millis(pause)).await;
         let image = metadata.image_full();
-        let Some(endpoint) = image.alive_broker_endpoint(broker, listener) else { return };
+        let Some(registration) = image.broker(broker).filter(|registration| !registration.fenced) else { return };
+        let Some(endpoint) = registration.listeners.get(listener) else { return };
         match reach(&endpoint.host, endpoint.port, CONNECT_TIMEOUT).await {
             Err(error) if error.kind() != io::ErrorKind::TimedOut => {
-                return report_refusal(broker, &error, metadata, controller).await;
+                return report_refusal(registration, &error, controller).await;
             }
             _ => {}
         }
     }
 }
 
-/// Reports `broker` to the controller, if `error` says that it refused a connection.
-pub async fn report_refusal(broker: i32, error: &io::Error, metadata: &MetadataCache, controller: &ControllerHandle) {
-    let image = metadata.image_full();
-    let Some(registration) = image.broker(broker).filter(|registration| !registration.fenced) else { return };
-    if error.kind() != io::ErrorKind::ConnectionRefused {
+/// Reports a broker to the controller, if `error` says that it refused a connection. `dialed` must be the registration
+/// that the address came from, because the broker may have restarted since.
+pub async fn report_refusal(dialed: &BrokerRegistration, error: &io::Error, controller: &ControllerHandle) {
+    if dialed.fenced || error.kind() != io::ErrorKind::ConnectionRefused {
         return;
     }
-    let request = Request::FenceRefusingBroker { broker_id: broker, broker_epoch: registration.epoch };
+    let broker = dialed.id;
+    let request = Request::FenceRefusingBroker { broker_id: broker, broker_epoch: dialed.epoch };
     if let Err(error) = controller.request(request, REPORT_TIMEOUT_MS).await {
         tracing::debug!(%error, "the controller does not hear that broker {broker} is gone");
     }

@@ -30,6 +30,7 @@ use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::errors::KafkaError;
 use ottla_base::sync::Mutex;
 use ottla_metadata::changes::LocalReplicaChanges;
+use ottla_metadata::registration::{BrokerRegistration, Endpoint};
 use ottla_net::task::boxed;
 use ottla_replication::partition::fetcher::{Delays, Obstacle, Remedy, RemoteRecords, next_backoff_ms};
 use ottla_replication::partition::{FetchPosition, Fetched, Follow, FollowError};
@@ -333,8 +334,10 @@ impl Fetcher {
                 self.wanted.has_changed().await;
                 continue;
             }
-            match self.connect().await {
-                Ok(connection) => match self.fetch_on(connection).await {
+            // Replicas are assigned before their image is published, so only the latest one has their leader's address.
+            let leader = self.shared.metadata.latest().broker(self.leader).cloned();
+            match self.connect(leader.as_deref()).await {
+                Ok((connection, endpoint)) => match self.fetch_on(connection, &endpoint).await {
                     Ok(()) => continue,
                     Err(error) => {
                         tracing::info!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] The connection ends: {error}", self.shared.node_id, self.leader);
@@ -342,8 +345,9 @@ impl Fetcher {
                 },
                 Err(error) => {
                     tracing::info!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] No connection: {error}", self.shared.node_id, self.leader);
-                    let Fetchers { metadata, controller, .. } = &*self.shared;
-                    failure_detection::report_refusal(self.leader, &error, metadata, controller).await;
+                    if let Some(leader) = &leader {
+                        failure_detection::report_refusal(leader, &error, &self.shared.controller).await;
+                    }
                 }
             }
             self.abandoned.restart(&mut self.session);
@@ -352,12 +356,12 @@ impl Fetcher {
         }
     }
 
-    async fn connect(&self) -> io::Result<Connection> {
-        let image = self.shared.metadata.image_full();
-        let endpoint = image.broker(self.leader).and_then(|broker| broker.listeners.get(&self.shared.listener));
+    async fn connect(&self, leader: Option<&BrokerRegistration>) -> io::Result<(Connection, Endpoint)> {
+        let endpoint = leader.and_then(|broker| broker.listeners.get(&self.shared.listener));
         let endpoint = endpoint.ok_or_else(|| io::Error::other("the leader has not told where it listens"))?;
         let client_id = format!("broker-{}-fetcher-0", self.shared.node_id);
-        self.shared.dialer.open(&endpoint.host, endpoint.port, &client_id, self.shared.socket_timeout).await
+        let Fetchers { dialer, socket_timeout, .. } = &*self.shared;
+        Ok((dialer.open(&endpoint.host, endpoint.port, &client_id, *socket_timeout).await?, endpoint.clone()))
     }
 
     fn take_changes(&mut self) {
@@ -452,11 +456,14 @@ impl Fetcher {
         Some(self.positions.iter().filter(|(key, _)| !waits(key)).map(|(key, position)| (*key, *position)).collect())
     }
 
-    async fn fetch_on(&mut self, mut connection: Connection) -> io::Result<()> {
+    async fn fetch_on(&mut self, mut connection: Connection, endpoint: &Endpoint) -> io::Result<()> {
         let mut is_first = true;
         let backoff_max = Duration::from_millis(self.shared.backoff_ms_max);
         loop {
             self.take_changes();
+            if !self.shared.metadata.has_endpoint(self.leader, &self.shared.listener, endpoint) {
+                return Err(io::Error::other("the leader's address has changed"));
+            }
             let next = self.readmit();
             if self.positions.is_empty() {
                 let wake = self.wanted.has_changed();
