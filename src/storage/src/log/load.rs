@@ -69,6 +69,7 @@ impl Log {
             topic_id: None,
             segments: Arc::new(loaded.segments),
             undeleted: Vec::new(),
+            deletion_needs_sync: false,
             active: Active::default(),
             log_start_offset,
             copied_end: 0,

@@ -5,6 +5,7 @@ use super::manifest::MANIFEST;
 use super::tests::now;
 use super::*;
 use ottla_base::config::topic::Tiering;
+use ottla_base::rng::Rng;
 use ottla_base::storage::{OpenMode, SimStorage, Storage};
 use ottla_record::batch::{BatchBuilder, stored_batches};
 use std::ops::Range;
@@ -658,6 +659,39 @@ fn a_tiered_log_has_lost_a_first_segment_only_if_that_was_not_copied() {
     assert_eq!(world.log.snapshot().closed_segments(0).count(), 0, "uploads stop at the lost offsets");
     world.log.set_copied_end(10);
     assert!(world.log.lost().is_empty() && world.log.snapshot().is_remote(0));
+}
+
+#[test]
+fn unflushed_segments_stay_deleted_after_a_resumed_deletion_and_a_power_cut() {
+    let tiering =
+        Tiering { copies: true, local_retention_ms: -1, local_retention_bytes: 0, copy_lag_ms: 0, copy_lag_bytes: 0 };
+    let mut resumed = 0;
+    for op in 0.. {
+        let mut world = World::new(LogConfig { tiering: Some(tiering), ..plain() });
+        world.put("copied");
+        world.log.roll(None, now(0)).unwrap();
+        let World { disk, mut log } = world;
+        disk.sync_dir(Path::new(DIR)).unwrap();
+        log.set_copied_end(1);
+        let failing = disk.ops() + op;
+        disk.fail_at(failing, std::io::ErrorKind::Interrupted);
+        let first = log.delete_old_segments(now(1));
+        if disk.ops() < failing {
+            break;
+        }
+        disk.calm();
+        if log.is_offline() {
+            continue;
+        }
+        resumed += usize::from(first.is_err());
+        log.delete_old_segments(now(2)).unwrap();
+        for seed in 0..20 {
+            let crashed = disk.fork();
+            crashed.crash(&mut Rng::from_seed(seed));
+            assert!(!crashed.exists(&path(0, ".log")), "operation {op}, seed {seed}");
+        }
+    }
+    assert!(resumed > 0);
 }
 
 #[test]

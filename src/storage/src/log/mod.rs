@@ -202,6 +202,8 @@ pub struct Log {
     segments: Arc<Vec<Arc<Segment>>>,
     /// Segments that have left the log, but whose files could not be renamed yet, in the order of their deletion.
     undeleted: Vec<Arc<Segment>>,
+    /// Whether unflushed segments have left the log, and the directory has not been synced since.
+    deletion_needs_sync: bool,
     active: Active,
     log_start_offset: i64,
     /// The offset up to which the local records are also in remote storage.

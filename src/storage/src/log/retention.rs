@@ -138,10 +138,8 @@ impl Log {
             // As in Kafka: segments that are being cleaned are not deleted meanwhile.
             return Ok(0);
         }
-        if !self.undeleted.is_empty() {
+        if !self.undeleted.is_empty() || self.deletion_needs_sync {
             self.finish_deletions(now)?;
-            // The failed deletion did not reach the sync that it needs for unflushed segments.
-            self.files.storage.sync_dir(&self.files.dir()).map_err(|error| self.files.error("", error))?;
         }
         let start = self.log_start_offset;
         let is_below_start = |_: &Segment, next: Option<i64>| Ok(next.is_some_and(|base| base <= start));
@@ -241,7 +239,7 @@ impl Log {
         self.forget_lost(0..new_start);
         // The log start offset does not exclude these unflushed segments. If a power cut brought them back, they would
         // be treated as intact.
-        let needs_dir_sync = is_copied && self.durability.flushed_end_offset < new_start;
+        self.deletion_needs_sync |= is_copied && self.durability.flushed_end_offset < new_start;
         self.durability.recovery_point = self.durability.recovery_point.max(new_start);
         self.durability.flushed_end_offset = self.durability.flushed_end_offset.max(new_start);
         let segments = Arc::make_mut(&mut self.segments);
@@ -249,9 +247,6 @@ impl Log {
         let removed = std::mem::replace(segments, rest);
         self.snapshot = None;
         self.delete_segments(&removed, &permit, now)?;
-        if needs_dir_sync {
-            self.files.storage.sync_dir(&self.files.dir()).map_err(|error| self.files.error("", error))?;
-        }
         let bases: Vec<i64> = removed.iter().map(|s| s.base_offset).collect();
         tracing::info!("[LocalLog partition={}] Deleting segments {bases:?}", self.label);
         Ok(count)
@@ -288,7 +283,12 @@ impl Log {
             let due_mono_ms = now.mono_ms.saturating_add(self.config.file_delete_delay_ms);
             self.effects.push(LogEffect::DeleteFiles { paths, due_mono_ms });
         }
-        result
+        result?;
+        if self.deletion_needs_sync {
+            self.files.storage.sync_dir(&self.files.dir()).map_err(|error| self.files.error("", error))?;
+            self.deletion_needs_sync = false;
+        }
+        Ok(())
     }
 }
 
