@@ -374,6 +374,23 @@ fn a_follower_reconnects_when_the_address_of_its_leader_changes() {
     assert_eq!((asked.request.session_epoch, asked.named()), (0, vec![(0, 0)]));
 }
 
+#[test]
+fn a_follower_reconnects_when_all_its_partitions_keep_being_rejected() {
+    let broker = leader();
+    let other = Follower::join(&broker);
+    let (topic_id, mut asked) = followed(&broker, &other, 1);
+    for round in 0.. {
+        assert!(round < 60, "the follower keeps its connection");
+        let mut by = asked.respond(topic_id, vec![fetch_response::PartitionData::default().with_error_code(6)]);
+        if by.stream().peek(&mut [0]).unwrap() == 0 {
+            break;
+        }
+        asked = Asked::next(by);
+    }
+    let asked = Asked::next(Client::on(other.listener.accept().unwrap().0));
+    assert_eq!((asked.request.session_epoch, asked.named()), (0, vec![(0, 0)]));
+}
+
 /// Produces one record to each partition, and lets the follower confirm it.
 fn fill(client: &mut Client, follower: &mut Follower, topic: &str, partitions: i32) {
     for index in 0..partitions {

@@ -284,6 +284,7 @@ impl Fetchers {
                 disk_work: DiskWork::new(Arc::clone(&self.replicas), report),
                 abandoned: AbandonedFetches::default(),
                 backoff_ms: 0,
+                should_reconnect: false,
             };
             self.runtime.spawn(boxed(fetcher.run()));
             wanted
@@ -323,6 +324,8 @@ struct Fetcher {
     abandoned: AbandonedFetches,
     /// The backoff if the current attempt fails.
     backoff_ms: u64,
+    /// Whether all replicas keep failing on this connection. A stale DNS record may have led it to another broker.
+    should_reconnect: bool,
 }
 
 impl Fetcher {
@@ -457,12 +460,16 @@ impl Fetcher {
     }
 
     async fn fetch_on(&mut self, mut connection: Connection, endpoint: &Endpoint) -> io::Result<()> {
+        self.should_reconnect = false;
         let mut is_first = true;
         let backoff_max = Duration::from_millis(self.shared.backoff_ms_max);
         loop {
             self.take_changes();
             if !self.shared.metadata.has_endpoint(self.leader, &self.shared.listener, endpoint) {
                 return Err(io::Error::other("the leader's address has changed"));
+            }
+            if self.should_reconnect {
+                return Err(io::Error::other("no partition makes progress on it"));
             }
             let next = self.readmit();
             if self.positions.is_empty() {
@@ -706,6 +713,7 @@ impl Fetcher {
         if self.delays.take_warning(key, now_ms)
             && let Some(replica) = self.replicas.get(&key)
         {
+            self.should_reconnect = self.delays.count() >= self.replicas.len();
             tracing::warn!(
                 target: "kafka.server.ReplicaFetcherThread",
                 "[ReplicaFetcher replicaId={}, leaderId={}] {}-{} is not replicated because of {obstacle} (delayed \
