@@ -57,6 +57,10 @@ START_SCRIPT_FLAGS = ["-Xmx1G", "-Xms1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCP
                       "-Djava.awt.headless=true"]
 
 
+# File locks do not exclude the threads of one process, and threads that miss the cache together each get a set of their own.
+PORT_CLAIMS_LOCK = threading.Lock()
+
+
 @functools.cache
 def port_claims() -> tuple[int, set[int]]:
     """A file in which each process locks a byte for each port that it has drawn, and the ports of this one."""
@@ -65,10 +69,11 @@ def port_claims() -> tuple[int, set[int]]:
 
 def claim(port: int) -> bool:
     """Until this process ends. A port is free for seconds while its node starts or is down, and suites run side by side."""
-    file, own = port_claims()
-    if port in own:
-        return False
-    own.add(port)
+    with PORT_CLAIMS_LOCK:
+        file, own = port_claims()
+        if port in own:
+            return False
+        own.add(port)
     try:
         fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
         with socket.socket() as s:
