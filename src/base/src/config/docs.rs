@@ -14,7 +14,7 @@ const HEAD: &str = "\
 
 This page lists every setting of Apache Kafka 4.4.0, and Confluent's settings for
 [schema validation](../schema-registry.md#validation-at-the-broker).
-[Configuration](../configuration.md#the-table-of-keys) explains the columns.
+[Configuration](../configuration.md#the-settings-reference) explains the columns.
 
 | key | kind | type | default | allowed | changes | effect |
 |---|---|---|---|---|---|---|
