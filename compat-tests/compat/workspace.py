@@ -1,7 +1,7 @@
 """Builds and locates this checkout's programs with cargo.
 
-Every call names the whole workspace, and a test or an example. Otherwise cargo would choose other features for the
-libraries than `cargo test --workspace` does, and compile the product once more.
+Every call names the whole workspace. For a single package, cargo would choose other features for the libraries than
+`cargo test` does, and compile the product once more.
 """
 
 import functools
