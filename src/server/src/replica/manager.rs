@@ -103,7 +103,7 @@ pub struct ReplicaManager {
     /// The threads that open logs, for each directory; follows the dynamic configuration.
     recovery_threads: AtomicUsize,
     /// Whether the first image has been applied. From then on, a partition without a directory is a new one.
-    settled: AtomicBool,
+    has_applied_first_image: AtomicBool,
     /// See [`ReplicaManager::take_has_left_logs`].
     has_left_logs: AtomicBool,
     leftovers: Mutex<leftovers::Leftovers>,
@@ -191,7 +191,7 @@ impl ReplicaManager {
             rng: Mutex::new(parts.rng),
             found: Mutex::new(found.logs),
             recovery: Recovery::default(),
-            settled: AtomicBool::new(false),
+            has_applied_first_image: AtomicBool::new(false),
             has_left_logs: AtomicBool::new(false),
             leftovers: Mutex::default(),
             replicas: RwLock::default(),

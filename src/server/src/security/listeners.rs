@@ -1,10 +1,10 @@
 //! TLS and SASL of each listener, and of the connections to other nodes, as one configuration has them.
 //!
-//! Invariant: if a part cannot be built from its dynamic settings, it never falls back to the properties file. A
-//! running node keeps the previous part. At startup that would be the file's, so the listener rejects all connections
-//! instead.
+//! Invariant: if a component cannot be built from its dynamic settings, it never falls back to the properties file. A
+//! running node keeps the previous component. At startup that would be the file's, so the listener rejects all
+//! connections instead.
 
-use super::wanted::{Part, Reason, Texts, Wanted};
+use super::settings::{Component, RawSettings, Reason, ResolvedSettings};
 use ottla_base::config::{ConfigError, SecurityProtocol, keys};
 use ottla_security::{Credentials, Keys, sasl, tls};
 use std::collections::HashMap;
@@ -40,18 +40,18 @@ impl Guard {
 
 /// When a configuration is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Moment {
+pub(super) enum Phase {
     /// The node has not caught up with the metadata yet. Stored values are applied even if their certificates have
     /// different names.
-    Start,
+    Startup,
     Running,
 }
 
-/// A part that could not be built as configured.
+/// A component that could not be built as configured.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Fault {
     pub listener: String,
-    pub part: Part,
+    pub component: Component,
     pub reason: Reason,
     pub outcome: Outcome,
 }
@@ -59,18 +59,18 @@ pub(super) struct Fault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     /// The configured values are in effect. The fault is in the files that they name.
-    InForce,
+    Applied,
     /// The previous values stay in effect.
-    Stays,
+    KeptPrevious,
     Closed,
 }
 
-/// The state of one part.
+/// The state of one component.
 #[derive(Clone, Debug, Default)]
 enum Slot<T> {
-    /// The protocol has no such part.
+    /// The protocol has no such component.
     Unused,
-    Made(T, Texts),
+    Made(T, RawSettings),
     #[default]
     Closed,
 }
@@ -80,13 +80,13 @@ impl<T: Clone> Slot<T> {
         if let Slot::Made(made, _) = self { Some(made) } else { None }
     }
 
-    /// Returns `None` if the part is closed, and otherwise its value, if the protocol uses the part.
+    /// Returns `None` if the component is closed, and otherwise its value, if the protocol uses the component.
     fn open(&self) -> Option<Option<T>> {
         (!matches!(self, Slot::Closed)).then(|| self.made().cloned())
     }
 
-    fn texts(&self) -> Option<&Texts> {
-        if let Slot::Made(_, texts) = self { Some(texts) } else { None }
+    fn raw_settings(&self) -> Option<&RawSettings> {
+        if let Slot::Made(_, raw) = self { Some(raw) } else { None }
     }
 }
 
@@ -109,20 +109,21 @@ pub(super) struct Outbound {
     sasl: Slot<sasl::Client>,
 }
 
+/// The TLS and SASL state of all listeners and outbound connections (Kafka's `ChannelBuilder`s).
 #[derive(Debug, Default)]
-pub(super) struct Guards {
+pub(super) struct ChannelBuilders {
     listeners: HashMap<String, Inbound>,
     pub to_brokers: Outbound,
     pub to_controllers: Outbound,
 }
 
-impl Guards {
-    /// Builds the wanted guards as far as possible, and reuses the parts that have not changed. Blocks.
-    pub fn next(&self, wanted: &Wanted<'_>, moment: Moment) -> (Guards, Vec<Fault>) {
-        let config = wanted.config;
-        let mut change = Change { wanted, moment, faults: Vec::new() };
+impl ChannelBuilders {
+    /// Applies `resolved` as far as possible, and reuses the components that have not changed. Blocks.
+    pub fn next(&self, resolved: &ResolvedSettings<'_>, phase: Phase) -> (ChannelBuilders, Vec<Fault>) {
+        let config = resolved.config;
+        let mut change = Change { resolved, phase, faults: Vec::new() };
         let clear = Outbound { tls: Slot::Unused, sasl: Slot::Unused };
-        let mut next = Guards { listeners: HashMap::new(), to_brokers: clear.clone(), to_controllers: clear };
+        let mut next = ChannelBuilders { listeners: HashMap::new(), to_brokers: clear.clone(), to_controllers: clear };
         for endpoint in &config.listeners {
             let name = &endpoint.listener;
             let protocol = endpoint.protocol;
@@ -137,8 +138,8 @@ impl Guards {
             let name = &config.inter_broker_listener;
             let mechanism = keys::SASL_MECHANISM_INTER_BROKER_PROTOCOL.name;
             next.to_brokers = change.outbound(name, mechanism, &self.to_brokers);
-            for part in [Part::Sasl, Part::Tls] {
-                change.between_brokers(name, part, self, &mut next);
+            for component in [Component::Sasl, Component::Tls] {
+                change.between_brokers(name, component, self, &mut next);
             }
         }
         (next, change.faults)
@@ -173,12 +174,14 @@ impl Guards {
     }
 
     /// Checks that a broker that uses `other` could connect to the listener `name` of a broker that uses `self`.
-    fn check_meets(&self, name: &str, part: Part, other: &Guards) -> Result<(), ConfigError> {
+    fn check_meets(&self, name: &str, component: Component, other: &ChannelBuilders) -> Result<(), ConfigError> {
         let Some(own) = self.listeners.get(name) else { return Ok(()) };
         let theirs = &other.to_brokers;
-        match (part, own.tls.made().zip(theirs.tls.made()), own.sasl.made().zip(theirs.sasl.made())) {
-            (Part::Tls, Some(((server, _), (client, _))), _) => server.check_meets(client),
-            (Part::Sasl, _, Some((server, client))) if !server.mechanisms().any(|one| one == client.mechanism()) => {
+        match (component, own.tls.made().zip(theirs.tls.made()), own.sasl.made().zip(theirs.sasl.made())) {
+            (Component::Tls, Some(((server, _), (client, _))), _) => server.check_meets(client),
+            (Component::Sasl, _, Some((server, client)))
+                if !server.mechanisms().any(|one| one == client.mechanism()) =>
+            {
                 let text = "sasl.mechanism.inter.broker.protocol must be included in sasl.enabled.mechanisms when SASL is used for inter-broker communication";
                 Err(ConfigError(text.into()))
             }
@@ -196,15 +199,15 @@ impl Outbound {
 
 /// A change from one configuration to the next.
 struct Change<'a> {
-    wanted: &'a Wanted<'a>,
-    moment: Moment,
+    resolved: &'a ResolvedSettings<'a>,
+    phase: Phase,
     faults: Vec<Fault>,
 }
 
 impl Change<'_> {
     fn inbound(&mut self, name: &str, protocol: SecurityProtocol, before: &Inbound) -> Inbound {
-        let has_authorizer = !self.wanted.config.values.of(keys::AUTHORIZER_CLASS_NAME).is_empty();
-        let failure_delay = self.slot(name, Part::Rest, protocol, &before.failure_delay, |keys| {
+        let has_authorizer = !self.resolved.config.values.of(keys::AUTHORIZER_CLASS_NAME).is_empty();
+        let failure_delay = self.slot(name, Component::Common, protocol, &before.failure_delay, |keys| {
             // Check the principal builder only where principals matter: with an authorizer, TLS or SASL.
             let is_strimzis = keys.get("principal.builder.class") == Some(sasl::STRIMZI_PRINCIPAL_BUILDER);
             if (has_authorizer || protocol != SecurityProtocol::Plaintext) && !is_strimzis {
@@ -212,27 +215,27 @@ impl Change<'_> {
             }
             Ok(Duration::from_millis(keys.number::<u32>(keys::CONNECTION_FAILED_AUTHENTICATION_DELAY_MS.name)?.into()))
         });
-        let predecessor = before.tls.made().filter(|_| self.moment == Moment::Running);
-        let tls = self.slot(name, Part::Tls, protocol, &before.tls, |keys| {
+        let predecessor = before.tls.made().filter(|_| self.phase == Phase::Running);
+        let tls = self.slot(name, Component::Tls, protocol, &before.tls, |keys| {
             stores(keys, before.tls.made(), || {
                 let server = tls::Server::new(keys, protocol)?;
                 predecessor.map_or(Ok(()), |(now, _)| now.check_successor(&server, keys)).map(|()| server)
             })
         });
-        let sasl = self.slot(name, Part::Sasl, protocol, &before.sasl, |keys| {
+        let sasl = self.slot(name, Component::Sasl, protocol, &before.sasl, |keys| {
             sasl::Server::after(before.sasl.made().map(|server| &**server), keys).map(Arc::new)
         });
         Inbound { protocol: Some(protocol), tls, sasl, failure_delay }
     }
 
     fn outbound(&mut self, name: &str, mechanism_key: &str, before: &Outbound) -> Outbound {
-        let protocol = self.wanted.config.protocol_map.get(&name.to_uppercase()).copied();
+        let protocol = self.resolved.config.protocol_map.get(&name.to_uppercase()).copied();
         let protocol = protocol.unwrap_or(SecurityProtocol::Plaintext);
         Outbound {
-            tls: self.slot(name, Part::Tls, protocol, &before.tls, |keys| {
+            tls: self.slot(name, Component::Tls, protocol, &before.tls, |keys| {
                 stores(keys, before.tls.made(), || tls::Client::new(keys))
             }),
-            sasl: self.slot(name, Part::Sasl, protocol, &before.sasl, |keys| {
+            sasl: self.slot(name, Component::Sasl, protocol, &before.sasl, |keys| {
                 sasl::Client::after(before.sasl.made(), keys, mechanism_key)
             }),
         }
@@ -241,32 +244,32 @@ impl Change<'_> {
     fn slot<T: Clone>(
         &mut self,
         listener: &str,
-        part: Part,
+        component: Component,
         protocol: SecurityProtocol,
         before: &Slot<T>,
         make: impl FnOnce(&Keys) -> Result<T, ConfigError>,
     ) -> Slot<T> {
-        if part == Part::Tls && !protocol.has_tls() || part == Part::Sasl && !protocol.has_sasl() {
+        if component == Component::Tls && !protocol.has_tls() || component == Component::Sasl && !protocol.has_sasl() {
             return Slot::Unused;
         }
-        match self.wanted.make(listener, part, make) {
-            Ok(made) => Slot::Made(made, self.wanted.texts(listener, part)),
-            Err(reason) => match self.fault(listener, part, reason, before.texts()) {
+        match self.resolved.make(listener, component, make) {
+            Ok(made) => Slot::Made(made, self.resolved.raw_settings(listener, component)),
+            Err(reason) => match self.fault(listener, component, reason, before.raw_settings()) {
                 Outcome::Closed => Slot::Closed,
-                Outcome::InForce | Outcome::Stays => before.clone(),
+                Outcome::Applied | Outcome::KeptPrevious => before.clone(),
             },
         }
     }
 
-    /// Records that a part could not be built, and returns the consequence. `before` has the values of the part that is
-    /// currently in use.
-    fn fault(&mut self, listener: &str, part: Part, reason: Reason, before: Option<&Texts>) -> Outcome {
+    /// Records that a component could not be built, and returns the consequence. `before` has the values of the
+    /// component that is currently in use.
+    fn fault(&mut self, listener: &str, component: Component, reason: Reason, before: Option<&RawSettings>) -> Outcome {
         let outcome = match before {
-            Some(texts) if *texts == self.wanted.texts(listener, part) => Outcome::InForce,
-            Some(_) if self.moment == Moment::Running => Outcome::Stays,
+            Some(raw) if *raw == self.resolved.raw_settings(listener, component) => Outcome::Applied,
+            Some(_) if self.phase == Phase::Running => Outcome::KeptPrevious,
             _ => Outcome::Closed,
         };
-        let fault = Fault { listener: listener.to_owned(), part, reason, outcome };
+        let fault = Fault { listener: listener.to_owned(), component, reason, outcome };
         // Record the fault only once, although inbound and outbound connections use the same stores.
         if !self.faults.contains(&fault) {
             self.faults.push(fault);
@@ -275,30 +278,30 @@ impl Change<'_> {
     }
 
     /// Checks that brokers with `next` can connect to each other, and to brokers that still have `now`. If not, records
-    /// a fault, and a running node keeps the previous part.
-    fn between_brokers(&mut self, name: &str, part: Part, now: &Guards, next: &mut Guards) {
-        let mut checked = next.check_meets(name, part, next);
+    /// a fault, and a running node keeps the previous component.
+    fn between_brokers(&mut self, name: &str, component: Component, now: &ChannelBuilders, next: &mut ChannelBuilders) {
+        let mut checked = next.check_meets(name, component, next);
         // A broker with an expired certificate can connect to no other, and must still be able to replace it.
-        if self.moment == Moment::Running && now.check_meets(name, part, now).is_ok() {
-            checked = checked.and(now.check_meets(name, part, next)).and(next.check_meets(name, part, now));
+        if self.phase == Phase::Running && now.check_meets(name, component, now).is_ok() {
+            checked = checked.and(now.check_meets(name, component, next)).and(next.check_meets(name, component, now));
         }
         let Err(error) = checked else { return };
         let both = now.listeners.get(name).zip(next.listeners.get_mut(name));
-        let Some((before, after)) = both.filter(|_| self.moment == Moment::Running) else {
+        let Some((before, after)) = both.filter(|_| self.phase == Phase::Running) else {
             let listener = name.to_owned();
             let reason = error.into();
-            return self.faults.push(Fault { listener, part, reason, outcome: Outcome::InForce });
+            return self.faults.push(Fault { listener, component, reason, outcome: Outcome::Applied });
         };
-        let texts = if part == Part::Tls {
+        let raw = if component == Component::Tls {
             after.tls = before.tls.clone();
             next.to_brokers.tls = now.to_brokers.tls.clone();
-            before.tls.texts()
+            before.tls.raw_settings()
         } else {
             after.sasl = before.sasl.clone();
             next.to_brokers.sasl = now.to_brokers.sasl.clone();
-            before.sasl.texts()
+            before.sasl.raw_settings()
         };
-        self.fault(name, part, error.into(), texts);
+        self.fault(name, component, error.into(), raw);
     }
 }
 

@@ -1,4 +1,4 @@
-//! A node's security: TLS and logins of its listeners ([`listeners`], made of what `wanted` has), the users that may
+//! A node's security: TLS and logins of its listeners ([`listeners`], built from `settings`), the users that may
 //! log in ([`accounts`]), and what they may do ([`authorization`]).
 //!
 //! Owner: the metadata publisher changes it; connections read it. One thread retries the dynamic settings that could
@@ -7,24 +7,24 @@
 pub mod accounts;
 pub mod authorization;
 pub mod listeners;
-mod wanted;
+mod settings;
 
 use crate::client::Dialer;
 use accounts::Accounts;
 use arc_swap::ArcSwap;
 use authorization::Authorization;
-use listeners::{Fault, Guard, Guards, Moment, Outcome};
+use listeners::{ChannelBuilders, Fault, Guard, Outcome, Phase};
 use ottla_base::config::{BrokerConfig, ConfigError, Origin, dynamic, providers};
 use ottla_base::sync::Mutex;
 use ottla_metadata::MetadataImage;
 use ottla_security::JavaOptions;
 use ottla_security::sasl::Replays;
+use settings::{Component, RawSettings, ResolvedSettings, Surroundings, is_security_setting};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tracing::{error, info, warn};
-use wanted::{Part, Surroundings, Texts, Wanted, is_of_guards};
 
 const LOGGER: &str = "kafka.server.DynamicBrokerConfig";
 /// The retry interval for stored values that could not be applied.
@@ -36,16 +36,16 @@ const IGNORED_VARIABLE: &str = "OTTLA_IGNORE_DYNAMIC";
 #[derive(Debug)]
 pub struct Security {
     around: Surroundings,
-    guards: ArcSwap<Guards>,
+    builders: ArcSwap<ChannelBuilders>,
     /// The guards of the listeners that take connections.
     open: ArcSwap<HashMap<String, Arc<Guard>>>,
-    /// Held while the guards are changed.
+    /// Held while the channel builders are replaced.
     backlog: Mutex<Backlog>,
     /// The values that the retry thread is trying to apply. They have their own lock, because that thread holds
     /// `backlog` while it waits for an identity provider.
-    retried: Mutex<Option<Texts>>,
+    retried: Mutex<Option<RawSettings>>,
     /// The values in force, if they name objects of Kubernetes.
-    of_kubernetes: Mutex<Option<Texts>>,
+    of_kubernetes: Mutex<Option<RawSettings>>,
     /// Whether a thread is about to reload the Kubernetes objects.
     is_refresh_due: AtomicBool,
     has_caught_up: AtomicBool,
@@ -86,7 +86,7 @@ impl Security {
             warn!(target: "kafka.server.KafkaConfig", "Java's option {option} has no effect: Ottla has no JVM");
         }
         for (key, setting) in config.settings.iter() {
-            if providers::has_variable(&setting.value) && is_of_guards(config, key) {
+            if providers::has_variable(&setting.value) && is_security_setting(config, key) {
                 warn!(
                     target: "kafka.server.KafkaConfig",
                     "{key} has a variable that no config provider resolves, so its text is used literally. If it is \
@@ -94,13 +94,14 @@ impl Security {
                 );
             }
         }
-        let (guards, faults) = Guards::default().next(&Wanted::new(config, &around), Moment::Start);
+        let (builders, faults) =
+            ChannelBuilders::default().next(&ResolvedSettings::new(config, &around), Phase::Startup);
         if let Some(Fault { listener, reason, .. }) = faults.first() {
             return Err(ConfigError(format!("Listener {listener}: {}", reason.for_log)));
         }
         let security = Security {
             around,
-            guards: ArcSwap::default(),
+            builders: ArcSwap::default(),
             open: ArcSwap::default(),
             backlog: Mutex::default(),
             retried: Mutex::default(),
@@ -112,7 +113,7 @@ impl Security {
             accounts: Accounts::new(config),
             authorization: Authorization::new(config)?,
         };
-        security.put_in_force(guards);
+        security.put_in_force(builders);
         Ok(security)
     }
 
@@ -124,8 +125,8 @@ impl Security {
 
     /// Returns [`Security::of_listener`] for each listener of the broker.
     pub fn of_broker(&self, config: &BrokerConfig) -> BTreeMap<String, Option<Arc<Guard>>> {
-        let guards = self.guards.load();
-        guards
+        let builders = self.builders.load();
+        builders
             .names()
             .filter(|name| !config.is_controller_listener(name))
             .map(|name| (name.to_owned(), self.of_listener(name)))
@@ -133,21 +134,21 @@ impl Security {
     }
 
     /// Validates `config`, which results from a request that sets or removes the settings `named`. Errors in other
-    /// parts are ignored, because a key store may have been replaced or removed. This call blocks.
+    /// components are ignored, because a key store may have been replaced or removed. This call blocks.
     pub fn check(&self, config: &BrokerConfig, named: &[String]) -> Result<(), ConfigError> {
         let names_listeners = named.iter().any(|key| key == "listeners" || key == "listener.security.protocol.map");
         let names_providers = named.iter().any(|key| key.starts_with("config.providers"));
-        if !names_listeners && !names_providers && !named.iter().any(|key| is_of_guards(config, key)) {
+        if !names_listeners && !names_providers && !named.iter().any(|key| is_security_setting(config, key)) {
             return Ok(());
         }
-        let now = self.guards.load_full();
-        let wanted = Wanted::new(config, &self.around);
-        let is_named = |Fault { listener, part, .. }: &&Fault| {
-            named.iter().any(|key| Part::of(listener, key) == Some(*part))
+        let now = self.builders.load_full();
+        let resolved = ResolvedSettings::new(config, &self.around);
+        let is_named = |Fault { listener, component, .. }: &&Fault| {
+            named.iter().any(|key| Component::of(listener, key) == Some(*component))
                 || names_listeners && !now.has_listener(listener)
-                || names_providers && wanted.has_variables(listener, *part)
+                || names_providers && resolved.has_variables(listener, *component)
         };
-        let Some(Fault { listener, reason, .. }) = now.next(&wanted, Moment::Running).1.iter().find(is_named).cloned()
+        let Some(Fault { listener, reason, .. }) = now.next(&resolved, Phase::Running).1.iter().find(is_named).cloned()
         else {
             return Ok(());
         };
@@ -166,7 +167,7 @@ impl Security {
     /// checked at startup.
     pub fn check_controllers_meet(&self, config: &BrokerConfig) -> Result<(), ConfigError> {
         let Some(name) = config.controller_listener_names.first() else { return Ok(()) };
-        self.guards.load().check_controllers_meet(name).map_err(|why| {
+        self.builders.load().check_controllers_meet(name).map_err(|why| {
             ConfigError(format!("Listener {name}: {why} (harmless only if the other controllers trust more)"))
         })
     }
@@ -177,7 +178,7 @@ impl Security {
         let mut own = stored.broker.clone();
         let lists = self.around.environment.iter().filter(|(name, _)| name == IGNORED_VARIABLE);
         for key in lists.flat_map(|(_, keys)| keys.split(',')).map(str::trim) {
-            if is_of_guards(started_with, key) && own.remove(key).is_some() {
+            if is_security_setting(started_with, key) && own.remove(key).is_some() {
                 warn!(
                     target: LOGGER,
                     "The dynamic value of {key} is ignored, because {IGNORED_VARIABLE} names it. Correct or delete the \
@@ -190,21 +191,21 @@ impl Security {
         // Keep invalid security settings, so that they fail. Falling back to the properties file, as other settings do,
         // could weaken security.
         for left in left_out.iter().filter(|left| dynamic::is_settable(&left.key, left.resource)) {
-            if let Some(value) = stored.broker.get(&left.key).filter(|_| is_of_guards(&config, &left.key)) {
+            if let Some(value) = stored.broker.get(&left.key).filter(|_| is_security_setting(&config, &left.key)) {
                 config.settings.set(&left.key, value, Origin::Dynamic);
             }
         }
         // A change of unrelated settings must not block metadata updates on a provider that hangs.
-        let is_same = |texts: &Option<Texts>| texts.as_ref().is_some_and(|texts| *texts == Texts::of_all(&config));
+        let is_same = |raw: &Option<RawSettings>| raw.as_ref().is_some_and(|raw| *raw == RawSettings::of_all(&config));
         if is_same(&self.retried.lock()) {
             return;
         }
         if is_same(&self.of_kubernetes.lock()) {
             return self.refresh();
         }
-        let moment = if self.has_caught_up.load(Ordering::Acquire) { Moment::Running } else { Moment::Start };
+        let phase = if self.has_caught_up.load(Ordering::Acquire) { Phase::Running } else { Phase::Startup };
         let mut backlog = self.backlog.lock();
-        self.take_over(Box::new(config), moment, &mut backlog);
+        self.take_over(Box::new(config), phase, &mut backlog);
         if backlog.config.is_some() && !backlog.has_thread {
             let security = Arc::downgrade(self);
             let thread = std::thread::Builder::new().name("guards".into()).spawn(move || retry(&security));
@@ -223,7 +224,7 @@ impl Security {
             let mut backlog = security.backlog.lock();
             security.is_refresh_due.store(false, Ordering::Release);
             if let Some(config) = backlog.of_kubernetes.take() {
-                security.take_over(config, Moment::Running, &mut backlog);
+                security.take_over(config, Phase::Running, &mut backlog);
             }
         };
         if let Err(why) = std::thread::Builder::new().name("secrets".into()).spawn(refresh) {
@@ -242,19 +243,19 @@ impl Security {
         self.backlog.lock().faults.iter().map(told).collect()
     }
 
-    fn take_over(&self, config: Box<BrokerConfig>, moment: Moment, backlog: &mut Backlog) {
-        let wanted = Wanted::new(&config, &self.around);
-        let (guards, faults) = self.guards.load_full().next(&wanted, moment);
-        self.put_in_force(guards);
+    fn take_over(&self, config: Box<BrokerConfig>, phase: Phase, backlog: &mut Backlog) {
+        let resolved = ResolvedSettings::new(&config, &self.around);
+        let (builders, faults) = self.builders.load_full().next(&resolved, phase);
+        self.put_in_force(builders);
         for Fault { listener, reason, outcome, .. } in faults.iter().filter(|fault| !backlog.faults.contains(fault)) {
             let why = &reason.for_log;
             match outcome {
-                Outcome::InForce => warn!(
+                Outcome::Applied => warn!(
                     target: LOGGER,
                     "Listener {listener} cannot reload its TLS or SASL files: {why}. It continues with what it loaded \
                      before. Fix the files before the next restart."
                 ),
-                Outcome::Stays => error!(
+                Outcome::KeptPrevious => error!(
                     target: LOGGER,
                     "Listener {listener} cannot apply its new TLS or SASL settings: {why}. It keeps the previous ones, \
                      and retries. Correct the settings with kafka-configs, or fix the files that they name."
@@ -267,23 +268,23 @@ impl Security {
                 ),
             }
         }
-        let is_behind = faults.iter().any(|fault| fault.outcome != Outcome::InForce);
+        let is_behind = faults.iter().any(|fault| fault.outcome != Outcome::Applied);
         if !is_behind && backlog.config.is_some() {
             info!(target: LOGGER, "All dynamic values of TLS and SASL are in force");
         }
-        *self.retried.lock() = is_behind.then(|| Texts::of_all(&config));
-        backlog.of_kubernetes = (!is_behind && wanted.needs_kubernetes).then(|| config.clone());
-        *self.of_kubernetes.lock() = backlog.of_kubernetes.as_deref().map(Texts::of_all);
-        drop(wanted);
+        *self.retried.lock() = is_behind.then(|| RawSettings::of_all(&config));
+        backlog.of_kubernetes = (!is_behind && resolved.needs_kubernetes).then(|| config.clone());
+        *self.of_kubernetes.lock() = backlog.of_kubernetes.as_deref().map(RawSettings::of_all);
+        drop(resolved);
         backlog.config = is_behind.then_some(config);
         backlog.faults = faults;
     }
 
-    fn put_in_force(&self, guards: Guards) {
-        self.brokers.set(guards.to_brokers.credentials());
-        self.controllers.set(guards.to_controllers.credentials());
-        self.open.store(Arc::new(guards.open()));
-        self.guards.store(Arc::new(guards));
+    fn put_in_force(&self, builders: ChannelBuilders) {
+        self.brokers.set(builders.to_brokers.credentials());
+        self.controllers.set(builders.to_controllers.credentials());
+        self.open.store(Arc::new(builders.open()));
+        self.builders.store(Arc::new(builders));
     }
 
     /// Applies the users and ACLs of committed metadata. `is_recent` says whether the image has everything that was
@@ -308,6 +309,6 @@ fn retry(security: &Weak<Security>) {
             backlog.has_thread = false;
             return;
         };
-        security.take_over(config, Moment::Running, &mut backlog);
+        security.take_over(config, Phase::Running, &mut backlog);
     }
 }

@@ -5,12 +5,12 @@
 //! few KiB, which up-to-date consumers read next, and the entire log if it finds a mismatch. The first read_committed
 //! reader of batches from before the restart scans those, unless the scrubber already has.
 
-use super::check::SegmentCheck;
+use super::diagnosis::write_aborts;
 use super::error::{LogError, ReadError, StorageError, log_error_of_read};
-use super::examine::write_aborts;
 use super::files::{TXN_INDEX_SUFFIX, file_name};
 use super::producers::{EndTxnMarker, ProducerStateManager};
 use super::segment::Segment;
+use super::segment_check::SegmentCheck;
 use super::txn_index::AbortedTxn;
 use super::unsynced::Unsynced;
 use super::{LogSnapshot, LostOffsets};

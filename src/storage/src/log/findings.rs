@@ -1,7 +1,7 @@
 //! Passes the corruption that readers and the scrubber find to the log's owner.
 //!
-//! Readers and the scrubber record corruption in the segment ([`super::checked`]) and set a flag. The owner then calls
-//! [`super::Log::note_findings`], because only it changes lost offsets and files.
+//! Readers and the scrubber record corruption in the segment ([`super::checked_ranges`]) and set a flag. The owner then
+//! calls [`super::Log::note_findings`], because only it changes lost offsets and files.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

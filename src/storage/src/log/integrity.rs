@@ -1,13 +1,13 @@
 //! Tracks which offsets a log has lost, and keeps its [manifest](super::manifest) up to date.
 //!
-//! Losses are found at startup (`missing`), before the first read (`check`) and in the background (`scrub`). None of
-//! those modules has access to the [`Log`]. Its owner applies their results here, which is the only place where the
-//! lost offsets change.
+//! Losses are found at startup (`missing`), before the first read (`segment_check`) and in the background (`scrub`).
+//! None of those modules has access to the [`Log`]. Its owner applies their results here, which is the only place where
+//! the lost offsets change.
 
 use super::Log;
-use super::checked::CorruptRange;
+use super::checked_ranges::CorruptRange;
+use super::diagnosis::{discard_unreadable_aborts, examine_skipped_corruption, find_shrunk, write_corrected_indexes};
 use super::error::{Damage, LogError, ReadError, StorageError};
-use super::examine::{discard_unreadable_aborts, examine_skipped_corruption, find_shrunk, write_corrected_indexes};
 use super::files::{CLEANED_SUFFIX, DELETED_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, file_name, offset_of_name};
 use super::lost::LostOffsets;
 use super::manifest::{InSync, ListedSegment, Manifest, ManifestWriter};

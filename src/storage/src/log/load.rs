@@ -12,7 +12,7 @@
 pub use super::load_context::OpenParams;
 
 use super::abort_check::check_newest_aborts;
-use super::checked::Checked;
+use super::checked_ranges::Checked;
 use super::cleaner::Compaction;
 use super::deleted_markers::is_batch_missing;
 use super::error::{LogError, StorageError, check_offset};

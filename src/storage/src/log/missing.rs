@@ -7,7 +7,6 @@
 //!
 //! Invariant: a gap alone is not a loss, because compaction leaves gaps.
 
-use super::check::indexed_beyond;
 use super::epochs::EpochEntry;
 use super::error::{LogError, ReadError, log_error_of_read};
 use super::files::{
@@ -18,6 +17,7 @@ use super::load_context::LoadContext;
 use super::lost::LostOffsets;
 use super::manifest::{ListedSegment, Listing, MANIFEST, Manifest};
 use super::segment::Segment;
+use super::segment_check::indexed_beyond;
 use super::{EpochCache, LogSnapshot};
 use ottla_base::storage::{DirEntry, Failure};
 use std::collections::BTreeSet;

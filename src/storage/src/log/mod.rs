@@ -1,7 +1,7 @@
 //! A partition's log in Kafka's own files, byte for byte.
 //!
 //! Reading order
-//! - Building blocks: [`config`], [`error`], `files` (names), [`epochs`], [`producers`], `verification`, `index`,
+//! - Building blocks: [`config`], [`error`], `files` (names), [`epochs`], [`producers`], `txn_verification`, `index`,
 //!   `txn_index`, `open_files`, `segment`, `tail` (the newest batches in memory), [`snapshot`] (what readers see).
 //! - The owner's operations: this file, `topic_id`, [`append`], `roll`, `flush` and `unsynced`, `deletion` (the
 //!   evidence that every deletion needs), `truncation`, `retention`, `close`.
@@ -10,7 +10,8 @@
 //! - Reading past corruption: `reader`, `walk`, `corruption` (finds the next intact batch), and `corrupt_markers`,
 //!   `deleted_markers` and `abort_check` (transactions whose marker or index entry is corrupt).
 //! - Detecting loss: `integrity` (the owner's state), `lost` (the offsets), `manifest` and `missing` (at startup),
-//!   `checked` and `check` (before the first read), `resent`, `scrub` (in the background), `findings` and `examine`.
+//!   `checked_ranges` and `segment_check` (before the first read), `resent`, `scrub` (in the background),
+//!   `findings` and `diagnosis`.
 //! - [`repair`] from another replica: `patch`, `replacement`, `new_segments`.
 //! - [`cleaner`] (compaction), [`moving`] (to another log directory) and `tiering` (a log that begins in remote
 //!   storage).
@@ -34,8 +35,7 @@
 
 mod abort_check;
 pub mod append;
-mod check;
-mod checked;
+mod checked_ranges;
 pub mod cleaner;
 mod close;
 pub mod config;
@@ -43,9 +43,9 @@ mod corrupt_markers;
 mod corruption;
 mod deleted_markers;
 mod deletion;
+mod diagnosis;
 pub mod epochs;
 pub mod error;
-mod examine;
 mod files;
 mod findings;
 mod flush;
@@ -74,6 +74,7 @@ mod retention;
 mod roll;
 mod scrub;
 mod segment;
+mod segment_check;
 mod segment_recovery;
 pub mod snapshot;
 mod tail;
@@ -81,8 +82,8 @@ mod tiering;
 pub mod topic_id;
 mod truncation;
 mod txn_index;
+mod txn_verification;
 mod unsynced;
-mod verification;
 mod walk;
 
 #[cfg(test)]
@@ -121,7 +122,7 @@ pub use snapshot::{FetchPlan, LogSnapshot, PlanPart, TimestampAndOffset};
 pub use tail::TailCache;
 pub use tiering::{ClosedSegment, SegmentData};
 pub use txn_index::AbortedTxn;
-pub use verification::{Producer, TxnCheck, VerificationGuard};
+pub use txn_verification::{Producer, TxnCheck, VerificationGuard};
 pub(crate) use {
     index::{OffsetEntry, TimeEntry},
     snapshot::first_record,

@@ -9,7 +9,7 @@ mod restore;
 use super::MAX_OFFSET;
 use super::error::AppendError;
 use super::files::{LogFiles, SNAPSHOT_SUFFIX, file_name, offset_of_name, remove_if_exists, rename_if_exists};
-use super::verification::{Producer, TxnCheck, Verification, Verifications};
+use super::txn_verification::{Producer, TxnCheck, Verification, Verifications};
 use ottla_base::storage::{Failure, OpenMode};
 use ottla_base::wire::{CLASSIC, Reader, Source};
 pub use ottla_record::batch::AppendOrigin;

@@ -7,12 +7,12 @@
 //! once it is closed.
 
 use super::LogSnapshot;
-use super::check::SegmentCheck;
-use super::checked::{Cursor, IndexEntries};
+use super::checked_ranges::{Cursor, IndexEntries};
 use super::error::{Damage, ReadError, StorageError};
 use super::index::{OffsetEntry, TimeEntry};
 use super::reader::BatchPosition;
 use super::segment::Segment;
+use super::segment_check::SegmentCheck;
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 

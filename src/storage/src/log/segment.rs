@@ -5,7 +5,7 @@
 //!
 //! Invariant: a segment opens only its own files. Before another segment takes its file names, it is renamed or detached.
 
-use super::checked::Checked;
+use super::checked_ranges::Checked;
 use super::corruption::{header_at, intact_batch_at, may_be_marker, next_intact_batch, rename_aside};
 use super::error::{Damage, ReadError, StorageError};
 use super::files::{

@@ -2,7 +2,7 @@
 
 use super::fan_out::{self, Missing};
 use super::history::History;
-use super::lag::{self, Lag, Reading, Sum};
+use super::lag::{self, GroupLag, Lag, Sum};
 use super::members::{self, Member, Members};
 use super::rows::{Rows, may_describe, visible_partitions};
 use super::{blockers, topics};
@@ -19,14 +19,14 @@ use std::sync::Arc;
 
 /// Returns the members, or `None` if Kafka would not describe the group to this user.
 fn visible_members<'a>(user: &User, members: &'a Members) -> Option<&'a [Member]> {
-    members.guarded.iter().all(|topic| may_describe(user, topic)).then_some(&members.all[..])
+    members.topics_to_authorize.iter().all(|topic| may_describe(user, topic)).then_some(&members.all[..])
 }
 
 /// Returns the lags that the user may see. A partition without a committed offset is known only from member
 /// assignments.
-fn visible<'a>(user: &'a User, reading: Option<&'a Reading>) -> impl Iterator<Item = &'a Lag> {
-    let sees_members = reading.and_then(|it| visible_members(user, &it.members)).is_some();
-    let lags = reading.into_iter().flat_map(|it| &it.lags);
+fn visible_lags<'a>(user: &'a User, group_lag: Option<&'a GroupLag>) -> impl Iterator<Item = &'a Lag> {
+    let sees_members = group_lag.and_then(|it| visible_members(user, &it.members)).is_some();
+    let lags = group_lag.into_iter().flat_map(|it| &it.lags);
     lags.filter(move |it| (sees_members || it.committed.is_some()) && may_describe(user, &it.partition.0))
 }
 
@@ -60,15 +60,18 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     let rows = Rows::parse(&Fields::parse(body, &Rows::FIELDS)?)?;
     let (mut all, missing) = describable(node, user).await;
     all.retain(|group| rows.matches(&group.name));
-    let readings = lag::of_groups(node, rows.needed(&all)).await;
+    let group_lags = lag::of_groups(node, rows.needed(&all)).await;
     let described = rows.needed(&all).iter().map(|group| {
-        let reading = readings.get(&group.name);
-        let members = reading.and_then(|it| visible_members(user, &it.members));
-        let sum =
-            if reading.is_some() { lag::sum(visible(user, reading)) } else { Sum { known: None, is_partial: true } };
+        let group_lag = group_lags.get(&group.name);
+        let members = group_lag.and_then(|it| visible_members(user, &it.members));
+        let sum = if group_lag.is_some() {
+            lag::sum(visible_lags(user, group_lag))
+        } else {
+            Sum { known: None, is_partial: true }
+        };
         row(group, sum, members.map(<[Member]>::len))
     });
-    let unread = rows.needed(&all).len().saturating_sub(readings.len());
+    let unread = rows.needed(&all).len().saturating_sub(group_lags.len());
     Ok(json!({ "total": all.len(), "groups": rows.page(described), "missing": Missing { unread, ..missing } }))
 }
 
@@ -76,25 +79,25 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
 pub async fn of_topic(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     let topic = topics::find(node, user, &Fields::parse(body, &["topic"])?, Operation::Describe)?;
     let (all, missing) = describable(node, user).await;
-    let readings = lag::of_groups(node, &all).await;
+    let group_lags = lag::of_groups(node, &all).await;
     let shown = all.iter().filter_map(|group| {
-        let reading = readings.get(&group.name)?;
-        let lags: Vec<_> = visible(user, Some(reading)).filter(|it| it.partition.0 == topic.name).collect();
+        let group_lag = group_lags.get(&group.name)?;
+        let lags: Vec<_> = visible_lags(user, Some(group_lag)).filter(|it| it.partition.0 == topic.name).collect();
         // Count members by their assignments, because several members of a share group may read the same partition.
-        let members = visible_members(user, &reading.members);
+        let members = visible_members(user, &group_lag.members);
         let members = members.map(|all| all.iter().filter(|it| it.reads(&topic.name)).count());
         (!lags.is_empty()).then(|| row(group, lag::sum(lags), members))
     });
-    let unread = all.len().saturating_sub(readings.len());
+    let unread = all.len().saturating_sub(group_lags.len());
     Ok(json!({ "groups": Vec::from_iter(shown), "missing": Missing { unread, ..missing } }))
 }
 
 pub async fn describe(node: &Arc<Node>, user: &User, body: Value, history: &Mutex<History>) -> Answer {
     let group = find(node, user, &Fields::parse(body, &["group"])?).await?;
-    let readings = lag::of_groups(node, std::slice::from_ref(&group)).await;
-    let reading = readings.get(&group.name).ok_or_else(|| unavailable(KafkaError::CoordinatorNotAvailable))?;
-    let lags: Vec<_> = visible(user, Some(reading)).collect();
-    let members = visible_members(user, &reading.members).ok_or_else(hidden)?;
+    let group_lags = lag::of_groups(node, std::slice::from_ref(&group)).await;
+    let group_lag = group_lags.get(&group.name).ok_or_else(|| unavailable(KafkaError::CoordinatorNotAvailable))?;
+    let lags: Vec<_> = visible_lags(user, Some(group_lag)).collect();
+    let members = visible_members(user, &group_lag.members).ok_or_else(hidden)?;
     let blockers = blockers::of_group(node, user, &lags).await;
     let members = members.iter().map(|it| {
         let assignment = visible_partitions(user, it.assignment.iter().map(|(topic, all)| (&**topic, &all[..])));

@@ -20,7 +20,7 @@ pub struct Lag {
 }
 
 #[derive(Debug)]
-pub struct Reading {
+pub struct GroupLag {
     pub members: Members,
     /// The lags, sorted by topic and partition.
     pub lags: Vec<Lag>,
@@ -41,7 +41,7 @@ pub fn sum<'a>(lags: impl IntoIterator<Item = &'a Lag>) -> Sum {
 }
 
 /// Returns the present lags by group name. A group whose coordinator does not respond is left out.
-pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, Reading> {
+pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, GroupLag> {
     let (mut positions, members) = tokio::join!(offsets::of_groups(node, groups), members::of_groups(node, groups));
     let image = node.metadata.image_full();
     let mut found = BTreeMap::new();
@@ -63,7 +63,7 @@ pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, R
                 }
             }
         }
-        found.insert(group, Reading { members, lags: lags.into_values().collect() });
+        found.insert(group, GroupLag { members, lags: lags.into_values().collect() });
     }
     let partitions = |is_wanted: fn(&Lag) -> bool| -> Vec<Partition> {
         found.values().flat_map(|it| &it.lags).filter(|it| is_wanted(it)).map(|it| it.partition.clone()).collect()
@@ -71,7 +71,7 @@ pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, R
     let (uncommitted, all) = (partitions(|it| it.committed.is_none()), partitions(|_| true));
     let starts = offsets::of_partitions(node, uncommitted, OffsetSpec::Start);
     let (starts, ends) = tokio::join!(starts, offsets::of_partitions(node, all, OffsetSpec::End));
-    for it in found.values_mut().flat_map(|reading| &mut reading.lags) {
+    for it in found.values_mut().flat_map(|group_lag| &mut group_lag.lags) {
         it.start = starts.get(&it.partition).copied().filter(|_| it.committed.is_none());
         it.end = ends.get(&it.partition).copied();
         // Wherever a member begins in an empty partition, it has nothing to read.

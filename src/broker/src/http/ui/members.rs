@@ -30,7 +30,7 @@ impl Member {
 pub struct Members {
     pub all: Vec<Member>,
     /// Kafka describes the group only to a user who may describe all these topics.
-    pub guarded: Vec<Arc<str>>,
+    pub topics_to_authorize: Vec<Arc<str>>,
 }
 
 /// Returns the members by group name. A group whose coordinator does not respond is left out.
@@ -60,8 +60,9 @@ pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, M
                     member([&it.member_id, &it.client_id, &it.client_host], topics)
                 });
                 let all: Vec<_> = all.collect();
-                let guarded = all.iter().flat_map(|it| &it.assignment).map(|(topic, _)| Arc::clone(topic)).collect();
-                found.insert(group.group_id.to_string(), Members { all, guarded });
+                let topics_to_authorize =
+                    all.iter().flat_map(|it| &it.assignment).map(|(topic, _)| Arc::clone(topic)).collect();
+                found.insert(group.group_id.to_string(), Members { all, topics_to_authorize });
             }
         };
     }
@@ -93,8 +94,8 @@ pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, M
             let internal = sub.repartition_source_topics.iter().chain(&sub.state_changelog_topics);
             sub.source_topics.iter().chain(&sub.repartition_sink_topics).chain(internal.map(|topic| &topic.name))
         });
-        let guarded = used.map(|topic| Arc::from(&**topic)).collect();
-        found.insert(group.group_id.to_string(), Members { all, guarded });
+        let topics_to_authorize = used.map(|topic| Arc::from(&**topic)).collect();
+        found.insert(group.group_id.to_string(), Members { all, topics_to_authorize });
     }
 
     let answers = ask_each(node, classic, 5).await.into_iter().flatten();
@@ -107,7 +108,7 @@ pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, M
             let topics = assigned.map(|of| (&*of.topic, &of.partitions[..]));
             member([&it.member_id, &it.client_id, &it.client_host], topics)
         });
-        found.insert(group.group_id.to_string(), Members { all: all.collect(), guarded: Vec::new() });
+        found.insert(group.group_id.to_string(), Members { all: all.collect(), topics_to_authorize: Vec::new() });
     }
     found
 }

@@ -104,7 +104,7 @@ impl ConsumerResult<'_> {
     /// Bumps the group epoch if `needs_epoch` is set or the metadata hash has changed. Returns whether the epoch was
     /// bumped.
     fn update_metadata_hash(&mut self, needs_epoch: bool) -> bool {
-        if !needs_epoch && self.group.is_hashed_with(self.topics) {
+        if !needs_epoch && self.group.is_metadata_hash_current(self.topics) {
             return false;
         }
         let hash = self.topics.hash(&self.group.subscribed_topics());

@@ -26,7 +26,7 @@ pub(crate) fn heartbeat(
         _ => ConsumerResult::of_heartbeat(&existing, &request.group_id, member_epoch, env)?,
     };
     let response = if member_epoch >= 0 {
-        result.stay(sender, &request)?
+        result.handle_heartbeat(sender, &request)?
     } else {
         let instance_id = request.instance_id.as_deref();
         result.leave(&request.member_id, instance_id, member_epoch, "it has left the consumer group")?;
@@ -37,7 +37,7 @@ pub(crate) fn heartbeat(
 }
 
 impl ConsumerGroup {
-    pub(crate) fn steps_of_heartbeat(
+    pub(crate) fn estimate_heartbeat_steps(
         &self,
         request: &Heartbeat,
         config: &GroupConfig,
@@ -46,7 +46,10 @@ impl ConsumerGroup {
     ) -> usize {
         let says_nothing_new = request.member_epoch > 0
             && (request.topic_names.is_none() && request.topic_regex.is_none() && request.assignor.is_none());
-        if !says_nothing_new || !self.is_hashed_with(topics) || self.needs_target_assignment(config, topics, now) {
+        if !says_nothing_new
+            || !self.is_metadata_hash_current(topics)
+            || self.needs_target_assignment(config, topics, now)
+        {
             return self.steps(request.topic_names.as_deref().unwrap_or_default(), topics);
         }
         let member = self.members.get(request.member_id.as_str());
@@ -56,7 +59,7 @@ impl ConsumerGroup {
 }
 
 impl ConsumerResult<'_> {
-    fn stay(&mut self, sender: &Requester, request: &Heartbeat) -> Result<HeartbeatResult, ApiError> {
+    fn handle_heartbeat(&mut self, sender: &Requester, request: &Heartbeat) -> Result<HeartbeatResult, ApiError> {
         let id = &request.member_id;
         let instance_id = request.instance_id.as_deref();
         let owned = request.owned.as_ref();

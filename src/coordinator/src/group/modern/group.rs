@@ -189,7 +189,7 @@ impl<K: GroupKind> ModernGroup<K> {
     }
 
     /// Whether the metadata hash is known to match the current state of the group's topics.
-    pub(crate) fn is_hashed_with(&self, topics: &Topics) -> bool {
+    pub(crate) fn is_metadata_hash_current(&self, topics: &Topics) -> bool {
         self.transient.hashed_at == Some(topics.image.last_change_offset())
     }
 

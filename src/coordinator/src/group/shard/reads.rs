@@ -66,12 +66,13 @@ impl GroupCoordinator {
         described
     }
 
-    /// ConsumerGroupDescribe of one group, at the high watermark.
+    /// Copies a group at the high watermark, for ConsumerGroupDescribe. The caller builds the description from the
+    /// copy, so that a large group does not block the shard.
     pub fn describe_consumer_group(&self, group_id: &str) -> Result<Undescribed, ApiError> {
         Ok(self.groups.committed_as::<Consumer>(group_id)?.describe(&self.config.consumer, &self.topics))
     }
 
-    /// ShareGroupDescribe of one group, at the high watermark.
+    /// Like [`Self::describe_consumer_group`], for ShareGroupDescribe.
     pub fn describe_share_group(&self, group_id: &str) -> Result<Undescribed, ApiError> {
         Ok(self.groups.committed_as::<Share>(group_id)?.describe(&self.topics))
     }

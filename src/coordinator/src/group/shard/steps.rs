@@ -26,7 +26,9 @@ impl GroupCoordinator {
                 share::steps(self.share_group(&request.group_id), &request.operation, &self.topics)
             }
             GroupRequest::ConsumerHeartbeat(_, request) => match self.groups.latest(&request.group_id) {
-                Some(Group::Consumer(group)) => group.steps_of_heartbeat(request, &self.config, &self.topics, now),
+                Some(Group::Consumer(group)) => {
+                    group.estimate_heartbeat_steps(request, &self.config, &self.topics, now)
+                }
                 // The heartbeat upgrades the group.
                 Some(Group::Classic(group)) if !group.members.is_empty() => STEPS_LARGE,
                 _ => self.topics.steps(request.topic_names.iter().flatten().map(String::as_str)),
@@ -36,7 +38,7 @@ impl GroupCoordinator {
                 self.steps_of_group(&resolved.group_id) + self.topics.steps(names)
             }
             GroupRequest::StreamsHeartbeat(sender, request) => {
-                streams::steps_of_heartbeat(self.streams_group(&request.group_id), sender, request, &self.topics)
+                streams::estimate_heartbeat_steps(self.streams_group(&request.group_id), sender, request, &self.topics)
             }
             GroupRequest::OffsetCommit(_, request) | GroupRequest::TxnOffsetCommit(_, request, ..) => {
                 request.topics.iter().map(|topic| topic.partitions.len()).sum()

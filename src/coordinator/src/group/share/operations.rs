@@ -171,7 +171,7 @@ impl ShareResult<'_> {
     /// Bumps the group epoch if `is_needed` is set or the group's topics have changed. Returns whether the epoch was
     /// bumped.
     pub(super) fn update_epoch(&mut self, is_needed: bool) -> bool {
-        if !is_needed && self.group.is_hashed_with(self.topics) {
+        if !is_needed && self.group.is_metadata_hash_current(self.topics) {
             return false;
         }
         let hash = self.topics.hash(&self.group.kind.topic_names.iter().map(|(name, _)| &**name).collect::<Vec<_>>());

@@ -66,7 +66,7 @@ impl StreamsResult<'_> {
 
     /// The metadata hash of the topics as they are now, and the topology configured for them.
     pub(super) fn configure(&mut self, topology: &Topology) -> Result<(i64, Arc<ConfiguredTopology>), ApiError> {
-        let hash = match self.group.is_hashed_with(self.topics) {
+        let hash = match self.group.is_metadata_hash_current(self.topics) {
             true => self.group.metadata_hash,
             false => self.topics.hash(&required_topics(topology)),
         };

@@ -212,10 +212,10 @@ impl StreamsGroup {
             let reported = self.task_offsets(&member.id).map_or(0, |reported| reported.offsets.len());
             member.current.assigned.all().len().max(reported)
         };
-        self.steps_of_topology() + self.members.values().take(STEPS_LARGE).map(|it| 1 + tasks(it)).sum::<usize>()
+        self.estimate_topology_steps() + self.members.values().take(STEPS_LARGE).map(|it| 1 + tasks(it)).sum::<usize>()
     }
 
-    pub(super) fn steps_of_topology(&self) -> usize {
+    pub(super) fn estimate_topology_steps(&self) -> usize {
         const STEP_BYTES: usize = 256;
         self.kind.topology.as_ref().map_or(0, |kept| kept.memory.bytes() / STEP_BYTES)
     }

@@ -35,7 +35,7 @@ pub(crate) fn heartbeat(
         true => env.config.streams.initial_delay_ms(&env.topics.image, group_id),
         false => 0,
     };
-    let mut response = result.stay(sender, request, is_waiting || delay_ms > 0)?;
+    let mut response = result.handle_heartbeat(sender, request, is_waiting || delay_ms > 0)?;
     if delay_ms > 0 {
         env.cx.schedule(delay, delay_ms.unsigned_abs().into(), TimerTask::CompleteJoin);
     }
@@ -67,7 +67,8 @@ fn leave(
     Ok(HeartbeatResult { member_id, member_epoch, acceptable_recovery_lag: -1, ..HeartbeatResult::default() })
 }
 
-pub(crate) fn steps_of_heartbeat(
+/// Estimates the work of a heartbeat, in the unit of [`crate::runtime::STEPS_LARGE`].
+pub(crate) fn estimate_heartbeat_steps(
     group: Option<&StreamsGroup>,
     sender: &Requester,
     request: &Heartbeat,
@@ -75,19 +76,20 @@ pub(crate) fn steps_of_heartbeat(
 ) -> usize {
     let of_topology = request.topology.as_ref().map_or(0, |it| topics.steps(topic_names(it).into_iter()));
     let Some(group) = group else { return of_topology };
-    let is_at_rest = request.member_epoch > 0
-        && (group.is_hashed_with(topics) && group.assignment_epoch == group.epoch)
+    let is_unchanged = request.member_epoch > 0
+        && (group.is_metadata_hash_current(topics) && group.assignment_epoch == group.epoch)
         && request.endpoint_epoch == group.transient.kind.endpoint_epoch
         && group.members.get(request.member_id.as_str()).is_some_and(|member| {
             member.current.is_reconciled_to(group.epoch)
                 && *member.metadata == updated_metadata(member, sender, request)
         });
     let reported = request.task_offsets.as_ref().map_or(0, Vec::len);
-    reported + if is_at_rest { group.steps_of_topology() } else { of_topology + group.steps(topics) }
+    reported + if is_unchanged { group.estimate_topology_steps() } else { of_topology + group.steps(topics) }
 }
 
 impl StreamsResult<'_> {
-    fn stay(
+    /// Handles the heartbeat of a member that joins the group or remains in it.
+    fn handle_heartbeat(
         &mut self,
         sender: &Requester,
         mut request: Heartbeat,
@@ -117,10 +119,10 @@ impl StreamsResult<'_> {
         self.update_task_offsets(id, [request.task_offsets, request.task_end_offsets])?;
         // A later Kafka version that assigns warm-up tasks can leave a stable member with tasks that differ from its
         // target. A new epoch corrects this.
-        let is_short = !self.group.target(id).are_the_same_as(&before.current.assigned)
+        let differs_from_target = !self.group.target(id).are_the_same_as(&before.current.assigned)
             && self.group.state() == GroupState::Stable;
         let validated_epoch = if configured.fault.is_none() { topology.epoch } else { -1 };
-        self.update_epoch(needs_epoch || is_short, hash, validated_epoch);
+        self.update_epoch(needs_epoch || differs_from_target, hash, validated_epoch);
         if !is_delayed {
             self.update_target_assignment(&configured);
         }
@@ -181,37 +183,37 @@ impl StreamsResult<'_> {
         let group = &self.group;
         let metadata = &member.metadata;
         let mut all = Vec::new();
-        let mut tell = |code, detail| all.push(Status { code, detail });
+        let mut report = |code, detail| all.push(Status { code, detail });
         if let (own, Some(topology)) = (metadata.topology_epoch, group.topology())
             && own < topology.epoch
         {
             let text =
                 format!("The member's topology epoch {own} is behind the group's topology epoch {}.", topology.epoch);
-            tell(StatusCode::StaleTopology, text);
+            report(StatusCode::StaleTopology, text);
         }
         if is_delayed || group.assignment_epoch < group.epoch {
             let why = if is_delayed { "initial rebalance delay" } else { "assignment interval" };
-            tell(StatusCode::AssignmentDelayed, format!("Assignment delayed due to the configured {why}."));
+            report(StatusCode::AssignmentDelayed, format!("Assignment delayed due to the configured {why}."));
         }
         if let Some(fault) = &configured.fault {
-            tell(fault.code, fault.detail.clone());
+            report(fault.code, fault.detail.clone());
         }
         if let Some(id) = &group.transient.kind.shut_down_by {
             let text = format!(
                 "Streams group member {id} encountered a fatal error and requested a shutdown for the \
                  entire application."
             );
-            tell(StatusCode::ShutdownApplication, text);
+            report(StatusCode::ShutdownApplication, text);
         }
-        let lacks = |key: &&str| metadata.client_tags.iter().all(|tag| tag.key != *key);
-        let missing: Vec<&str> = group.details.config.tags().filter(lacks).collect();
+        let is_missing = |key: &&str| metadata.client_tags.iter().all(|tag| tag.key != *key);
+        let missing: Vec<&str> = group.details.config.tags().filter(is_missing).collect();
         if api_version >= 1 && !missing.is_empty() {
             let text = format!(
                 "Missing required client tags for rack-aware standby assignment: [{}]. Configure them via \
                  'client.tag.<tagKey>' in your Streams config.",
                 missing.join(", ")
             );
-            tell(StatusCode::MissingClientTags, text);
+            report(StatusCode::MissingClientTags, text);
         }
         all
     }

@@ -26,6 +26,6 @@ pub mod topology;
 pub use config::StreamsConfig;
 pub use configured::ConfiguredTopology;
 pub use group::{Streams, StreamsGroup, StreamsGroupMember, TaskOffsets};
-pub(super) use heartbeat::{heartbeat, steps_of_heartbeat};
+pub(super) use heartbeat::{estimate_heartbeat_steps, heartbeat};
 
 type StreamsResult<'a> = super::modern::CoordinatorResult<'a, Streams>;

@@ -141,7 +141,7 @@ impl ReplicaManager {
     /// Renames the logs that belong to no topic to `*-stray`, and keeps them (`LogManager`; KAFKA-16234). This is
     /// called once, after the first image has been applied.
     pub fn set_strays_aside(&self) {
-        self.settled.store(true, Ordering::Relaxed);
+        self.has_applied_first_image.store(true, Ordering::Relaxed);
         *self.strays.lock() = Strays::default();
         let mut gone = ByDirectory::<BTreeSet<_>>::new();
         let found = std::mem::take(&mut *self.found.lock());
@@ -168,7 +168,7 @@ impl ReplicaManager {
     }
 
     /// Puts a stray log back in place, if it has the partition's topic id and no live log has.
-    pub(super) fn take_back_stray(&self, change: &LocalPartition) {
+    pub(super) fn restore_stray(&self, change: &LocalPartition) {
         let (topic, index) = (&*change.topic, change.index);
         let Some((directory, stray)) = self.strays.lock().take(&*self.storage, (change.topic_id, index)) else {
             return;
@@ -178,7 +178,7 @@ impl ReplicaManager {
         let id_in = |directory| {
             read_topic_id(&*self.storage, &self.directories.path(directory).join(log_dir_name(topic, index)))
         };
-        let is_elsewhere = self.out_of_reach(change).is_some() || self.moves.found_names().contains(&name);
+        let is_elsewhere = self.offline_directory_of(change).is_some() || self.moves.found_names().contains(&name);
         if is_elsewhere || live.is_some_and(|live| id_in(live).is_none_or(|id| id == change.topic_id)) {
             return;
         }

@@ -126,7 +126,7 @@ impl ReplicaManager {
             true => self.place(change, &mut self.replica_counts()),
             false => directory,
         };
-        Some(found.unwrap_or_else(|| self.new_log(self.out_of_reach(change).unwrap_or_else(placed))))
+        Some(found.unwrap_or_else(|| self.new_log(self.offline_directory_of(change).unwrap_or_else(placed))))
     }
 
     /// Marks a log that was found at startup as lost, if only its directory is left and there are other replicas.
@@ -143,7 +143,7 @@ impl ReplicaManager {
 
     /// Describes a log that is to be created in `directory`. Before the first image is applied, it replaces a lost one.
     fn new_log(&self, directory: usize) -> KnownLog {
-        let was_missing = !self.settled.load(Ordering::Relaxed);
+        let was_missing = !self.has_applied_first_image.load(Ordering::Relaxed);
         KnownLog { directory, is_new: true, was_missing, ..KnownLog::default() }
     }
 

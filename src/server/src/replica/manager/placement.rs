@@ -14,7 +14,7 @@ impl ReplicaManager {
     /// to `counts`. A log that has failed stays where it is.
     pub(super) fn place(&self, change: &LocalPartition, counts: &mut [usize]) -> usize {
         let failed = self.failed.read().get(&(change.topic_id, change.index)).map(|failed| failed.known.directory);
-        if let Some(directory) = failed.or_else(|| self.out_of_reach(change)) {
+        if let Some(directory) = failed.or_else(|| self.offline_directory_of(change)) {
             return directory;
         }
         let found = self.moves.take_preferred(&change.topic, change.index).or_else(|| self.assigned_dir(change));
@@ -37,9 +37,9 @@ impl ReplicaManager {
     }
 
     /// Returns the offline directory that has, or may have, the log of a partition.
-    pub(super) fn out_of_reach(&self, change: &LocalPartition) -> Option<usize> {
+    pub(super) fn offline_directory_of(&self, change: &LocalPartition) -> Option<usize> {
         let assigned = change.partition.directory(self.node_id);
-        self.directories.out_of_reach(assigned, !self.settled.load(Ordering::Relaxed))
+        self.directories.out_of_reach(assigned, !self.has_applied_first_image.load(Ordering::Relaxed))
     }
 
     /// Queues the assignment of a replica to `directory`, if the controller believes it to be elsewhere.

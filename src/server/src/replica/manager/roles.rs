@@ -26,7 +26,7 @@ struct Unflushed {
 impl ReplicaManager {
     /// Applies a metadata change: deletes replicas, opens logs, and makes replicas leaders or followers.
     pub fn apply(self: &Arc<Self>, local: &LocalReplicaChanges, image: &MetadataImage) {
-        if !self.settled.load(Ordering::Relaxed) {
+        if !self.has_applied_first_image.load(Ordering::Relaxed) {
             for error in self.logs(self.directories.indexes()).enter(&*self.storage).values() {
                 tracing::warn!(
                     "Cannot remove the clean shutdown marker of a log directory: {error}. No log in that directory can \
@@ -35,8 +35,8 @@ impl ReplicaManager {
             }
         }
         self.delete(&local.deletes, local.fate_of_deletes());
-        if !self.settled.load(Ordering::Relaxed) {
-            local.leaders.iter().chain(&local.followers).for_each(|change| self.take_back_stray(change));
+        if !self.has_applied_first_image.load(Ordering::Relaxed) {
+            local.leaders.iter().chain(&local.followers).for_each(|change| self.restore_stray(change));
         }
         let (known, new): (Vec<_>, Vec<_>) = local
             .leaders
@@ -44,10 +44,10 @@ impl ReplicaManager {
             .map(|change| (change, true))
             .chain(local.followers.iter().map(|change| (change, false)))
             .partition(|(change, _)| self.directory_of(change).is_some());
-        if !self.settled.load(Ordering::Relaxed) {
+        if !self.has_applied_first_image.load(Ordering::Relaxed) {
             // A log in an offline directory, or one that was being moved, is not lost: the next start may find it.
             let being_moved: BTreeSet<_> = self.moves.found_names().into_iter().collect();
-            let lost = new.iter().filter(|(change, _)| self.out_of_reach(change).is_none());
+            let lost = new.iter().filter(|(change, _)| self.offline_directory_of(change).is_none());
             let emptied: Vec<_> = known.iter().filter(|(change, _)| self.mark_if_emptied(change)).collect();
             let lost = lost.chain(emptied).map(|(change, _)| (change.topic.to_string(), change.index));
             if let Err(error) = self.note_recreated(lost.filter(|name| !being_moved.contains(name))) {
@@ -72,7 +72,7 @@ impl ReplicaManager {
 
     fn open_existing(self: &Arc<Self>, roles: &[Role<'_>], image: &MetadataImage) {
         let sized: Vec<_> = roles.iter().map(|role| (*role, self.unflushed(role.0))).collect();
-        if !self.settled.load(Ordering::Relaxed) {
+        if !self.has_applied_first_image.load(Ordering::Relaxed) {
             self.recovery.begin(sized.iter().map(|((it, _), unflushed)| ((it.topic_id, it.index), unflushed.segments)));
         }
         let jobs = sized.into_iter().map(|(role, unflushed)| Job {

@@ -106,7 +106,7 @@ struct Params {
 }
 
 /// The partitions of a fetch. Their handles are weak: a session must not keep the files of a deleted topic open.
-type Opened = FetchContext<Weak<Replica>>;
+type FetchPartitions = FetchContext<Weak<Replica>>;
 
 async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     let version = context.version();
@@ -136,54 +136,54 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     if !(0..=1).contains(&request.isolation_level) {
         return encoded(&context, refused(&request, version, KafkaError::UnknownServerError));
     }
-    let mut opened = {
+    let mut fetch = {
         let image = node.metadata.image();
         let session = session_request(&context, &image, request, &params);
         let moment = moment(node);
         node.fetch_sessions.open(session, moment, |id| image.topic_name(id).cloned())
     };
-    if let Some(error) = opened.error() {
+    if let Some(error) = fetch.error() {
         return encoded(&context, Response { error: error.code(), ..Response::default() });
     }
-    if replica_id >= 0 && opened.settled > 0 {
+    if replica_id >= 0 && fetch.settled > 0 {
         // An idle follower may continue its session on a connection on which no partition is ever read.
         context.connection.follower.store(replica_id, Ordering::Relaxed);
     }
     if pause == Some(Pause::ShowingErrors) {
-        report_paused(&context, &opened);
+        report_paused(&context, &fetch);
     }
     let mut reads = Reads::default();
-    reads.pass(&context, &params, &mut opened);
+    reads.read_from_log(&context, &params, &mut fetch);
     let deadline = time::Instant::now() + params.max_wait;
     if reads.awaits_check {
-        Box::pin(check::check(&context, &params, &mut opened, &mut reads)).await;
+        Box::pin(check::check(&context, &params, &mut fetch, &mut reads)).await;
     }
     while !reads.respond_now && !reads.awaits_store && reads.bytes < params.min_bytes && time::Instant::now() < deadline
     {
-        let waited = wait(node, &params, &mut opened, &mut reads, deadline).await;
+        let waited = wait(node, &params, &mut fetch, &mut reads, deadline).await;
         if waited != Waited::Skipped {
-            reads.pass(&context, &params, &mut opened);
+            reads.read_from_log(&context, &params, &mut fetch);
         }
         if reads.awaits_check {
-            Box::pin(check::check(&context, &params, &mut opened, &mut reads)).await;
+            Box::pin(check::check(&context, &params, &mut fetch, &mut reads)).await;
         }
         if waited != Waited::EnoughBytes {
             break;
         }
     }
     if reads.awaits_store {
-        Box::pin(wait_for_store(&context, &params, &mut opened, &mut reads)).await;
+        Box::pin(wait_for_store(&context, &params, &mut fetch, &mut reads)).await;
     }
     if let Some(chaos) = UnderChaos::of(&context).filter(|_| replica_id < 0) {
-        Box::pin(chaos::apply(chaos, &context, &mut params, &mut opened, &mut reads)).await;
+        Box::pin(chaos::apply(chaos, &context, &mut params, &mut fetch, &mut reads)).await;
     }
-    respond(&context, &params, &opened, reads)
+    respond(&context, &params, &fetch, reads)
 }
 
 /// Tells a reset in which partitions the consumer has a position, and knows the leader.
-fn report_paused(context: &RequestContext, opened: &Opened) {
+fn report_paused(context: &RequestContext, fetch: &FetchPartitions) {
     let Some(controls) = &context.node().controls else { return };
-    for FetchPartition { topic, partition, .. } in opened.partitions.iter().map(|wanted| &wanted.partition) {
+    for FetchPartition { topic, partition, .. } in fetch.partitions.iter().map(|wanted| &wanted.partition) {
         let topic = topic.as_deref().unwrap_or_default();
         if context.node().find_replica(topic, *partition).is_ok_and(|replica| replica.is_leader()) {
             controls.consumers.on_paused_fetch(context.client_id(), topic, *partition, context.connection.number);

@@ -67,7 +67,7 @@ fn a_directory_that_hangs_in_a_checkpoint_does_not_delay_another() {
     let disk = disk();
     let node = Arc::new(start(&disk, &[]));
     let hung = node.lead(7, 0).unwrap();
-    node.manager.settled.store(true, Ordering::Relaxed);
+    node.manager.has_applied_first_image.store(true, Ordering::Relaxed);
     let _checkpoints = node.manager.logs([0]);
     while_locked(&[hung], &|| {
         let (node, (done, is_done)) = (Arc::clone(&node), std::sync::mpsc::channel());

@@ -1,7 +1,7 @@
 //! Applies `--chaos` to a consumer's fetch that is about to be answered.
 
 use super::read::Reads;
-use super::{Opened, Params};
+use super::{FetchPartitions, Params};
 use crate::server::chaos::UnderChaos;
 use crate::server::context::RequestContext;
 use ottla_base::ids::is_internal_topic;
@@ -11,7 +11,7 @@ pub(super) async fn apply(
     chaos: UnderChaos<'_>,
     context: &RequestContext,
     params: &mut Params,
-    opened: &mut Opened,
+    fetch: &mut FetchPartitions,
     reads: &mut Reads,
 ) {
     let first = reads.iter().find(|(_, read)| read.response.size() > 0).and_then(|(_, read)| read.replica.clone());
@@ -20,18 +20,18 @@ pub(super) async fn apply(
             let bytes = reads.bytes;
             // The first batch is returned even if it exceeds the limit.
             params.max_bytes = 1;
-            reads.pass(context, params, opened);
+            reads.read_from_log(context, params, fetch);
             reads.bytes < bytes
         };
         let action = chaos.before_fetch_response(&replica.topic, replica.index, shrink).await;
         if matches!(action, Some(Action::Error(_) | Action::Disconnect | Action::MoveLeader)) {
-            // This pass meets the injected error, or finds that the node no longer leads.
-            reads.pass(context, params, opened);
+            // This read returns the injected error, or finds that the node no longer leads.
+            reads.read_from_log(context, params, fetch);
         }
     }
     for (at, read) in reads.iter() {
         if let Some(replica) = &read.replica {
-            let offset = opened.partitions[at].request.fetch_offset;
+            let offset = fetch.partitions[at].request.fetch_offset;
             chaos.on_fetched(&replica.topic, replica.index, offset, read.response.size() > 0);
         }
     }

@@ -3,7 +3,7 @@
 //! The check reads the disk, so it runs on the blocking pool. A second read of the same records does not come here.
 
 use super::read::{Found, Reads};
-use super::{Opened, Params};
+use super::{FetchPartitions, Params};
 use crate::server::context::RequestContext;
 use ottla_replication::partition::ReadBound;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use std::sync::Arc;
 const ROUNDS_MAX: usize = 4;
 
 /// Checks the records that the last pass has met, and reads again.
-pub(super) async fn check(context: &RequestContext, params: &Params, opened: &mut Opened, reads: &mut Reads) {
+pub(super) async fn check(context: &RequestContext, params: &Params, fetch: &mut FetchPartitions, reads: &mut Reads) {
     for _ in 0..ROUNDS_MAX {
         let unchecked = reads.iter().filter(|(_, read)| read.found == Found::Unchecked).filter_map(|(at, read)| {
-            let asked = &opened.partitions[at].request;
+            let asked = &fetch.partitions[at].request;
             Some((at, read.replica.clone()?, asked.fetch_offset, asked.max_bytes.min(params.max_bytes)))
         });
         let unchecked = Vec::from_iter(unchecked);
@@ -43,7 +43,7 @@ pub(super) async fn check(context: &RequestContext, params: &Params, opened: &mu
         });
         let Ok(failed) = checking.await else { break };
         reads.failed_checks.extend(failed);
-        reads.pass(context, params, opened);
+        reads.read_from_log(context, params, fetch);
         if !reads.awaits_check {
             return;
         }

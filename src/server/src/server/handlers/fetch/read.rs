@@ -5,7 +5,7 @@
 //! the earlier partitions have used.
 
 use super::encode::Partition;
-use super::{Opened, Params, served};
+use super::{FetchPartitions, Params, served};
 use crate::errors;
 use crate::node::consumers::Pause;
 use crate::remote::Source;
@@ -95,10 +95,11 @@ struct Allowance {
 }
 
 impl Reads {
-    /// Reads all partitions but those whose last read still holds.
-    pub fn pass(&mut self, context: &RequestContext, params: &Params, opened: &mut Opened) {
-        self.all.resize_with(opened.partitions.len(), || None);
-        self.order = opened.order();
+    /// Makes one pass over the partitions (`ReplicaManager.readFromLog`), and skips those whose last read is still
+    /// valid.
+    pub fn read_from_log(&mut self, context: &RequestContext, params: &Params, fetch: &mut FetchPartitions) {
+        self.all.resize_with(fetch.partitions.len(), || None);
+        self.order = fetch.order();
         self.bytes = 0;
         self.respond_now = false;
         self.awaits_store = false;
@@ -115,7 +116,7 @@ impl Reads {
                 return true;
             }
             allowance.is_read_again = self.all[at].as_ref().is_some_and(|read| read.response.size() > 0);
-            let wanted = &mut opened.partitions[at];
+            let wanted = &mut fetch.partitions[at];
             let allowed = authorizer.check(&wanted.partition);
             let replica = allowed.and_then(|()| replica_of(context, wanted));
             let leader = replica.as_ref().ok().filter(|replica| pause.is_some() && replica.is_leader());
@@ -138,7 +139,7 @@ impl Reads {
                 .and_then(|replica| match self.failed_checks.remove(&at) {
                     Some(error) => Err(counted(&replica, unreadable(context, params, &replica, &error))),
                     None if pause.is_some() => Err(KafkaError::NotLeaderOrFollower),
-                    None => read_watched(context, params, replica, wanted, &opened.watch, allowance),
+                    None => read_watched(context, params, replica, wanted, &fetch.watch, allowance),
                 })
                 .unwrap_or_else(|error| {
                     Read::failed(failed(context, params, (&wanted.partition, wanted.request.fetch_offset), error))
@@ -156,7 +157,7 @@ impl Reads {
             self.all[at] = Some(read);
             true
         });
-        self.respond_now |= self.order.is_empty() && opened.settled == 0;
+        self.respond_now |= self.order.is_empty() && fetch.settled == 0;
         self.order.extend(unknown_ids);
         self.order.extend(unknown_partitions);
     }

@@ -2,7 +2,7 @@
 
 use super::encode::{Partition, Response, Topic};
 use super::read::{Found, Read, Reads};
-use super::{Opened, Params};
+use super::{FetchPartitions, Params};
 use crate::server::context::RequestContext;
 use crate::server::logged;
 use crate::server::observe::Observing;
@@ -15,7 +15,7 @@ use ottla_replication::fetch_session::{FetchPartition, PartitionOutcome, Session
 use ottla_replication::partition::ReadBound;
 use std::collections::BTreeSet;
 
-pub(super) fn respond(context: &RequestContext, params: &Params, opened: &Opened, mut reads: Reads) -> Reply {
+pub(super) fn respond(context: &RequestContext, params: &Params, fetch: &FetchPartitions, mut reads: Reads) -> Reply {
     let node = context.node();
     let mut outcomes = Vec::with_capacity(reads.order.len());
     outcomes.extend(reads.iter().map(|(at, read)| (at, outcome(read))));
@@ -24,7 +24,7 @@ pub(super) fn respond(context: &RequestContext, params: &Params, opened: &Opened
             spent.exempt();
         }
         count_throttled(context, &reads);
-    } else if let Some(throttled) = throttle(context, params, opened, &reads, &outcomes) {
+    } else if let Some(throttled) = throttle(context, params, fetch, &reads, &outcomes) {
         return throttled;
     }
     for (_, Read { response, replica, .. }) in reads.iter() {
@@ -37,24 +37,23 @@ pub(super) fn respond(context: &RequestContext, params: &Params, opened: &Opened
     }
     let now = node.clock.now();
     if let Some(observing) = Observing::of(context).filter(|_| params.replica_id < 0) {
-        observe(observing.at(now), params, opened, &reads);
+        observe(observing.at(now), params, fetch, &reads);
     }
-    let cause = outcomes.iter().any(|(_, it)| it.is_error).then(|| out_of_range(context, opened, &reads)).flatten();
-    let reply = node.fetch_sessions.finish(opened, &outcomes, now);
-    let partitions = outcomes
-        .iter()
-        .filter_map(|(at, _)| Some((&opened.partitions[*at].partition, reads.all[*at].take()?.response)));
+    let cause = outcomes.iter().any(|(_, it)| it.is_error).then(|| out_of_range(context, fetch, &reads)).flatten();
+    let reply = node.fetch_sessions.finish(fetch, &outcomes, now);
+    let partitions =
+        outcomes.iter().filter_map(|(at, _)| Some((&fetch.partitions[*at].partition, reads.all[*at].take()?.response)));
     explained(context, assemble(context, params, partitions, &reply), cause)
 }
 
-fn observe(observing: Observing<'_>, params: &Params, opened: &Opened, reads: &Reads) {
+fn observe(observing: Observing<'_>, params: &Params, fetch: &FetchPartitions, reads: &Reads) {
     observing.fetched(reads.iter().filter_map(|(at, Read { response, replica, .. })| {
         let replica = replica.as_ref()?;
         let fetched = Fetched {
             topic: &replica.topic,
             topic_id: replica.topic_id.as_u128(),
             index: replica.index,
-            offset: opened.partitions[at].request.fetch_offset,
+            offset: fetch.partitions[at].request.fetch_offset,
             has_records: response.size() > 0,
             is_read_committed: params.bound == ReadBound::LastStableOffset,
             last_stable_offset: response.last_stable_offset,
@@ -64,9 +63,9 @@ fn observe(observing: Observing<'_>, params: &Params, opened: &Opened, reads: &R
     }));
 }
 
-fn out_of_range(context: &RequestContext, opened: &Opened, reads: &Reads) -> Option<Cause> {
+fn out_of_range(context: &RequestContext, fetch: &FetchPartitions, reads: &Reads) -> Option<Cause> {
     let (at, _) = reads.iter().find(|(_, read)| read.response.error == KafkaError::OffsetOutOfRange.code())?;
-    let wanted = &opened.partitions[at];
+    let wanted = &fetch.partitions[at];
     let replica = context.node().find_replica(wanted.partition.topic.as_deref()?, wanted.partition.partition).ok()?;
     let log = &replica.view().log;
     let partition = TopicPartition::new(&replica.topic, replica.index);
@@ -93,7 +92,7 @@ fn outcome(Read { response, found, .. }: &Read) -> PartitionOutcome {
 fn throttle(
     context: &RequestContext,
     params: &Params,
-    opened: &Opened,
+    fetch: &FetchPartitions,
     reads: &Reads,
     outcomes: &[(usize, PartitionOutcome)],
 ) -> Option<Reply> {
@@ -104,9 +103,9 @@ fn throttle(
     let request_ms = context.spent.as_ref().map_or(0, |spent| spent.settle(context));
     let mut size = 0.0;
     if node.quotas.fetch.is_enabled() {
-        let include = node.fetch_sessions.preview(opened, outcomes);
+        let include = node.fetch_sessions.preview(fetch, outcomes);
         let previewed = SessionReply { error: KafkaError::None, session_id: 0, include };
-        let partitions = reads.iter().map(|(at, read)| (&opened.partitions[at].partition, read.response.clone()));
+        let partitions = reads.iter().map(|(at, read)| (&fetch.partitions[at].partition, read.response.clone()));
         size = size_of(&in_parts(context, assemble(context, params, partitions, &previewed)), params.version) as f64;
     }
     let throttle_ms = node.quotas.fetch.record(context.client(), size).max(request_ms);
@@ -116,7 +115,7 @@ fn throttle(
     // Refund the quota, because the records are not sent.
     node.quotas.fetch.unrecord(context.client(), size);
     context.throttle(throttle_ms);
-    let reply = node.fetch_sessions.throttled(opened);
+    let reply = node.fetch_sessions.throttled(fetch);
     Some(encoded(context, Response { throttle_ms, ..assemble(context, params, std::iter::empty(), &reply) }))
 }
 

@@ -4,7 +4,7 @@
 //! are enough.
 
 use super::read::{Found, Reads};
-use super::{Opened, Params, moment};
+use super::{FetchPartitions, Params, moment};
 use crate::node::Node;
 use crate::server::context::RequestContext;
 use crate::time::{self, Instant};
@@ -29,30 +29,30 @@ pub(super) enum Waited {
 pub(super) async fn wait(
     node: &Node,
     params: &Params,
-    opened: &mut Opened,
+    fetch: &mut FetchPartitions,
     reads: &mut Reads,
     deadline: Instant,
 ) -> Waited {
     let mut available = Available::default();
     let with_records: Vec<usize> =
         reads.iter().filter(|(_, read)| read.found == Found::Records).map(|(at, _)| at).collect();
-    if with_records.iter().any(|at| available.count(params, opened, *at) >= params.min_bytes) {
+    if with_records.iter().any(|at| available.count(params, fetch, *at) >= params.min_bytes) {
         return Waited::Skipped;
     }
     // Drop the records before waiting, because they would pin the Produce frames that they arrived in.
     with_records.into_iter().for_each(|at| reads.forget(at));
     loop {
-        let has_news = time::timeout_at(deadline, poll_fn(|cx| opened.poll_news(cx))).await.is_ok();
+        let has_news = time::timeout_at(deadline, poll_fn(|cx| fetch.poll_news(cx))).await.is_ok();
         let image = node.metadata.image();
         let resolve = |id| image.topic_name(id).cloned();
         let mut changed: SmallVec<[usize; 16]> = SmallVec::new();
-        let heaviest = node.fetch_sessions.look_again(opened, moment(node), resolve, |at| changed.push(at));
+        let heaviest = node.fetch_sessions.look_again(fetch, moment(node), resolve, |at| changed.push(at));
         drop(image);
         changed.iter().for_each(|at| reads.forget(*at));
         if !has_news || heaviest.is_none_or(|change| change == Change::Role) {
             return Waited::MustRespond;
         }
-        if changed.iter().any(|at| available.count(params, opened, *at) >= params.min_bytes) {
+        if changed.iter().any(|at| available.count(params, fetch, *at) >= params.min_bytes) {
             return Waited::EnoughBytes;
         }
         if Instant::now() >= deadline {
@@ -63,7 +63,12 @@ pub(super) async fn wait(
 
 /// Reads again whenever remote storage or a replica may have more, until there is something to return
 /// (`DelayedRemoteFetch`).
-pub(super) async fn wait_for_store(context: &RequestContext, params: &Params, opened: &mut Opened, reads: &mut Reads) {
+pub(super) async fn wait_for_store(
+    context: &RequestContext,
+    params: &Params,
+    fetch: &mut FetchPartitions,
+    reads: &mut Reads,
+) {
     let Some(remote) = &context.node().remote else { return };
     let waits = |reads: &Reads| reads.awaits_store && !reads.respond_now && reads.bytes < params.min_bytes.max(1);
     let mut loads = remote.loads();
@@ -71,13 +76,13 @@ pub(super) async fn wait_for_store(context: &RequestContext, params: &Params, op
     let mut is_over = false;
     // Read before the first wait, because a load may have finished before `loads` was subscribed.
     while waits(reads) {
-        reads.pass(context, params, opened);
+        reads.read_from_log(context, params, fetch);
         if is_over || !waits(reads) {
             break;
         }
         is_over = tokio::select! {
             () = loads.next() => Instant::now() >= deadline,
-            waited = wait(context.node(), params, opened, reads, deadline) => waited != Waited::EnoughBytes,
+            waited = wait(context.node(), params, fetch, reads, deadline) => waited != Waited::EnoughBytes,
         };
     }
     remote.expired_fetches.mark((is_over && waits(reads)).into());
@@ -94,10 +99,10 @@ impl Available {
     /// Recounts one partition's available bytes, as `DelayedFetch.tryComplete` does, and returns the total of all
     /// partitions. One read may return less than is available. A partition counts as having enough if its offset is in
     /// an older segment, or if the lookup fails.
-    fn count(&mut self, params: &Params, opened: &Opened, at: usize) -> i64 {
-        let wanted = &opened.partitions[at];
+    fn count(&mut self, params: &Params, fetch: &FetchPartitions, at: usize) -> i64 {
+        let wanted = &fetch.partitions[at];
         let Some(replica) = wanted.handle.as_ref().and_then(Weak::upgrade) else { return i64::MAX };
-        let view = replica.watch(&opened.watch, wanted.slot, params.bound);
+        let view = replica.watch(&fetch.watch, wanted.slot, params.bound);
         let Ok(Some(bytes)) = view.log.bytes_between(wanted.request.fetch_offset, view.bound(params.bound)) else {
             return i64::MAX;
         };

@@ -8,7 +8,7 @@
 //!
 //! Invariant: a gap between offsets is not corruption. Compaction leaves gaps, and followers copy them.
 
-use super::checked::{CorruptRange, Cursor};
+use super::checked_ranges::{CorruptRange, Cursor};
 use super::epochs::EpochCache;
 use super::error::StorageError;
 use super::index::OffsetEntry;

@@ -11,32 +11,35 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// A part of a listener's security, built from some of its settings. A part that fails leaves the others alone.
+/// A component of a listener's security, built from some of its settings. A component that fails leaves the others
+/// alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Part {
+pub(super) enum Component {
     Tls,
     Sasl,
     /// The principal builder, and the delay after a failed login.
-    Rest,
+    Common,
 }
 
-impl Part {
-    /// Returns the part of `listener` that the setting `key` affects.
-    pub fn of(listener: &str, key: &str) -> Option<Part> {
+impl Component {
+    /// Returns the component of `listener` that the setting `key` affects.
+    pub fn of(listener: &str, key: &str) -> Option<Component> {
         let key = key.strip_prefix(&format!("listener.name.{}.", listener.to_lowercase())).unwrap_or(key);
         let is_of_logins = |key: &str| key.starts_with("sasl.") || key == "connections.max.reauth.ms";
         match key {
-            "principal.builder.class" | "connection.failed.authentication.delay.ms" => Some(Part::Rest),
-            _ if key.starts_with("ssl.") => Some(Part::Tls),
-            _ if is_of_logins(key) || key.split_once('.').is_some_and(|(_, key)| is_of_logins(key)) => Some(Part::Sasl),
+            "principal.builder.class" | "connection.failed.authentication.delay.ms" => Some(Component::Common),
+            _ if key.starts_with("ssl.") => Some(Component::Tls),
+            _ if is_of_logins(key) || key.split_once('.').is_some_and(|(_, key)| is_of_logins(key)) => {
+                Some(Component::Sasl)
+            }
             _ => None,
         }
     }
 }
 
 /// Whether the setting `key` affects the security of any listener.
-pub(super) fn is_of_guards(config: &BrokerConfig, key: &str) -> bool {
-    config.protocol_map.keys().any(|listener| Part::of(listener, key).is_some())
+pub(super) fn is_security_setting(config: &BrokerConfig, key: &str) -> bool {
+    config.protocol_map.keys().any(|listener| Component::of(listener, key).is_some())
 }
 
 /// The environment that the node was started with.
@@ -70,7 +73,7 @@ impl Places for Surroundings {
     }
 }
 
-/// Why a part cannot be made.
+/// Why a component cannot be made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Reason {
     pub for_log: String,
@@ -85,30 +88,30 @@ impl From<ConfigError> for Reason {
     }
 }
 
-/// The settings of one part with their values as they are written.
+/// The settings of one component with their values as they are written.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) struct Texts(Vec<(String, String)>);
+pub(super) struct RawSettings(Vec<(String, String)>);
 
-impl Texts {
-    /// Collects the values of all parts of all listeners, with the keys that say which listeners and providers there
-    /// are.
-    pub fn of_all(config: &BrokerConfig) -> Texts {
+impl RawSettings {
+    /// Collects the values of all components of all listeners, with the keys that say which listeners and providers
+    /// there are.
+    pub fn of_all(config: &BrokerConfig) -> RawSettings {
         let is_general = |key: &str| {
             key == "listeners" || key == "listener.security.protocol.map" || key.starts_with("config.providers")
         };
-        let own = config.settings.iter().filter(|(key, _)| is_general(key) || is_of_guards(config, key));
-        Texts(own.map(|(key, setting)| (key.to_owned(), setting.value.clone())).collect())
+        let own = config.settings.iter().filter(|(key, _)| is_general(key) || is_security_setting(config, key));
+        RawSettings(own.map(|(key, setting)| (key.to_owned(), setting.value.clone())).collect())
     }
 }
 
-impl std::fmt::Debug for Texts {
+impl std::fmt::Debug for RawSettings {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_list().entries(self.0.iter().map(|(key, _)| key)).finish()
     }
 }
 
 /// The security settings that a configuration asks for, with their variables resolved.
-pub(super) struct Wanted<'a> {
+pub(super) struct ResolvedSettings<'a> {
     pub config: &'a BrokerConfig,
     /// Whether a variable stands for a Secret or a ConfigMap.
     pub needs_kubernetes: bool,
@@ -117,16 +120,17 @@ pub(super) struct Wanted<'a> {
     looked_up: BTreeMap<&'a str, Result<Vec<Found>, ConfigError>>,
 }
 
-impl<'a> Wanted<'a> {
+impl<'a> ResolvedSettings<'a> {
     /// Collects the settings and resolves their variables. This call blocks.
-    pub fn new(config: &'a BrokerConfig, around: &Surroundings) -> Wanted<'a> {
+    pub fn new(config: &'a BrokerConfig, around: &Surroundings) -> ResolvedSettings<'a> {
         let automatic = around.java.get(providers::AUTOMATIC);
         let places = Kubernetes::new(around, &around.java, Patience::Running);
         let mut set = BTreeMap::new();
         let mut looked_up = BTreeMap::new();
         for (key, setting) in config.settings.iter() {
             let mut value = setting.value.clone();
-            if setting.origin == Origin::Dynamic && providers::has_variable(&value) && is_of_guards(config, key) {
+            if setting.origin == Origin::Dynamic && providers::has_variable(&value) && is_security_setting(config, key)
+            {
                 let found =
                     providers::resolve_dynamic(&mut value, &around.providers, &config.settings, automatic, &places);
                 looked_up.insert(key, found);
@@ -135,28 +139,34 @@ impl<'a> Wanted<'a> {
         }
         let dynamic = config.settings.iter().filter(|(_, setting)| setting.origin == Origin::Dynamic);
         let keys = Keys::new(set, around.java.clone()).with_dynamic(dynamic.map(|(key, _)| key.to_owned()).collect());
-        Wanted { config, needs_kubernetes: places.was_asked(), keys: keys.with_replays(&around.replays), looked_up }
+        ResolvedSettings {
+            config,
+            needs_kubernetes: places.was_asked(),
+            keys: keys.with_replays(&around.replays),
+            looked_up,
+        }
     }
 
-    pub fn texts(&self, listener: &str, part: Part) -> Texts {
-        let own = self.config.settings.iter().filter(|(key, _)| Part::of(listener, key) == Some(part));
-        Texts(own.map(|(key, setting)| (key.to_owned(), setting.value.clone())).collect())
+    pub fn raw_settings(&self, listener: &str, component: Component) -> RawSettings {
+        let own = self.config.settings.iter().filter(|(key, _)| Component::of(listener, key) == Some(component));
+        RawSettings(own.map(|(key, setting)| (key.to_owned(), setting.value.clone())).collect())
     }
 
-    pub fn has_variables(&self, listener: &str, part: Part) -> bool {
-        self.looked_up.keys().any(|key| Part::of(listener, key) == Some(part))
+    pub fn has_variables(&self, listener: &str, component: Component) -> bool {
+        self.looked_up.keys().any(|key| Component::of(listener, key) == Some(component))
     }
 
-    /// Calls `make` with the settings of a listener, unless a variable of the part cannot be resolved.
+    /// Calls `make` with the settings of a listener, unless a variable of the component cannot be resolved.
     pub fn make<T>(
         &self,
         listener: &str,
-        part: Part,
+        component: Component,
         make: impl FnOnce(&Keys) -> Result<T, ConfigError>,
     ) -> Result<T, Reason> {
         let mut names = Vec::new();
         let mut found = Vec::new();
-        for (key, looked_up) in self.looked_up.iter().filter(|(key, _)| Part::of(listener, key) == Some(part)) {
+        for (key, looked_up) in self.looked_up.iter().filter(|(key, _)| Component::of(listener, key) == Some(component))
+        {
             found.extend(looked_up.as_ref().map_err(|error| ConfigError(format!("{key}: {error}")))?);
             names.push(*key);
         }

@@ -3,7 +3,7 @@
 //! Any reader may call the methods of [`LogSnapshot`]. Only the log's owner calls the functions.
 
 use super::LogSnapshot;
-use super::checked::{CorruptRange, IndexEntries};
+use super::checked_ranges::{CorruptRange, IndexEntries};
 use super::error::{Damage, ReadError, StorageError};
 use super::files::{INDEX_SUFFIX, LogFiles, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name};
 use super::findings::CheckCounts;

@@ -1,6 +1,6 @@
 //! Which bytes of a segment have been checked, and which are corrupt.
 //!
-//! Any reader of the log can add results ([`super::check`]). The log's owner applies the findings
+//! Any reader of the log can add results ([`super::segment_check`]). The log's owner applies the findings
 //! ([`super::findings`]).
 //!
 //! Invariants
