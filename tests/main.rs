@@ -3,7 +3,6 @@
 mod admin_listener;
 mod assignors;
 mod churn;
-mod circles;
 mod client;
 mod clock;
 mod compaction;
@@ -11,6 +10,7 @@ mod configs;
 mod consumer_groups;
 mod controller_listener;
 mod controls;
+mod cycles;
 mod disks;
 mod docs;
 mod dynamic_configs;
@@ -19,7 +19,6 @@ mod features;
 mod fencing;
 mod fetch;
 mod fixture;
-mod floors;
 mod followers;
 mod fuzz;
 mod group_metrics;
@@ -28,6 +27,7 @@ mod hostile;
 mod inspection;
 mod joining;
 mod large_groups;
+mod layers;
 mod links;
 // Only a build with debug assertions counts locks.
 #[cfg(debug_assertions)]

@@ -1,6 +1,6 @@
 //! A complete node: the code that starts the components of `ottla-server`, and the services built on them.
 //!
-//! Each layer uses only those below it (`tests/floors.rs`). From the top, they are [`boot`] (starts and stops a node),
+//! Each layer uses only those below it (`tests/layers.rs`). From the top, they are [`boot`] (starts and stops a node),
 //! [`http`] (the HTTP ports), [`seed`] (declared topics and records), and [`server`] (the table of APIs, and the node's
 //! own requests). The lower layers are re-exported from `ottla-server`.
 //!

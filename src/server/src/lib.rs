@@ -1,7 +1,7 @@
 //! The parts of a running node: the I/O code around the pure state machines, from a socket to a log. `ottla-broker`
 //! starts and wires them.
 //!
-//! Layers, from the top; each uses only those below it (`tests/floors.rs`): [`server`] (sockets to handlers), [`share`]
+//! Layers, from the top; each uses only those below it (`tests/layers.rs`): [`server`] (sockets to handlers), [`share`]
 //! (share groups at leaders), [`node`] (what handlers share), [`remote`] (tiered storage), [`security`] (TLS, logins
 //! and ACLs), [`coordinator`], [`replica`] (partitions), [`controller`] (metadata and controller), [`earlier_releases`]
 //! (rolling upgrades), [`limits`] (memory, connections, quotas), [`client`] (connections to other nodes),

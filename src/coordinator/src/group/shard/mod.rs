@@ -3,7 +3,7 @@
 //! It owns the groups and the offsets, and hands each request (`requests`), record (`replay`), timer and append result
 //! to the one that it is for. `reads` has the pure reads, and `steps` estimates the work of an operation.
 //!
-//! Invariant: the dispatcher uses the kinds of group, and no kind uses the dispatcher (`tests/floors.rs`).
+//! Invariant: the dispatcher uses the kinds of group, and no kind uses the dispatcher (`tests/layers.rs`).
 
 mod reads;
 mod replay;

@@ -133,7 +133,7 @@ fn uses_in(krate: &str, folder: &str) -> Uses {
 }
 
 /// Returns the files that are in a dependency cycle, or on a path between two cycles.
-fn circles(mut uses: Uses) -> Uses {
+fn cycles(mut uses: Uses) -> Uses {
     loop {
         let before = uses.clone();
         uses.values_mut().for_each(|used| used.retain(|other| before.contains_key(other)));
@@ -146,9 +146,9 @@ fn circles(mut uses: Uses) -> Uses {
 
 #[test]
 fn the_files_of_a_folder_use_each_other_in_one_direction() {
-    let found = FOLDERS.iter().map(|(krate, folder)| (format!("{krate}/{folder}"), circles(uses_in(krate, folder))));
-    let found: Vec<_> = found.filter(|(_, circles)| !circles.is_empty()).collect();
-    assert!(found.is_empty(), "these files use each other in a circle: {found:#?}");
+    let found = FOLDERS.iter().map(|(krate, folder)| (format!("{krate}/{folder}"), cycles(uses_in(krate, folder))));
+    let found: Vec<_> = found.filter(|(_, cycles)| !cycles.is_empty()).collect();
+    assert!(found.is_empty(), "these files use each other in a cycle: {found:#?}");
 }
 
 #[test]
@@ -162,8 +162,8 @@ fn paths_are_read_in_all_their_forms() {
 }
 
 #[test]
-fn a_circle_that_is_planted_is_found() {
+fn a_cycle_that_is_planted_is_found() {
     let mut boot = uses_in("broker", "boot");
     boot.get_mut("ready_file").unwrap().insert("start".to_owned());
-    assert_eq!(circles(boot).into_keys().collect::<Vec<_>>(), ["ready_file", "running", "start"]);
+    assert_eq!(cycles(boot).into_keys().collect::<Vec<_>>(), ["ready_file", "running", "start"]);
 }

@@ -1,10 +1,9 @@
-//! Checks dependency rules: the layers ("floors") of the broker's modules, and that only one crate calls the operating
-//! system.
+//! Checks dependency rules: the layers of the broker's modules, and that only one crate calls the operating system.
 
 use std::path::{Path, PathBuf};
 
 /// The layers, highest first. A module may use only those listed after it.
-const FLOORS: [&str; 17] = [
+const LAYERS: [&str; 17] = [
     "boot",
     "http",
     "seed",
@@ -37,10 +36,10 @@ fn used(line: &str) -> Vec<&str> {
     places.filter_map(|(at, path)| code[at + path.len()..].split(|c| !is_of_name(c)).next()).collect()
 }
 
-fn check(path: &Path, floor: usize, seen: &mut usize, wrong: &mut Vec<String>) {
+fn check(path: &Path, layer: usize, seen: &mut usize, wrong: &mut Vec<String>) {
     if path.is_dir() {
         for entry in std::fs::read_dir(path).unwrap() {
-            check(&entry.unwrap().path(), floor, seen, wrong);
+            check(&entry.unwrap().path(), layer, seen, wrong);
         }
         return;
     }
@@ -51,10 +50,10 @@ fn check(path: &Path, floor: usize, seen: &mut usize, wrong: &mut Vec<String>) {
         let is_former_path = previous == "#[doc(hidden)]" && line.trim_start().starts_with("pub use crate::http::");
         previous = line.trim_start();
         for module in used(line).into_iter().filter(|_| !is_former_path) {
-            let at = FLOORS.iter().position(|name| *name == module);
+            let at = LAYERS.iter().position(|name| *name == module);
             *seen += 1;
-            if at.is_none_or(|at| at < floor) {
-                wrong.push(format!("{}:{}: {} uses {module}", path.display(), number + 1, FLOORS[floor]));
+            if at.is_none_or(|at| at < layer) {
+                wrong.push(format!("{}:{}: {} uses {module}", path.display(), number + 1, LAYERS[layer]));
             }
         }
     }
@@ -68,8 +67,8 @@ fn no_module_of_the_broker_uses_one_above_it() {
         let path = entry.unwrap().path();
         let name = path.file_stem().unwrap().to_str().unwrap();
         if name != "lib" {
-            let floor = FLOORS.iter().position(|floor| *floor == name);
-            check(&path, floor.unwrap_or_else(|| panic!("{name} has no floor")), &mut seen, &mut wrong);
+            let layer = LAYERS.iter().position(|layer| *layer == name);
+            check(&path, layer.unwrap_or_else(|| panic!("{name} has no layer")), &mut seen, &mut wrong);
         }
     }
     for path in roots().iter().flat_map(|root| sources(root)) {
