@@ -458,7 +458,7 @@ fn records_of_all_partitions_are_deleted_before_followers_are_waited_for() {
 fn a_follower_never_receives_a_log_start_beyond_the_records_that_it_gets() {
     const RECORDS: i64 = 300;
     let leader = leader();
-    let Some(node) = leader.node() else { return };
+    let node = leader.node().unwrap();
     let mut follower = Follower::join(&leader);
     let mut client = leader.connect();
     let topic = unique("followers");

@@ -217,7 +217,7 @@ fn an_older_copy_is_read_if_its_replacement_is_missing() {
 #[test]
 fn the_metadata_topic_keeps_its_records_whatever_it_inherits() {
     let broker = Broker::with(&["log.retention.ms=1", "log.retention.bytes=1", "log.cleanup.policy=compact,delete"]);
-    let Some(node) = broker.node().map(|running| running.node()) else { return };
+    let node = broker.node().unwrap().node();
     create(&mut broker.connect(), "__remote_log_metadata", 1, &[]);
     let settings = node.replicas.settings("__remote_log_metadata", &node.metadata.image());
     assert_eq!((settings.retention_ms, settings.retention_bytes, settings.compact), (-1, -1, false));
