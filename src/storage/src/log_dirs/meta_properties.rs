@@ -2,6 +2,7 @@
 //! are Kafka's (`MetaPropertiesEnsemble`, `KafkaRaftServer.initializeLogDirs`).
 
 use ottla_base::clock::Now;
+use ottla_base::config::properties;
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, Uuid, random_uuid, uuid_from_text, uuid_to_text};
 use ottla_base::java;
 use ottla_base::rng::Rng;
@@ -42,8 +43,8 @@ impl MetaProperties {
 
     /// Parses the file. The error says what is wrong with it.
     pub fn parse(text: &str) -> Result<MetaProperties, String> {
-        let properties = parse_properties(text);
-        let get = |key: &str| properties.get(key).map(String::as_str);
+        let properties = properties::parse_text(text)?;
+        let get = |key: &str| properties.iter().rfind(|it| it.key == key).map(|it| it.value.as_str());
         let version = match get("version").unwrap_or("0").trim() {
             "0" => 0,
             "1" => 1,
@@ -116,56 +117,6 @@ fn escaped(value: &str) -> String {
         }
     }
     out
-}
-
-/// Parses Java properties, as far as this file needs them: comments, `=` or `:` or blanks as separators, backslashes.
-fn parse_properties(text: &str) -> BTreeMap<String, String> {
-    let mut out = BTreeMap::new();
-    for line in text.lines() {
-        let line = line.trim_start();
-        if line.is_empty() || line.starts_with(['#', '!']) {
-            continue;
-        }
-        let mut key = String::new();
-        let mut value = String::new();
-        let mut in_key = true;
-        let mut chars = line.chars().peekable();
-        while let Some(c) = chars.next() {
-            let (c, escaped) = if c == '\\' { (unescaped(chars.next()), true) } else { (c, false) };
-            if !in_key {
-                value.push(c);
-            } else if escaped || !matches!(c, '=' | ':' | ' ' | '\t') {
-                key.push(c);
-            } else {
-                in_key = false;
-                let mut separator = c;
-                while let Some(next) = chars.peek().copied() {
-                    let first_sign = matches!(next, '=' | ':') && matches!(separator, ' ' | '\t');
-                    if !first_sign && !matches!(next, ' ' | '\t') {
-                        break;
-                    }
-                    if first_sign {
-                        separator = next;
-                    }
-                    chars.next();
-                }
-            }
-        }
-        out.insert(key, value);
-    }
-    out
-}
-
-/// Returns the character that a backslash escape stands for.
-fn unescaped(c: Option<char>) -> char {
-    match c {
-        Some('t') => '\t',
-        Some('n') => '\n',
-        Some('r') => '\r',
-        Some('f') => '\x0c',
-        Some(other) => other,
-        None => '\\',
-    }
 }
 
 /// The result of reading a log directory's `meta.properties`.
@@ -472,7 +423,29 @@ mod tests {
             MetaProperties::new("a=b", 1, id).encode(now),
             "#\n#Sat Nov 21 09:37:05 UTC 2026\nnode.id=1\ndirectory.id=Y8UFCRPw3RaOlJeEwxPKsA\nversion=1\ncluster.id=a\\=b\n"
         );
-        assert_eq!(parse_properties(&format!("k={}", escaped(" a\t:\\"))).get("k").unwrap(), " a\t:\\");
+    }
+
+    #[test]
+    fn any_cluster_id_is_read_back_as_it_was_written() {
+        for cluster_id in ["", " a\t:\\", "a\r\nb ", "#!=\x0c", r"\u12", r#""C:\data""#, "gr\u{f6}\u{df}e \u{1f600}"] {
+            let written = MetaProperties::new(cluster_id, 1, Uuid::from_u128(1 << 70));
+            let text = written.encode(Now::default());
+            assert_eq!(MetaProperties::parse(&text.replace('\n', "\r\n")).as_ref(), Ok(&written));
+            assert_eq!(MetaProperties::parse(&text), Ok(written));
+        }
+    }
+
+    #[test]
+    fn corrupt_files_are_rejected() {
+        for (text, error) in [
+            ("node.id=1\nversion=1\nclust", "cluster.id was not found."),
+            ("node.id=1\nversion=\0\0\0", "Invalid version number string \0\0\0"),
+            ("node.id=1\ndirectory.id=7n0T", "Unable to read directory.id as a Uuid: 7n0T"),
+            ("version=1\nnode.id=1\\\ncluster.id=a", "Unable to read node.id as a base-10 number."),
+            ("version=1\nnode.id=1\ncluster.id=\\u12", "Malformed \\uxxxx encoding in line 3"),
+        ] {
+            assert_eq!(MetaProperties::parse(text).unwrap_err(), error);
+        }
     }
 
     #[test]
