@@ -21,3 +21,5 @@ pub mod scram;
 pub mod storage;
 pub mod sync;
 pub mod wire;
+#[doc(hidden)]
+pub mod words;

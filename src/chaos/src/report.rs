@@ -3,6 +3,7 @@
 
 use crate::history::{Eviction, History, Name, Reading, Stamp};
 use crate::kinds::{Kind, Settings};
+use ottla_base::words::counted;
 use ottla_diagnostics::TopicPartition;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -58,11 +59,11 @@ impl Report {
         let (mut count, mut faults, mut effects) = (0, Vec::new(), Vec::new());
         let readings = readings_by_client(nodes);
         for (node, history) in nodes {
-            let (since, counted) = match period {
+            let (since, injected) = match period {
                 Period::SinceStartup => (Stamp::MIN, history.count),
                 Period::SinceReset => (history.last_reset, history.count_since_reset),
             };
-            count += counted;
+            count += injected;
             for (at, it) in history.faults.iter().filter(|(at, it)| *at > since && may_describe(&it.resource)) {
                 let (time_ms, api, client_id) = (at / 1000, it.api.clone(), it.client_id.clone());
                 let place = if nodes.len() > 1 { format!(" node {node}:") } else { String::new() };
@@ -85,7 +86,7 @@ impl Report {
                 }
             }
             for it in &history.duplicates {
-                let (client, records, topic) = (&it.client_id, counted_noun(it.records, "record"), &it.topic);
+                let (client, records, topic) = (&it.client_id, counted(it.records, "record"), &it.topic);
                 let text = format!(
                     "Client {client:?} wrote {records} twice to topic {topic:?}, because it retried without idempotence."
                 );
@@ -113,7 +114,7 @@ impl Report {
             );
         }
         let omitted = |count: u64| (count > 0).then(|| format!("  ({count} not shown)"));
-        let mut lines = vec![format!("Chaos with seed {seed} injected {}:", counted_noun(*count, "fault"))];
+        let mut lines = vec![format!("Chaos with seed {seed} injected {}:", counted(*count, "fault"))];
         lines.extend(omitted(count.saturating_sub(faults.len() as u64)));
         lines.extend(faults.iter().map(|it| format!("  {}", it.text)));
         lines.extend((!effects.is_empty()).then(|| "Effects that the broker saw:".to_owned()));
@@ -122,10 +123,6 @@ impl Report {
         lines.push(CAVEATS.to_owned());
         lines.join("\n")
     }
-}
-
-fn counted_noun(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// The readings of all nodes by partition and client id, oldest first.

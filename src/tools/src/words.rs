@@ -2,6 +2,8 @@
 
 use std::fmt::Display;
 
+pub use ottla_base::words::counted;
+
 /// How many names are listed before the rest is summarised as a count.
 const NAMES_MAX: usize = 3;
 
@@ -10,15 +12,6 @@ pub fn bytes(count: u64) -> String {
     match count.checked_ilog(1024).unwrap_or(0) {
         0 => format!("{count} B"),
         power => format!("{:.1} {}", count as f64 / 1024_f64.powi(power as i32), units[power as usize - 1]),
-    }
-}
-
-/// Formats a count with its noun, as in `1 copy` or `2 copies`.
-pub fn counted(count: usize, noun: &str) -> String {
-    match (count, noun.strip_suffix('y')) {
-        (1, _) => format!("1 {noun}"),
-        (_, Some(stem)) => format!("{count} {stem}ies"),
-        (_, None) => format!("{count} {noun}s"),
     }
 }
 
@@ -41,7 +34,6 @@ mod tests {
             [0, 1023, 1536, 50 << 20, u64::MAX].map(bytes),
             ["0 B", "1023 B", "1.5 KiB", "50.0 MiB", "16.0 EiB"]
         );
-        assert_eq!([counted(0, "copy"), counted(1, "copy"), counted(2, "move")], ["0 copies", "1 copy", "2 moves"]);
         assert_eq!([some_of(&[1, 2, 3]), some_of(&[1, 2, 3, 4, 5])], ["1, 2, 3", "1, 2, 3 and 2 more"]);
     }
 }

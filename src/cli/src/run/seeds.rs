@@ -2,6 +2,7 @@
 
 use super::chaos_report::{ChaosReport, Unavailable};
 use super::replay;
+use ottla_base::words::counted;
 use ottla_chaos::Settings;
 use std::io::{self, Write};
 
@@ -85,7 +86,7 @@ impl Seeds {
     }
 
     fn show_total(&self) {
-        let seeds = counted(self.passed.into(), "seed");
+        let seeds = counted(self.passed, "seed");
         let faults = self.faults.map(|count| format!(" with {}", counted(count, "fault"))).unwrap_or_default();
         let warning = match self.passed_without_fault {
             0 => String::new(),
@@ -108,10 +109,6 @@ impl Seeds {
             say(&format!("to repeat this seed, run:\n  {}", replay::command_line(self.current, self.command_words)));
         }
     }
-}
-
-fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Ignores errors, so that a closed pipe does not change the exit code.

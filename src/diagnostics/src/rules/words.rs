@@ -2,11 +2,7 @@
 
 use std::fmt::Display;
 
-/// Formats a count with its noun, as in "1 record" or "2 records".
-pub fn counted(count: impl Display, noun: &str) -> String {
-    let count = count.to_string();
-    format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
-}
+pub use ottla_base::words::counted;
 
 pub fn seconds(ms: i64) -> String {
     format!("{} s", ms.saturating_add(500) / 1_000)

@@ -75,7 +75,7 @@ fn state(broker: &Broker) -> String {
 /// Summarises the copies, bytes and leader changes of the plan.
 pub fn summary(snapshot: &Snapshot, proposal: &Proposal) -> Vec<String> {
     let tasks = &proposal.tasks;
-    let copies = tasks.iter().map(|it| it.adding().count()).sum();
+    let copies: usize = tasks.iter().map(|it| it.adding().count()).sum();
     let leaders = tasks.iter().filter(|it| it.to.first().copied() != it.leader).count();
     let mut lines = vec![format!(
         "Plan: {} ({}) in {}, {}.",

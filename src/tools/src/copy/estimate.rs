@@ -36,7 +36,7 @@ pub async fn check(client: &Client, topics: &[Topic]) -> Result<()> {
         Some(_) => format!("The records take about {} on the brokers", bytes(stored as u64)),
         None => "The brokers did not report the size, which needs DESCRIBE on the cluster".to_owned(),
     };
-    let partitions = counted(topics.iter().map(|topic| topic.partitions.len()).sum(), "partition");
+    let partitions = counted(topics.iter().map(|topic| topic.partitions.len()).sum::<usize>(), "partition");
     note(&format!("Copying {} with {partitions}.", counted(topics.len(), "topic")));
     note(&format!("{size}. A seed holds at most {} GiB, uncompressed.", SEED_BYTES_MAX >> 30));
     if (stored + overhead) as u64 > SEED_BYTES_MAX {
