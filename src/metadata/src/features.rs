@@ -140,6 +140,7 @@ impl MetadataVersion {
     }
 
     /// Whether this level supports the ELR fields in partition records (4.0-IV1).
+    #[deprecated(note = "compare with `MetadataVersion::ELR` instead")]
     pub fn is_elr_supported(self) -> bool {
         self >= MetadataVersion::ELR
     }

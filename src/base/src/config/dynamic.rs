@@ -347,6 +347,7 @@ fn dynamic_def(name: &str) -> Option<&'static ConfigDef> {
 }
 
 /// Returns the names of all settings that can be changed dynamically.
+#[deprecated(note = "read `ConfigDef::dynamic` of a setting instead")]
 pub fn dynamic_names() -> BTreeSet<&'static str> {
     table::all(Scope::Broker)
         .iter()
