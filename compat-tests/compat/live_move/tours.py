@@ -4,13 +4,13 @@ import contextlib
 import difflib
 import re
 import shlex
-import time
 from collections.abc import Iterator
 
 from .. import cache, nodes, older_kafka, tools
 from ..harness import JVM_FLAGS, KAFKA, OTTLA, TIMEOUT_SECONDS, Case
 from ..secured import stores, with_cluster
 from ..secured.stage import PASSWORDS, Settings, add_scram, jaas, login, place, prefixed, said
+from ..waiting import Timeout
 from . import load
 from .stage import Stage
 
@@ -187,8 +187,9 @@ class Tour:
         self.stage.place("probe", "1:2:3")
         self.stage.write("probe", [name])
         self.stage.tool("kafka-topics --delete --topic probe")
-        deadline = time.monotonic() + TIMEOUT_SECONDS
-        while (now := self.view()) != self.before and time.monotonic() < deadline:
+        for _ in Timeout(TIMEOUT_SECONDS).attempts():
+            if (now := self.view()) == self.before:
+                break
             self.stage.wait_until_in_sync()
         changes = "\n".join(difflib.unified_diff(self.before, now, lineterm="", n=0))
         self.stage.case.check(f"{name}: Kafka's tools print what they did before", now == self.before, changes)
