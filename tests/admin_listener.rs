@@ -103,7 +103,7 @@ fn probes_succeed_despite_malformed_and_stalled_connections() {
         ("GET /in-sync HTTP/1.1\r\n\r\n", 200, "\r\n\r\nin sync\n"),
         ("HEAD /metrics HTTP/1.1\r\n\r\n", 200, "\r\n\r\n"),
         ("GET /other HTTP/1.1\r\n\r\n", 404, "/health, /ready and /metrics\n"),
-        ("POST /ready HTTP/1.1\r\n\r\n", 405, "GET and HEAD\n"),
+        ("POST /ready HTTP/1.1\r\n\r\n", 405, "GET or HEAD\n"),
         ("\0\0\0\x10", 400, "\r\n\r\n"),
         (&format!("GET /{}", "a".repeat(16_379)), 431, "\r\n\r\n"),
     ] {
@@ -148,6 +148,6 @@ fn an_unusable_address_fails_startup() {
     let refusal = |admin: &str| start(options(admin)).unwrap_err().message;
     assert!(refusal(&port.to_string()).contains(&format!("cannot bind to 127.0.0.1:{port}")));
     for wrong in ["localhost", ":9404", "65536"] {
-        assert!(refusal(wrong).contains(&format!("{wrong:?}: allowed are PORT and HOST:PORT")));
+        assert!(refusal(wrong).contains(&format!("{wrong:?}, but must be PORT or HOST:PORT")));
     }
 }

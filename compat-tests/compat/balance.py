@@ -441,13 +441,13 @@ def permissions(case: Case) -> None:
             "a drain is rejected if ACLs hide a topic",
             "--drain 2",
             1,
-            "lacks Describe on all topics: it cannot see 1 topic",
+            "is missing the permission Describe on all topics: it cannot see 1 topic",
         )
         stage.tool("kafka-acls --add --allow-principal User:ANONYMOUS --operation All --topic secret")
         stage.catch_up()
         stage.expect_output("with Describe there is a plan", "--drain 2", 0, "Plan: 13 copies")
         stage.expect_output(
-            "a missing permission is named", "--drain 2 --execute", 1, "lacks AlterConfigs on the topics large"
+            "a missing permission is named", "--drain 2 --execute", 1, "permission AlterConfigs on the topics large"
         )
         case.check("nothing has moved", stage.replicas() == [198, 13], stage.replicas())
         stage.balance("--no-throttle needs no AlterConfigs", "--drain 2 --execute --no-throttle", 0, "13 of 13 moves")

@@ -62,7 +62,7 @@ def without_a_terminal_the_web_ui_stays_for_its_time(runner: Runner) -> None:
 
 def a_bad_time_is_refused(runner: Runner) -> None:
     said = runner.output("soon")
-    assert re.search("OTTLA_UI_ON_FAILURE is .soon.: allowed are", said), said
+    assert re.search("OTTLA_UI_ON_FAILURE is .soon.: expected", said), said
 
 
 def the_web_ui_stays_until_enter(runner: Runner) -> None:

@@ -31,6 +31,6 @@ def beside_a_running_one(report: summary.Report) -> None:
         added = [launch(id, [1, 2, 3]) for id in (2, 3)]
         # The message depends on whether a controller first hears of the existing quorum from a peer's response or from
         # the leader. One controller declining is enough, because the other then has no majority.
-        lines = ["will not bootstrap", "The quorum has committed metadata before"]
+        lines = ["will not bootstrap", "The quorum already has committed metadata"]
         is_said = eventually(lambda: any(line in it.log() for it in added for line in lines))
         report.check("two added controllers found no second cluster", is_said, [it.log()[-500:] for it in added])

@@ -122,7 +122,7 @@ def spring_boot_and_quarkus_find_the_broker_and_the_registry(job: Job) -> None:
 def a_way_of_the_user_to_a_listener_of_their_own_stays(job: Job) -> None:
     run = "ottla run --override listeners=PLAINTEXT://127.0.0.1:0 -- printenv SPRING_KAFKA_BOOTSTRAP_SERVERS"
     done = job.shell(run, SPRING_KAFKA_BOOTSTRAP_SERVERS="proxy:9092")
-    assert (done.stdout, "is set and stays" in done.stderr) == ("proxy:9092\n", True), done
+    assert (done.stdout, "keeps your value" in done.stderr) == ("proxy:9092\n", True), done
     outer, inner = job.shell(f"ottla run -- sh -c 'echo $KAFKA_BOOTSTRAP_SERVERS; {run}'").stdout.split()
     assert outer != inner
 
@@ -262,7 +262,7 @@ def stop_returns_when_the_cluster_has_stopped_and_keeps_its_data(job: Job) -> No
         assert process.wait(PATIENCE) == 0
     for action in ("status", "stop"):
         done = job.shell(f"ottla cluster {action} --dir data")
-        assert done.returncode == 1 and "no cluster runs in data" in done.stderr, done
+        assert done.returncode == 1 and "no cluster is running in data" in done.stderr, done
 
 
 def a_second_ephemeral_cluster_with_the_same_id_leaves_the_first_alone(job: Job) -> None:

@@ -123,7 +123,7 @@ def one_node_of_a_cluster_writes_the_records(home: Path) -> None:
         for _ in range(2):
             same(counts(cluster.start(), "many"), [100] * 40)
             cluster.stop()
-            creations.append(cluster.log().count("The declared topic many is created"))
+            creations.append(cluster.log().count("Created the declared topic many with"))
         # The count can be 0: if another node takes over from a slow seeding node, that node does not log the creation.
         assert creations[0] == creations[1] <= 1, creations
 

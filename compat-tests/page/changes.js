@@ -272,7 +272,7 @@ module.exports = {
         assert.match(await response.text(), /not confirmed, but may have been made/)
       })
       const log = path.join(broker.env.OTTLA_CLUSTER_DIR, 'node-1', 'log')
-      await eventually(() => assert.match(fs.readFileSync(log, 'utf8'), /has used the page to try produce on orders/))
+      await eventually(() => assert.match(fs.readFileSync(log, 'utf8'), /has used the web UI to try produce on orders/))
     } finally {
       broker.command('cluster', 'resume', '2')
     }

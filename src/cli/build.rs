@@ -1,6 +1,8 @@
-//! Determines the commit that `ottla --version` prints. It also makes the linker pack relocations if the C library
-//! supports that (glibc 2.36 or later). A position-independent program reads all relocations at startup, and unpacked
-//! they take over 1 MB. On Windows, it sets the size of the main thread's stack.
+//! Determines the commit that `ottla --version` prints, and records the optimisation level.
+//!
+//! It also makes the linker pack relocations if the C library supports that (glibc 2.36 or later). A position-independent
+//! program reads all relocations at startup, and unpacked they take over 1 MB. On Windows, it sets the size of the
+//! main thread's stack.
 
 use std::env;
 use std::path::Path;
@@ -13,6 +15,7 @@ const STACK_BYTES: usize = 8 << 20;
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
     println!("cargo:rustc-env=OTTLA_BUILT_FROM={}", commit().unwrap_or_else(|| "unknown".to_owned()));
+    println!("cargo:rustc-env=OTTLA_OPT_LEVEL={}", env::var("OPT_LEVEL").unwrap_or_default());
     let target = env::var("TARGET").unwrap_or_default();
     if target.contains("-windows-") {
         let option = if target.ends_with("-msvc") { "/STACK:" } else { "-Wl,--stack," };

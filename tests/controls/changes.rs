@@ -73,7 +73,7 @@ fn ui_alone_changes_nothing_and_neither_does_another_site() {
         read_only.refuses(route, json!({ "topic": "t" }), 403, "changes need --ui-write");
         for headers in ["Host: localhost\r\nOrigin: http://example.org\r\n", "Host: example.org\r\n"] {
             node.headers = headers.into();
-            node.refuses(route, json!({ "topic": "t" }), 403, "is foreign");
+            node.refuses(route, json!({ "topic": "t" }), 403, "is not allowed");
         }
     }
     node.headers.clear();
@@ -106,7 +106,7 @@ fn a_topic_is_created_configured_emptied_and_deleted_by_its_id() {
     node.write("create_topic", json!({ "topic": "t" }));
     for route in ["delete_topic", "empty_topic", "configure_topic"] {
         node.refuses(route, json!({ "topic": "t", "id": id }), 409, "created again");
-        node.refuses(route, json!({ "topic": "t" }), 400, "id is needed");
+        node.refuses(route, json!({ "topic": "t" }), 400, "id is required");
     }
     assert_eq!(node.ask("topics", json!({}))["total"], 1);
 }

@@ -118,7 +118,7 @@ fn is_failed(client: &mut Client, (key, version, body): &(i16, i16, Bytes)) -> b
 }
 
 fn allowed(said: &str) -> Vec<String> {
-    said.split_once("allowed are ").unwrap().1.split(", ").map(str::to_owned).collect()
+    said.rsplit_once(": ").unwrap().1.split(", ").map(str::to_owned).collect()
 }
 
 #[test]

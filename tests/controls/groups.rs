@@ -214,7 +214,7 @@ fn waits_are_limited_and_block_no_other_control() {
     stable(&mut node.broker.connect(), "g");
     let answers = Vec::from_iter(waits.into_iter().map(|wait| wait.join().unwrap()));
     let count = |text| answers.iter().filter(|answer| answer.contains(text)).count();
-    assert_eq!([count("Stable"), count("24 waits are under way")], [24, 1], "{answers:?}");
+    assert_eq!([count("Stable"), count("24 waits are already in progress")], [24, 1], "{answers:?}");
 }
 
 #[test]

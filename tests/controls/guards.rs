@@ -46,42 +46,42 @@ fn invalid_input_reports_the_allowed_values_and_changes_nothing() {
     let node = Controlled::with(&[]);
     create(&mut node.broker.connect(), "t", 1, &[]);
     for (control, body, status, said) in [
-        ("rest", json!({}), 400, "(did you mean reset?); allowed are faults, "),
+        ("rest", json!({}), 400, "(did you mean reset?); expected one of: faults, "),
         ("reset", json!({ "snapshott": "a" }), 400, "\"snapshott\" is not known (did you mean snapshot?)"),
         ("reset", json!({ "snapshot": "a" }), 404, "there is no snapshot \"a\""),
-        ("reset", json!([]), 400, "allowed is a JSON object"),
+        ("reset", json!([]), 400, "must be a JSON object"),
         (
             "faults",
             json!({ "api": "Prodce", "disconnect": true }),
             400,
-            "(did you mean Produce?); allowed are Produce, Fetch",
+            "(did you mean Produce?); expected one of: Produce, Fetch",
         ),
-        ("faults", json!({ "api": "Produce", "error": "NONE" }), 400, "allowed are UNKNOWN_SERVER_ERROR, "),
+        ("faults", json!({ "api": "Produce", "error": "NONE" }), 400, "expected one of: UNKNOWN_SERVER_ERROR, "),
         ("faults", json!({ "api": "Produce" }), 400, "exactly one of error, delay_ms, disconnect, lose_reply"),
         ("faults", json!({ "api": "Produce", "delay_ms": 1, "disconnect": true }), 400, "exactly one of"),
         (
             "faults",
             json!({ "api": "Fetch", "delay_ms": "1" }),
             400,
-            "delay_ms is \"1\": allowed is a whole number from 0",
+            "delay_ms is \"1\", but must be a whole number from 0",
         ),
         ("faults", json!({ "api": "Fetch", "delay_ms": 1, "times": 0 }), 400, "times is 0"),
-        ("faults", json!({ "api": "Fetch", "delay_ms": 1, "partition": 0 }), 400, "needs its topic"),
+        ("faults", json!({ "api": "Fetch", "delay_ms": 1, "partition": 0 }), 400, "requires the field topic"),
         (
             "faults",
             json!({ "api": "Fetch", "delay_ms": 1, "group": "g" }),
             400,
-            "allowed are topic, partition, client_id",
+            "supported selectors: topic, partition, client_id",
         ),
-        ("clock", json!({}), 400, "advance_ms is needed"),
+        ("clock", json!({}), 400, "advance_ms is required"),
         ("clock", json!({ "advance_ms": -1 }), 400, "advance_ms is -1"),
-        ("clock", json!({ "advance_ms": u64::MAX }), 400, "allowed is a whole number"),
-        ("snapshots", json!({ "name": "../a" }), 400, "allowed is 1 to 64"),
+        ("clock", json!({ "advance_ms": u64::MAX }), 400, "must be a whole number"),
+        ("snapshots", json!({ "name": "../a" }), 400, "must be 1 to 64"),
         ("rebalance", json!({ "group": "g" }), 404, "there is no group \"g\""),
         ("fence", json!({ "transactional_id": "x" }), 404, "there is no transactional id \"x\""),
         ("leader", json!({ "topic": "t", "partition": 1 }), 404, "it has 0 to 0"),
         ("leader", json!({ "topic": "t", "partition": 0 }), 409, "its in-sync replicas are [1]"),
-        ("produce", json!({ "topic": "t", "headers": { "a": "b" } }), 400, "allowed is [[name, value], …]"),
+        ("produce", json!({ "topic": "t", "headers": { "a": "b" } }), 400, "must be [[name, value], …]"),
     ] {
         let refusal = node.refusal(&format!("/control/{control}"), body.clone());
         assert!(refusal.0 == status && refusal.1.contains(said), "{control} {body}: {refusal:?}");

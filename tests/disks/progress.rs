@@ -92,7 +92,7 @@ fn a_hung_directory_is_left_to_other_replicas_and_stops_no_other_directory() {
         wait_for("the other broker to go on alone", || state(topic) == (1, 1));
         wait_for("a write there", || produce_code(&mut client, topic, 0) == 0);
     }
-    wait_for("the probe", || get(admin, "/ready").contains("does not answer"));
+    wait_for("the probe", || get(admin, "/ready").contains("does not respond"));
     assert!(get(admin, "/in-sync").contains(" 503 ") && get(admin, "/health").contains(" 200 "));
     assert_shown(admin, &format!("ottla_disk_hung{{path=\"{}\"}} 1.0", hung_dir.display()));
     for mut connection in waiting {

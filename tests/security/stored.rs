@@ -103,8 +103,8 @@ fn variables_are_looked_up_by_the_nodes_own_providers_and_their_values_are_never
         (JAAS, &users("user_bob=\"${vault:bob}\""), &[], "has no provider"),
         (JAAS, &users("user_bob=\"${env:CLOSED}\""), &wider, "may not be read"),
         (JAAS, &users("user_bob=\"${own:CLOSED}\""), &own, "is not allowed"),
-        (JAAS, "${env:OPEN_BOB} required;", &[], "The node's log says why"),
-        (location, "/${env:OPEN_BOB}", &[], "The node's log says why"),
+        (JAAS, "${env:OPEN_BOB} required;", &[], "only in the node's log"),
+        (location, "/${env:OPEN_BOB}", &[], "only in the node's log"),
         ("log.retention.ms", "${env:OPEN_BOB}", &[], "Not a number"),
     ] {
         let (code, text) = alter(&mut broker.connect(), &[&[(key, value)], more].concat());

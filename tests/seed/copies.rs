@@ -116,7 +116,7 @@ fn offsets_and_ids_survive_a_crash_and_a_group_is_not_rewound() {
     }
     let other = "schema_registry: true\nschemas: [{subject: new, id: 42, schema: '\"float\"'}]";
     let said = boot::start(options(dir.path(), other)).unwrap_err().message;
-    assert!(said.contains("line 2") && said.contains("The id 42 is that of another schema"), "{said}");
+    assert!(said.contains("line 2") && said.contains("The id 42 belongs to another schema"), "{said}");
 }
 
 #[test]

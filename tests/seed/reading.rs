@@ -162,7 +162,7 @@ fn a_mistake_names_its_line() {
     let doubled = |level: i32| format!("a{level}: &a{level} [*a{0}, *a{0}]", level - 1);
     let bomb = format!("{{a0: &a0 {}, {}}}", "x".repeat(100_000), Vec::from_iter((1..20).map(doubled)).join(", "));
     for (seed, line, expected) in [
-        (in_topic("keep_offsets: yes"), 3, "allowed is true or false"),
+        (in_topic("keep_offsets: yes"), 3, "must be true or false"),
         (in_topic("offsets: []"), 3, "offsets needs `keep_offsets: true`"),
         (in_topic("raw: true\n  value_subject: s"), 4, "needs a topic without `raw: true`"),
         (in_record("{value: a, timestamp_type: LogAppendTime}"), 4, "needs `keep_offsets: true`"),
@@ -178,20 +178,20 @@ fn a_mistake_names_its_line() {
         (in_topic("partitons: 3"), 3, "did you mean partitions?"),
         (in_topic("replication_factor: 1"), 3, "did you mean replicas?"),
         (in_topic("replicationFactor: 1"), 3, "did you mean replicas?"),
-        (in_topic("partitions: 0"), 3, "partitions is \"0\"; allowed is a whole number from 1 to 9000"),
+        (in_topic("partitions: 0"), 3, "partitions is \"0\", but must be a whole number from 1 to 9000"),
         (in_topic("partitions: 1e3"), 3, "a whole number"),
         (in_topic("replicas: 2"), 2, "more replicas than there are brokers"),
-        (in_topic("name: u"), 3, "the key \"name\" comes twice"),
+        (in_topic("name: u"), 3, "the key \"name\" appears twice"),
         (in_topic("config: {retention.msec: 1}"), 3, "did you mean retention.ms?"),
         (in_topic("config: {preallocate: no}"), 3, "Invalid value no for configuration preallocate"),
-        (in_topic("config: {ottla.seeding: x}"), 3, "is no key of a topic"),
+        (in_topic("config: {ottla.seeding: x}"), 3, "is not a topic setting"),
         (in_topic("records_file: none.jsonl"), 3, "none.jsonl cannot be read"),
         (in_topic("value_subject: other"), 3, "no schema for the subject \"other\""),
         (in_topic("config: {cleanup.policy: compact}\n  records: [{value: a}]"), 4, "needs a key"),
         (in_topic("config: {max.message.bytes: 70}\n  records: [{value: abc}]"), 4, "the record takes 71 bytes"),
         ("topics:\n- name: a b\n".to_owned(), 2, "Topic name is invalid"),
         ("topics:\n- name: __consumer_offsets\n".to_owned(), 2, "internal topic"),
-        ("topics:\n- name: a\n- name: a\n".to_owned(), 3, "a is declared already, in s.yaml, line 2"),
+        ("topics:\n- name: a\n- name: a\n".to_owned(), 3, "a is already declared in s.yaml, line 2"),
         ("topics:\n- name: a.b\n- name: a_b\n".to_owned(), 3, "collides"),
         ("topics:\n\t- name: a\n".to_owned(), 2, "indented with a tab"),
         ("topics: []\n---\ntopics: []\n".to_owned(), 3, "a second document"),
@@ -209,13 +209,13 @@ fn a_mistake_names_its_line() {
         (in_record("{value: a, partition: 1}"), 4, "from 0 to 0"),
         (in_record("{value: a, timestamp: 2026-03-01}"), 4, "a time with its zone"),
         (in_record("{value: a, timestamp: 1800000000000000}"), 4, "message.timestamp.after.max.ms"),
-        (in_record("value_base64: '#'"), 4, "allowed is base64"),
+        (in_record("value_base64: '#'"), 4, "must be base64"),
         (in_record(&format!("value: {}{}", "[".repeat(120), "]".repeat(120))), 4, "nested more than 100 levels"),
-        (in_record(&format!("value: {bomb}")), 4, "the aliases stand for more than 256 MiB"),
-        (with_schema(in_record("value: {item: lamp, count: many}")), 4, "does not fit the schema of t-value"),
+        (in_record(&format!("value: {bomb}")), 4, "the aliases expand to more than 256 MiB"),
+        (with_schema(in_record("value: {item: lamp, count: many}")), 4, "does not match the schema of t-value"),
         (with_schema(String::new()) + "- {subject: t-value, schema: '\"int\"'}", 4, "incompatible"),
         ("schemas:\n- {subject: s, schema: {type: recrod}}".to_owned(), 2, "Invalid schema"),
-        ("schemas:\n- {subject: s, schema: x, references: [{name: a, subject: b}]}".to_owned(), 2, "further up"),
+        ("schemas:\n- {subject: s, schema: x, references: [{name: a, subject: b}]}".to_owned(), 2, "declared earlier"),
     ] {
         let said = load(&[("s.yaml", seed.as_bytes())], |_| ()).map(drop).unwrap_err();
         assert!(said.starts_with(&format!("s.yaml, line {line}: ")) && said.contains(expected), "{expected}: {said}");
@@ -257,7 +257,7 @@ fn json_lines_keep_every_character_and_ignore_decoded_fields() {
         (payload(b"null"), payload(br#"{"z":[1.50,{},[],null],"key_decoded":-1e3}"#)),
     ];
     assert_eq!(Vec::from_iter(loaded.into_iter().map(|record| (record.key, record.value))), expected);
-    for (line, expected) in [(r#"{"value":1,"value":2}"#, "comes twice"), (r#"{"value":"\ud800"}"#, "not JSON")] {
+    for (line, expected) in [(r#"{"value":1,"value":2}"#, "appears twice"), (r#"{"value":"\ud800"}"#, "not JSON")] {
         let said = load(&[("s.yaml", seed), ("a", line.as_bytes())], |_| ()).unwrap_err();
         assert!(said.starts_with("a, line 1: ") && said.contains(expected), "{said}");
     }

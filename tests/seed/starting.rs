@@ -104,7 +104,7 @@ fn a_mistake_changes_nothing() {
     let said = refusal(&format!("{fine}{schemas}- {{subject: a.b-value, schema: '\"int\"'}}"));
     assert!(said.contains("line 5: the schema is not compatible with the versions that a.b-value has"), "{said}");
     let said = refusal(&format!("{fine}{schemas}- {{subject: a.b-value, schema: '\"int\"', compatibility: FULL}}"));
-    assert!(said.contains("line 5: the schema of a.b-value is refused"), "{said}");
+    assert!(said.contains("line 5: the schema of a.b-value was rejected"), "{said}");
     let said = refusal(&format!("{fine}- name: a_b\n{schemas}"));
     assert!(said.contains("line 3: a_b cannot be created") && said.contains("collides"), "{said}");
     let broker = start(dir.path(), &seed);

@@ -184,7 +184,7 @@ def a_node_does_not_leave_the_data_of_its_volume_without_a_word() -> None:
     first.shell(f"{TOPICS} --create --topic kept")
     first.stop()
     log = start(env=[*KRAFT, f"KAFKA_LOG_DIRS={elsewhere}"], options=volume).log()
-    assert f"this one begins empty in {elsewhere}" in log and f"{elsewhere} is in no volume" in log
+    assert f"this node starts without data in {elsewhere}" in log and f"{elsewhere} is in no volume" in log
     assert start(env=[*KRAFT, f"KAFKA_LOG_DIR={elsewhere}"], options=volume).shell(f"{TOPICS} --list") == "kept"
 
 

@@ -20,7 +20,9 @@ def a_retriable_error_is_retried(stage: Stage) -> None:
     same(stage.broker.listed(fault), (2, False))
     same(stage.admin.offset("end", "orders"), 1)
     until(
-        "the log lacks a hit:", lambda: stage.broker.log().count(f"Fault {fault} hits Produce") == 2, stage.broker.log
+        "the log is missing a hit:",
+        lambda: stage.broker.log().count(f"Fault {fault} was applied to Produce") == 2,
+        stage.broker.log,
     )
 
 

@@ -123,7 +123,7 @@ def check_tls_of_controller(stage: Stage) -> None:
     check = [nodes.ottla_binary(), "check", stage.controllers[0].properties]
     override = ["--override", f"ssl.truststore.location={stage.directory / 'trust.p12'}"]
     ran = tools.own(["env", "KAFKA_OPTS=-Djavax.net.ssl.keyStore=unused", *check, *override], "", TIMEOUT_SECONDS)
-    for line in ("obstacle: Listener CONTROLLER: .* does not take the key store", "differs: Java's option"):
+    for line in ("obstacle: Listener CONTROLLER: .* does not accept the key store", "differs: Java's option"):
         stage.case.check(f"`ottla check` prints {line}", ran.exit == 1 and re.search(line, ran.out), said(ran))
 
 

@@ -66,7 +66,7 @@ def test_reserved_fields_stay_unused_and_reserved(stage):
 
 def test_invalid_settings_are_rejected(stage):
     registry = stage.registry()
-    registry.refuses(42203, "PUT /config", {"validateFields": "yes"}, "validateFields", "true and false")
+    registry.refuses(42203, "PUT /config", {"validateFields": "yes"}, "validateFields", "true or false")
     registry.refuses(400, "PUT /config", {"defaultMetadata": {"tags": 1}}, "defaultMetadata.tags")
     registry.refuses(42209, "PUT /config", {"overrideMetadata": {"properties": {"a": "x" * 70_000}}}, "65536")
     same(registry.get("/config"), {"compatibilityLevel": "BACKWARD"})

@@ -70,7 +70,7 @@ test("a mistyped option is refused with what is allowed", async (t) => {
   // @ts-expect-error: a mistyped option
   await assert.rejects(startCluster(3, {}, { topic: ["orders"] }), allowed);
   // @ts-expect-error: topics of another type
-  await assert.rejects(start({}, { topics: [{ name: "orders" }] }), /topics is .*name: 'orders'.*allowed are/);
+  await assert.rejects(start({}, { topics: [{ name: "orders" }] }), /topics is .*name: 'orders'.*expected/);
   await assert.rejects(start({ ui: true }), /ui is an option/);
   const broker = await start({}, { asVersion: undefined, seed: undefined });
   t.after(broker.stop);

@@ -83,7 +83,7 @@ def test_a_refusal_has_the_reason(ottla_broker):
         ottla_broker.fault("Produse", disconnect=True)
     with pytest.raises(ottla.ControlError, match="absent"):
         ottla_broker.restore("absent")
-    with pytest.raises(TypeError, match="by is 5: allowed is a datetime.timedelta"):
+    with pytest.raises(TypeError, match="by is 5: expected a datetime.timedelta"):
         ottla_broker.advance(5)
 
 

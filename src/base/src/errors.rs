@@ -77,7 +77,7 @@ impl TryFrom<i16> for KafkaError {
     type Error = String;
 
     fn try_from(code: i16) -> Result<KafkaError, String> {
-        KafkaError::from_code(code).ok_or_else(|| format!("{code} is no error code"))
+        KafkaError::from_code(code).ok_or_else(|| format!("{code} is not a known error code"))
     }
 }
 

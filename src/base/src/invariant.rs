@@ -75,6 +75,6 @@ pub mod testing {
     #[track_caller]
     pub fn assert_violated(checked: Result<(), Violation>, words: &str) {
         let text = checked.expect_err(words).to_string();
-        assert!(text.contains(words), "{text:?} lacks {words:?}");
+        assert!(text.contains(words), "{text:?} does not contain {words:?}");
     }
 }

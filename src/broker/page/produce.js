@@ -177,7 +177,7 @@ const hex = (bytes) => Array.from(bytes, (byte) => byte.toString(16).padStart(2,
 function unhex(text, name) {
   const digits = text.replace(/\s/g, "");
   if (digits.length % 2 || /[^\da-f]/i.test(digits)) {
-    throw new Failure(400, `The ${name} is no hex: allowed are pairs of digits from 0 to f.`);
+    throw new Failure(400, `The ${name} is not hexadecimal: expected pairs of digits from 0 to f.`);
   }
   return Uint8Array.from(digits.match(/../g) ?? [], (pair) => parseInt(pair, 16));
 }

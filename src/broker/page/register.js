@@ -78,6 +78,6 @@ function registration(latest) {
 /** @param {string} text */
 function reference(text) {
   const [, name, subject, version] = /^(\S+)\s+(\S.*)\s(\d+)$/.exec(text.trim()) ?? [];
-  if (!name) throw new Failure(400, `A reference is “${text}”: allowed is NAME SUBJECT VERSION.`);
+  if (!name) throw new Failure(400, `A reference is “${text}”: expected NAME SUBJECT VERSION.`);
   return { name, subject: subject.trim(), version: Number(version) };
 }

@@ -70,7 +70,7 @@ export function settingsEditor({ keys, set }) {
     changes() {
       const [before, now] = [new Map(set), new Map()];
       for (const { key, value } of rows) {
-        if (now.has(key.value.trim())) throw new Failure(400, `${key.value} is there twice.`);
+        if (now.has(key.value.trim())) throw new Failure(400, `${key.value} appears twice.`);
         now.set(key.value.trim(), value.value);
       }
       const changed = [...new Set([...before.keys(), ...now.keys()])].filter((it) => before.get(it) !== now.get(it));

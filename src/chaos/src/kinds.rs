@@ -83,7 +83,7 @@ impl fmt::Display for Kinds {
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a kind of fault; allowed are {all}, and default", all = NAMES.map(|(_, name)| name).join(", "))]
+#[error("{0:?} is not a kind of fault; expected default or one of {all}", all = NAMES.map(|(_, name)| name).join(", "))]
 pub struct UnknownKind(String);
 
 impl FromStr for Kinds {

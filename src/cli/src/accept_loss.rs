@@ -1,36 +1,48 @@
 //! The options of `ottla accept-loss`. The command is in [`ottla_tools::accept_loss`].
 
+use crate::help;
 use clap::{Args, value_parser};
 use ottla_tools::accept_loss::{self, Options};
 use std::process::ExitCode;
 
+/// Clap does not wrap the usage line.
+const USAGE: &str = "ottla accept-loss [OPTIONS] --bootstrap-server <HOST:PORT>
+                         --topic <NAME> --partition <N>";
+
 const AFTER_HELP: &str = "\
 Exit codes:
-  0     the offsets are given up, or there is nothing to give up
-  1, 2  a failure; wrong options
-  3     not confirmed, so nothing was changed";
+  0  The offsets were given up, or none needed to be
+  1  An error occurred
+  2  The options are invalid
+  3  You did not confirm, so nothing was changed";
 
 #[derive(Debug, Args)]
-#[command(after_help = AFTER_HELP)]
+#[command(after_long_help = AFTER_HELP, override_usage = USAGE)]
 pub struct AcceptLossArguments {
-    /// Brokers of the cluster, separated by commas.
-    #[arg(long, value_name = "HOST:PORT")]
+    /// Connect to these brokers.
+    ///
+    /// Separate the addresses with commas.
+    #[arg(long, value_name = "HOST:PORT", help_heading = help::CONNECTION)]
     bootstrap_server: String,
 
-    /// Properties of the admin client, as for Kafka's tools.
-    #[arg(long, value_name = "FILE")]
+    /// Read client properties from this file.
+    ///
+    /// Use it for TLS and SASL, as with Kafka's tools.
+    #[arg(long, value_name = "FILE", help_heading = help::CONNECTION)]
     command_config: Option<String>,
 
-    /// Any topic, also a compacted or an internal one.
-    #[arg(long, value_name = "NAME", allow_hyphen_values = true)]
+    /// The partition's topic.
+    ///
+    /// It may be compacted or internal.
+    #[arg(long, value_name = "NAME", allow_hyphen_values = true, help_heading = "Lost offsets")]
     topic: String,
 
     /// The partition's number.
-    #[arg(long, value_name = "N", value_parser = value_parser!(i32).range(0..))]
+    #[arg(long, value_name = "N", value_parser = value_parser!(i32).range(0..), help_heading = "Lost offsets")]
     partition: i32,
 
-    /// Does not ask for confirmation.
-    #[arg(long)]
+    /// Do not ask for confirmation.
+    #[arg(long, help_heading = "Lost offsets")]
     yes: bool,
 }
 

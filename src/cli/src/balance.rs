@@ -1,5 +1,6 @@
 //! The options of `ottla balance`. The command is in [`ottla_tools::balance`].
 
+use crate::help;
 use clap::{Args, value_parser};
 use ottla_tools::balance::{self, Options, Policy};
 use std::path::PathBuf;
@@ -8,69 +9,90 @@ use std::time::Duration;
 
 const AFTER_HELP: &str = "\
 Exit codes:
-  0         the plan is complete; with --execute it is carried out
-  1, 2      a failure; wrong options
-  3         a drain cannot be complete, a disk is too full, or a move was given up
-  4         a later run has taken over
-  130, 143  Ctrl-C; SIGTERM. Running moves are cancelled, and the throttles removed";
+  0         The plan is complete, and with --execute it has been applied
+  1         An error occurred
+  2         The options are invalid
+  3         A drain is incomplete, a disk is too full, or a move was abandoned
+  4         A later run has taken over
+  130, 143  Ctrl-C or SIGTERM cancelled the moves and removed the throttles";
 
 /// Brokers average a rate over seconds and never split a fetch, so they cannot enforce a lower throttle.
 const RATE_MIN: u64 = 1024;
 
 #[derive(Debug, Args)]
-#[command(after_help = AFTER_HELP)]
+#[command(after_long_help = AFTER_HELP)]
 pub struct BalanceArguments {
-    /// Brokers of the cluster, separated by commas.
-    #[arg(long, value_name = "HOST:PORT")]
+    /// Connect to these brokers.
+    ///
+    /// Separate the addresses with commas.
+    #[arg(long, value_name = "HOST:PORT", help_heading = help::CONNECTION)]
     bootstrap_server: String,
 
-    /// Properties of the admin client, as for Kafka's tools.
-    #[arg(long, value_name = "FILE")]
+    /// Read client properties from this file.
+    ///
+    /// Use it for TLS and SASL, as with Kafka's tools.
+    #[arg(long, value_name = "FILE", help_heading = help::CONNECTION)]
     command_config: Option<String>,
 
-    /// Moves all replicas off this broker, which may be dead. Repeatable.
+    /// Move all replicas off this broker.
+    ///
+    /// The broker may be down. Can be repeated.
     #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = value_parser!(i32).range(0..))]
+    #[arg(help_heading = "Plan")]
     drain: Vec<i32>,
 
-    /// With --drain, also balances the remaining brokers. By default a drain moves no other replicas.
-    #[arg(long, requires = "drain")]
+    /// With --drain, also balance other brokers.
+    ///
+    /// By default, a drain moves no other replicas.
+    #[arg(long, requires = "drain", help_heading = "Plan")]
     rebalance: bool,
 
-    /// With --drain, moves a replica even if its partition then spans fewer racks.
-    #[arg(long, requires = "drain")]
+    /// With --drain, accept fewer racks.
+    ///
+    /// A replica is moved even if its partition then spans fewer racks.
+    #[arg(long, requires = "drain", help_heading = "Plan")]
     allow_fewer_racks: bool,
 
-    /// Carries the plan out, and returns when that is done. Without it, nothing is changed.
-    #[arg(long)]
+    /// Execute the plan, and wait for it.
+    ///
+    /// Without this option, nothing is changed.
+    #[arg(long, help_heading = "Execution")]
     execute: bool,
 
-    /// Writes the plan there, as kafka-reassign-partitions reads it.
-    #[arg(long, value_name = "FILE")]
+    /// Write the plan in the format of kafka-reassign-partitions.
+    #[arg(long, value_name = "FILE", help_heading = "Plan")]
     reassignment_json_file: Option<PathBuf>,
 
-    /// Bytes per second that a broker sends, and receives, for the copies. K, M and G are powers of 1024.
-    #[arg(long, value_name = "RATE", default_value = "50M", value_parser = rate)]
+    /// Limit the bytes per second.
+    ///
+    /// The limit applies to what each broker sends, and to what it receives, for the copies. K, M and G are powers of
+    /// 1024.
+    #[arg(long, value_name = "RATE", default_value = "50M", value_parser = rate, help_heading = "Execution")]
     throttle: u64,
 
-    /// Copies as fast as the brokers can.
-    #[arg(long, conflicts_with = "throttle")]
+    /// Copy without a rate limit.
+    #[arg(long, conflicts_with = "throttle", help_heading = "Execution")]
     no_throttle: bool,
 
-    /// How many partitions are copied at a time.
+    /// Limit the concurrent moves in the cluster.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = value_parser!(u16).range(1..=1000))]
+    #[arg(help_heading = "Execution")]
     max_moves: u16,
 
-    /// How many of them are copied from or to one broker.
+    /// Limit the concurrent moves from or to one broker.
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = value_parser!(u16).range(1..=1000))]
+    #[arg(help_heading = "Execution")]
     max_moves_per_broker: u16,
 
-    /// No copy is planned that fills a broker's disks above this. By default 80, and more for small logs on a volume
-    /// that other files have filled.
-    #[arg(long, value_name = "PERCENT", value_parser = value_parser!(u8).range(1..=100))]
+    /// Plan no copy that raises a broker's disk usage above this limit.
+    ///
+    /// The default is 80, or more for small logs on a volume that other files have filled.
+    #[arg(long, value_name = "PERCENT", value_parser = value_parser!(u8).range(1..=100), help_heading = "Plan")]
     max_disk_percent: Option<u8>,
 
-    /// A move that stands still for so long is given up.
+    /// Abandon a move that makes no progress for this long.
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = value_parser!(u32).range(1..))]
+    #[arg(help_heading = "Execution")]
     stall_timeout: u32,
 }
 
@@ -96,7 +118,7 @@ pub fn rate(text: &str) -> Result<u64, &'static str> {
     let (digits, unit) = with_unit.unwrap_or((text, 1));
     let rate = digits.parse::<i64>().ok().and_then(|number| u64::try_from(number.checked_mul(unit)?).ok());
     rate.filter(|rate| *rate >= RATE_MIN)
-        .ok_or("allowed are bytes per second from 1K on, such as 1000000 or 50M; --no-throttle sets no limit")
+        .ok_or("expected at least 1K bytes per second, such as 1000000 or 50M; use --no-throttle for no limit")
 }
 
 #[cfg(test)]

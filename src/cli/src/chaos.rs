@@ -1,5 +1,6 @@
 //! The options and variables of chaos, which a node, `ottla cluster` and `ottla run` share.
 
+use crate::help;
 use clap::Args;
 use ottla_base::rng::Rng;
 use ottla_chaos::{Kinds, Settings};
@@ -12,13 +13,19 @@ const RANDOM_SEED_MAX: u64 = 999_999;
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct ChaosArguments {
-    /// Injects faults that a correct application survives, chosen by SEED or a random seed. Implies --test-controls. Also $OTTLA_CHAOS.
+    /// Inject faults that clients should survive.
+    ///
+    /// SEED is a number that selects the faults, and is random by default. Implies --test-controls. Variable:
+    /// OTTLA_CHAOS.
     #[arg(long, value_name = "SEED", num_args = 0..=1, require_equals = true, value_parser = parse_seed)]
+    #[arg(help_heading = help::TESTING)]
     chaos: Option<Option<u32>>,
 
-    /// Like --chaos, with only these comma-separated kinds: evict, lost-response, disconnect, error, delay, small-fetch,
-    /// share-lock, leader, coordinator, fence, or default (all but fence). Also $OTTLA_CHAOS_ONLY.
-    #[arg(long, value_name = "KINDS")]
+    /// Inject only these kinds of faults.
+    ///
+    /// Separate them with commas: evict, lost-response, disconnect, error, delay, small-fetch, share-lock, leader,
+    /// coordinator, fence, or default (all except fence). Implies --chaos. Variable: OTTLA_CHAOS_ONLY.
+    #[arg(long, value_name = "KINDS", help_heading = help::TESTING)]
     chaos_only: Option<String>,
 }
 
@@ -26,7 +33,7 @@ pub struct ChaosArguments {
 pub enum Error {
     #[error("a seed is a number from 1 to 4294967295")]
     Seed,
-    #[error("OTTLA_CHAOS is {0:?}: allowed are true, false, and a seed from 1 to 4294967295")]
+    #[error("OTTLA_CHAOS is {0:?}: expected true, false, or a seed from 1 to 4294967295")]
     Variable(String),
     #[error("--chaos-only (OTTLA_CHAOS_ONLY) is {0:?}: {1}")]
     Kinds(String, ottla_chaos::UnknownKind),
@@ -95,7 +102,7 @@ pub fn detached_seed(words: &[String]) -> Option<u64> {
 pub fn log_usage(Settings { seed, kinds }: Settings, has_peers: bool) {
     tracing::info!(
         target: "kafka.Kafka$",
-        "The chaos report is at {REPORT_PATH} of the admin listener. To use this seed again, pass --chaos={seed} or set {SEED_VARIABLE}={seed}"
+        "The chaos report is at {REPORT_PATH} on the admin listener. To use this seed again, pass --chaos={seed} or set {SEED_VARIABLE}={seed}"
     );
     if kinds.needs_cluster() && !has_peers {
         tracing::warn!(

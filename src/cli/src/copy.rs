@@ -1,65 +1,94 @@
 //! The options of `ottla copy`. The command is in [`ottla_tools::copy`].
 
+use crate::help;
 use clap::{Args, value_parser};
 use ottla_tools::copy::{self, Options, Since, Slice, TopicPattern};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+/// Clap does not wrap the usage line.
+const USAGE: &str = "ottla copy [OPTIONS] --bootstrap-server <HOST:PORT>
+                  --topic <REGEX> --to <DIR>";
+
 const AFTER_HELP: &str = "\
 Example:
-  ottla copy --bootstrap-server kafka:9092 --topic 'orders.*' --last 1000 --group billing --to slice
+  ottla copy --bootstrap-server kafka:9092 --topic orders --last 100 --to slice
   ottla --ephemeral --seed slice/seed.yaml
 
 Exit codes:
-  0         the copy is complete
-  1, 2      a failure; wrong options
-  128+N     signal N, such as Ctrl-C. As after a failure, the incomplete copy is removed";
+  0      The copy is complete
+  1      An error occurred, and the incomplete copy was removed
+  2      The options are invalid
+  128+N  Signal N stopped the command, and the incomplete copy was removed";
 
 #[derive(Debug, Args)]
-#[command(after_help = AFTER_HELP)]
+#[command(after_long_help = AFTER_HELP, override_usage = USAGE)]
 pub struct CopyArguments {
-    /// Brokers of the source cluster, separated by commas.
-    #[arg(long, value_name = "HOST:PORT")]
+    /// Connect to these brokers.
+    ///
+    /// Separate the addresses with commas.
+    #[arg(long, value_name = "HOST:PORT", help_heading = help::CONNECTION)]
     bootstrap_server: String,
 
-    /// Client properties, as for Kafka's tools. The schema registry's credentials go here too.
-    #[arg(long, value_name = "FILE")]
+    /// Read client properties from this file.
+    ///
+    /// Use it for TLS and SASL, as with Kafka's tools. It also holds the schema registry's credentials.
+    #[arg(long, value_name = "FILE", help_heading = help::CONNECTION)]
     command_config: Option<String>,
 
-    /// The source's schema registry. The schemas of the records are copied with their ids.
-    #[arg(long, value_name = "URL")]
+    /// Copy schemas from this registry.
+    ///
+    /// The records' schemas keep their ids.
+    #[arg(long, value_name = "URL", help_heading = help::CONNECTION)]
     schema_registry: Option<String>,
 
-    /// Copies the topics whose entire name matches. Repeatable.
-    #[arg(long, value_name = "REGEX", required = true)]
+    /// Copy the topics that match.
+    ///
+    /// The entire name must match. Can be repeated.
+    #[arg(long, value_name = "REGEX", required = true, help_heading = "Selection")]
     topic: Vec<TopicPattern>,
 
-    /// Copies only the last N records of each partition. Compacted topics are copied completely.
+    /// Copy each partition's last N records.
+    ///
+    /// Compacted topics are copied completely.
     #[arg(long, value_name = "N", conflicts_with = "since", value_parser = value_parser!(i64).range(0..))]
+    #[arg(help_heading = "Selection")]
     last: Option<i64>,
 
-    /// Starts at an age such as 2h, or a time such as 2026-03-01T12:00:00Z. Compacted topics are copied completely.
-    #[arg(long, value_name = "TIME")]
+    /// Copy the records since this time.
+    ///
+    /// Give an age such as 2h, or a time such as 2026-03-01T12:00:00Z. Compacted topics are copied completely.
+    #[arg(long, value_name = "TIME", help_heading = "Selection")]
     since: Option<Since>,
 
-    /// Copies the committed offsets of this group. Repeatable.
-    #[arg(long, value_name = "GROUP")]
+    /// Copy this group's committed offsets.
+    ///
+    /// Can be repeated.
+    #[arg(long, value_name = "GROUP", help_heading = "Selection")]
     group: Vec<String>,
 
-    /// Limits the bytes fetched per second, such as 10M. K, M and G are powers of 1024.
-    #[arg(long, value_name = "RATE", value_parser = rate)]
+    /// Limit the bytes fetched per second.
+    ///
+    /// An example is 10M. K, M and G are powers of 1024.
+    #[arg(long, value_name = "RATE", value_parser = rate, help_heading = help::CONNECTION)]
     rate: Option<u64>,
 
-    /// Replaces a field with a keyed hash: email, customer.email, @key or @header.NAME. Repeatable.
-    #[arg(long, value_name = "FIELD")]
+    /// Replace a field with a keyed hash.
+    ///
+    /// Examples are email, customer.email, @key and @header.NAME. Can be repeated.
+    #[arg(long, value_name = "FIELD", help_heading = "Output")]
     mask: Vec<String>,
 
-    /// A file with the secret for --mask, so that several copies can be joined. By default the secret is random.
-    #[arg(long, value_name = "FILE", requires = "mask")]
+    /// Read the secret for --mask from this file.
+    ///
+    /// Copies with the same secret can be joined. By default, the secret is random.
+    #[arg(long, value_name = "FILE", requires = "mask", help_heading = "Output")]
     mask_key_file: Option<PathBuf>,
 
-    /// The directory for the seed. It must be new or empty.
-    #[arg(long, value_name = "DIR")]
+    /// Write the seed to this directory.
+    ///
+    /// It must be new or empty.
+    #[arg(long, value_name = "DIR", help_heading = "Output")]
     to: PathBuf,
 }
 

@@ -1,17 +1,23 @@
 //! The options that declare topics, schemas and records, which a node, `ottla cluster` and `ottla run` share.
 
+use crate::help;
 use clap::Args;
 use ottla_broker::seed;
 use std::path::PathBuf;
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct Declared {
-    /// Creates this topic before clients are served, and after a reset. Repeatable. Also $KAFKA_CREATE_TOPICS.
-    #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS[:CLEANUP_POLICY]]]")]
+    /// Create a topic at startup.
+    ///
+    /// The full form is `NAME[:PARTITIONS[:REPLICAS[:CLEANUP_POLICY]]]`. The topic is created before clients are
+    /// served, and again after a reset. Can be repeated. Variable: KAFKA_CREATE_TOPICS.
+    #[arg(long = "topic", value_name = "NAME[:PARTITIONS]", help_heading = help::DATA)]
     pub topics: Vec<String>,
 
-    /// Does the same for the topics, schemas and records of a YAML or JSON file. Also $OTTLA_SEED_FILE.
-    #[arg(long, value_name = "FILE")]
+    /// Load topics, schemas and records.
+    ///
+    /// The YAML or JSON file is loaded before clients are served, and again after a reset. Variable: OTTLA_SEED_FILE.
+    #[arg(long, value_name = "FILE", help_heading = help::DATA)]
     pub seed: Option<PathBuf>,
 }
 

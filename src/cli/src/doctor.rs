@@ -1,47 +1,74 @@
 //! The options of `ottla doctor`. The command is in [`ottla_tools::doctor`].
 
+use crate::arguments::USAGE_ERROR;
+use crate::environment::BOOTSTRAP_SERVERS_VARIABLE;
+use crate::help;
 use clap::{Args, value_parser};
 use ottla_tools::doctor::{self, AdminUrl, Format, Options};
+use ottla_tools::{errln, properties};
 use std::process::ExitCode;
 use std::time::Duration;
 
+const DEFAULT_ADDRESS: &str = "localhost:9092";
+
 const AFTER_HELP: &str = "\
 Exit codes:
-  0  no problem was found; there may be warnings
-  1  the check could not run, or it found no problem but a part of it failed
-  2  wrong options
-  3  a problem was found";
+  0  No problem was found, but there may be warnings
+  1  The check could not run, or it found no problem but was incomplete
+  2  The options are invalid
+  3  A problem was found";
 
 #[derive(Debug, Args)]
-#[command(after_help = AFTER_HELP)]
+#[command(after_long_help = AFTER_HELP)]
 pub struct DoctorArguments {
-    /// Brokers of the cluster, separated by commas.
-    #[arg(long, value_name = "HOST:PORT")]
-    bootstrap_server: String,
+    /// Connect to these brokers.
+    ///
+    /// Separate the addresses with commas. The default is bootstrap.servers in the --command-config file, then
+    /// KAFKA_BOOTSTRAP_SERVERS, and then localhost:9092.
+    #[arg(long, value_name = "HOST:PORT", help_heading = help::CONNECTION)]
+    bootstrap_server: Option<String>,
 
-    /// Properties of the admin client, as for Kafka's tools.
-    #[arg(long, value_name = "FILE")]
+    /// Read client properties from this file.
+    ///
+    /// Use it for TLS and SASL, as with Kafka's tools.
+    #[arg(long, value_name = "FILE", help_heading = help::CONNECTION)]
     command_config: Option<String>,
 
-    /// The admin listener of an Ottla node that runs with --diagnoses. Its diagnoses are added as warnings.
-    #[arg(long, value_name = "URL")]
+    /// Include an Ottla node's diagnoses.
+    ///
+    /// Give the admin listener of a node that runs with --diagnoses. They are reported as warnings.
+    #[arg(long, value_name = "URL", help_heading = "Report")]
     admin_url: Option<AdminUrl>,
 
-    /// Prints all findings as JSON.
-    #[arg(long)]
+    /// Print all findings as JSON.
+    #[arg(long, help_heading = "Report")]
     json: bool,
 
-    /// How long groups that lag or rebalance, and open transactions, are watched. Consumers commit every 5 s by default.
+    /// Set the observation time.
+    ///
+    /// It applies to open transactions, and to groups that lag or rebalance. Consumers commit every 5 seconds by
+    /// default.
     #[arg(long, value_name = "SECONDS", default_value_t = 7, value_parser = value_parser!(u64).range(1..=1800))]
+    #[arg(help_heading = "Report")]
     interval: u64,
 
-    /// How long a broker may take to accept a connection. A response may take three times as long.
+    /// Set the connection timeout.
+    ///
+    /// A response may take three times as long.
     #[arg(long, value_name = "SECONDS", default_value_t = 5, value_parser = value_parser!(u64).range(1..=600))]
+    #[arg(help_heading = help::CONNECTION)]
     timeout: u64,
 }
 
 pub fn run(given: DoctorArguments) -> ExitCode {
     let DoctorArguments { bootstrap_server, command_config, admin_url, json, interval, timeout } = given;
+    let bootstrap_server = match bootstrap_server.map_or_else(|| find_address(command_config.as_deref()), Ok) {
+        Ok(address) => address,
+        Err(error) => {
+            errln!("ottla doctor: {error}");
+            return ExitCode::from(USAGE_ERROR);
+        }
+    };
     doctor::run(&Options {
         bootstrap_server,
         command_config,
@@ -50,4 +77,45 @@ pub fn run(given: DoctorArguments) -> ExitCode {
         interval: Duration::from_secs(interval),
         timeout: Duration::from_secs(timeout),
     })
+}
+
+/// The check reads the file again, and would find a pipe empty.
+#[derive(Debug, thiserror::Error)]
+#[error("--bootstrap-server is required if --command-config is not a regular file")]
+struct NotRegularFile;
+
+/// Returns the address to use without `--bootstrap-server`, and tells the user where it comes from.
+fn find_address(command_config: Option<&str>) -> Result<String, NotRegularFile> {
+    if command_config.is_some_and(|path| std::fs::metadata(path).is_ok_and(|it| !it.is_file())) {
+        return Err(NotRegularFile);
+    }
+    // The check reports an unreadable file before it connects.
+    let in_file = properties::load_if(command_config).unwrap_or_default().remove("bootstrap.servers");
+    let (address, source) =
+        choose_address(in_file.as_deref(), std::env::var(BOOTSTRAP_SERVERS_VARIABLE).ok().as_deref());
+    errln!("Checking {address} ({source}). Use --bootstrap-server for another cluster.");
+    Ok(address)
+}
+
+/// The file's address comes first, so that its credentials are not sent to another cluster.
+fn choose_address(in_file: Option<&str>, in_variable: Option<&str>) -> (String, &'static str) {
+    let (list, source) = [(in_file, "--command-config"), (in_variable, BOOTSTRAP_SERVERS_VARIABLE)]
+        .into_iter()
+        .find_map(|(list, source)| Some((list.filter(|it| !it.trim().is_empty())?, source)))
+        .unwrap_or((DEFAULT_ADDRESS, "default"));
+    // Clients accept spaces around the commas, but the tools' validation does not.
+    (Vec::from_iter(list.split(',').map(str::trim)).join(","), source)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_address_comes_from_the_file_then_the_variable_then_the_default() {
+        assert_eq!(choose_address(Some("a:1, b:2 "), Some("c:3")).0, "a:1,b:2");
+        assert_eq!(choose_address(None, Some("c:3")).0, "c:3");
+        assert_eq!(choose_address(Some(""), Some(" ")).0, "localhost:9092");
+        assert_eq!(choose_address(None, None).0, "localhost:9092");
+    }
 }

@@ -1,6 +1,7 @@
 //! The options for tests, which a node, `ottla cluster` and `ottla run` share.
 
 use crate::chaos::{self, ChaosArguments};
+use crate::help;
 use clap::Args;
 use ottla_broker::node::as_version::{self, Release};
 use ottla_chaos::Settings;
@@ -13,27 +14,39 @@ const AS_VERSION_VARIABLE: &str = "OTTLA_AS_VERSION";
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct ForTests {
-    /// Takes faults, moves of the clock and resets under /control/ of the admin listener. Never in production. Also $OTTLA_TEST_CONTROLS.
-    #[arg(long)]
+    /// Enable faults, clock control and resets.
+    ///
+    /// They are served at /control/ on the admin listener. Never use this in production. Variable:
+    /// OTTLA_TEST_CONTROLS=1.
+    #[arg(long, help_heading = help::TESTING)]
     test_controls: bool,
 
     #[command(flatten)]
     pub chaos: ChaosArguments,
 
-    /// Serves a web page with topics, records and groups on the admin listener. Also $OTTLA_UI.
-    #[arg(long)]
+    /// Serve the web UI.
+    ///
+    /// It shows topics, records and groups on the admin listener. Variable: OTTLA_UI=1.
+    #[arg(long, help_heading = help::HTTP)]
     ui: bool,
 
-    /// Like --ui, and the page can change topics, records, groups and schemas. Also $OTTLA_UI_WRITE.
-    #[arg(long)]
+    /// Serve the web UI, and let it make changes.
+    ///
+    /// It can change topics, records, groups and schemas. Variable: OTTLA_UI_WRITE=1.
+    #[arg(long, help_heading = help::HTTP)]
     ui_write: bool,
 
-    /// Watches clients for common mistakes, and serves them at /diagnoses of the admin listener. --ui and --test-controls include it. Also $OTTLA_DIAGNOSES.
-    #[arg(long)]
+    /// Report common client mistakes.
+    ///
+    /// They are served at /diagnoses on the admin listener. --ui and --test-controls imply this option. Variable:
+    /// OTTLA_DIAGNOSES=1.
+    #[arg(long, help_heading = help::HTTP)]
     diagnoses: bool,
 
-    /// Offers clients only the APIs and versions of this release of Kafka, from 2.8 on. Also $OTTLA_AS_VERSION.
-    #[arg(long, value_name = "RELEASE")]
+    /// Offer clients the APIs of an older Kafka release.
+    ///
+    /// The oldest is 2.8. Variable: OTTLA_AS_VERSION.
+    #[arg(long, value_name = "RELEASE", help_heading = help::TESTING)]
     as_version: Option<String>,
 }
 
@@ -94,6 +107,6 @@ pub fn is_on(name: &str) -> Result<bool, String> {
     match &*value.to_lowercase() {
         "1" | "true" | "yes" | "on" => Ok(true),
         "0" | "false" | "no" | "off" => Ok(false),
-        _ => Err(format!("{name} is {value:?}: allowed are true, false, 1 and 0")),
+        _ => Err(format!("{name} is {value:?}: expected true, false, 1 or 0")),
     }
 }

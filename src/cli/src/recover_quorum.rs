@@ -26,21 +26,25 @@ const CONFIRMATION: &str = "--accept-metadata-loss";
 const COMMAND: &str = "\n     ";
 
 const WHAT_MAY_BE_LOST: &str = "\
-What the other controllers committed after that is lost: changes of topics, replicas, configurations, ACLs and users.
-  - The logs of topics and replicas that this metadata lacks are kept as *-stray directories.
-  - Older values apply again. A retention that was raised since goes back, and deletes records. Removed ACLs return.
-  - Another node, also a broker, may have more. Run this on each, and choose the highest epoch, then end offset.";
+A recovery loses any later changes that the other controllers committed to topics, replicas, configurations, ACLs and users.
+  - The logs of topics and replicas that are missing from this metadata are kept as *-stray directories.
+  - Older values apply again. A retention increase is reverted, which deletes records. Deleted ACLs are restored.
+  - Another controller or broker may have newer metadata. Run this on each, and choose the highest epoch, then end offset.";
 
 #[derive(Debug, Args)]
 pub struct RecoverArguments {
     /// The server.properties of the stopped node.
     properties: Option<PathBuf>,
 
-    /// Sets one configuration key; wins over the environment and the file.
+    /// Set a configuration property.
+    ///
+    /// It takes precedence over KAFKA_* variables and the file. Can be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE")]
     overrides: Vec<String>,
 
-    /// Recovers, and gives up the metadata that only the other controllers had. Without it, nothing is changed.
+    /// Recover the quorum, even if metadata is lost.
+    ///
+    /// This gives up the metadata that only the other controllers had. Without this option, nothing is changed.
     #[arg(long)]
     accept_metadata_loss: bool,
 }
@@ -57,7 +61,7 @@ struct Node {
 
 pub fn run(given: RecoverArguments) -> ExitCode {
     let RecoverArguments { properties, overrides, accept_metadata_loss } = given;
-    let options = Options { properties, overrides, environment: crate::environment(), ..Options::default() };
+    let options = Options { properties, overrides, environment: crate::environment::variables(), ..Options::default() };
     let storage: Arc<dyn Storage> = Arc::new(DiskStorage::new(SyncMode::Durable));
     let result = Node::open(&options, &*storage).and_then(|node| {
         print_line(&format!("{}\n\n{WHAT_MAY_BE_LOST}\n", node.findings()));
@@ -66,7 +70,7 @@ pub fn run(given: RecoverArguments) -> ExitCode {
         }
         print_line(&match node.new_voters() {
             Ok(_) => format!(
-                "Nothing was changed. Only if a majority of the controllers is lost for good: stop all nodes, and run \
+                "Nothing was changed. If a majority of the controllers is permanently lost, stop all nodes and run \
                  this again with {CONFIRMATION}."
             ),
             Err(reason) => format!("Nothing was changed, and {reason}."),
@@ -103,7 +107,7 @@ impl Node {
         })?;
         let survivor = Survivor::read(storage, dir).map_err(|error| format!("{name} cannot be read: {error}"))?;
         let survivor =
-            survivor.ok_or_else(|| format!("{name} has no metadata: run this on a node that has kept its disk"))?;
+            survivor.ok_or_else(|| format!("{name} has no metadata: run this on a node whose disk is intact"))?;
         let quorum = survivor.quorum(&VoterSet::of_ids(config.quorum.voters.iter().map(|voter| voter.node_id)));
         let (cluster_id, identity) = (cluster_id.to_owned(), Identity { node_id, directory_id });
         Ok(Node { config, cluster_id, identity, survivor, quorum, _lock: lock })
@@ -141,8 +145,8 @@ impl Node {
         let id = self.identity.node_id;
         if !self.config.roles.controller {
             return Err(format!(
-                "node {id} is no controller. To recover from its metadata, put a copy of its __cluster_metadata-0 in \
-                 the place of a stopped controller's, and run this command there"
+                "node {id} is not a controller. To recover from its metadata, replace a stopped controller's \
+                 __cluster_metadata-0 with a copy of this node's, and run this command there"
             ));
         }
         if self.is_dynamic() {
@@ -154,20 +158,19 @@ impl Node {
         }
         match self.quorum.voters.get(id) {
             Some(_) => Ok(self.quorum.voters.clone()),
-            None => Err(format!("the quorum has a fixed list, but controller.quorum.voters does not name node {id}")),
+            None => Err(format!("the quorum is static, but controller.quorum.voters does not include node {id}")),
         }
     }
 
     fn recover(&self, storage: &Arc<dyn Storage>) -> Result<(), String> {
         let (voters, rng) = (self.new_voters()?, &mut Rng::from_entropy());
         let copy = self.survivor.keep_copy(&**storage, rng);
-        let copy =
-            copy.map_err(|error| format!("no copy of the metadata can be kept, so nothing was changed: {error}"))?;
+        let copy = copy.map_err(|error| format!("cannot back up the metadata, so nothing was changed: {error}"))?;
         print_line(&format!("A copy of the metadata is in {}", copy.display()));
         let recovered = self.survivor.recover(storage, self.identity, &voters, rng, SystemClock::new().now());
-        let id = recovered.map_err(|error| format!("{error}. Remove the cause, and run this command again"))?;
+        let id = recovered.map_err(|error| format!("{error}. Fix the cause, and run this command again"))?;
         print_line(&format!(
-            "The quorum is recovered. It goes on at offset {} in epoch {}.\n",
+            "The quorum is recovered. It continues at offset {} in epoch {}.\n",
             id.end_offset, id.epoch
         ));
         print_line(&self.next_steps());
@@ -177,8 +180,8 @@ impl Node {
     fn next_steps(&self) -> String {
         let (id, cluster_id) = (self.identity.node_id, &self.cluster_id);
         let (option, first) = match self.is_dynamic() {
-            true => (" --no-initial-controllers", "It is the only voter, and leads at once."),
-            false => ("", "It leads when a majority of the list runs, with this version of Ottla."),
+            true => (" --no-initial-controllers", "It is the only voter, and becomes the leader immediately."),
+            false => ("", "It becomes the leader when a majority of the voters run this version of Ottla."),
         };
         let mut steps = Vec::new();
         if self.is_dynamic() && !self.config.quorum.voters.is_empty() {
@@ -194,18 +197,20 @@ impl Node {
              {COMMAND}ottla format -c server.properties -t {cluster_id} --ignore-formatted{option}\
              {COMMAND}ottla server.properties"
         ));
-        steps.push("Start the brokers as they are. A partition gets a leader when its replicas are back.".to_owned());
+        steps.push(
+            "Start the brokers without changes. A partition gets a leader when its replicas are back.".to_owned(),
+        );
         if self.is_dynamic() {
             let own = self.config.advertised_controller_listeners.first();
             let address = own.and_then(|e| Some(format!("{}:{}", e.host.as_ref()?, e.port)));
             steps.push(format!(
-                "On each other controller, one after the other, once it has caught up:\
+                "On each other controller, one at a time, once it has caught up:\
                  {COMMAND}ottla kafka-metadata-quorum --bootstrap-controller {} --command-config server.properties \
                  add-controller",
                 address.as_deref().unwrap_or("HOST:PORT")
             ));
         }
         let steps: Vec<String> = (1..).zip(steps).map(|(number, step)| format!("{number}. {step}")).collect();
-        format!("Next:\n{}\nNever start another controller with its former __cluster_metadata-0.", steps.join("\n"))
+        format!("Next:\n{}\nNever start another controller with its old __cluster_metadata-0.", steps.join("\n"))
     }
 }

@@ -22,6 +22,7 @@ use crate::chaos;
 use crate::cluster::{self, node};
 use crate::declared::Declared;
 use crate::for_tests::ForTests;
+use crate::help;
 use crate::schema_registry::WithRegistry;
 use clap::Args;
 use ottla_broker::boot::{Options, ephemeral, explain_config};
@@ -61,31 +62,52 @@ Examples:
   ottla run -- make test
   ottla run --nodes 3 --override num.partitions=6 -- pytest
   ottla run --chaos --repeat 10 -- make test
-  ottla run -- sh -c 'ottla kafka-topics --bootstrap-server \"$KAFKA_BOOTSTRAP_SERVERS\" --list'
+  ottla run -- sh -c 'echo \"$KAFKA_BOOTSTRAP_SERVERS\"'
 
-The broker ignores KAFKA_* variables but KAFKA_CREATE_TOPICS; the command gets them. With several nodes it can call
-`ottla cluster kill|pause|resume|restart NODE`. It finds an admin listener in $OTTLA_ADMIN_URL,
-and a schema registry in $SCHEMA_REGISTRY_URL. The variables of Spring Boot and Quarkus are set too.
-If the command fails, the broker's warnings, its last failed requests and its diagnoses are shown.
-The exit code is the command's, 124 for --fail-on, or 125 if no broker started.";
+The command's environment:
+  KAFKA_BOOTSTRAP_SERVERS  Always set
+  SCHEMA_REGISTRY_URL      Set with a schema registry
+  OTTLA_ADMIN_URL          Set with an admin listener
+  OTTLA_CLUSTER_DIR        Set with several nodes, for `ottla cluster kill 2`
+
+The variables of Spring Boot and Quarkus are set too. The command inherits your KAFKA_* variables. The broker ignores \
+them, except for KAFKA_CREATE_TOPICS.
+
+If the command fails, the broker's warnings, failed requests and diagnoses are printed.
+
+The exit code is the command's, except in these cases:
+  124    A diagnosis matched --fail-on
+  125    The broker did not start
+  126    The command could not be executed
+  127    The command was not found
+  128+N  Signal N ended the command, or interrupted --repeat";
 
 #[derive(Debug, Args)]
-#[command(after_help = AFTER_HELP)]
+#[command(after_long_help = AFTER_HELP, override_usage = "ottla run [OPTIONS] -- <COMMAND>...")]
 pub struct RunArguments {
-    /// How many nodes; each is broker and controller.
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=i64::from(cluster::NODES_MAX)))]
+    /// Run this many nodes.
+    ///
+    /// Each is both a broker and a controller. The maximum is 9.
+    #[arg(long, value_name = "N", default_value_t = 1, help_heading = help::CONFIGURATION)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(cluster::NODES_MAX)))]
     nodes: u16,
 
-    /// Sets a configuration key of every node.
-    #[arg(long = "override", value_name = "KEY=VALUE")]
+    /// Set a property on every node.
+    ///
+    /// Can be repeated.
+    #[arg(long = "override", value_name = "KEY=VALUE", help_heading = help::CONFIGURATION)]
     overrides: Vec<String>,
 
-    /// Port of the first node; the others follow. Without it, free ones are taken.
-    #[arg(long, value_name = "N")]
+    /// Set the first node's client port.
+    ///
+    /// The other nodes use consecutive ports. By default, all use free ports.
+    #[arg(long, value_name = "N", help_heading = help::CONFIGURATION)]
     port: Option<u16>,
 
-    /// Where the first node answers /health, /ready and /metrics; the others take the ports that follow.
-    #[arg(long, value_name = "[HOST:]PORT")]
+    /// Serve /health, /ready and /metrics.
+    ///
+    /// This is the first node's address, and the other nodes use consecutive ports.
+    #[arg(long, value_name = "[HOST:]PORT", help_heading = help::HTTP)]
     admin_listener: Option<String>,
 
     #[command(flatten)]
@@ -100,16 +122,22 @@ pub struct RunArguments {
     #[command(flatten)]
     ui_on_failure: UiOnFailure,
 
-    /// Fails a command that has succeeded if the broker has one of these diagnoses, such as unsafe-producer, or `all`.
-    #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = FailOn::parse)]
+    /// Fail the run on these diagnoses.
+    ///
+    /// This applies even if the command succeeds. Give comma-separated ids, such as unsafe-producer, or `all`.
+    #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = FailOn::parse, help_heading = help::FAILURES)]
     fail_on: Vec<FailOn>,
 
-    /// Runs the command under chaos with N consecutive seeds, each on a new broker. Stops at the first failure.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    /// Run with N consecutive chaos seeds.
+    ///
+    /// Each seed gets a new broker, and the first failure stops the run. Implies --chaos.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), help_heading = help::TESTING)]
     repeat: Option<u32>,
 
-    /// Keeps the broker's log in this file. Those of several nodes are added when the command has ended.
-    #[arg(long, value_name = "FILE")]
+    /// Save the broker's log to this file.
+    ///
+    /// With several nodes, their logs are appended after the command exits.
+    #[arg(long, value_name = "FILE", help_heading = help::FAILURES)]
     log: Option<PathBuf>,
 
     /// The command and its arguments.
@@ -212,18 +240,18 @@ fn enforce(arguments: &RunArguments, collected: Option<Collected>) -> io::Result
     };
     let mut out = io::stderr();
     if nodes < arguments.nodes.into() {
-        let _ = writeln!(
-            out,
-            "ottla: --fail-on has checked only the {nodes} of {} nodes that were running",
-            arguments.nodes
-        );
+        let _ =
+            writeln!(out, "ottla: --fail-on checked only the {nodes} of {} nodes that were running", arguments.nodes);
     }
     diagnoses.retain(|diagnosis| arguments.fail_on.iter().any(|it| it.covers(diagnosis)));
     if diagnoses.is_empty() {
         return Ok(0);
     }
-    let _ =
-        writeln!(out, "{}ottla: the command has succeeded, but --fail-on fails the run", diagnoses::report(&diagnoses));
+    let _ = writeln!(
+        out,
+        "{}ottla: the command succeeded, but a diagnosis matched --fail-on",
+        diagnoses::report(&diagnoses)
+    );
     Ok(DIAGNOSED)
 }
 
@@ -237,7 +265,7 @@ async fn run_command(
 ) -> io::Result<i32> {
     let (program, rest) = arguments.command.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let mut command = Command::new(shell::find_program(program));
-    command.env_remove(crate::STOP_WITH_STDIN_VARIABLE);
+    command.env_remove(crate::environment::STOP_WITH_STDIN_VARIABLE);
     command.args(rest).envs(variables::BROKER.set_to(bootstrap, arguments.chooses_broker_port()));
     if broker.nodes > 1 {
         command.env(cluster::DIR_VARIABLE, &broker.dir);
@@ -248,7 +276,7 @@ async fn run_command(
     if let Some(url) = admin_url {
         command.env(ADMIN_URL_VARIABLE, url);
         if arguments.for_tests.chosen().is_ok_and(|chosen| chosen.ui) {
-            eprintln!("ottla: the page is at {url}/");
+            eprintln!("ottla: the web UI is at {url}/");
         }
     }
     if let Ok(urls) = std::fs::read_to_string(broker.dir.join("schema-registry")) {
@@ -274,7 +302,7 @@ async fn run_command(
             reason = broker.ended(), if broker_runs => {
                 broker_runs = false;
                 if let Some(reason) = reason {
-                    eprintln!("ottla: the broker has ended before the command: {reason}");
+                    eprintln!("ottla: the broker exited while the command was running: {reason}");
                 }
             }
             status = child.wait() => break exit_code(status?),
@@ -309,7 +337,7 @@ async fn run_command(
 
 async fn keep_ui_open(broker: &mut Broker, url: &str, time: Duration, signals: &mut Signals) {
     let until = format!("until Enter or Ctrl-C, for at most {} s", time.as_secs());
-    let _ = writeln!(io::stderr(), "ottla: the command has failed; the web UI stays at {url}/ {until}");
+    let _ = writeln!(io::stderr(), "ottla: the command failed; the web UI stays at {url}/ {until}");
     tokio::select! {
         () = ui_on_failure::enter() => {}
         () = tokio::time::sleep(time) => {}
@@ -400,7 +428,7 @@ impl Broker {
             arguments.port.or((!arguments.listeners_have_port()).then_some(0))
         };
         let kafka_variables =
-            crate::environment().into_iter().map(|(name, _)| name).filter(|name| name.starts_with("KAFKA_"));
+            crate::environment::variables().into_iter().map(|(name, _)| name).filter(|name| name.starts_with("KAFKA_"));
         let kafka_variables =
             kafka_variables.filter(|name| name != seed::TOPICS_VARIABLE && name != seed::SEPARATOR_VARIABLE);
         for name in kafka_variables.chain(node::per_node_variables()) {

@@ -1,5 +1,6 @@
 //! The options of the schema registry, and `ottla schema-registry`.
 
+use crate::help;
 use clap::Args;
 use ottla_base::config::properties;
 use ottla_broker::boot::{Signals, write_ready_file};
@@ -14,8 +15,10 @@ pub const FILE_VARIABLE: &str = "OTTLA_SCHEMA_REGISTRY_FILE";
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct WithRegistry {
-    /// Serves a schema registry with Confluent's API; on loopback if no host is named. Also $OTTLA_SCHEMA_REGISTRY.
-    #[arg(long, value_name = "[HOST:]PORT")]
+    /// Serve a schema registry.
+    ///
+    /// It has Confluent's API. The default host is loopback. Variable: OTTLA_SCHEMA_REGISTRY.
+    #[arg(long, value_name = "[HOST:]PORT", help_heading = help::HTTP)]
     schema_registry: Option<String>,
 }
 
@@ -27,20 +30,28 @@ impl WithRegistry {
 
 #[derive(Debug, Args)]
 pub struct FrontArguments {
-    /// Brokers of Ottla, which keep the schemas. They need no option for it.
-    #[arg(long, value_name = "HOST:PORT,…")]
+    /// Connect to these brokers.
+    ///
+    /// Separate the addresses with commas. They must be Ottla brokers, but do not need --schema-registry.
+    #[arg(long, value_name = "HOST:PORT", help_heading = help::CONNECTION)]
     bootstrap_server: String,
 
-    /// Where it serves, in plain HTTP and without logins; on loopback if no host is named.
-    #[arg(long, value_name = "[HOST:]PORT", default_value = "8081")]
+    /// Listen on this address.
+    ///
+    /// The proxy serves plain HTTP without authentication. The default host is loopback.
+    #[arg(long, value_name = "[HOST:]PORT", default_value = "8081", help_heading = "Server")]
     listen: String,
 
-    /// A client's properties, for TLS and SASL towards the brokers.
-    #[arg(long, value_name = "FILE")]
+    /// Read client properties from this file.
+    ///
+    /// Use it for TLS and SASL, as with Kafka's tools.
+    #[arg(long, value_name = "FILE", help_heading = help::CONNECTION)]
     command_config: Option<PathBuf>,
 
-    /// Written, with the URL, once a broker has answered.
-    #[arg(long, value_name = "PATH")]
+    /// Write the URL to this file when ready.
+    ///
+    /// The proxy is ready once a broker has responded.
+    #[arg(long, value_name = "PATH", help_heading = "Server")]
     ready_file: Option<PathBuf>,
 }
 
@@ -48,8 +59,7 @@ pub fn run(arguments: &FrontArguments) -> ExitCode {
     let forget_ready = || arguments.ready_file.iter().for_each(|path| drop(ottla_os::file::remove(path)));
     forget_ready();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let logged =
-        crate::logging::init().map_err(|error| io::Error::other(format!("the log cannot be written: {error}")));
+    let logged = crate::logging::init().map_err(|error| io::Error::other(format!("cannot start logging: {error}")));
     let served = logged.and(runtime).and_then(|runtime| {
         runtime.block_on(async {
             let mut signals = Signals::new()?;

@@ -29,7 +29,9 @@ pub fn run_as_script(arguments: &[String]) -> ExitCode {
 pub fn run(command: &str, arguments: &[String]) -> ExitCode {
     let renamed = |text: &str| text.replacen(STORAGE.name, "ottla", 1);
     match argparse::parse_with_files(&STORAGE, &[&[command.to_owned()], arguments].concat()) {
-        Ok(given) => execute_and_print(&given, Options { environment: crate::environment(), ..Options::default() }),
+        Ok(given) => {
+            execute_and_print(&given, Options { environment: crate::environment::variables(), ..Options::default() })
+        }
         Err(Stop::Help(syntax)) => {
             let help = with_own_note(syntax.help).unwrap_or_else(|| syntax.help.to_owned());
             // The reader may have closed the pipe.

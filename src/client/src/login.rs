@@ -13,7 +13,7 @@ use std::time::Duration;
 const VERSION: i16 = 1;
 const RESPONSE_BYTES_MAX: usize = 512 * 1024;
 const TOKEN_POLL_INTERVAL: Duration = Duration::from_millis(5);
-pub(crate) const OUTDATED_TICKET: &str = "A Kerberos ticket was refused, and is being replaced.";
+pub(crate) const OUTDATED_TICKET: &str = "A Kerberos ticket was rejected, and is being replaced.";
 
 /// Authenticates, and returns when to re-authenticate if the session expires.
 pub(crate) async fn log_in(connection: &mut Connection, sasl: &sasl::Client, host: &str) -> Result<Option<Instant>> {

@@ -56,7 +56,7 @@ async fn find(
     match names.get(host) {
         Some(name) if !name.addresses.is_empty() => Ok(name.addresses.clone()),
         Some(Name { failure: Some(failure), .. }) if is_over => Err(io::Error::other(failure.clone())),
-        _ => Err(io::Error::new(io::ErrorKind::TimedOut, format!("the address of {host} is still looked up"))),
+        _ => Err(io::Error::new(io::ErrorKind::TimedOut, format!("the address of {host} is still being resolved"))),
     }
 }
 

@@ -49,7 +49,7 @@ impl Session {
                 config.failure("NetworkClient", &about(&format!("failed authentication due to: {}", error.message)))
             }
             false if error.message == crate::login::OUTDATED_TICKET => warn(&format!("failed. {}", error.message)),
-            false => warn(&format!("got no valid answer. It may not be a {} listener.", config.protocol)),
+            false => warn(&format!("got no valid response. It may not be a {} listener.", config.protocol)),
         })
     }
 

@@ -188,8 +188,8 @@ impl ControllerCore {
         )?;
         if node.is_inheriting() {
             tracing::info!(
-                "Taking over from Apache Kafka, with a metadata log that ends at offset {}. Nothing of it counts until a majority of the \
-                 voters runs Ottla and has elected a leader.",
+                "Taking over from Apache Kafka, with a metadata log that ends at offset {}. The takeover does not \
+                 take effect until a majority of the voters runs Ottla and has elected a leader.",
                 node.log().end_offset()
             );
         }

@@ -292,7 +292,7 @@ impl VoterChanges {
         let answering = voters.iter().filter(|voter| answers(voter)).count();
         if 2 * answering <= voters.len() {
             return Err(invalid(format!(
-                "Cannot remove voter {key}: {answering} of {} others answer, which is no majority.",
+                "Cannot remove voter {key}: {answering} of {} other voters respond, which is not a majority.",
                 voters.len()
             )));
         }
@@ -665,7 +665,7 @@ mod tests {
         assert_eq!(remove(3).unwrap().voters.len(), 2);
         let (error, text) = code_and_message(remove(2).unwrap_err());
         assert_eq!(error, KafkaError::InvalidRequest);
-        assert!(text.ends_with("1 of 2 others answer, which is no majority."), "{text}");
+        assert!(text.ends_with("1 of 2 other voters respond, which is not a majority."), "{text}");
     }
 
     #[test]

@@ -152,7 +152,7 @@ impl fmt::Display for Cause {
                         );
                     }
                     Spoken::Proxy => "sends a header of the PROXY protocol",
-                    Spoken::Text => "speaks another protocol than Kafka's",
+                    Spoken::Text => "does not use the Kafka protocol",
                 };
                 let named = if listener == protocol { String::new() } else { format!(" {listener}") };
                 write!(f, "this client {does}, but the listener{named} is {protocol}")

@@ -177,7 +177,7 @@ func holdDuration() (time.Duration, error) {
 		return holdDefault, nil
 	}
 	if !holdPattern.MatchString(word) {
-		return 0, fmt.Errorf("OTTLA_UI_ON_FAILURE is %q: allowed are 1, 0, and a time such as 30s or 5m", value)
+		return 0, fmt.Errorf("OTTLA_UI_ON_FAILURE is %q: expected 1, 0, or a time such as 30s or 5m", value)
 	}
 	return time.ParseDuration(word)
 }

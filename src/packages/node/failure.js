@@ -141,7 +141,7 @@ function holdSeconds() {
   if (["1", "true", "yes", "on"].includes(word)) return HOLD_SECONDS;
   const given = /^(\d{1,6})([smh])$/.exec(word);
   if (given) return Number(given[1]) * 60 ** "smh".indexOf(given[2]);
-  throw new Error(`OTTLA_UI_ON_FAILURE is "${value}": allowed are 1, 0, and a time such as 30s or 5m`);
+  throw new Error(`OTTLA_UI_ON_FAILURE is "${value}": expected 1, 0, or a time such as 30s or 5m`);
 }
 
 /**

@@ -29,7 +29,7 @@ function flagsOf(settings, options) {
  * @param {any} options
  */
 function keepsTopics(options) {
-  if (typeof options === "boolean") throw new TypeError(`the options are ${options}: allowed is { keepTopics: true }`);
+  if (typeof options === "boolean") throw new TypeError(`the options are ${options}: expected { keepTopics: true }`);
   // In `beforeEach(broker.reset)`, the argument is the runner's context.
   if (!isLiteral(options)) return false;
   refuseUnknown(options, ["keepTopics"]);
@@ -48,7 +48,7 @@ function declarationsOf(topics) {
   if (Array.isArray(topics) && topics.every((topic) => typeof topic === "string")) return topics;
   const counts = isLiteral(topics) ? Object.entries(topics) : undefined;
   if (counts?.every(([, count]) => Number.isInteger(count))) return counts.map((entry) => entry.join(":"));
-  throw new TypeError(`topics is ${inspect(topics)}: allowed are ["orders", "payments:3"] and { payments: 3 }`);
+  throw new TypeError(`topics is ${inspect(topics)}: expected ["orders", "payments:3"] or { payments: 3 }`);
 }
 
 /**
@@ -58,7 +58,7 @@ function declarationsOf(topics) {
 function pathOf(seed) {
   if (typeof seed === "string") return resolve(seed);
   if (seed?.href) return fileURLToPath(seed.href);
-  throw new TypeError(`seed is ${inspect(seed)}: allowed is the path or URL of a file`);
+  throw new TypeError(`seed is ${inspect(seed)}: expected the path or URL of a file`);
 }
 
 /**

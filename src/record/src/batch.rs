@@ -91,7 +91,7 @@ pub const DELETE_HORIZON_FLAG_MASK: i16 = 0x40;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum BatchError {
     /// The buffer ends inside a header or a batch.
-    #[error("batch is cut: {needed} bytes needed, {left} left")]
+    #[error("batch is truncated: {needed} bytes needed, {left} left")]
     Truncated {
         /// Bytes that the header or the batch takes.
         needed: usize,
@@ -99,7 +99,7 @@ pub enum BatchError {
         left: usize,
     },
     /// batchLength is smaller than the header requires.
-    #[error("batch length {0} is below the least that a batch takes")]
+    #[error("batch length {0} is below the minimum batch size")]
     BadLength(i32),
     /// Any magic but 2.
     #[error("Invalid magic found in record: {0}")]

@@ -54,8 +54,10 @@ fn incompatibilities(
         }
         let mut work = Work::default();
         let unparsable = |why: crate::errors::Error| {
-            why.code
-                .says(format!("Version {version} of the subject {subject} cannot be compared with. {}", why.message))
+            why.code.says(format!(
+                "Cannot compare the schema with version {version} of the subject {subject}. {}",
+                why.message
+            ))
         };
         let old = Parsed::of(&stored.content, state, &mut work).map_err(unparsable)?;
         let new = &submitted.parsed;

@@ -60,11 +60,11 @@ pub fn set_config(state: &State, request: &Request, subject: Option<String>) -> 
             ("compatibilityPolicy", Value::String(policy))
                 if ["STRICT", "LENIENT"].contains(&&*policy.to_uppercase()) => {}
             ("alias", _) => {
-                return Err(invalid("allowed is a subject's name, in the configuration of another subject"));
+                return Err(invalid("it must be a subject's name, in the configuration of another subject"));
             }
-            ("normalize" | VALIDATE_FIELDS, _) => return Err(invalid("allowed are true and false")),
-            ("compatibilityGroup", _) => return Err(invalid("allowed is the name of a property of the metadata")),
-            ("compatibilityPolicy", _) => return Err(invalid("allowed are STRICT and LENIENT")),
+            ("normalize" | VALIDATE_FIELDS, _) => return Err(invalid("it must be true or false")),
+            ("compatibilityGroup", _) => return Err(invalid("it must be the name of a property of the metadata")),
+            ("compatibilityPolicy", _) => return Err(invalid("it must be STRICT or LENIENT")),
             // Clients send every setting that they know, even if it is off.
             (_, Value::Bool(false)) => continue,
             (DEFAULT_METADATA | OVERRIDE_METADATA, _) if shown.len() > METADATA_BYTES_MAX => {
@@ -72,12 +72,12 @@ pub fn set_config(state: &State, request: &Request, subject: Option<String>) -> 
                 return Err(Code::TooLarge.says(format!("{name} has {bytes} bytes: the limit is {METADATA_BYTES_MAX}")));
             }
             (DEFAULT_METADATA | OVERRIDE_METADATA, _) => *value = METADATA.canonical(name, &shown)?,
-            _ => return Err(invalid(&format!("that setting is not supported; allowed are {SETTINGS}"))),
+            _ => return Err(invalid(&format!("that setting is not supported; the supported settings are {SETTINGS}"))),
         }
         settings.insert(name.clone(), value.clone());
     }
     if settings.is_empty() {
-        return Err(Code::InvalidLevel.says(format!("The body has no setting; allowed are {SETTINGS}")));
+        return Err(Code::InvalidLevel.says(format!("The body has no setting; the supported settings are {SETTINGS}")));
     }
     state.check_writable(subject.as_deref())?;
     let is_new = state.configs.get(&subject) != Some(&settings);
@@ -103,8 +103,9 @@ pub fn mode(state: &State, subject: &Option<String>, defaults_to_global: bool) -
 pub fn set_mode(state: &State, request: &Request, subject: Option<String>) -> Result<Decision> {
     let requested = request.body()?.get("mode").cloned().unwrap_or_default();
     let mode = MODES.into_iter().find(|mode| requested.as_str().is_some_and(|name| name.eq_ignore_ascii_case(mode)));
-    let mode =
-        mode.ok_or_else(|| Code::InvalidMode.says(format!("mode is {requested}: allowed are {}", MODES.join(", "))))?;
+    let mode = mode.ok_or_else(|| {
+        Code::InvalidMode.says(format!("mode is {requested}, but must be one of {}", MODES.join(", ")))
+    })?;
     let mut records = Vec::new();
     if mode == IMPORT && state.mode(subject.as_deref()) != IMPORT && !request.parameters.force {
         let scope = subject.as_deref().unwrap_or(DEFAULT);

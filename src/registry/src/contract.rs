@@ -164,7 +164,7 @@ impl Shape {
                 known.into()
             }
             (_, value) => {
-                let wrong = format!("{} is {:.200}: allowed is {}", path.join("."), value.to_string(), self.allowed());
+                let wrong = format!("{} is {:.200}, but must be {}", path.join("."), value.to_string(), self.allowed());
                 return Err(Code::BadRequest.says(wrong));
             }
         })

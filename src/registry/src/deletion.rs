@@ -10,7 +10,7 @@ use crate::state::{State, SubjectVersion};
 use serde_json::json;
 use std::collections::BTreeSet;
 
-const ALREADY_SOFT_DELETED: &str = "is soft-deleted already; permanent=true deletes it for good";
+const ALREADY_SOFT_DELETED: &str = "is already soft-deleted; permanent=true deletes it permanently";
 const NOT_SOFT_DELETED: &str = "has to be deleted without permanent=true first";
 
 pub fn delete_subject(state: &State, subject: &str, is_permanent: bool) -> Result<Decision> {

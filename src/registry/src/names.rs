@@ -63,7 +63,7 @@ pub fn scope(text: &str) -> Result<String> {
     let scope = canonical(text);
     let (context, name) = split(text);
     if scope.len() > SUBJECT_BYTES_MAX || scope.chars().any(char::is_control) {
-        Err(invalid(text, &format!("allowed are {SUBJECT_BYTES_MAX} bytes without control characters")))
+        Err(invalid(text, &format!("it must have at most {SUBJECT_BYTES_MAX} bytes, and no control characters")))
     } else if name.starts_with(":.") {
         Err(invalid(text, "it names two contexts"))
     } else if name.starts_with("__ottla") || name == "__GLOBAL" || context == GLOBAL && !name.is_empty() {

@@ -74,7 +74,7 @@ impl Parameters {
         let count = || match value.parse::<i64>() {
             Ok(number) => Ok(usize::try_from(number).unwrap_or(0)),
             Err(_) if value.is_empty() => Ok(0),
-            Err(_) => Err(rejected("allowed is a whole number")),
+            Err(_) => Err(rejected("it must be a whole number")),
         };
         // As in Confluent's server, an unknown format returns the stored form.
         let choice = |known: &[&'static str]| known.iter().copied().find(|it| it.eq_ignore_ascii_case(&value));
@@ -88,7 +88,7 @@ impl Parameters {
             "fetchMaxId" => self.fetch_max_id = is_true,
             "force" => self.force = is_true,
             "format" if choice(&["ignore_extensions"]).is_some() => {
-                return Err(rejected("allowed are default, resolved and serialized"));
+                return Err(rejected("it must be default, resolved or serialized"));
             }
             "format" => self.format = choice(&["resolved", "serialized"]),
             "latestOnly" => self.latest_only = is_true,

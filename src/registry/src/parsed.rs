@@ -46,7 +46,7 @@ impl Parsed {
             AVRO => avro::Schema::parse(text, references).map(Parsed::Avro),
             "PROTOBUF" => protobuf::Schema::parse(text, references).map(Box::new).map(Parsed::Protobuf),
             "JSON" => json::Schema::parse(text, references).map(Parsed::Json),
-            _ => Err(Invalid(format!("schemaType is {schema_type:?}: allowed are AVRO, PROTOBUF and JSON"))),
+            _ => Err(Invalid(format!("schemaType is {schema_type:?}, but must be AVRO, PROTOBUF or JSON"))),
         }
     }
 
@@ -205,7 +205,7 @@ pub(crate) fn referenced<'a>(content: &'a Content, state: &'a State) -> Result<V
         bytes += found.bytes();
         if by_name.len() > REFERENCES_MAX || bytes > REFERENCED_BYTES_MAX {
             return Err(Code::TooLarge.says(format!(
-                "A schema may refer to {REFERENCES_MAX} others, with {REFERENCED_BYTES_MAX} bytes in all"
+                "A schema may refer to at most {REFERENCES_MAX} others, with {REFERENCED_BYTES_MAX} bytes in total"
             )));
         }
     }

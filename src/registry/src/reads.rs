@@ -107,7 +107,7 @@ fn list(items: impl Iterator<Item = Result<Value>>) -> Result<Reply> {
         text.push_str(&item?.to_string());
         if text.len() >= REPLY_BYTES_MAX {
             return Err(Code::TooLarge.says(format!(
-                "The list has more than {REPLY_BYTES_MAX} bytes: ask for parts, with offset and limit"
+                "The list has more than {REPLY_BYTES_MAX} bytes: request it in pages, with offset and limit"
             )));
         }
     }

@@ -65,7 +65,7 @@ impl SchemaRequest {
     /// Reads the request's body. With `with_deleted`, references may name soft-deleted versions.
     pub fn of(state: &State, request: &Request, subject: &str, with_deleted: bool) -> Result<SchemaRequest> {
         let body = request.body_without(&UNSUPPORTED)?;
-        let types = "schema and schemaType are strings, references a list of {name, subject, version}, metadata and ruleSet objects";
+        let types = "schema and schemaType must be strings, references a list of {name, subject, version}, metadata and ruleSet objects";
         let mut content = Content::of(&body).ok_or_else(|| invalid(types))?;
         content.context = names::context_of(subject).to_owned();
         if content.text.trim().is_empty() {
@@ -205,7 +205,8 @@ fn check_size(content: &Content) -> Result<()> {
     match content.text.len().max(other_bytes) {
         0..=TEXT_BYTES_MAX => Ok(()),
         bytes => Err(Code::TooLarge.says(format!(
-            "The schema has {bytes} bytes: allowed are {TEXT_BYTES_MAX}, and as many for its references, metadata and rules"
+            "The schema has {bytes} bytes, but the limit is {TEXT_BYTES_MAX}. The same limit applies to its \
+             references, metadata and rules"
         ))),
     }
 }
@@ -213,7 +214,8 @@ fn check_size(content: &Content) -> Result<()> {
 /// Reads an optional id or version. Clients send 0 or -1 for none.
 fn positive(body: &Map<String, Value>, name: &str) -> Result<Option<i32>> {
     let read = |value| {
-        as_i32(value).ok_or_else(|| Code::BadRequest.says(format!("{name} is {value}: allowed are 1 to {}", i32::MAX)))
+        as_i32(value)
+            .ok_or_else(|| Code::BadRequest.says(format!("{name} is {value}, but must be from 1 to {}", i32::MAX)))
     };
     Ok(body.get(name).map(read).transpose()?.filter(|number| *number > 0))
 }
@@ -346,12 +348,12 @@ fn assign_id(state: &State, SubmittedSchema { content, id, .. }: &SubmittedSchem
         return same
             .or_else(|| retired::id_of(state, content))
             .or(highest.max(retired::highest_id(&state.metadata, &content.context)).checked_add(1))
-            .ok_or_else(|| Code::Store.says(format!("No id is left: {} is given", i32::MAX)));
+            .ok_or_else(|| Code::Store.says(format!("No id is left: the highest, {}, has been assigned", i32::MAX)));
     };
     match state.of_id(&content.context, id).find(|(_, it)| *it.content != *content) {
         None => Ok(id),
         Some(((subject, version), _)) => Err(Code::NotPermitted
-            .says(format!("The id {id} is that of another schema, version {version} of the subject {subject}"))),
+            .says(format!("The id {id} belongs to another schema, version {version} of the subject {subject}"))),
     }
 }
 
@@ -359,12 +361,12 @@ fn assign_version(state: &State, subject: &str, submitted: &SubmittedSchema, is_
     let next = state.versions(subject, true).next_back().map_or(Some(1), |(highest, _)| highest.checked_add(1));
     let Some(Version::Number(version)) = submitted.version else {
         return next.ok_or_else(|| {
-            Code::InvalidVersion.says(format!("Subject {subject} has the highest version that there is"))
+            Code::InvalidVersion.says(format!("Subject {subject} has reached the highest possible version"))
         });
     };
     match state.at(subject, version) {
         _ if !is_import && Some(version) != next => Err(Code::InvalidSchema
-            .says(format!("The version is {version}: allowed is only the next one, {}", next.unwrap_or(i32::MAX)))),
+            .says(format!("The version is {version}, but must be the next one, {}", next.unwrap_or(i32::MAX)))),
         Some(existing) if *existing.content != submitted.content => {
             Err(Code::NotPermitted.says(format!("Version {version} of the subject {subject} is another schema")))
         }

@@ -208,12 +208,12 @@ impl Request {
     pub(crate) fn body(&self) -> Result<Map<String, Value>> {
         let text = self.body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.body);
         if text.len() > BODY_BYTES_MAX || values_in(text) > BODY_VALUES_MAX {
-            return Err(
-                Code::BodyTooLarge.says(format!("A body may have {BODY_BYTES_MAX} bytes and {BODY_VALUES_MAX} values"))
-            );
+            return Err(Code::BodyTooLarge
+                .says(format!("A body may have at most {BODY_BYTES_MAX} bytes and {BODY_VALUES_MAX} values")));
         }
         let parsed = serde_json::from_slice::<Map<String, Value>>(text);
-        let mut body = parsed.map_err(|error| Code::BadRequest.says(format!("The body is no JSON object: {error}")))?;
+        let mut body =
+            parsed.map_err(|error| Code::BadRequest.says(format!("The body is not a JSON object: {error}")))?;
         body.retain(|_, value| !value.is_null());
         Ok(body)
     }
@@ -245,7 +245,7 @@ fn route(method: &str, base: &str, segments: &[&str]) -> Result<Option<Route>> {
                 ["ids"] if *kind == "guids" => Aspect::Ids,
                 _ => return Ok(None),
             };
-            let no_id = |_| Code::NoRoute.says(format!("The id is '{key}': allowed is a whole number"));
+            let no_id = |_| Code::NoRoute.says(format!("The id is '{key}', but must be a whole number"));
             match *kind {
                 "ids" => Route::Schema(SchemaKey::Id(key.parse().map_err(no_id)?), aspect),
                 _ => Route::Schema(SchemaKey::Guid((*key).to_owned()), aspect),
@@ -290,7 +290,7 @@ fn version(text: &str) -> Result<Version> {
         _ if text.trim().eq_ignore_ascii_case("latest") => Ok(Version::Latest),
         _ => {
             Err(Code::InvalidVersion
-                .says(format!("The version is '{text}': allowed are 1 to {}, latest and -1", i32::MAX)))
+                .says(format!("The version is '{text}', but must be 1 to {}, latest or -1", i32::MAX)))
         }
     }
 }

@@ -33,7 +33,7 @@ impl CompatibilityLevel {
     /// Parses a level name, ignoring case. The error lists the allowed names.
     pub fn parse(text: &str) -> Result<CompatibilityLevel, String> {
         let known = LEVELS.into_iter().find(|name| name.eq_ignore_ascii_case(text.trim()));
-        known.map(CompatibilityLevel).ok_or_else(|| format!("allowed are {}", LEVELS.join(", ")))
+        known.map(CompatibilityLevel).ok_or_else(|| format!("it must be one of {}", LEVELS.join(", ")))
     }
 
     pub fn name(self) -> &'static str {

@@ -92,9 +92,9 @@ impl std::fmt::Display for Stale {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Stale::MetadataDiskFull => "the disk of the metadata log is full",
-            Stale::MetadataDiskHangs => "the disk of the metadata log does not answer",
-            Stale::Caught => "the broker waits for a log directory that does not answer",
-            Stale::CutOff => "no controller answers the broker, and followers have stopped fetching",
+            Stale::MetadataDiskHangs => "the disk of the metadata log does not respond",
+            Stale::Caught => "the broker waits for a log directory that does not respond",
+            Stale::CutOff => "no controller responds to the broker, and followers have stopped fetching",
         })
     }
 }

@@ -68,7 +68,7 @@ pub fn modules(keys: &Keys) -> Result<Vec<Module>> {
             (place, found.transpose().ok_or_else(|| missing(path))?.and_then(expanded))
         }
     };
-    let modules = modules.map_err(|why| ConfigError(format!("{place} is no JAAS configuration: {why}")))?;
+    let modules = modules.map_err(|why| ConfigError(format!("{place} is not a JAAS configuration: {why}")))?;
     modules.iter().try_for_each(|module| check_allowed(&module.class, &keys.java))?;
     match modules.iter().find(|module| !MODULES.contains(&module.class.as_str())) {
         None => Ok(modules),

@@ -115,11 +115,11 @@ impl Keys {
             .unwrap_or("false")
             .to_lowercase()
             .parse()
-            .map_err(|_| self.invalid(key, "it is either true or false"))
+            .map_err(|_| self.invalid(key, "it must be either true or false"))
     }
 
     pub fn number<T: FromStr>(&self, key: &str) -> Result<T> {
-        self.get(key).unwrap_or_default().parse().map_err(|_| self.invalid(key, "it is a number"))
+        self.get(key).unwrap_or_default().parse().map_err(|_| self.invalid(key, "it must be a number"))
     }
 
     /// Returns the simple name of the Java class in a setting. It must be one of the `known` Kafka classes.
@@ -148,8 +148,8 @@ impl Keys {
         const KNOWN: [&str; 5] = ["PKIX", "SunPKIX", "X509", "X.509", "SunX509"];
         if self.java.get(REVOCATION).is_some_and(|flag| flag.eq_ignore_ascii_case("true")) {
             return Err(ConfigError(format!(
-                "-D{REVOCATION}=true is set, but Ottla cannot check the revocation of certificates. \
-                 Without that option a revoked certificate is taken until it expires"
+                "-D{REVOCATION}=true is set, but Ottla cannot check the revocation of certificates. Without that \
+                 option a revoked certificate is accepted until it expires"
             )));
         }
         match self.get(ALGORITHM) {

@@ -66,7 +66,7 @@ impl Credentials {
 pub fn read_file(path: &str) -> io::Result<Vec<u8>> {
     let metadata = std::fs::metadata(path).map_err(|error| with_backslash_hint(error, path))?;
     if !metadata.is_file() || metadata.len() > FILE_BYTES_MAX {
-        return Err(io::Error::other("it is no file of at most 32 MiB"));
+        return Err(io::Error::other("it must be a file of at most 32 MiB"));
     }
     let file = std::fs::File::open(path)?;
     // On Windows, the metadata of a named pipe is that of a regular file.

@@ -58,7 +58,7 @@ impl ApiSupport {
         Box::pin(self.check(api_key)).await.map_err(|why| match why {
             Unsupported::Lacking(broker) => ApiError::new(
                 KafkaError::UnsupportedVersion,
-                format!("{feature} is refused until broker {broker} runs a release that has it."),
+                format!("{feature} is rejected until broker {broker} runs a release that has it."),
             ),
             Unsupported::Unknown => ApiError::bare(KafkaError::CoordinatorNotAvailable),
         })

@@ -40,7 +40,7 @@ pub(crate) fn sync_folders(root: &Path, file: &Path) -> io::Result<()> {
 /// of their partition and topic if those are empty. Fails if the volume appears to be unmounted.
 pub(crate) fn finish_deletion(root: &Path, objects: &[PathBuf]) -> io::Result<()> {
     if is_empty_or_missing(root)? {
-        let why = "it is empty or missing, as if its volume were not mounted. If its objects are lost for good, \
+        let why = "it is empty or missing, as if its volume were not mounted. If its objects are permanently lost, \
                    create any file in it";
         return Err(io::Error::other(why));
     }
@@ -63,7 +63,7 @@ pub(crate) fn finish_deletion(root: &Path, objects: &[PathBuf]) -> io::Result<()
 pub(crate) fn check_writable(root: &Path) -> io::Result<()> {
     match root.ancestors().find(|path| path.exists()) {
         Some(found) if !found.is_dir() || !ottla_os::file::is_writable(found) => {
-            Err(io::Error::other(format!("{} is no directory that can be written", found.display())))
+            Err(io::Error::other(format!("{} is not a writable directory", found.display())))
         }
         _ => Ok(()),
     }

@@ -104,7 +104,7 @@ impl Manifest {
         let is_own = id.is_none_or(|id| id == uuid_to_text(segment.key.id))
             && json["chunkIndex"]["originalFileSize"].as_u64() == Some(segment.size);
         let read = Manifest::read(&json, segment.size).filter(|_| is_own && json["version"] == "1");
-        read.ok_or_else(|| Error("its manifest is damaged, or that of another segment".to_owned()))
+        read.ok_or_else(|| Error("its manifest is corrupt, or belongs to another segment".to_owned()))
     }
 
     fn read(json: &Value, size: u64) -> Option<Manifest> {

@@ -39,7 +39,7 @@ impl ObjectKeys {
         let listed: Vec<&str> =
             settings.get(FIELDS_KEY).into_iter().flat_map(|list| list.split(',')).map(str::trim).collect();
         if !listed.iter().all(|name| FIELDS.contains(name)) {
-            return Err(settings.invalid(FIELDS_KEY, format!("allowed are {}", FIELDS.join(", "))));
+            return Err(settings.invalid(FIELDS_KEY, format!("it must be one of {}", FIELDS.join(", "))));
         }
         Ok(ObjectKeys { root, prefix, included: FIELDS.map(|field| listed.contains(&field)) })
     }

@@ -65,14 +65,13 @@ impl Settings {
     }
 
     pub fn flag(&self, key: &str) -> Result<Option<bool>, ConfigError> {
-        let parse =
-            |text: &str| text.to_lowercase().parse().map_err(|_| self.invalid(key, "allowed are true and false"));
+        let parse = |text: &str| text.to_lowercase().parse().map_err(|_| self.invalid(key, "it must be true or false"));
         self.get(key).map(parse).transpose()
     }
 
     pub fn number(&self, key: &str, allowed: RangeInclusive<u64>) -> Result<Option<u64>, ConfigError> {
         let rejection =
-            || self.invalid(key, format!("allowed are numbers from {} to {}", allowed.start(), allowed.end()));
+            || self.invalid(key, format!("it must be a number from {} to {}", allowed.start(), allowed.end()));
         self.get(key).map(|text| text.parse().ok().filter(|n| allowed.contains(n)).ok_or_else(rejection)).transpose()
     }
 

@@ -145,7 +145,7 @@ impl Store {
         let manifest = Manifest { chunk_size: self.chunk_size, compressed, indexes, checksums }.encode(segment)?;
         // A manifest with too many chunks could not be read back.
         Manifest::decode(&manifest, segment)
-            .map_err(|_| Error(format!("chunk.size is {}: that is too small for it", self.chunk_size)))?;
+            .map_err(|_| Error(format!("chunk.size is {}, which is too small for this segment", self.chunk_size)))?;
         let sizes = [(LOG, log_size), (INDEXES, end), (MANIFEST, manifest.len() as u64)];
         self.put(&self.names.of(segment, INDEXES)?, parts.into_iter().cloned().collect(), CallKind::Upload).await?;
         self.put(&self.names.of(segment, MANIFEST)?, manifest.into(), CallKind::Upload).await?;
@@ -226,7 +226,7 @@ impl Store {
         let bytes = self.with_timeout(content(found)).await?;
         match bytes.len() as u64 {
             len if len == range.end - range.start => Ok(bytes),
-            len => Err(Error(format!("{path} has given {len} bytes for the range {range:?}"))),
+            len => Err(Error(format!("{path} returned {len} bytes for the range {range:?}"))),
         }
     }
 
@@ -234,7 +234,7 @@ impl Store {
     pub async fn index(&self, segment: &RemoteSegment, manifest: &Manifest, index: Index) -> Result<Bytes> {
         let bytes = self.range(segment, INDEXES, manifest.indexes[index as usize].clone()).await?;
         if manifest.checksums.is_some_and(|checksums| checksums[index as usize] != crc32c::crc32c(&bytes)) {
-            return Err(Error(format!("its index {index:?} is damaged")));
+            return Err(Error(format!("its index {index:?} is corrupt")));
         }
         Ok(bytes)
     }

@@ -137,11 +137,11 @@ fn errors_for_invalid_settings_name_the_setting_and_hide_secrets() {
         (&[url, ("remote.log.storage.manager.class.name", "a.B")], "class.name is a.B"),
         (&[url, ("~encryption.enabled", "TRUE")], "rsm.config.encryption.enabled is TRUE"),
         (&[url, ("~segment.format", "iceberg")], "segment.format is iceberg"),
-        (&[url, ("~chunk.size", "0")], "chunk.size is 0: allowed are numbers from 1"),
+        (&[url, ("~chunk.size", "0")], "chunk.size is 0: it must be a number from 1"),
         (&[url, ("~key.prefix", "a/../")], "cannot begin with a/../"),
         (&[url, ("~storage.s3.endpoint.url", "localhost:9000")], "has to begin with http://"),
         (&[("~storage.url", "s3://key:secret@bucket")], "a URL with a login"),
-        (&[("~storage.url", "/data")], "storage.url is /data: allowed are s3://"),
+        (&[("~storage.url", "/data")], "storage.url is /data, but must be s3://"),
         (&[("~storage.url", "az://container")], "az://container cannot be used"),
     ];
     for (pairs, words) in cases {
@@ -152,7 +152,7 @@ fn errors_for_invalid_settings_name_the_setting_and_hide_secrets() {
 
 #[tokio::test]
 async fn an_unresponsive_server_or_an_oversized_response_is_an_error() {
-    for (talks, words) in [(false, "has not answered within 300 ms"), (true, "its manifest has 99999999999 bytes")] {
+    for (talks, words) in [(false, "did not respond within 300 ms"), (true, "its manifest has 99999999999 bytes")] {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = format!("http://{}", listener.local_addr().unwrap());
         let server = tokio::spawn(async move {

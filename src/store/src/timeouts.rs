@@ -112,5 +112,5 @@ impl Call {
 }
 
 pub(crate) fn idle_message(limit: Duration) -> String {
-    format!("it has not answered within {} ms", limit.as_millis())
+    format!("it did not respond within {} ms", limit.as_millis())
 }

@@ -240,7 +240,7 @@ async fn remove(client: &Client, options: &Options) -> Outcome {
         if !options.has("force") {
             outln!("Are you sure you want to {what} resource filter `{}`? (y/n)", format_pattern(pattern));
             let Some(Ok(answer)) = std::io::stdin().lines().next() else {
-                return Err(Exception::illegal_state("There is nobody to answer: use --force").into());
+                return Err(Exception::illegal_state("Cannot ask for confirmation: use --force").into());
             };
             if !answer.eq_ignore_ascii_case("y") {
                 continue;

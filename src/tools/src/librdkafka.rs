@@ -36,7 +36,7 @@ fn advice(properties: &Properties, protocol: &str) -> Option<String> {
     let misnamed = KEYS.iter().filter(|(part, key, java)| protocol.contains(part) && has(key) && !java.iter().any(has));
     let changes = java::join(misnamed.map(|(_, key, java)| format!("{} in place of {key}", java[0])), ", ");
     (!changes.is_empty()).then(|| {
-        format!("The client properties have keys of librdkafka, which Kafka's tools do not read. Set {changes}.")
+        format!("The client properties have librdkafka settings, which Kafka's tools do not read. Set {changes}.")
     })
 }
 
@@ -51,7 +51,7 @@ mod tests {
             ["security.protocol=sasl_ssl", "sasl.mechanisms=PLAIN", "sasl.username=alice", "sasl.password=s3cret"];
         assert_eq!(
             check(&of_pairs(&file)).unwrap_err().message,
-            "The client properties have keys of librdkafka, which Kafka's tools do not read. Set sasl.mechanism in \
+            "The client properties have librdkafka settings, which Kafka's tools do not read. Set sasl.mechanism in \
              place of sasl.mechanisms, sasl.jaas.config in place of sasl.username, sasl.jaas.config in place of \
              sasl.password."
         );

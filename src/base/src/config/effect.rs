@@ -432,7 +432,7 @@ const METRICS: Effect = Effect::NoMeaning("there are no JMX metrics");
 const TELEMETRY: Effect =
     Effect::NoMeaning("client metrics are not collected, because that requires a Java metrics reporter");
 const BUILT_IN: Effect = Effect::NoMeaning("the plugins of tiered storage are built in");
-const GUARD: Effect = Effect::Refused("guard the cluster");
+const GUARD: Effect = Effect::Refused("enforce a policy on the cluster");
 const JAVA: Effect = Effect::NoMeaning("names a Java class, which this broker cannot load");
 const THREADS: Effect = Effect::NoMeaning("there are no such threads: one runtime serves everything");
 const GROWS: Effect = Effect::NoMeaning("files grow as they are written; disk space is not preallocated");
@@ -523,11 +523,7 @@ const REASONS: &[(Scope, &str, Effect)] = &[
     (Scope::Broker, "group.streams.assignor.offload.enable", OFFLOAD),
     (Scope::Broker, "group.streams.max.warmup.replicas", WARMUPS),
     (Scope::Broker, "group.streams.num.warmup.replicas", WARMUPS),
-    (
-        Scope::Broker,
-        "group.streams.topology.description.plugin.class",
-        Effect::Refused("keep descriptions of topologies"),
-    ),
+    (Scope::Broker, "group.streams.topology.description.plugin.class", Effect::Refused("store topology descriptions")),
     (
         Scope::Broker,
         "transaction.two.phase.commit.enable",

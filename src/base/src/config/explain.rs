@@ -76,7 +76,7 @@ fn of_table(config: &BrokerConfig, def: &'static ConfigDef) -> Explained {
             (Some(config.sockets.memory_budget_bytes.to_string()), Some("Kafka has no bound by default".to_owned()))
         }
         "controller.quorum.election.timeout.ms" if config.quorum.election_timeout_ms.is_none() => {
-            (value, Some("until it is set, the quorum's own timing holds: 500 to 1000 ms".to_owned()))
+            (value, Some("until it is set, the quorum uses its built-in timeout: 500 to 1000 ms".to_owned()))
         }
         _ if origin == Origin::Default => (value, None),
         _ => (value, effect_note(def)),

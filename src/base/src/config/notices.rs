@@ -66,6 +66,7 @@ fn unknown_keys(settings: &Settings) -> Vec<Notice> {
         match suggested_key(key) {
             Some(known) => {
                 let place = place(key, settings.origin(key));
+                // Released test packages match "is no key of a broker", so this wording must stay.
                 notices.push(Notice::Warning(format!("{place} is no key of a broker: did you mean {known}?")));
             }
             None => others.push(key.to_owned()),
@@ -73,6 +74,7 @@ fn unknown_keys(settings: &Settings) -> Vec<Notice> {
     }
     if !others.is_empty() {
         let others = java::list_text(&others);
+        // Released test packages match this text, which is also Kafka's.
         notices.push(Notice::Warning(format!("These configurations '{others}' were supplied but are not used yet.")));
     }
     notices

@@ -35,7 +35,7 @@ pub trait Places {
     }
     /// The data of an object of Kubernetes. `path` is `NAMESPACE/NAME` or `NAME`.
     fn object(&self, kind: ObjectKind, path: &str) -> Result<ObjectData, ConfigError> {
-        Err(ConfigError(format!("{kind:?} {path} cannot be read: this program does not ask Kubernetes")))
+        Err(ConfigError(format!("{kind:?} {path} cannot be read: this program does not query Kubernetes")))
     }
 }
 
@@ -169,7 +169,7 @@ pub fn resolve_dynamic(
         let found = found.ok_or_else(|| ConfigError(format!("{variable} does not exist, or may not be read")))?;
         out.extend([&value[rest..whole.start], &found]);
         if out.len() > FOUND_BYTES_MAX {
-            return Err(ConfigError("its variables stand for more than 32 MiB".into()));
+            return Err(ConfigError("its variables expand to more than 32 MiB".into()));
         }
         all.push(Found { variable: variable.to_owned(), value: found });
         rest = whole.end;
@@ -305,7 +305,7 @@ impl Provider {
                 _ => Ok(None),
             },
             Provider::Kubernetes { kind, separator } => {
-                let pattern = glob(key).ok_or_else(|| ConfigError(format!("The key {key} is no glob pattern")))?;
+                let pattern = glob(key).ok_or_else(|| ConfigError(format!("The key {key} is not a glob pattern")))?;
                 let data = places.object(*kind, path)?;
                 let matching = data.iter().filter(|(own, _)| pattern.is_match(own));
                 let values: Vec<_> = matching.map(|(_, value)| String::from_utf8_lossy(value)).collect();
@@ -315,7 +315,7 @@ impl Provider {
                     return Err(ConfigError(format!("{kind:?} {path} has no key {key}")));
                 }
                 if values.len().saturating_mul(separator.len()) > FOUND_BYTES_MAX {
-                    return Err(ConfigError(format!("The keys {key} of {kind:?} {path} stand for more than 32 MiB")));
+                    return Err(ConfigError(format!("The keys {key} of {kind:?} {path} expand to more than 32 MiB")));
                 }
                 Ok(Some(values.join(separator)))
             }

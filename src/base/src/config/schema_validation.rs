@@ -93,8 +93,8 @@ pub fn find(name: &str) -> Option<&'static ConfigDef> {
 /// The text that DescribeConfigs has for one of these keys.
 pub(super) fn documentation(name: &str) -> Option<&'static str> {
     let texts = [
-        (KEY_VALIDATION.name, "Whether the broker refuses keys whose schema is not registered under the subject."),
-        (VALUE_VALIDATION.name, "Whether the broker refuses values whose schema is not registered under the subject."),
+        (KEY_VALIDATION.name, "Whether the broker rejects keys whose schema is not registered under the subject."),
+        (VALUE_VALIDATION.name, "Whether the broker rejects values whose schema is not registered under the subject."),
         (KEY_STRATEGY.name, "How the subject is named under which the schema of a key must be registered."),
         (VALUE_STRATEGY.name, "How the subject is named under which the schema of a value must be registered."),
         (CONTEXT.name, "The context of the schema registry in which the broker looks for subjects and schema ids."),

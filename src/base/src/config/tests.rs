@@ -364,13 +364,16 @@ fn a_security_setting_is_rejected_unless_its_class_is_built_in() {
     ] {
         let text = check(&[key]).unwrap_err();
         assert!(
-            text.starts_with(&format!("{} is to guard the cluster, and ", key.split_once('=').unwrap().0)),
+            text.starts_with(&format!(
+                "{} is set to enforce a policy on the cluster, but ",
+                key.split_once('=').unwrap().0
+            )),
             "{text}"
         );
         assert!(text.contains(&format!("by --override {key}")), "{text}");
         // Following the error's advice fixes the problem.
         let name = key.split_once('=').unwrap().0;
-        assert!(text.contains(&format!("To start without: --override {name}= (")), "{text}");
+        assert!(text.contains(&format!("To start without it: --override {name}= (")), "{text}");
         assert_eq!(check(&[key, &format!("{name}=")]), Ok(()));
     }
     let policies =

@@ -18,7 +18,8 @@ impl BrokerConfig {
         let authorizer = self.values.string(AUTHORIZER);
         if !["", STANDARD_AUTHORIZER].contains(&authorizer) {
             let text = format!(
-                "{AUTHORIZER} is to guard the cluster, and this broker cannot load its Java class; {STANDARD_AUTHORIZER} is built in"
+                "{AUTHORIZER} is set to enforce a policy on the cluster, but this broker cannot load its Java class; \
+                 {STANDARD_AUTHORIZER} is built in"
             );
             return Err(self.refused(&text, &[AUTHORIZER]));
         }
@@ -38,7 +39,7 @@ impl BrokerConfig {
             .unzip();
         match (&keys[..], &purposes[..]) {
             ([key, ..], [purpose, ..]) => {
-                Err(self.refused(&format!("{key} is to {purpose}, and {}", super::effect::REFUSAL), &keys))
+                Err(self.refused(&format!("{key} is set to {purpose}, but {}", super::effect::REFUSAL), &keys))
             }
             _ => Ok(()),
         }
@@ -47,7 +48,7 @@ impl BrokerConfig {
     /// An error for `keys`, which says how to start without them.
     fn refused(&self, reason: &str, keys: &[&str]) -> ConfigError {
         let without: Vec<String> = keys.iter().map(|key| format!("--override {key}=")).collect();
-        let text = format!("{reason}. To start without: {}", without.join(" "));
+        let text = format!("{reason}. To start without it: {}", without.join(" "));
         locate(ConfigError(text), &self.settings, keys.iter().copied())
     }
 }

@@ -28,7 +28,7 @@ pub struct Pattern {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PatternError {
     /// A syntax error that Java also rejects.
-    #[error("it is no regular expression: {0}")]
+    #[error("it is not a regular expression: {0}")]
     Syntax(&'static str),
     #[error("Ottla's regular expressions do not support {0}")]
     Unsupported(String),
@@ -180,7 +180,7 @@ mod tests {
             (r"\p{InGreek}", "InGreek"),
             (r"\uD800", "surrogate"),
             ("(?c)a", "flag c"),
-            (r"(\p{L}{100}){100}", "so large"),
+            (r"(\p{L}{100}){100}", "a pattern of this size"),
             (&"(".repeat(10_000), "nested"),
             (&"[".repeat(10_000), "nested"),
         ] {

@@ -214,7 +214,7 @@ impl Reader {
             match self.next() {
                 Some(')') => return Ok(None),
                 Some(':') => "(?:".to_owned(),
-                _ => return Err(Syntax("a (? is followed by no flag and no kind of group")),
+                _ => return Err(Syntax("a (? must be followed by a flag or a group type")),
             }
         };
         let inner = self.alternatives()?;
@@ -230,7 +230,9 @@ impl Reader {
     fn name(&mut self) -> Result<String> {
         let name: String = std::iter::from_fn(|| self.next_if(|letter| letter.is_ascii_alphanumeric())).collect();
         let is_name = name.starts_with(|first: char| first.is_ascii_alphabetic()) && self.eat('>');
-        is_name.then_some(name).ok_or(Syntax("the name of a group is a letter, then letters and digits, then >"))
+        is_name
+            .then_some(name)
+            .ok_or(Syntax("a group name must be a letter followed by letters and digits, and end with >"))
     }
 
     fn set_flags(&mut self) -> Result<()> {
@@ -306,7 +308,7 @@ impl Reader {
         intersected.push(union);
         intersected.retain(|union| !union.is_empty());
         if intersected.is_empty() {
-            return Err(Syntax("there is nothing around &&"));
+            return Err(Syntax("&& has no operands"));
         }
         Ok(format!("[{negation}{}]", intersected.join("&&")))
     }
@@ -323,7 +325,7 @@ impl Reader {
         self.at += 1;
         match self.next().map(|last| self.item(last)).transpose()? {
             Some(Item::Letter(to)) if from <= to => Ok(self.in_both_cases(from, to)),
-            _ => Err(Syntax("a range does not lead from one character up to another")),
+            _ => Err(Syntax("a character range is invalid or in descending order")),
         }
     }
 
@@ -377,7 +379,7 @@ impl Reader {
             'N' => return Err(Unsupported(r"\N".into())),
             _ => (!letter.is_ascii_alphanumeric()).then_some(letter.into()),
         };
-        let code = code.ok_or(Syntax("a backslash is followed by no valid escape"))?;
+        let code = code.ok_or(Syntax("a backslash is not followed by a valid escape"))?;
         char::from_u32(code).ok_or_else(|| Unsupported("half of a surrogate pair".into()))
     }
 
@@ -478,7 +480,7 @@ impl Reader {
 
     fn grow(&mut self, size: usize) -> Result<()> {
         self.size = self.size.saturating_add(size);
-        if self.size > SIZE_MAX { Err(Unsupported("so large a pattern".into())) } else { Ok(()) }
+        if self.size > SIZE_MAX { Err(Unsupported("a pattern of this size".into())) } else { Ok(()) }
     }
 
     /// Returns the next character without consuming it. Under `(?x)`, first skips white space and comments.

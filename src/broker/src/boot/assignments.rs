@@ -148,7 +148,7 @@ async fn report(node: &Node, taken: &Assignments, is_kafka: bool) -> Result<Assi
     // Errors of single partitions are ignored: such a replica has been deleted or moved since.
     node.controller.request_until_applied(request, TIMEOUT_MS).await.map_err(|error| error.to_string())?;
     if node.controller.is_kafka() != is_kafka {
-        return Err("the controllers were exchanged meanwhile".to_owned());
+        return Err("the controllers were replaced during the request".to_owned());
     }
     // Kafka's election uses the directory that a replica had before the request. A replica that leaves LOST therefore
     // needs a second request to become the leader.

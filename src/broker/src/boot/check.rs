@@ -157,7 +157,7 @@ impl Verdict {
         for path in ensemble.dirs.keys().filter(|path| storage.exists(path) && !ottla_os::file::is_writable(path)) {
             // This is not an obstacle, because the check may run on a read-only mount.
             self.differences.push(format!(
-                "{} cannot be written from here, so a start would fail: run Ottla as Kafka's user",
+                "{} cannot be written from here, so startup would fail: run Ottla as Kafka's user",
                 path.display()
             ));
         }
@@ -238,7 +238,7 @@ impl Verdict {
     fn dynamic_configs(&mut self, config: &NodeConfig, image: &MetadataImage, security: Option<&Arc<Security>>) {
         let maps = DynamicMaps::of(config.node_id, image);
         for left in dynamic::effective_config(config, maps.configs()).1 {
-            self.differences.push(format!("the dynamic value of {} would not be in force: {}", left.key, left.why));
+            self.differences.push(format!("the dynamic value of {} would not take effect: {}", left.key, left.why));
         }
         if let Some(security) = security {
             security.reconfigure(config, maps.configs());
@@ -278,15 +278,17 @@ impl Verdict {
         let limit = config.socket_request_max_bytes.max(FRAME_MAX);
         if let Some(bytes) = self.passes(found.snapshot_bytes()).filter(|bytes| bytes + SNAPSHOT_MARGIN > limit) {
             self.obstacles.push(format!(
-                "a snapshot of the metadata has {bytes} bytes, and a controller takes {limit}: set socket.request.max.bytes \
-                 to twice its size on all controllers"
+                "a snapshot of the metadata has {bytes} bytes, but a controller accepts at most {limit}: set \
+                 socket.request.max.bytes to twice its size on all controllers"
             ));
         }
         let Some(security) = security else { return };
         self.passes(security.check_controllers_meet(config));
         if security.authorization.is_some() {
             let why = "otherwise Kafka's controllers elect no leader when all start at once";
-            self.facts.push(format!("for the way back, the controllers' own users must be in super.users: {why}"));
+            self.facts.push(format!(
+                "to be able to return to Kafka, the controllers' own users must be in super.users: {why}"
+            ));
         }
     }
 
@@ -304,9 +306,9 @@ impl Verdict {
             return;
         };
         if now.wall_ms.saturating_sub(changed_ms) < VOTERS_RECENT_MS {
-            self.obstacles.push("a change of the voters may be under way: check again in a minute".to_owned());
+            self.obstacles.push("a voter change may be in progress: check again in a minute".to_owned());
         } else {
-            let advice = "see that kafka-metadata-quorum describe --status names the same before the move";
+            let advice = "check that kafka-metadata-quorum describe --status lists the same voters before the move";
             self.facts.push(format!("the log ends with a change of the voters: {advice}"));
         }
     }

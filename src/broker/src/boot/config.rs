@@ -56,7 +56,7 @@ fn waits(options: &Options) -> Result<Waits, StartError> {
 pub fn explain_config(options: &Options) -> Result<(Vec<Explained>, Vec<String>), StartError> {
     let config = read_config(options, None)?;
     let refused =
-        config.check_supported().err().map(|error| format!("a node with this configuration does not start: {error}"));
+        config.check_supported().err().map(|error| format!("a node with this configuration cannot start: {error}"));
     Ok((
         explain(&config),
         refused.into_iter().chain(notices(&config, options).iter().map(ToString::to_string)).collect(),
@@ -122,7 +122,7 @@ pub(super) fn is_quorum_of_one(config: &NodeConfig) -> bool {
 pub(super) fn connection_limits(config: &BrokerConfig) -> Result<ConnectionLimits, StartError> {
     let (limits, unknown_hosts) = ConnectionLimits::of(config);
     match unknown_hosts.first() {
-        Some(host) => Err(failed(format!("max.connections.per.ip.overrides: {host} is not known"))),
+        Some(host) => Err(failed(format!("max.connections.per.ip.overrides: {host} cannot be resolved"))),
         None => Ok(limits),
     }
 }

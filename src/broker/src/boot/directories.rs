@@ -150,8 +150,8 @@ fn check_may_format(config: &NodeConfig, expected_cluster_id: Option<&str>) -> R
     if several || (others && expected_cluster_id.is_none()) {
         let or_given = if several { "" } else { ", or given the same CLUSTER_ID as the others" };
         return Err(failed(format!(
-            "No readable meta.properties files found. A node whose cluster has other controllers is formatted before its \
-             first start (`ottla format`){or_given}: only then do all of them belong to one cluster.",
+            "No readable meta.properties files found. A node whose cluster has other controllers must be formatted \
+             before its first start (`ottla format`){or_given}: only then do all of them belong to one cluster.",
         )));
     }
     Ok(())

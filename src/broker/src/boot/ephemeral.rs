@@ -38,7 +38,11 @@ pub fn parse_id(text: &str) -> Result<String, String> {
     if is_plain && ID_LENGTHS.contains(&text.len()) {
         return Ok(text.to_owned());
     }
-    Err(format!("allowed are {} to {} letters, digits, - and _", ID_LENGTHS.start(), ID_LENGTHS.end()))
+    Err(format!(
+        "it must have {} to {} characters, and only letters, digits, - and _",
+        ID_LENGTHS.start(),
+        ID_LENGTHS.end()
+    ))
 }
 
 #[cfg(test)]

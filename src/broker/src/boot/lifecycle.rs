@@ -90,10 +90,13 @@ async fn register(node: &Arc<Node>, registration: &Registration) -> Result<(), S
     let timeout_ms = node.config.controller.initial_registration_timeout_ms;
     let refused = |what: &str, error: &ApiError| {
         if error.error != KafkaError::RequestTimedOut {
-            return failed(format!("{what} of node {id} was refused by the controller: {error}"));
+            return failed(format!("{what} of node {id} was rejected by the controller: {error}"));
         }
         let why = node.controller.why_out_of_reach().unwrap_or_else(|| {
-            format!("controller {} is active, and has not decided: its log says why", node.controller.leader().id)
+            format!(
+                "controller {} is active, but has not completed the request: see its log for the reason",
+                node.controller.leader().id
+            )
         });
         failed(format!(
             "node {id} could not register within initial.broker.registration.timeout.ms={timeout_ms}: {why}"
@@ -270,7 +273,7 @@ pub(super) async fn controlled_shutdown(node: &Node) -> Result<(), String> {
         Some(End::NotTakenOver) => Err("its partitions have no other leaders".into()),
         Some(End::Refused(error)) => Err(error.to_string()),
         Some(End::NoController) => {
-            info!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={}] Controlled shutdown failed: no controller answers, as for the last nodes of a cluster that stops.", node.id);
+            info!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={}] Controlled shutdown failed: no controller responds. This is expected for the last nodes of a cluster that is shutting down.", node.id);
             Ok(())
         }
         Some(End::HandedOver) | None => Ok(()),

@@ -104,7 +104,7 @@ impl Link {
     async fn open(node: Arc<Node>, leader: i32) -> io::Result<Link> {
         let image = node.metadata.image_full();
         let endpoint = image.broker(leader).and_then(|it| it.listeners.get(&node.config.inter_broker_listener));
-        let endpoint = endpoint.ok_or_else(|| io::Error::other("the leader has not told where it listens"))?;
+        let endpoint = endpoint.ok_or_else(|| io::Error::other("the leader's address is not known"))?;
         let client_id = format!("broker-{}-log-starts", node.id);
         let connection = node.security.brokers.open(&endpoint.host, endpoint.port, &client_id, TIMEOUT).await?;
         Ok(Link { node, leader, endpoint: endpoint.clone(), connection, rounds: 0 })

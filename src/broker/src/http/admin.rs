@@ -62,10 +62,11 @@ pub fn open(
     let who = |endpoint| login::who_gets_in(node, address, endpoint);
     if controls.is_some() {
         let who = who(Endpoint::Controls);
+        // `ottla run` and released test packages match the start of this warning, so it must stay.
         tracing::warn!(target: LOGGER, "The test controls are on, at {url}/control/. They fail requests and delete all data, for {who}. Never use them in production");
     }
     if ui.is_some() {
-        tracing::info!(target: LOGGER, "The page is at {url}/, for {}", who(Endpoint::Page));
+        tracing::info!(target: LOGGER, "The web UI is at {url}/, for {}", who(Endpoint::Page));
     }
     if node.ui_writes {
         let limit = match node.security.authorization {
@@ -73,7 +74,7 @@ pub fn open(
             None => "and no authorizer limits them",
         };
         let who = who(Endpoint::Page);
-        tracing::info!(target: LOGGER, "The page can change and delete topics, records, groups and schemas, for {who}, {limit}");
+        tracing::info!(target: LOGGER, "The web UI can change and delete topics, records, groups and schemas, for {who}, {limit}");
     }
     let metrics = Arc::new(metrics::Exporter::new(node, data.clone(), commit));
     let logins = login::Logins::default();
@@ -154,7 +155,7 @@ impl Admin {
         }
         match path {
             _ if !matches!(*request.method(), Method::GET | Method::HEAD) && !path.starts_with("/control/") => {
-                http::text(StatusCode::METHOD_NOT_ALLOWED, "allowed are GET and HEAD\n")
+                http::text(StatusCode::METHOD_NOT_ALLOWED, "the method must be GET or HEAD\n")
             }
             _ if probes::PATHS.contains(&path) => {
                 let (status, text) = probes::answer(&self.node, path);
@@ -162,16 +163,19 @@ impl Admin {
             }
             "/metrics" => match Arc::clone(&self.metrics).scrape().await {
                 Some(page) => http::text(StatusCode::OK, page),
-                None => http::text(StatusCode::SERVICE_UNAVAILABLE, "the node stops\n"),
+                None => http::text(StatusCode::SERVICE_UNAVAILABLE, "the node is shutting down\n"),
             },
             _ => file.unwrap_or_else(|| {
                 let hint = match path {
-                    "/" => "the page needs --ui; ",
+                    "/" => "the web UI needs --ui; ",
                     DIAGNOSES_PATH => "the diagnoses need --diagnoses on a broker; ",
                     _ if path.starts_with("/control/") => "the test controls need --test-controls; ",
                     _ => "",
                 };
-                http::text(StatusCode::NOT_FOUND, format!("{hint}there are /in-sync, /health, /ready and /metrics\n"))
+                http::text(
+                    StatusCode::NOT_FOUND,
+                    format!("{hint}the available paths are /in-sync, /health, /ready and /metrics\n"),
+                )
             }),
         }
     }
@@ -182,7 +186,7 @@ impl Admin {
         if !node.config.roles.broker {
             return Err(Refusal::conflict("this node is a controller only: ask a broker"));
         } else if !node.serves.load(Ordering::Acquire) {
-            return Err(Refusal::unavailable("the node starts"));
+            return Err(Refusal::unavailable("the node is starting"));
         }
         let (head, body) = request.into_parts();
         let path = head.uri.path().to_owned();

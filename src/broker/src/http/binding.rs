@@ -29,7 +29,7 @@ pub struct Bound {
 /// Why an HTTP port cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum BindError {
-    #[error("{what} ({set_by}) is {address:?}: allowed are PORT and HOST:PORT, with a port from 0 to 65535")]
+    #[error("{what} ({set_by}) is {address:?}, but must be PORT or HOST:PORT, with a port from 0 to 65535")]
     InvalidAddress { what: String, set_by: String, address: String },
     #[error("{what} cannot bind to {host}:{port}: {source}")]
     Io { what: String, host: String, port: u16, source: io::Error },

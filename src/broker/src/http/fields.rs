@@ -81,11 +81,11 @@ impl Fields {
 }
 
 fn missing_field(name: &str) -> Refusal {
-    Refusal::bad(format!("the field {name} is needed"))
+    Refusal::bad(format!("the field {name} is required"))
 }
 
 pub fn invalid(name: &str, value: &Value, allowed: &str) -> Refusal {
-    Refusal::bad(format!("{name} is {}: allowed is {allowed}", shown(value)))
+    Refusal::bad(format!("{name} is {}, but must be {allowed}", shown(value)))
 }
 
 /// Rejects a name that is not in `allowed`, and suggests the most similar one.
@@ -95,7 +95,7 @@ pub fn unknown(kind: &str, name: &str, allowed: &[&str]) -> Refusal {
     let nearest = by_distance.min().filter(|(distance, known)| *distance <= 1 + known.len() / 4);
     let hint = nearest.map(|(_, known)| format!(" (did you mean {known}?)")).unwrap_or_default();
     let allowed = if allowed.is_empty() { "none".to_owned() } else { allowed.join(", ") };
-    Refusal::bad(format!("the {kind} {} is not known{hint}; allowed are {allowed}", shown(&name.into())))
+    Refusal::bad(format!("the {kind} {} is not known{hint}; expected one of: {allowed}", shown(&name.into())))
 }
 
 /// Formats a value as JSON, truncated to [`SHOWN_CHARS_MAX`].

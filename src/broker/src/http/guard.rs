@@ -120,7 +120,7 @@ impl Hosts {
         let mut hosts = headers.get_all(HOST).iter().map(text);
         if must_be_own && let Some(host) = hosts.find(|host| !name_in(host).is_some_and(is_allowed)) {
             return Err(Refusal::forbidden(format!(
-                "the Host {host:?} is foreign; allowed are localhost, addresses, and the names in {HOSTS_VARIABLE}"
+                "the Host {host:?} is not allowed; use localhost, an IP address, or a name listed in {HOSTS_VARIABLE}"
             )));
         }
         if self.trusted_origin(headers).is_some() {
@@ -150,7 +150,8 @@ impl Hosts {
         };
         match headers.get_all(ORIGIN).iter().map(text).find(|origin| !matches_host(origin) && !is_proxied(origin)) {
             Some(origin) => Err(Refusal::forbidden(format!(
-                "the Origin {origin:?} is foreign; allowed is none, or this listener's, or one in {ORIGINS_VARIABLE}"
+                "the Origin {origin:?} is not allowed; it must be absent, match this listener, or be listed in \
+                 {ORIGINS_VARIABLE}"
             ))),
             None => Ok(()),
         }
@@ -183,7 +184,7 @@ fn is_private(name: &str) -> bool {
 fn check_embedding(headers: &HeaderMap) -> Result<(), Refusal> {
     let is_foreign = headers.get(FETCH_SITE).is_some_and(|site| site == "cross-site" || site == "same-site");
     if is_foreign && headers.get(FETCH_DEST).is_some_and(|destination| destination != "document") {
-        return Err(Refusal::forbidden("a page of another site may not load this; allowed is a link to it"));
+        return Err(Refusal::forbidden("another site may link to this address, but may not load it"));
     }
     Ok(())
 }

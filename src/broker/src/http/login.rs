@@ -67,7 +67,7 @@ impl User {
         }
         let (kind, name) = resource.parts();
         let user = &self.caller.principal;
-        Err(Refusal::forbidden(format!("{user} lacks the permission {operation} on {kind:?} {name:?}")))
+        Err(Refusal::forbidden(format!("{user} is missing the permission {operation} on {kind:?} {name:?}")))
     }
 
     fn is_allowed(&self, operation: Operation, resource: Resource<'_>, audit: Audit) -> bool {
@@ -102,14 +102,15 @@ fn with_passwords(guards: Vec<Option<Arc<Guard>>>) -> Vec<Arc<Guard>> {
 const NO_PASSWORDS: &str =
     "this node needs a login, and none of its listeners has PLAIN or SCRAM without a client certificate";
 
-pub const ONLY_KERBEROS: &str = "this node needs a login, and its listener has only GSSAPI, which HTTP lacks. Enable PLAIN, SCRAM or OAUTHBEARER too";
+pub const ONLY_KERBEROS: &str = "this node needs a login, and its listener has only GSSAPI, which is not \
+     supported over HTTP. Enable PLAIN, SCRAM or OAUTHBEARER too";
 
 /// Describes who has access, for the log at start-up.
 pub fn who_gets_in(node: &Node, address: SocketAddr, endpoint: Endpoint) -> String {
     let guards = Vec::from_iter(node.security.of_broker(&node.config).into_values());
     match (needs_login(node, &guards, endpoint), address.ip().is_loopback()) {
-        (false, true) => "everybody on this machine".to_owned(),
-        (false, false) => format!("everybody who reaches {address}"),
+        (false, true) => "all users of this machine".to_owned(),
+        (false, false) => format!("anyone who can reach {address}"),
         _ if with_passwords(guards).is_empty() => format!("nobody: {NO_PASSWORDS}"),
         (true, true) => "users who log in".to_owned(),
         (true, false) => format!("users who log in, whose passwords reach {address} without TLS"),

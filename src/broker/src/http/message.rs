@@ -54,7 +54,7 @@ impl Refusal {
     }
 
     pub(super) fn stopping() -> Refusal {
-        Refusal::unavailable("the node stops")
+        Refusal::unavailable("the node is shutting down")
     }
 
     pub fn response(self) -> Response {
@@ -111,7 +111,7 @@ pub async fn read_body(body: &mut Incoming, bytes_max: usize) -> Answer<Vec<u8>>
         let frame = frame.map_err(|error| Refusal::bad(format!("the body cannot be read: {error}")))?;
         bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
     }
-    Err(Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, format!("a body may have {bytes_max} bytes")))
+    Err(Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, format!("a body may have at most {bytes_max} bytes")))
 }
 
 /// Reads a JSON body. The content type is ignored, because `curl -d` declares form data. An empty body counts as `{}`.
@@ -119,7 +119,10 @@ pub async fn read_json(mut body: Incoming) -> Answer {
     let bytes = read_body(&mut body, BODY_BYTES_MAX).await?;
     let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).trim_ascii();
     if values_in(text) > BODY_VALUES_MAX {
-        return Err(Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, format!("a body may have {BODY_VALUES_MAX} values")));
+        return Err(Refusal::new(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("a body may have at most {BODY_VALUES_MAX} values"),
+        ));
     }
     let parsed = if text.is_empty() { Ok(json!({})) } else { serde_json::from_slice(text) };
     parsed.map_err(|error| Refusal::bad(format!("the body is not JSON in UTF-8: {error}")))

@@ -112,7 +112,7 @@ async fn serialize(
     schema.encode(choice.name("message")?, given).await.map_err(|refusal| {
         let hint =
             if format.is_none() { format!("; \"{field}_format\": \"text\" writes it as it is") } else { String::new() };
-        Refusal::new(refusal.status, format!("the {field} does not fit schema {}: {}{hint}", schema.id, refusal.text))
+        Refusal::new(refusal.status, format!("the {field} does not match schema {}: {}{hint}", schema.id, refusal.text))
     })
 }
 

@@ -13,8 +13,8 @@ pub const ORIGINS_VARIABLE: &str = "OTTLA_HTTP_ORIGINS";
 /// An entry of [`ORIGINS_VARIABLE`] that is not an origin.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "{ORIGINS_VARIABLE} contains {entry:?}: allowed are http://HOST[:PORT] and https://HOST[:PORT], separated by commas, \
-     without a path or a wildcard"
+    "{ORIGINS_VARIABLE} contains {entry:?}, but entries must be http://HOST[:PORT] or https://HOST[:PORT], separated \
+     by commas, without a path or a wildcard"
 )]
 pub struct InvalidOrigin {
     pub entry: String,

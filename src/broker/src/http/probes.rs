@@ -31,11 +31,11 @@ fn why_not_ready(node: &Node) -> Option<String> {
         None => state.to_owned(),
     };
     if node.lifecycle.with(|lifecycle| lifecycle.phase()) > Phase::Running {
-        Some("the node stops".to_owned())
+        Some("the node is shutting down".to_owned())
     } else if !node.serves.load(Ordering::Acquire) {
-        Some(with_cause("the node starts"))
+        Some(with_cause("the node is starting"))
     } else if let Some((path, _)) = node.progress.paces().into_iter().find(|(_, pace)| *pace == Pace::Hung) {
-        Some(format!("the disk of {} does not answer", path.display()))
+        Some(format!("the disk of {} does not respond", path.display()))
     } else if let Some(cause) = node.progress.stale() {
         Some(with_cause(&cause.to_string()))
     } else if !node.config.roles.broker {

@@ -397,7 +397,7 @@ impl<'a> Run<'a> {
                 fill(writer, declared, topic, &[], mark.and_then(|mark| mark.started_ms)).await?;
                 filled.push(topic);
             }
-            info!("The declared topic {} is created, with {} records", declared.name, declared.records.len());
+            info!("Created the declared topic {} with {} records", declared.name, declared.records.len());
         }
         if mark.is_some() { self.remove_markers(&filled).await } else { Ok(()) }
     }
@@ -481,7 +481,7 @@ impl<'a> Run<'a> {
             offset.map_err(|error| Failure::Unavailable(format!("the controller does not respond: {error}")))?;
         match time::timeout(WRITER_TIMEOUT, self.node.metadata.wait_applied(offset)).await {
             Ok(true) => Ok(()),
-            _ => Err(Failure::Unavailable("this node does not get the new metadata".to_owned())),
+            _ => Err(Failure::Unavailable("this node has not received the new metadata".to_owned())),
         }
     }
 }

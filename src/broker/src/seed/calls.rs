@@ -97,7 +97,7 @@ pub fn rehearse(
 
 /// Converts an error response of the registry.
 pub fn rejection(schema: &Schema, reply: &Reply, assumed_type: Option<&'static str>) -> LoadError {
-    let reason = reply.json()["message"].as_str().unwrap_or("the registry does not take it").to_owned();
+    let reason = reply.json()["message"].as_str().unwrap_or("the registry gave no reason").to_owned();
     LoadError::at(&schema.place, SchemaError::Rejected { subject: schema.subject.clone(), reason, assumed_type })
 }
 

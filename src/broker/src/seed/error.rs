@@ -63,9 +63,9 @@ pub enum SyntaxError {
     Yaml { reason: String },
     #[error("a second document begins here, and only one is allowed")]
     SecondDocument,
-    #[error("an alias cannot stand within its own anchor")]
+    #[error("an alias cannot be used inside its own anchor")]
     RecursiveAlias,
-    #[error("the aliases stand for more than {mib_max} MiB")]
+    #[error("the aliases expand to more than {mib_max} MiB")]
     AliasesTooLarge { mib_max: usize },
     #[error("values are nested more than 100 levels deep")]
     TooDeep,
@@ -82,7 +82,7 @@ pub enum SyntaxError {
          in quotes"
     )]
     UnquotedComma { key: String },
-    #[error("the key {key} comes twice")]
+    #[error("the key {key} appears twice")]
     DuplicateKey { key: String },
     #[error("JSON has no number {text}: put it in quotes if it is text, or write the number as in JSON")]
     NotJsonNumber { text: String },
@@ -99,7 +99,7 @@ pub enum FieldError {
     Needs { name: &'static str, needed: &'static str },
     #[error("{name} is given twice")]
     Duplicate { name: String },
-    #[error("{name} is {value}; allowed is {allowed}")]
+    #[error("{name} is {value}, but must be {allowed}")]
     InvalidValue { name: String, value: String, allowed: String },
 }
 
@@ -110,7 +110,7 @@ pub enum TopicError {
     InvalidName(ApiError),
     #[error("{name} is an internal topic, which the broker creates itself")]
     Internal { name: String },
-    #[error("{name} is declared already, in {other_place}")]
+    #[error("{name} is already declared in {other_place}")]
     Duplicate { name: String, other_place: String },
     #[error("{name} collides with {other} of {other_place}, as . and _ count as one")]
     NameCollision { name: String, other: String, other_place: String },
@@ -125,7 +125,7 @@ pub enum TopicError {
     RecordCount { name: String, declared: usize, found: usize },
     #[error("--config {text} is not of the form KEY=VALUE")]
     MalformedSetting { text: String },
-    #[error("{key:?} is no key of a topic{hint}")]
+    #[error("{key:?} is not a topic setting{hint}")]
     UnknownSetting { key: String, hint: String },
     #[error(transparent)]
     InvalidSetting(ConfigError),
@@ -145,12 +145,12 @@ pub enum SchemaError {
     InvalidLevel { text: String, allowed: String },
     /// `assumed_type` is set if the schema may be invalid only because its type was guessed.
     #[error(
-        "the schema of {subject} is refused: {reason}{}",
-        assumed_type.map(|it| format!(" (without the field type, it is taken for {it})")).unwrap_or_default()
+        "the schema of {subject} was rejected: {reason}{}",
+        assumed_type.map(|it| format!(" (without the field type, it is parsed as {it})")).unwrap_or_default()
     )]
     Rejected { subject: String, reason: String, assumed_type: Option<&'static str> },
     #[error(
-        "{}the subject {subject:?} must stand further up in the seed",
+        "{}the subject {subject:?} must be declared earlier in the seed",
         version.map(|it| format!("version {it} of ")).unwrap_or_default()
     )]
     UnresolvedReference { subject: String, version: Option<i32> },
@@ -173,7 +173,7 @@ pub enum RecordError {
     MissingKey,
     #[error("the topic validates the schema of each {side}, and the seed has none for it")]
     MissingSchema { side: &'static str },
-    #[error("the {side} does not fit the schema of {subject}: {source}")]
+    #[error("the {side} does not match the schema of {subject}: {source}")]
     SchemaMismatch { side: String, subject: String, source: Invalid },
     #[error("the record takes {bytes} bytes, and max.message.bytes or segment.bytes allows {bytes_max}")]
     TooLarge { bytes: usize, bytes_max: usize },

@@ -29,7 +29,7 @@ pub async fn register(node: &Arc<Node>, schemas: &[Schema]) -> Result<Vec<i32>, 
         }
     }
     let ids = registered.iter().map(|it| it.as_ref().map(|it| it.id)).collect::<Option<_>>();
-    ids.ok_or_else(|| Failure::Rejected("the schema registry has not told a schema's id and version".to_owned()))
+    ids.ok_or_else(|| Failure::Rejected("the schema registry did not return a schema's id and version".to_owned()))
 }
 
 /// Finds the schemas that are registered, and checks the others against the versions of their subjects.

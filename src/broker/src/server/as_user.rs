@@ -71,7 +71,7 @@ async fn ask_there(node: &Node, broker: i32, sender: &Sender, body: &Body) -> Re
         let why = match error {
             KafkaError::BrokerNotAvailable if broker < 0 => "There is no leader now.".to_owned(),
             KafkaError::BrokerNotAvailable => format!("Broker {broker} cannot be reached."),
-            _ => format!("Broker {broker} has not answered. A release without --ui-write never does."),
+            _ => format!("Broker {broker} did not respond. It may run a release that does not support --ui-write."),
         };
         ApiError::new(error, why)
     })?;
@@ -82,7 +82,10 @@ async fn ask_there(node: &Node, broker: i32, sender: &Sender, body: &Body) -> Re
         }
         error @ KafkaError::ClusterAuthorizationFailed => {
             let needed = "whose own user needs CLUSTER_ACTION and ALTER on the cluster";
-            Err(ApiError::new(error, format!("Broker {broker} takes no changes from node {}, {needed}.", node.id)))
+            Err(ApiError::new(
+                error,
+                format!("Broker {broker} does not accept changes from node {}, {needed}.", node.id),
+            ))
         }
         error => Err(ApiError::bare(error)),
     }

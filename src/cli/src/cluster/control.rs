@@ -22,7 +22,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 pub async fn send_command(command: &str, dir: &Path) -> io::Result<()> {
     let mut stream = connect(dir, SOCKET)
         .await
-        .map_err(|e| io::Error::other(format!("no cluster runs in {}: {e}", dir.display())))?;
+        .map_err(|e| io::Error::other(format!("no cluster is running in {}: {e}", dir.display())))?;
     stream.write_all(format!("{command}\n").as_bytes()).await?;
     let mut response = String::new();
     stream.read_to_string(&mut response).await?;
@@ -31,7 +31,9 @@ pub async fn send_command(command: &str, dir: &Path) -> io::Result<()> {
             say(text);
             Ok(())
         }
-        None if response.is_empty() => Err(io::Error::other(format!("the cluster in {} has ended", dir.display()))),
+        None if response.is_empty() => {
+            Err(io::Error::other(format!("the cluster in {} exited without a response", dir.display())))
+        }
         None => Err(io::Error::other(response.trim_end().to_owned())),
     }
 }
@@ -108,7 +110,7 @@ fn status(nodes: &[Mutex<Node>]) -> String {
     std::iter::once(row("NODE", ["STATE", "ADDRESS", "PID", "LOG"].map(str::to_owned))).chain(rows).collect()
 }
 
-/// Executes a command that targets one node.
+/// Executes a command that targets one node. Scripts match the responses that compat-tests/released.toml lists.
 async fn act(nodes: &[Mutex<Node>], line: &str) -> io::Result<String> {
     let (action, id) = line.split_once(' ').unwrap_or((line, ""));
     let known = nodes.len();
@@ -127,7 +129,9 @@ async fn act(nodes: &[Mutex<Node>], line: &str) -> io::Result<String> {
             let running = nodes.iter().filter(|node| node.try_lock().map_or(true, |mut node| node.runs())).count();
             let majority = known / 2 + 1;
             if running < majority {
-                return Ok(format!("node {id} is started; it serves when {majority} of the {known} nodes run"));
+                return Ok(format!(
+                    "node {id} has started, and will be ready when {majority} of the {known} nodes are running"
+                ));
             }
             let address = addresses(std::slice::from_ref(target)).await?.concat();
             Ok(format!("node {id} serves on {address} again"))

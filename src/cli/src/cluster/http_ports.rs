@@ -23,7 +23,7 @@ impl FirstPort {
         let (host, port) = text.rsplit_once(':').map_or((None, text), |(host, port)| (Some(host), port));
         let port_max = u16::MAX - NODES_MAX;
         let port = port.parse().ok().filter(|port| *port <= port_max && host != Some(""));
-        let port = port.ok_or_else(|| format!("allowed are PORT and HOST:PORT, with a port from 0 to {port_max}"))?;
+        let port = port.ok_or_else(|| format!("expected PORT or HOST:PORT, with a port from 0 to {port_max}"))?;
         Ok(FirstPort { host: host.map(str::to_owned), port })
     }
 }
@@ -115,16 +115,16 @@ impl HttpPorts {
     pub fn announce(&self, arguments: &ClusterArguments) -> io::Result<()> {
         let all = self.admin.urls(", ");
         if self.chosen.test_controls {
-            say(&format!("the test controls are on, under /control/ of {all}; never use them in production"));
+            say(&format!("the test controls are enabled at /control/ on {all}; never use them in production"));
         }
         if let Some((chaos, address)) = self.chosen.chaos.zip(self.admin.addresses().next()) {
             say(&format!("chaos is on with seed {}; the report is at http://{address}{REPORT_PATH}", chaos.seed));
         }
         if self.chosen.ui {
-            say(&format!("the page is at {all}"));
+            say(&format!("the web UI is at {all}"));
         }
         if self.chosen.ui_write {
-            say("the page can change and delete data, with its user's permissions");
+            say("the web UI can change and delete data, with its user's permissions");
         }
         if !self.registry.ports.is_empty() {
             say(&format!("schema.registry.url={}", self.registry.urls(",")));

@@ -11,9 +11,10 @@ mod ports;
 mod prepare;
 
 use crate::declared::Declared;
+use crate::environment::{ADMIN_FILE_VARIABLE, ADMIN_LISTENER_VARIABLE};
 use crate::for_tests::ForTests;
+use crate::help;
 use crate::schema_registry::{self, WithRegistry};
-use crate::{ADMIN_FILE_VARIABLE, ADMIN_LISTENER_VARIABLE};
 use clap::{Args, Subcommand};
 use control::{SOCKET, Stopper};
 use http_ports::{FirstPort, HttpPorts};
@@ -38,44 +39,63 @@ pub struct ClusterArguments {
     #[command(subcommand)]
     action: Option<Action>,
 
-    /// How many nodes; each is broker and controller.
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=i64::from(NODES_MAX)))]
+    /// Run this many nodes.
+    ///
+    /// Each is both a broker and a controller. The maximum is 9.
+    #[arg(long, value_name = "N", default_value_t = 3, help_heading = help::CONFIGURATION)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(NODES_MAX)))]
     nodes: u16,
 
-    /// Where everything is kept. Nodes that are there already are started as they are. Also $OTTLA_CLUSTER_DIR.
-    #[arg(long, value_name = "DIR", default_value_os_t = default_dir())]
+    /// Store the cluster in this directory.
+    ///
+    /// The next run reuses the data and the ports. The default is ottla-cluster in the temporary directory. Variable:
+    /// OTTLA_CLUSTER_DIR.
+    #[arg(long, value_name = "DIR", default_value_os_t = default_dir(), hide_default_value = true)]
+    #[arg(help_heading = help::DATA)]
     dir: PathBuf,
 
-    /// Keep everything in a temporary directory of its own, and remove it at the end.
-    #[arg(long, conflicts_with = "dir")]
+    /// Use temporary data, deleted on exit.
+    ///
+    /// The cluster is stored in a new temporary directory.
+    #[arg(long, conflicts_with = "dir", help_heading = help::DATA)]
     ephemeral: bool,
 
     /// Names the temporary directory ottla-ID, so that `ottla run` and the test packages can find it.
     #[arg(long, hide = true, value_name = "ID", requires = "ephemeral", allow_hyphen_values = true, value_parser = ephemeral::parse_id)]
     ephemeral_id: Option<String>,
 
-    /// Stops when the process that started it ends, however that ends.
-    #[arg(long)]
+    /// Stop when the parent process exits.
+    ///
+    /// This works even after `kill -9`. On Linux, it watches the thread that started Ottla.
+    #[arg(long, help_heading = help::LIFECYCLE)]
     stop_with_parent: bool,
 
-    /// Stops when standard input ends, as at SIGTERM. Also $OTTLA_STOP_WITH_STDIN.
-    #[arg(long)]
+    /// Stop when standard input ends.
+    ///
+    /// This is a clean shutdown, as with SIGTERM. Variable: OTTLA_STOP_WITH_STDIN=1.
+    #[arg(long, help_heading = help::LIFECYCLE)]
     stop_with_stdin: bool,
 
-    /// Port of the first node; the others follow. Without it, free ones are taken.
-    #[arg(long, value_name = "N")]
+    /// Set the first node's client port.
+    ///
+    /// The other nodes use consecutive ports. By default, all use free ports.
+    #[arg(long, value_name = "N", help_heading = help::CONFIGURATION)]
     port: Option<u16>,
 
-    /// Written, with the bootstrap addresses, once all nodes serve.
-    #[arg(long, value_name = "PATH")]
+    /// Write the nodes' addresses to this file when all are ready.
+    #[arg(long, value_name = "PATH", help_heading = help::LIFECYCLE)]
     ready_file: Option<PathBuf>,
 
-    /// Where the first node answers /health, /ready and /metrics; the others take the ports that follow.
-    #[arg(long, value_name = "[HOST:]PORT", value_parser = FirstPort::parse)]
+    /// Serve /health, /ready and /metrics.
+    ///
+    /// This is the first node's address, and the other nodes use consecutive ports.
+    #[arg(long, value_name = "[HOST:]PORT", value_parser = FirstPort::parse, help_heading = help::HTTP)]
     admin_listener: Option<FirstPort>,
 
-    /// Written, with the URLs of the nodes' admin listeners, before the ready file. Also $OTTLA_ADMIN_FILE.
-    #[arg(long, value_name = "PATH")]
+    /// Write the admin listeners' URLs to this file.
+    ///
+    /// It is written before the ready file. Variable: OTTLA_ADMIN_FILE.
+    #[arg(long, value_name = "PATH", help_heading = help::LIFECYCLE)]
     admin_file: Option<PathBuf>,
 
     #[command(flatten)]
@@ -87,28 +107,32 @@ pub struct ClusterArguments {
     #[command(flatten)]
     registry: WithRegistry,
 
-    /// Written, with the URLs of the nodes' schema registries, before the ready file. Also $OTTLA_SCHEMA_REGISTRY_FILE.
-    #[arg(long, value_name = "PATH")]
+    /// Write the schema registries' URLs to this file.
+    ///
+    /// It is written before the ready file. Variable: OTTLA_SCHEMA_REGISTRY_FILE.
+    #[arg(long, value_name = "PATH", help_heading = help::LIFECYCLE)]
     schema_registry_file: Option<PathBuf>,
 
-    /// Sets a configuration key of every node.
-    #[arg(long = "override", value_name = "KEY=VALUE")]
+    /// Set a property on every node.
+    ///
+    /// Can be repeated.
+    #[arg(long = "override", value_name = "KEY=VALUE", help_heading = help::CONFIGURATION)]
     overrides: Vec<String>,
 }
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Lists the nodes of the running cluster with their states.
+    /// List each node's state, address, process id and log file.
     Status(ClusterDir),
-    /// Stops the running cluster, and returns when it has stopped.
+    /// Stop all nodes, and wait for them to exit.
     Stop(ClusterDir),
-    /// Ends a node's process at once, as a crash does.
+    /// Kill a node, to simulate a crash.
     Kill(Target),
-    /// Freezes a node's process, as a stall does.
+    /// Suspend a node's process, to simulate a stall.
     Pause(Target),
-    /// Lets a paused node go on.
+    /// Resume a paused node.
     Resume(Target),
-    /// Stops a node, if it runs, and starts it again.
+    /// Stop a node if it is running, and start it again.
     Restart(Target),
 }
 
@@ -129,14 +153,16 @@ impl Action {
 
 #[derive(Debug, Args)]
 struct ClusterDir {
-    /// The cluster's directory. Also $OTTLA_CLUSTER_DIR.
-    #[arg(long, value_name = "DIR", default_value_os_t = default_dir())]
+    /// Control the cluster in this directory.
+    ///
+    /// The default is ottla-cluster in the temporary directory. Variable: OTTLA_CLUSTER_DIR.
+    #[arg(long, value_name = "DIR", default_value_os_t = default_dir(), hide_default_value = true)]
     dir: PathBuf,
 }
 
 #[derive(Debug, Args)]
 struct Target {
-    /// The node's id: 1, 2, …
+    /// The node's id, starting at 1.
     node: u16,
 
     #[command(flatten)]
@@ -150,7 +176,7 @@ fn default_dir() -> PathBuf {
 
 /// Runs the command.
 pub fn run(arguments: ClusterArguments) -> ExitCode {
-    if arguments.stop_with_parent && !crate::stop_with_parent() {
+    if arguments.stop_with_parent && !crate::serve::stop_with_parent() {
         return ExitCode::FAILURE;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -167,10 +193,10 @@ async fn execute(mut arguments: ClusterArguments) -> io::Result<()> {
     if let Some((command, place)) = arguments.action.as_ref().map(Action::command) {
         return control::send_command(&command, &place.dir).await;
     }
-    crate::stop_with_stdin(arguments.stop_with_stdin)?;
-    arguments.admin_file = arguments.admin_file.or_else(|| crate::path_in(ADMIN_FILE_VARIABLE));
+    crate::serve::stop_with_stdin(arguments.stop_with_stdin)?;
+    arguments.admin_file = arguments.admin_file.or_else(|| crate::environment::path_in(ADMIN_FILE_VARIABLE));
     arguments.schema_registry_file =
-        arguments.schema_registry_file.or_else(|| crate::path_in(schema_registry::FILE_VARIABLE));
+        arguments.schema_registry_file.or_else(|| crate::environment::path_in(schema_registry::FILE_VARIABLE));
     if arguments.ephemeral {
         let random = || format!("cluster-{}", ephemeral::random_id());
         arguments.dir = ephemeral::dir(&arguments.ephemeral_id.clone().unwrap_or_else(random));
@@ -208,7 +234,7 @@ async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
     std::fs::create_dir_all(&arguments.dir).map_err(unusable)?;
     let socket = arguments.dir.join(SOCKET);
     if channel::connect(&arguments.dir, SOCKET).await.is_ok() {
-        let text = format!("a cluster runs in {} already", arguments.dir.display());
+        let text = format!("a cluster is already running in {}", arguments.dir.display());
         return Err(io::Error::new(io::ErrorKind::ResourceBusy, text));
     }
     let _ = ottla_os::file::remove(&socket);
@@ -226,7 +252,7 @@ async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
     if arguments.admin_listener.is_none() && std::env::var_os(ADMIN_LISTENER_VARIABLE).is_some_and(|it| !it.is_empty())
     {
         eprintln!(
-            "ottla: {ADMIN_LISTENER_VARIABLE} is for a single node, and is not used; --admin-listener gives each node a port"
+            "ottla: {ADMIN_LISTENER_VARIABLE} is ignored for a cluster; use --admin-listener to give each node a port"
         );
     }
     let mut reserved = http_ports.take_reservations();
@@ -269,13 +295,17 @@ async fn start(nodes: &[Mutex<Node>], arguments: &ClusterArguments, http_ports: 
         node.start()?;
     }
     let addresses = addresses(nodes).await?;
+    // The nodes log this too, but only to their files.
+    if let Some(notice) = crate::build_info::UNOPTIMISED_NOTICE {
+        ottla_tools::errln!("ottla: {notice}");
+    }
     for (node, address) in nodes.iter().zip(&addresses) {
         let node = node.lock().await;
         say(&format!("node {} serves on {address}, its directory is {}", node.id, node.dir.display()));
     }
     if arguments.dir != default_dir() {
         eprintln!(
-            "ottla: in another terminal: ottla cluster kill|pause|resume|restart NODE --dir {} (also status and stop)",
+            "ottla: to control this cluster, run: ottla cluster kill|pause|resume|restart NODE --dir {} (also status and stop)",
             shell::quoted(&arguments.dir.to_string_lossy())
         );
     }

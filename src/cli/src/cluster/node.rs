@@ -103,7 +103,7 @@ impl Node {
 
     fn not_ready_error(&self) -> io::Error {
         let log = log_of(&self.dir);
-        let text = format!("node {} does not serve; its log is {}", self.id, log.display());
+        let text = format!("node {} did not become ready; see {}", self.id, log.display());
         let content = std::fs::read_to_string(log).unwrap_or_default();
         io::Error::other(match reason(&content) {
             Some(reason) => format!("{text}: {reason}"),
@@ -113,7 +113,7 @@ impl Node {
 
     pub fn signal(&self, signal: Signal) -> io::Result<()> {
         let id = self.child.as_ref().and_then(Child::id);
-        let id = id.ok_or_else(|| io::Error::other(format!("node {} does not run", self.id)))?;
+        let id = id.ok_or_else(|| io::Error::other(format!("node {} is not running", self.id)))?;
         signal.send_to(id)
     }
 
@@ -200,9 +200,14 @@ fn is_chosen(variable: &str) -> bool {
         "log.dirs",
         "metadata.log.dir",
     ];
-    let of_http =
-        [crate::ADMIN_LISTENER_VARIABLE, crate::ADMIN_FILE_VARIABLE, VARIABLE, crate::schema_registry::FILE_VARIABLE];
-    ["CLUSTER_ID", crate::READY_FILE_VARIABLE, crate::STOP_WITH_STDIN_VARIABLE].contains(&variable)
+    let of_http = [
+        crate::environment::ADMIN_LISTENER_VARIABLE,
+        crate::environment::ADMIN_FILE_VARIABLE,
+        VARIABLE,
+        crate::schema_registry::FILE_VARIABLE,
+    ];
+    ["CLUSTER_ID", crate::environment::READY_FILE_VARIABLE, crate::environment::STOP_WITH_STDIN_VARIABLE]
+        .contains(&variable)
         || of_http.contains(&variable)
         || environment_key(variable).is_some_and(|key| KEYS.contains(&&*key))
 }

@@ -30,7 +30,7 @@ pub fn free_ports(host: &str, count: u16) -> io::Result<Vec<Reservation>> {
         match reserve(host, 10_000 + u16::try_from(rng.below(span)).unwrap_or(0)) {
             Ok(reservation) => found.push(reservation),
             Err(error) if is_port_taken(&error) => {}
-            Err(error) => return Err(io::Error::other(format!("no port of {host} can be taken: {error}"))),
+            Err(error) => return Err(io::Error::other(format!("cannot reserve a port on {host}: {error}"))),
         }
     }
     Ok(found)

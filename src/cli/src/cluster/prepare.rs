@@ -17,7 +17,7 @@ pub fn check_declared(arguments: &ClusterArguments) -> io::Result<Vec<String>> {
     let chosen = Vec::from_iter(per_node_variables());
     let options = Options {
         overrides: arguments.overrides.clone(),
-        environment: crate::environment().into_iter().filter(|(name, _)| !chosen.contains(name)).collect(),
+        environment: crate::environment::variables().into_iter().filter(|(name, _)| !chosen.contains(name)).collect(),
         schema_registry: arguments.registry.address(),
         topics: arguments.declared.topics.clone(),
         seed: arguments.declared.seed.clone(),
@@ -55,21 +55,21 @@ pub fn prepare(
     let count = usize::from(arguments.nodes);
     if there > 0 && count <= there / 2 {
         let text = format!(
-            "{} is of a cluster of {there} nodes, of which {count} cannot serve; start it with --nodes {there}, or choose \
-             another --dir",
+            "{} contains a cluster of {there} nodes, and --nodes {count} is too few for a majority; use --nodes {there}, \
+             or choose another --dir",
             arguments.dir.display()
         );
         return Err(io::Error::other(text));
     }
     if count <= there {
         eprintln!(
-            "ottla: the cluster in {} goes on with the data and the ports that it has; for a new one choose another --dir, or use --ephemeral",
+            "ottla: reusing the data and ports in {}; for a new cluster, choose another --dir or use --ephemeral",
             arguments.dir.display()
         );
         return Ok(nodes().collect());
     }
     if let Some(node) = nodes().find(|node| node.dir.exists()) {
-        let text = format!("{} holds another cluster; choose another --dir, or use --ephemeral", node.dir.display());
+        let text = format!("{} contains another cluster; choose another --dir, or use --ephemeral", node.dir.display());
         return Err(io::Error::other(text));
     }
     let ports = ports(arguments, reserved)?;
@@ -149,7 +149,9 @@ fn ports(arguments: &ClusterArguments, reserved: &mut Vec<Reservation>) -> io::R
     let count = 2 * arguments.nodes;
     match arguments.port.filter(|port| *port != 0) {
         Some(first) if first.checked_add(count).is_some() => Ok((first..first + count).collect()),
-        Some(first) => Err(io::Error::other(format!("--port {first} leaves no room for {count} ports"))),
+        Some(first) => {
+            Err(io::Error::other(format!("--port {first} is too high: the cluster needs {count} consecutive ports")))
+        }
         None => {
             let free = free_ports("127.0.0.1", count)?;
             let ports = free.iter().map(|it| it.port).collect();

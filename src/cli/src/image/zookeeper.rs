@@ -60,11 +60,16 @@ pub fn find_broker(connect: &str, is_destructive: bool) -> Result<String, NoBrok
 fn own_broker() -> Option<String> {
     let Some(state) = read_state(ZOOKEEPER_MODE_FILE) else {
         // In a schema registry's container, the ready file contains the registry's URL.
-        return read_state(&variable(crate::READY_FILE_VARIABLE)?).filter(|address| !address.starts_with("http://"));
+        return read_state(&variable(crate::environment::READY_FILE_VARIABLE)?)
+            .filter(|address| !address.starts_with("http://"));
     };
     let properties = Some(state.split_once(' ')?.1.into());
-    let options =
-        Options { properties, environment: crate::environment(), ignores_variables: true, ..Options::default() };
+    let options = Options {
+        properties,
+        environment: crate::environment::variables(),
+        ignores_variables: true,
+        ..Options::default()
+    };
     let config = configuration(&options).ok()?;
     // Commands written for ZooKeeper carry no credentials. Unlike a published port, the inter-broker listener is
     // reachable from inside the container.

@@ -25,10 +25,10 @@ pub struct ChaosReport {
 
 #[derive(Debug, thiserror::Error)]
 pub enum Unavailable {
-    #[error("no node responds ({0})")]
+    #[error("no node responded ({0})")]
     Unreachable(String),
     #[error(
-        "the test controls require an authorized user, as whom the command can read /control/chaos at OTTLA_ADMIN_URL"
+        "the test controls require an authorized user; the command can log in and read /control/chaos at OTTLA_ADMIN_URL"
     )]
     Denied,
     #[error("the response, with status {0}, is not a report")]

@@ -1,5 +1,6 @@
 //! `--ui-on-failure` keeps the broker running after a failed command, until a timeout or until Enter is pressed.
 
+use crate::help;
 use clap::Args;
 use std::io;
 use std::time::Duration;
@@ -10,9 +11,12 @@ const DEFAULT_TIME: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Args)]
 pub struct UiOnFailure {
-    /// Serves the web page, and keeps it open after a failed command: until Enter or Ctrl-C, at most for TIME (30s, 5m;
-    /// by default 10m). Also $OTTLA_UI_ON_FAILURE.
+    /// Keep the web UI open after a failure.
+    ///
+    /// The broker keeps running until you press Enter or Ctrl-C. The limit is ten minutes, unless you give a value such
+    /// as 30s or 5m. Variable: OTTLA_UI_ON_FAILURE.
     #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(help_heading = help::FAILURES)]
     ui_on_failure: Option<String>,
 }
 
@@ -29,7 +33,7 @@ impl UiOnFailure {
             "" | "0" | "false" | "no" | "off" => Ok(None),
             "1" | "true" | "yes" | "on" => Ok(Some(DEFAULT_TIME)),
             _ => time('s', 1).or_else(|| time('m', 60)).or_else(|| time('h', 3600)).map(Some).ok_or_else(|| {
-                format!("--ui-on-failure ({VARIABLE}) is {text:?}: allowed are 1, 0, and a time such as 30s or 5m")
+                format!("--ui-on-failure ({VARIABLE}) is {text:?}: expected 1, 0, or a time such as 30s or 5m")
             }),
         }
     }

@@ -18,7 +18,7 @@ pub struct Names {
 }
 
 pub const BROKER: Names = Names {
-    own: "KAFKA_BOOTSTRAP_SERVERS",
+    own: crate::environment::BOOTSTRAP_SERVERS_VARIABLE,
     frameworks: &["SPRING_KAFKA_BOOTSTRAP_SERVERS"],
     aliases: &["SPRING_KAFKA_BOOTSTRAPSERVERS"],
     per_client: &[
@@ -57,14 +57,14 @@ impl Names {
         let is_users = |name: &str| inherited(name).is_some_and(|value| value != address && Some(value) != outer);
         for name in names.iter().filter(|name| is_users(name)) {
             if is_port_chosen {
-                eprintln!("ottla: {name} is set and stays; without it, it would be {address}");
+                eprintln!("ottla: {name} keeps your value; unset it to use {address}");
             } else {
-                eprintln!("ottla: {name} was set, and is {address} for the command");
+                eprintln!("ottla: {name} is replaced with {address} for the command");
             }
         }
         names.retain(|name| !(is_port_chosen && is_users(name)));
         for name in self.per_client.iter().filter(|name| inherited(name).is_some()) {
-            eprintln!("ottla: {name} is set and stays, so those clients do not use {address}");
+            eprintln!("ottla: {name} keeps your value, so those clients do not use {address}");
         }
         names.into_iter().chain([self.own]).map(|name| (name, address)).collect()
     }

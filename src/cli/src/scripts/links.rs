@@ -17,7 +17,7 @@ pub fn make(dir: &Path) -> io::Result<()> {
     let program = std::env::current_exe()?;
     let paths = |name: &str| [dir.join(name), dir.join(format!("{name}.sh"))];
     if let Some(file) = names().flat_map(paths).find(|path| path.exists() && !is_replaceable(path)) {
-        return Err(io::Error::other(format!("{} is there already, and is no link", file.display())));
+        return Err(io::Error::other(format!("{} already exists, and is not a link", file.display())));
     }
     fs::create_dir_all(dir)?;
     // An image without a shell can run links only.

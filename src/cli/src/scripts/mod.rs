@@ -20,8 +20,10 @@ const STORAGE: &str = "kafka-storage";
 
 #[derive(Debug, Args)]
 pub struct ToolsArguments {
-    /// Puts the tools into a directory instead: for each a link to this program, and a script of its name with `.sh`.
-    /// On Windows, a `.bat` file for each.
+    /// Install the tools in this directory.
+    ///
+    /// Each tool gets a link to this program and a `.sh` script, or a `.bat` file on Windows. Existing links and
+    /// generated scripts are replaced, but no other files.
     #[arg(long, value_name = "DIR")]
     link: Option<PathBuf>,
 }
@@ -70,14 +72,15 @@ pub fn without_extension(word: &str) -> String {
     shell::command_name(word.strip_suffix(".sh").unwrap_or(word))
 }
 
-fn names() -> impl Iterator<Item = &'static str> {
+/// Returns the names of all built-in tools.
+pub fn names() -> impl Iterator<Item = &'static str> {
     ottla_tools::names().chain([SERVER_START, SERVER_STOP, STORAGE])
 }
 
 /// Returns options that ignore `KAFKA_*` variables, as Kafka's scripts do. In Kafka's images, the entry point converts
 /// those variables to a file by its own rules.
 pub fn options() -> Options {
-    Options { environment: crate::environment(), ignores_variables: true, ..Options::default() }
+    Options { environment: crate::environment::variables(), ignores_variables: true, ..Options::default() }
 }
 
 /// Runs `ottla tools`, which lists the tools or creates links to them.
@@ -92,7 +95,7 @@ pub fn tools(arguments: &ToolsArguments) -> ExitCode {
     let made = if shell::RUNS_BATCH_FILES { batch_files::make(dir) } else { links::make(dir) };
     match made {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => fail(&format!("ottla: links cannot be made in {}: {error}", dir.display())),
+        Err(error) => fail(&format!("ottla: cannot install the tools in {}: {error}", dir.display())),
     }
 }
 

@@ -24,7 +24,7 @@ pub fn run(program: &str, arguments: &[String]) -> ExitCode {
     let is_daemon = first == "-daemon";
     match Arguments::read(if is_daemon { rest } else { arguments }) {
         Ok(_) if is_daemon => daemon(program, rest),
-        Ok(given) => crate::run(&Default::default(), options(given)),
+        Ok(given) => crate::serve::run(&Default::default(), options(given)),
         Err(message) => exit_code(Err(SYNTAX.usage(&message))),
     }
 }
@@ -62,9 +62,9 @@ fn daemon(program: &str, arguments: &[String]) -> ExitCode {
         .map(|log| spawn_daemon(SERVER_START, arguments, log))
     {
         Ok(Ok(())) => ExitCode::SUCCESS,
-        Ok(Err(error)) => fail(&format!("{SERVER_START}: the process cannot be started: {error}")),
+        Ok(Err(error)) => fail(&format!("{SERVER_START}: cannot start the process: {error}")),
         Err(error) => fail(&format!(
-            "{SERVER_START}: {} cannot be written: {error}; LOG_DIR names another directory",
+            "{SERVER_START}: {} cannot be written: {error}; set LOG_DIR to another directory",
             path.display()
         )),
     }

@@ -53,7 +53,7 @@ fn signal() -> Result<Signal, String> {
     let name = text.to_uppercase();
     let by_name = SIGNALS.iter().find(|(known, _)| *known == name.trim_start_matches("SIG")).map(|(_, signal)| *signal);
     by_name.or_else(|| Signal::from_number(text.parse().ok()?)).ok_or_else(|| {
-        format!("SIGNAL is {text:?}; allowed are {}, and a signal's number", SIGNALS.map(|(name, _)| name).join(", "))
+        format!("SIGNAL is {text:?}; expected {}, or a signal number", SIGNALS.map(|(name, _)| name).join(", "))
     })
 }
 

@@ -11,19 +11,19 @@ use std::process::ExitCode;
 
 #[derive(Debug, Args)]
 pub struct PodArguments {
-    /// Has the operator's files: server.config, cluster.id, metadata.version and log4j2.properties.
+    /// The directory with the operator's files: server.config, cluster.id, metadata.version and log4j2.properties.
     #[arg(value_name = "DIR")]
     config_dir: PathBuf,
 
-    /// Answers /v1/broker-state. By default on port 8443 of every address.
+    /// Serve /v1/broker-state at this address. The default is 0.0.0.0:8443.
     #[arg(long, value_name = "HOST:PORT")]
     agent_listener: Option<String>,
 
-    /// The admin listener, if the Kafka resource asks for metrics. By default on port 9404 of every address.
+    /// Serve metrics at this address, if the Kafka resource enables them. The default is 0.0.0.0:9404.
     #[arg(long, value_name = "HOST:PORT")]
     metrics_listener: Option<String>,
 
-    /// A file that gets the reason of a failure, if it exists. `kubectl describe` shows it.
+    /// Write the reason for a failure to this file, if it exists. `kubectl describe` shows it.
     #[arg(long, value_name = "PATH")]
     termination_log: Option<PathBuf>,
 }
@@ -33,7 +33,7 @@ pub fn run(arguments: PodArguments) -> ExitCode {
     let agent_listener = agent_listener.unwrap_or_else(|| "0.0.0.0:8443".to_owned());
     let metrics_listener = metrics_listener.unwrap_or_else(|| "0.0.0.0:9404".to_owned());
     let pod = Pod { config_dir, agent_listener, metrics_listener };
-    crate::run_by(&Default::default(), crate::scripts::options(), |options| {
+    crate::serve::run_by(&Default::default(), crate::scripts::options(), |options| {
         if std::env::var_os("OTTLA_LOG").is_none_or(|levels| levels.is_empty()) {
             log4j::follow(pod.config_dir.join("log4j2.properties"));
         }

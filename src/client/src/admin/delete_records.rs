@@ -42,6 +42,7 @@ fn request(partitions: &[TopicPartition], before: &BTreeMap<TopicPartition, i64>
 fn low_watermark(response: &DeleteRecordsResponse, partition: &TopicPartition) -> Result<i64> {
     let topic = response.topics.iter().find(|topic| topic.name.as_str() == partition.topic);
     let result = topic.and_then(|topic| topic.partitions.iter().find(|it| it.partition_index == partition.partition));
-    let result = result.ok_or_else(|| Error::malformed("DeleteRecords", &format!("the answer lacks {partition}")))?;
+    let result =
+        result.ok_or_else(|| Error::malformed("DeleteRecords", &format!("the response is missing {partition}")))?;
     Error::check(result.error_code, None).map(|()| result.low_watermark)
 }

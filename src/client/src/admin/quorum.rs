@@ -46,7 +46,7 @@ impl Client {
             .await?;
         Error::check(response.error_code, response.error_message.as_deref())?;
         let state = response.topics.pop().and_then(|mut topic| topic.partitions.pop());
-        let state = state.ok_or_else(|| Error::malformed("DescribeQuorum", &"the answer has no partition"))?;
+        let state = state.ok_or_else(|| Error::malformed("DescribeQuorum", &"the response has no partition"))?;
         Error::check(state.error_code, state.error_message.as_deref())?;
         let mut endpoints = Vec::new();
         for node in &response.nodes {

@@ -135,7 +135,7 @@ impl EntrySync {
     pub fn run(&self) -> io::Result<()> {
         let mut has_failed = self.has_failed.lock().unwrap_or_else(PoisonError::into_inner);
         if *has_failed {
-            return Err(io::Error::other("a sync of raft's log has failed before"));
+            return Err(io::Error::other("an earlier sync of the Raft log failed"));
         }
         let names = || self.dirs.iter().try_for_each(|dir| self.storage.sync_dir(dir));
         let result = self.file.sync().and_then(|()| names());

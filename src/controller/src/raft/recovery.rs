@@ -97,8 +97,8 @@ pub enum RecoveryError {
     TooLongToInherit(SnapshotId),
     /// The directory was written in another quorum.
     #[error(
-        "the metadata directory belongs to a quorum of the voters {found:?}, which is now said to be of {configured:?}: the voters \
-         of a static quorum cannot be changed"
+        "the metadata directory belongs to a quorum of the voters {found:?}, but the configured voters are \
+         {configured:?}: the voters of a static quorum cannot be changed"
     )]
     OtherVoters {
         /// The node ids in the entry log.

@@ -94,7 +94,7 @@ impl VoterStatus {
             0 => Ok(VoterStatus::New),
             1 => Ok(VoterStatus::Joining),
             2 => Ok(VoterStatus::Member),
-            other => Err(WireError::Invalid(format!("standing {other} of a voter"))),
+            other => Err(WireError::Invalid(format!("unknown voter status {other}"))),
         }
     }
 }

@@ -106,7 +106,7 @@ fn not_negative(name: &str, value: i32) -> Result<(), ApiError> {
 }
 
 fn memory_limit_error() -> ApiError {
-    ApiError::new(KafkaError::CoordinatorNotAvailable, "The share coordinator has no room for more state.")
+    ApiError::new(KafkaError::CoordinatorNotAvailable, "The share coordinator has no memory left for more state.")
 }
 
 /// Returns the state for a leader's request. Fails if the share partition is uninitialized or `leader_epoch` is fenced.

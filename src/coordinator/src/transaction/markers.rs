@@ -72,7 +72,8 @@ impl Markers {
                 _ => {
                     if (BACKOFF_MS_MAX / 2..BACKOFF_MS_MAX).contains(&self.backoff_ms) {
                         tracing::info!(
-                            "The marker of transactionalId {:?} for {}-{} has failed with {}, and is sent until it is written",
+                            "The marker of transactionalId {:?} for {}-{} failed with {}, and will be retried until \
+                             it is written",
                             call.transactional_id,
                             partition.0,
                             partition.1,

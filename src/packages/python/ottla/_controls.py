@@ -202,5 +202,5 @@ class Fault(AbstractContextManager["Fault"]):
 
 def _milliseconds(name: str, duration: timedelta) -> int:
     if not isinstance(duration, timedelta):
-        raise TypeError(f"{name} is {duration!r}: allowed is a datetime.timedelta")
+        raise TypeError(f"{name} is {duration!r}: expected a datetime.timedelta")
     return duration // timedelta(milliseconds=1)

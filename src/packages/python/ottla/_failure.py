@@ -122,7 +122,7 @@ def hold_seconds() -> int:
         return _HOLD_SECONDS
     if given := re.fullmatch(r"([0-9]{1,6})([smh])", word):
         return int(given[1]) * {"s": 1, "m": 60, "h": 3600}[given[2]]
-    raise ValueError(f"OTTLA_UI_ON_FAILURE is {value!r}: allowed are 1, 0, and a time such as 30s or 5m")
+    raise ValueError(f"OTTLA_UI_ON_FAILURE is {value!r}: expected 1, 0, or a time such as 30s or 5m")
 
 
 def hold(servers: list[Server], failure: str) -> None:

@@ -102,10 +102,9 @@ fn section(what: &str, bootstrap_servers: &str, lines: &[&str]) -> String {
 /// Switches the UI on if a variable asks for it. Returns how long it stays open after a failure.
 pub(crate) fn read_variables(options: &mut Options) -> Result<Option<Duration>> {
     let (ui, on_failure) = (variable("OTTLA_UI"), variable("OTTLA_UI_ON_FAILURE"));
-    let refusal = || Error(format!("OTTLA_UI is {ui:?}: allowed are true, false, 1 and 0"));
+    let refusal = || Error(format!("OTTLA_UI is {ui:?}: expected true, false, 1 or 0"));
     let is_on = switch(&ui).ok_or_else(refusal)?;
-    let refusal =
-        || Error(format!("OTTLA_UI_ON_FAILURE is {on_failure:?}: allowed are 1, 0 and a time like 30s or 5m"));
+    let refusal = || Error(format!("OTTLA_UI_ON_FAILURE is {on_failure:?}: expected 1, 0 or a time like 30s or 5m"));
     let ui_time = match switch(&on_failure) {
         Some(is_on) => is_on.then_some(UI_TIME_DEFAULT),
         None => Some(time(&on_failure).ok_or_else(refusal)?),

@@ -39,7 +39,7 @@ impl<'a> Decoder<'a> {
 
     /// Checks the trailer and advances to the next member, if there is one.
     fn end_member(&mut self) -> io::Result<()> {
-        let (trailer, rest) = self.rest.split_at_checked(8).ok_or_else(|| corrupt("gzip: trailer is cut"))?;
+        let (trailer, rest) = self.rest.split_at_checked(8).ok_or_else(|| corrupt("gzip: trailer is truncated"))?;
         let expected = [self.crc.sum().to_le_bytes(), self.crc.amount().to_le_bytes()].concat();
         if trailer != expected {
             return Err(corrupt("gzip: corrupt trailer"));
@@ -96,7 +96,7 @@ impl Drop for Decoder<'_> {
 
 /// Returns the bytes after a gzip member's header.
 fn after_header(input: &[u8]) -> io::Result<&[u8]> {
-    let cut = || corrupt("gzip: header is cut");
+    let cut = || corrupt("gzip: header is truncated");
     if !input.starts_with(&MAGIC) {
         return Err(corrupt("gzip: not in GZIP format"));
     }

@@ -38,7 +38,7 @@ impl<'a> Decoder<'a> {
         let framed = input.starts_with(&MAGIC);
         let rest = if framed {
             // Eight bytes of version and oldest compatible version follow; snappy-java does not look at them.
-            input.get(HEADER.len()..).ok_or_else(|| corrupt("snappy: header is cut"))?
+            input.get(HEADER.len()..).ok_or_else(|| corrupt("snappy: header is truncated"))?
         } else {
             input
         };
@@ -54,7 +54,7 @@ impl<'a> Decoder<'a> {
         loop {
             // snappy-java skips the header of a stream appended to another.
             if self.rest.starts_with(&MAGIC) {
-                self.rest = self.rest.get(HEADER.len()..).ok_or_else(|| corrupt("snappy: header is cut"))?;
+                self.rest = self.rest.get(HEADER.len()..).ok_or_else(|| corrupt("snappy: header is truncated"))?;
                 continue;
             }
             // snappy-java treats fewer than four remaining bytes as the end of the stream.
@@ -63,7 +63,7 @@ impl<'a> Decoder<'a> {
             };
             let length =
                 usize::try_from(i32::from_be_bytes(*length)).map_err(|_| corrupt("snappy: negative block length"))?;
-            let (block, rest) = rest.split_at_checked(length).ok_or_else(|| corrupt("snappy: block is cut"))?;
+            let (block, rest) = rest.split_at_checked(length).ok_or_else(|| corrupt("snappy: block is truncated"))?;
             self.rest = rest;
             return Ok(Some(block));
         }
@@ -73,7 +73,7 @@ impl<'a> Decoder<'a> {
         while let Some(compressed) = self.next_block()? {
             let size = snap::raw::decompress_len(compressed).map_err(io::Error::other)?;
             if size > compressed.len().saturating_mul(MAX_EXPANSION) {
-                return Err(corrupt("snappy: length is a lie"));
+                return Err(corrupt("snappy: the declared length is invalid"));
             }
             self.left = self.left.checked_sub(size).ok_or_else(limit_reached)?;
             self.position = 0;

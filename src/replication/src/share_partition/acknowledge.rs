@@ -71,7 +71,7 @@ impl SharePartition {
             runs += ends.into_iter().filter(|end| self.in_flight.overlapping(*end).next().is_some()).count();
         }
         if runs > RUNS_MAX.max(self.in_flight.run_count()) {
-            let text = format!("The records in flight would fall into {runs} pieces; {RUNS_MAX} are allowed.");
+            let text = format!("The records in flight would be split into {runs} ranges, but the limit is {RUNS_MAX}.");
             return Err(ApiError::new(KafkaError::InvalidRequest, text));
         }
         let mut write = None;

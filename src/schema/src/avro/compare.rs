@@ -287,8 +287,10 @@ impl<'a> Comparison<'a> {
             Mismatch::Symbols(missing) => {
                 let some: Vec<String> = missing.iter().take(10).map(|symbol| quoted(symbol)).collect();
                 let more = if missing.len() > some.len() { " and more" } else { "" };
-                let text =
-                    format!("the reader's {reader} has no default and lacks the writer's {}{more}", some.join(", "));
+                let text = format!(
+                    "the reader's {reader} has no default and is missing the writer's {}{more}",
+                    some.join(", ")
+                );
                 ("MISSING_ENUM_SYMBOLS", "/symbols".to_owned(), text)
             }
             Mismatch::NoDefault { position, name, field } => {
@@ -299,7 +301,7 @@ impl<'a> Comparison<'a> {
                     _ => "READER_FIELD_MISSING_DEFAULT_VALUE",
                 };
                 let text = format!(
-                    "the field {} of the reader's {reader} has no default, and the writer lacks it",
+                    "the field {} of the reader's {reader} has no default, and the writer does not have it",
                     quoted(name)
                 );
                 (rule, format!("/fields/{position}"), text)

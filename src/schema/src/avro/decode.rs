@@ -173,7 +173,7 @@ impl<'a> Decoder<'a> {
     fn index(&mut self, count: usize, of: &str) -> Result<usize, String> {
         let index = self.long()?;
         let known = usize::try_from(index).ok().filter(|&index| index < count);
-        known.ok_or_else(|| format!("the index {index} is none of the {count} {of}"))
+        known.ok_or_else(|| format!("the index {index} is out of range for the {count} {of}"))
     }
 
     fn length(&mut self) -> Result<usize, String> {

@@ -16,7 +16,7 @@ pub fn check(types: &Types, first: Id, work: &mut Work) -> Result<(), Invalid> {
                 let place = format!("in the field {} of {}", quoted(name), quoted(record.full_name()));
                 let kind = quoted(types[field.type_id].full_name());
                 return Err(Invalid(format!(
-                    "{place}, the default {} is no value of the type {kind}",
+                    "{place}, the default {} is not a valid value of type {kind}",
                     excerpt(default)
                 )));
             }

@@ -83,14 +83,14 @@ impl<'a> Encoder<'a> {
                 name => format!("{{\"{name}\": ...}}"),
             });
             let forms = Vec::from_iter(forms).join(" or ");
-            return Err(format!("{} is no value of the union, which is written as {forms}", excerpt(json)));
+            return Err(format!("{} is not a valid value of the union, which is written as {forms}", excerpt(json)));
         };
         self.long(index as i64);
         Ok((&types[branches[index]], inner))
     }
 
     pub fn scalar(&mut self, this: &Type, json: &Json) -> Result<(), String> {
-        let unfit = || format!("{} is no value of the type {}", excerpt(json), this.full_name());
+        let unfit = || format!("{} is not a valid value of type {}", excerpt(json), this.full_name());
         match &this.kind {
             Kind::Primitive(Primitive::Null) if *json == Json::Null => {}
             Kind::Primitive(Primitive::Boolean) if let Json::Bool(truth) = json => self.out.push((*truth).into()),
@@ -142,5 +142,5 @@ fn real<T: std::str::FromStr>(json: &Json) -> Option<T> {
 pub fn bytes(json: &Json) -> Result<Vec<u8>, String> {
     let bytes = json.as_str().and_then(|text| text.chars().map(|letter| u8::try_from(letter).ok()).collect());
     let allowed = "which are a string with one character from \\u0000 to \\u00ff for each";
-    bytes.ok_or_else(|| format!("{} is no value of bytes, {allowed}", excerpt(json)))
+    bytes.ok_or_else(|| format!("{} is not a valid value of type bytes, {allowed}", excerpt(json)))
 }

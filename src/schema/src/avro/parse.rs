@@ -193,7 +193,7 @@ impl Parser {
             let symbol = json.as_str().ok_or_else(|| place.wrong("a symbol", Some(&json), "a string"))?;
             place.check_name("symbol", symbol)?;
             if !symbols.insert(symbol.to_owned()) {
-                return Err(place.invalid(format_args!("the symbol {} is there twice", quoted(symbol))));
+                return Err(place.invalid(format_args!("the symbol {} appears twice", quoted(symbol))));
             }
         }
         let default = take_text(object, "default");

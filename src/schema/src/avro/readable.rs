@@ -74,7 +74,7 @@ impl<'a> Reader<'a> {
                 self.encoder.long(0);
             }
             (_, Json::Array(_) | Json::Object(_)) => {
-                return Err(format!("{} is no value of the type {}", brief(json), quoted(this.full_name())));
+                return Err(format!("{} is not a valid value of type {}", brief(json), quoted(this.full_name())));
             }
             _ => self.scalar(this, json)?,
         }
@@ -133,7 +133,7 @@ impl<'a> Reader<'a> {
         }
         Err(failure.unwrap_or_else(|| {
             let names = Vec::from_iter(branches.iter().take(10).map(|id| quoted(types[*id].full_name())));
-            format!("{} is no value of the types {}", brief(json), names.join(", "))
+            format!("{} does not match any of the types {}", brief(json), names.join(", "))
         }))
     }
 
@@ -219,7 +219,7 @@ fn unfit(json: &Json, logical: LogicalType) -> String {
         LogicalType::LocalTimestamp { .. } => "time of this precision such as 2030-01-31T23:59:59.999",
         LogicalType::Other => "value of this type",
     };
-    format!("{} is no {kind}", brief(json))
+    format!("{} is not a valid {kind}", brief(json))
 }
 
 #[cfg(test)]
@@ -300,14 +300,14 @@ mod tests {
     fn a_lossy_value_is_rejected_with_its_field_name() {
         for (kind, value, said) in [
             (INNER, r#"{"m":1}"#, "in the field 'f': 'I' has no field 'm'"),
-            (INNER, r#"{"n":"1"}"#, "in the field 'f.n': \"1\" is no value of the type int"),
-            (INNER, "true", "true is no value of the types 'null', 'I'"),
+            (INNER, r#"{"n":"1"}"#, "in the field 'f.n': \"1\" is not a valid value of type int"),
+            (INNER, "true", "true does not match any of the types 'null', 'I'"),
             (DECIMAL, r#""1.234""#, "at most 2 places"),
-            (DECIMAL, r#""1234""#, "is no decimal"),
-            (DECIMAL, r#""one""#, "is no decimal"),
-            (DECIMAL, r#""1 234 567 890 123,50\u00a0\n""#, "is no decimal"),
-            (MILLIS, r#""2030-01-31T00:00:00.0001Z""#, "is no time"),
-            (r#"{"type":"string","logicalType":"uuid"}"#, r#""0011""#, "is no UUID"),
+            (DECIMAL, r#""1234""#, "is not a valid decimal"),
+            (DECIMAL, r#""one""#, "is not a valid decimal"),
+            (DECIMAL, r#""1 234 567 890 123,50\u00a0\n""#, "is not a valid decimal"),
+            (MILLIS, r#""2030-01-31T00:00:00.0001Z""#, "is not a valid time"),
+            (r#"{"type":"string","logicalType":"uuid"}"#, r#""0011""#, "is not a valid UUID"),
             (r#""float""#, "1e40", "too large for a float"),
             (r#""double""#, "-1e400", "too large for a double"),
         ] {

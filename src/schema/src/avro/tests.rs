@@ -110,7 +110,7 @@ fn a_difference_names_the_field_and_javas_rule() {
         differences(&record("S", &[("a", "'string'"), ("b", "'int'")]), &old),
         [
             "NAME_MISMATCH /name: the reader's record 'S' has neither the name of the writer's record 'R' nor an alias for it",
-            "READER_FIELD_MISSING_DEFAULT_VALUE /fields/1: the field 'b' of the reader's record 'S' has no default, and the writer lacks it",
+            "READER_FIELD_MISSING_DEFAULT_VALUE /fields/1: the field 'b' of the reader's record 'S' has no default, and the writer does not have it",
             "TYPE_MISMATCH /fields/0/type: in the field 'a' of 'S', the reader's string cannot read the writer's int",
         ]
     );
@@ -199,7 +199,7 @@ fn records_are_decoded_for_reading() {
     let schema = parse(&record("R", &[("a", "['null','string']")]));
     assert_rejected(
         schema.decode(b"\x04"),
-        "the index 2 is none of the 2 branches of the union (at byte 1, in the field 'a')",
+        "the index 2 is out of range for the 2 branches of the union (at byte 1, in the field 'a')",
     );
     assert_rejected(schema.decode(b"\x02\x08a"), "too short");
     assert_rejected(schema.decode(b"\x00\x00"), "ends after 1 of 2 bytes");

@@ -21,7 +21,7 @@ impl Pair<'_, '_> {
             && may_have(1)
             && !self.writer.iter().any(|node| node.limits.has_unique_items)
         {
-            self.reject("UNIQUE_ITEMS_ADDED", "/uniqueItems", "the reader has `uniqueItems`, and the writer has not");
+            self.reject("UNIQUE_ITEMS_ADDED", "/uniqueItems", "the reader has `uniqueItems`, and the writer does not");
         }
         let written_length = self.writer.iter().map(|node| node.tuple.len()).max().unwrap_or(0);
         let length = written_length.max(self.reader.tuple.len());
@@ -95,7 +95,7 @@ impl Pair<'_, '_> {
                 });
             }
         }
-        let text = "the reader's `contains` may refuse an array that the writer allows";
+        let text = "the reader's `contains` may reject an array that the writer allows";
         self.claims.push(Claim::any(alternatives).or_else(self.reason(KEYWORD_CHANGED, "/contains", text)));
         Ok(())
     }

@@ -200,7 +200,7 @@ impl<'a> Pair<'a, '_> {
         let written: Vec<Id> = self.writer.iter().filter_map(|node| node.not).chain([NOTHING]).collect();
         let (rule, text) = match written.len() {
             1 => (KEYWORD_CHANGED, "the reader has a `not`, and the writer has none"),
-            _ => ("NOT_TYPE_EXTENDED", "the reader's `not` may refuse more than the writer's"),
+            _ => ("NOT_TYPE_EXTENDED", "the reader's `not` may reject more than the writer's"),
         };
         let swapped = Goal {
             question: Question::Accepts,
@@ -225,7 +225,7 @@ impl<'a> Pair<'a, '_> {
             alternatives.push(Claim::All([self.is_same(test, written_test)].into_iter().chain(outcomes).collect()));
         }
         alternatives.push(Claim::All(vec![self.accepts_here(then, [])?, self.accepts_here(otherwise, [])?]));
-        let text = "the reader's `if`, `then` and `else` may refuse what the writer allows";
+        let text = "the reader's `if`, `then` and `else` may reject what the writer allows";
         self.claims.push(Claim::any(alternatives).or_else(self.reason(KEYWORD_CHANGED, "/if", text)));
         Ok(())
     }

@@ -129,7 +129,7 @@ impl<'a> Compiler<'a> {
             Json::Bool(false) => return Ok(Node::nothing()),
             _ => {
                 let value = clipped(&json.print(Keys::AsWritten));
-                return Err(KeywordError(format!("{value} is no schema, which is an object, true or false")));
+                return Err(KeywordError(format!("{value} is not a schema: it must be an object, true or false")));
             }
         };
         let keywords = Keywords { members, draft: self.resources.all[at.resource].draft };
@@ -218,7 +218,7 @@ impl<'a> Compiler<'a> {
         node.pattern_properties = self.map(at, keywords, "patternProperties")?;
         if let Some(text) = node.pattern_properties.keys().find(|text| !pattern::is_balanced(text)) {
             return Err(KeywordError(format!(
-                "`patternProperties` has {}, which is no regular expression",
+                "`patternProperties` has {}, which is not a regular expression",
                 quoted(text)
             )));
         }

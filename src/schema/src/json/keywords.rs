@@ -131,7 +131,7 @@ impl<'a> Keywords<'a> {
     }
 
     fn counts(self, min: &str, max: &str, min_default: u64) -> Result<Counts, KeywordError> {
-        let count = |keyword| self.read(keyword, "a whole number from 0 on", |value| number(value)?.count());
+        let count = |keyword| self.read(keyword, "a non-negative integer", |value| number(value)?.count());
         Ok(Counts { min: count(min)?.unwrap_or(min_default), max: count(max)? })
     }
 }

@@ -131,7 +131,7 @@ impl<'a> Pair<'a, '_> {
             self.accepts(schema, self.of_writer(|node| node.pattern_properties.get(pattern).copied()))?
         } else {
             let text = format!(
-                "the reader's `patternProperties` has {}, which may refuse what the writer allows",
+                "the reader's `patternProperties` has {}, which may reject what the writer allows",
                 quoted(pattern)
             );
             let claim = self.unnamed(schema, steps(pattern), |other| !pattern::are_disjoint(pattern, other))?;
@@ -253,7 +253,7 @@ impl<'a> Pair<'a, '_> {
         let Some(schema) = self.reader.property_names else { return Ok(()) };
         let mut goal = self.inner_goal(schema, self.of_writer(|node| node.property_names))?;
         goal.writer.kinds = Kinds::STRING;
-        let text = "the reader's `propertyNames` may refuse a name that the writer allows";
+        let text = "the reader's `propertyNames` may reject a name that the writer allows";
         self.claims.push(Claim::Goal(goal).or_else(self.reason(KEYWORD_CHANGED, "/propertyNames", text)));
         Ok(())
     }

@@ -63,7 +63,7 @@ impl<'a> Pair<'a, '_> {
         if let Some(first) = lost.first() {
             let rule = if kept.len() == read.len() { "ENUM_ARRAY_NARROWED" } else { "ENUM_ARRAY_CHANGED" };
             let more = if lost.len() > 1 { format!(" and {} more", lost.len() - 1) } else { String::new() };
-            self.reject(rule, "/enum", format!("the reader lacks the writer's value {first}{more}"));
+            self.reject(rule, "/enum", format!("the reader is missing the writer's value {first}{more}"));
         }
     }
 

@@ -32,7 +32,7 @@ impl<'a> Pair<'a, '_> {
             let written_count = written.branches.len();
             let was_any_of = written.keyword == "anyOf" && written_count > 1 && !self.goal.writer.is_in_one_of;
             alternatives.push(if may_overlap && was_any_of {
-                let text = "the reader has `oneOf` for the writer's `anyOf`, and refuses what two branches accept";
+                let text = "the reader has `oneOf` for the writer's `anyOf`, and rejects what two branches accept";
                 Claim::fails(self.reason("COMBINED_TYPE_CHANGED", "", text))
             } else if count < written_count {
                 let text = format!("the reader's `{keyword}` has {count} of the writer's {written_count} branches");

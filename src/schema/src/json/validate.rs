@@ -108,7 +108,7 @@ impl<'a> Checker<'a> {
         if let Some(not) = node.not
             && self.fits(not, value, depth)?.is_some()
         {
-            return violation("the value fits the schema of `not`".into());
+            return violation("the value matches the schema of `not`".into());
         }
         if let Some([test, then, otherwise]) = node.condition {
             let tested = self.fits(test, value, depth)?;
@@ -129,7 +129,7 @@ impl<'a> Checker<'a> {
     fn union(&mut self, union: &Union, value: &Json, depth: usize) -> Checked {
         let mut fitting = 0;
         let mut evaluated = Vec::new();
-        let mut deepest = (Vec::new(), format!("the value fits no branch of `{}`", union.keyword));
+        let mut deepest = (Vec::new(), format!("the value matches no branch of `{}`", union.keyword));
         for &branch in &union.branches {
             match self.check(branch, value, depth) {
                 Ok(positions) => {
@@ -144,7 +144,7 @@ impl<'a> Checker<'a> {
         }
         match fitting {
             0 => Err(Failure::Violation(deepest.0, deepest.1)),
-            2.. if union.keyword == "oneOf" => violation(format!("the value fits {fitting} branches of `oneOf`")),
+            2.. if union.keyword == "oneOf" => violation(format!("the value matches {fitting} branches of `oneOf`")),
             _ => Ok(evaluated),
         }
     }
@@ -188,7 +188,7 @@ impl<'a> Checker<'a> {
             }
         }
         if node.contains.is_some() {
-            counted(contained, node.limits.contained, "items that fit `contains`")?;
+            counted(contained, node.limits.contained, "items that match `contains`")?;
         }
         Ok(evaluated)
     }
@@ -257,7 +257,7 @@ impl<'a> Checker<'a> {
         let mut seen = HashSet::new();
         for item in if limits.has_unique_items { items } else { &[] } {
             if let Some(twice) = seen.replace(self.constant(item)?) {
-                return violation(format!("{twice} is there twice, and the items must be unique"));
+                return violation(format!("{twice} appears twice, and the items must be unique"));
             }
         }
         Ok(())
@@ -348,16 +348,18 @@ fn number(limits: &Constraints, number: &Decimal) -> Result<(), Failure> {
         }
     }
     match limits.multiple_of.as_ref().filter(|divisor| !number.is_multiple_of(divisor)) {
-        Some(divisor) => violation(format!("{number} is no multiple of {divisor}")),
+        Some(divisor) => violation(format!("{number} is not a multiple of {divisor}")),
         None => Ok(()),
     }
 }
 
 fn counted(count: usize, allowed: Counts, what: &str) -> Result<(), Failure> {
     match allowed {
-        Counts { min, .. } if (count as u64) < min => violation(format!("there are {count} {what}, of at least {min}")),
+        Counts { min, .. } if (count as u64) < min => {
+            violation(format!("there are {count} {what}, but the minimum is {min}"))
+        }
         Counts { max: Some(max), .. } if count as u64 > max => {
-            violation(format!("there are {count} {what}, of at most {max}"))
+            violation(format!("there are {count} {what}, but the maximum is {max}"))
         }
         _ => Ok(()),
     }

@@ -28,7 +28,7 @@ pub fn differences(reader: &Pool, writer: &Pool, work: &mut Work) -> Result<Vec<
         match reader.message(&message.name) {
             Some(read) => comparison.enqueue(read, message),
             None => {
-                let text = format!("the reader lacks the writer's message '{}'", message.name);
+                let text = format!("the reader is missing the writer's message '{}'", message.name);
                 comparison.reject("MESSAGE_REMOVED", &message.name, text);
             }
         }
@@ -77,7 +77,7 @@ impl<'a> Comparison<'a> {
             let problem = match written.fields.get(&number) {
                 Some(other) => self.types(field, other).or_else(|| labels(field, other)),
                 None if field.label == Label::Required => {
-                    Some(("REQUIRED_FIELD_ADDED", "is required by the reader, and the writer lacks it".into()))
+                    Some(("REQUIRED_FIELD_ADDED", "is required by the reader, and the writer does not have it".into()))
                 }
                 None => None,
             };
@@ -88,10 +88,10 @@ impl<'a> Comparison<'a> {
         let oneofs: HashSet<&str> = read.oneofs.iter().map(String::as_str).collect();
         for (&number, field) in written.fields.iter().filter(|(number, _)| !read.fields.contains_key(number)) {
             if field.label == Label::Required {
-                let text = "is required by the writer, and the reader lacks it";
+                let text = "is required by the writer, and the reader does not have it";
                 self.reject_field("REQUIRED_FIELD_REMOVED", written, number, field, text);
             } else if let Some(oneof) = oneof_name(written, field).filter(|name| oneofs.contains(name)) {
-                let text = format!("is in the writer's oneof '{oneof}', and the reader lacks it");
+                let text = format!("is in the writer's oneof '{oneof}', and the reader does not have it");
                 self.reject_field("ONEOF_FIELD_REMOVED", written, number, field, &text);
             }
         }

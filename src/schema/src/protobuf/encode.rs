@@ -297,5 +297,5 @@ fn duration(text: &str) -> Option<(i64, i64)> {
 }
 
 fn unfit(json: &Json, wanted: &str) -> String {
-    format!("{:.200} is no value of {wanted}", json.print(Keys::AsWritten))
+    format!("{:.200} is not a valid value for {wanted}", json.print(Keys::AsWritten))
 }

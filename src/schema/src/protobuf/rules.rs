@@ -75,7 +75,10 @@ pub fn field(place: &str, field: &mut FieldDescriptorProto, constants: Option<&E
         _ => default.parse::<i128>().ok().map(|number| number.to_string()),
     };
     if canonical.is_none() {
-        return violation(place, &format!("the default `{default}` is no value of its {}", keyword(field.r#type())));
+        return violation(
+            place,
+            &format!("the default `{default}` is not a valid value for its {}", keyword(field.r#type())),
+        );
     }
     field.default_value = canonical;
     Ok(())

@@ -74,7 +74,7 @@ pub fn check_limits(text: &str) -> Result<(), Invalid> {
         if token == "extend" {
             let name = std::iter::from_fn(|| tokens.next_if(|token| *token == "." || is_identifier(token)));
             if name.map(str::len).sum::<usize>() > NAME_BYTES_MAX + 1 {
-                return Err(Invalid(format!("the name behind `extend` has more than {NAME_BYTES_MAX} bytes")));
+                return Err(Invalid(format!("the name after `extend` has more than {NAME_BYTES_MAX} bytes")));
             }
         } else if token == "extensions" {
             let copies = std::iter::from_fn(|| tokens.next_if(is_of_range)).filter(|token| *token == ",").count();

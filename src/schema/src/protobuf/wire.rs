@@ -85,7 +85,7 @@ pub fn value<'a>(bytes: &mut &'a [u8], wire_type: u64) -> Result<Raw<'a>, Invali
 }
 
 pub fn varint(bytes: &mut &[u8]) -> Result<u64, Invalid> {
-    decode_varint(bytes).map_err(|_| Invalid("a varint is cut off or too long".into()))
+    decode_varint(bytes).map_err(|_| Invalid("a varint is truncated or too long".into()))
 }
 
 pub fn from_zigzag(number: u64) -> i64 {

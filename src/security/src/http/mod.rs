@@ -80,7 +80,7 @@ impl Client {
     pub async fn call(&self, mut request: Request, bytes_max: usize, time_max: Duration) -> Result<Answer, Failure> {
         *request.timeout_mut() = Some(time_max);
         let failure = |error: reqwest::Error| match error.is_timeout() && !error.is_connect() {
-            true => Failure { why: format!("it does not answer within {time_max:?}"), is_final: false },
+            true => Failure { why: format!("it does not respond within {time_max:?}"), is_final: false },
             false => Failure::from(error),
         };
         let mut response = self.pool(request.url())?.execute(request).await.map_err(failure)?;
@@ -90,7 +90,10 @@ impl Client {
         loop {
             match response.chunk().await {
                 Ok(Some(chunk)) if body.len() + chunk.len() > bytes_max => {
-                    return Err(Failure { why: format!("its answer is above {bytes_max} bytes"), is_final: true });
+                    return Err(Failure {
+                        why: format!("its response is larger than {bytes_max} bytes"),
+                        is_final: true,
+                    });
                 }
                 Ok(Some(chunk)) => body.extend_from_slice(&chunk),
                 Ok(None) => break,

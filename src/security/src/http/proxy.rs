@@ -62,7 +62,7 @@ fn parse(name: &str, value: &str) -> Result<Url, String> {
     let url = if value.contains("://") { Url::parse(value) } else { Url::parse(&format!("http://{value}")) };
     url.ok().filter(|url| url.has_host() && SCHEMES.contains(&url.scheme())).ok_or_else(|| {
         format!(
-            "{name} is no URL of a proxy: allowed is SCHEME://[USER:PASSWORD@]HOST:PORT, with {}",
+            "{name} is not a valid proxy URL: it must be SCHEME://[USER:PASSWORD@]HOST:PORT, with {}",
             SCHEMES.join(", ")
         )
     })

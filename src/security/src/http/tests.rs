@@ -52,7 +52,10 @@ fn the_variables_choose_a_proxy_except_for_loopback_and_instance_metadata() {
     }
     assert_eq!(choose(&[("ALL_PROXY", "all:1"), ("no_proxy", "*")], "http://192.0.2.1"), Ok(None));
     let rejection = choose(&[("HTTP_PROXY", "ftp://user:secret@host")], "http://store.test").unwrap_err();
-    assert!(rejection.starts_with("HTTP_PROXY is no URL") && !rejection.contains("secret"), "{rejection}");
+    assert!(
+        rejection.starts_with("HTTP_PROXY is not a valid proxy URL") && !rejection.contains("secret"),
+        "{rejection}"
+    );
 }
 
 #[tokio::test]
@@ -72,7 +75,7 @@ async fn a_request_goes_through_the_proxy_with_its_login() {
 #[tokio::test]
 async fn an_oversized_or_truncated_response_is_a_failure() {
     let (address, _) = server("HTTP/1.1 200 OK\r\n\r\n12345");
-    assert_eq!(get(&format!("http://{address}"), &[]).await.unwrap_err().why, "its answer is above 4 bytes");
+    assert_eq!(get(&format!("http://{address}"), &[]).await.unwrap_err().why, "its response is larger than 4 bytes");
     let (address, _) = server("HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\n12");
     assert!(!get(&format!("http://{address}"), &[]).await.unwrap_err().is_final);
 }

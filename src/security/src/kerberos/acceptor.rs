@@ -101,7 +101,7 @@ impl Acceptor {
             State::AwaitingEmptyToken(context, client) if token.is_empty() => {
                 Ok(self.offer_security_layer(context, client))
             }
-            State::AwaitingEmptyToken(..) => Err(Rejection::new("the answer to the AP-REP is not empty")),
+            State::AwaitingEmptyToken(..) => Err(Rejection::new("the response to the AP-REP is not empty")),
             State::AwaitingSecurityLayer(context, client) => {
                 if !gss::allows_no_security_layer(&context.unwrap(token).map_err(Rejection::new)?) {
                     return Err(Rejection::new(
@@ -130,7 +130,7 @@ struct Accepted {
 impl Service<'_> {
     fn accept(&self, token: &[u8], now_ms: i64, confounder: Confounder) -> Result<Accepted, Rejection> {
         let request: ApReq = gss::unframe(TokenId::ApReq, token)
-            .ok_or_else(|| Rejection::new("the token is no AP-REQ of Kerberos 5 in the frame of GSS"))?;
+            .ok_or_else(|| Rejection::new("the token is not a GSS-framed Kerberos 5 AP-REQ"))?;
         let ticket = self.open(&request.ticket)?;
         let principal = ticket.cname.in_realm(&ticket.crealm);
         let session_key = supported(&ticket.key, "session key")?;
@@ -141,20 +141,23 @@ impl Service<'_> {
 
         let authenticator: Authenticator =
             request.authenticator.open(&session_key, Usage::ApReqAuthenticator).ok_or_else(|| {
-                let detail = format!("the authenticator does not fit the ticket of {}", short(&principal));
+                let detail = format!("the authenticator does not match the ticket of {}", short(&principal));
                 Rejection::coded(ErrorCode::BAD_INTEGRITY, detail)
             })?;
         let claimed = authenticator.cname.in_realm(&authenticator.crealm);
         if claimed != principal {
-            let detail =
-                format!("the ticket is of {}, and the authenticator of {}", short(&principal), short(&claimed));
+            let detail = format!(
+                "the ticket belongs to {}, but the authenticator belongs to {}",
+                short(&principal),
+                short(&claimed)
+            );
             return Err(Rejection::coded(ErrorCode::BADMATCH, detail));
         }
         self.check_freshness(&ticket, &principal, &authenticator, &request.authenticator.cipher, now_ms)?;
 
         // Use the authenticator's flags, which are encrypted. As in Java, the AP-REQ's unprotected options are ignored.
         let flags = authenticator.cksum.as_ref().and_then(gss::flags);
-        let flags = flags.ok_or_else(|| Rejection::coded(ErrorCode::INAPP_CKSUM, "it is not the checksum of GSS"))?;
+        let flags = flags.ok_or_else(|| Rejection::coded(ErrorCode::INAPP_CKSUM, "it is not a GSS checksum"))?;
         let sequence = authenticator.seq_number.unwrap_or(0);
         let reply = (flags & gss::MUTUAL != 0).then(|| {
             let Authenticator { ctime, cusec, .. } = authenticator;
@@ -239,26 +242,30 @@ impl Service<'_> {
         }
         // Check expiry first, so that expired tickets cannot fill the replay cache.
         if ticket.endtime.ms() < earliest_ms {
-            let detail = format!("that of {} ended {} s ago", name(), seconds_from_now(ticket.endtime.ms()));
+            let detail = format!("the ticket of {} expired {} s ago", name(), seconds_from_now(ticket.endtime.ms()));
             return Err(Rejection::coded(ErrorCode::TKT_EXPIRED, detail));
         }
         self.replays.insert(client, sealed, made_ms, earliest_ms).map_err(|unfit| match unfit {
             ReplayError::Seen => {
-                Rejection::coded(ErrorCode::REPEAT, format!("this authenticator of {} came before", name()))
+                Rejection::coded(ErrorCode::REPEAT, format!("this authenticator of {} has already been used", name()))
             }
-            ReplayError::TooOld => {
-                Rejection::retriable(format!("the replay cache cannot judge a login of {} that is so old", name()))
-            }
+            ReplayError::TooOld => Rejection::retriable(format!(
+                "the login of {} is too old to be checked against the replay cache",
+                name()
+            )),
             ReplayError::Full => {
-                Rejection::retriable(format!("the replay cache has no room for more logins of {}", name()))
+                Rejection::retriable(format!("the replay cache is too full to accept more logins of {}", name()))
             }
         })?;
         if let Some(start) = ticket.starttime.filter(|start| start.ms() > latest_ms) {
-            let detail = format!("that of {} starts in {} s", name(), seconds_from_now(start.ms()));
+            let detail = format!("the ticket of {} starts in {} s", name(), seconds_from_now(start.ms()));
             return Err(Rejection::coded(ErrorCode::TKT_NYV, detail));
         }
         if ticket.flags.has(INVALID) {
-            return Err(Rejection::coded(ErrorCode::TKT_NYV, format!("the KDC has not validated that of {}", name())));
+            return Err(Rejection::coded(
+                ErrorCode::TKT_NYV,
+                format!("the KDC has not validated the ticket of {}", name()),
+            ));
         }
         Ok(())
     }
@@ -266,7 +273,7 @@ impl Service<'_> {
 
 fn supported(key: &EncryptionKey, what: &str) -> Result<Key, Rejection> {
     key.key().ok_or_else(|| match EncryptionType::from_number(key.keytype) {
-        Some(etype) => Rejection::new(format!("the {what} has not the length of {}", etype.name())),
+        Some(etype) => Rejection::new(format!("the {what} has the wrong length for {}", etype.name())),
         None => unsupported(what, key.keytype),
     })
 }

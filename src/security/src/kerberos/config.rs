@@ -140,7 +140,8 @@ impl Config {
 
     /// `udp_preference_limit`: a longer request is sent over TCP.
     pub fn udp_bytes_max(&self, realm: &str) -> Result<usize> {
-        let set = parsed(self.of_realm(realm, "udp_preference_limit"), "it is a number", |text| text.parse().ok())?;
+        let set =
+            parsed(self.of_realm(realm, "udp_preference_limit"), "it must be a number", |text| text.parse().ok())?;
         Ok(set.unwrap_or(1465_usize).min(32_700))
     }
 
@@ -150,13 +151,13 @@ impl Config {
             Ok(ms) => Some(Duration::from_millis(ms.into())),
             Err(_) => duration(text),
         };
-        let set = parsed(self.of_realm(realm, "kdc_timeout"), "it is milliseconds, or seconds such as 10s", read)?;
+        let set = parsed(self.of_realm(realm, "kdc_timeout"), "it must be milliseconds, or seconds such as 10s", read)?;
         Ok(set.filter(|timeout| !timeout.is_zero()).unwrap_or(Duration::from_secs(30)))
     }
 
     /// `max_retries`: the total number of attempts for each KDC.
     pub fn kdc_tries(&self, realm: &str) -> Result<u32> {
-        let set = parsed(self.of_realm(realm, "max_retries"), "it is a number", |text| text.parse().ok())?;
+        let set = parsed(self.of_realm(realm, "max_retries"), "it must be a number", |text| text.parse().ok())?;
         Ok(set.filter(|tries: &u32| *tries > 0).unwrap_or(3))
     }
 
@@ -198,11 +199,11 @@ impl Config {
     }
 
     fn flag(&self, name: &str) -> Result<Option<bool>> {
-        parsed(self.value(name), "it is either true or false", flag)
+        parsed(self.value(name), "it must be either true or false", flag)
     }
 
     fn duration(&self, name: &str) -> Result<Option<Duration>> {
-        parsed(self.value(name), "it is seconds, or a time such as 1d12h or 10:30", duration)
+        parsed(self.value(name), "it must be seconds, or a time such as 1d12h or 10:30", duration)
     }
 
     fn types(&self, name: &str) -> Result<Vec<i32>> {
@@ -215,7 +216,7 @@ impl Config {
 
 fn parsed<T>(value: Option<(&str, &Value)>, allowed: &str, read: impl Fn(&str) -> Option<T>) -> Result<Option<T>> {
     let Some((name, Value { text, place })) = value else { return Ok(None) };
-    let wrong = || ConfigError(format!("The Kerberos configuration {place}, has a wrong {name}: {allowed}"));
+    let wrong = || ConfigError(format!("The Kerberos configuration {place}, has an invalid {name}: {allowed}"));
     read(text).map(Some).ok_or_else(wrong)
 }
 
@@ -345,7 +346,7 @@ mod tests {
             ("[realms]\nhunter2 = {\n", "'}' is missing at its end"),
             ("[realms]\n}", "closes nothing"),
             ("include hunter2", "has to be absolute"),
-            ("[libdefaults]\n\nclockskew = hunter2", "line 3, has a wrong clockskew"),
+            ("[libdefaults]\n\nclockskew = hunter2", "line 3, has an invalid clockskew"),
             ("[libdefaults]\npermitted_enctypes = rc4-hmac hunter2", "has to allow one of aes256-cts-hmac-sha1-96"),
         ] {
             let judged = Config::parse(text).and_then(|config| config.clock_skew().and(config.permitted_types()));

@@ -105,7 +105,7 @@ impl Context {
             Side::Acceptor => (Usage::InitiatorSeal, 0),
         };
         let parts = token.split_first_chunk::<16>().filter(|(header, _)| header[..2] == WRAP && header[3] == 0xff);
-        let (&(mut header), body) = parts.ok_or("the token is no Wrap token of RFC 4121")?;
+        let (&(mut header), body) = parts.ok_or("the token is not a Wrap token of RFC 4121")?;
         if header[2] & SENT_BY_ACCEPTOR != direction {
             return Err("the Wrap token is for the other direction");
         }

@@ -39,14 +39,14 @@ pub enum KeytabError {
 impl Keytab {
     /// Parses a keytab. Errors never contain data from the file.
     pub fn parse(bytes: &[u8]) -> Result<Keytab, &'static str> {
-        let mut file = Cursor(bytes.strip_prefix(&[5, 2]).ok_or("it is no keytab of the format 0x0502")?);
+        let mut file = Cursor(bytes.strip_prefix(&[5, 2]).ok_or("it is not a keytab of the format 0x0502")?);
         let mut entries = Vec::new();
         // MIT's tools write a record before its length, so a length of 0 ends the file.
         while let Some(len) = file.array().map(i32::from_be_bytes).filter(|len| *len != 0) {
-            let record = file.take(len.unsigned_abs() as usize).ok_or("the keytab is cut short")?;
+            let record = file.take(len.unsigned_abs() as usize).ok_or("the keytab is truncated")?;
             // A negative length marks the hole that a removed entry has left.
             if len > 0 {
-                entries.push(Cursor(record).entry().ok_or("an entry of the keytab is damaged")?);
+                entries.push(Cursor(record).entry().ok_or("an entry of the keytab is corrupt")?);
             }
         }
         Ok(Keytab { entries })
@@ -172,7 +172,7 @@ mod tests {
     fn an_entry_without_the_long_version_has_the_short_one() {
         let mut bytes = file(&[(&kafka(), 259, 17, &[1; 16])]);
         bytes.truncate(bytes.len() - 4);
-        assert_eq!(Keytab::parse(&bytes).unwrap_err(), "the keytab is cut short");
+        assert_eq!(Keytab::parse(&bytes).unwrap_err(), "the keytab is truncated");
         bytes[5] -= 4;
         assert_eq!(Keytab::parse(&bytes).unwrap().entries[0].kvno, 3);
     }

@@ -57,7 +57,7 @@ impl Profile {
         }
         let bytes = crate::read_file(&name).map_err(|error| unreadable(error.to_string()))?;
         if bytes.contains(&0) {
-            return Err(unreadable("it is no text in UTF-8".into()));
+            return Err(unreadable("it is not UTF-8 text".into()));
         }
         self.add(&name, &String::from_utf8_lossy(&bytes))
     }

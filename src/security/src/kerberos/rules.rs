@@ -11,7 +11,7 @@ use crate::replace;
 use ottla_base::pattern::{Pattern, TooManySteps};
 
 const SYNTAX: &str =
-    "a rule is DEFAULT or RULE:[components:format](pattern)s/from/to/g/L, where all behind ] is optional";
+    "a rule must be DEFAULT or RULE:[components:format](pattern)s/from/to/g/L, where everything after ] is optional";
 
 #[derive(Debug)]
 pub struct Rules {

@@ -64,7 +64,7 @@ impl WatchedKeytab {
             }
         };
         let thread = std::thread::Builder::new().name("keytab".into()).spawn(follow);
-        thread.map_err(|error| ConfigError(format!("The keytab {path} cannot be followed: {error}")))?;
+        thread.map_err(|error| ConfigError(format!("The keytab {path} cannot be watched for changes: {error}")))?;
         Ok(WatchedKeytab { shared, wake, completed })
     }
 
@@ -98,7 +98,7 @@ impl File {
         }
         let keytab = self.keytab();
         match &keytab {
-            Ok(_) => tracing::info!("The keytab {} has changed, and its keys are in force", self.path),
+            Ok(_) => tracing::info!("The keytab {} has changed, and its keys are now in use", self.path),
             Err(why) => tracing::warn!(
                 "The keytab {} {why}. The listener keeps using the keys that it read before. Fix the file: it is \
                  reloaded without a restart.",

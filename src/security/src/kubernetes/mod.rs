@@ -169,7 +169,7 @@ impl<'a> Kubernetes<'a> {
         url.filter(|url| url.scheme() == "https" && url.username().is_empty() && url.password().is_none()).ok_or_else(
             || {
                 ConfigError(
-                    "KUBERNETES_MASTER or KUBERNETES_SERVICE_HOST is no address of https without a login".into(),
+                    "KUBERNETES_MASTER or KUBERNETES_SERVICE_HOST must be an https address without credentials".into(),
                 )
             },
         )
@@ -200,15 +200,15 @@ impl<'a> Kubernetes<'a> {
         };
         let Object { kind, namespace, name } = object;
         match response.status.as_u16() {
-            200 => data(*kind, &response.body).ok_or_else(|| object.failed(format!("the answer is no {kind:?}"))),
-            401 => Err(object.failed(format!("the API server does not take the token in {}", server.token_file))),
+            200 => data(*kind, &response.body).ok_or_else(|| object.failed(format!("the response is not a {kind:?}"))),
+            401 => Err(object.failed(format!("the API server does not accept the token in {}", server.token_file))),
             403 => Err(object.failed(format!(
                 "it is forbidden. The pod's service account needs a RoleBinding in {namespace} to a Role with \
                  apiGroups: [\"\"], resources: [{}], resourceNames: [{name}], verbs: [get]",
                 object.resource()
             ))),
             404 => Err(ConfigError(format!("{kind:?} {name} in namespace {namespace} not found"))),
-            status => Err(object.failed(format!("the API server answers with the status {status}"))),
+            status => Err(object.failed(format!("the API server returned status {status}"))),
         }
     }
 }
@@ -230,7 +230,7 @@ impl Places for Kubernetes<'_> {
         let object = self.named(kind, path)?;
         let mut fetched = self.fetched.borrow_mut();
         if fetched.len() >= OBJECTS_MAX && !fetched.contains_key(&object) {
-            return Err(object.failed(format!("a configuration may name {OBJECTS_MAX} objects")));
+            return Err(object.failed(format!("a configuration may name at most {OBJECTS_MAX} objects")));
         }
         fetched.entry(object).or_insert_with_key(|object| self.fetch(object)).clone()
     }
@@ -252,13 +252,11 @@ impl ApiServer {
         let left = self.deadline.saturating_duration_since(Instant::now());
         let time_max = Duration::from_secs(left.as_secs_f64().ceil() as u64).min(REQUEST_TIME_MAX);
         if time_max.is_zero() {
-            return Err(Failure { why: "it has taken too long for other objects".into(), is_final: true });
+            return Err(Failure { why: "reading other objects has used up the timeout".into(), is_final: true });
         }
         let response = self.client.call_blocking(request, RESPONSE_BYTES_MAX, time_max)?;
         match response.status.as_u16() {
-            status @ (429 | 500..) => {
-                Err(Failure { why: format!("it answers with the status {status}"), is_final: false })
-            }
+            status @ (429 | 500..) => Err(Failure { why: format!("it returned status {status}"), is_final: false }),
             _ => Ok(response),
         }
     }

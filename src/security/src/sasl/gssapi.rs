@@ -127,7 +127,7 @@ fn rules(of_mechanism: &Keys, config: &Config) -> Result<Rules> {
     let rules = Rules::parse(&keys.list(RULES_KEY), config.default_realm());
     let rules = rules.map_err(|why| keys.invalid(RULES_KEY, why))?;
     if rules.is_default_realm_missing() {
-        let why = format!("it takes the users of the default realm, and {} has no default_realm", config.source());
+        let why = format!("it accepts the users of the default realm, and {} has no default_realm", config.source());
         return Err(keys.invalid(RULES_KEY, why));
     }
     Ok(rules)

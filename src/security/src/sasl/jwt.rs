@@ -120,7 +120,7 @@ impl Validator {
         let option = |name: &str, default| module.get(&format!("unsecuredValidator{name}")).map_or(default, str::trim);
         let skew_ms = option("AllowableClockSkewMs", "0").parse::<u32>();
         let skew_ms = skew_ms
-            .map_err(|_| ConfigError("unsecuredValidatorAllowableClockSkewMs is a number, 0 or more".into()))?
+            .map_err(|_| ConfigError("unsecuredValidatorAllowableClockSkewMs must be a number, 0 or more".into()))?
             .into();
         let scopes = option("RequiredScope", "").split_whitespace().map(str::to_owned).collect();
         let kind = Kind::Unsecured { scope_claim: option("ScopeClaimName", "scope").into(), scopes };
@@ -174,7 +174,7 @@ impl Validator {
             Kind::Unsecured { .. } => {
                 ensure(
                     jwt.header["alg"] == "none" && jwt.signature.is_empty(),
-                    "this listener takes unsecured tokens only",
+                    "this listener accepts unsecured tokens only",
                 )?;
                 "iat"
             }

@@ -82,7 +82,7 @@ fn unsecured(keys: &Keys, module: &Module) -> Result<Kind> {
     let reject = |why: &str| {
         ottla_base::config::ConfigError(format!("The JAAS options of {}: {why}", keys.own_name("sasl.jaas.config")))
     };
-    let number = |text: &str| text.parse::<f64>().map_err(|_| reject("a number is none"));
+    let number = |text: &str| text.parse::<f64>().map_err(|_| reject("a numeric option is not a number"));
     let mut claims = Map::new();
     for (option, text) in &module.options {
         let Some((kind, name)) = option.strip_prefix("unsecuredLogin").and_then(|rest| rest.split_once("Claim_"))

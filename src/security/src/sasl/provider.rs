@@ -38,7 +38,7 @@ impl Url {
             );
             return Err(keys.invalid(key, why));
         }
-        let malformed = || keys.invalid(key, "it is a URL of http, https or file");
+        let malformed = || keys.invalid(key, "it must be an http, https or file URL");
         let (scheme, rest) = url.split_once(':').ok_or_else(malformed)?;
         if scheme.eq_ignore_ascii_case("file") {
             let path = ottla_os::path::from_url_path(rest.strip_prefix("//").unwrap_or(rest));
@@ -85,7 +85,7 @@ pub fn body(Answer { status, body }: Answer) -> std::result::Result<Vec<u8>, Fai
     match status.as_u16() {
         200..300 => Ok(body),
         status => Err(Failure {
-            why: format!("it answers with the status {status}{}", reason(&body)),
+            why: format!("it returned status {status}{}", reason(&body)),
             is_final: !matches!(status, 408 | 429 | 500 | 502..=504 | 506..),
         }),
     }

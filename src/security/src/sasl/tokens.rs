@@ -160,7 +160,7 @@ fn fetch(url: &Url, form: &Form) -> Result<String, Failure> {
     let response = serde_json::from_slice::<Value>(&response).unwrap_or_default();
     let mut tokens = ["access_token", "id_token"].into_iter().filter_map(|field| response[field].as_str());
     tokens.find(|token| !token.trim().is_empty()).map(|token| token.trim().to_owned()).ok_or_else(|| Failure {
-        why: "the answer of the token endpoint has neither access_token nor id_token".into(),
+        why: "the response of the token endpoint has neither access_token nor id_token".into(),
         is_final: true,
     })
 }

@@ -102,7 +102,7 @@ pub fn check_key(certificate: &Certificate<'_>, algorithms: Algorithms) -> Resul
     if is_supported && algorithms.iter().any(|algorithm| key.fits(*algorithm)) {
         return Ok(());
     }
-    Err(ChainError::of(certificate, format!("has a key that is not supported: {key}. Supported are {KEYS}")))
+    Err(ChainError::of(certificate, format!("has a key that is not supported: {key}. The supported keys are {KEYS}")))
 }
 
 pub fn check_signature(

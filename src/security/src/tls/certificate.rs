@@ -189,9 +189,9 @@ impl<'a> Certificate<'a> {
         let has_purpose =
             |mut all: Der<'_>| std::iter::from_fn(|| all.oid()).any(|id| id == purpose || id == ANY_PURPOSE);
         if !self.extension(EXTENDED_KEY_USAGE).is_none_or(has_purpose) {
-            Err(format!("lacks {name} in its extended key usage"))
+            Err(format!("is missing {name} in its extended key usage"))
         } else if !self.allows(KEY_USAGE, DIGITAL_SIGNATURE) {
-            Err("lacks digitalSignature in its key usage".into())
+            Err("is missing digitalSignature in its key usage".into())
         } else if !self.allows(NETSCAPE_TYPE, netscape_bit) {
             Err(format!("has a Netscape certificate type that does not allow {name}"))
         } else {
@@ -203,9 +203,9 @@ impl<'a> Certificate<'a> {
     pub fn check_authority(&self) -> Result<(), &'static str> {
         let is_root_of_version_1 = self.is_version_1 && self.is_self_issued();
         if self.intermediates_allowed().is_none() && !is_root_of_version_1 {
-            Err("has signed another, but is no authority")
+            Err("has signed another, but is not a certificate authority")
         } else if !self.allows(KEY_USAGE, KEY_CERT_SIGN) {
-            Err("has signed another, but lacks keyCertSign in its key usage")
+            Err("has signed another, but is missing keyCertSign in its key usage")
         } else {
             Ok(())
         }

@@ -87,7 +87,7 @@ impl Server {
                 stores::warn_of_unusable(&trusted);
                 Some(Arc::new(Trust::new(&trusted, wanted == "required")))
             }
-            _ => return Err(keys.invalid(AUTH, "it is one of required, requested and none")),
+            _ => return Err(keys.invalid(AUTH, "it must be one of required, requested and none")),
         };
         let (provider, versions) = provider(keys)?;
         let mut config = ServerConfig::builder_with_provider(provider)
@@ -141,7 +141,7 @@ impl Server {
         let as_server = verify(&client.servers, self.identities.choose(Role::Server, &[], &schemes), Role::Server);
         as_client.and(as_server).map_err(|why| {
             ConfigError(format!(
-                "nodes connect to each other there, but the trust store does not take the key store: {why}"
+                "nodes connect to each other there, but the trust store does not accept the key store: {why}"
             ))
         })
     }
@@ -159,7 +159,7 @@ impl Server {
                 old.subject_alt_names().all(|name| new.subject_alt_names().any(|other| other.raw == name.raw));
             if !keeps_names && !keys.flag("ssl.allow.san.changes")? {
                 return Err(ConfigError(format!(
-                    "Keystore SubjectAltNames do not match: the new certificate of {after} lacks some"
+                    "Keystore SubjectAltNames do not match: the new certificate of {after} is missing some"
                 )));
             }
         }
@@ -172,7 +172,7 @@ impl Client {
         const NAMES: &str = "ssl.endpoint.identification.algorithm";
         let checks_names = match keys.get(NAMES) {
             Some(algorithm) if !algorithm.eq_ignore_ascii_case("https") => {
-                return Err(keys.invalid(NAMES, "it is https, or empty"));
+                return Err(keys.invalid(NAMES, "it must be https, or empty"));
             }
             algorithm => algorithm.is_some(),
         };
@@ -201,11 +201,11 @@ pub(crate) fn trusting_nobody() -> std::result::Result<ClientConfig, rustls::Err
 }
 
 /// The restriction on host names that rustls has and Java does not.
-const HOSTS: &str = "TLS takes no name of a host that is malformed or whose last part has only digits";
+const HOSTS: &str = "TLS does not accept a host name that is malformed or whose last part has only digits";
 
 /// Converts a host to the server name of a handshake.
 pub fn server_name(host: &str) -> io::Result<ServerName<'static>> {
-    ServerName::try_from(host.to_owned()).map_err(|_| io::Error::other(format!("{host} is refused: {HOSTS}")))
+    ServerName::try_from(host.to_owned()).map_err(|_| io::Error::other(format!("{host} was rejected: {HOSTS}")))
 }
 
 /// Replaces misleading or cryptic rustls errors of a listener's handshake with the actual cause.
@@ -213,7 +213,7 @@ pub fn explained(error: io::Error) -> io::Error {
     match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(rustls::Error::PeerMisbehaved(PeerMisbehaved::ServerNameMustContainOneHostName)) => io::Error::new(
             error.kind(),
-            rustls::Error::General(format!("the client's server name is refused: {HOSTS}")),
+            rustls::Error::General(format!("the client's server name was rejected: {HOSTS}")),
         ),
         Some(rustls::Error::PeerIncompatible(PeerIncompatible::NoKxGroupsInCommon)) => {
             let why = "the client offers no supported key exchange group (NoKxGroupsInCommon). Enable x25519, \
@@ -270,5 +270,5 @@ fn java_name(suite: &SupportedCipherSuite) -> String {
 
 fn no_suite(keys: &Keys) -> ConfigError {
     let names: Vec<_> = rustls::crypto::aws_lc_rs::ALL_CIPHER_SUITES.iter().map(java_name).collect();
-    keys.invalid(SUITES, format!("one of these has to be among them, of an enabled protocol: {}", names.join(", ")))
+    keys.invalid(SUITES, format!("it must include one of these for an enabled protocol: {}", names.join(", ")))
 }

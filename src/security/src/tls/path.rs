@@ -121,7 +121,9 @@ impl Anchors {
         if !is_found {
             return Err(match (search.signatures_left, search.tries_left) {
                 (0, _) => too_many_signatures(),
-                (_, 0) => ChainError::Fault(format!("no way to the trust store is found within {TRIES_MAX} tries")),
+                (_, 0) => ChainError::Fault(format!(
+                    "no certificate path to the trust store was found within {TRIES_MAX} tries"
+                )),
                 _ => search.rejection,
             });
         }
@@ -217,7 +219,7 @@ impl Search<'_> {
 }
 
 fn too_many_signatures() -> ChainError {
-    ChainError::Fault(format!("no way to the trust store is found within {SIGNATURES_MAX} signatures"))
+    ChainError::Fault(format!("no certificate path to the trust store was found within {SIGNATURES_MAX} signatures"))
 }
 
 fn check_dates(certificate: &Certificate<'_>, now: i64) -> Result<(), ChainError> {
@@ -234,7 +236,7 @@ fn check_lengths(path: &[&Certificate<'_>]) -> Result<(), ChainError> {
     let mut below = 0;
     for intermediate in &path[1..] {
         match intermediate.intermediates_allowed() {
-            None => return Err(ChainError::of(intermediate, "has signed another, but is no authority")),
+            None => return Err(ChainError::of(intermediate, "has signed another, but is not a certificate authority")),
             Some(allowed) if allowed < below => {
                 return Err(ChainError::of(intermediate, format!("allows only {allowed} intermediates below it")));
             }

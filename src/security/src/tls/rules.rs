@@ -26,7 +26,11 @@ impl Rules {
                 (None, "DEFAULT" | "") | (Some(_), "") => str::to_owned,
                 (Some(_), "L") => str::to_lowercase,
                 (Some(_), "U") => str::to_uppercase,
-                _ => return Err("a rule is DEFAULT or RULE:pattern/replacement/, perhaps with L or U behind it".into()),
+                _ => {
+                    return Err(
+                        "a rule must be DEFAULT or RULE:pattern/replacement/, optionally followed by L or U".into()
+                    );
+                }
             };
             if let Some((pattern, (replacement, _))) = parts {
                 let pattern = Pattern::new(pattern).map_err(|why| format!("{pattern}: {why}"))?;

@@ -65,7 +65,7 @@ pub enum Unreadable {
 impl fmt::Display for Unreadable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Unreadable::Malformed => f.write_str("it is damaged, or no store of that type"),
+            Unreadable::Malformed => f.write_str("it is corrupt, or is not a store of that type"),
             Unreadable::StorePassword => f.write_str("the password of the store is wrong"),
             Unreadable::KeyPassword => f.write_str("the password of the key (ssl.key.password) is wrong or missing"),
             Unreadable::Algorithm(id) => {
@@ -83,7 +83,7 @@ pub fn identities(keys: &Keys) -> Result<Vec<Arc<CertifiedKey>>> {
         (None, None) => None,
         _ => {
             return Err(ConfigError(
-                "ssl.keystore.key and ssl.keystore.certificate.chain are set together or not at all".into(),
+                "ssl.keystore.key and ssl.keystore.certificate.chain must be set together or not at all".into(),
             ));
         }
     };
@@ -146,8 +146,8 @@ pub fn trusted_for_clients(keys: &Keys) -> Result<Vec<CertificateDer<'static>>> 
     let has_store = sources.iter().any(|key| keys.get(key).is_some());
     match sources.into_iter().find(|key| !has_store && keys.password(key).is_some()) {
         Some(key) => Err(ConfigError(format!(
-            "{} is empty, but clients are asked for certificates. Name their authorities, or remove the key to trust \
-             those of this machine",
+            "{} is empty, but clients are asked for certificates. Name their authorities, or remove the setting to \
+             trust those of this machine",
             keys.name(key)
         ))),
         None => trusted(keys),
@@ -273,9 +273,10 @@ fn identity(entry: &KeyEntry) -> std::result::Result<Arc<CertifiedKey>, String> 
         entry.chain.first().and_then(|own| Certificate::parse(own)).ok_or("its certificate cannot be read")?;
     algorithms::check_key(&certificate, super::cryptography().signature_verification_algorithms.all)
         .map_err(|why| why.to_string())?;
-    let key = any_supported_type(&entry.key).map_err(|_| "its key is damaged, or not that of its first certificate")?;
+    let key =
+        any_supported_type(&entry.key).map_err(|_| "its key is corrupt, or does not match its first certificate")?;
     if key.public_key().is_some_and(|public| *public != *certificate.public_key) {
-        return Err("its key is not that of its first certificate".into());
+        return Err("its key does not match its first certificate".into());
     }
     Ok(Arc::new(CertifiedKey::new(entry.chain.clone(), key)))
 }

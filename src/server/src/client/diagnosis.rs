@@ -14,9 +14,9 @@ const TIME_MAX: Duration = Duration::from_secs(8);
 /// DescribeCluster's endpoint type.
 const CONTROLLERS: i8 = 2;
 
-const ONE_ID: &str = "(INCONSISTENT_CLUSTER_ID): all nodes of a cluster are formatted with one id";
-const OTHER_PROTOCOL: &str = "is closed by the other side: it may be no controller listener, or one with another security protocol \
-     (listener.security.protocol.map)";
+const ONE_ID: &str = "(INCONSISTENT_CLUSTER_ID): all nodes of a cluster must be formatted with the same id";
+const OTHER_PROTOCOL: &str = "is closed by the other side: it may not be a controller listener, or may use another \
+                              security protocol (listener.security.protocol.map)";
 
 /// Whether the response is from a controller of Apache Kafka. Ottla's do not have Vote.
 pub fn is_kafka(versions: &ApiVersionsResponse) -> bool {
@@ -65,7 +65,7 @@ pub fn of_refused_fetch(error: KafkaError, cluster_id: &str) -> Option<String> {
             Some(format!("reaches a controller whose cluster id is not this node's {cluster_id} {ONE_ID}"))
         }
         KafkaError::ClusterAuthorizationFailed => {
-            Some("is refused: this node's principal lacks CLUSTER_ACTION (CLUSTER_AUTHORIZATION_FAILED)".to_owned())
+            Some("is rejected: this node's principal needs CLUSTER_ACTION (CLUSTER_AUTHORIZATION_FAILED)".to_owned())
         }
         _ => None,
     }

@@ -65,7 +65,7 @@ impl Dialer {
     /// Opens a connection that announces this side as a node, whatever `client_id` says.
     pub async fn open(&self, host: &str, port: u16, client_id: &str, timeout: Duration) -> io::Result<Connection> {
         let opened = match self.is_closed.load(Ordering::Acquire) {
-            true => Err(io::Error::other("the dynamic values of TLS or SASL for that listener cannot be honoured")),
+            true => Err(io::Error::other("the dynamic values of TLS or SASL for that listener cannot be applied")),
             false => Connection::open(host, port, client_id, &self.credentials.load_full(), timeout).await,
         };
         let Err(error) = &opened else {

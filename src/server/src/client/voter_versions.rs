@@ -27,7 +27,7 @@ pub async fn kraft_versions_of(dialer: &super::Dialer, host: &str, port: u16, ti
         Ok(versions) => versions,
         Err(error) if error.kind() == io::ErrorKind::TimedOut => VoterVersions::TimedOut,
         Err(error) => {
-            tracing::info!("{host}:{port} could not be asked for its versions: {error}");
+            tracing::info!("Cannot get the API versions of {host}:{port}: {error}");
             VoterVersions::Failed(KafkaError::BrokerNotAvailable)
         }
     }

@@ -133,7 +133,7 @@ impl Channel {
         let is_new = self.latest.lock().replace(kind.clone()).as_ref() != Some(&kind);
         match kind {
             ControllerKind::Kafka(_) if is_new => {
-                tracing::info!("The controller at {host}:{port} is one of Apache Kafka")
+                tracing::info!("The controller at {host}:{port} runs Apache Kafka")
             }
             ControllerKind::Ottla { has_same_authorizer: false } if is_new && self.authorizer.is_some() => {
                 tracing::warn!(

@@ -226,9 +226,9 @@ impl EventLoop {
         } else {
             tracing::info!(
                 target: "kafka.server.ControllerServer",
-                "[ControllerServer id={id}] The metadata log ends at offset {end}, and the quorum may have committed more. Ottla can go \
-                 on with it, Kafka must not. To go back to Kafka, start Ottla again on all voters, wait for a leader, and stop it \
-                 again on all at once."
+                "[ControllerServer id={id}] The metadata log ends at offset {end}, and the quorum may have committed \
+                 more. Ottla can continue from it, but Kafka must not. To go back to Kafka, start Ottla again on all \
+                 voters, wait for a leader, and stop it again on all at once."
             );
         }
         Ok(())

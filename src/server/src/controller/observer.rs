@@ -230,7 +230,7 @@ impl Follower {
     fn note(&self, (host, port): &Address, answer: &io::Result<FetchedMetadata>) {
         match answer.as_ref().map(|answer| &answer.content) {
             Err(error) if error.kind() == io::ErrorKind::TimedOut => {
-                self.dialer.not_served(host, *port, "gets no answer within controller.quorum.request.timeout.ms");
+                self.dialer.not_served(host, *port, "gets no response within controller.quorum.request.timeout.ms");
             }
             // The address may be that of a broker, or of a listener with another protocol.
             Ok(Err(KafkaError::UnknownTopicId)) | Err(_) => self.dialer.hung_up(host, *port, &self.who.cluster_id),

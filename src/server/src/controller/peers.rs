@@ -69,7 +69,7 @@ impl FromPeer {
         match kind {
             RAFT => PeerMessage::decode(&body).map(FromPeer::Raft).map_err(|e| e.to_string()),
             QUESTION => Question::decode(&body).map(FromPeer::Question),
-            other => Err(format!("{other} is no kind of request")),
+            other => Err(format!("unknown request kind {other}")),
         }
     }
 }

@@ -100,7 +100,7 @@ impl Brokers {
 
     async fn connect(&self, broker: i32, deadline: Instant) -> ottla_client::Result<Session> {
         let endpoint = self.host.metadata.latest().alive_broker_endpoint(broker, &self.listener).cloned();
-        let endpoint = endpoint.ok_or_else(|| std::io::Error::other("it has not told where it listens"))?;
+        let endpoint = endpoint.ok_or_else(|| std::io::Error::other("its address is not known"))?;
         let connection =
             self.host.dialer.open(&endpoint.host, endpoint.port, &self.client_id, left_until(deadline)).await?;
         Session::over(Node::new(broker, &endpoint.host, endpoint.port.into(), None), connection, deadline).await

@@ -14,7 +14,7 @@ pub fn parse(text: &str) -> Result<Option<&'static Release>, String> {
     match RELEASES.iter().find(|release| is_named(release.name)) {
         None if !is_named(own) => {
             let older: Vec<_> = RELEASES.iter().map(|release| release.name).collect();
-            Err(format!("allowed are {} and {own}", older.join(", ")))
+            Err(format!("it must be one of {} or {own}", older.join(", ")))
         }
         found => Ok(found),
     }
@@ -39,7 +39,7 @@ mod tests {
         let name = |text| parse(text).map(|found| found.map(|release| release.name));
         assert_eq!([name("3.6"), name("3.6.2"), name("4.4")], [Ok(Some("3.6")), Ok(Some("3.6")), Ok(None)]);
         for text in ["", "3", "3.10", "3.6.", "2.7", "3.6.x"] {
-            assert!(name(text).is_err_and(|said| said.starts_with("allowed are 2.8, 3.0,")), "{text}");
+            assert!(name(text).is_err_and(|said| said.starts_with("it must be one of 2.8, 3.0,")), "{text}");
         }
     }
 }

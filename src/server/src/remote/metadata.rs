@@ -65,7 +65,7 @@ pub(super) fn topic_to_create(config: &BrokerConfig) -> std::result::Result<Crea
         let key = format!("{prefix}remote.log.metadata.topic.{name}");
         let Some(text) = config.settings.get(&key).map(|setting| setting.value.trim()) else { return Ok(default) };
         let number = text.parse().ok().filter(|number| (least..=most).contains(number));
-        number.ok_or_else(|| ConfigError(format!("{key} is {text}: allowed are numbers from {least} to {most}")))
+        number.ok_or_else(|| ConfigError(format!("{key} is {text}, but must be a number from {least} to {most}")))
     };
     // Kafka's defaults (3 replicas, 2 in sync) would prevent tiering on a single node.
     let replicas =

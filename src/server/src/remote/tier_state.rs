@@ -105,7 +105,7 @@ impl RemoteLogManager {
         let epochs = std::str::from_utf8(&epochs).ok().and_then(EpochCache::parse);
         let epochs =
             epochs.filter(|epochs| epochs.epoch_for_offset(end - 1).is_none_or(|it| it == segment.last_epoch()));
-        let epochs = epochs.ok_or_else(|| Error("its leader epochs are damaged".to_owned()))?;
+        let epochs = epochs.ok_or_else(|| Error("its leader epochs are corrupt".to_owned()))?;
         let producers = self.index(segment, Index::ProducerSnapshot).await?;
         let replica = Arc::clone(replica);
         let begin = move || replica.start_behind_remote(&asked, start..end, (epochs, &producers));

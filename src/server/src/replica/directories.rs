@@ -313,7 +313,7 @@ impl Directories {
                         space.on_room();
                         info!(
                             target: "kafka.server.LogDirFailureChannel",
-                            "Log directory {} has room again",
+                            "Log directory {} has free disk space again",
                             path.display()
                         );
                         self.changes.send_modify(|n| *n += 1);

@@ -343,11 +343,11 @@ impl Fetcher {
                 Ok((connection, endpoint)) => match self.fetch_on(connection, &endpoint).await {
                     Ok(()) => continue,
                     Err(error) => {
-                        tracing::info!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] The connection ends: {error}", self.shared.node_id, self.leader);
+                        tracing::info!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] The connection to the leader was closed: {error}", self.shared.node_id, self.leader);
                     }
                 },
                 Err(error) => {
-                    tracing::info!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] No connection: {error}", self.shared.node_id, self.leader);
+                    tracing::info!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] Cannot connect to the leader: {error}", self.shared.node_id, self.leader);
                     if let Some(leader) = &leader {
                         failure_detection::report_refusal(leader, &error, &self.shared.controller).await;
                     }
@@ -361,7 +361,7 @@ impl Fetcher {
 
     async fn connect(&self, leader: Option<&BrokerRegistration>) -> io::Result<(Connection, Endpoint)> {
         let endpoint = leader.and_then(|broker| broker.listeners.get(&self.shared.listener));
-        let endpoint = endpoint.ok_or_else(|| io::Error::other("the leader has not told where it listens"))?;
+        let endpoint = endpoint.ok_or_else(|| io::Error::other("the leader's address is not known"))?;
         let client_id = format!("broker-{}-fetcher-0", self.shared.node_id);
         let Fetchers { dialer, socket_timeout, .. } = &*self.shared;
         Ok((dialer.open(&endpoint.host, endpoint.port, &client_id, *socket_timeout).await?, endpoint.clone()))
@@ -708,7 +708,7 @@ impl Fetcher {
     }
 
     fn leave_out(&mut self, key: Key, obstacle: Obstacle) {
-        tracing::debug!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] {}-{} is refused: {obstacle}", self.shared.node_id, self.leader, key.0, key.1);
+        tracing::debug!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] {}-{} was rejected: {obstacle}", self.shared.node_id, self.leader, key.0, key.1);
         let now_ms = self.now_ms();
         if self.delays.take_warning(key, now_ms)
             && let Some(replica) = self.replicas.get(&key)

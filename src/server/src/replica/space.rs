@@ -153,7 +153,7 @@ impl DirSpace {
             ),
             None => info!(
                 target: "kafka.server.LogDirFailureChannel",
-                "Log directory {path} has enough free space again: all topics take appends"
+                "Log directory {path} has enough free space again: all topics accept writes"
             ),
         }
     }

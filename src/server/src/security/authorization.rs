@@ -57,7 +57,11 @@ impl Authorization {
         let text = |key| config.settings.get(key).map_or("", |setting| setting.value.trim());
         let user = |name: &str| {
             Principal::parse(name).ok_or_else(|| {
-                ConfigError::invalid("super.users", name, "it has principals such as User:admin, with ';' between them")
+                ConfigError::invalid(
+                    "super.users",
+                    name,
+                    "it must list principals such as User:admin, with ';' between them",
+                )
             })
         };
         let super_users: Vec<_> = text("super.users")
@@ -100,7 +104,7 @@ impl Authorization {
         let could_be_super_user = state.has_super_users && !caller.principal.is_anonymous();
         if !state.is_recent && rule == Rule::DefaultAllow && state.began_empty != Some(false) && could_be_super_user {
             let principal = caller.principal.to_string();
-            info!(target: LOGGER, "{} is no super user, and this controller serves only those until it has the ACLs", OneLine(&principal));
+            info!(target: LOGGER, "{} is not a super user, and this controller serves only super users until it has loaded the ACLs", OneLine(&principal));
             return Err(KafkaError::NotController);
         }
         let line = Line { caller, api_key, operation, resource, rule };

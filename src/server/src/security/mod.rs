@@ -270,7 +270,7 @@ impl Security {
         }
         let is_behind = faults.iter().any(|fault| fault.outcome != Outcome::Applied);
         if !is_behind && backlog.config.is_some() {
-            info!(target: LOGGER, "All dynamic values of TLS and SASL are in force");
+            info!(target: LOGGER, "All dynamic TLS and SASL settings are in effect");
         }
         *self.retried.lock() = is_behind.then(|| RawSettings::of_all(&config));
         backlog.of_kubernetes = (!is_behind && resolved.needs_kubernetes).then(|| config.clone());

@@ -179,7 +179,8 @@ impl<'a> ResolvedSettings<'a> {
             Reason {
                 for_log: secrets.fold(error.0, |text, found| text.replace(found.value.trim(), &found.variable)),
                 for_client: format!(
-                    "its keys cannot be honoured. The node's log says why, since variables stand in {}",
+                    "its settings cannot be applied. The reason is only in the node's log, because variables are used \
+                     in {}",
                     names.join(", ")
                 ),
             }

@@ -41,7 +41,7 @@ pub fn of_error(context: &RequestContext, error: KafkaError) -> Cause {
     let chaos = context.node().controls.as_ref().and_then(|controls| controls.chaos.as_ref());
     let has_chaos = |kind| chaos.is_some_and(|chaos| chaos.settings.kinds.contains(kind));
     Cause::Stated(match error {
-        InvalidTopicException => "a topic's name has 1 to 249 ASCII letters, digits, '.', '_' and '-'".to_owned(),
+        InvalidTopicException => "a topic's name must have 1 to 249 ASCII letters, digits, '.', '_' and '-'".to_owned(),
         UnknownTopicOrPartition => "the topic or the partition does not exist".to_owned(),
         UnknownTopicId => "no topic has this id. It may have been deleted".to_owned(),
         TopicAuthorizationFailed

@@ -162,7 +162,7 @@ impl Tap {
             let id = fault.id;
             let client_id = shortened(client_id);
             tracing::info!(
-                "Fault {id} hits {api} of client {client_id:?} at {peer}: {}",
+                "Fault {id} was applied to {api} of client {client_id:?} at {peer}: {}",
                 OneLine(&fault.asked.to_string())
             );
             seen.hit = Some(Arc::clone(fault));

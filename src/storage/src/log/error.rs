@@ -276,7 +276,7 @@ pub enum ReadError {
         reason: String,
     },
     /// This replica should have these offsets, and cannot serve them until it is repaired.
-    #[error("offsets {} to {} of {dir} are missing or damaged", offsets.start, offsets.end - 1)]
+    #[error("offsets {} to {} of {dir} are missing or corrupt", offsets.start, offsets.end - 1)]
     Lost { dir: String, offsets: Range<i64> },
 }
 

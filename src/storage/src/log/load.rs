@@ -155,9 +155,10 @@ impl Loader<'_> {
         match self.context.files.storage.read_dir(&dir) {
             Ok(entries) => match entries.iter().find(|e| e.link == Some(Link::Broken) && e.name.ends_with(".log")) {
                 // Without that segment, recovery would truncate the later ones, or its offsets would be assigned again.
-                Some(segment) => Err(self
-                    .context
-                    .io(&segment.name, io::Error::new(io::ErrorKind::NotFound, "the link leads nowhere"))),
+                Some(segment) => Err(self.context.io(
+                    &segment.name,
+                    io::Error::new(io::ErrorKind::NotFound, "the target of the symbolic link does not exist"),
+                )),
                 None => Ok(entries.into_iter().filter(|e| !e.is_dir).collect()),
             },
             Err(e) if e.kind() == io::ErrorKind::NotFound => {

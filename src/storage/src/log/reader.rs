@@ -94,12 +94,12 @@ impl BatchReader {
         self.fill(RECORD_BATCH_OVERHEAD.min(left))?;
         let header = match BatchHeader::parse_stored(self.at_position()) {
             Ok(header) => header,
-            Err(BatchError::Truncated { .. }) => return Ok(Next::Bad("a cut header".to_owned())),
+            Err(BatchError::Truncated { .. }) => return Ok(Next::Bad("a truncated header".to_owned())),
             Err(error) => return Ok(Next::Bad(error.to_string())),
         };
         let size = header.size_in_bytes();
         if size > left {
-            return Ok(Next::Bad("a cut batch".to_owned()));
+            return Ok(Next::Bad("a truncated batch".to_owned()));
         }
         // Also read the next batch's header, for `peek`.
         self.fill((size + RECORD_BATCH_OVERHEAD).min(left))?;

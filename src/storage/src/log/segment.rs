@@ -892,7 +892,7 @@ impl HeaderScan<'_> {
                     self.next_offset = header.next_offset();
                     return Ok(Some(BatchPosition { header, position }));
                 } else {
-                    "a cut batch".to_owned()
+                    "a truncated batch".to_owned()
                 }
             }
             Err(error) => error.to_string(),

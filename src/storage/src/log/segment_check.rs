@@ -122,7 +122,8 @@ impl SegmentCheck<'_> {
 
     /// Returns the error for a snapshot that predates a truncation. The reader retries with a newer snapshot.
     pub fn outdated(&self) -> StorageError {
-        self.segment.error(std::io::Error::new(std::io::ErrorKind::Interrupted, "the segment was cut meanwhile"))
+        self.segment
+            .error(std::io::Error::new(std::io::ErrorKind::Interrupted, "the segment was truncated during the check"))
     }
 
     fn record(&self, start: u64, walked: &Walked) -> Result<(), StorageError> {

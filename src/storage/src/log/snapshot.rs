@@ -344,7 +344,7 @@ impl LogSnapshot {
                     headers.push(header);
                 }
                 _ if at == 0 && !plan.first_entry_incomplete => {
-                    return Err(segment.corrupt(plan.position, "no whole batch".to_owned()));
+                    return Err(segment.corrupt(plan.position, "no complete batch".to_owned()));
                 }
                 // The batch is either partial or corrupt. The next read reports corruption.
                 _ => break,

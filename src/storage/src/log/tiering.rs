@@ -99,12 +99,12 @@ impl Log {
         now: Now,
     ) -> Result<(), LogError> {
         if decode_snapshot(producer_snapshot).is_none() {
-            return Err(LogError::Refused(format!("the producer snapshot at offset {} is damaged", remote.end)));
+            return Err(LogError::Refused(format!("the producer snapshot at offset {} is corrupt", remote.end)));
         }
         epochs.truncate_from_end(remote.end);
         epochs.truncate_from_start(remote.start);
         tracing::info!(
-            "[UnifiedLog partition={}] Beginning anew at offset {}, behind remote storage",
+            "[UnifiedLog partition={}] Restarting the local log at offset {}, after the segments in remote storage",
             self.label,
             remote.end
         );

@@ -83,7 +83,7 @@ pub fn scan_log_dir(storage: &dyn Storage, dir: &Path) -> Result<LogDirScan, Sca
     let recovery_points = checkpoint(storage, dir, RECOVERY_POINT, "resetting the recovery checkpoint to 0")?;
     let log_starts = checkpoint(storage, dir, LOG_START_OFFSET, "resetting to the base offset of the first segment")?;
     let high_watermarks = checkpoint(storage, dir, REPLICATION_OFFSET, "high watermarks start at the log's start")?;
-    let cleaned = checkpoint(storage, dir, CLEANER_OFFSET, "everything is taken for dirty")?;
+    let cleaned = checkpoint(storage, dir, CLEANER_OFFSET, "all logs are treated as not yet compacted")?;
     let clean_shutdown = if entries.iter().any(|entry| entry.name == CLEAN_SHUTDOWN) {
         checkpoints::read_clean_shutdown(storage, dir)
     } else {

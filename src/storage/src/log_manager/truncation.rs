@@ -14,7 +14,7 @@ use std::ops::DerefMut;
 /// Permission to truncate logs. Hand it back once they are truncated and synced, or have failed. Until then no
 /// checkpoint is written, since it would restore the old offsets.
 #[derive(Debug)]
-#[must_use = "the next start syncs the whole directory"]
+#[must_use = "the next startup syncs the whole directory"]
 pub struct Truncation {
     cuts: ByDirectory<Offsets>,
 }

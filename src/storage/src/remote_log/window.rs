@@ -269,7 +269,7 @@ impl AbortSearch {
             |txn: &AbortedTxn| part.segment.offsets.contains(&txn.last_offset) && txn.first_offset <= txn.last_offset;
         let all: Option<Vec<_>> = entries.iter().map(|entry| AbortedTxn::decode(entry).filter(is_possible)).collect();
         let all = all.filter(|all| rest.is_empty() && all.is_sorted_by_key(|txn| txn.last_offset));
-        let all = all.ok_or_else(|| CorruptSegment("its index of aborted transactions is damaged".to_owned()))?;
+        let all = all.ok_or_else(|| CorruptSegment("its index of aborted transactions is corrupt".to_owned()))?;
         self.take(all.into_iter().filter(|txn| part.offsets.contains(&txn.last_offset)));
         Ok(())
     }

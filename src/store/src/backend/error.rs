@@ -8,7 +8,7 @@ pub(super) enum CredentialError {
     // A token service has failed. The failure or the status shows whether that is transient.
     #[error("{endpoint}: {failure}")]
     NoResponse { endpoint: &'static str, failure: Failure },
-    #[error("{endpoint} answers with {status}: {}", .reason.as_deref().unwrap_or("no reason is given"))]
+    #[error("{endpoint} returned {status}: {}", .reason.as_deref().unwrap_or("no reason is given"))]
     Rejected { endpoint: &'static str, status: StatusCode, reason: Option<String> },
 
     // A file cannot be read. This may be transient, because other programs replace these files.
@@ -20,11 +20,11 @@ pub(super) enum CredentialError {
     ProfileFile { path: String, error: io::Error },
 
     // The content is invalid, which is permanent until someone corrects it.
-    #[error("it is no {expected}")]
+    #[error("it cannot be parsed as {expected}")]
     WrongFormat { expected: &'static str },
     #[error("{0} is missing")]
     MissingField(String),
-    #[error("{0} is no URL")]
+    #[error("{0} is not a URL")]
     InvalidUrl(&'static str),
     #[error("a header of credential_source is malformed")]
     InvalidHeader,
@@ -40,10 +40,10 @@ pub(super) enum CredentialError {
     ProfileKeysRemoved,
 
     // The authentication method is not supported, which is permanent.
-    #[error("built in is a credential_source with a file or a url, but not one of AWS")]
+    #[error("only a credential_source with a file or a url is supported, and not one for AWS")]
     UnsupportedSource,
-    #[error("a client_secret is not built in")]
+    #[error("a client_secret is not supported")]
     UnsupportedClientSecret,
-    #[error("it has {0}, and built in are only keys and web_identity_token_file")]
+    #[error("it has {0}, but only keys and web_identity_token_file are supported")]
     UnsupportedProfileSetting(&'static str),
 }

@@ -123,11 +123,11 @@ fn location(settings: &Settings) -> Result<(&'static str, String, String), Confi
         let known = KINDS.map(|kind| kind.0).join(", ");
         let kind = KINDS.iter().find(|kind| Some(kind.0) == class);
         let (_, scheme, key) =
-            kind.ok_or_else(|| settings.invalid(CLASS, format!("built in are {known} of {PACKAGE}")))?;
+            kind.ok_or_else(|| settings.invalid(CLASS, format!("the built-in classes are {known} of {PACKAGE}")))?;
         return Ok((scheme, settings.required(key)?.to_owned(), String::new()));
     };
     if settings.get(CLASS).is_some() {
-        return Err(settings.invalid(CLASS, format!("set either this key or {STORAGE_URL}")));
+        return Err(settings.invalid(CLASS, format!("set either this setting or {STORAGE_URL}")));
     }
     let (scheme, rest) = url.split_once("://").unwrap_or_default();
     let scheme = KINDS.iter().map(|kind| kind.1).find(|known| known.eq_ignore_ascii_case(scheme));
@@ -142,7 +142,7 @@ fn location(settings: &Settings) -> Result<(&'static str, String, String), Confi
             Ok((scheme, bucket.to_owned(), if prefix.is_empty() { String::new() } else { format!("{prefix}/") }))
         }
         _ => Err(ConfigError(format!(
-            "{STORAGE_URL} is {}: allowed are s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX and \
+            "{STORAGE_URL} is {}, but must be s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or \
              file:///DIRECTORY",
             if url.contains(['@', '?']) { "a URL with a login or a query" } else { url }
         ))),
@@ -159,7 +159,7 @@ fn directory(settings: &Settings, path: &str) -> Result<PathBuf, ConfigError> {
     let root = ordinary(&verbatim(std::path::Path::new(from_url_path(path)))).into_owned();
     match std::fs::canonicalize(&root) {
         Ok(found) if found.is_dir() => Ok(ordinary(&found).into_owned()),
-        Ok(_) => Err(rejection(&"that is no directory")),
+        Ok(_) => Err(rejection(&"that is not a directory")),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound && settings.url.is_some() => Ok(root),
         Err(error) => Err(rejection(&error)),
     }

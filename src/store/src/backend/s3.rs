@@ -29,11 +29,13 @@ pub(super) fn build(
         settings.get(PROVIDER).map(|class| class.trim_start_matches("software.amazon.awssdk.auth.credentials."));
     let provider = provider.map_or("Default", |class| class.trim_end_matches("CredentialsProvider"));
     if !PROVIDERS.contains(&provider) {
-        return Err(settings.invalid(PROVIDER, format!("built in are the SDK's providers {}", PROVIDERS.join(", "))));
+        return Err(settings.invalid(PROVIDER, format!("the supported SDK providers are {}", PROVIDERS.join(", "))));
     }
     if settings.flag(CHECK)? == Some(false) {
-        return Err(settings
-            .invalid(CHECK, "certificates are always checked; name whom to trust by storage.ssl.truststore.location"));
+        return Err(settings.invalid(
+            CHECK,
+            "certificates are always checked; set the trusted certificates with storage.ssl.truststore.location",
+        ));
     }
     let names = [
         ("s3.region", "aws_region"),
@@ -134,7 +136,7 @@ impl CredentialsFile {
     fn read(&self) -> Result<AwsCredential, CredentialError> {
         let bytes = ottla_security::read_file(&self.0)?;
         let all =
-            properties::parse(&bytes).map_err(|_| CredentialError::WrongFormat { expected: "properties file" })?;
+            properties::parse(&bytes).map_err(|_| CredentialError::WrongFormat { expected: "a properties file" })?;
         let get = |key: &str| all.iter().rfind(|it| it.key.ends_with(key)).map(|it| it.value.trim().to_owned());
         match (get("aws.access.key.id"), get("aws.secret.access.key")) {
             (Some(key_id), Some(secret_key)) => {

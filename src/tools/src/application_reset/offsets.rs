@@ -117,7 +117,9 @@ impl OffsetResetter<'_> {
             return Err(wrong(format!("{path} has no offset for the partition {missing}")));
         }
         match plan.keys().find(|partition| !partitions.contains(partition)) {
-            Some(other) => Err(wrong(format!("{path} has the partition {other}, which is of no input topic"))),
+            Some(other) => {
+                Err(wrong(format!("{path} has the partition {other}, which does not belong to an input topic")))
+            }
             None => Ok(plan),
         }
     }

@@ -111,7 +111,7 @@ pub async fn execute(
         Ok(rest) => swept.map(|()| run.conclude(&rest)),
         Err(Stop::Signal(code)) => {
             swept?;
-            outln!("Interrupted. Finished moves stay; run this again to go on.");
+            outln!("Interrupted. Finished moves stay; run this again to continue.");
             Ok(code)
         }
         Err(Stop::TakenOver) => Ok(TAKEN_OVER),
@@ -138,7 +138,10 @@ fn check_permissions(snapshot: &Snapshot, proposal: &Proposal, options: &Options
     if missing.is_empty() {
         return Ok(());
     }
-    Err(Error::with(codes::CLUSTER_AUTHORIZATION_FAILED, format!("the user lacks {}", missing.join("; "))))
+    Err(Error::with(
+        codes::CLUSTER_AUTHORIZATION_FAILED,
+        format!("the user is missing the permission {}", missing.join("; ")),
+    ))
 }
 
 impl Run<'_> {
@@ -240,7 +243,7 @@ impl Run<'_> {
                 Ok(Claim::Held) => (self.is_moving, failing_since) = (!moves.is_done(), None),
                 Err(error) if is_transient(&error) => {
                     if failing_since.is_none() {
-                        self.log(&format!("waiting: the cluster does not answer: {}", error.message));
+                        self.log(&format!("waiting: the cluster does not respond: {}", error.message));
                     }
                     let api_timeout = self.client.config().api_timeout;
                     let timeout =
@@ -346,7 +349,10 @@ impl Run<'_> {
         is_complete &= rest.is_complete(&self.options.drain, self.policy);
         print(&report::shortfalls(&self.snapshot, rest, &self.options.drain));
         if !rest.tasks.is_empty() {
-            outln!("After {PLANS_MAX} plans there is work for {}.", counted(rest.tasks.len(), "partition"));
+            outln!(
+                "After {PLANS_MAX} plans there are still moves left for {}.",
+                counted(rest.tasks.len(), "partition")
+            );
         }
         for id in &self.options.drain {
             let count = self.snapshot.partitions.iter().filter(|it| it.seen.replicas.contains(id)).count();

@@ -36,7 +36,10 @@ pub async fn snapshot(client: &Client) -> Result<Snapshot> {
 async fn attempt(client: &Client) -> Result<Snapshot> {
     let authorized = client.authorized_on_cluster().await?;
     if !authorized.allows(Operation::Describe) {
-        return Err(Error::with(codes::CLUSTER_AUTHORIZATION_FAILED, "the user lacks Describe on the cluster"));
+        return Err(Error::with(
+            codes::CLUSTER_AUTHORIZATION_FAILED,
+            "the user is missing the permission Describe on the cluster",
+        ));
     }
     let (mut brokers, is_kafka_4) = brokers(client).await?;
     // List the reassignments before and after the topics, so that one that begins or ends in between is not missed.
@@ -89,7 +92,7 @@ async fn brokers(client: &Client) -> Result<(BTreeMap<i32, Broker>, bool)> {
     let asked = brokers.iter().filter(|(_, it)| it.is_alive).map(|(id, _)| (*id, None)).collect();
     for (id, volumes) in volumes(client, asked, client.config().request_timeout).await {
         let of_broker = |error: Error| Error {
-            message: format!("broker {id} does not tell its sizes: {}", error.message),
+            message: format!("broker {id} did not report its sizes: {}", error.message),
             ..error
         };
         brokers.entry(id).or_default().volumes = volumes.map_err(of_broker)?;
@@ -115,7 +118,10 @@ async fn volumes(
 /// are the topics from DescribeLogDirs.
 async fn check_none_hidden(client: &Client, snapshot: &Snapshot, mut names: BTreeSet<String>) -> Result<()> {
     let rejection = |why: &str| {
-        Err(Error::with(codes::TOPIC_AUTHORIZATION_FAILED, format!("the user lacks Describe on all topics: {why}")))
+        Err(Error::with(
+            codes::TOPIC_AUTHORIZATION_FAILED,
+            format!("the user is missing the permission Describe on all topics: {why}"),
+        ))
     };
     if snapshot.brokers.values().any(|it| !it.is_alive || it.offline_dirs() > 0) {
         match client.list_config_resources(Kind::Topic).await {

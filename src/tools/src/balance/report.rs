@@ -117,7 +117,7 @@ pub fn shortfalls(snapshot: &Snapshot, proposal: &Proposal, drain: &BTreeSet<i32
         lines.push(format!("Too few racks for {}: {reason}.", some_of(partitions)));
     }
     for id in &proposal.too_full {
-        lines.push(format!("Broker {id} gets less than its share: it has no room below --max-disk-percent."));
+        lines.push(format!("Broker {id} gets less than its share: it has no space left below --max-disk-percent."));
     }
     for (id, broker) in snapshot.brokers.iter().filter(|(id, _)| !drain.contains(*id)) {
         let state = match broker.is_alive {

@@ -206,7 +206,7 @@ impl Snapshot {
             let broker = self.unassignable_broker(id)?;
             let state = if broker.is_unregistered { "unregistered" } else { "cordoned" };
             Some(format!(
-                "the controller takes no assignment with its replica on the {state} broker {id}; drain that too"
+                "the controller rejects any assignment with its replica on the {state} broker {id}; drain that too"
             ))
         })
     }

@@ -107,7 +107,7 @@ impl Throttles {
             for (side, value) in self.rates_of(holder).await?.into_iter().filter(|(_, it)| !marks::is_own_rate(it)) {
                 let rate = value.trim().parse().map_or(value.clone(), bytes);
                 let key = side.rate_key();
-                sentences.push(format!("Your {key} of {rate}/s for {whose} stays, and holds in place of --throttle."));
+                sentences.push(format!("Your {key} of {rate}/s for {whose} stays, and applies instead of --throttle."));
             }
         }
         Ok(sentences)

@@ -38,7 +38,7 @@ impl FromStr for AdminUrl {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<AdminUrl, &'static str> {
-        const EXPECTED: &str = "expected is one URL such as http://localhost:9404";
+        const EXPECTED: &str = "expected one URL such as http://localhost:9404";
         let url = if text.contains("://") { Url::parse(text) } else { Url::parse(&format!("http://{text}")) };
         let mut url = url.ok().filter(|url| matches!(url.scheme(), "http" | "https")).ok_or(EXPECTED)?;
         url.path_segments_mut().map_err(|()| EXPECTED)?.pop_if_empty().push("diagnoses");

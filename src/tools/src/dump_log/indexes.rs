@@ -23,7 +23,7 @@ pub(super) fn dump_offsets(path: &str, options: &Options, findings: &mut Finding
     for &Entry { offset, value: position } in index.written() {
         let start = start(position, &log)?;
         let missing = || {
-            let message = format!("No whole batch of at most {bytes_max} bytes is at position {position}.");
+            let message = format!("No complete batch of at most {bytes_max} bytes is at position {position}.");
             Exception::new("java.util.NoSuchElementException", message)
         };
         let found = log.batch_at(start, start + bytes_max)?.ok_or_else(missing)?.header.last_offset();

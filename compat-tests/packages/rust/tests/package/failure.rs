@@ -120,6 +120,6 @@ fn both_variables_switch_the_ui_on_and_refuse_other_values() {
         let (_, told) = output(child("passes_with_the_ui").env(name, "1"), 0);
         assert_eq!(told.contains("http://"), is_announced, "{told}");
         let (shown, _) = output(child("passes_with_the_ui").env(name, "soon"), 101);
-        assert!(shown.contains(&format!(r#"{name} is "soon": allowed are"#)), "{shown}");
+        assert!(shown.contains(&format!(r#"{name} is "soon": expected"#)), "{shown}");
     }
 }

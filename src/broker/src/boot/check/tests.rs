@@ -179,7 +179,7 @@ fn keys_without_effect_are_differences() {
     assert_line(&text, "differs: num.network.threads", "no effect");
     assert_line(&text, "differs: preallocate (set for topic orders)", "no effect");
     assert_line(&text, "differs: num.io.threads (set for all brokers)", "no effect");
-    assert_line(&text, "differs: the dynamic value of log.retention.ms", "would not be in force");
+    assert_line(&text, "differs: the dynamic value of log.retention.ms", "would not take effect");
     assert!(text.ends_with(CAN), "{text}");
 }
 
@@ -249,7 +249,7 @@ fn a_controller_waits_for_a_change_of_the_voters() {
     // Use a future timestamp, so that the change counts as recent however long this test takes.
     let changed_ms = now_ms + 3_600_000;
     dir.set_voters(&[1, 2, 3], changed_ms);
-    assert_line(&dir.check(CONTROLLER, &[]), "obstacle: ", "a change of the voters");
+    assert_line(&dir.check(CONTROLLER, &[]), "obstacle: ", "a voter change");
     assert_line(&dir.check(BROKER, &[]), CAN, "");
     dir.append(MetadataRecord::NoOp(NoOpRecord::default()), changed_ms + VOTERS_SETTLE_MS);
     assert_line(&dir.check(CONTROLLER, &[]), CAN, "");
@@ -261,7 +261,7 @@ fn problems_that_appear_only_after_all_controllers_stop_are_reported() {
     let mut dir = Directory::new();
     dir.set_voters(&[1, 2, 3], 5);
     let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-    assert_line(&dir.check(CONTROLLER, &[authorizer]), "for the way back", "super.users");
+    assert_line(&dir.check(CONTROLLER, &[authorizer]), "to be able to return to Kafka", "super.users");
     let value = "x".repeat(30_000);
     for id in 2..3_600 {
         dir.set(ConfigResource::broker(id), "any", &value);

@@ -166,8 +166,8 @@ fn check_kafkas_data(node: &Starting<'_>, volumes: &Volumes<'_>) -> Result<(), S
     };
     match volumes.dirs().find(was_killed) {
         Some(dir) if node.options.variable(UNCLEAN_VARIABLE) != Some("true") => Err(format!(
-            "Apache Kafka was not stopped cleanly on {}, and Ottla's recovery could cut off a compacted log. Start Kafka \
-             again and give it time to stop, or accept that with the variable {UNCLEAN_VARIABLE}=true",
+            "Apache Kafka was not stopped cleanly on {}, and Ottla's recovery could truncate a compacted log. Start \
+             Kafka again and give it time to stop, or accept that with the variable {UNCLEAN_VARIABLE}=true",
             dir.display()
         )),
         _ => Ok(()),

@@ -27,14 +27,14 @@ pub async fn rebalance_locally(node: &Node, group: String) -> Answer<()> {
     };
     Err(match error {
         KafkaError::None => {
-            tracing::info!("Group {group:?} is made to rebalance");
+            tracing::info!("Triggered a rebalance of group {group:?}");
             return Ok(());
         }
         KafkaError::GroupIdNotFound => Refusal::missing(format!("there is no group {group:?}")),
         KafkaError::UnknownMemberId => Refusal::conflict(format!("the group {group:?} has no members")),
-        KafkaError::InconsistentGroupProtocol => {
-            Refusal::conflict(format!("{group:?} is a share or streams group; allowed are classic and consumer groups"))
-        }
+        KafkaError::InconsistentGroupProtocol => Refusal::conflict(format!(
+            "{group:?} is a share or streams group; only classic and consumer groups are supported"
+        )),
         error => rejected("the group cannot rebalance", &ApiError::bare(error)),
     })
 }
@@ -57,7 +57,7 @@ pub async fn fence_locally(node: &Node, id: &str) -> Answer<()> {
     let timeout_ms = node.transactions.describe(id).await.map_err(failed)?.timeout_ms;
     let fence = || node.transactions.request(id, Operation::InitProducerId { timeout_ms, expected: None });
     retry(fence).await.map_err(failed)?;
-    tracing::info!("The producer of {id:?} is fenced");
+    tracing::info!("Fenced the producer of {id:?}");
     Ok(())
 }
 
@@ -68,7 +68,7 @@ pub async fn produce(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     let NewRecord { partition, leader, request } = NewRecord::of(node, &fields).await?;
     let response = ask(node, leader, &request, new_record::PRODUCE_VERSION).await.map_err(ApiError::bare);
     let offset = response.and_then(|response| new_record::offset_in(&response));
-    let offset = offset.map_err(|error| rejected("the record is not acknowledged", &error))?;
-    tracing::info!("A record is written to {name}-{partition} at offset {offset}");
+    let offset = offset.map_err(|error| rejected("the record was not acknowledged", &error))?;
+    tracing::info!("Wrote a record to {name}-{partition} at offset {offset}");
     Ok(json!({ "partition": partition, "offset": offset }))
 }

@@ -42,7 +42,7 @@ pub async fn skip_locally(node: &Arc<Node>, ms: u64) -> Answer<()> {
     let total_ms = ms.min((AHEAD_MS_MAX - node.skipped.ahead_ms()).unsigned_abs());
     let deadline = Instant::now() + TIMEOUT;
     let mut done_ms = 0;
-    tracing::info!("The clock is moved on by {total_ms} ms");
+    tracing::info!("Advanced the clock by {total_ms} ms");
     settle(node, false, deadline).await;
     while done_ms < total_ms {
         let next = node.coordinators.iter().filter_map(|coordinators| coordinators.next_deadline()).min();
@@ -53,7 +53,8 @@ pub async fn skip_locally(node: &Arc<Node>, ms: u64) -> Answer<()> {
         settle(node, false, deadline).await;
     }
     crate::share::partitions::on_time_skipped(node);
-    let why = "the clock is moved, but coordinators cannot write what became due: too few replicas are in sync";
+    let why =
+        "the clock was advanced, but coordinators cannot write the resulting changes: too few replicas are in sync";
     if settle(node, true, Instant::now() + TIMEOUT).await { Ok(()) } else { Err(Refusal::unavailable(why)) }
 }
 
@@ -89,6 +90,8 @@ pub async fn clean_logs_locally(node: &Arc<Node>) -> Answer<()> {
         replicas.enforce_retention();
         is_clean
     });
-    let why = format!("the clock is moved, but compaction takes longer than {CLEANING_TIME_MAX:?}; it goes on");
+    let why = format!(
+        "the clock was advanced, but compaction takes longer than {CLEANING_TIME_MAX:?}; it continues in the background"
+    );
     if cleaning.await.unwrap_or(false) { Ok(()) } else { Err(Refusal::unavailable(why)) }
 }

@@ -50,7 +50,7 @@ pub async fn evict_locally(node: &Arc<Node>, group: &str, member_ids: &[String])
     for id in member_ids {
         let failed = |error| rejected(&format!("the member {id:?} cannot be evicted"), &ApiError::bare(error));
         if retry(|| eviction::evict(node, group, id)).await.map_err(failed)? {
-            tracing::info!("Member {id:?} is evicted from group {group:?}");
+            tracing::info!("Evicted member {id:?} from group {group:?}");
             evicted.push(id);
         }
     }

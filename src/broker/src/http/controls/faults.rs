@@ -92,20 +92,25 @@ fn parse(id: u64, body: Value) -> Answer<(Fault, Option<i32>)> {
     let selectors = SELECTORS.iter().find(|(name, _)| *name == api).map(|(_, selectors)| *selectors);
     if selectors.is_none() && matches!(effect, Effect::Error(_)) {
         let with_errors: Vec<_> = SELECTORS.iter().map(|(name, _)| *name).collect();
-        return Err(Refusal::bad(format!("the api {api:?} takes no error; allowed are {}", with_errors.join(", "))));
+        return Err(Refusal::bad(format!(
+            "the api {api:?} does not support injected errors; supported APIs: {}",
+            with_errors.join(", ")
+        )));
     }
     let selectors = [selectors.unwrap_or_default(), &["client_id", NODE]].concat();
     let is_unsupported = |name: &&str| fields.get(name).is_some() && !selectors.contains(name);
     if let Some(name) = [TOPIC, PARTITION, GROUP, TRANSACTION].into_iter().find(is_unsupported) {
         let allowed = selectors.join(", ");
-        return Err(Refusal::bad(format!("the api {api:?} cannot be selected by {name}; allowed are {allowed}")));
+        return Err(Refusal::bad(format!(
+            "the api {api:?} cannot be selected by {name}; supported selectors: {allowed}"
+        )));
     }
     let owned = |name| Answer::Ok(fields.name(name)?.map(str::to_owned));
     let topic = owned(TOPIC)?;
     let partition = fields.index(PARTITION)?;
     let subject = Subject { transactional_id: owned(TRANSACTION)?, group: owned(GROUP)?, topic, partition };
     if subject.partition.is_some() && subject.topic.is_none() {
-        return Err(Refusal::bad("a partition needs its topic"));
+        return Err(Refusal::bad("the field partition requires the field topic"));
     } else if api == "FindCoordinator" && subject.group.is_some() && subject.transactional_id.is_some() {
         return Err(Refusal::bad("FindCoordinator is for a group or for a transactional_id, never for both"));
     }
@@ -166,7 +171,7 @@ pub async fn add(nodes: &mut Nodes, body: Value) -> Answer {
     // Ids are never reused, or the handle of an old fault would remove a new one.
     let last_ids = nodes.all(Step::Faults).await?;
     if let Some(id) = node.filter(|id| nodes.unreached.contains(id)) {
-        return Err(Refusal::unavailable(format!("the fault is for node {id}, which does not answer")));
+        return Err(Refusal::unavailable(format!("the fault is for node {id}, which does not respond")));
     }
     let last_id = last_ids.iter().filter_map(|(_, answer)| answer["last_id"].as_u64()).max();
     fault.id = last_id.unwrap_or(0).saturating_add(1);
@@ -193,7 +198,7 @@ pub fn add_locally(own_id: i32, controls: &Controls, id: u64, asked: Value) -> A
         return Err(Refusal::conflict(format!("{FAULTS_MAX} faults are active, and no more are allowed")));
     }
     controls.last_fault_id.fetch_max(id, Ordering::Relaxed);
-    tracing::info!("Fault {id} is set: {}", OneLine(&fault.asked.to_string()));
+    tracing::info!("Added fault {id}: {}", OneLine(&fault.asked.to_string()));
     Ok(())
 }
 
@@ -232,7 +237,6 @@ pub async fn remove(nodes: &mut Nodes, named: Option<&str>) -> Answer {
 pub fn remove_locally(controls: &Controls, id: Option<u64>) -> Value {
     let stays = |fault: &&Arc<Fault>| id.is_some_and(|id| fault.id != id);
     let before = controls.faults.rcu(|faults| faults.iter().filter(stays).cloned().collect::<Vec<_>>());
-    let removed =
-        before.iter().filter(|fault| !stays(fault)).inspect(|it| tracing::info!("Fault {} is removed", it.id));
+    let removed = before.iter().filter(|fault| !stays(fault)).inspect(|it| tracing::info!("Removed fault {}", it.id));
     json!({ "faults": Vec::from_iter(removed.map(|fault| describe(fault))) })
 }

@@ -23,7 +23,7 @@ pub async fn move_coordinator(nodes: &mut Nodes, body: Value) -> Answer {
     let (topic, index) = match (fields.name("group")?, fields.name("transactional_id")?) {
         (Some(group), None) => (CONSUMER_OFFSETS_TOPIC, nodes.node.groups.partition_for(group)),
         (None, Some(id)) => (TRANSACTION_STATE_TOPIC, nodes.node.transactions.shards.partition_for(id)),
-        _ => return Err(Refusal::bad("exactly one of the fields group and transactional_id is needed")),
+        _ => return Err(Refusal::bad("exactly one of the fields group and transactional_id is required")),
     };
     let index =
         index.ok_or_else(|| Refusal::missing(format!("there is no coordinator yet: no client has needed {topic}")))?;
@@ -49,6 +49,6 @@ async fn elect(nodes: &mut Nodes, topic: &str, index: i32, to: Option<i32>) -> A
         .await
         .map_err(|error| controller_failed(&nodes.node, &what, &error))?;
     nodes.catch_up().await?;
-    tracing::info!("The leader of {topic}-{index} is moved from {from} to {to}");
+    tracing::info!("Moved the leader of {topic}-{index} from {from} to {to}");
     Ok(json!({ "from": from, "to": to }))
 }

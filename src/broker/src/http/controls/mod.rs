@@ -101,7 +101,7 @@ impl TestControls {
     pub fn admit(&self, user: &User) -> Answer<OwnedSemaphorePermit> {
         user.authorize(Operation::Alter, Resource::Cluster)?;
         let permit = Arc::clone(&self.calls).try_acquire_owned();
-        permit.map_err(|_| Refusal::unavailable(format!("{CALLS_MAX} controls are under way already")))
+        permit.map_err(|_| Refusal::unavailable(format!("{CALLS_MAX} controls are already in progress")))
     }
 
     pub async fn handle(self: Arc<Self>, user: &User, method: &Method, path: &str, body: Value) -> Answer {
@@ -180,7 +180,7 @@ impl TestControls {
             Step::Hold => state.hold(HOLD_TIME_MAX),
             Step::Release => state.release(),
             Step::CatchUp { offset } => {
-                let late = |_| Refusal::unavailable(format!("node {} does not get the new metadata", node.id));
+                let late = |_| Refusal::unavailable(format!("node {} has not received the new metadata", node.id));
                 time::timeout(support::TIMEOUT, node.metadata.wait_applied(offset)).await.map_err(late)?;
             }
             Step::Forget => {

@@ -98,7 +98,7 @@ impl Step {
     /// Decodes a step from another node. Its timestamp can be compared, because both nodes run on one machine.
     pub fn decode(node: &Node, body: Value) -> Answer<Step> {
         let (sent_ms, step): (i64, Step) =
-            serde_json::from_value(body).map_err(|why| Refusal::bad(format!("no step: {why}")))?;
+            serde_json::from_value(body).map_err(|why| Refusal::bad(format!("invalid step: {why}")))?;
         let is_fresh = node.clock.now().wall_ms.saturating_sub(sent_ms) <= STEP_AGE_MS_MAX;
         if is_fresh { Ok(step) } else { Err(Refusal::new(StatusCode::REQUEST_TIMEOUT, "the step is too old")) }
     }
@@ -151,7 +151,7 @@ impl Nodes {
 
     /// Rejects the operation `what` if a node has failed to respond.
     pub fn check_reached(&self, what: &str) -> Answer<()> {
-        let refusal = |id| Refusal::unavailable(format!("{what} needs every node, and node {id} does not answer"));
+        let refusal = |id| Refusal::unavailable(format!("{what} needs every node, and node {id} does not respond"));
         self.unreached.first().map_or(Ok(()), |id| Err(refusal(id)))
     }
 
@@ -180,7 +180,7 @@ impl Nodes {
             return Err(Refusal::conflict(format!("the coordinator is broker {id}: ask its admin listener")));
         }
         let answer = run_at(self.clone(), id, step).await;
-        answer.unwrap_or_else(|| Err(Refusal::unavailable(format!("the coordinator, broker {id}, does not answer"))))
+        answer.unwrap_or_else(|| Err(Refusal::unavailable(format!("the coordinator, broker {id}, does not respond"))))
     }
 
     /// Waits until every node has applied the controller's latest metadata, so that clients of any node see it.
@@ -197,7 +197,7 @@ impl Nodes {
 
     async fn catch_up_step(&self) -> Answer<Step> {
         let offset = self.node.controller.last_decided(TIMEOUT).await;
-        let offset = offset.map_err(|error| rejected("the controller does not answer", &error))?;
+        let offset = offset.map_err(|error| rejected("the controller does not respond", &error))?;
         Ok(Step::CatchUp { offset })
     }
 }

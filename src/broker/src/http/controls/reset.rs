@@ -62,8 +62,8 @@ pub async fn reset(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Value
         let _ = nodes.catch_up().await;
     }
     match &snapshot {
-        Some(snapshot) => tracing::info!("All is reset to the snapshot {}", snapshot.name),
-        None => tracing::info!("All is reset"),
+        Some(snapshot) => tracing::info!("Reset the cluster to the snapshot {}", snapshot.name),
+        None => tracing::info!("Reset the cluster"),
     }
     Ok(json!({}))
 }

@@ -18,7 +18,7 @@ const ITEMS_PER_REQUEST: usize = 500;
 
 /// Restores the settings of `wanted`. Returns whether any setting had to be changed.
 pub async fn restore(node: &Node, wanted: &MetadataImage) -> Answer<bool> {
-    const WHAT: &str = "topics are reset, but settings cannot be";
+    const WHAT: &str = "the topics were reset, but the settings cannot be restored";
     let present = node.metadata.image_full();
     let requests = [configs, quotas, users, acls].map(|requests| requests(&present, wanted)).concat();
     let is_different = !requests.is_empty();

@@ -67,7 +67,10 @@ fn check_space(node: &Node, bytes: u64) -> io::Result<()> {
     if bytes <= left {
         return Ok(());
     }
-    Err(io::Error::new(io::ErrorKind::StorageFull, format!("it takes {bytes} bytes, and the disk can spare {left}")))
+    Err(io::Error::new(
+        io::ErrorKind::StorageFull,
+        format!("it needs {bytes} bytes of disk space, but only {left} are available"),
+    ))
 }
 
 /// Renames the temporary file to `path`. After an error, the previous file is unchanged.
@@ -88,7 +91,7 @@ pub fn publish(node: &Node, staged: &Path, path: &Path) -> io::Result<()> {
 pub fn read(node: &Node, path: &Path) -> io::Result<(MetadataImage, Vec<Bytes>)> {
     let bytes = Bytes::from(node.replicas.storage().read(path)?);
     let is_intact = |(body, crc): &(&[u8], &[u8; CRC_BYTES])| crc32c::crc32c(body) == u32::from_be_bytes(**crc);
-    let (body, _) = bytes.split_last_chunk().filter(is_intact).ok_or_else(|| corrupt("it is torn or damaged"))?;
+    let (body, _) = bytes.split_last_chunk().filter(is_intact).ok_or_else(|| corrupt("it is incomplete or corrupt"))?;
     let body = body.strip_prefix(MAGIC).ok_or_else(|| corrupt("it has the format of another release"))?;
     let mut sections = split(bytes.slice(MAGIC.len()..MAGIC.len() + body.len()))?.into_iter();
     if sections.next().is_none_or(|named| named != owner(node).as_bytes()) {

@@ -57,11 +57,11 @@ enum Unmet {
 
 pub async fn wait(nodes: &Nodes, user: &User, waits: &Semaphore, body: Value) -> Answer {
     let goal = Goal::parse(body)?;
-    let too_many = |_| Refusal::unavailable(format!("{WAITS_MAX} waits are under way already"));
+    let too_many = |_| Refusal::unavailable(format!("{WAITS_MAX} waits are already in progress"));
     let _permit = waits.try_acquire().map_err(too_many)?;
     tokio::select! {
         answer = time::timeout(goal.timeout + GRACE_TIME, goal.poll(nodes, user)) => {
-            answer.unwrap_or_else(|_| Err(goal.timed_out("its coordinator or a partition leader does not answer")))
+            answer.unwrap_or_else(|_| Err(goal.timed_out("its coordinator or a partition leader does not respond")))
         }
         () = nodes.node.lifecycle.reaches(Phase::PendingControlledShutdown) => Err(Refusal::stopping()),
     }
@@ -215,7 +215,7 @@ async fn check_caught_up(
     for partition @ (topic, index) in &partitions {
         let not_yet = |what: &str| Err(Unmet::NotYet(format!("{topic}-{index} {what}")));
         let Some((&start, &end)) = starts.get(partition).zip(ends.get(partition)) else {
-            return not_yet("has no leader that answers");
+            return not_yet("has no leader that responds");
         };
         if status.pending.contains(&(topic.to_string(), *index)) {
             return not_yet("has an offset of the group in a transaction that is still open");

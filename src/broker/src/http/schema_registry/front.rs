@@ -58,7 +58,7 @@ pub async fn open(Bound { sockets, hosts, .. }: Bound, config: Config) -> io::Re
                 )));
             }
             Err(Failure::Unreached(why)) if Instant::now() >= next_log => {
-                tracing::info!("The schema registry waits for a broker: {why}");
+                tracing::info!("The schema registry is waiting for a broker: {why}");
                 next_log = Instant::now() + LOG_INTERVAL;
             }
             Err(Failure::Unreached(_)) => {}
@@ -122,7 +122,9 @@ impl Service for Arc<Front> {
         };
         forwarded.unwrap_or_else(|failure| match failure {
             Failure::Unreached(why) => Code::Unavailable.says(format!("No broker can be reached: {why}")).into(),
-            Failure::Unanswered(broker) => Code::Forwarding.says(format!("The broker {broker} does not answer")).into(),
+            Failure::Unanswered(broker) => {
+                Code::Forwarding.says(format!("The broker {broker} does not respond")).into()
+            }
         })
     }
 }

@@ -91,7 +91,11 @@ impl Service for NodeService {
 impl NodeService {
     fn guard(&self) -> Result<Arc<Guard>, Error> {
         let guard = guard_of(&self.node).map(|(_, guard)| guard);
-        guard.ok_or_else(|| Code::Unavailable.says("A listener of this node takes nobody"))
+        guard.ok_or_else(|| {
+            Code::Unavailable.says(
+                "A listener of this node rejects all connections, because its security settings cannot be applied",
+            )
+        })
     }
 }
 

@@ -96,7 +96,9 @@ impl<S: Service> Port<S> {
             Some(tls) => {
                 let transport = time::timeout(IO_TIMEOUT, Transport::accept(stream, &tls, |_| ())).await.ok()?;
                 let transport = transport
-                    .inspect_err(|error| tracing::info!("Failed TLS with /{address} at the schema registry ({error})"))
+                    .inspect_err(|error| {
+                        tracing::info!("Failed TLS handshake with /{address} at the schema registry ({error})")
+                    })
                     .ok()?;
                 let certified = transport.certificate().map(|certificate| tls.user_of(certificate));
                 (transport, certified)
@@ -127,18 +129,19 @@ impl<S: Service> Port<S> {
     ) -> Result<Reply, Error> {
         let (head, mut body) = request.map_err(|foreign| refused(foreign.refusal))?.into_parts();
         let user = self.service.log_in(&head.headers, peer).await?;
-        let busy = || Code::Unavailable.says("Too many large requests and responses are under way: try again");
+        let busy = || Code::Unavailable.says("Too many large requests and responses are in progress: try again");
         let is_small = body.size_hint().upper().is_some_and(|bytes| bytes <= SMALL_BYTES as u64);
         let slot = || time::timeout(IO_TIMEOUT, self.request_slots.acquire());
         let _held = if is_small { None } else { Some(slot().await.map_err(|_| busy())?) };
         let read = time::timeout(IO_TIMEOUT, http::read_body(&mut body, BODY_BYTES_MAX)).await;
-        let body = read.map_err(|_| Code::BadRequest.says("The body has not come in time"))?.map_err(|refusal| {
-            tokio::spawn(boxed(time::timeout(
-                DRAIN_TIME,
-                async move { while let Some(Ok(_)) = body.frame().await {} },
-            )));
-            refused(refusal)
-        })?;
+        let body =
+            read.map_err(|_| Code::BadRequest.says("The request body did not arrive in time"))?.map_err(|refusal| {
+                tokio::spawn(boxed(time::timeout(
+                    DRAIN_TIME,
+                    async move { while let Some(Ok(_)) = body.frame().await {} },
+                )));
+                refused(refusal)
+            })?;
         is_busy.store(true, Ordering::Relaxed);
         let target = head.uri.path_and_query().map_or("/", |it| it.as_str()).to_owned();
         let mut call = Call { method: head.method.to_string(), target, body: body.into() };

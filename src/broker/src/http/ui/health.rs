@@ -58,7 +58,7 @@ fn why_stale(node: &Node, has_controller: bool) -> Option<String> {
     } else if node.replicas.directories().metadata_waits() {
         Some("it cannot store new metadata".to_owned())
     } else if !has_controller {
-        Some("it reaches no active controller".to_owned())
+        Some("it cannot reach an active controller".to_owned())
     } else if node.is_cut_off() {
         Some("the controller does not respond to its heartbeats".to_owned())
     } else {

@@ -121,7 +121,7 @@ fn topic_configs(line: &CommandLine) -> Result<Vec<CreatableTopicConfig>, Error>
 /// Validates the command's flags and the client configuration, and returns the bootstrap servers.
 fn servers(line: &CommandLine, own_flags: &str) -> Result<String, Error> {
     line.allow_only(&[own_flags, COMMON_FLAGS])?;
-    security::check_environment(&crate::environment())?;
+    security::check_environment(&crate::environment::variables())?;
     let mut settings = Settings::default();
     settings.read_file(Path::new(DEFAULT_FILE))?;
     let brokers = line

@@ -16,7 +16,7 @@ const DATA_DIRECTORY: &str = "/var/lib/redpanda/data";
 const DEFAULT_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 
 pub fn run(line: &CommandLine) -> Result<ExitCode, Error> {
-    let mut environment = crate::environment();
+    let mut environment = crate::environment::variables();
     let settings = read_files(line)?;
     let mut node = Node::new(Inputs { line, environment: &environment, settings, is_local })?;
     if let Some(directory) = data_directory(node.data_directory)? {
@@ -34,12 +34,12 @@ pub fn run(line: &CommandLine) -> Result<ExitCode, Error> {
     let options = Options {
         overrides: node.overrides,
         environment,
-        admin_listener: variable(crate::ADMIN_LISTENER_VARIABLE).or(Some(node.admin_listener)),
+        admin_listener: variable(crate::environment::ADMIN_LISTENER_VARIABLE).or(Some(node.admin_listener)),
         schema_registry: registries.next(),
         extra_schema_registries: registries.collect(),
         ..Options::default()
     };
-    Ok(crate::run(&Default::default(), options))
+    Ok(crate::serve::run(&Default::default(), options))
 }
 
 /// Returns whether `host` refers to this container. A service's name usually differs from the container's host name,
@@ -77,6 +77,6 @@ fn warn_of_unused_volume(directory: &str) {
     if let Some(volume) =
         variable(ottla_base::config::VOLUME_VARIABLE).filter(|it| has_data(it) && !has_data(directory))
     {
-        warn(&format!("{volume} has the data of a node, but this one begins empty in {directory}."));
+        warn(&format!("{volume} contains a node's data, but this node starts without data in {directory}."));
     }
 }

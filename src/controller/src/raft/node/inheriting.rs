@@ -126,7 +126,8 @@ impl RaftNode {
     fn inherit(&mut self, snapshot: &PeerSnapshot, term: u64, now: Now) -> Result<(), RaftError> {
         let received = snapshot::unpack(&snapshot.data)?;
         tracing::info!(
-            "The metadata log of this node, which ends at offset {}, is not the leader's: it is replaced by the snapshot {}.",
+            "The metadata log of this node, which ends at offset {}, differs from the leader's. Replacing it with the \
+             snapshot {}.",
             self.log.end_offset(),
             received.id.file_name()
         );

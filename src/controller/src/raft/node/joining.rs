@@ -50,7 +50,7 @@ impl RaftNode {
     pub(super) fn join_if_older(&mut self, message: &PeerMessage) -> Result<(), RaftError> {
         let is_older = message.standing == VoterStatus::Member && !self.has_entries();
         if is_older && !self.joining && !self.has(Bug::VotesWithEmptyDisk) {
-            tracing::info!("The quorum has committed metadata before, which this voter gets before it votes.");
+            tracing::info!("The quorum already has committed metadata. This voter must catch up before it can vote.");
             self.joining = true;
             self.entry_log.joining(true)?;
         }
@@ -127,7 +127,7 @@ impl RaftNode {
         if !std::mem::take(&mut self.admitted) {
             return Ok(());
         }
-        tracing::info!("This voter has everything that is committed, and votes.");
+        tracing::info!("This voter has caught up with the committed metadata, and can now vote.");
         self.joining = false;
         self.has_new_incarnation = false;
         self.entry_log.joining(false)?;

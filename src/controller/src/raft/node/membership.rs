@@ -248,7 +248,7 @@ impl RaftNode {
         }
         self.settled_voters_offset = change.offset;
         if !self.is_voter() {
-            tracing::info!("This node is no voter any more, and leads no more.");
+            tracing::info!("Resigning as leader, because this node is no longer a voter.");
             let term = self.raw.raft.term;
             self.raw.raft.become_follower(term, 0);
             self.pin_election_timeout();

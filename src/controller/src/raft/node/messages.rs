@@ -34,7 +34,7 @@ impl RaftNode {
                 self.note_status(&message, now);
                 self.join_if_older(&message)?;
             }
-            tracing::debug!("dropped a message of {} ({}), which is no voter", message.from, message.directory_id);
+            tracing::debug!("dropped a message of {} ({}), which is not a voter", message.from, message.directory_id);
             return Ok(());
         };
         self.record_sender(from, &message, now);

@@ -142,7 +142,7 @@ impl<'a, K: GroupKind> CoordinatorResult<'a, K> {
         }
         let used = memory.used();
         let limit = memory.limit();
-        let text = format!("The members of all groups keep {used} bytes in memory, and may keep {limit}.");
+        let text = format!("The members of all groups keep {used} bytes in memory, and the limit is {limit}.");
         tracing::warn!(
             "Rejected a member of group {} with GROUP_MAX_SIZE_REACHED: the members of all groups on this broker use \
              {used} bytes of memory, and the limit is {limit}. Stop unused consumers, or make their subscriptions \

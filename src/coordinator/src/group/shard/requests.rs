@@ -103,7 +103,7 @@ impl GroupCoordinator {
         match self.modern::<Consumer>(group_id, cx) {
             (Existing::Own(group), mut env) => group.revoke_all(&mut env),
             (Existing::Classic(group), mut env) => group.checked(&mut env.classic(), |group, env| {
-                group.maybe_prepare_rebalance_or_complete_join("a test asks for it", env);
+                group.maybe_prepare_rebalance_or_complete_join("requested by a test", env);
             }),
             _ => return Err(KafkaError::InconsistentGroupProtocol),
         }

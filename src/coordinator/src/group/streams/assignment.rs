@@ -147,7 +147,7 @@ impl StreamsResult<'_> {
 
 fn sorted_offsets(mut offsets: Vec<TaskOffset>) -> Result<Vec<TaskOffset>, ApiError> {
     let text = if offsets.len() > INPUT_PARTITIONS_MAX {
-        format!("A member may report the offsets of {INPUT_PARTITIONS_MAX} tasks.")
+        format!("A member may report the offsets of at most {INPUT_PARTITIONS_MAX} tasks.")
     } else {
         offsets.sort_unstable();
         let Some(pair) = offsets.windows(2).find(|pair| pair[0].task() == pair[1].task()) else { return Ok(offsets) };

@@ -256,7 +256,9 @@ impl<'a> Counter<'a> {
     fn sizes(&self) -> Result<Vec<ConfiguredSubtopology>, Fault> {
         let read = self.parts.iter().flat_map(|part| inputs(part)).map(|name| self.count(name).unsigned_abs() as usize);
         if read.sum::<usize>() > INPUT_PARTITIONS_MAX {
-            return Err(Fault::Error(invalid(format!("A topology may read {INPUT_PARTITIONS_MAX} partitions."))));
+            return Err(Fault::Error(invalid(format!(
+                "A topology may read at most {INPUT_PARTITIONS_MAX} partitions."
+            ))));
         }
         let mut sizes: Vec<ConfiguredSubtopology> = Vec::new();
         for part in &self.parts {

@@ -151,7 +151,10 @@ impl GroupKind for Streams {
 
     fn fence(result: &mut StreamsResult<'_>, members: &[Arc<StreamsGroupMember>], why: &str) {
         for Member { id, .. } in members.iter().map(Arc::as_ref) {
-            tracing::info!("[GroupId {}] Member {id} is out of the streams group because {why}.", result.group.id);
+            tracing::info!(
+                "[GroupId {}] Member {id} was removed from the streams group because {why}.",
+                result.group.id
+            );
         }
         result.remove_members(members, |result| {
             result.bump_epoch(result.group.metadata_hash, Arc::clone(&result.group.details))

@@ -104,7 +104,8 @@ pub(super) fn check(topology: &Topology) -> Result<(), ApiError> {
     }
     if parts.len() > SUBTOPOLOGIES_MAX || measure(topology).0 > ENTRIES_MAX {
         return Err(invalid(format!(
-            "A topology may have {SUBTOPOLOGIES_MAX} subtopologies, and {ENTRIES_MAX} topics and settings of topics."
+            "A topology may have at most {SUBTOPOLOGIES_MAX} subtopologies, and {ENTRIES_MAX} topics and settings of \
+             topics."
         )));
     }
     let is_unsound = |part: &Subtopology| {

@@ -56,7 +56,7 @@ fn long_tokens_need_no_stack() {
 fn input_that_would_amplify_memory_use_is_rejected() {
     assert_rejected(&" ".repeat((1 << 20) + 1), "more than 1048576 bytes");
     assert_rejected(&";".repeat(100_001), "more than 100000 declarations");
-    assert_rejected(&format!("extend {}a {{}}", "a .".repeat(300)), "behind `extend`");
+    assert_rejected(&format!("extend {}a {{}}", "a .".repeat(300)), "after `extend`");
     let ranges = format!("message M {{ extensions {}1 [a = '{}']; }}", "1,".repeat(2000), "a".repeat(2000));
     assert_rejected(&ranges, "options of the extension ranges");
     let hidden = ranges.replace("[a =", "[(c) = { b: [] }, a =");

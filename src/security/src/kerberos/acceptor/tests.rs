@@ -110,7 +110,10 @@ fn each_type_logs_in_with_and_without_mutual_authentication_and_subkey() {
 #[test]
 fn times_may_be_off_by_the_skew_and_no_more() {
     assert!(login(|mint| mint.ticket.endtime = Time(NOW - 300)).is_ok());
-    assert_final(login(|mint| mint.ticket.endtime = Time(NOW - 301)), "Ticket expired (32): that of alice/laptop@R");
+    assert_final(
+        login(|mint| mint.ticket.endtime = Time(NOW - 301)),
+        "Ticket expired (32): the ticket of alice/laptop@R",
+    );
     assert!(login(|mint| mint.ticket.starttime = Some(Time(NOW + 300))).is_ok());
     assert!(login(|mint| mint.ticket.starttime = None).is_ok());
     assert_final(login(|mint| mint.ticket.starttime = Some(Time(NOW + 301))), "Ticket not yet valid (33)");
@@ -145,7 +148,10 @@ fn a_ticket_for_an_alias_with_the_same_key_is_accepted() {
 
 #[test]
 fn a_name_with_too_many_components_is_rejected() {
-    assert_final(login(|mint| mint.service.components = vec![String::new(); 257]), "the token is no AP-REQ");
+    assert_final(
+        login(|mint| mint.service.components = vec![String::new(); 257]),
+        "is not a GSS-framed Kerberos 5 AP-REQ",
+    );
 }
 
 #[test]
@@ -163,7 +169,7 @@ fn the_authenticator_names_the_tickets_client() {
     assert_final(login(|mint| mint.authenticator.crealm = "S".into()), "don't match (36)");
     assert_eq!(login(|mint| mint.authenticator.cname.name_type = 0), Ok(alice()));
     let stolen = login(|mint| mint.session_key = Key::from_random(EncryptionType::Aes256Sha1, [8; 32]));
-    assert_final(stolen, "the authenticator does not fit the ticket of alice/laptop@R");
+    assert_final(stolen, "the authenticator does not match the ticket of alice/laptop@R");
 }
 
 #[test]
@@ -206,7 +212,7 @@ fn errors_name_unsupported_missing_and_forbidden_encryption_types() {
     assert_final(login(|mint| mint.ticket.key.keytype = 16), "the session key is of des3-cbc-sha1");
     let subkey = |keytype| Some(EncryptionKey { keytype, keyvalue: vec![0; 8] });
     assert_final(login(|mint| mint.authenticator.subkey = subkey(3)), "the subkey is of des-cbc-md5");
-    assert_final(login(|mint| mint.authenticator.subkey = subkey(17)), "the subkey has not the length");
+    assert_final(login(|mint| mint.authenticator.subkey = subkey(17)), "the subkey has the wrong length");
     let absent = login(|mint| mint.service_key = Key::from_random(EncryptionType::Aes128Sha256, [1; 32]));
     assert_final(absent, "the keytab has no key of aes128-cts-hmac-sha256-128");
     let forbidden = Node { permitted: vec![20], ..Node::new(&mint()) }.login(&mint());
@@ -244,7 +250,7 @@ fn a_replay_is_rejected_throughout_the_skew_window() {
     // The next login evicts the first from the replay cache. Then the clock is set back.
     assert!(node.login(&changed(|mint| mint.authenticator.ctime = Time(NOW + 600))).is_ok());
     node.now_ms = NOW_MS;
-    assert_retriable(node.login(&early), "the replay cache cannot judge");
+    assert_retriable(node.login(&early), "too old to be checked against the replay cache");
 }
 
 #[test]
@@ -252,7 +258,7 @@ fn logins_in_the_same_microsecond_succeed_until_the_clients_cache_share_is_full(
     let node = Node { replays: ReplayCache::with_capacity(4), ..Node::new(&mint()) };
     let nth = |sequence| changed(|mint| mint.authenticator.seq_number = Some(sequence));
     assert!(node.login(&nth(1)).is_ok() && node.login(&nth(2)).is_ok());
-    assert_retriable(node.login(&nth(3)), "the replay cache has no room for more logins of alice/laptop@R");
+    assert_retriable(node.login(&nth(3)), "the replay cache is too full to accept more logins of alice/laptop@R");
     assert!(node.login(&Mint::new("bob@R", "kafka/host@R", EncryptionType::Aes256Sha1, NOW_MS)).is_ok());
 }
 
@@ -264,7 +270,7 @@ fn the_last_token_proves_the_key_and_chooses_no_security_layer() {
     for wrong in [&[2, 0, 0, 0][..], &[4, 1, 0, 0], &[1, 0, 0], &[]] {
         assert_final(response(&mint, context.wrap(wrong)), "only qop=auth is supported");
     }
-    assert_final(response(&mint, Vec::new()), "no Wrap token");
+    assert_final(response(&mint, Vec::new()), "not a Wrap token");
     let other_key = Context { key: mint.session_key.clone(), ..context.clone() };
     assert_final(response(&mint, other_key.wrap(&[1, 0, 0, 0])), "made with another key");
 
@@ -274,7 +280,7 @@ fn the_last_token_proves_the_key_and_chooses_no_security_layer() {
     assert_eq!(response(&sarama, from_zero), Ok(alice()));
 
     let mutual = changed(|mint| mint.authenticator.cksum = Some(gss::checksum(gss::MUTUAL)));
-    assert_final(response(&mutual, mutual.last_token()), "the answer to the AP-REP is not empty");
+    assert_final(response(&mutual, mutual.last_token()), "the response to the AP-REP is not empty");
 }
 
 #[test]

@@ -14,7 +14,7 @@ pub enum TicketError {
     // Transient causes.
     #[error("no KDC of {} can be reached ({})", .realm.escape_debug(), .failures.join("; "))]
     Unreachable { realm: String, failures: Vec<String> },
-    #[error("no KDC has answered within {seconds} s")]
+    #[error("no KDC responded within {seconds} s")]
     TimedOut { seconds: u64 },
     #[error("the thread that fetches tickets could not be started")]
     NoThread,
@@ -30,7 +30,7 @@ pub enum TicketError {
     Keytab { path: String, cause: KeytabError },
     #[error("no key of {client} has a type that {file} allows")]
     NoPermittedKey { client: Principal, file: String },
-    #[error("the keytab's key for {0} does not open the KDC's reply: the KDC has another one")]
+    #[error("the keytab's key for {0} does not decrypt the KDC's reply: the KDC has another one")]
     WrongKey(Principal),
     #[error("the ticket cache {path} {cause} (run kinit)")]
     Cache { path: String, cause: Box<CacheError> },
@@ -41,7 +41,7 @@ pub enum TicketError {
     CacheType { name: String, kind: String, default_path: String },
 
     // Causes in the KDC's reply.
-    #[error("the KDC of {} refuses {request}: {code}{hint}", .realm.escape_debug())]
+    #[error("the KDC of {} rejected {request}: {code}{hint}", .realm.escape_debug())]
     Rejected { realm: String, request: String, code: ErrorCode, hint: String },
     #[error("the reply of the KDC of {} is not Kerberos", .realm.escape_debug())]
     MalformedReply { realm: String },
@@ -51,9 +51,9 @@ pub enum TicketError {
     InvalidTicket { server: Principal, fault: String },
     #[error("the KDC's ticket is for {issued}, and not for {wanted}")]
     OtherService { issued: Principal, wanted: Principal },
-    #[error("the KDCs' referrals for {service} go in a circle, or through more than {realms_max} realms")]
+    #[error("the KDCs' referrals for {service} form a loop, or pass through more than {realms_max} realms")]
     ReferralLoop { service: Principal, realms_max: usize },
-    #[error("the trusts from {from} to {to} go in a circle, or through more than {realms_max} realms")]
+    #[error("the trusts from {from} to {to} form a loop, or pass through more than {realms_max} realms")]
     TrustLoop { from: String, to: String, realms_max: usize },
 
     // Other causes with their context.
@@ -92,15 +92,15 @@ pub enum CacheError {
     /// Reading the file failed with this I/O error.
     #[error("cannot be read: {0}")]
     Unreadable(String),
-    #[error("is no ticket cache of the versions 3 or 4")]
+    #[error("is not a ticket cache of version 3 or 4")]
     UnknownFormat,
-    #[error("is damaged")]
+    #[error("is corrupt")]
     Corrupt,
     #[error("has no ticket for {0}")]
     NoTicket(Principal),
     #[error("has a session key of {}; only the types with AES are supported", EncryptionType::name_of(*.etype))]
     UnsupportedType { etype: i32 },
-    #[error("is that of {found}, and not of {wanted}")]
+    #[error("belongs to {found}, not to {wanted}")]
     OtherPrincipal { found: Principal, wanted: Principal },
     #[error("has a ticket of {0} that has expired")]
     Expired(Principal),

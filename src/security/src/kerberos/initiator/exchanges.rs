@@ -236,7 +236,7 @@ impl Exchanges {
         // A service ticket without `starttime` starts at `authtime`, which may be long ago.
         let is_new = request.cname.is_some() || part.starttime.is_some();
         let fault = if part.nonce != request.nonce {
-            "answers another request".into()
+            "belongs to another request".into()
         } else if named != *client {
             format!("is for the client {named}, and not for {client}")
         } else if is_new && start_ms.abs_diff(now.wall_ms) > self.skew_ms.saturating_add(1000) {
@@ -256,7 +256,7 @@ impl Exchanges {
     }
 }
 
-/// Decodes a reply, and converts a KRB-ERROR to an error. `what` completes "the KDC refuses …".
+/// Decodes a reply, and converts a KRB-ERROR to an error. `what` completes "the KDC rejected …".
 fn decode<T: Asn1>(reply: &[u8], realm: &str, what: &str, now: Now) -> Result<T> {
     let realm = realm.to_owned();
     let Some(error) = KrbError::decode(reply) else {

@@ -21,11 +21,11 @@ pub enum HandshakeError {
     Rejected { server: Principal, code: ErrorCode },
     #[error("The server has not proved that it is {server}: {why}")]
     MutualAuthentication { server: Principal, why: &'static str },
-    #[error("The answer of {server} is wrong: {why}")]
+    #[error("The response of {server} is wrong: {why}")]
     InvalidWrapToken { server: Principal, why: &'static str },
     #[error("No common protection layer between client and server")]
     SecurityLayerRequired,
-    #[error("The login is over")]
+    #[error("The login has already ended")]
     Finished,
 }
 
@@ -116,14 +116,14 @@ impl Handshake {
     }
 
     fn verify(&self, response: &[u8], time: (Time, u32), mut context: Context) -> Result<Context, &'static str> {
-        let reply: ApRep = gss::unframe(TokenId::ApRep, response).ok_or("its answer is no AP-REP")?;
+        let reply: ApRep = gss::unframe(TokenId::ApRep, response).ok_or("its response is not an AP-REP")?;
         let part: Option<EncApRepPart> = reply.enc_part.open(&self.credential.key, Usage::ApRep);
-        let part = part.ok_or("its answer was altered, or made with another key")?;
+        let part = part.ok_or("its response was altered, or made with another key")?;
         if (part.ctime, part.cusec) != time {
-            return Err("its answer is that to another login");
+            return Err("its response belongs to another login");
         }
         if let Some(subkey) = part.subkey {
-            context.key = subkey.key().ok_or("its subkey is of no AES type")?;
+            context.key = subkey.key().ok_or("its subkey does not have an AES type")?;
             context.is_acceptor_subkey = true;
         }
         context.peer_sequence = part.seq_number;

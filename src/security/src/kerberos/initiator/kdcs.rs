@@ -91,7 +91,7 @@ impl Kdcs {
         }
         if found.is_empty() {
             let why = match listed.first() {
-                Some(kdc) => format!("kdc = {kdc} is no host with a port, and proxies are not supported"),
+                Some(kdc) => format!("kdc = {kdc} is not a host and port, and proxies are not supported"),
                 None if self.looks_up => "DNS gives no SRV record for it".into(),
                 None => "dns_lookup_kdc is off".into(),
             };

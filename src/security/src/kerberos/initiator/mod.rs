@@ -166,7 +166,7 @@ impl Shared {
                 "Cannot get a new Kerberos ticket for {host}: {why}. Logins to that host fail without a valid ticket, \
                  so this is retried. Check the KDC and the host's service principal."
             ),
-            None => tracing::info!(target: LOGGER, "There is a new Kerberos ticket for {host} again"),
+            None => tracing::info!(target: LOGGER, "Obtained a Kerberos ticket for {host} after earlier failures"),
         }
     }
 }

@@ -21,7 +21,7 @@ impl Renewal {
     pub fn new(keys: &Keys) -> Result<Renewal> {
         let share = |key| match keys.number::<f64>(key)? {
             share if share.is_finite() && share >= 0.0 => Ok(share),
-            _ => Err(keys.invalid(key, "it is a share of a ticket's life, from 0 to 1")),
+            _ => Err(keys.invalid(key, "it must be a fraction of a ticket's lifetime, from 0 to 1")),
         };
         Ok(Renewal {
             window_factor: share("sasl.kerberos.ticket.renew.window.factor")?,

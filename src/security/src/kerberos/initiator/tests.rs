@@ -299,15 +299,15 @@ fn a_replayed_ap_rep_is_rejected() {
     shake_hands(&ticket, |response| responses.push(response.clone())).unwrap();
     let mut later = Handshake::new(Arc::clone(&ticket));
     later.step(&[], START.wall_ms * 1000 + 1, crate::random).unwrap();
-    assert_fails(later.step(&responses[0], 0, crate::random), "that to another login");
-    assert_fails(later.step(&[], 0, crate::random), "is over");
+    assert_fails(later.step(&responses[0], 0, crate::random), "belongs to another login");
+    assert_fails(later.step(&[], 0, crate::random), "has already ended");
     assert_fails(shake_hands(&ticket, Vec::clear), "has not proved that it is kafka/h@A");
 }
 
 #[test]
 fn a_reply_that_does_not_match_the_request_is_rejected() {
     let faults: [(fn(&mut EncKdcRepPart, &mut PrincipalName), &str); 9] = [
-        (|part, _| part.nonce += 1, "answers another request"),
+        (|part, _| part.nonce += 1, "belongs to another request"),
         (|_, client| client.name_string[0] = "other".into(), "is for the client other@A"),
         (|part, _| part.srealm = "B".into(), "is for krbtgt/A@B, and not for krbtgt/A@A"),
         (|part, _| part.sname.name_string[1].make_ascii_uppercase(), "is for kafka/H@A, and not for kafka/h@A"),
@@ -475,7 +475,7 @@ fn other_realms_are_reached_by_trusts_paths_and_referrals() {
         (with_path, &["krbtgt/B@A", "krbtgt/C@B"], &[], Ok(())),
         (mapped, &["krbtgt/B@A", "krbtgt/C@B"], &[], Err("a ticket for krbtgt/C@A: Server not found")),
         ("", &["krbtgt/B@A", "krbtgt/C@B"], &[("A", "B"), ("B", "C")], Ok(())),
-        ("", &["krbtgt/B@A", "krbtgt/A@B"], &[("A", "B"), ("B", "A")], Err("go in a circle")),
+        ("", &["krbtgt/B@A", "krbtgt/A@B"], &[("A", "B"), ("B", "A")], Err("form a loop")),
     ];
     for (krb5_conf, trusts, referrals, expected) in cases {
         let mut world = World { referrals: referrals.iter().copied().collect(), ..World::new() };
@@ -529,7 +529,7 @@ fn an_unusable_cache_falls_back_to_the_keytab_or_is_reported() {
     let mut world = World::new();
     world.kinit(4, Flags::default());
     let mut of_other = login(Options { principal: Some(principal("other")), ..of_cache("cache") }, &world);
-    assert_fails(end_s(&mut of_other, &mut world), "is that of app@A, and not of other@A");
+    assert_fails(end_s(&mut of_other, &mut world), "belongs to app@A, not to other@A");
     let both = Options { uses_ticket_cache: true, ticket_cache: Some("KCM:".into()), ..options("") };
     assert_eq!(end_s(&mut login(both, &world), &mut world), Ok(1000));
     let rejected = Login::new(of_cache("KEYRING:persistent:7"), RENEWAL, 7, |path| world.read(path));
@@ -575,7 +575,7 @@ fn fetches(tickets: &mut Tickets, world: &mut World, seconds: u64, mut log_in: i
 fn logins_share_a_ticket_that_remains_usable_during_an_outage() {
     let (mut tickets, mut world) = (Tickets::default(), World::new());
     assert!((0..100).all(|_| tickets.ticket("h", START).is_none()));
-    assert_fails(tickets.ticket("h", START.plus_ms(20_000)).unwrap(), "no KDC has answered within 20 s");
+    assert_fails(tickets.ticket("h", START.plus_ms(20_000)).unwrap(), "no KDC responded within 20 s");
     assert_eq!(fetches(&mut tickets, &mut world, 801, |_, _| {}), 2);
     world.is_down = true;
     let count =

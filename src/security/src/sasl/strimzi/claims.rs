@@ -111,7 +111,12 @@ impl Claim {
         if !is_forced && !text.starts_with('[') {
             return Ok(Some(Claim::Top(text.to_owned())));
         }
-        let why = || format!("is {text}, but of JsonPath Ottla has only paths of names, such as ['user'].['name']");
+        let why = || {
+            format!(
+                "is {text}, but Ottla supports only JsonPath expressions that consist of names, such as \
+                 ['user'].['name']"
+            )
+        };
         path(text).map(|path| Some(Claim::Nested(path))).ok_or_else(|| options.invalid(name, why()))
     }
 }

@@ -41,7 +41,7 @@ impl Endpoint {
     pub fn of(options: Options<'_>, name: &str) -> Result<Option<Endpoint>> {
         let Some(text) = options.get(name) else { return Ok(None) };
         let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-        let url = url.ok_or_else(|| options.invalid(name, "is no URL of http or https"))?;
+        let url = url.ok_or_else(|| options.invalid(name, "is not an http or https URL"))?;
         options.check_allowed(name, text)?;
         let client = Client::new(Keys::new(trust(options)?, options.keys.java.clone()), Proxies::of_process());
         if url.scheme() == "https" {
@@ -62,7 +62,7 @@ impl Endpoint {
         let has_trust_store = options.get(LOCATION).or(options.get(CERTIFICATES)).is_some();
         match Endpoint::of(options, name)? {
             Some(endpoint) if has_trust_store && endpoint.url.scheme() != "https" => {
-                Err(options.invalid(name, "is no URL of https, although a trust store is set"))
+                Err(options.invalid(name, "is not an https URL, although a trust store is set"))
             }
             endpoint => Ok(endpoint),
         }
@@ -142,7 +142,7 @@ impl Secret {
         let Some(path) = options.owned(&location) else { return Ok(options.owned(name).map(Secret::Text)) };
         options.check_allowed(&location, &format!("file:{path}"))?;
         let file = Secret::File(path);
-        file.read().map_err(|why| options.invalid(&location, format!("is of no use: {why}")))?;
+        file.read().map_err(|why| options.invalid(&location, format!("cannot be used: {why}")))?;
         Ok(Some(file))
     }
 
@@ -160,7 +160,9 @@ impl Secret {
 impl Authorization {
     pub fn of(options: Options<'_>) -> Result<Authorization> {
         match (options.get("client.id"), Secret::of(options, "server.bearer.token")?) {
-            (Some(_), Some(_)) => Err(options.invalid("client.id", "is set beside oauth.server.bearer.token: use one")),
+            (Some(_), Some(_)) => {
+                Err(options.invalid("client.id", "is set together with oauth.server.bearer.token: use one"))
+            }
             // Unlike its clients, Strimzi's listeners do not URL-encode the credentials, and send "null" for a missing
             // secret.
             (Some(id), None) => Ok(Authorization::Basic(basic(id, options.get("client.secret").unwrap_or("null")))),

@@ -135,7 +135,7 @@ impl Provider {
         login: Option<&str>,
         fields: &[(&str, &str)],
     ) -> std::result::Result<Value, Failure> {
-        let malformed = || Failure { why: "its answer is no JSON object".into(), is_final: true };
+        let malformed = || Failure { why: "its response is not a JSON object".into(), is_final: true };
         let mut retries = 0..self.retries;
         loop {
             let body = endpoint.call(login, fields).await;

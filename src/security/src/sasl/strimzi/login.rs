@@ -47,10 +47,11 @@ fn extensions(options: Options<'_>) -> Result<Vec<(String, String)>> {
     let extension = |option: &str| {
         let (name, value) = (&option[EXTENSION.len()..], options.get(option).unwrap_or_default());
         if name.is_empty() || name == "auth" || !name.bytes().all(|byte| byte.is_ascii_alphabetic()) {
-            return Err(options.invalid(option, "is no extension: its name has only letters, and is not auth"));
+            return Err(options
+                .invalid(option, "is not a valid extension: its name must have only letters, and must not be auth"));
         }
         if value.is_empty() || !value.bytes().all(|byte| byte.is_ascii_graphic() || b" \t\r\n".contains(&byte)) {
-            return Err(options.invalid(option, "is empty, or is no printable ASCII"));
+            return Err(options.invalid(option, "is empty, or is not printable ASCII"));
         }
         Ok((name.to_owned(), value.to_owned()))
     };
@@ -72,7 +73,8 @@ impl Grant {
             (secret, vec![("grant_type", text("refresh_token")), ("refresh_token", token), ("client_id", text(id))])
         } else if let Some(user) = options.get("password.grant.username") {
             let password = options.get("password.grant.password");
-            let password = password.ok_or_else(|| missing("password.grant.password", "beside the user's name"))?;
+            let password =
+                password.ok_or_else(|| missing("password.grant.password", "together with the user's name"))?;
             let fields = vec![("grant_type", text("password")), ("username", text(user)), ("password", text(password))];
             (secret.or(Some("")), fields)
         } else if secret.is_some() {
@@ -96,7 +98,7 @@ impl Grant {
         let response = self.endpoint.call_blocking(self.login.as_deref(), &fields)?;
         let response = serde_json::from_slice::<Value>(&response).unwrap_or_default();
         let token = response["access_token"].as_str().map(str::trim).filter(|token| !token.is_empty());
-        let none = || Failure { why: "the answer of the token endpoint has no access_token".into(), is_final: true };
+        let none = || Failure { why: "the response of the token endpoint has no access_token".into(), is_final: true };
         Ok(Fetched { token: token.ok_or_else(none)?.to_owned(), life_s: seconds(&response["expires_in"]) })
     }
 }

@@ -110,7 +110,7 @@ impl<'a> Options<'a> {
         let set = module.options.keys().map(String::as_str).chain(keys.java.names());
         let is_known = |name: &str| name.starts_with(EXTENSION) || OPTIONS.iter().any(|(known, _)| *known == name);
         match set.filter_map(|name| name.strip_prefix(PREFIX)).find(|name| !is_known(name)) {
-            Some(name) => Err(options.invalid(name, "is no option of Strimzi's OAuth 0.18")),
+            Some(name) => Err(options.invalid(name, "is not an option of Strimzi's OAuth 0.18")),
             None => Ok(options),
         }
     }
@@ -141,7 +141,7 @@ impl<'a> Options<'a> {
             // Quote the value verbatim, so that the log can still redact a Secret in it.
             Some(_) => {
                 let value = self.get(name).unwrap_or_default();
-                Err(self.invalid(name, format!("is {value}, but is either true or false")))
+                Err(self.invalid(name, format!("is {value}, but must be either true or false")))
             }
         }
     }
@@ -149,21 +149,24 @@ impl<'a> Options<'a> {
     /// A flag that is true by default, and has an older name with the opposite meaning.
     pub fn flag_or_opposite(self, name: &str, opposite: &str) -> Result<bool> {
         match (self.get(name), self.get(opposite)) {
-            (Some(_), Some(_)) => Err(self.invalid(name, format!("is set beside {PREFIX}{opposite}: use one of them"))),
+            (Some(_), Some(_)) => {
+                Err(self.invalid(name, format!("is set together with {PREFIX}{opposite}: use one of them")))
+            }
             (_, None) => self.flag(name, true),
             (None, Some(_)) => Ok(!self.flag(opposite, false)?),
         }
     }
 
     pub fn number(self, name: &str) -> Result<Option<i32>> {
-        let parsed = |text: &str| text.parse().map_err(|_| self.invalid(name, format!("is {text}, but is a number")));
+        let parsed =
+            |text: &str| text.parse().map_err(|_| self.invalid(name, format!("is {text}, but must be a number")));
         self.get(name).map(parsed).transpose()
     }
 
     /// Parses a numeric option, which must be `least` or more.
     pub fn count(self, name: &str, default: u64, least: u64) -> Result<u64> {
         let number = self.number(name)?.map_or(default as i64, i64::from);
-        let too_small = || self.invalid(name, format!("is {number}, but is at least {least}"));
+        let too_small = || self.invalid(name, format!("is {number}, but must be at least {least}"));
         u64::try_from(number).ok().filter(|count| *count >= least).ok_or_else(too_small)
     }
 
@@ -181,7 +184,7 @@ impl<'a> Options<'a> {
     pub fn invalid(self, name: &str, why: impl Display) -> ConfigError {
         let source = match (self.keys.java.get(&format!("{PREFIX}{name}")), self.keys.java.oauth_variable(name)) {
             (Some(_), _) => " (a Java option)",
-            (None, Some(_)) => " (a variable of the environment)",
+            (None, Some(_)) => " (an environment variable)",
             (None, None) => "",
         };
         ConfigError(format!("The OAuth option {PREFIX}{name}{source} {why}"))

@@ -56,7 +56,9 @@ impl Validator {
     fn new(options: Options<'_>) -> Result<Validator> {
         let mut refused = OPTIONS.iter().filter(|(_, effect)| *effect == Effect::Refused);
         if let Some((name, _)) = refused.find(|(name, _)| options.get(name).is_some()) {
-            return Err(options.invalid(name, "is not supported, and to ignore it would let more tokens in"));
+            return Err(
+                options.invalid(name, "is not supported, and ignoring it would accept more tokens than intended")
+            );
         }
         let rules = Arc::new(Rules::new(options)?);
         let is_jwt = options.flag_or_opposite("access.token.is.jwt", "tokens.not.jwt")?;
@@ -132,5 +134,5 @@ fn keys_at(endpoint: Endpoint, options: Options<'_>) -> Result<Jwks> {
     let login = Authorization::of(options)?;
     let read = move || endpoint.call_blocking(login.header()?.as_deref(), &[]);
     let keys = Jwks::following(format!("oauth.{JWKS}"), read, renewal, choice);
-    keys.map_err(|why| options.invalid(JWKS, format!("is of no use: {why}")))
+    keys.map_err(|why| options.invalid(JWKS, format!("cannot be used: {why}")))
 }

@@ -110,20 +110,20 @@ fn only_cas_may_issue_certificates() {
     check(&[team(), client()], ACCEPTED);
     check(&[team(), version_1(client())], ACCEPTED);
     check(&[team(), authority("CN=client")], ACCEPTED);
-    check(&[leaf("CN=other"), client()], "is no authority");
-    check(&[leaf("CN=other").with(BASIC_CONSTRAINTS, sequence(&[])), client()], "is no authority");
-    check(&[version_1(team()), client()], "is no authority");
-    check(&[team(), version_1(team()), client()], "is no authority");
+    check(&[leaf("CN=other"), client()], "is not a certificate authority");
+    check(&[leaf("CN=other").with(BASIC_CONSTRAINTS, sequence(&[])), client()], "is not a certificate authority");
+    check(&[version_1(team()), client()], "is not a certificate authority");
+    check(&[team(), version_1(team()), client()], "is not a certificate authority");
     check(&[team().critical(KEY_USAGE, bits(KEY_CERT_SIGN)), client()], ACCEPTED);
-    check(&[team().critical(KEY_USAGE, bits(DIGITAL_SIGNATURE)), client()], "lacks keyCertSign");
+    check(&[team().critical(KEY_USAGE, bits(DIGITAL_SIGNATURE)), client()], "is missing keyCertSign");
     check(&[allowing(0), authority("CN=client")], ACCEPTED);
     check(&[allowing(0), authority("CN=limited"), client()], ACCEPTED);
     check(&[allowing(0), team(), client()], "allows only 0");
     check(&[allowing(1), team(), client()], ACCEPTED);
     check(&[allowing(1), authority("CN=more"), team(), client()], "allows only 1");
     check_as(CLIENT, &[version_1(root()), client()], ACCEPTED);
-    check_as(CLIENT, &[leaf("CN=pinned"), client()], "is no authority");
-    check_as(CLIENT, &[root().with(KEY_USAGE, bits(DIGITAL_SIGNATURE)), client()], "lacks keyCertSign");
+    check_as(CLIENT, &[leaf("CN=pinned"), client()], "is not a certificate authority");
+    check_as(CLIENT, &[root().with(KEY_USAGE, bits(DIGITAL_SIGNATURE)), client()], "is missing keyCertSign");
 }
 
 #[test]
@@ -143,16 +143,16 @@ fn key_usages_are_checked_on_the_leaf_certificate() {
     let server = Requirements { role: Role::Server, ..CLIENT };
     check(&[client().purpose(CLIENT_AUTH)], ACCEPTED);
     check(&[client().purpose(ANY_PURPOSE)], ACCEPTED);
-    check(&[client().purpose(SERVER_AUTH)], "lacks clientAuth");
+    check(&[client().purpose(SERVER_AUTH)], "is missing clientAuth");
     check(&[team().purpose(ANY_PURPOSE), client()], ACCEPTED);
     check(&[team().purpose(SERVER_AUTH), client()], ACCEPTED);
     check(&[client().critical(KEY_USAGE, bits(DIGITAL_SIGNATURE))], ACCEPTED);
-    check(&[client().critical(KEY_USAGE, bits(0x20))], "lacks digitalSignature");
+    check(&[client().critical(KEY_USAGE, bits(0x20))], "is missing digitalSignature");
     check(&[client().with(NETSCAPE_TYPE, bits(0x80))], ACCEPTED);
     check(&[client().with(NETSCAPE_TYPE, bits(0x40))], "Netscape");
     check_as(server, &[root(), client().purpose(SERVER_AUTH).with(NETSCAPE_TYPE, bits(0x40))], ACCEPTED);
-    check_as(server, &[root(), client().purpose(CLIENT_AUTH)], "lacks serverAuth");
-    check_as(server, &[root(), client().with(KEY_USAGE, bits(0x20))], "lacks digitalSignature");
+    check_as(server, &[root(), client().purpose(CLIENT_AUTH)], "is missing serverAuth");
+    check_as(server, &[root(), client().with(KEY_USAGE, bits(0x20))], "is missing digitalSignature");
 }
 
 #[test]

@@ -55,7 +55,8 @@ fn nonstandard_fields_are_accepted() {
     ] {
         assert_eq!(trust.verify(&with_field(&client, &root, at, &field), &[], CLIENT), Ok(()), "{field:x?}");
     }
-    for (field, why) in [(extension(&[BOOLEAN, 1, 1, OCTETS, 0]), "critical"), (open(SERVER_AUTH), "lacks clientAuth")]
+    for (field, why) in
+        [(extension(&[BOOLEAN, 1, 1, OCTETS, 0]), "critical"), (open(SERVER_AUTH), "is missing clientAuth")]
     {
         let rejection = trust.verify(&with_field(&client, &root, EXTENSIONS, &field), &[], CLIENT).unwrap_err();
         assert!(rejection.to_string().contains(why), "{rejection}");

@@ -117,7 +117,7 @@ fn a_node_serves_with_one_key_and_connects_with_another() {
     }
     let stores = Stores::new(&[(&serving, &root)], &[root.self_signed()]);
     let rejection = stores.server(&[REQUIRED]).unwrap().check_meets(&stores.client(&[])).unwrap_err();
-    assert!(rejection.to_string().contains("lacks clientAuth"), "{rejection}");
+    assert!(rejection.to_string().contains("is missing clientAuth"), "{rejection}");
     let rejection = Stores::new(&[(&unusable, &root)], &[]).server(&[]).unwrap_err();
     assert!(rejection.contains("RSA with 1024 bits"), "{rejection}");
 }
@@ -215,7 +215,7 @@ fn a_trust_store_may_be_empty_or_locked_where_no_certificate_is_asked_for() {
         stores.server(&[password]).unwrap();
         assert!(stores.server(&[password, REQUESTED]).unwrap_err().contains("it has no certificate"));
     }
-    assert!(Stores::of_bytes(locked, b"garbage").server(&[password]).unwrap_err().contains("damaged"));
+    assert!(Stores::of_bytes(locked, b"garbage").server(&[password]).unwrap_err().contains("corrupt"));
 }
 
 #[test]

@@ -27,9 +27,10 @@ impl ReplicaManager {
             // The log would begin at its first local segment, and everything below would then be deleted from the
             // remote store.
             return Err(LogError::Refused(format!(
-                "{topic} has remote.storage.enable=true, and remote.log.storage.system.enable is false on this broker. The log is left as it \
-                 is. To serve the local records here, and give up for good those that are only in the remote store, set \
-                 remote.storage.enable=false,remote.log.delete.on.disable=true on the topic"
+                "{topic} has remote.storage.enable=true, and remote.log.storage.system.enable is false on this \
+                 broker. The log is left as it is. To serve the local records here, and permanently give up those \
+                 that are only in the remote store, set remote.storage.enable=false,remote.log.delete.on.disable=true \
+                 on the topic"
             )));
         }
         let owner = self.other_owner(topic, change.topic_id, change.index, known)?;

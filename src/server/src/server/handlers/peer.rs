@@ -27,7 +27,7 @@ pub static API: Api = Api {
 
 fn handle(context: RequestContext, body: Bytes) -> HandlerFuture {
     let Some(controller) = context.node().controller.own().map(|own| own.inbox.clone()) else {
-        return Box::pin(std::future::ready(Reply::Close("this node is no controller")));
+        return Box::pin(std::future::ready(Reply::Close("this node is not a controller")));
     };
     match FromPeer::decode(&body, &context.node().cluster_id) {
         Ok(FromPeer::Raft(message)) => {

@@ -467,7 +467,7 @@ async fn append(
         );
     }
     if !(-1..=1).contains(&acks) {
-        return reject(KafkaError::InvalidRequiredAcks, format!("acks is {acks}, and allowed are 0, 1 and -1 (all)"));
+        return reject(KafkaError::InvalidRequiredAcks, format!("acks is {acks}, but must be 0, 1 or -1 (all)"));
     }
     if is_internal_topic(&topic.name) && context.client_id() != ADMIN_CLIENT {
         return reject(KafkaError::InvalidTopicException, "clients cannot write to an internal topic".to_owned());

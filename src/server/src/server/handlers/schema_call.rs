@@ -45,7 +45,7 @@ fn handle(context: RequestContext, body: Bytes) -> HandlerFuture {
     }
     Box::pin(async move {
         let Some((sender, call)) = Call::decode(&body) else {
-            return Reply::Close("it is no call of the schema registry");
+            return Reply::Close("it is not a schema registry call");
         };
         let may = |operation| context.authorize(operation, Resource::Topic(TOPIC)).is_ok();
         let reply = if context.may(Operation::ClusterAction, Resource::Cluster)
@@ -54,7 +54,7 @@ fn handle(context: RequestContext, body: Bytes) -> HandlerFuture {
             calls::answer(context.node(), &call, Some(sender)).await
         } else {
             Code::Forbidden
-                .says(format!("To pass calls on, a Kafka user needs READ and WRITE on the topic {TOPIC}"))
+                .says(format!("To forward calls, a Kafka user needs READ and WRITE on the topic {TOPIC}"))
                 .into()
         };
         context.reply_with(|out, _| {

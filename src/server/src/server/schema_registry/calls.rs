@@ -99,7 +99,7 @@ async fn answer_when_released(
 }
 
 fn no_leader(why: impl std::fmt::Display) -> Attempt {
-    Attempt::Retry(Code::NoLeader.says(format!("The leader of {TOPIC} does not serve: {why}")))
+    Attempt::Retry(Code::NoLeader.says(format!("The leader of {TOPIC} is not available: {why}")))
 }
 
 /// Handles a call that may have been carried out: only a repeatable one is retried.
@@ -138,7 +138,9 @@ async fn attempt(node: &Arc<Node>, call: &Call, mut request: Request, sender: Op
         };
     }
     let Ok(decided) = time::timeout(TIME_MAX, node.schemas.decide(&replica, request)).await else {
-        return Attempt::Answered(Code::TimedOut.says("The registry is busy; a change may count later").into());
+        return Attempt::Answered(
+            Code::TimedOut.says("The registry is busy; a change may still take effect later").into(),
+        );
     };
     match decided {
         Ok(Ok(reply)) if is_unsure && reply.status == Code::Store.status() => {
@@ -155,9 +157,8 @@ async fn attempt(node: &Arc<Node>, call: &Call, mut request: Request, sender: Op
 
 fn not_written(error: KafkaError) -> Error {
     match error {
-        KafkaError::RequestTimedOut => {
-            Code::TimedOut.says(format!("The followers of {TOPIC} do not copy what was written; it may count later"))
-        }
+        KafkaError::RequestTimedOut => Code::TimedOut
+            .says(format!("The followers of {TOPIC} have not replicated the change; it may still take effect later")),
         KafkaError::RecordListTooLarge | KafkaError::MessageTooLarge => {
             Code::TooLarge.says(format!("The schema is too large for max.message.bytes of {TOPIC}"))
         }
@@ -173,7 +174,7 @@ async fn without_topic(node: &Arc<Node>, mut request: Request) -> Attempt {
         node.metadata.wait_applied(node.controller.last_decided(TIME_MAX / 3).await.ok()?).await.then_some(())
     };
     if time::timeout(TIME_MAX / 3, applying).await != Ok(Some(())) || node.metadata.image().topic(TOPIC).is_some() {
-        return no_leader("this node lacks the newest metadata");
+        return no_leader("this node does not have the latest metadata");
     }
     if request.permission().is_some() {
         match write_refusal(node, &request).await {
@@ -183,14 +184,16 @@ async fn without_topic(node: &Arc<Node>, mut request: Request) -> Attempt {
     }
     let empty = node.schemas.empty();
     let Ok(decision) = tokio::task::spawn_blocking(move || empty.decide(&request)).await else {
-        return no_leader("the node stops");
+        return no_leader("the node is shutting down");
     };
     if decision.records.is_empty() {
         return Attempt::Answered(decision.reply);
     }
     match node.ensure_internal_topic(TOPIC).await {
-        Ok(()) => no_leader("the topic has just been made"),
-        Err(_) => Attempt::Retry(Code::Store.says(format!("{TOPIC} cannot be made; the broker's log has the reason"))),
+        Ok(()) => no_leader("the topic has just been created"),
+        Err(_) => {
+            Attempt::Retry(Code::Store.says(format!("{TOPIC} cannot be created; the broker's log has the reason")))
+        }
     }
 }
 
@@ -265,7 +268,7 @@ async fn registry_group(node: Arc<Node>, broker: i32) -> Result<Option<String>, 
 async fn forward(node: &Node, leader: i32, call: &Call) -> Attempt {
     let failed = || {
         Code::Forwarding.says(format!(
-            "Broker {leader}, the leader of {TOPIC}, does not answer. It has to be a release with a schema registry"
+            "Broker {leader}, the leader of {TOPIC}, does not respond. It must run a release with a schema registry"
         ))
     };
     let response = node.admin_brokers.call(leader, PEER, &call.encode(Sender::Broker), 2 * REPLY_BYTES_MAX).await;

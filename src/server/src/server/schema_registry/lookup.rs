@@ -53,7 +53,7 @@ async fn look_up(node: Arc<Node>, question: Question, lookup: Lookup) {
 }
 
 fn no_answer() -> Verdict {
-    Verdict::Unavailable(format!("the leader of {TOPIC} does not answer").into())
+    Verdict::Unavailable(format!("the leader of {TOPIC} does not respond").into())
 }
 
 /// The reason why the registry is unavailable.
@@ -92,7 +92,7 @@ async fn record_subjects(
 ) -> Result<Vec<String>, Unavailable> {
     let answer = get(node, format!("{}?subject={}&withReferenced=true", path(schema), encoded(context))).await?;
     let records = tokio::task::spawn_blocking(move || record_names(&answer)).await;
-    let records = records.map_err(|_| Unavailable("the node stops".to_owned()))?;
+    let records = records.map_err(|_| Unavailable("the node is shutting down".to_owned()))?;
     Ok(records.iter().map(|name| format!("{context}{prefix}{name}")).collect())
 }
 

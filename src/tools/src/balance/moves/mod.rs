@@ -70,11 +70,11 @@ impl std::fmt::Display for SkipReason {
         match self {
             SkipReason::Changed => write!(f, "someone else has changed its replicas meanwhile"),
             SkipReason::Rejected(message) => {
-                write!(f, "the controller refuses the move ({})", message.trim_end_matches('.'))
+                write!(f, "the controller rejected the move ({})", message.trim_end_matches('.'))
             }
             SkipReason::GivenUp(wait) => write!(f, "it was given up, as {wait}"),
             SkipReason::StillRunning => {
-                write!(f, "its move goes on without a throttle, as cancelling could lose an in-sync copy")
+                write!(f, "its move continues without a throttle, as cancelling could lose an in-sync copy")
             }
             SkipReason::NotElected => write!(f, "its preferred leader could not be elected"),
         }

@@ -161,8 +161,8 @@ impl std::fmt::Display for Reason {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.write_str(match self {
             Reason::NoLiveReplica => "it has no leader to copy from",
-            Reason::TooFewBrokers => "every broker that takes new replicas has one of it already",
-            Reason::NoDiskSpace => "no broker that could take it has room below the disk limit",
+            Reason::TooFewBrokers => "every broker that takes new replicas already has a replica of it",
+            Reason::NoDiskSpace => "no broker that could take it has enough space below the disk limit",
             Reason::TooFewRacks => "no broker of another rack takes new replicas",
             Reason::WouldLoseRack => {
                 "it would span fewer racks. Start, uncordon or add a broker with free disk space in the same rack, \

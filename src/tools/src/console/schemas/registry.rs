@@ -135,7 +135,9 @@ impl Registry {
             let (Some(name), Some(subject), Some(version)) =
                 (reference["name"].as_str(), reference["subject"].as_str(), reference["version"].as_i64())
             else {
-                return Err(serialization_error(format!("{reference} lacks a name, a subject or a version")).into());
+                return Err(
+                    serialization_error(format!("{reference} is missing a name, a subject or a version")).into()
+                );
             };
             if !seen.insert(name.to_owned()) {
                 continue;
@@ -218,11 +220,12 @@ fn client(properties: Properties) -> Client {
 fn headers(settings: Settings<'_>) -> Result<HeaderMap, Exception> {
     const SOURCE: &str = "basic.auth.credentials.source";
     if settings.get(SOURCE).is_some_and(|source| !matches!(source, "URL" | "USER_INFO")) {
-        return Err(settings.invalid(SOURCE, "it is URL or USER_INFO"));
+        return Err(settings.invalid(SOURCE, "it must be URL or USER_INFO"));
     }
     settings.only("bearer.auth.credentials.source", "STATIC_TOKEN")?;
     let value = |key: &str, value: &str| {
-        let malformed = |_| config_error(format!("Invalid value for configuration {key}: no header can have it"));
+        let malformed =
+            |_| config_error(format!("Invalid value for configuration {key}: it is not a valid HTTP header"));
         HeaderValue::from_str(value).map_err(malformed)
     };
     let mut headers = HeaderMap::new();
@@ -249,7 +252,7 @@ fn headers(settings: Settings<'_>) -> Result<HeaderMap, Exception> {
 fn rejection(status: u16, response: &Value) -> Exception {
     let message = match response["message"].as_str() {
         Some(message) => message.to_owned(),
-        None => format!("The answer has the status {status}, and is not that of a schema registry"),
+        None => format!("The response has the status {status}, and is not that of a schema registry"),
     };
     let code = response["error_code"].as_u64().unwrap_or(status.into());
     let class = "io.confluent.kafka.schemaregistry.client.rest.exceptions.RestClientException";
@@ -257,7 +260,7 @@ fn rejection(status: u16, response: &Value) -> Exception {
 }
 
 fn text_of(entry: &Value) -> Result<&str, Exception> {
-    entry["schema"].as_str().ok_or_else(|| serialization_error("The registry's answer has no schema"))
+    entry["schema"].as_str().ok_or_else(|| serialization_error("The registry's response has no schema"))
 }
 
 /// Qualifies a referenced subject with its registry context. A reference without a context inherits the context of the

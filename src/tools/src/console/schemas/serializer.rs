@@ -69,8 +69,8 @@ fn plain_key(settings: Settings<'_>) -> Result<KeySerializer, Exception> {
         Some(Some("LongSerializer")) => |text| Ok(java::number::<i64>(text)?.to_be_bytes().into()),
         _ => {
             let known = format!(
-                "it is {PACKAGE}StringSerializer, ShortSerializer, IntegerSerializer or LongSerializer; a key with a \
-                 schema needs none"
+                "it must be {PACKAGE}StringSerializer, ShortSerializer, IntegerSerializer or LongSerializer; a key \
+                 with a schema needs none"
             );
             return Err(settings.invalid("key.serializer", &known));
         }
@@ -216,8 +216,8 @@ async fn given_entry(
     entry.insert("schema".to_owned(), text.into());
     for (name, key) in [("references", format!("{part}.refs")), ("metadata", format!("{part}.metadata"))] {
         let Some(text) = settings.get(&key) else { continue };
-        let value =
-            serde_json::from_str(text).map_err(|why| settings.invalid(&key, &format!("it is no JSON: {why}")))?;
+        let value = serde_json::from_str(text)
+            .map_err(|why| settings.invalid(&key, &format!("it is not valid JSON: {why}")))?;
         entry.insert(name.to_owned(), value);
     }
     Ok(Some(entry.into()))
@@ -308,7 +308,7 @@ fn reject_rules(entry: &Value) -> Result<(), Exception> {
 
 fn id_in(response: &Value) -> Result<i32, Exception> {
     let id = response["id"].as_i64().and_then(|id| id.try_into().ok());
-    id.ok_or_else(|| serialization_error("The registry's answer has no id"))
+    id.ok_or_else(|| serialization_error("The registry's response has no id"))
 }
 
 fn no_schema(part: Part) -> Exception {

@@ -89,7 +89,8 @@ impl<'a> Settings<'a> {
             Some(Some("RecordNameStrategy")) => Ok(SubjectStrategy::Record),
             Some(Some("TopicRecordNameStrategy")) => Ok(SubjectStrategy::TopicAndRecord),
             _ => {
-                let known = format!("it is {PACKAGE}TopicNameStrategy, RecordNameStrategy or TopicRecordNameStrategy");
+                let known =
+                    format!("it must be {PACKAGE}TopicNameStrategy, RecordNameStrategy or TopicRecordNameStrategy");
                 Err(self.invalid(&key, &known))
             }
         }

@@ -59,7 +59,7 @@ async fn delete_topics(node: &Node) -> Answer<Vec<Arc<TopicImage>>> {
         deleted.retain(|earlier: &Arc<TopicImage>| all.iter().all(|topic| topic.name != earlier.name));
         deleted.extend(all);
     }
-    Err(Refusal::unavailable(format!("{WHAT}: something makes new ones all the time")))
+    Err(Refusal::unavailable(format!("{WHAT}: a client keeps creating new ones")))
 }
 
 fn note_of(topic: &TopicImage, id: Option<Uuid>) -> Note {

@@ -73,7 +73,10 @@ pub async fn start_locally(node: &Node, offsets: Vec<(String, i32, i64)>) -> Ans
     let starting = move || {
         for (replica, offset) in &led {
             replica.with_partition(|it, now| it.begin_restore(*offset, now)).map_err(|error| {
-                Refusal::unavailable(format!("{}-{} cannot go on at {offset}: {error}", replica.topic, replica.index))
+                Refusal::unavailable(format!(
+                    "{}-{} cannot continue at {offset}: {error}",
+                    replica.topic, replica.index
+                ))
             })?;
         }
         Answer::Ok(led)
@@ -83,7 +86,10 @@ pub async fn start_locally(node: &Node, offsets: Vec<(String, i32, i64)>) -> Ans
     // Wait until the followers have the same log start offset. Otherwise the next leader would start at 0.
     for (replica, offset) in led {
         if !wait_until(deadline, || replica.with_partition(|it, _| it.low_watermark()) >= offset).await {
-            return Err(Refusal::unavailable(format!("followers do not copy {}-{}", replica.topic, replica.index)));
+            return Err(Refusal::unavailable(format!(
+                "followers are not replicating {}-{}",
+                replica.topic, replica.index
+            )));
         }
     }
     Ok(())

@@ -288,7 +288,7 @@ async fn gather<T: DeserializeOwned>(nodes: &mut Nodes, step: ResetStep) -> Answ
     let mut all = Vec::new();
     for (id, list) in nodes.all(Step::Reset(step)).await? {
         let list = serde_json::from_value::<Vec<T>>(list);
-        all.extend(list.map_err(|why| Refusal::unavailable(format!("node {id} answers with nonsense: {why}")))?);
+        all.extend(list.map_err(|why| Refusal::unavailable(format!("node {id} returned an invalid response: {why}")))?);
     }
     Ok(all)
 }

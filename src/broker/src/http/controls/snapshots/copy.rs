@@ -57,7 +57,7 @@ impl NodeCopy {
             if !wait_until(deadline, is_stable).await {
                 let is_open = view.log.last_stable_offset < view.log.high_watermark;
                 let why = if is_open { "a transaction is open" } else { "records are not replicated" };
-                let why = format!("no snapshot while {why}, as in {}-{}", replica.topic, replica.index);
+                let why = format!("cannot take a snapshot while {why}, as in {}-{}", replica.topic, replica.index);
                 return Err(Refusal::conflict(why));
             }
             views.push((replica, view));
@@ -86,7 +86,7 @@ impl NodeCopy {
         let deadline = Instant::now() + 3 * TIMEOUT;
         for (log, replica) in self.logs.iter().zip(&replicas) {
             if !wait_until(deadline, || replica.view().log.high_watermark >= log.offsets.end).await {
-                return Err(Refusal::unavailable(format!("followers do not copy {}-{}", log.topic, log.index)));
+                return Err(Refusal::unavailable(format!("followers are not replicating {}-{}", log.topic, log.index)));
             }
             let started = replica.with_partition(|it, _| it.log_mut().increment_log_start_offset(log.offsets.start));
             started.map_err(|error| log.failed(&error))?;
@@ -94,7 +94,7 @@ impl NodeCopy {
         // Followers must move their log start too, or the next leader would serve deleted records.
         for (log, replica) in self.logs.iter().zip(&replicas).filter(|(log, _)| log.offsets.start > 0) {
             if !wait_until(deadline, || replica.with_partition(|it, _| it.low_watermark()) >= log.offsets.start).await {
-                return Err(Refusal::unavailable(format!("followers do not copy {}-{}", log.topic, log.index)));
+                return Err(Refusal::unavailable(format!("followers are not replicating {}-{}", log.topic, log.index)));
             }
         }
         for group in &self.groups {
@@ -113,7 +113,7 @@ impl LogCopy {
             let plan = log.read(next, CHUNK_BYTES, copy.offsets.end, true).map_err(|error| copy.failed(&error))?;
             let read = plan.read_all().map_err(|error| copy.failed(&ReadError::from(error)))?;
             let Some((last, range)) = stored_batches(&read).map_while(Result::ok).last() else {
-                return Err(copy.failed(&format_args!("the batch at offset {next} is damaged")));
+                return Err(copy.failed(&format_args!("the batch at offset {next} is corrupt")));
             };
             // Copy the bytes, because a slice could keep an entire request's buffer in memory.
             copy.chunks.push(Bytes::copy_from_slice(&read[..range.end]));

@@ -63,7 +63,7 @@ impl GroupCopy {
 
     /// Sets the offsets with the requests that Kafka's tools use for a group without members.
     pub async fn restore(&self, node: &Arc<Node>) -> Answer<()> {
-        let what = format!("the offsets of the group {:?} cannot be put back", self.name);
+        let what = format!("the offsets of the group {:?} cannot be restored", self.name);
         let failed = |error| rejected(&what, &ApiError::bare(error));
         for chunk in self.committed.chunks(OFFSETS_PER_REQUEST) {
             retry(|| self.commit(node, chunk)).await.map_err(failed)?;

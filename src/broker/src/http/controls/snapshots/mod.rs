@@ -30,7 +30,7 @@ pub use store::LocalSnapshots;
 const SNAPSHOTS_MAX: usize = 100;
 /// The memory limit for all snapshots on one node.
 const BYTES_MAX: u64 = 1 << 30;
-const RESTORE: &str = "a return to a snapshot";
+const RESTORE: &str = "restoring a snapshot";
 /// The controller writes at most 10,000 records per request: one for each topic, partition and setting.
 const RECORDS_PER_REQUEST: usize = 5000;
 
@@ -104,7 +104,7 @@ pub async fn create(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Valu
         let copied: u64 = counts.iter().filter_map(|(_, count)| count.as_u64()).sum();
         let image = local.lock().staged.as_ref().map(|copy| Arc::clone(&copy.image));
         if image.is_none_or(|image| topics(&image).map(|it| it.partition_count() as u64).sum::<u64>() != copied) {
-            return Err(Refusal::unavailable("a partition has no leader, or has just got another: try again"));
+            return Err(Refusal::unavailable("a partition has no leader, or its leader has just changed: try again"));
         }
         Ok(())
     };
@@ -116,7 +116,7 @@ pub async fn create(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Valu
     let kept = nodes.all(Step::Snapshot(SnapshotStep::Keep { name: staged.is_ok().then(|| name.clone()) })).await;
     staged.and(released).and(kept)?;
     nodes.check_reached(WHAT)?;
-    tracing::info!("The snapshot {name} is taken");
+    tracing::info!("Took the snapshot {name}");
     describe_all(nodes).await?.remove(&name).ok_or_else(|| missing(&name))
 }
 
@@ -261,10 +261,10 @@ pub async fn create_topics(nodes: &mut Nodes, topics: &[CreatableTopic]) -> Answ
         }
         let request = Request::CreateTopics(CreateTopics { topics, validate_only: false });
         if let Response::CreateTopics(results) =
-            ask_controller(&nodes.node, "topics cannot be made again", request).await?
+            ask_controller(&nodes.node, "topics cannot be recreated", request).await?
             && let Some(failed) = results.iter().find(|it| it.error.is_failure())
         {
-            return Err(rejected(&format!("the topic {} cannot be made again", failed.name), &failed.error));
+            return Err(rejected(&format!("the topic {} cannot be recreated", failed.name), &failed.error));
         }
     }
     nodes.catch_up().await

@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 /// A reset of this many partitions still fits into an HTTP request body.
 const PARTITIONS_MAX: usize = 7000;
-const NOT_RESET: &str = "The offsets are not reset";
+const NOT_RESET: &str = "The offsets were not reset";
 const HAS_MEMBERS: &str = "The group has members. Stop its consumers, and try again when it is empty.";
 
 #[derive(Clone, Copy)]
@@ -77,7 +77,7 @@ pub async fn preview(writer: &Writer<'_>, body: Value) -> Answer {
     if chosen.is_empty() {
         return Err(Refusal::missing("no partition is selected: name a topic, or a partition that it has"));
     } else if chosen.len() > PARTITIONS_MAX {
-        return Err(Refusal::bad(format!("a reset may have {PARTITIONS_MAX} partitions: select fewer")));
+        return Err(Refusal::bad(format!("a reset may have at most {PARTITIONS_MAX} partitions: select fewer")));
     }
     let partitions = Vec::from_iter(chosen.iter().map(|(_, partition)| partition.clone()));
     let at = |spec| offsets::of_partitions(node, partitions.clone(), spec);
@@ -136,7 +136,7 @@ pub async fn reset(writer: &Writer<'_>, body: Value) -> Answer {
     if done > 0 {
         writer.log(&format!("reset {done} offsets of the group {}", group.name));
     }
-    let what = if done == 0 { NOT_RESET.to_owned() } else { format!("Only {done} of {wanted} offsets are reset") };
+    let what = if done == 0 { NOT_RESET.to_owned() } else { format!("Only {done} of {wanted} offsets were reset") };
     codes.into_iter().try_for_each(|code| check_group_error(&what, code))?;
     if done < wanted { Err(missing_result(&what)) } else { Ok(json!({})) }
 }
@@ -175,7 +175,7 @@ async fn alter_share_offsets(writer: &Writer<'_>, group: &Group, all: &Offsets) 
 }
 
 pub async fn delete(writer: &Writer<'_>, body: Value) -> Answer {
-    const WHAT: &str = "The group is not deleted";
+    const WHAT: &str = "The group was not deleted";
     let group = find(writer.node, writer.user, &Fields::parse(body, &["group"])?).await?;
     let request = DeleteGroupsRequest { groups_names: vec![text(&group.name)] };
     let response = writer.send(WHAT, group.coordinator, &request, 2).await?;

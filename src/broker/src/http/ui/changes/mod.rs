@@ -41,6 +41,6 @@ async fn run(writer: &Writer<'_>, route: &str, body: Value) -> Answer {
         "delete_group" => groups::delete(writer, body).await,
         "check_schema" => schemas::check(writer, body).await,
         "register_schema" => schemas::register(writer, body).await,
-        _ => Err(Refusal::missing("the page makes no such change")),
+        _ => Err(Refusal::missing("the web UI does not support this change")),
     }
 }

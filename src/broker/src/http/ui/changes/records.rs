@@ -10,7 +10,7 @@ use ottla_registry::parsed::Parsed;
 use serde_json::{Value, json};
 
 pub async fn produce(writer: &Writer<'_>, body: Value) -> Answer {
-    const WHAT: &str = "The record is not acknowledged";
+    const WHAT: &str = "The record was not acknowledged";
     let fields = Fields::parse(body, &new_record::FIELDS)?;
     let name = fields.required_name("topic")?;
     writer.user.authorize(Operation::Describe, Resource::Topic(name))?;
@@ -27,7 +27,7 @@ pub async fn produce(writer: &Writer<'_>, body: Value) -> Answer {
 pub async fn serializer(writer: &Writer<'_>, body: Value) -> Answer {
     let fields = Fields::parse(body, &["topic", "field", "schema", "like"])?;
     let field = fields.read("field", |it| it.as_str().filter(|it| ["key", "value"].contains(it)), "key or value")?;
-    let field = field.ok_or_else(|| Refusal::bad("the field field is needed"))?;
+    let field = field.ok_or_else(|| Refusal::bad("the field field is required"))?;
     let choice = Fields::parse(fields.get("schema").cloned().unwrap_or_else(|| json!({})), &serializer::CHOICE)?;
     let like = fields.read("like", |it| STANDARD.decode(it.as_str()?).ok(), "base64")?.unwrap_or_default();
     let Some(schema) = serializer::find(writer.node, fields.required_name("topic")?, field, &choice).await? else {

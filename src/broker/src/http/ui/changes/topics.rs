@@ -29,7 +29,7 @@ const ONLY_COMPACTED: &str = "Kafka deletes no records of a topic that is only c
     topic, or set cleanup.policy=compact,delete first, which lets retention delete old records too.";
 
 pub async fn create(writer: &Writer<'_>, body: Value) -> Answer {
-    const WHAT: &str = "The topic is not created";
+    const WHAT: &str = "The topic was not created";
     let fields = Fields::parse(body, &["topic", "partitions", "replicas", "config"])?;
     let name = fields.required_name("topic")?;
     let configs = config_in(&fields)?.into_iter();
@@ -50,7 +50,7 @@ pub async fn create(writer: &Writer<'_>, body: Value) -> Answer {
 
 /// Applies the settings in `config`, and removes those whose value is null.
 pub async fn configure(writer: &Writer<'_>, body: Value) -> Answer {
-    const WHAT: &str = "The configuration is not changed";
+    const WHAT: &str = "The configuration was not changed";
     let fields = Fields::parse(body, &["topic", "id", "config"])?;
     let topic = shown(writer, &fields)?;
     let config = config_in(&fields)?;
@@ -73,7 +73,7 @@ pub async fn configure(writer: &Writer<'_>, body: Value) -> Answer {
 
 /// Adds partitions to a topic. The field `partitions` is the new total.
 pub async fn add_partitions(writer: &Writer<'_>, body: Value) -> Answer {
-    const WHAT: &str = "No partition is added";
+    const WHAT: &str = "No partition was added";
     let fields = Fields::parse(body, &["topic", "id", "partitions"])?;
     let topic = shown(writer, &fields)?;
     let count = fields.required_index("partitions")?;
@@ -118,13 +118,13 @@ pub async fn empty(writer: &Writer<'_>, body: Value) -> Answer {
         None => Ok(json!({})),
         Some(refusal) if emptied == 0 => Err(refusal),
         Some(Refusal { status, text }) => {
-            Err(Refusal::new(status, format!("{emptied} of {wanted} partitions are emptied. {text}")))
+            Err(Refusal::new(status, format!("{emptied} of {wanted} partitions were emptied. {text}")))
         }
     }
 }
 
 async fn delete_records(writer: &Writer<'_>, name: &str, leader: i32, indexes: &[i32]) -> Vec<Answer<()>> {
-    let what = |index: i32| format!("Partition {index} is not emptied");
+    let what = |index: i32| format!("Partition {index} was not emptied");
     let partition =
         |index: &i32| DeleteRecordsPartition::default().with_partition_index(*index).with_offset(HIGH_WATERMARK);
     let topic = DeleteRecordsTopic::default().with_name(text(name).into());
@@ -137,11 +137,11 @@ async fn delete_records(writer: &Writer<'_>, name: &str, leader: i32, indexes: &
     let results = response.topics.iter().flat_map(|topic| &topic.partitions).map(|it| {
         match KafkaError::from_code(it.error_code) {
             Some(KafkaError::PolicyViolation) if !name.starts_with("__") => {
-                checked("No record is deleted", it.error_code, Some(&text(ONLY_COMPACTED)))
+                checked("No record was deleted", it.error_code, Some(&text(ONLY_COMPACTED)))
             }
             Some(KafkaError::RequestTimedOut) => {
                 let index = it.partition_index;
-                let text = format!("Partition {index} is emptied at its leader, but not at all replicas.");
+                let text = format!("Partition {index} was emptied at its leader, but not at all replicas.");
                 Err(Refusal::new(IN_DOUBT, text))
             }
             _ => checked(&what(it.partition_index), it.error_code, None),
@@ -151,7 +151,7 @@ async fn delete_records(writer: &Writer<'_>, name: &str, leader: i32, indexes: &
 }
 
 pub async fn delete(writer: &Writer<'_>, body: Value) -> Answer {
-    const WHAT: &str = "The topic is not deleted";
+    const WHAT: &str = "The topic was not deleted";
     let topic = shown(writer, &Fields::parse(body, &["topic", "id"])?)?;
     let by_id = DeleteTopicState::default().with_name(None).with_topic_id(topic.id);
     let request = DeleteTopicsRequest::default().with_topics(vec![by_id]).with_timeout_ms(TIMEOUT_MS);
@@ -163,7 +163,7 @@ pub async fn delete(writer: &Writer<'_>, body: Value) -> Answer {
 }
 
 fn shown(writer: &Writer<'_>, fields: &Fields) -> Answer<Arc<TopicImage>> {
-    let id = fields.read("id", topic_id, "a topic's id")?.ok_or_else(|| Refusal::bad("the field id is needed"))?;
+    let id = fields.read("id", topic_id, "a topic's id")?.ok_or_else(|| Refusal::bad("the field id is required"))?;
     writer.topic(fields.required_name("topic")?, id)
 }
 

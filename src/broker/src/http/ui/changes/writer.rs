@@ -31,7 +31,7 @@ impl<'a> Writer<'a> {
     /// requests.
     pub async fn admit(node: &'a Arc<Node>, user: &'a User) -> Answer<Writer<'a>> {
         if !node.ui_writes {
-            return Err(Refusal::forbidden("the page is read-only: changes need --ui-write or --test-controls"));
+            return Err(Refusal::forbidden("the web UI is read-only: changes need --ui-write or --test-controls"));
         }
         if let Some(controls) = &node.controls {
             controls.released().await;
@@ -67,7 +67,7 @@ impl<'a> Writer<'a> {
     pub fn log(&self, change: &str) {
         let caller = self.user.caller();
         let user = caller.principal.to_string();
-        tracing::info!("{} at {} has used the page to {}", OneLine(&user), caller.address, OneLine(change));
+        tracing::info!("{} at {} has used the web UI to {}", OneLine(&user), caller.address, OneLine(change));
     }
 }
 
@@ -91,7 +91,7 @@ pub fn rejected(what: &str, ApiError { error, message }: &ApiError) -> Refusal {
         error if error.is_retriable() => StatusCode::SERVICE_UNAVAILABLE,
         _ => StatusCode::CONFLICT,
     };
-    let what = if status == IN_DOUBT { "The change is not confirmed, but may have been made" } else { what };
+    let what = if status == IN_DOUBT { "The change was not confirmed, but may have been made" } else { what };
     let why = message.as_deref().filter(|it| !it.is_empty()).unwrap_or(error.default_message());
     Refusal::new(status, format!("{what}. {why} ({})", error.name()))
 }

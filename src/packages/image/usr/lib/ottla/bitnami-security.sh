@@ -263,7 +263,7 @@ add_tls() {
             escape "$(<"$certs/kafka.keystore.key")" && settings[ssl.keystore.key]=$REPLY
             escape "$(<"$certs/kafka.keystore.pem")" && settings[ssl.keystore.certificate.chain]=$REPLY
             ;;
-        *) refuse "KAFKA_TLS_TYPE is $type; allowed are JKS and PEM." ;;
+        *) refuse "KAFKA_TLS_TYPE is $type, but must be JKS or PEM." ;;
     esac
 }
 

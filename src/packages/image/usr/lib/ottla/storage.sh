@@ -46,7 +46,7 @@ first_data_dir() {
 warn_of_data_dir() {
     local other
     for other in "$VOLUME" "$BITNAMI_DATA" /tmp/kraft-combined-logs; do
-        if [[ -e $other/meta.properties ]]; then warn "$other has the data of a node, but this one begins empty in $1."; fi
+        if [[ -e $other/meta.properties ]]; then warn "$other contains a node's data, but this node starts without data in $1."; fi
     done
     if [[ $1 == "$VOLUME" ]]; then return; fi
     mount_kind "$1"

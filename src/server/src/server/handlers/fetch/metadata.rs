@@ -51,7 +51,7 @@ pub async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     let deadline = time::Instant::now() + Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     loop {
         let Some(view) = log.borrow_and_update().clone() else {
-            return Reply::Close("the controller is not there yet");
+            return Reply::Close("the controller has not started yet");
         };
         let now = context.node().clock.now();
         let partition = read(&view, asked, request.max_bytes, now.mono_ms);

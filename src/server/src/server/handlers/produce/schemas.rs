@@ -95,7 +95,7 @@ async fn walk<T: Send + 'static>(
     let validation = Arc::clone(validation);
     match walk_records(move |limit| work(&batch, &validation, limit)).await {
         Some(walked) => walked.map_err(|error| Failure::Invalid(error.into())),
-        None => Err(Failure::Retriable(KafkaError::NotLeaderOrFollower, "The broker stops".to_owned())),
+        None => Err(Failure::Retriable(KafkaError::NotLeaderOrFollower, "The broker is shutting down".to_owned())),
     }
 }
 

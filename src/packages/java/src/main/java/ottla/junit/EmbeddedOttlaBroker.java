@@ -61,7 +61,7 @@ public final class EmbeddedOttlaBroker extends Controls implements EmbeddedKafka
     /** With these options too. */
     public EmbeddedOttlaBroker(Options options, int count, int partitions, String... topics) {
         if (count < 1) {
-            throw new IllegalArgumentException("count is " + count + ": allowed is 1 or more");
+            throw new IllegalArgumentException("count is " + count + ": expected 1 or more");
         }
         this.options = options;
         this.count = count;
@@ -81,7 +81,7 @@ public final class EmbeddedOttlaBroker extends Controls implements EmbeddedKafka
         boolean areFree = Arrays.stream(ports).allMatch(port -> port == 0);
         boolean areConsecutive = IntStream.range(0, ports.length).allMatch(at -> ports[at] == ports[0] + at);
         if (ports.length != count || !(areFree || areConsecutive && ports[0] > 0)) {
-            throw new IllegalArgumentException("ports is " + Arrays.toString(ports) + ": allowed is one for each of "
+            throw new IllegalArgumentException("ports is " + Arrays.toString(ports) + ": expected one for each of "
                     + count + " brokers, either consecutive or all 0");
         }
         warnIfStarted("kafkaPorts");

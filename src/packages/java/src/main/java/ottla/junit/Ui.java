@@ -31,7 +31,7 @@ final class Ui {
     static boolean isAskedFor() {
         String always = valueOf(ALWAYS);
         if (!ON.contains(always) && !OFF.contains(always)) {
-            throw new IllegalStateException(ALWAYS + " is \"" + always + "\": allowed are true, false, 1 and 0");
+            throw new IllegalStateException(ALWAYS + " is \"" + always + "\": expected true, false, 1 or 0");
         }
         return !waitAfterFailure().isZero() || ON.contains(always);
     }
@@ -80,7 +80,7 @@ final class Ui {
             return DEFAULT_WAIT;
         }
         if (!TIME.matcher(value).matches()) {
-            String allowed = "allowed are 1, 0, and a time such as 30s or 5m";
+            String allowed = "expected 1, 0, or a time such as 30s or 5m";
             throw new IllegalStateException(ON_FAILURE + " is \"" + value + "\": " + allowed);
         }
         return Duration.parse("PT" + value);

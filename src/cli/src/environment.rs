@@ -1,0 +1,15 @@
+//! The environment variables that several commands read.
+
+pub use ottla_os::environment::variables;
+use std::path::PathBuf;
+
+pub const ADMIN_LISTENER_VARIABLE: &str = "OTTLA_ADMIN_LISTENER";
+pub const ADMIN_FILE_VARIABLE: &str = "OTTLA_ADMIN_FILE";
+pub const READY_FILE_VARIABLE: &str = "OTTLA_READY_FILE";
+pub const STOP_WITH_STDIN_VARIABLE: &str = "OTTLA_STOP_WITH_STDIN";
+pub const BOOTSTRAP_SERVERS_VARIABLE: &str = "KAFKA_BOOTSTRAP_SERVERS";
+
+/// Returns the path in an environment variable, unless it is empty.
+pub fn path_in(variable: &str) -> Option<PathBuf> {
+    std::env::var_os(variable).filter(|path| !path.is_empty()).map(PathBuf::from)
+}
