@@ -41,6 +41,7 @@ mod quotas;
 mod refusals;
 mod released;
 mod restart;
+mod rust_api;
 mod schema_validation;
 mod scram;
 mod security;

@@ -45,3 +45,10 @@ pub fn user_id() -> u32 {
 pub fn spawn_daemon(name: &str, arguments: &[String], log: File) -> io::Result<()> {
     system::spawn_daemon(name, arguments, log)
 }
+
+/// Makes `command` run as `name` in its own process group, so that neither Ctrl-C nor closing the terminal stops it.
+#[cfg(unix)]
+#[deprecated(note = "use `spawn_daemon`, which also works on Windows")]
+pub fn as_daemon<'a>(command: &'a mut std::process::Command, name: &str) -> &'a mut std::process::Command {
+    system::as_daemon(command, name)
+}

@@ -92,6 +92,13 @@ pub struct ClientQuotas {
     sweep_at: usize,
 }
 
+impl Clone for ClientQuotas {
+    fn clone(&self) -> ClientQuotas {
+        let sensors = self.sensors.iter().map(|(tags, sensor)| (tags.clone(), Mutex::new(lock(sensor).clone())));
+        ClientQuotas { limits: self.limits.clone(), sensors: sensors.collect(), ..*self }
+    }
+}
+
 impl ClientQuotas {
     /// Creates an instance with no quotas set.
     pub fn new(kind: Kind, windows: Windows) -> ClientQuotas {

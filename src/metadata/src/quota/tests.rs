@@ -136,3 +136,12 @@ fn sensors_are_bounded_and_only_idle_ones_are_evicted() {
     quotas.evict_sensors(200_000);
     assert!(quotas.sensors.len() <= SENSORS_MAX);
 }
+
+#[test]
+fn a_clone_keeps_the_usage_and_counts_separately() {
+    let mut quotas = ClientQuotas::new(Kind::Bandwidth, WINDOWS);
+    quotas.set_limits([(of(Some("alice"), None), 100.0)].into());
+    let throttle_ms = quotas.record("alice", Some("app"), 2_000.0, 0);
+    assert!(quotas.clone().record("alice", Some("app"), 100.0, 0) > throttle_ms);
+    assert_eq!(quotas.record("alice", Some("app"), 0.0, 0), throttle_ms);
+}

@@ -12,13 +12,15 @@ pub fn user_id() -> u32 {
 }
 
 pub fn spawn_daemon(name: &str, arguments: &[String], log: File) -> io::Result<()> {
-    Command::new(std::env::current_exe()?)
-        .arg0(name)
-        .process_group(0)
+    as_daemon(&mut Command::new(std::env::current_exe()?), name)
         .args(arguments)
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log)
         .spawn()
         .map(drop)
+}
+
+pub fn as_daemon<'a>(command: &'a mut Command, name: &str) -> &'a mut Command {
+    command.arg0(name).process_group(0)
 }

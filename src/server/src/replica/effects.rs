@@ -21,7 +21,7 @@ use ottla_replication::partition::report::LogReport;
 use ottla_storage::log::{FlushRequest, FlushToken, LogEffect, StorageError};
 use std::any::Any;
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -82,6 +82,10 @@ pub struct EffectRunner {
     changed: Notify,
     /// Marked whenever a partition's view or recovery point changes.
     pub changes: Arc<Changes>,
+    /// The earliest time at which the `flush.ms` of a log expires.
+    #[deprecated(note = "each log has its own timer, and is flushed automatically")]
+    #[allow(deprecated)]
+    pub flush_deadline: super::earliest_deadline::EarliestDeadline,
     pub isr_proposals: Latest<IsrProposal>,
     pub log_reports: Latest<Option<LogReport>>,
     /// Followers whose fetch position has changed without a response from their leader.
@@ -89,6 +93,8 @@ pub struct EffectRunner {
     pub producer_bound: Arc<ProducerBound>,
     pub metrics: Arc<Metrics>,
     replicated: OnceLock<ReplicationListener>,
+    /// The queue of `take_replicated`. It is created on demand, so that a node with a listener never takes its lock.
+    replicated_queue: OnceLock<Latest<()>>,
 }
 
 struct ReplicationListener(Arc<dyn Fn(Key) + Send + Sync>);
@@ -154,12 +160,15 @@ impl EffectRunner {
             removals: Mutex::default(),
             changed: Notify::new(),
             changes: Arc::new(Changes::new()),
+            #[allow(deprecated)]
+            flush_deadline: Default::default(),
             isr_proposals: Latest::default(),
             log_reports: Latest::default(),
             moved_followers: Latest::default(),
             producer_bound: Arc::default(),
             metrics,
             replicated: OnceLock::new(),
+            replicated_queue: OnceLock::new(),
         })
     }
 
@@ -206,6 +215,8 @@ impl EffectRunner {
 
     /// Starts a task that sets `has_fired` at `due_mono_ms`, and then tells the owner that a flush may be due.
     pub(super) fn flush_at(self: &Arc<Self>, key: Key, due_mono_ms: u64, has_fired: Arc<AtomicBool>) -> AbortHandle {
+        #[allow(deprecated)]
+        self.flush_deadline.add(due_mono_ms);
         let this = Arc::clone(self);
         let timer = async move {
             let delay_ms = this.owner().and_then(|owner| owner.flush_delay_ms(key)).unwrap_or(0);
@@ -291,6 +302,16 @@ impl EffectRunner {
         if let Some(listener) = self.replicated.get().map(|it| Arc::clone(&it.0)) {
             self.runtime.spawn(async move { listener(key) });
         }
+        if self.replicated.get().is_none() || self.replicated_queue.get().is_some() {
+            self.replicated_queue.get_or_init(Latest::default).add(key, ());
+        }
+    }
+
+    /// Returns the coordinators' partitions whose high watermark has advanced since the last call, and waits until
+    /// there is one. If a listener is set, they are collected only from the first call on.
+    #[deprecated(note = "use `on_coordinator_replicated`")]
+    pub async fn take_replicated(&self) -> BTreeSet<Key> {
+        self.replicated_queue.get_or_init(Latest::default).take().await.into_keys().collect()
     }
 
     /// Sets the listener of [`EffectRunner::coordinator_replicated`]. Only the first call has an effect.

@@ -20,6 +20,7 @@ pub mod changes;
 pub mod cleaner;
 mod cleaner_state;
 pub mod directories;
+mod earliest_deadline;
 pub mod effects;
 pub mod fetchers;
 mod flush_timer;

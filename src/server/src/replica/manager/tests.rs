@@ -736,6 +736,14 @@ fn a_coordinator_is_notified_when_fewer_replicas_are_enough() {
 }
 
 #[test]
+#[allow(deprecated)]
+fn replicated_coordinators_can_be_awaited_without_a_listener() {
+    let node = start(&disk(), &[]);
+    node.manager.effects.coordinator_replicated((id_of(7), 0));
+    assert_eq!(node.runtime.block_on(node.manager.replicated_coordinators()), [(id_of(7), 0)].into());
+}
+
+#[test]
 fn nothing_is_appended_to_a_log_that_is_deleted_or_closed() {
     let disk = disk();
     let node = start(&disk, &[]);

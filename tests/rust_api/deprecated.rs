@@ -1,0 +1,118 @@
+//! Checks that the deprecated items of release 734412a6 still work.
+
+#![allow(deprecated)]
+
+use crate::fixture::*;
+use ottla_base::clock::SystemClock;
+use ottla_base::errors::KafkaError;
+use ottla_base::ids::Uuid;
+use ottla_base::storage::{SimStorage, Space};
+use ottla_broker::client::Connection;
+use ottla_broker::client::fetch::log_range;
+use ottla_broker::replica::changes::EarliestDeadline;
+use ottla_broker::replica::cleaner::CleanerState;
+use ottla_broker::replica::effects::EffectRunner;
+use ottla_security::Credentials;
+use ottla_storage::log_dirs::space;
+use std::pin::{Pin, pin};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+use tokio::runtime::{Handle, Runtime};
+
+const TIMEOUT: Duration = Duration::from_secs(120);
+const MIB: u64 = 1 << 20;
+
+fn poll<T>(future: Pin<&mut impl Future<Output = T>>) -> Poll<T> {
+    future.poll(&mut Context::from_waker(Waker::noop()))
+}
+
+fn effect_runner() -> Arc<EffectRunner> {
+    EffectRunner::new(Arc::new(SimStorage::new()), Arc::new(SystemClock::new()), Handle::current(), Arc::default())
+}
+
+#[test]
+fn log_range_returns_the_offsets_or_the_error_of_a_partition() {
+    let broker = Broker::start();
+    let mut client = broker.connect();
+    create(&mut client, "t", 1, &[]);
+    assert_eq!(produce(&mut client, "t", batch(&["a", "b"])).error_code, 0);
+    Runtime::new().unwrap().block_on(async {
+        let port = broker.address.port();
+        let leader = &mut Connection::open("127.0.0.1", port, "test", &Credentials::default(), TIMEOUT).await.unwrap();
+        assert_eq!(log_range(leader, 2, "t", 0, -1, TIMEOUT).await.unwrap(), Ok((0, 2)));
+        assert_eq!(log_range(leader, 2, "t", 1, -1, TIMEOUT).await.unwrap(), Err(KafkaError::UnknownTopicOrPartition));
+    });
+}
+
+#[test]
+fn a_program_can_wait_for_a_due_flush_and_start_it() {
+    // The interval keeps the log's own timer from firing during the test.
+    let broker = Broker::with(&["log.flush.scheduler.interval.ms=36000000"]);
+    let mut client = broker.connect();
+    create(&mut client, "t", 1, &[("flush.ms", "1")]);
+    assert_eq!(produce(&mut client, "t", batch(&["a"])).error_code, 0);
+    let replicas = &broker.node().unwrap().node().replicas;
+    let replica = replicas.all().into_iter().find(|replica| &*replica.topic == "t").unwrap();
+    let recovery_point = || replica.with_partition(|partition, _| partition.log().recovery_point());
+
+    Runtime::new().unwrap().block_on(async { tokio::time::timeout(TIMEOUT, replicas.flush_is_due()).await.unwrap() });
+    assert_eq!(recovery_point(), 0);
+    replicas.flush_due();
+    wait_for("the flush", || recovery_point() == 1);
+}
+
+#[tokio::test]
+async fn the_earliest_deadline_ends_the_wait() {
+    let effects = effect_runner();
+    let deadline: &EarliestDeadline = &effects.flush_deadline;
+    let mut passed = pin!(deadline.passed(|| 100));
+    deadline.add(200);
+    assert!(poll(passed.as_mut()).is_pending());
+    deadline.add(90);
+    assert!(poll(passed).is_ready());
+}
+
+#[tokio::test]
+async fn replicated_partitions_are_taken_with_and_without_a_listener() {
+    let key = (Uuid::from_u128(7), 0);
+    let effects = effect_runner();
+    effects.coordinator_replicated(key);
+    assert_eq!(poll(pin!(effects.take_replicated())), Poll::Ready([key].into()));
+
+    let effects = effect_runner();
+    effects.on_coordinator_replicated(|_| {});
+    let mut taken = pin!(effects.take_replicated());
+    assert!(poll(taken.as_mut()).is_pending());
+    effects.coordinator_replicated(key);
+    assert_eq!(poll(taken), Poll::Ready([key].into()));
+}
+
+#[test]
+fn a_cleaner_state_keeps_its_offsets() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = ottla_broker::boot::configuration(&Broker::options(dir.path(), &[])).unwrap();
+    let state = CleanerState::new(&config, [(("t".to_owned(), 0), 4711)].into(), [1].into());
+    // The type has no public getter.
+    assert!(format!("{state:?}").contains("offset: 4711"), "{state:?}");
+}
+
+#[test]
+fn the_disk_space_functions_use_the_default_margin() {
+    let free = |mib| Space { total_bytes: 800 * MIB, usable_bytes: mib * MIB };
+    assert_eq!((space::margin_bytes(free(0)), space::resume_bytes(free(0))), (8 * MIB, 12 * MIB));
+    assert_eq!([MIB, MIB + 1].map(|bytes| space::admits_copy(free(11), bytes)), [true, false]);
+    assert_eq!([true, false].map(|is_short| space::admits_compaction(free(4), is_short)), [true, false]);
+}
+
+#[test]
+fn a_daemon_has_its_own_name_and_process_group() {
+    let mut command = Command::new("sh");
+    command.args(["-c", "echo $0; read line"]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let child = ottla_os::process::as_daemon(&mut command, "daemon/sh").spawn().unwrap();
+    let id = rustix::process::Pid::from_child(&child);
+    let process_group = rustix::process::getpgid(Some(id));
+    assert_eq!(child.wait_with_output().unwrap().stdout, b"daemon/sh\n");
+    assert_eq!(process_group, Ok(id));
+}
