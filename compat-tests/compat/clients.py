@@ -16,7 +16,7 @@ from . import cache, frameworks, nodes, summary, tools
 
 TABLE = cache.COMPAT / "scenarios.toml"
 CLIENTS = cache.COMPAT / "clients"
-JAVA_TRANSACTIONS = CLIENTS / "java" / "Transactions.java"
+JAVA_SHARED = [CLIENTS / "java" / "Scenarios.java", CLIENTS / "java" / "Transactions.java"]
 SETTINGS = {
     # Members of consumer groups hear of a change with their next heartbeat, whose interval the broker sets.
     "group.consumer.heartbeat.interval.ms": "200",
@@ -28,7 +28,7 @@ virtual_environment = cache.virtual_environment
 
 
 def java():
-    classes = cache.java_classes("client-java", [CLIENTS / "java" / "Scenarios.java", JAVA_TRANSACTIONS])
+    classes = cache.java_classes("client-java", [CLIENTS / "java" / "VersionSpecific.java", *JAVA_SHARED])
     return ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
             "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp", cache.classpath(classes), "Scenarios"]
 
@@ -36,7 +36,7 @@ def java():
 def old_java():
     """The Java client 2.1.1, with the jars that its own pom.xml names."""
     folder = CLIENTS / "java-2.1"
-    sources = [folder / "Scenarios.java", JAVA_TRANSACTIONS]
+    sources = [folder / "VersionSpecific.java", *JAVA_SHARED]
 
     def build(path):
         cache.command(["mvn", "-q", "-B", "-f", folder / "pom.xml", "dependency:copy-dependencies", "-DincludeScope=runtime",

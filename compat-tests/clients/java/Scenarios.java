@@ -18,9 +18,10 @@ import java.util.stream.IntStream;
 
 /**
  * The scenarios of compat-tests/scenarios.toml with Apache Kafka's own Java client.
+ * This file is compiled with both the current client and 2.1.1. What differs is in the VersionSpecific.java of each.
  * Usage: Scenarios BOOTSTRAP NAME…; prints one line for each: `NAME ok`, `NAME fail REASON`.
  */
-public final class Scenarios {
+public class Scenarios {
     interface Scenario {
         void run() throws Exception;
     }
@@ -28,7 +29,7 @@ public final class Scenarios {
     static String bootstrap;
     static final Map<String, Scenario> ALL = new LinkedHashMap<>();
     static int topics = 0;
-    static Admin admin;
+    static AdminClient admin;
 
     static Map<String, Object> config(Object... pairs) {
         Map<String, Object> map = new HashMap<>();
@@ -64,7 +65,7 @@ public final class Scenarios {
     }
 
     static String name() {
-        return "java-" + System.nanoTime() + "-" + topics++;
+        return VersionSpecific.CLIENT + "-" + System.nanoTime() + "-" + topics++;
     }
 
     static String topic(int partitions, String... configs) throws Exception {
@@ -150,20 +151,18 @@ public final class Scenarios {
         }
     }
 
-    /** A consumer on a thread of its own that polls until it is closed, or vanishes when it is abandoned. */
+    /** A consumer on a thread of its own that polls until it is closed. */
     static final class Member implements AutoCloseable {
         final KafkaConsumer<byte[], byte[]> consumer;
         final Set<TopicPartition> assigned = ConcurrentHashMap.newKeySet();
         volatile int assignments = 0;
         volatile boolean stop = false;
         volatile Throwable error;
-        final CloseOptions closing;
+        volatile java.util.function.Consumer<KafkaConsumer<?, ?>> closer = KafkaConsumer::close;
         final Thread thread;
 
-        Member(String topic, boolean leave, Object... pairs) {
+        Member(String topic, Object... pairs) {
             consumer = consumer(pairs);
-            closing = CloseOptions.groupMembershipOperation(leave
-                ? CloseOptions.GroupMembershipOperation.DEFAULT : CloseOptions.GroupMembershipOperation.REMAIN_IN_GROUP);
             thread = new Thread(() -> {
                 try {
                     consumer.subscribe(List.of(topic), new ConsumerRebalanceListener() {
@@ -178,17 +177,12 @@ public final class Scenarios {
                             assignments++;
                             assigned.addAll(partitions);
                         }
-
-                        @Override
-                        public void onPartitionsLost(Collection<TopicPartition> partitions) {
-                            assigned.removeAll(partitions);
-                        }
                     });
                     while (!stop) consumer.poll(Duration.ofMillis(50));
                 } catch (Throwable t) {
                     error = t;
                 } finally {
-                    consumer.close(closing);
+                    closer.accept(consumer);
                 }
             });
             thread.start();
@@ -205,15 +199,11 @@ public final class Scenarios {
         share("group.id", name(), "partition.assignment.strategy", assignor, "heartbeat.interval.ms", "300");
     }
 
-    static GroupType typeOf(String group) throws Exception {
-        return admin.describeConsumerGroups(List.of(group)).all().get().get(group).type();
-    }
-
     static void share(Object... with) throws Exception {
         String topic = topic(4);
-        try (Member first = new Member(topic, true, with)) {
+        try (Member first = new Member(topic, with)) {
             until("all partitions", () -> first.assigned.size() == 4);
-            try (Member second = new Member(topic, true, with)) {
+            try (Member second = new Member(topic, with)) {
                 until("two and two", () -> first.assigned.size() == 2 && second.assigned.size() == 2);
                 check(Collections.disjoint(first.assigned, second.assigned), "assigned twice");
             }
@@ -223,11 +213,6 @@ public final class Scenarios {
 
     static ConfigResource resource(String topic) {
         return new ConfigResource(ConfigResource.Type.TOPIC, topic);
-    }
-
-    static KafkaFuture<Void> alter(String topic, AlterConfigOp.OpType type, String key, String value) {
-        return admin.incrementalAlterConfigs(
-            Map.of(resource(topic), List.of(new AlterConfigOp(new ConfigEntry(key, value), type)))).all();
     }
 
     static Config describe(String topic) throws Exception {
@@ -392,59 +377,16 @@ public final class Scenarios {
             try (var consumer = consumer("group.id", group)) {
                 consumer.subscribe(List.of(topic));
                 same(4L, read(consumer, 6).get(0).offset());
-                same("half way", consumer.committed(Set.of(tp)).get(tp).metadata());
+                same("half way", VersionSpecific.committed(consumer, tp).metadata());
                 consumer.commitAsync();
             }
             try (var consumer = consumer("group.id", group)) {
-                same(10L, consumer.committed(Set.of(tp)).get(tp).offset());
-                same(null, consumer.committed(Set.of(new TopicPartition(topic, 1))).get(new TopicPartition(topic, 1)));
+                same(10L, VersionSpecific.committed(consumer, tp).offset());
+                same(null, VersionSpecific.committed(consumer, new TopicPartition(topic, 1)));
             }
         });
 
         ALL.put("group-eager", () -> twoMembers("org.apache.kafka.clients.consumer.RangeAssignor"));
-        ALL.put("group-cooperative", () -> twoMembers("org.apache.kafka.clients.consumer.CooperativeStickyAssignor"));
-
-        ALL.put("group-killed-member", () -> {
-            String topic = topic(2), group = name();
-            Object[] with = {"group.id", group, "session.timeout.ms", "6000", "heartbeat.interval.ms", "300"};
-            Member lost = new Member(topic, false, with);
-            until("all partitions", () -> lost.assigned.size() == 2);
-            lost.close();
-            long begin = System.nanoTime();
-            try (Member next = new Member(topic, true, with)) {
-                until("the partitions of the lost member", () -> next.assigned.size() == 2);
-            }
-            check(System.nanoTime() - begin > TimeUnit.SECONDS.toNanos(3), "removed before its session had ended");
-        });
-
-        ALL.put("static-member", () -> {
-            String topic = topic(4), group = name();
-            Object[] a = {"group.id", group, "group.instance.id", "a", "session.timeout.ms", "20000", "heartbeat.interval.ms", "300"};
-            Object[] b = {"group.id", group, "group.instance.id", "b", "session.timeout.ms", "20000", "heartbeat.interval.ms", "300"};
-            try (Member first = new Member(topic, true, a)) {
-                Member second = new Member(topic, true, b);
-                until("two and two", () -> first.assigned.size() == 2 && second.assigned.size() == 2);
-                Set<TopicPartition> had = Set.copyOf(second.assigned);
-                int assignments = first.assignments;
-                second.close();
-                try (Member back = new Member(topic, true, b)) {
-                    until("the same partitions", () -> back.assigned.equals(had));
-                }
-                same(assignments, first.assignments);
-            }
-        });
-
-        ALL.put("static-member-fenced", () -> {
-            String topic = topic(2), group = name();
-            Object[] with = {"group.id", group, "group.instance.id", "a", "heartbeat.interval.ms", "300"};
-            try (Member first = new Member(topic, true, with)) {
-                until("all partitions", () -> first.assigned.size() == 2);
-                try (Member second = new Member(topic, true, with)) {
-                    until("the older is fenced", () -> first.error instanceof FencedInstanceIdException);
-                    until("all partitions", () -> second.assigned.size() == 2);
-                }
-            }
-        });
 
         ALL.put("pattern-subscription", () -> {
             String prefix = name();
@@ -460,52 +402,6 @@ public final class Scenarios {
             }
         });
 
-        ALL.put("consumer-group-resume", () -> {
-            String topic = topic(1), group = name();
-            produce(topic, 0, 10);
-            try (var consumer = consumer("group.id", group, "group.protocol", "consumer")) {
-                consumer.subscribe(List.of(topic));
-                read(consumer, 4);
-                consumer.commitSync(Map.of(new TopicPartition(topic, 0), new OffsetAndMetadata(4)));
-            }
-            try (var consumer = consumer("group.id", group, "group.protocol", "consumer")) {
-                consumer.subscribe(List.of(topic));
-                same(4L, read(consumer, 6).get(0).offset());
-                same(GroupType.CONSUMER, typeOf(group));
-            }
-        });
-
-        ALL.put("consumer-group-shared", () -> share("group.id", name(), "group.protocol", "consumer"));
-
-        ALL.put("consumer-group-mixed", () -> {
-            String topic = topic(4), group = name();
-            try (Member classic = new Member(topic, true, "group.id", group, "heartbeat.interval.ms", "300")) {
-                until("all partitions", () -> classic.assigned.size() == 4);
-                try (Member modern = new Member(topic, true, "group.id", group, "group.protocol", "consumer")) {
-                    until("two and two", () -> classic.assigned.size() == 2 && modern.assigned.size() == 2);
-                    check(Collections.disjoint(classic.assigned, modern.assigned), "assigned twice");
-                    same(GroupType.CONSUMER, typeOf(group));
-                }
-                until("all partitions again", () -> classic.assigned.size() == 4);
-                same(GroupType.CLASSIC, typeOf(group));
-                same(null, classic.error);
-            }
-        });
-
-        ALL.put("consumer-group-pattern", () -> {
-            String prefix = name();
-            produce(prefix + "-one", 0, 1);
-            produce(prefix + "-1", 0, 1);
-            try (var consumer = consumer("group.id", name(), "group.protocol", "consumer")) {
-                consumer.subscribe(new SubscriptionPattern(prefix + "-[a-z]+"));
-                same(prefix + "-one", read(consumer, 1).get(0).topic());
-                same(Set.of(new TopicPartition(prefix + "-one", 0)), consumer.assignment());
-                produce(prefix + "-two", 0, 1);
-                // A broker matches a group's patterns again after ten seconds at the earliest.
-                until("a record of the later topic", () -> consumer.poll(Duration.ofMillis(100)).records(prefix + "-two").iterator().hasNext());
-            }
-        });
-
         ALL.put("read-committed", () -> {
             String topic = topic(1);
             produce(topic, 0, 5);
@@ -517,7 +413,7 @@ public final class Scenarios {
             try (var producer = producer()) {
                 same(0L, send(producer, topic, null, "x").offset());
             }
-            same(1, admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions().size());
+            same(1, VersionSpecific.describeTopic(topic).partitions().size());
         });
 
         ALL.put("auto-create-consumer", () -> {
@@ -540,15 +436,6 @@ public final class Scenarios {
             }
         });
 
-        ALL.put("auto-create-refused", () -> {
-            String topic = name();
-            try (var consumer = consumer("group.id", name(), "allow.auto.create.topics", "false")) {
-                consumer.subscribe(List.of(topic));
-                for (int i = 0; i < 8; i++) consumer.poll(Duration.ofMillis(50));
-            }
-            check(!admin.listTopics().names().get().contains(topic), "it was made");
-        });
-
         ALL.put("delete-and-recreate", () -> {
             String topic = topic(1);
             try (var producer = producer("metadata.max.age.ms", "500"); var consumer = consumer("group.id", name(), "metadata.max.age.ms", "500")) {
@@ -568,29 +455,10 @@ public final class Scenarios {
             same("new", text(readAll(topic, 1).get(0).value()));
         });
 
-        ALL.put("admin-topics", () -> {
-            String topic = name();
-            var made = admin.createTopics(List.of(new NewTopic(topic, Optional.empty(), Optional.empty())));
-            same(1, made.numPartitions(topic).get());
-            same(1, made.replicationFactor(topic).get());
-            Uuid id = made.topicId(topic).get();
-            check(made.config(topic).get().entries().size() > 20, "few configurations were returned");
-            check(admin.listTopics().names().get().contains(topic), "not listed");
-            TopicDescription seen = admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic);
-            same(id, seen.topicId());
-            same(1, seen.partitions().get(0).replicas().size());
-            same(1, seen.partitions().get(0).isr().size());
-            same(topic, admin.describeTopics(TopicCollection.ofTopicIds(List.of(id))).allTopicIds().get().get(id).name());
-            admin.createTopics(List.of(new NewTopic(name(), 3, (short) -1)), new CreateTopicsOptions().validateOnly(true)).all().get();
-            admin.deleteTopics(TopicCollection.ofTopicIds(List.of(id))).all().get();
-            check(!admin.listTopics().names().get().contains(topic), "still listed");
-            fails(UnknownTopicOrPartitionException.class, admin.describeTopics(List.of(topic)).allTopicNames());
-        });
-
         ALL.put("admin-partitions", () -> {
             String topic = topic(2);
             admin.createPartitions(Map.of(topic, NewPartitions.increaseTo(4))).all().get();
-            same(4, admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions().size());
+            same(4, VersionSpecific.describeTopic(topic).partitions().size());
             fails(InvalidPartitionsException.class, admin.createPartitions(Map.of(topic, NewPartitions.increaseTo(4))).all());
             fails(InvalidPartitionsException.class, admin.createPartitions(Map.of(topic, NewPartitions.increaseTo(1))).all());
             fails(UnknownTopicOrPartitionException.class, admin.createPartitions(Map.of(name(), NewPartitions.increaseTo(2))).all());
@@ -605,15 +473,7 @@ public final class Scenarios {
             same(ConfigEntry.ConfigSource.DEFAULT_CONFIG, config.get("segment.bytes").source());
             same("1073741824", config.get("segment.bytes").value());
             check(config.get("segment.bytes").isDefault(), "segment.bytes is not a default");
-            alter(topic, AlterConfigOp.OpType.SET, "max.message.bytes", "12345").get();
-            alter(topic, AlterConfigOp.OpType.APPEND, "cleanup.policy", "compact").get();
-            alter(topic, AlterConfigOp.OpType.DELETE, "retention.ms", "").get();
-            config = describe(topic);
-            same("12345", config.get("max.message.bytes").value());
-            same("delete,compact", config.get("cleanup.policy").value());
-            same("604800000", config.get("retention.ms").value());
-            alter(topic, AlterConfigOp.OpType.SUBTRACT, "cleanup.policy", "compact").get();
-            same("delete", describe(topic).get("cleanup.policy").value());
+            VersionSpecific.checkConfigChanges(topic);
             var broker = new ConfigResource(ConfigResource.Type.BROKER, "1");
             Config of = admin.describeConfigs(List.of(broker)).all().get().get(broker);
             check(of.entries().size() > 150, "a broker has only " + of.entries().size() + " keys");
@@ -621,30 +481,11 @@ public final class Scenarios {
             fails(UnknownTopicOrPartitionException.class, admin.describeConfigs(List.of(resource(name()))).all());
         });
 
-        ALL.put("admin-groups", () -> {
-            String topic = topic(1), group = name();
-            try (Member member = new Member(topic, true, "group.id", group, "client.id", "someone")) {
-                until("all partitions", () -> member.assigned.size() == 1);
-                var seen = admin.describeConsumerGroups(List.of(group)).all().get().get(group);
-                same(GroupState.STABLE, seen.groupState());
-                same("range", seen.partitionAssignor());
-                var one = seen.members().iterator().next();
-                same("someone", one.clientId());
-                same(Set.of(new TopicPartition(topic, 0)), one.assignment().topicPartitions());
-                check(admin.listGroups().all().get().stream().anyMatch(g -> g.groupId().equals(group)), "not listed");
-                fails(GroupNotEmptyException.class, admin.deleteConsumerGroups(List.of(group)).all());
-            }
-            until("an empty group", () -> admin.describeConsumerGroups(List.of(group)).all().get().get(group).groupState() == GroupState.EMPTY);
-            admin.deleteConsumerGroups(List.of(group)).all().get();
-            fails(GroupIdNotFoundException.class, admin.deleteConsumerGroups(List.of(group)).all());
-            fails(GroupIdNotFoundException.class, admin.describeConsumerGroups(List.of(group)).all());
-        });
-
         ALL.put("admin-group-offsets", () -> {
             String topic = topic(2), group = name();
             TopicPartition a = new TopicPartition(topic, 0), b = new TopicPartition(topic, 1);
             produce(topic, 0, 5);
-            admin.alterConsumerGroupOffsets(group, Map.of(a, new OffsetAndMetadata(3, "m"), b, new OffsetAndMetadata(0))).all().get();
+            VersionSpecific.setOffsets(group, Map.of(a, new OffsetAndMetadata(3, "m"), b, new OffsetAndMetadata(0)));
             var offsets = admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata().get();
             same(3L, offsets.get(a).offset());
             same("m", offsets.get(a).metadata());
@@ -666,35 +507,6 @@ public final class Scenarios {
             same(10L, admin.deleteRecords(Map.of(tp, RecordsToDelete.beforeOffset(-1))).lowWatermarks().get(tp).get().lowWatermark());
             String compacted = topic(1, "cleanup.policy", "compact");
             fails(PolicyViolationException.class, admin.deleteRecords(Map.of(new TopicPartition(compacted, 0), RecordsToDelete.beforeOffset(0))).all());
-        });
-
-        ALL.put("admin-list-offsets", () -> {
-            String topic = topic(1);
-            TopicPartition tp = new TopicPartition(topic, 0);
-            same(-1L, admin.listOffsets(Map.of(tp, OffsetSpec.maxTimestamp())).partitionResult(tp).get().offset());
-            try (var producer = producer()) {
-                for (long t : new long[] {1000, 5000, 3000}) producer.send(new ProducerRecord<>(topic, 0, t, null, bytes("x"))).get();
-            }
-            same(0L, admin.listOffsets(Map.of(tp, OffsetSpec.earliest())).partitionResult(tp).get().offset());
-            same(3L, admin.listOffsets(Map.of(tp, OffsetSpec.latest())).partitionResult(tp).get().offset());
-            var max = admin.listOffsets(Map.of(tp, OffsetSpec.maxTimestamp())).partitionResult(tp).get();
-            same(1L, max.offset());
-            same(5000L, max.timestamp());
-            same(1L, admin.listOffsets(Map.of(tp, OffsetSpec.forTimestamp(2000))).partitionResult(tp).get().offset());
-            same(-1L, admin.listOffsets(Map.of(tp, OffsetSpec.forTimestamp(9000))).partitionResult(tp).get().offset());
-            same(0L, admin.listOffsets(Map.of(tp, OffsetSpec.earliestLocal())).partitionResult(tp).get().offset());
-            same(-1L, admin.listOffsets(Map.of(tp, OffsetSpec.latestTiered())).partitionResult(tp).get().offset());
-        });
-
-        ALL.put("admin-cluster", () -> {
-            var cluster = admin.describeCluster();
-            same(1, cluster.nodes().get().size());
-            same(1, cluster.controller().get().id());
-            same(22, cluster.clusterId().get().length());
-            var quorum = admin.describeMetadataQuorum().quorumInfo().get();
-            same(1, quorum.leaderId());
-            same(1, quorum.voters().size());
-            check(admin.describeFeatures().featureMetadata().get().finalizedFeatures().containsKey("metadata.version"), "no metadata.version");
         });
 
         ALL.put("error-topic-exists", () -> {
@@ -723,13 +535,6 @@ public final class Scenarios {
                 check(!admin.listTopics().names().get().contains(topic), "it was made");
             }
         });
-        ALL.put("error-config-alter", () -> {
-            String topic = topic(1);
-            fails(InvalidConfigurationException.class, alter(topic, AlterConfigOp.OpType.SET, "no.such.key", "1"));
-            fails(InvalidConfigurationException.class, alter(topic, AlterConfigOp.OpType.SET, "segment.bytes", "1"));
-            fails(InvalidConfigurationException.class, alter(topic, AlterConfigOp.OpType.APPEND, "retention.ms", "1"));
-            fails(UnknownTopicOrPartitionException.class, alter(name(), AlterConfigOp.OpType.SET, "retention.ms", "1"));
-        });
 
         ALL.put("error-message-too-large", () -> {
             String topic = topic(1, "max.message.bytes", "2000");
@@ -745,7 +550,7 @@ public final class Scenarios {
             String topic = topic(1, "cleanup.policy", "compact");
             for (String codec : List.of("none", "gzip", "lz4")) {
                 try (var producer = producer("compression.type", codec)) {
-                    fails(InvalidRecordException.class, producer.send(new ProducerRecord<>(topic, 0, null, bytes("x"))));
+                    fails(VersionSpecific.INVALID_RECORD, producer.send(new ProducerRecord<>(topic, 0, null, bytes("x"))));
                     send(producer, topic, "k", "x");
                 }
             }
@@ -774,9 +579,9 @@ public final class Scenarios {
 
         ALL.put("error-inconsistent-protocol", () -> {
             String topic = topic(1), group = name();
-            try (Member member = new Member(topic, true, "group.id", group, "partition.assignment.strategy", RangeAssignor.class.getName())) {
+            try (Member member = new Member(topic, "group.id", group, "partition.assignment.strategy", RangeAssignor.class.getName())) {
                 until("all partitions", () -> member.assigned.size() == 1);
-                try (Member other = new Member(topic, true, "group.id", group, "partition.assignment.strategy", RoundRobinAssignor.class.getName())) {
+                try (Member other = new Member(topic, "group.id", group, "partition.assignment.strategy", RoundRobinAssignor.class.getName())) {
                     until("refused", () -> other.error instanceof InconsistentGroupProtocolException);
                 }
             }
@@ -784,14 +589,13 @@ public final class Scenarios {
 
         ALL.put("transaction-isolation", Transactions::isolation);
         ALL.put("transaction-fenced", Transactions::fenced);
-        ALL.put("transaction-offsets", () -> Transactions.offsets(
-            (producer, offsets, consumer, group) -> producer.sendOffsetsToTransaction(offsets, consumer.groupMetadata())));
     }
 
     public static void main(String[] args) {
         bootstrap = args[0];
         register();
-        admin = Admin.create(config());
+        VersionSpecific.register();
+        admin = AdminClient.create(config());
         for (int i = 1; i < args.length; i++) {
             String name = args[i];
             Scenario scenario = ALL.get(name);
@@ -801,7 +605,7 @@ public final class Scenarios {
                     scenario.run();
                     answer = "ok";
                 } catch (Throwable t) {
-                    StackTraceElement at = Arrays.stream(t.getStackTrace()).filter(f -> f.getClassName().startsWith("Scenarios")
+                    StackTraceElement at = Arrays.stream(t.getStackTrace()).filter(f -> f.getClassName().matches("(Scenarios|VersionSpecific).*")
                         && !f.getMethodName().matches("check|same|fails|failure|read|readAll|until")).findFirst().orElse(null);
                     answer = "fail " + (t + " at " + at).replace('\n', ' ');
                 }

@@ -8,7 +8,7 @@ import org.apache.kafka.common.errors.ProducerFencedException;
 import java.util.List;
 import java.util.Map;
 
-/** The scenarios with transactions. Compiled with the Scenarios.java of each Java client. */
+/** The scenarios with transactions. Like Scenarios.java, this file is compiled with each Java client. */
 final class Transactions {
     /** The old client names a group, the new one its member. */
     interface OffsetSender {
