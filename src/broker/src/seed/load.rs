@@ -183,7 +183,6 @@ impl Loader<'_> {
         self.loaded.warnings.extend(records.expired.map(|place| {
             // `ottla run` and the test packages recognize this warning by its first words, and show it to the user.
             format!(
-                // `ottla run` and released test packages match the start of this warning, so it must stay.
                 "Seeded records will be deleted from topic {} at the next retention check: the timestamp in {place} is \
                  older than retention.ms={}. Add `config: {{retention.ms: -1}}` to the topic to keep them.",
                 topic.name, settings.retention_ms
