@@ -2,6 +2,7 @@
 
 import json
 from contextlib import closing
+from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
 
@@ -10,6 +11,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 SEED = "topics: [{name: seeded, records: [{key: a, value: b}]}]\n"
+EXPIRED_SEED = "topics: [{name: seeded, records: [{value: b, timestamp: 1000}]}]\n"
 
 
 def get(url, path):
@@ -71,6 +73,26 @@ def test_a_mistake_in_a_declaration_refuses_the_start():
         ottla.Broker(topics=["orders:many"])
     with pytest.raises(ottla.StartError, match="absent.yaml"):
         ottla.Broker(seed="absent.yaml")
+
+
+@pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize("server", [ottla.Broker, partial(ottla.Cluster, 1)], ids=["broker", "cluster"])
+def test_expired_seed_records_are_printed_if_warnings_are_errors(ottla_seed, capsys, server):
+    ottla_seed.write_text(EXPIRED_SEED)
+    server(seed=ottla_seed).stop()
+    assert "Seeded records will be deleted" in capsys.readouterr().err
+
+
+def test_expired_seed_records_are_otherwise_a_warning(ottla_seed):
+    ottla_seed.write_text(EXPIRED_SEED)
+    with pytest.warns(UserWarning, match="Seeded records will be deleted"):
+        ottla.Broker(seed=ottla_seed).stop()
+
+
+@pytest.mark.filterwarnings("error")
+def test_an_unknown_setting_fails_if_warnings_are_errors():
+    with pytest.raises(UserWarning, match="num.partitons"):
+        ottla.Broker({"num.partitons": 3}).stop()
 
 
 @pytest.mark.parametrize(("value", "is_on"), [("1", True), ("0", False), ("", False)])
