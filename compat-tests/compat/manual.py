@@ -19,9 +19,22 @@ def main() -> int:
         report.check(f"the links of {name}", not broken, f"these lead nowhere: {', '.join(broken)}")
         if not name.startswith(NOT_COUNTED):
             words[name] = len(page.read_text().split())
+    unlisted = unlisted_pages(cache.ROOT / "docs")
+    report.check("every page is in an index", not unlisted, f"add these to docs/README.md: {', '.join(unlisted)}")
     for name, count in [*words.items(), ("words for users", sum(words.values()))]:
         print(f"{count:7,} {name}")
     return report.close()
+
+
+def unlisted_pages(docs: Path) -> list[str]:
+    """Returns the pages that no README.md links to. The suite `examples` checks the index of the examples."""
+    listed = {
+        (index.parent / link).resolve()
+        for index in [docs / "README.md", *docs.glob("dev/README.md")]
+        for link in re.findall(r"\]\(([^)#]+)", without_code(index))
+    }
+    pages = {*docs.glob("*.md"), *docs.glob("*/*.md")} - {docs / "README.md"}
+    return sorted(page.relative_to(docs).as_posix() for page in pages if page.resolve() not in listed)
 
 
 def broken_links(page: Path) -> list[str]:

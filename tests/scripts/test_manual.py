@@ -32,6 +32,15 @@ class Links(unittest.TestCase):
         page.write_text(f'<a id="old"></a>\n# New\n{code}[a](#old) [b](#new) [c](#inline) [d](#block)\n')
         self.assertEqual(manual.broken_links(page), ["#inline", "#block"])
 
+    def test_a_page_that_no_index_lists_is_found(self):
+        docs = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (docs / "dev").mkdir()
+        (docs / "README.md").write_text("[a](a.md) [dev](dev/README.md)")
+        (docs / "dev" / "README.md").write_text("[c](c.md#top)")
+        for name in ("a.md", "b.md", "dev/c.md", "dev/d.md"):
+            (docs / name).write_text("[b](b.md)")
+        self.assertEqual(manual.unlisted_pages(docs), ["b.md", "dev/d.md"])
+
 
 class Sessions(unittest.TestCase):
     def test_only_what_the_page_leaves_out_may_differ(self):
