@@ -4,6 +4,7 @@ Each client is a program in its own language that is handed the bootstrap addres
 `NAME ok`, `NAME fail REASON` or `NAME skip REASON` for each. It is built with pinned versions into the cache.
 """
 
+import contextlib
 import os
 import shutil
 import subprocess
@@ -12,11 +13,14 @@ import time
 import tomllib
 from pathlib import Path
 
-from . import cache, frameworks, nodes, summary, tools
+import tooling.programs
+
+from . import cache, capabilities, frameworks, nodes, summary, tools
 
 TABLE = cache.COMPAT / "scenarios.toml"
 CLIENTS = cache.COMPAT / "clients"
 JAVA_SHARED = [CLIENTS / "java" / "Scenarios.java", CLIENTS / "java" / "Transactions.java"]
+NO_KCAT = "kcat is missing. Install the package kcat with apt, dnf or Homebrew."
 SETTINGS = {
     # Members of consumer groups hear of a change with their next heartbeat, whose interval the broker sets.
     "group.consumer.heartbeat.interval.ms": "200",
@@ -99,18 +103,12 @@ class Unavailable(Exception):
 
 
 def kcat():
-    """The command line tool, which is in distributions and in no registry of libraries; installed where that is possible."""
-    if not shutil.which("kcat"):
-        if not shutil.which("apt-get"):
-            raise Unavailable("kcat is not installed, and there is no apt-get to install it")
-        if os.geteuid() != 0:
-            raise Unavailable("kcat is not installed, and only root can install it (apt-get install kcat)")
-        environment = {**os.environ, "DEBIAN_FRONTEND": "noninteractive"}
-        for words in (["update"], ["install", "-y", "--no-install-recommends", "kcat"]):
-            done = subprocess.run(["apt-get", "-q", *words], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                  stderr=subprocess.STDOUT, text=True, env=environment)
-        if not shutil.which("kcat"):
-            raise Unavailable(f"apt-get install kcat: exit code {done.returncode}: {' '.join(done.stdout.split())[-300:]}")
+    """The command line tool, which only distributions ship. Where there is apt, it is unpacked into the cache."""
+    if not shutil.which("kcat") and shutil.which("apt-get"):
+        with contextlib.suppress(SystemExit):
+            tooling.programs.install("unpack", ["kcat"], ["kcat"])
+    if capabilities.error_of("kcat", "-V"):
+        raise Unavailable(NO_KCAT)
     return ["python3", CLIENTS / "kcat" / "scenarios.py"]
 
 
@@ -216,10 +214,7 @@ def main(target, clients=None, only=None, seconds=400):
             COMMANDS[client]()  # build before the clock of a scenario runs
         except Unavailable as why:
             clients.remove(client)
-            if os.environ.get("CI") == "true":
-                report.check(client, False, why)
-            else:
-                report.skip(client, why)
+            report.cannot_run(client, str(why))
     with nodes.node(target, settings=SETTINGS) as node:
         for client in clients:
             names, empty = cells(table, client, target)

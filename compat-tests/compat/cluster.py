@@ -329,7 +329,7 @@ def main(target, only):
     why = network.missing()
     for name in ROOT_FAULTS if why else []:
         if re.search(only, name):
-            report.skip(name, why)
+            report.cannot_run(name, why)
     faults = {name: fault for name, fault in {**FAULTS, **({} if why else ROOT_FAULTS)}.items() if re.search(only, name)}
     if re.search(only, THROTTLED):
         throttled(target, report)

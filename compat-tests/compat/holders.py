@@ -21,7 +21,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from . import first_use, nodes
+from . import capabilities, first_use, nodes
 from .first_use import Program
 
 AWKWARD = """a b='c' "d" $HOME;--e"""
@@ -62,11 +62,15 @@ class Holder:
 
 def brokers_in(directory: Path) -> list[int]:
     """The processes whose ready file is in a directory, and those that wait to remove something there."""
+    marks = [b"%b=%b/" % (word, bytes(directory)) for word in (b"--ready-file", b'rm -rf "$0"')]
+    if capabilities.why_no_proc():
+        lines = subprocess.check_output(["ps", "-A", "-ww", "-o", "pid=", "-o", "args="]).replace(b"=", b" ").splitlines()
+        return [int(line.split()[0]) for line in lines if any(mark.replace(b"=", b" ") in line for mark in marks)]
     found = []
     for pid in filter(str.isdigit, os.listdir("/proc")):
         with contextlib.suppress(OSError):
             command = Path("/proc", pid, "cmdline").read_bytes().replace(b"\0", b"=")
-            if any(b"%b=%b/" % (word, bytes(directory)) in command for word in (b"--ready-file", b'rm -rf "$0"')):
+            if any(mark in command for mark in marks):
                 found.append(int(pid))
     return found
 

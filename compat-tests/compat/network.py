@@ -6,9 +6,8 @@ the kernel's modules for filters, which not every machine has).
 """
 
 import os
-import shutil
 
-from . import cache
+from . import cache, capabilities
 
 PREFIX = "10.77.0"
 NOWHERE = "02:00:00:00:ff:ff"
@@ -18,9 +17,7 @@ CLIENTS = 100
 
 def missing():
     """Why there can be no hosts here, or None."""
-    if os.geteuid() != 0:
-        return "network namespaces need root"
-    return None if shutil.which("ip") else "there is no `ip` (iproute2)"
+    return capabilities.why_no_virtual_network() or capabilities.why_no_mounts()
 
 
 class Network:

@@ -89,7 +89,10 @@ def free_ports(count: int) -> list[int]:
     its port again and again would sooner or later be given that very port, connect to itself, and keep the broker from it.
 
     Those above come first, because `ottla cluster` draws from those below and does not see the claims."""
-    first, last = map(int, Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split())
+    try:
+        first, last = map(int, Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split())
+    except OSError:
+        first, last = 49_152, 65_535  # IANA's range, which macOS uses
     ports = range(10_000, max(first, 20_000))
     drawn = (random.choice(span) for span in (range(last + 1, 65_500), ports) for _ in span)
     found = list(itertools.islice(filter(claim, drawn), count))

@@ -138,9 +138,9 @@ def main(only: list[str] | None) -> int:
         # cargo compiles everything once more, so it is a suite of its own.
         for name in only or [name for name in USES if name != "cargo"]:
             if name == "debian" and (why := why_no_debian()):
-                report.skip(name, why)
+                report.cannot_run(name, why)
             elif name == "dotnet" and not shutil.which("micromamba"):
-                report.skip(name, "there is no micromamba to fetch the SDK")
+                report.cannot_run(name, "Cannot fetch the .NET SDK. Install micromamba.")
             else:
                 use(name, report, users)
     return report.close()

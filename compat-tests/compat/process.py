@@ -19,7 +19,7 @@ from pathlib import Path
 from tooling import probe
 from tooling.probe import *
 
-from . import cache, founding, nodes, released, summary
+from . import cache, capabilities, founding, nodes, released, summary
 from .waiting import eventually
 
 LINE = re.compile(r"^\[\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3}\] (TRACE|DEBUG|INFO|WARN|ERROR|FATAL) .* \(\S+\)$")
@@ -155,21 +155,27 @@ def main():
         report.check("every line has Kafka's layout", not odd, odd[:3])
         report.check("data is in ottla-logs under the temporary directory", (process.scratch / "ottla-logs" / "meta.properties").exists(),
                      list(process.scratch.iterdir()))
-        libraries = re.findall(r"/\S+\.so\b", Path(f"/proc/{process.process.pid}/maps").read_text())
-        report.check("it uses no library of the machine", not libraries, set(libraries))
-        before = nodes.cpu_seconds(process.process.pid)
-        time.sleep(3)
-        used = (nodes.cpu_seconds(process.process.pid) - before) / 3
-        # A thread that spins takes several times this much, however busy the machine is. The suite `restart` prints the figure.
-        report.check("no thread of an idle node spins", used < 0.05, f"{used * 100:.2f} % of a core")
+        if why := capabilities.why_no_proc():
+            report.cannot_run("libraries and CPU time of an idle node", why)
+        else:
+            libraries = re.findall(r"/\S+\.so\b", Path(f"/proc/{process.process.pid}/maps").read_text())
+            report.check("it uses no library of the machine", not libraries, set(libraries))
+            before = nodes.cpu_seconds(process.process.pid)
+            time.sleep(3)
+            used = (nodes.cpu_seconds(process.process.pid) - before) / 3
+            # A thread that spins takes several times this much, however busy the machine is. The suite `restart` prints the figure.
+            report.check("no thread of an idle node spins", used < 0.05, f"{used * 100:.2f} % of a core")
         code, _ = process.end()
         report.check("SIGTERM: exit code 0", code == 0, f"{code}: {process.log()[-300:]}")
         report.check("SIGTERM: .kafka_cleanshutdown", (process.scratch / "ottla-logs" / ".kafka_cleanshutdown").exists(), "missing")
 
-    crowds(report)
+    if why := capabilities.why_no_proc():
+        report.cannot_run("the listen queue and memory use", why)
+    else:
+        crowds(report)
 
-    idle = idle_memory()
-    report.check(f"an idle node has at most {IDLE_ANONYMOUS_MIB_MAX} MiB of anonymous memory", idle.anonymous_mib <= IDLE_ANONYMOUS_MIB_MAX, idle)
+        idle = idle_memory()
+        report.check(f"an idle node has at most {IDLE_ANONYMOUS_MIB_MAX} MiB of anonymous memory", idle.anonymous_mib <= IDLE_ANONYMOUS_MIB_MAX, idle)
 
     for number in (signal.SIGTERM, signal.SIGINT):
         with Process(*any_port()) as process:

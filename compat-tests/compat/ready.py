@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from . import cache, first_use, nodes, summary
+from . import cache, capabilities, first_use, nodes, summary
 from .first_use import Program
 
 # How often a client sends these if it repeats nothing. The first JoinGroup fetches the member's id.
@@ -118,6 +118,9 @@ def side_by_side(report: summary.Report, users: dict[str, Program]) -> None:
         # Two that shared an address or their data would refuse the second topic of a name.
         failures = [failure for broker in brokers for failure in first_use.failures(users, broker.ready_file.read_text().strip())]
         report.check(f"{SIDE_BY_SIDE} brokers serve side by side", not failures, failures)
+        if why := capabilities.why_no_proc():
+            report.cannot_run("the memory of brokers side by side", why)
+            return
         status = "".join(Path(f"/proc/{broker.program.process.pid}/status").read_text() for broker in brokers)
         # They share the binary's pages, and how many of those each maps depends on how the page cache holds the file.
         peaks, of_binary = ([int(kib) for kib in re.findall(rf"{key}:\s*(\d+) kB", status)] for key in ("VmHWM", "RssFile"))

@@ -24,7 +24,7 @@ import tempfile
 import traceback
 from pathlib import Path
 
-from . import cache, nodes, summary
+from . import cache, capabilities, nodes, summary
 from .scripts import PATIENCE, STARTED
 from .waiting import eventually
 
@@ -40,8 +40,9 @@ BLOCKS = {
 
 
 def main() -> int:
-    as_root = [] if os.geteuid() == 0 else ["--map-root-user"]
-    apart = ["unshare", *as_root, "--net", "--pid", "--kill-child", "--mount-proc"]
+    if why := capabilities.why_no_namespaces():
+        raise SystemExit(why)
+    apart = capabilities.in_namespaces("--net")
     environment = {**os.environ, "OTTLA_BIN": str(nodes.ottla_binary().resolve())}
     with tempfile.TemporaryDirectory(prefix="ottla-recipes-") as home:
         command = [*apart, sys.executable, "-B", "-m", "compat.recipes", home]

@@ -1,9 +1,10 @@
 """The binary under the names of Kafka's scripts: links, kafka-storage, kafka-server-start and kafka-server-stop.
 
 kafka-server-stop signals every node that it can see, so the cases run as the first process of a PID namespace of their own.
-Whatever they leave running ends with it.
+Whatever they leave running ends with it. Where namespaces are denied, the cases that call kafka-server-stop are skipped.
 """
 
+import atexit
 import os
 import re
 import signal
@@ -15,7 +16,7 @@ from collections.abc import Callable
 from http.client import HTTPConnection
 from pathlib import Path
 
-from . import cache, nodes, summary
+from . import cache, capabilities, nodes, summary
 
 PATIENCE = 120
 STARTED = "Kafka Server started"
@@ -25,10 +26,11 @@ Running = subprocess.Popen[bytes]
 
 
 def main() -> int:
-    as_root = [] if os.geteuid() == 0 else ["--map-root-user"]
-    apart = ["unshare", *as_root, "--pid", "--kill-child", "--mount-proc"]
+    apart = capabilities.in_namespaces()
     environment = {**os.environ, "OTTLA_BIN": str(nodes.ottla_binary().resolve())}
     with tempfile.TemporaryDirectory(prefix="ottla-scripts-") as home:
+        if why := capabilities.why_no_namespaces():
+            return without_namespaces(Path(home), why)
         command = [*apart, sys.executable, "-B", "-m", "compat.scripts", home]
         return subprocess.run(command, cwd=cache.COMPAT, env=environment, check=False).returncode
 
@@ -46,7 +48,7 @@ class Home:
     """A directory like an unpacked Kafka, with its `bin` on the path."""
 
     def __init__(self, path: Path) -> None:
-        self.path, self.report, self.ottla = path, summary.Report("scripts"), str(nodes.ottla_binary())
+        self.path, self.report, self.ottla = path, summary.Report("scripts"), str(nodes.ottla_binary().resolve())
         self.environment = {"PATH": f"{path}/bin:{os.environ['PATH']}", "TMPDIR": str(path)}
 
     def run(self, *command: str, **variables: str) -> Ran:
@@ -73,6 +75,7 @@ class Home:
     def start(self, name: str, *command: str, **variables: str) -> Running:
         with open(self.path / f"{name}.log", "wb") as log:
             node = subprocess.Popen(command, cwd=self.path, env=self.environment | variables, stdout=log, stderr=log)
+        atexit.register(node.kill)
         self.logs(f"{name} starts", f"{name}.log", STARTED)
         return node
 
@@ -127,10 +130,10 @@ def refusals(home: Home) -> None:
     ):
         home.expect(f"kafka-server-start {arguments}", home.run("kafka-server-start.sh", *arguments), 1, pattern)
     home.expect("no place for the log", home.run("kafka-server-start", "-daemon", "a", LOG_DIR="theirs/kafka-storage.sh"), 1, "LOG_DIR")
-    home.expect("no such signal", home.run("kafka-server-stop", SIGNAL="PLEASE"), 1, 'SIGNAL is "PLEASE"; allowed are TERM')
 
 
 def stopping(home: Home) -> None:
+    home.expect("no such signal", home.run("kafka-server-stop", SIGNAL="PLEASE"), 1, 'SIGNAL is "PLEASE"; allowed are TERM')
     own = home.start("own", home.ottla, home.formatted("own", 1))
     (home.path / "kafka-server-start.sh").write_text("read line\n")
     shell = subprocess.Popen(["sh", "kafka-server-start.sh", "own.properties"], cwd=home.path, stdin=subprocess.PIPE)
@@ -180,6 +183,15 @@ def daemons(home: Home) -> None:
         home.logs(f"a daemon logs into {directory}", log, STARTED)
         home.expect(f"a daemon is found ({directory})", home.run("kafka-server-stop.sh"), 0)
         home.logs(f"a daemon stops ({directory})", log, "shut down completed")
+
+
+def without_namespaces(path: Path, why: str) -> int:
+    home = Home(path)
+    for cases in (links, storage, refusals, environment):
+        cases(home)
+    for case in ("kafka-server-stop", "kafka-server-start -daemon"):
+        home.report.cannot_run(case, why)
+    return home.report.close()
 
 
 def inside(path: Path) -> int:

@@ -22,11 +22,14 @@ class Report:
         print(f"skip {case}: {why}", file=self.out, flush=True)
 
     def cannot_run(self, case: str, why: str) -> None:
-        """A failure in CI, which must run everything. Elsewhere the case is skipped."""
-        if os.environ.get("CI") == "true":
-            self.check(case, False, why)
+        """Reports a case that needs a missing tool or capability. `why` includes the remedy, and scripts/test repeats it at the end.
+
+        This is a failure in CI, which must run everything, unless scripts/test was given --partial. Elsewhere the case is skipped."""
+        print(f"cannot run {case} -- {' '.join(why.split())}", file=self.out, flush=True)
+        if os.environ.get("CI") == "true" and not os.environ.get("OTTLA_TEST_PARTIAL"):
+            self.check(case, False, "with CI=true, every case must run")
         else:
-            self.skip(case, why)
+            self.skipped.append((case, why))
 
     def close(self) -> int:
         """The exit code: 0 when something was run and nothing failed."""

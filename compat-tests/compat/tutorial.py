@@ -15,7 +15,7 @@ import tempfile
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from . import cache, nodes, summary
+from . import cache, capabilities, nodes, summary
 from .recipes import bring_up_loopback
 from .scripts import PATIENCE
 from .waiting import eventually
@@ -68,8 +68,9 @@ class Step:
 
 
 def main() -> int:
-    as_root = [] if os.geteuid() == 0 else ["--map-root-user"]
-    apart = ["unshare", *as_root, "--net", "--pid", "--kill-child", "--mount-proc"]
+    if why := capabilities.why_no_namespaces():
+        raise SystemExit(why)
+    apart = capabilities.in_namespaces("--net")
     environment = {**os.environ, "OTTLA_BIN": str(nodes.ottla_binary().resolve())}
     report = summary.Report("tutorial")
     others = re.findall(r"(?m)^```(?!console( server)?$)\w.*", (cache.ROOT / "docs" / "tutorial.md").read_text())

@@ -113,7 +113,12 @@ def virtual_environment(name: str, requirements: Path) -> Path:
     def build(path: Path) -> None:
         # A virtual environment cannot be moved, so it is created at its final path. `partial` only marks completion.
         target = path.parent / f"{path.name.removesuffix('.partial')}-{digest(requirements)}.venv"
-        command(["python3", "-m", "venv", "--clear", target])
+        if subprocess.run(["python3", "-c", "import ensurepip"], capture_output=True).returncode == 0:
+            command(["python3", "-m", "venv", "--clear", target])
+        else:
+            # Debian and Ubuntu ship ensurepip in a separate package, which only root can install.
+            command(["python3", "-m", "venv", "--clear", "--without-pip", target])
+            command(["pip3", "--python", target / "bin" / "python", "install", "-q", "pip"], tries=3)
         options = ["-q", "--disable-pip-version-check", "--only-binary", ":all:"]
         command([target / "bin" / "pip", "install", *options, "-r", requirements], tries=3)
 

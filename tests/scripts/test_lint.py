@@ -47,7 +47,7 @@ class Lint(unittest.TestCase):
         for ci, failed_and_skipped in (("true", (1, 0)), ("", (0, 1))):
             report = self.lint["summary"].Report("lint", io.StringIO())
             failing_fetch = mock.patch.dict(advisories.__globals__, cargo_deny=lambda: ["false"])
-            with failing_fetch, mock.patch.dict(os.environ, CI=ci):
+            with failing_fetch, mock.patch.dict(os.environ, CI=ci, OTTLA_TEST_PARTIAL=""):
                 advisories(report)
             self.assertEqual((len(report.failed), len(report.skipped)), failed_and_skipped)
 

@@ -31,7 +31,8 @@ class Checkout(unittest.TestCase):
         for folder in ("scripts", "tests", "bin"):
             (self.root / folder).mkdir()
         self.script = shutil.copy(ROOT / "scripts" / "test", self.root / "scripts")
-        shutil.copy(ROOT / "scripts" / "planning.py", self.root / "scripts")
+        for module in ("planning.py", "prerequisites.py", "progress.py"):
+            shutil.copy(ROOT / "scripts" / module, self.root / "scripts")
         for program in ("bash", "ln", "git", "mkdir", "rm", "sleep"):
             (self.root / "bin" / program).symlink_to(shutil.which(program))
         self.table = TOOLS
@@ -82,15 +83,6 @@ class Runner(Checkout):
         self.suite("lying", "echo 'lying: 3 passed, 1 failed, 0 skipped'")
         self.assertEqual(self.run_as(1000), 1)
 
-    def test_a_missing_tool_skips_its_suites_alone_and_fails_the_run_unless_it_is_partial(self):
-        self.suite("nails", toolchains=["hammer"])
-        self.suite("other")
-        for variables in ({}, {"CI": "true"}):
-            self.assertEqual(self.run_as(1000, **variables), 1)
-            self.assertIn("1 of 2 suites were not run", self.said)
-            self.assertEqual(self.run_as(1000, "--partial", **variables), 0)
-            self.assertEqual(self.lines("ran"), ["other", "other"])
-
     def test_a_named_suite_that_cannot_run_fails_although_what_it_needs_passed(self):
         self.suite("build")
         self.suite("nails", toolchains=["hammer"], needs=["build"])
@@ -100,7 +92,8 @@ class Runner(Checkout):
         self.apt()
         self.suite("both", toolchains=["hammer", "saw"])
         self.assertEqual(self.run_as(1000), 1)
-        self.assertIn("sudo apt-get -q install -y --no-install-recommends hammers saws && : > sharp", self.said)
+        self.assertIn("sudo apt-get -q install -y --no-install-recommends hammers\n", self.said)
+        self.assertIn("sudo apt-get -q install -y --no-install-recommends saws && : > sharp", self.said)
         self.assertEqual(self.lines("apt"), [])
 
     def test_root_gets_what_is_missing_or_too_old_once(self):
@@ -109,11 +102,11 @@ class Runner(Checkout):
         self.assertEqual([self.run_as(0), self.run_as(0)], [0, 0])
         self.assertEqual(self.lines("apt"), ["-q update", "-q install -y --no-install-recommends hammers saws"])
 
-    def test_an_installation_that_fails_is_shown_and_fails_the_run(self):
+    def test_an_installation_that_fails_is_shown_and_fails_the_run_in_ci(self):
         self.apt("echo no such package; exit 100")
         self.suite("nails", toolchains=["hammer"])
         self.suite("other")
-        self.assertEqual(self.run_as(0), 1)
+        self.assertEqual(self.run_as(0, CI="true"), 1)
         self.assertIn("no such package", self.said)
 
     def test_each_size_runs_its_suites_and_names_the_others(self):
@@ -153,6 +146,7 @@ class Runner(Checkout):
         self.suite("idle", "sleep 1")
         self.assertEqual(self.run_as(1000), 0)
         self.assertRegex(self.said, r"(?m)^busy +passed .* 1 +\nidle +passed .* 0 +$")
+        self.assertRegex(self.said, r"(?m)^[\d.]+ minutes, [\d.]+ minutes of CPU")
 
     def test_as_many_suites_as_jobs_run_side_by_side(self):
         for name in "abc":
@@ -192,7 +186,14 @@ class Runner(Checkout):
 
     def test_wrong_options_are_refused(self):
         self.suite("plain")
-        for args in ("--shard 0/2", "--shard 3/2", "--shard 2", "--jobs 0", "--quick --affected main"):
+        for args in (
+            "--shard 0/2",
+            "--shard 3/2",
+            "--shard 2",
+            "--jobs 0",
+            "--status-interval 0",
+            "--quick --affected main",
+        ):
             self.assertEqual(self.run_as(1000, *args.split()), 2, args)
 
 
@@ -321,7 +322,8 @@ class Table(unittest.TestCase):
     suites = {suite["name"]: suite for suite in table["suite"]}
 
     def test_every_tool_can_be_installed_and_is_used(self):
-        used = {tool for it in self.suites.values() for tool in it["toolchains"] + it.get("full_toolchains", [])}
+        keys = ("toolchains", "full_toolchains", "optional_toolchains")
+        used = {tool for suite in self.suites.values() for key in keys for tool in suite.get(key, [])}
         self.assertEqual(used, set(self.table["tool"]))
 
     def test_no_suite_is_skipped_for_the_tool_of_a_fetch_that_it_does_not_name(self):

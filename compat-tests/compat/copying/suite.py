@@ -8,7 +8,7 @@ import traceback
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
-from .. import summary
+from .. import clients, summary
 from .source import Source, running_source
 from .stage import Stage
 
@@ -28,6 +28,9 @@ def main(only: str) -> int:
             runs = {name: pool.submit(run, case, source) for name, case in chosen.items()}
             for name, future in runs.items():
                 error = future.exception()
+                if isinstance(error, FileNotFoundError) and error.filename == "kcat":
+                    report.cannot_run(name, clients.NO_KCAT)
+                    continue
                 report.check(name, not error, "".join(traceback.format_exception(error)[3:]) if error else "")
         finally:
             pool.shutdown(cancel_futures=True)

@@ -1,6 +1,6 @@
 """Kerberos (SASL GSSAPI) with MIT's KDC on loopback: see `suite.py`.
 
-Debian's KDC is unpacked into the cache and serves two realms. The suite checks the following:
+The KDC is fetched into the cache, with apt or else from conda-forge, and serves two realms. The suite checks:
 
 - The Java client, librdkafka and the built-in tools authenticate with each AES type, from keytabs and ticket caches,
   and across a realm trust.

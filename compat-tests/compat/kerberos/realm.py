@@ -9,21 +9,20 @@ with Realm(directory) as realm:
 import contextlib
 import functools
 import os
-import re
+import shutil
 import socket
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Self
 
-from tooling import debian
+from tooling import helm
+from tooling.programs import unpacked
 
 from .. import cache, nodes
 from ..waiting import until
 
 PACKAGES = ["krb5-kdc", "krb5-admin-server", "krb5-user", "libsasl2-modules-gssapi-mit"]
-# Use the machine's own copies of these, because its loader and its kcat depend on them.
-SYSTEM_LIBRARIES = re.compile(r"libc6|libcrypt1|libgcc-s1|gcc-\d+-base|libssl.*|zlib1g|libzstd1")
 AES = {
     17: "aes128-cts-hmac-sha1-96",
     18: "aes256-cts-hmac-sha1-96",
@@ -35,20 +34,15 @@ NAME = "EXAMPLE.TEST"
 
 @functools.cache
 def programs() -> Path:
-    """Unpacks Debian's Kerberos packages and returns their folder. Installing them would start services."""
-    arch = cache.command(["dpkg", "--print-architecture"]).strip()
-    debs = cache.debian_packages("krb5-debs", PACKAGES, arch, with_dependencies=True)
-
-    def unpack(folder: Path) -> None:
-        for package in debian.select(debs, PACKAGES, arch):
-            if not SYSTEM_LIBRARIES.fullmatch(package.name):
-                cache.command(["dpkg-deb", "-x", package.path, folder])
-
-    return cache.ensure("krb5", [debs.name, SYSTEM_LIBRARIES.pattern], unpack)
+    """Fetches MIT Kerberos into the cache, and returns the folder with its bin, sbin and lib."""
+    if shutil.which("apt-get"):
+        return unpacked("krb5", PACKAGES) / "usr"
+    return helm.from_conda_forge("krb5", "krb5", "cyrus-sasl").parent
 
 
+@functools.cache
 def libraries() -> Path:
-    (plugins,) = programs().glob("usr/lib/*/sasl2")
+    (plugins,) = programs().glob("lib/**/sasl2")
     return plugins.parent
 
 
@@ -102,8 +96,8 @@ class Realm:
     def variables(self, ticket_cache: Path | None = None) -> dict[str, str]:
         """The whole environment of MIT's programs, and of kcat."""
         return {
-            "PATH": f"{programs()}/usr/sbin:{programs()}/usr/bin:{os.environ['PATH']}",
-            "LD_LIBRARY_PATH": f"{libraries()}:{programs()}/lib/{libraries().name}",
+            "PATH": f"{programs()}/sbin:{programs()}/bin:{os.environ['PATH']}",
+            "LD_LIBRARY_PATH": f"{libraries()}:{programs().parent}/lib/{libraries().name}",
             "SASL_PATH": f"{libraries()}/sasl2",
             # These programs resolve the host's name, which may be missing from /etc/hosts. This option stops glibc from
             # querying DNS.

@@ -9,6 +9,7 @@ import functools
 import os
 import re
 import struct
+import sys
 import time
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -49,6 +50,8 @@ class Encrypted(ctypes.Structure):
 
 @functools.cache
 def crypto() -> ctypes.CDLL:
+    if sys.platform == "darwin":
+        return ctypes.CDLL(str(libraries() / "libk5crypto.dylib"))
     ctypes.CDLL(str(libraries() / "libkrb5support.so.0"))
     return ctypes.CDLL(str(libraries() / "libk5crypto.so.3"))
 

@@ -4,13 +4,13 @@ Kafka's broker exits when its only disk is full, so this case fails with the tar
 """
 
 import contextlib
-import os
 import socket
 import struct
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
+from .. import capabilities
 from ..harness import Case, Node
 from . import load, replicas
 from .stage import Stage
@@ -23,8 +23,8 @@ PARTITIONS = 200
 
 
 def run(case: Case) -> None:
-    if os.geteuid() != 0:
-        case.report.cannot_run(case.name, "a small disk is mounted, which takes root")
+    if why := capabilities.why_no_mounts():
+        case.report.cannot_run(case.name, why)
         return
     under_kafka(case)
     under_ottla(case)

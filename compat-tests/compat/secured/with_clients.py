@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from .. import clients, nodes, tools
+from .. import capabilities, clients, nodes, tools
 from . import issuer, stores, variants
 from .stage import (
     NOT_ALLOWED,
@@ -122,10 +122,8 @@ def settings(provider: issuer.Issuer) -> Settings:
 
 def run(stage: Stage) -> None:
     others = programs()
-    if "kcat" not in others and os.environ.get("CI") == "true":
-        stage.report.check("clients: kcat", False, "it cannot be installed")
-    elif "kcat" not in others:
-        stage.report.skip("clients: kcat", "it cannot be installed")
+    if "kcat" not in others:
+        stage.report.cannot_run("clients: kcat", clients.NO_KCAT)
     single = stage.single({"MUTUAL": "SSL", **dict.fromkeys(("LOGINS", "SHORT", "FILE", "HTTP"), "SASL_SSL")}, settings(stage.issuer),
                           users=("alice", "mallory", "slow"))
     with single.node:
@@ -235,6 +233,9 @@ def sockets(pid: int) -> set[str]:
 
 
 def native_logs_in_again(stage: Stage, single: Single) -> None:
+    if why := capabilities.why_no_proc():
+        stage.report.cannot_run("clients: Ottla's console producer reauthenticates", why)
+        return
     words = stage.native.words(single.addresses["SHORT"], login("alice"), "--topic", "own-longer", "--sync")
     with (stage.case("clients: Ottla's console producer writes for two sessions without a new connection, every record once"),
           subprocess.Popen([nodes.ottla_binary(), "kafka-console-producer", *words], stdin=subprocess.PIPE, stderr=subprocess.PIPE,

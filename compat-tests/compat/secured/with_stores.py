@@ -42,7 +42,7 @@ def forms(stage: Stage, made: Stores) -> dict[str, Settings]:
     if stage.is_full and shutil.which("micromamba"):
         makers += [(variants.of_java_8(), "java8", kind) for kind in ("jks", "p12")]
     elif stage.is_full:
-        stage.report.skip("stores: those of Java 8", "there is no micromamba to install it")
+        stage.report.cannot_run("stores: those of Java 8", "Cannot fetch Java 8. Install micromamba.")
     locked = {"ssl.key.password": KEY_PASSWORD}
     found = {
         **{f"{maker}-{kind}-{key}": files(folder, f"{maker}-{key}.{kind}", f"{maker}-trust.{kind}")
@@ -65,7 +65,7 @@ def forms(stage: Stage, made: Stores) -> dict[str, Settings]:
     if "Version: 1" in cache.command(["openssl", "x509", "-noout", "-text", "-in", made.folder / "version1.crt"]):
         found["version1"] = files(made, "version1.p12")
     else:
-        stage.report.skip("stores: version1", "this openssl writes no certificates of version 1")
+        stage.report.cannot_run("stores: version1", "This openssl does not write version 1 certificates. Put OpenSSL 3.0 on the PATH.")
     return found
 
 

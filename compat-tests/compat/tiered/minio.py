@@ -16,7 +16,7 @@ from .stores import URL, Settings, aiven_settings
 
 VERSION = "2025.01.20.14.49.07"
 USER, SECRET, REGION = "tiered-user", "tiered-secret", "us-east-1"
-MISSING = "there is no minio: install it, or micromamba"
+MISSING = "MinIO is missing. Put minio on the PATH, or install micromamba to have it fetched."
 
 
 def program() -> Path | None:
