@@ -96,7 +96,7 @@ def completions(report: summary.Report) -> None:
             f"ottla completions bash > completions; . ./completions; COMP_WORDS=(ottla {typed}); "
             f'COMP_CWORD={len(words) - 1}; _ottla ottla {words[-1]} {words[-2]}; echo "${{COMPREPLY[*]}}"'
         )
-        report.check(f"bash's completion of `ottla {typed}`", (done.stdout.strip(), done.stderr) == (expected, ""), done)
+        report.check(f"completion of `ottla {typed}`", (done.stdout.strip(), done.stderr) == (expected, ""), done)
 
 
 def doctor_address(report: summary.Report) -> None:
@@ -119,7 +119,7 @@ def unoptimised_notice(report: summary.Report) -> None:
     done = shell("ottla --version && ottla config && ottla random-uuid && ottla run --nodes 2 -- ottla cluster status")
     is_quiet = done.returncode == 0 and UNOPTIMISED not in done.stdout + done.stderr
     report.check("tools, --version and `ottla run` do not mention the build", is_quiet, done)
-    expected = {"debug": 1, "release": 0, "dist": 0}.get(nodes.ottla_binary().resolve().parent.name)
+    expected = {"debug": 1, "release": 0, "dist": 0}.get(cargo_profile())
     if expected is None:
         report.skip("the notice of an unoptimised build", "the binary's directory does not name its cargo profile")
         return
@@ -130,3 +130,11 @@ def unoptimised_notice(report: summary.Report) -> None:
         )
         is_good = (done.returncode, done.stdout.count(prefix + UNOPTIMISED)) == (0, expected)
         report.check(f"{command} prints the notice once, and only if the build is unoptimised", is_good, done)
+
+
+def cargo_profile() -> str:
+    """Derives the binary's profile from its directory. scripts/test chooses the profile by the test size."""
+    directory = nodes.ottla_binary().resolve().parent
+    if directory.parent.name == "under-test":
+        return "release" if os.environ.get("OTTLA_TEST_SIZE") == "full" else "debug"
+    return directory.name

@@ -19,7 +19,7 @@ from pathlib import Path
 from tooling import probe
 from tooling.probe import *
 
-from . import cache, capabilities, founding, nodes, released, summary
+from . import cache, capabilities, command_line, founding, nodes, released, summary
 from .waiting import eventually
 
 LINE = re.compile(r"^\[\d{4}-\d\d-\d\d \d\d:\d\d:\d\d,\d{3}\] (TRACE|DEBUG|INFO|WARN|ERROR|FATAL) .* \(\S+\)$")
@@ -216,7 +216,6 @@ def main():
     refusal(report, "an authorizer that cannot be obeyed",
             ["--override", "authorizer.class.name=com.example.Authorizer", *any_port()],
             ["authorizer.class.name", "cannot load its Java class"])
-    refusal(report, "a command that there is not", ["serve"], ["neither a command nor a file serve"])
     refusal(report, "an override without a key", ["--override", "=x", *any_port()], ["=x"])
     refusal(report, "a default directory that cannot be used", any_port(), ["--override log.dirs="],
             prepare=lambda scratch: (scratch / "ottla-logs").touch() or [])
@@ -224,6 +223,7 @@ def main():
     with Process("--override", "no.such.key.at.all=1", *any_port()) as process:
         process.address()
         report.check("an unknown key is a warning", eventually(lambda: re.search(r" WARN .*no\.such\.key\.at\.all", process.log())), process.log()[-500:])
+    command_line.check(report)
     ci_job(report)
     old_level(report)
     too_few_brokers(report)
@@ -320,7 +320,7 @@ def one_output(report):
     once = [text.count("Invalid value zero") == 1 for text in said]
     report.check("a terminal and a file have the reason of a refused start once", codes == [1, 1] and all(once), said)
     report.check("a terminal has it as a sentence, a file as a line of the log",
-                 said[0].startswith("ottla: ") and " ERROR Exiting Kafka due to fatal exception during startup: " in said[1], said)
+                 said[0].splitlines()[-1].startswith("ottla: ") and " ERROR Exiting Kafka due to fatal exception during startup: " in said[1], said)
 
 
 def unread_log(report):
@@ -386,12 +386,12 @@ def mistaken_clusters(report):
         process.address()
         with Process("cluster", "--dir", process.scratch / "ottla-cluster") as second:
             text = said(second)
-            report.check("cluster: a second one is refused", "runs in" in text, text)
+            report.check("cluster: a second one is refused", "already running in" in text, text)
         report.check("cluster: the first one has nothing to say to that", "there is no node" not in process.log(), process.log())
         process.end()
         with Process("cluster", "--nodes", "1", "--dir", process.scratch / "ottla-cluster") as less:
             text = said(less)
-            report.check("cluster: a part of one is refused at once", "of a cluster of 3 nodes" in text, text)
+            report.check("cluster: a part of one is refused at once", "a cluster of 3 nodes" in text, text)
     with tempfile.TemporaryDirectory(prefix="ottla-process-") as scratch:
         ready, home = Path(scratch) / "ready", Path(scratch) / "nodes"
         ready.write_text("localhost:1\n")
@@ -406,7 +406,7 @@ def mistaken_clusters(report):
                 told = process.log()
             said = (home / "node-1" / "log").read_text().rsplit("Configured settings: ", 1)[1]
             report.check(f"cluster: a node that is there already gets {wanted}", f" {wanted}," in said, said[:600])
-        report.check("cluster: it says that it goes on with what is there", "goes on with the data" in told, told)
+        report.check("cluster: it says that it goes on with what is there", "reusing the data" in told, told)
         done = subprocess.run([nodes.ottla_binary(), "cluster", "--dir", home / "node-1" / "log"], capture_output=True, text=True, timeout=30, check=False)
         report.check("cluster: a directory that cannot be used", done.returncode == 1 and "another --dir" in done.stderr, done)
     with nodes.Cluster("ottla") as stopped:
@@ -441,7 +441,7 @@ def cluster(report):
             ask("kill", node)
         answers = [ask("restart", node) for node in (1, 2, 3)]
         report.check("cluster: the first node after a whole outage says what it waits for",
-                     answers[0] == (0, "node 1 is started; it serves when 2 of the 3 nodes run\n"), answers)
+                     answers[0] == (0, "node 1 has started, and will be ready when 2 of the 3 nodes are running\n"), answers)
         report.check("cluster: the others serve again", all(code == 0 and "again" in said for code, said in answers[1:]), answers)
         acknowledged([first, second, third])
         code, said = ask("kill", 4)

@@ -104,7 +104,7 @@ def links(home: Home) -> None:
     theirs = home.path / "theirs" / "kafka-storage.sh"
     theirs.parent.mkdir()
     theirs.write_text("Kafka's")
-    home.expect("a script is not replaced", home.run(home.ottla, "tools", "--link", "theirs"), 1, "is there already")
+    home.expect("a script is not replaced", home.run(home.ottla, "tools", "--link", "theirs"), 1, "already exists")
     home.report.check("nor is a link made beside it", list(theirs.parent.iterdir()) == [theirs] and not theirs.is_symlink())
 
 
@@ -133,7 +133,7 @@ def refusals(home: Home) -> None:
 
 
 def stopping(home: Home) -> None:
-    home.expect("no such signal", home.run("kafka-server-stop", SIGNAL="PLEASE"), 1, 'SIGNAL is "PLEASE"; allowed are TERM')
+    home.expect("no such signal", home.run("kafka-server-stop", SIGNAL="PLEASE"), 1, 'SIGNAL is "PLEASE"; expected TERM')
     own = home.start("own", home.ottla, home.formatted("own", 1))
     (home.path / "kafka-server-start.sh").write_text("read line\n")
     shell = subprocess.Popen(["sh", "kafka-server-start.sh", "own.properties"], cwd=home.path, stdin=subprocess.PIPE)

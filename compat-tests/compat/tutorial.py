@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from . import cache, capabilities, nodes, summary
+from .command_line import UNOPTIMISED
 from .recipes import bring_up_loopback
 from .scripts import PATIENCE
 from .waiting import eventually
@@ -42,6 +43,10 @@ $ ottla kafka-cluster list-endpoints --bootstrap-server host.docker.internal:190
 $ ottla kafka-cluster list-endpoints --bootstrap-server localhost:9092
 …
 1 localhost 9092 …
+$ env -u KAFKA_BOOTSTRAP_SERVERS ottla doctor --timeout 60 2>&1 | cat
+Checking localhost:9092 (default). …
+Cluster …: 1 broker, …
+…
 ```
 """,
 }
@@ -59,6 +64,8 @@ class Step:
             for line in squeezed(self.shown)
         )
         printed = (line for line in squeezed(output.splitlines()) if not re.match(r"\[[\d :,-]+\] WARN ", line))
+        # The pages show the output of a release build.
+        printed = (line for line in printed if UNOPTIMISED not in line)
         compare = re.match if self.is_server else re.fullmatch
         return bool(compare(pattern, "".join(f"{line}\n" for line in printed)))
 
