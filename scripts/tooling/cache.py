@@ -118,7 +118,7 @@ def virtual_environment(name: str, requirements: Path) -> Path:
         else:
             # Debian and Ubuntu ship ensurepip in a separate package, which only root can install.
             command(["python3", "-m", "venv", "--clear", "--without-pip", target])
-            command(["pip3", "--python", target / "bin" / "python", "install", "-q", "pip"], tries=3)
+            command(["pip3", "--python", target / "bin" / "python", "install", "--ignore-installed", "pip"], tries=3)
         options = ["-q", "--disable-pip-version-check", "--only-binary", ":all:"]
         command([target / "bin" / "pip", "install", *options, "-r", requirements], tries=3)
 
