@@ -23,7 +23,7 @@ def main(program: Path | None, only_clients: list[str] | None) -> int:
 
 def build() -> Path:
     """Builds the portable variant. $OTTLA_BIN cannot be used, because it is the Linux variant."""
-    return workspace.program("ottla", "--bins", "--examples", "--features", "ottla/portable")
+    return workspace.program("ottla", "--bins", "--features", "ottla/portable")
 
 
 def topics_that_differ_in_case(report: summary.Report) -> None:
