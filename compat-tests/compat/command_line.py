@@ -63,7 +63,7 @@ def mistyped_commands(report: summary.Report) -> None:
         ("ottla kafka-topcis.sh --help", 1, "`ottla kafka-topics`"),
         ("ottla help kafka-topcis", 1, "`ottla kafka-topics`"),
         ("ottla topics --list", 1, "`ottla kafka-topics`"),
-        ("ottla cluster stauts", 2, "'status'"),
+        ("ottla cluster stauts", 2, "exists: 'status'"),
         ("ottla --ephemerl", 2, "'--ephemeral'"),
         ("ottla --port 0 cluster", 1, "must come before its options"),
         ("ottla start", 1, "to start a broker, run `ottla`"),

@@ -162,8 +162,14 @@ fn try_parse(line: Vec<OsString>, words: &[String]) -> Result<Arguments, clap::E
     Err(clap::Error::raw(ErrorKind::NoEquals, format!("the seed needs an equals sign: write --chaos={seed}\n")))
 }
 
-/// Rewords the error for a second file argument, which clap reports as a subcommand.
-fn clarify_error(error: clap::Error, command: &mut clap::Command) -> clap::Error {
+/// Keeps only the nearest of clap's suggested commands, which is its last. Also rewords the error for a second file
+/// argument, which clap reports as a subcommand.
+fn clarify_error(mut error: clap::Error, command: &mut clap::Command) -> clap::Error {
+    if let Some(ContextValue::Strings(names)) = error.get(ContextKind::SuggestedSubcommand)
+        && let Some(nearest) = names.last().cloned()
+    {
+        error.insert(ContextKind::SuggestedSubcommand, ContextValue::String(nearest));
+    }
     match error.get(ContextKind::InvalidSubcommand) {
         Some(ContextValue::String(word)) if error.kind() == ErrorKind::ArgumentConflict => {
             let is_command = std::iter::once(&*command)

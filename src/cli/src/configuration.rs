@@ -14,6 +14,7 @@ pub struct Configuration {
     ///
     /// Without it, a single node listens on localhost:9092, and stores its data in ottla-logs in the temporary
     /// directory.
+    #[arg(value_name = "server.properties")]
     pub properties: Option<PathBuf>,
 
     /// Set a configuration property.

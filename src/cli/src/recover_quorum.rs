@@ -34,6 +34,7 @@ A recovery loses any later changes that the other controllers committed to topic
 #[derive(Debug, Args)]
 pub struct RecoverArguments {
     /// The server.properties of the stopped node.
+    #[arg(value_name = "server.properties")]
     properties: Option<PathBuf>,
 
     /// Set a configuration property.
