@@ -5,12 +5,16 @@
 //! binary serve and fills it by [`fill`]. [`check`] knows what has to be there. All releases but the first also have
 //! the directories of [`secured`]. Since format version 3 there are those of [`schemas`] and [`tiered`], and a cluster that has taken
 //! over Kafka's metadata logs. Version 4 adds those of [`damaged`] and [`controls`], and a cluster after `ottla recover-quorum`.
-//! [`peer`] holds the bytes between nodes, and [`notes`] those of short-lived files.
+//! Version 5 adds an accepted loss, the seed of [`copied`], and the checksums and entries of [`recovery`].
+//! [`peer`] and [`brokers`] hold the bytes between nodes, and [`notes`] those of short-lived files.
 
+mod brokers;
 mod controls;
+mod copied;
 mod damaged;
 mod notes;
 mod peer;
+mod recovery;
 mod schemas;
 mod secured;
 mod tiered;
@@ -47,6 +51,7 @@ const FIRST_RELEASE: &str = "a032c6e.tar.gz";
 /// `tiered`.
 pub const LAST_WITH_TIERED_TOPICS: &str = "18550c9.tar.gz";
 const LAST_OF_FORMAT_3: &str = "aee1a35.tar.gz";
+const LAST_OF_FORMAT_4: &str = "734412a6.tar.gz";
 const NODES: [usize; 3] = [1, 2, 3];
 
 fn value(codec: CompressionType, index: usize) -> String {
@@ -154,8 +159,12 @@ fn all(client: &mut Client, topic: &str) -> Vec<(i64, String)> {
     let mut found: Vec<(i64, String)> = Vec::new();
     let mut offset = list_offsets(client, topic, &[(0, -2)])[0].offset;
     while offset < end_offset(client, topic) {
-        found.extend(read(client, topic, offset).into_iter().filter(|(at, _)| *at >= offset));
-        offset = found.last().unwrap().0 + 1;
+        let fetched = fetch(client, topic, offset);
+        assert_eq!(fetched.error_code, 0, "{topic} at offset {offset}");
+        let records = fetched.records.unwrap();
+        found.extend(values(&records).into_iter().filter(|(at, _)| *at >= offset));
+        // A batch that fills a gap in the offsets has no records.
+        offset = batches(&records).last().unwrap().unwrap().0.next_offset();
     }
     found
 }
@@ -340,6 +349,11 @@ fn start_cluster(dirs: [PathBuf; 3]) -> Vec<Broker> {
     starting.into_iter().map(|thread| thread.join().unwrap()).collect()
 }
 
+fn stop_cluster(brokers: Vec<Broker>) {
+    let stopping: Vec<_> = brokers.into_iter().map(|broker| std::thread::spawn(move || broker.stop())).collect();
+    stopping.into_iter().for_each(|thread| thread.join().unwrap());
+}
+
 fn archives() -> Vec<PathBuf> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("released");
     let files = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
@@ -354,8 +368,12 @@ fn has_format_4(archive: &Path) -> bool {
     has_format_3(archive) && !archive.ends_with(LAST_OF_FORMAT_3)
 }
 
-fn unpack_format_4() -> Vec<tempfile::TempDir> {
-    let dirs: Vec<_> = archives().iter().filter(|archive| has_format_4(archive)).map(|it| unpack(it)).collect();
+fn has_format_5(archive: &Path) -> bool {
+    has_format_4(archive) && !archive.ends_with(LAST_OF_FORMAT_4)
+}
+
+fn unpack_all(is_wanted: fn(&Path) -> bool) -> Vec<tempfile::TempDir> {
+    let dirs: Vec<_> = archives().iter().filter(|archive| is_wanted(archive)).map(|it| unpack(it)).collect();
     assert!(!dirs.is_empty());
     dirs
 }
@@ -437,7 +455,7 @@ fn a_cluster_that_a_release_has_taken_over_opens() {
 
 #[test]
 fn a_cluster_whose_quorum_a_release_has_recovered_opens() {
-    unpack_format_4().iter().for_each(|dir| check_clusters(dir.path(), "recovered"));
+    unpack_all(has_format_4).iter().for_each(|dir| check_clusters(dir.path(), "recovered"));
 }
 
 /// Starts the stopped and the killed cluster of this name, each twice.
@@ -447,8 +465,7 @@ fn check_clusters(dir: &Path, name: &str) {
             println!("Starting {name}-{end}, round {round}");
             let brokers = start_cluster(NODES.map(|id| dir.join(format!("{name}-{end}/{id}"))));
             check_cluster(&brokers);
-            let stopping: Vec<_> = brokers.into_iter().map(|b| std::thread::spawn(move || b.stop())).collect();
-            stopping.into_iter().for_each(|thread| thread.join().unwrap());
+            stop_cluster(brokers);
         }
     }
 }
@@ -470,8 +487,7 @@ fn a_quorum_with_metadata_logs_alone_is_taken_over() {
     remove_raft_files(&homes);
     let brokers = start_cluster(homes);
     check_cluster(&brokers);
-    let stopping: Vec<_> = brokers.into_iter().map(|b| std::thread::spawn(move || b.stop())).collect();
-    stopping.into_iter().for_each(|thread| thread.join().unwrap());
+    stop_cluster(brokers);
 }
 
 /// A node of the release's binary.
@@ -508,6 +524,9 @@ impl Released {
             command.args(["--admin-listener", &port, "--admin-file"]).arg(file);
         }
         command.args(options.admin_peers.iter().map(|(id, address)| format!("--admin-peer={id}@{address}")));
+        if let Some(seed) = options.seed {
+            command.arg("--seed").arg(seed);
+        }
         command.args(options.test_controls.then_some("--test-controls"));
         let process = command.stdout(Stdio::null()).spawn().unwrap();
         let mut address = None;
@@ -519,12 +538,19 @@ impl Released {
         Released { process, address: address.unwrap() }
     }
 
+    /// Runs a command of `binary` against this node, and asserts that it succeeds.
+    fn run(&self, binary: &str, arguments: &[&str]) {
+        let server = format!("--bootstrap-server={}", self.address);
+        let output = Command::new(binary).args(arguments).arg(server).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+
     fn end(mut self, signal: &str) {
         assert!(Command::new("kill").args([signal, &self.process.id().to_string()]).status().unwrap().success());
         self.process.wait().unwrap();
     }
 
-    fn end_cluster(nodes: [Released; 3], signal: &'static str) {
+    fn end_cluster<const N: usize>(nodes: [Released; N], signal: &'static str) {
         let ending = nodes.map(|node| std::thread::spawn(move || node.end(signal)));
         ending.into_iter().for_each(|thread| thread.join().unwrap());
     }
@@ -561,6 +587,9 @@ fn keep_a_release() {
         }
         if has_format_4(Path::new(&archive)) {
             keep_format_4(&binary, dir.path(), end, signal);
+        }
+        if has_format_5(Path::new(&archive)) {
+            keep_format_5(&binary, dir.path(), end, signal);
         }
     }
     if archive.ends_with(LAST_WITH_TIERED_TOPICS) {
@@ -628,6 +657,23 @@ fn keep_format_4(binary: &str, dir: &Path, end: &str, signal: &'static str) {
     if end == "killed" {
         Released::end_cluster(Released::start_cluster(binary, &homes), signal);
     }
+}
+
+fn keep_format_5(binary: &str, dir: &Path, end: &str, signal: &'static str) {
+    let home = &dir.join(format!("schemas-{end}"));
+    let node = Released::of(binary, home, options_with_registry(home));
+    schemas::fill_metadata_settings(home);
+    node.end(signal);
+
+    let home = &dir.join(format!("accepted-{end}"));
+    let node = damaged::fill(home, || Released::start(binary, home, &[]));
+    node.run(binary, &["accept-loss", "--topic=lost", "--partition=0", "--yes"]);
+    node.end(signal);
+
+    copied::fill(binary, &dir.join(format!("seeded-{end}"))).end(signal);
+
+    let homes = NODES.map(|id| dir.join(format!("degraded-{end}/{id}")));
+    Released::end_cluster(recovery::fill_degraded(binary, &homes), signal);
 }
 
 /// Removes the metadata of all nodes but the first, and recovers the quorum from that one.

@@ -123,7 +123,7 @@ fn check_snapshot(home: &Path, client: &mut Client) {
 
 #[test]
 fn snapshots_and_reset_state_written_by_an_earlier_release_still_work() {
-    for dir in super::unpack_format_4() {
+    for dir in super::unpack_all(super::has_format_4) {
         for name in ["controls-stopped", "controls-killed"] {
             let home = &dir.path().join(name);
             let check = |broker: &Broker, round| {

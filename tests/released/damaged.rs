@@ -9,7 +9,7 @@ use crate::fixture::*;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-const MANIFEST: &str = ".ottla-manifest.deleted";
+pub const MANIFEST: &str = ".ottla-manifest.deleted";
 const CORRUPT_MESSAGE: i16 = 2;
 const RECORDS: i64 = 5;
 /// The offset of the record that is lost or corrupt.
@@ -93,7 +93,7 @@ fn assert_only_the_victim_is_lost(client: &mut Client, topic: &str) {
 
 /// Runs `check` for each directory of [`fill`] that no other build has opened yet.
 fn for_each_home(check: impl Fn(&Path)) {
-    for dir in super::unpack_format_4() {
+    for dir in super::unpack_all(super::has_format_4) {
         ["damaged-stopped", "damaged-killed"].iter().for_each(|name| check(&dir.path().join(name)));
     }
 }
@@ -135,6 +135,21 @@ fn without_the_manifest_of_a_release_a_missing_segment_is_only_a_gap() {
             assert_eq!(read(&mut broker.connect(), topic, VICTIM)[..1], records([VICTIM + 1]), "{topic}");
         }
     });
+}
+
+#[test]
+fn consumers_skip_a_loss_that_a_release_has_accepted() {
+    for dir in super::unpack_all(super::has_format_5) {
+        for name in ["accepted-stopped", "accepted-killed"] {
+            let home = &dir.path().join(name);
+            let check = |broker: &Broker, round| {
+                let (client, end) = (&mut broker.connect(), RECORDS + i64::from(round));
+                assert_eq!(all(client, "lost"), records((0..end).filter(|offset| *offset != VICTIM)));
+                append(client, "lost", end);
+            };
+            super::start_three_times(home, || super::options(home, &[]), check);
+        }
+    }
 }
 
 /// A start on a full disk depends on finding the release's reserve by its name.

@@ -93,6 +93,21 @@ fn a_topic_that_a_release_has_begun_to_seed_gets_its_records() {
     assert_eq!(read(&mut broker.connect(), "t", 0), [(0, "v".to_owned())]);
 }
 
+#[test]
+fn a_resumed_seed_with_offsets_uses_the_start_time_that_a_release_has_stored() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::on(dir.path(), &[]);
+    // The checksum covers the offsets too, and is followed by the default timestamp of the records.
+    create(&mut broker.connect(), "t", 1, &[super::KEPT, ("ottla.seeding", "1:5:7000:2454469536:1700000000123")]);
+    broker.stop();
+    let seed = dir.path().join("seed.yaml");
+    let topic = "{name: t, partitions: 1, keep_offsets: true, records: [{partition: 0, offset: 100, value: v}]}";
+    std::fs::write(&seed, format!("topics: [{topic}]")).unwrap();
+    let broker = Broker::of(Options { seed: Some(seed), ..Broker::options(dir.path(), &[]) });
+    assert_eq!(read(&mut broker.connect(), "t", 100), [(100, "v".to_owned())]);
+    assert_eq!(list_offsets(&mut broker.connect(), "t", &[(0, 0)])[0].timestamp, 1_700_000_000_123);
+}
+
 /// Returns why the pod does not start.
 fn rejection(place: &Place) -> String {
     place.start_on(Arc::new(DiskStorage::new(SyncMode::Ephemeral)), &[]).unwrap_err()

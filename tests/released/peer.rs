@@ -33,7 +33,7 @@ use raft::eraftpb::{Entry, EntryType};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-const TOPIC_ID: Uuid = Uuid::from_u128(0x0102_0304_0506_0708_090a_0b0c_0d0e_0f10);
+pub const TOPIC_ID: Uuid = Uuid::from_u128(0x0102_0304_0506_0708_090a_0b0c_0d0e_0f10);
 const DIRECTORY: Uuid = Uuid::from_u128(0x2122_2324_2526_2728_292a_2b2c_2d2e_2f30);
 
 fn text(text: &str) -> String {
@@ -74,10 +74,10 @@ fn acls() -> Vec<Acl> {
     Operation::VALUES[..16].iter().enumerate().map(acl).collect()
 }
 
-/// One report has every field, and the other has only those that are always written.
-fn log_reports() -> LogReports {
-    let end =
-        Some(LogEnd { in_sync_epoch: None, offset: 9, epochs: vec![(1, 0), (2, 5)], committed: 7, uncommitted: 8 });
+/// One report has every field, and the other has only those that are always written. `in_sync_epoch` is new in format
+/// version 5, and is omitted if it is `None`.
+fn log_reports(in_sync_epoch: Option<i32>) -> LogReports {
+    let end = Some(LogEnd { in_sync_epoch, offset: 9, epochs: vec![(1, 0), (2, 5)], committed: 7, uncommitted: 8 });
     let all =
         LogReport { leader_epoch: 2, lost: 3, is_repairing: true, is_in_sync: true, refuses_truncation: true, end };
     LogReports::from([((TOPIC_ID, 0), all), ((TOPIC_ID, 1), LogReport::default())])
@@ -111,7 +111,8 @@ fn requests_of_nodes() -> Vec<(&'static str, Request)> {
         log_reports: None,
     };
     let with_reports =
-        BrokerHeartbeat { short_log_dirs: vec![DIRECTORY], log_reports: Some(log_reports()), ..heartbeat.clone() };
+        BrokerHeartbeat { short_log_dirs: vec![DIRECTORY], log_reports: Some(log_reports(None)), ..heartbeat.clone() };
+    let with_epoch = BrokerHeartbeat { log_reports: Some(log_reports(Some(4))), ..heartbeat.clone() };
     let partitions = vec![AlterPartitionData {
         topic_id: TOPIC_ID,
         partition: 3,
@@ -130,6 +131,7 @@ fn requests_of_nodes() -> Vec<(&'static str, Request)> {
         ("RegisterBroker", Request::RegisterBroker(broker)),
         ("BrokerHeartbeat", Request::BrokerHeartbeat(heartbeat)),
         ("BrokerHeartbeat/reports", Request::BrokerHeartbeat(with_reports)),
+        ("BrokerHeartbeat/in_sync_epoch", Request::BrokerHeartbeat(with_epoch)),
         ("FenceRefusingBroker", Request::FenceRefusingBroker { broker_id: 1, broker_epoch: 2 }),
         ("RegisterController", Request::RegisterController(controller)),
         ("AllocateProducerIds", Request::AllocateProducerIds { broker_id: 1, broker_epoch: 2 }),
@@ -361,7 +363,7 @@ fn raft_messages() -> Vec<(String, PeerMessage)> {
     requests.into_iter().chain(responses).enumerate().map(message).chain(special).collect()
 }
 
-fn own_fields() -> [(&'static str, OwnFields); 3] {
+fn own_fields() -> [(&'static str, OwnFields); 4] {
     let all = OwnFields {
         authorizer: Some(text("settings")),
         has_same_authorizer: true,
@@ -373,8 +375,14 @@ fn own_fields() -> [(&'static str, OwnFields); 3] {
         ..OwnFields::default()
     };
     let reports =
-        OwnFields { short_log_dirs: vec![DIRECTORY], log_reports: Some(log_reports()), ..OwnFields::default() };
-    [("tag/all", all), ("tag/default", OwnFields::default()), ("tag/reports", reports)]
+        OwnFields { short_log_dirs: vec![DIRECTORY], log_reports: Some(log_reports(None)), ..OwnFields::default() };
+    let with_epoch = OwnFields { log_reports: Some(log_reports(Some(4))), ..OwnFields::default() };
+    [
+        ("tag/all", all),
+        ("tag/default", OwnFields::default()),
+        ("tag/reports", reports),
+        ("tag/in_sync_epoch", with_epoch),
+    ]
 }
 
 fn response_fields() -> OwnFields {
@@ -424,7 +432,7 @@ fn delegated_request() -> Bytes {
     delegated::encode(&sender, &body).unwrap()
 }
 
-fn bytes_of(write: impl FnOnce(&mut BytesMut)) -> Bytes {
+pub fn bytes_of(write: impl FnOnce(&mut BytesMut)) -> Bytes {
     let mut out = BytesMut::new();
     write(&mut out);
     out.freeze()
@@ -434,7 +442,7 @@ fn file() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("released/peer.txt")
 }
 
-fn recorded() -> BTreeMap<String, Bytes> {
+pub fn recorded() -> BTreeMap<String, Bytes> {
     let line = |line: &str| {
         let (name, hex) = line.split_once(' ').unwrap();
         let bytes = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap());
@@ -459,6 +467,7 @@ fn written() -> BTreeMap<String, Bytes> {
     all.extend(schema_calls().map(|(name, (sender, call))| (name, call.encode(sender).into())));
     all.insert(text("delegated/DeleteGroups"), delegated_request());
     all.insert(text("schemas/reply"), bytes_of(|to| schema_reply().encode(to)));
+    all.extend(super::brokers::written().into_iter().map(|(name, bytes)| (text(name), bytes)));
     all
 }
 

@@ -1,5 +1,5 @@
 //! The directory of a node with a schema registry: each type of schema, references, settings, and both kinds of deletion.
-//! Since format version 4 it also has contexts.
+//! Since format version 4 it also has contexts, and since version 5 settings for metadata.
 //!
 //! `answers.json` beside the data has what the release answered. Records name their schema by id or GUID, so these and the
 //! schemas' texts must never change.
@@ -89,8 +89,27 @@ pub fn fill_contexts(home: &Path) {
     }
     ok(home, "PUT", "/config/:.team:", Some(&json!({ "compatibility": "FORWARD" })));
 
+    save_responses(
+        home,
+        &["/contexts", "/config/:.team:", "/contexts/.team/schemas/ids/1", "/contexts/.team/subjects"],
+    );
+}
+
+/// Adds a subject whose schema gets its metadata from the settings. Precondition: [`fill_contexts`] has run.
+pub fn fill_metadata_settings(home: &Path) {
+    let settings = json!({
+        "defaultMetadata": { "properties": { "owner": "ann" } },
+        "overrideMetadata": { "properties": { "tier": "gold" } },
+        "validateFields": true,
+    });
+    ok(home, "PUT", "/config/:.team:owned", Some(&settings));
+    assert_eq!(register(home, ":.team:owned", &avro("Owned", json!([]))), 2);
+    save_responses(home, &["/config/:.team:owned", "/subjects/:.team:owned/versions/1", "/contexts/.team/subjects"]);
+}
+
+fn save_responses(home: &Path, paths: &[&str]) {
     let mut answers = answers(home);
-    for path in ["/contexts", "/config/:.team:", "/contexts/.team/schemas/ids/1", "/contexts/.team/subjects"] {
+    for &path in paths {
         answers.insert(path.to_owned(), ok(home, "GET", path, None));
     }
     std::fs::write(home.join(ANSWERS_FILE), Value::from(answers).to_string()).unwrap();
