@@ -66,6 +66,8 @@ def mistyped_commands(report: summary.Report) -> None:
         ("ottla cluster stauts", 2, "exists: 'status'"),
         ("ottla --ephemerl", 2, "'--ephemeral'"),
         ("ottla --port 0 cluster", 1, "must come before its options"),
+        ("ottla --port 0 help", 1, "`ottla --help`?"),
+        ("ottla help version", 2, "`ottla --version`?"),
         ("ottla start", 1, "to start a broker, run `ottla`"),
         ("ottla serve --port 0", 1, "to start a broker, run `ottla`"),
         ("ottla banana", 1, "`ottla --help`"),

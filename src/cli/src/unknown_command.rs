@@ -10,6 +10,8 @@ use std::fmt;
 const TOOL_PREFIX: &str = "kafka-";
 /// Commands that start other servers. Ottla needs none.
 const START_WORDS: [&str; 5] = ["start", "serve", "server", "broker", "up"];
+/// Commands that clap does not list. Each has an option of the same name.
+const OPTION_WORDS: [&str; 2] = ["help", "version"];
 const ABBREVIATION_LETTERS_MIN: usize = 3;
 
 #[derive(Debug)]
@@ -44,7 +46,7 @@ impl UnknownCommand {
         let root = Arguments::command();
         let mut names: Vec<&str> = scripts::names().collect();
         names.extend(root.get_subcommands().filter(|it| !it.is_hide_set()).map(clap::Command::get_name));
-        names.extend(["help", "version"]);
+        names.extend(OPTION_WORDS);
         let similar = names.into_iter().filter_map(|name| {
             let name_stem = without_prefix(name);
             let full_distance = strsim::osa_distance(&word, name);
@@ -59,6 +61,9 @@ impl UnknownCommand {
 impl fmt::Display for UnknownCommand {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let word = &self.word;
+        if OPTION_WORDS.contains(&word.as_str()) {
+            return write!(out, "unexpected argument '{word}'; did you mean `ottla --{word}`?");
+        }
         if self.is_misplaced() {
             return write!(out, "the command must come before its options: `ottla {word} [OPTIONS]`");
         }
