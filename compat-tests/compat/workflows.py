@@ -233,9 +233,9 @@ def the_action_says_why_it_installs_nothing(home: Path, server: str) -> None:
     for variables, ref, version, reason in (
         ({"RUNNER_OS": "macOS", "RUNNER_ARCH": "ARM64"}, "v1.2.3", "", r"has the SHA-256 \w+, but SHA256SUMS has \w+"),
         ({"RUNNER_OS": "macOS", "RUNNER_ARCH": "X64"}, "v1.2.3", "", "SHA256SUMS has none for it"),
-        ({"RUNNER_ARCH": "X86"}, "v1.2.3", "", "the runner is Linux on X86; allowed are Linux and macOS"),
+        ({"RUNNER_ARCH": "X86"}, "v1.2.3", "", "the runner is Linux on X86; expected Linux or macOS"),
         ({}, "v9.9.9", "", f"cannot download {server}/{runner.REPOSITORY}/releases/download/v9.9.9/"),
-        ({}, "v1.2.3", "$(id)", r"version is '\$\(id\)'; allowed is a release"),
+        ({}, "v1.2.3", "$(id)", r"version is '\$\(id\)'; expected a release"),
     ):
         with Job(home, server, **variables) as job:
             expect_refusal(job, reason, ref, version=version)
@@ -322,7 +322,7 @@ def the_action_declares_topics(home: Path, server: str) -> None:
 @case
 def the_action_says_why_no_broker_starts(home: Path, server: str) -> None:
     with Job(home, server) as job:
-        expect_refusal(job, "start is 'yes'; allowed are true and false", "v1.2.3", start="yes")
+        expect_refusal(job, "start is 'yes'; expected true or false", "v1.2.3", start="yes")
         expect_refusal(job, "'several'.*--nodes", "v1.2.3", start="true", nodes="several")
         reason = "Invalid value many for configuration num.partitions"
         expect_refusal(job, reason, "v1.2.3", start="true", overrides="num.partitions=many")

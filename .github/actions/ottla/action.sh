@@ -35,7 +35,7 @@ target() {
     macOS-X64) echo x86_64-apple-darwin ;;
     macOS-ARM64) echo aarch64-apple-darwin ;;
     Windows-X64) echo x86_64-pc-windows-gnu ;;
-    *) fail "the runner is $RUNNER_OS on $RUNNER_ARCH; allowed are Linux and macOS on X64 and ARM64, and Windows on X64" ;;
+    *) fail "the runner is $RUNNER_OS on $RUNNER_ARCH; expected Linux or macOS on X64 or ARM64, or Windows on X64" ;;
   esac
 }
 
@@ -52,7 +52,7 @@ choose() {
   if [[ $wanted =~ ^v[0-9]+\.[0-9]+\.[0-9]+$ ]]; then
     release=$wanted
   elif [ -n "$INPUT_VERSION" ]; then
-    fail "version is '$INPUT_VERSION'; allowed is a release such as v1.2.3, or nothing"
+    fail "version is '$INPUT_VERSION'; expected a release such as v1.2.3, or nothing"
   fi
   key=ottla-$target-${release:-$(sources_digest)}
   printf '%s\n' "release=$release" "key=$key" "folder=$RUNNER_TEMP/$key" >>"$GITHUB_OUTPUT"
@@ -111,7 +111,7 @@ start() {
         fail "chaos and chaos-only need 'start: true'; for brokers that later steps start, set OTTLA_CHAOS instead"
       return
       ;;
-    *) fail "start is '$INPUT_START'; allowed are true and false" ;;
+    *) fail "start is '$INPUT_START'; expected true or false" ;;
   esac
   local state setting topic options holder
   state=$(mktemp -d "$RUNNER_TEMP/ottla.XXXXXX")
