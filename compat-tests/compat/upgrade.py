@@ -115,7 +115,7 @@ def main():
     releases = [release for release in wanted if is_known(release)]
     for release in wanted:
         if release not in releases:
-            report.skip(release, "this checkout does not have its commit: it is no full clone")
+            report.cannot_run(release, "This clone does not have the commit. Run `git fetch --unshallow`.")
     for release in releases:
         released = released_binary(release, optimised=full)
         with tools.ToolJvm() as jvm, cluster.under_load("ottla", report, release, random.Random(seed), binary=released) as run:
