@@ -42,7 +42,7 @@ def test_protobuf_and_json_schema_with_references(stage: Stage) -> None:
     of_b["value.refs"] = compact([reference("p.proto", "p")])
     printed(produce(node, "PROTOBUF", "b", '{"the_p":{"n":5}}\n', of_b))
     same(printed(consume(node, "PROTOBUF", "b", 1, {})), ['{"theP":{"n":"5"},"s":""}'])
-    refused(consume(node, "AVRO", "b", 1, {}), "is of the type PROTOBUF")
+    refused(consume(node, "AVRO", "b", 1, {}), "has the type PROTOBUF")
 
     positive: Properties = {"value.schema": compact({"properties": {"n": {"minimum": 1}}})}
     refused(produce(node, "JSON", "j", '{ "n": 1.50 }\n{"n":0}\n{"n":2}\n', positive), "#/n", "minimum")

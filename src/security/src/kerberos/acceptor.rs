@@ -136,7 +136,7 @@ impl Service<'_> {
         let session_key = supported(&ticket.key, "session key")?;
         if !self.permitted.contains(&ticket.key.keytype) {
             let etype = session_key.etype().name();
-            return Err(Rejection::new(format!("the session key is of {etype}, which is not in permitted_enctypes")));
+            return Err(Rejection::new(format!("the session key uses {etype}, which is not in permitted_enctypes")));
         }
 
         let authenticator: Authenticator =
@@ -280,7 +280,7 @@ fn supported(key: &EncryptionKey, what: &str) -> Result<Key, Rejection> {
 
 fn unsupported(what: &str, etype: i32) -> Rejection {
     let etype = EncryptionType::name_of(etype);
-    Rejection::new(format!("the {what} is of {etype}; only the types with AES are supported"))
+    Rejection::new(format!("the {what} uses {etype}; only the types with AES are supported"))
 }
 
 fn short(name: &Principal) -> String {

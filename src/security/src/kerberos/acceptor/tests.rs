@@ -208,10 +208,10 @@ fn errors_name_unsupported_missing_and_forbidden_encryption_types() {
     let mut request = mint().request();
     request.ticket.enc_part.etype = 23;
     let old = Node::new(&mint()).exchange(&[&gss::frame(TokenId::ApReq, &request)]);
-    assert_final(old, "the ticket is of arcfour-hmac (RC4); only the types with AES are supported");
-    assert_final(login(|mint| mint.ticket.key.keytype = 16), "the session key is of des3-cbc-sha1");
+    assert_final(old, "the ticket uses arcfour-hmac (RC4); only the types with AES are supported");
+    assert_final(login(|mint| mint.ticket.key.keytype = 16), "the session key uses des3-cbc-sha1");
     let subkey = |keytype| Some(EncryptionKey { keytype, keyvalue: vec![0; 8] });
-    assert_final(login(|mint| mint.authenticator.subkey = subkey(3)), "the subkey is of des-cbc-md5");
+    assert_final(login(|mint| mint.authenticator.subkey = subkey(3)), "the subkey uses des-cbc-md5");
     assert_final(login(|mint| mint.authenticator.subkey = subkey(17)), "the subkey has the wrong length");
     let absent = login(|mint| mint.service_key = Key::from_random(EncryptionType::Aes128Sha256, [1; 32]));
     assert_final(absent, "the keytab has no key of aes128-cts-hmac-sha256-128");

@@ -35,7 +35,7 @@ pub enum TicketError {
     #[error("the ticket cache {path} {cause} (run kinit)")]
     Cache { path: String, cause: Box<CacheError> },
     #[error(
-        "the ticket cache {name} is of the type {kind}, and only FILE is supported. \
+        "the ticket cache {name} has the type {kind}, and only FILE is supported. \
          Set KRB5CCNAME=FILE:{default_path} and run kinit again, or use a keytab"
     )]
     CacheType { name: String, kind: String, default_path: String },

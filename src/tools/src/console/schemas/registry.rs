@@ -112,7 +112,7 @@ impl Registry {
     pub async fn parse(&self, schema_type: SchemaType, entry: &Value, subject: &str) -> Result<Schema, RegistryError> {
         let found = entry["schemaType"].as_str().unwrap_or("AVRO");
         if found != schema_type.name() {
-            let message = format!("The schema is of the type {found}, and this tool is for {}", schema_type.name());
+            let message = format!("The schema has the type {found}, and this tool is for {}", schema_type.name());
             return Err(serialization_error(message).into());
         }
         let mut texts = Vec::new();
