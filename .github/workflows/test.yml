@@ -17,8 +17,6 @@ concurrency:
 env:
   # The version of Cargo.toml. A later clippy has warnings of its own.
   RUSTUP_TOOLCHAIN: 1.95.0
-  CARGO_INCREMENTAL: 0
-  CARGO_PROFILE_DEV_DEBUG: 0
 
 defaults:
   run:
