@@ -206,4 +206,11 @@ mod tests {
     fn a_group_may_be_named_as_in_python() {
         assert_eq!(Pattern::new("(a)(?P<user>b)").unwrap().group_number("user"), Some(2));
     }
+
+    #[test]
+    fn the_deepest_pattern_needs_at_most_half_of_a_threads_stack() {
+        let text = "(a|b".repeat(50) + "a" + &")*".repeat(50);
+        let check = move || assert!(Pattern::new(&text).unwrap().matches("bba").unwrap());
+        std::thread::Builder::new().stack_size(1 << 20).spawn(check).unwrap().join().unwrap();
+    }
 }

@@ -342,4 +342,16 @@ mod tests {
         assert!(whole(r"\pL{1,64}").unwrap().is_match("größe"));
         assert!(whole_topic(r"\pL{1,1000}").unwrap().is_match("orders"));
     }
+
+    #[test]
+    fn the_deepest_patterns_need_at_most_half_of_a_threads_stack() {
+        let check = || {
+            for (open, close) in [("(", ")"), ("(", ")*"), ("(a|b", ")*")] {
+                let is_accepted = |&depth: &usize| whole(&(open.repeat(depth) + "a" + &close.repeat(depth))).is_ok();
+                let deepest = (1..=300).rev().find(is_accepted).unwrap();
+                assert!((50..300).contains(&deepest), "{open}{close}: {deepest}");
+            }
+        };
+        std::thread::Builder::new().stack_size(1 << 20).spawn(check).unwrap().join().unwrap();
+    }
 }
