@@ -10,6 +10,9 @@ use ottla_base::ids::Uuid;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
+/// Limits nested arrays and maps, also in unknown fields. The decoder's own limit of 1,024 can overflow the stack.
+const DEPTH_MAX: usize = 64;
+
 /// A request from a node to the active controller.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Question {
@@ -38,7 +41,7 @@ impl Question {
 
     /// Reads what [`Self::encode`] has written, here or in another release.
     pub fn decode(bytes: &[u8]) -> Result<Question, String> {
-        rmp_serde::from_slice(bytes).map_err(|e| e.to_string())
+        decode(bytes).map_err(|e| e.to_string())
     }
 }
 
@@ -49,7 +52,7 @@ impl Answer {
 
     /// Reads what [`Self::encode`] has written, here or in another release.
     pub fn decode(bytes: &[u8]) -> Result<Answer, String> {
-        rmp_serde::from_slice(bytes).map_err(|e| e.to_string())
+        decode(bytes).map_err(|e| e.to_string())
     }
 }
 
@@ -88,12 +91,18 @@ impl OwnFields {
 
     /// Reads what [`Self::encode`] has written, here or in another release.
     pub fn decode(bytes: &[u8]) -> Result<OwnFields, String> {
-        rmp_serde::from_slice(bytes).map_err(|e| e.to_string())
+        decode(bytes).map_err(|e| e.to_string())
     }
 }
 
 fn encode(message: &impl Serialize, out: &mut BytesMut) -> Result<(), String> {
     rmp_serde::encode::write_named(&mut out.writer(), message).map_err(|e| e.to_string())
+}
+
+fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, rmp_serde::decode::Error> {
+    let mut decoder = rmp_serde::Deserializer::from_read_ref(bytes);
+    decoder.set_max_depth(DEPTH_MAX);
+    T::deserialize(&mut decoder)
 }
 
 /// The result of a request, and the offset of the last record that it produced (−1 for none).
@@ -150,4 +159,24 @@ pub struct QuorumDescription {
     pub observers: Vec<QuorumReplica>,
     /// Controller listeners of the voters: (node id, [(listener, host, port)]).
     pub nodes: Vec<(i32, Vec<(String, String, u16)>)>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_field_is_skipped_unless_it_is_nested_too_deeply() {
+        // An array with one element, and a map with one key.
+        for level in [&b"\x91"[..], b"\x81\xa1x"] {
+            let nested = |depth: usize| [&b"\x81\xa1x"[..], &level.repeat(depth), b"\xc0"].concat();
+            assert_eq!(OwnFields::decode(&nested(50)), Ok(OwnFields::default()));
+            let errors = [
+                OwnFields::decode(&nested(1000)).unwrap_err(),
+                Question::decode(&[&b"\x81\xa5Greet"[..], &nested(1000)].concat()).unwrap_err(),
+                Answer::decode(&[&b"\x81\xa6Leader"[..], &nested(1000)].concat()).unwrap_err(),
+            ];
+            assert_eq!(errors, ["depth limit exceeded"; 3]);
+        }
+    }
 }

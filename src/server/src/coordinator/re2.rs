@@ -346,7 +346,7 @@ mod tests {
     #[test]
     fn the_deepest_patterns_need_at_most_half_of_a_threads_stack() {
         let check = || {
-            for (open, close) in [("(", ")"), ("(", ")*"), ("(a|b", ")*")] {
+            for (open, close) in [("(", ")"), ("(", ")*"), ("(a|b", ")*"), ("", "*(?i)")] {
                 let is_accepted = |&depth: &usize| whole(&(open.repeat(depth) + "a" + &close.repeat(depth))).is_ok();
                 let deepest = (1..=300).rev().find(is_accepted).unwrap();
                 assert!((50..300).contains(&deepest), "{open}{close}: {deepest}");
