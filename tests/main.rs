@@ -49,6 +49,7 @@ mod seed;
 mod share_partitions;
 mod space;
 mod startup;
+mod strict;
 mod strimzi;
 mod tiered;
 mod topics;

@@ -1,7 +1,7 @@
 //! The foundation of the other crates: plain types and the interfaces to the outside world.
 //!
 //! Modules in reading order: [`ids`], [`clock`], [`rng`], [`wire`], [`scram`], [`storage`], [`sync`], [`java`], [`json`], [`pattern`],
-//! [`config`].
+//! `strict`, [`config`].
 //! Runs on whatever thread calls it; holds no state of its own.
 //!
 //! Invariant: nothing here reads the system's clock or draws randomness except the two functions that
@@ -19,6 +19,8 @@ pub mod pattern;
 pub mod rng;
 pub mod scram;
 pub mod storage;
+#[doc(hidden)]
+pub mod strict;
 pub mod sync;
 pub mod wire;
 #[doc(hidden)]

@@ -3,6 +3,8 @@
 use crate::chaos::{self, ChaosArguments};
 use crate::help;
 use clap::Args;
+use ottla_base::config::layers::parse_switch;
+use ottla_base::strict;
 use ottla_broker::node::as_version::{self, Release};
 use ottla_chaos::Settings;
 
@@ -14,6 +16,13 @@ const AS_VERSION_VARIABLE: &str = "OTTLA_AS_VERSION";
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct ForTests {
+    /// Respond as strictly as Kafka does.
+    ///
+    /// By default, Ottla spares clients some of Kafka's errors, which can hide a bug in an application. Use this option
+    /// to test an application that will run on Kafka. Variable: OTTLA_STRICT=1.
+    #[arg(long, help_heading = help::TESTING)]
+    strict: bool,
+
     /// Enable faults, clock control and resets.
     ///
     /// They are served at /control/ on the admin listener. Never use this in production. Variable:
@@ -53,6 +62,7 @@ pub struct ForTests {
 /// The effective settings, combined from options and environment variables.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Chosen {
+    pub strict: bool,
     pub test_controls: bool,
     pub chaos: Option<Settings>,
     pub ui: bool,
@@ -73,9 +83,10 @@ impl ForTests {
         let (test_controls, ui) = (self.test_controls || is_on(CONTROLS_VARIABLE)?, self.ui || is_on(UI_VARIABLE)?);
         let ui_write = self.ui_write || is_on(UI_WRITE_VARIABLE)?;
         let diagnoses = self.diagnoses || is_on(DIAGNOSES_VARIABLE)?;
+        let strict = self.strict || is_on(strict::VARIABLE)?;
         let chaos = self.chaos.settings(variable).map_err(|error| error.to_string())?;
         let test_controls = test_controls || chaos.is_some();
-        Ok(Chosen { test_controls, chaos, ui: ui || ui_write, ui_write, diagnoses, as_version: as_version? })
+        Ok(Chosen { strict, test_controls, chaos, ui: ui || ui_write, ui_write, diagnoses, as_version: as_version? })
     }
 
     /// Returns the options for a child process with these chaos settings. The child inherits the variables.
@@ -83,7 +94,7 @@ impl ForTests {
         let flags = [(self.test_controls, "--test-controls"), (self.ui, "--ui"), (self.ui_write, "--ui-write")];
         let flags = flags
             .into_iter()
-            .chain([(self.diagnoses, "--diagnoses")])
+            .chain([(self.diagnoses, "--diagnoses"), (self.strict, "--strict")])
             .filter(|(is_set, _)| *is_set)
             .map(|(_, flag)| flag.to_owned());
         let flags = flags.chain(settings.into_iter().flat_map(chaos::arguments));
@@ -103,10 +114,5 @@ fn variable(name: &str) -> Option<String> {
 
 /// Reads a boolean environment variable. The error is a message for the user.
 pub fn is_on(name: &str) -> Result<bool, String> {
-    let Some(value) = variable(name) else { return Ok(false) };
-    match &*value.to_lowercase() {
-        "1" | "true" | "yes" | "on" => Ok(true),
-        "0" | "false" | "no" | "off" => Ok(false),
-        _ => Err(format!("{name} is {value:?}: expected true, false, 1 or 0")),
-    }
+    parse_switch(name, &variable(name).unwrap_or_default()).map_err(|error| error.0)
 }

@@ -47,7 +47,7 @@ const COMMON_OPTIONS: &[Group] = &[
             "seed",
             "schema-registry",
             "ui",
-            "test-controls",
+            "strict",
             "chaos",
             "repeat",
             "fail-on",

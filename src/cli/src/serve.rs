@@ -8,6 +8,7 @@ use crate::for_tests::{self, ForTests};
 use crate::schema_registry::{self, WithRegistry};
 use crate::{chaos, help, logging};
 use clap::Args;
+use ottla_base::strict;
 use ottla_broker::boot::{Options, StartError, ephemeral};
 use ottla_broker::telemetry::lines::LINES;
 use ottla_os::output::{has_reader_gone, is_one_place};
@@ -130,6 +131,10 @@ pub fn run_by(
         Ok(it) => {
             (options.test_controls, options.ui, options.as_version) = (it.test_controls, it.ui, it.as_version);
             (options.ui_write, options.diagnoses, options.chaos) = (it.ui_write, it.diagnoses, it.chaos);
+            if it.strict {
+                options.environment.retain(|(name, _)| name != strict::VARIABLE);
+                options.environment.push((strict::VARIABLE.to_owned(), "1".to_owned()));
+            }
         }
         Err(reason) => {
             eprintln!("ottla: {reason}");

@@ -11,6 +11,7 @@ use super::listeners::{Endpoint, ProtocolMap, SecurityProtocol};
 use super::topic::{TopicDefaults, TopicSettings};
 use super::value::Voter;
 use super::values::{Key, Values};
+use crate::strict::Strictness;
 use std::collections::BTreeMap;
 
 /// Bytes of requests and responses that a node holds at once unless `queued.max.request.bytes` says otherwise.
@@ -176,6 +177,12 @@ pub struct EffectiveBroker {
 }
 
 impl BrokerConfig {
+    #[doc(hidden)]
+    #[inline]
+    pub fn strictness(&self) -> Strictness {
+        self.settings.strictness()
+    }
+
     /// The bound listeners that serve clients and brokers.
     pub fn broker_listeners(&self) -> impl Iterator<Item = &Endpoint> {
         self.listeners.iter().filter(|e| !self.is_controller_listener(&e.listener))

@@ -9,6 +9,7 @@ use super::properties::{self, Property};
 use super::secrets::is_secret;
 use super::table;
 use super::value::ConfigError;
+use crate::strict::Strictness;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
@@ -44,6 +45,16 @@ pub const SAMPLE: &[(&str, &str)] = &[
 
 /// The image sets this variable to its volume. It tells a node without a file that it runs in a container.
 pub const VOLUME_VARIABLE: &str = "OTTLA_VOLUME";
+
+/// Parses the value of one of Ottla's boolean environment variables. An empty value is false.
+#[doc(hidden)]
+pub fn parse_switch(name: &str, value: &str) -> Result<bool, ConfigError> {
+    match &*value.trim().to_lowercase() {
+        "1" | "true" | "yes" | "on" => Ok(true),
+        "" | "0" | "false" | "no" | "off" => Ok(false),
+        _ => Err(ConfigError(format!("{name} is {value:?}: expected true, false, 1 or 0"))),
+    }
+}
 
 /// Where a value was set.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -117,6 +128,7 @@ pub struct Settings {
     pub(super) file_hint: Option<String>,
     /// Whether errors contain only Kafka's message. See [`Settings::without_places`].
     omits_error_details: bool,
+    strictness: Strictness,
 }
 
 /// What [`Settings::load`] reads.
@@ -192,6 +204,18 @@ impl Settings {
     /// Whether errors also state the allowed values and where the value was set.
     pub(super) fn has_error_details(&self) -> bool {
         !self.omits_error_details
+    }
+
+    #[doc(hidden)]
+    pub fn with_strictness(mut self, strictness: Strictness) -> Settings {
+        self.strictness = strictness;
+        self
+    }
+
+    #[doc(hidden)]
+    #[inline]
+    pub fn strictness(&self) -> Strictness {
+        self.strictness
     }
 
     /// Sets or replaces one value.

@@ -10,9 +10,11 @@ use crate::limits::waits::{WAIT_MS_MIN_VARIABLE, Waits};
 use crate::node::config::NodeConfig;
 use crate::remote::RemoteLogManager;
 use ottla_base::config::explain::{Explained, explain};
+use ottla_base::config::layers::parse_switch;
 use ottla_base::config::notices::Notice;
 use ottla_base::config::providers::{self, Machine, Places};
 use ottla_base::config::{BrokerConfig, Settings, Sources};
+use ottla_base::strict::{self, Strictness};
 use ottla_os::host;
 use ottla_security::JavaOptions;
 use ottla_security::kubernetes::{Kubernetes, Patience};
@@ -38,6 +40,14 @@ pub(super) fn notices(config: &BrokerConfig, options: &Options) -> Vec<Notice> {
     let mut notices = config.notices();
     notices.extend(jvm::warnings(options).into_iter().map(Notice::Warning));
     notices
+}
+
+fn strictness(options: &Options) -> Result<Strictness, StartError> {
+    let value = options.variable(strict::VARIABLE).unwrap_or_default();
+    Ok(match parse_switch(strict::VARIABLE, value).map_err(failed)? {
+        true => Strictness::strict(options.as_version.map(|release| release.name)),
+        false => Strictness::default(),
+    })
 }
 
 fn waits(options: &Options) -> Result<Waits, StartError> {
@@ -94,7 +104,8 @@ fn read_settings(options: &Options, ephemeral_dir: Option<&Path>) -> Result<Sett
         port: options.port,
         default_log_dir: default_log_dir.display().to_string(),
     })
-    .map_err(failed)?;
+    .map_err(failed)?
+    .with_strictness(strictness(options)?);
     let machine = Machine(&options.environment);
     let java = JavaOptions::of(|name| machine.variable(name));
     providers::resolve(&mut settings, &Kubernetes::new(&machine, &java, Patience::Start)).map_err(failed)?;

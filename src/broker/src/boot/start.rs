@@ -162,6 +162,9 @@ fn start_with(
     if let Some(release) = options.as_version {
         info!(target: "kafka.server.KafkaRaftServer", "Clients get the APIs and versions of Kafka {}", release.name);
     }
+    if config.strictness().is_strict() {
+        info!(target: "kafka.server.KafkaRaftServer", "Strict mode is on: clients get Kafka's response where Ottla's is more lenient");
+    }
     let declared = declared::load(&mut options, &config)?;
     let security = Arc::new(Security::new(&config, &options.environment).map_err(failed)?);
     let store = remote_store(&config, &options.environment).map_err(failed)?;

@@ -1,0 +1,12 @@
+//! The manual's list of what strict mode changes.
+
+use ottla_base::strict::Leniency;
+use std::collections::BTreeSet;
+
+#[test]
+fn the_manual_lists_exactly_the_leniencies() {
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/strict.md")).unwrap();
+    let section = page.split("\n## ").find(|section| section.starts_with("What strict mode changes")).unwrap();
+    let listed: BTreeSet<_> = section.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next()).collect();
+    assert_eq!(listed, Leniency::ALL.iter().map(|leniency| leniency.name()).collect());
+}

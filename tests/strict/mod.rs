@@ -1,0 +1,3 @@
+//! `--strict`: each lenient response is replaced by Kafka's, and stays without the option.
+
+mod manual;
