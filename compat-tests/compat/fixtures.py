@@ -38,6 +38,7 @@ def main() -> int:
         write_recipes(Path(scratch))
         shutil.copy(PROJECT / "test_controls.py", scratch)
         shutil.copy(PROJECT / "test_chaos.py", scratch)
+        shutil.copy(PROJECT / "test_strict.py", scratch)
         pytest = [str(python), "-m", "pytest", "-p", "ottla.fixtures", "-W", "error", "--junit-xml=cases.xml"]
         done = subprocess.run(pytest, cwd=scratch, env=env, capture_output=True, text=True, timeout=TIMEOUT_SECONDS)
         if report.check("pytest runs the tests", done.returncode in (0, 1), done.stdout + done.stderr):

@@ -3,7 +3,7 @@
 A holder takes settings as arguments (KEY VALUE …), starts a broker in a thread that then ends (but in Node.js), and prints the address.
 With $NODES it starts a cluster. A line (`stop`, `log`, `kill 2`) calls that method: the holder prints the result, or `error: …`, and
 then `idle`. `clear` is the test control that removes all faults, and $AS_VERSION is passed to the start.
-$SCHEMA_REGISTRY switches the schema registry on, and `registry` prints its URL.
+$SCHEMA_REGISTRY switches the schema registry on, and `registry` prints its URL. $STRICT, `true` or `false`, is the strict option.
 On the line `end` it ends without a word to the broker.
 """
 
@@ -23,6 +23,7 @@ from pathlib import Path
 
 from . import capabilities, first_use, nodes
 from .first_use import Program
+from .strict_probe import NOTICE, is_strict
 
 AWKWARD = """a b='c' "d" $HOME;--e"""
 
@@ -258,7 +259,7 @@ def a_binary_without_controls_starts(holder: Holder) -> None:
     """An older binary ignores the variables, and refuses the flags."""
     older = holder.temporary.with_name("older-ottla")
     older.write_text(f"""#!/bin/sh
-case "$*" in *--test-controls* | *--admin-file* | *--as-version* | *--schema-registry*) exit 2 ;; esac
+case "$*" in *--test-controls* | *--admin-file* | *--as-version* | *--strict* | *--schema-registry*) exit 2 ;; esac
 unset OTTLA_TEST_CONTROLS OTTLA_ADMIN_FILE
 exec {shlex.quote(str(nodes.ottla_binary()))} "$@"
 """)
@@ -277,6 +278,40 @@ def an_older_version_holds_also_after_a_restart(holder: Holder) -> None:
             do(program, restart)
             assert newest_produce(bootstrap) == 9
             do(program, "stop")
+
+
+def strict_mode_follows_the_option_and_then_the_variable(holder: Holder) -> None:
+    choices = [({"STRICT": "true", "OTTLA_STRICT": "0"}, True), ({"OTTLA_STRICT": "1"}, True),
+               ({"STRICT": "false", "OTTLA_STRICT": "1"}, False)]
+    for kind, restart in (({}, "restart"), ({"NODES": "1"}, "restart 1")):
+        for env, expected in choices:
+            with first_use.running(holder.command, holder.env | kind | env) as program:
+                assert is_strict(bootstrap := program.line()) == expected, (kind, env)
+                do(program, restart)
+                assert is_strict(bootstrap) == expected, (kind, env)
+                do(program, "stop")
+    assert "OTTLA_STRICT is" in (said := holder.refusal(OTTLA_STRICT="very")) and "expected true, false" in said, said
+
+
+def a_lenient_response_gives_one_notice(holder: Holder) -> None:
+    def notices(client_id: str, lines: str, **env: str) -> int:
+        # A new session has no terminal, which some packages prefer to standard error.
+        with subprocess.Popen(holder.command, env=holder.env | env, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                              stderr=subprocess.PIPE, text=True, start_new_session=True) as process:
+            try:
+                # In a cluster, two nodes log the notice, and the first node does not.
+                for address in process.stdout.readline().strip().split(",")[-2:]:
+                    is_strict(address, client_id)
+                _, said = process.communicate(lines + "stop\nend\n", first_use.PATIENCE_SECONDS)
+            finally:
+                process.kill()
+        assert process.returncode == 0 and all(map(NOTICE.match, said.splitlines())), said
+        return len(said.splitlines())
+
+    assert notices("kafkajs", "restart\n") == 1
+    assert notices("kafkajs", "stop\n", NODES="3") == 1
+    assert notices("kafkajs", "", STRICT="true") == 0
+    assert notices("rdkafka", "") == 0
 
 
 def call_registry(url: str, body: dict[str, str] | None = None) -> dict[str, object]:
@@ -308,4 +343,5 @@ CASES = [settings_count_and_a_stop_leaves_nothing, a_killed_test_leaves_nothing,
          a_killed_test_leaves_nothing_of_a_cluster, a_cluster_tells_of_wrong_settings, controls_reach_a_broker_while_it_runs,
          controls_go_to_a_node_that_runs, controls_warn_of_nothing_and_ignore_proxies_and_the_users_admin_listener,
          a_binary_without_controls_starts, an_older_version_holds_also_after_a_restart,
+         strict_mode_follows_the_option_and_then_the_variable, a_lenient_response_gives_one_notice,
          the_schema_registry_keeps_its_url_and_schemas_through_a_restart]

@@ -24,7 +24,7 @@ from unittest import mock
 from . import cache, failed_tests, first_use, fixtures, holders, network, nodes, packages_dotnet, packages_rust, process, shipped, summary
 
 PROJECTS = cache.COMPAT / "packages"
-NOT_INHERITED = ("OTTLA_", "KAFKA_", "PYTHONPATH", "CARGO_TARGET_DIR", "NODES", "AS_VERSION", "SCHEMA_REGISTRY")
+NOT_INHERITED = ("OTTLA_", "KAFKA_", "PYTHONPATH", "CARGO_TARGET_DIR", "NODES", "AS_VERSION", "SCHEMA_REGISTRY", "STRICT")
 DOCS = cache.ROOT / "docs"
 # Of each use: its section of docs/tests.md, and where its files of docs/examples/tests go.
 SECTIONS = {"run": "Any command", "python": "Python", "node": "Node.js", "java": "Java", "go": "Go", "rust": "Rust", "dotnet": ".NET"}
@@ -119,6 +119,11 @@ class Project:
                 with self.case(f"{name}: {promise.__name__.replace('_', ' ')}"):
                     promise(failed_tests.Runner(script, directory, self.env))
 
+    def shows_notice(self, folder: str, *scripts: str) -> None:
+        for script in scripts:
+            with self.case(f"a passing run shows the notice about strict mode: {script}"):
+                failed_tests.a_passing_run_shows_the_notice(failed_tests.Runner(script, self.directory / folder, self.env))
+
 
 def install_command(words: str) -> str:
     """The one block of docs/install.md that has these words."""
@@ -163,7 +168,7 @@ def python(project: Project) -> None:
     project.env.update(PATH=f"{project.directory}/.venv/bin:{project.env['PATH']}", PIP_CONSTRAINT="constraints.txt")
     project.build_foreign()
     fixtures.write_recipes(project.directory)
-    project.follow_page(says="= 52 passed in")
+    project.follow_page(says="= 56 passed in")
     for header, _, platform in FOREIGN.values():
         with project.case(f"pip chooses the wheel for {platform}"):
             project.shell('pip install --no-index --find-links "$DIST" --platform "$1" --only-binary :all: --target "$2" ottla',
@@ -177,6 +182,7 @@ def python(project: Project) -> None:
     project.keeps_promises("python", project.directory / "holder.py")
     project.shell("pip install pytest-xdist==3.9.0 execnet==2.1.2", tries=3)
     project.shows_failed_tests({"pytest": "pytest", "xdist": "pytest -n 1"})
+    project.shows_notice("failing", "pytest -n 2 --dist each -k passes")
 
 
 def node(project: Project) -> None:
@@ -196,6 +202,8 @@ def node(project: Project) -> None:
     project.shell("mkdir failing; cd failing; echo {} > package.json; npm install jest@29.7.0 vitest@3.2.7 vite@6", tries=3)
     project.shows_failed_tests({"node:test": "node --test of-node.js", "Jest": "node_modules/.bin/jest of-jest",
                                 "Vitest": "node_modules/.bin/vitest run of-vitest"})
+    project.shows_notice("failing", "node --test --test-name-pattern passes of-node.js", "node_modules/.bin/jest of-jest -t passes",
+                         "node_modules/.bin/vitest run of-vitest -t passes")
     node_on_other_platforms(project)
 
 
@@ -232,6 +240,7 @@ def java(project: Project) -> None:
         fcntl.flock(lock, fcntl.LOCK_EX)
         shutil.rmtree(repository / "ottla", ignore_errors=True)
         project.follow_page(says="Tests run: 26, Failures: 0, Errors: 0, Skipped: 0")
+        project.shows_notice(".", "mvn -B test -Dtest=Lenient")
         with project.case("OTTLA_CHAOS puts a test under chaos, and its failure says how to repeat it"):
             project.shell("OTTLA_CHAOS=7 OTTLA_CHAOS_ONLY=evict mvn -B test -Dtest=Failing", code=1,
                           says=r"(?s)creates failed\n.*ottla: chaos:\n.*OTTLA_CHAOS=7 OTTLA_CHAOS_ONLY=evict\n.*ottla: [^\n]*seed 7")
@@ -260,6 +269,7 @@ def go(project: Project) -> None:
         said = project.holder(project.directory / "hold").refusal(PATH=str(project.directory))
         assert "ottla cannot be run (OTTLA_BIN names the binary, or else it is on the PATH)" in said, said
     project.shows_failed_tests({"go test": "go test -count=1 ."})
+    project.shows_notice("failing", "go test -count=1 -run Passes ./...")
 
 
 def why_no_debian() -> str | None:
@@ -277,6 +287,8 @@ def run(project: Project) -> None:
     project.put_on_path(nodes.ottla_binary())
     project.env["KAFKA_NUM_PARTITIONS"] = "of the application"
     project.shell(project.blocks["test"], says=r"(?s)got first.*got first")
+    with project.case("--strict reaches the brokers that the command starts"):
+        project.shell("ottla run --strict -- printenv OTTLA_STRICT", says=r"(?m)^1$")
 
 
 def binaries(project: Project) -> None:

@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from . import cache, holders, nodes
+from . import cache, holders, nodes, strict_probe
 
 if TYPE_CHECKING:
     from .packages import Project
@@ -28,6 +28,8 @@ def use(project: "Project") -> None:
     for promise in (holders.a_killed_test_leaves_nothing, holders.a_forgotten_broker_ends_with_the_test):
         with project.case(promise.__name__.replace("_", " ")):
             promise(project.holder(*command))
+    with project.case("the broker is strict"), project.holder(*command).serving() as (_, bootstrap):
+        assert strict_probe.is_strict(bootstrap)
     holder = project.holder(*command)
     with project.case("controls arrive, and the end leaves nothing"), holder.serving() as (held, bootstrap):
         assert "Produse" in (said := holders.ask(held, 'faults {"api": "Produse", "disconnect": true}')), said

@@ -26,7 +26,7 @@ TESTS = Path("src/test/java/example")
 QUICK = "-DargLine=-XX:TieredStopAtLevel=1"
 SECONDS_MAX = 3600
 TESTS_OF_BOTH = 10
-TESTS_OF_OTTLA = 15
+TESTS_OF_OTTLA = 16
 
 
 def blocks_of(page: str) -> dict[str, str]:

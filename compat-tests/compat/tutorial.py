@@ -28,6 +28,13 @@ HOSTS = "127.0.0.1 localhost\n127.0.1.1 broker.example\n127.0.1.2 host.docker.in
 RUN_TESTS = """#!/bin/sh
 ottla kafka-broker-api-versions --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS" | grep -c '(id: ' >> brokers
 """
+# On docs/match-production.md, the script also records what a client sees of the last cluster's rules.
+RECORD_RULES = """exec > rules 2>&1
+servers=--bootstrap-server=$KAFKA_BOOTSTRAP_SERVERS
+echo paid | ottla kafka-console-producer "$servers" --topic undeclared --max-block-ms 1000 > /dev/null 2>&1
+ottla kafka-topics "$servers" --describe --exclude-internal | grep ReplicationFactor
+ottla kafka-topics "$servers" --create --topic single --replication-factor 1
+"""
 # Steps that a page describes only in prose: one session to run before the page's sessions, and one after.
 BEFORE = {"README.md": "```console server\n$ ottla\n…\n… Kafka Server started …\n```\n"}
 AFTER = {
@@ -36,6 +43,14 @@ AFTER = {
     "docs/controls.md": "",
     "docs/schema-registry.md": "",
     "docs/seed.md": "",
+    "docs/match-production.md": """```console
+$ cat brokers rules
+1
+3
+Topic: orders … PartitionCount: 6 ReplicationFactor: 3 Configs: …min.insync.replicas=2…
+Created topic single.
+```
+""",
     "docs/connecting.md": """```console
 $ ottla kafka-cluster list-endpoints --bootstrap-server host.docker.internal:19092
 …
@@ -98,7 +113,7 @@ def inside(page: str, home: Path) -> None:
     subprocess.run(["mount", "--bind", home / "hosts", "/etc/hosts"], check=True)
     (home / "tmp").mkdir()
     (home / "ottla").symlink_to(nodes.ottla_binary())
-    (home / "run-tests.sh").write_text(RUN_TESTS)
+    (home / "run-tests.sh").write_text(RUN_TESTS + (RECORD_RULES if page == "docs/match-production.md" else ""))
     (home / "run-tests.sh").chmod(0o755)
     own = steps((cache.ROOT / page).read_text())
     assert own, f"{page} has no session"

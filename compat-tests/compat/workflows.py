@@ -17,7 +17,7 @@ from typing import Any
 
 from tooling import dist, helm
 
-from . import cache, nodes, runner, summary
+from . import cache, nodes, runner, strict_probe, summary
 from .runner import Job, read_yaml
 from .waiting import eventually
 
@@ -308,6 +308,17 @@ def the_action_starts_chaos(home: Path, server: str) -> None:
         job.uses("v1.2.3", cache.ROOT, **{"start": "true", "chaos": "7", "chaos-only": "evict"})
         assert job.run('echo "$OTTLA_CHAOS $OTTLA_CHAOS_ONLY"').split() == ["7", "evict"]
         assert '"seed":7' in job.run('curl --silent --fail --noproxy "*" "$OTTLA_ADMIN_URL/control/chaos"')
+
+
+@case
+def the_action_enables_strict_mode(home: Path, server: str) -> None:
+    with Job(home, server) as job:
+        expect_refusal(job, "strict is 'very'; expected true or false", "v1.2.3", strict="very")
+        job.uses("v1.2.3", cache.ROOT, strict="true")
+        assert job.run('echo "$OTTLA_STRICT"').strip() == "true"
+        for strict in ("false", "true"):
+            address = job.uses("v1.2.3", cache.ROOT, start="true", strict=strict)["bootstrap-servers"]
+            assert strict_probe.is_strict(address) == (strict == "true")
 
 
 @case

@@ -102,7 +102,20 @@ build() (
   cargo install --locked --path src/cli --root "$scratch" --target-dir "$scratch/target"
 )
 
+export_strict() {
+  case $INPUT_STRICT in
+    '') return ;;
+    # An older release would ignore the variable, and its tests would seem to have passed in strict mode.
+    true) "$FOLDER/$program" --strict --version &>/dev/null || fail "this release has no strict mode; use a newer one" ;;
+    false) ;;
+    *) fail "strict is '$INPUT_STRICT'; expected true or false" ;;
+  esac
+  export OTTLA_STRICT=$INPUT_STRICT
+  echo "OTTLA_STRICT=$OTTLA_STRICT" >>"$GITHUB_ENV"
+}
+
 start() {
+  export_strict
   case $INPUT_START in
     true) ;;
     false)

@@ -10,6 +10,11 @@ inputs:
   start:
     description: With `true`, a broker serves for the rest of the job, and KAFKA_BOOTSTRAP_SERVERS has its address.
     default: "false"
+  strict:
+    description: >-
+      With `true`, clients get Kafka's response wherever Ottla's is more lenient. `true` and `false` set OTTLA_STRICT,
+      so they also apply to the brokers that later steps start.
+    default: ""
   nodes:
     description: How many nodes to start. With more than one, later steps can run `ottla cluster kill 2`.
     default: "1"
@@ -76,6 +81,7 @@ runs:
       env:
         FOLDER: ${{ steps.choose.outputs.folder }}
         INPUT_START: ${{ inputs.start }}
+        INPUT_STRICT: ${{ inputs.strict }}
         INPUT_NODES: ${{ inputs.nodes }}
         INPUT_PORT: ${{ inputs.port }}
         INPUT_TOPICS: ${{ inputs.topics }}

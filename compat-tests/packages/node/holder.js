@@ -4,8 +4,9 @@ const { start, startCluster } = require("ottla");
 
 const words = process.argv.slice(2);
 const settings = Object.fromEntries(words.flatMap((key, at) => (at % 2 ? [] : [[key, words[at + 1]]])));
-const { NODES, AS_VERSION, SCHEMA_REGISTRY } = process.env;
-const options = { asVersion: AS_VERSION, schemaRegistry: Boolean(SCHEMA_REGISTRY) };
+const { NODES, AS_VERSION, SCHEMA_REGISTRY, STRICT } = process.env;
+const strict = STRICT ? STRICT === "true" : undefined;
+const options = { asVersion: AS_VERSION, schemaRegistry: Boolean(SCHEMA_REGISTRY), strict };
 (NODES ? startCluster(Number(NODES), settings, options) : start(settings, options)).then(async (broker) => {
   console.log(broker.bootstrapServers);
   for await (const line of createInterface({ input: process.stdin })) {

@@ -24,6 +24,7 @@ import org.junit.jupiter.api.extension.RegisterExtension;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
+import ottla.junit.Options;
 import ottla.junit.OttlaExtension;
 
 /** The recipes of docs/recipes.md, with JUnit 5 and Kafka's Java client. Here all tests share one broker. */
@@ -31,7 +32,7 @@ import ottla.junit.OttlaExtension;
 class RecipesTest {
     // Retention deletes whole segments. By default both records of that test would share one, and both would stay.
     @RegisterExtension
-    static final OttlaExtension KAFKA = new OttlaExtension(Map.of("log.roll.hours", 24));
+    static final OttlaExtension KAFKA = new OttlaExtension(new Options().withStrict(), Map.of("log.roll.hours", 24));
 
     @BeforeEach
     void beginEmpty() {

@@ -6,13 +6,14 @@ import kafkajs from "kafkajs";
 import { reportFailures, start } from "ottla";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
+const OPTIONS = { strict: true, topics: ["orders"] };
 
 reportFailures(afterEach);
 
 /** @typedef {import("ottla").Broker} Broker */
 
 test("retry", async (t) => {
-  const broker = await start();
+  const broker = await start({}, OPTIONS);
   t.after(broker.stop);
   const fault = await broker.fault("Produce", { topic: "orders", error: "NOT_ENOUGH_REPLICAS", times: 2 });
   await send(broker, "paid");
@@ -22,7 +23,7 @@ test("retry", async (t) => {
 
 for (const { idempotent, copies } of [{ idempotent: true, copies: 1 }, { idempotent: false, copies: 2 }]) {
   test(`idempotence: ${idempotent}`, async (t) => {
-    const broker = await start();
+    const broker = await start({}, OPTIONS);
     t.after(broker.stop);
     const fault = await broker.fault("Produce", { topic: "orders", loseReply: true, times: 1 });
     await send(broker, "paid", { idempotent });
@@ -32,7 +33,7 @@ for (const { idempotent, copies } of [{ idempotent: true, copies: 1 }, { idempot
 }
 
 test("rebalance listener", async (t) => {
-  const broker = await start();
+  const broker = await start({}, OPTIONS);
   // A consumer learns of a rebalance by its heartbeat.
   const consumer = kafka(broker).consumer({ groupId: "billing", heartbeatInterval: 100, maxWaitTimeInMs: 100 });
   t.after(() => consumer.disconnect().finally(broker.stop));
@@ -54,7 +55,7 @@ test("rebalance listener", async (t) => {
 
 test("retention", async (t) => {
   // Kafka deletes whole segments. By default both records would share one, and the new one would keep the old.
-  const broker = await start({ "log.roll.hours": 24 });
+  const broker = await start({ "log.roll.hours": 24 }, OPTIONS);
   t.after(broker.stop);
   await send(broker, "old");
   await broker.advance(6 * DAY_MS);
@@ -69,7 +70,7 @@ describe("a shared broker", () => {
   /** @type {Broker} */
   let broker;
   before(async () => {
-    broker = await start();
+    broker = await start({}, OPTIONS);
     await send(broker, "seed");
     await broker.snapshot("seeded");
   });

@@ -11,8 +11,10 @@ import (
 	"ottla/ottlatest"
 )
 
+var strict = ottlatest.Options{Strict: true}
+
 func TestRetry(t *testing.T) {
-	broker := ottlatest.Start(t, nil)
+	broker := strict.Start(t, nil)
 	fault := broker.Fault(t, ottlatest.FaultSpec{API: "Produce", Topic: "orders", Error: "NOT_ENOUGH_REPLICAS", Times: 2})
 	send(t, broker, "paid")
 	expectHits(t, fault, 2)
@@ -22,14 +24,14 @@ func TestRetry(t *testing.T) {
 func TestIdempotence(t *testing.T) {
 	lostReply := ottlatest.FaultSpec{API: "Produce", Topic: "orders", LoseReply: true, Times: 1}
 	t.Run("on", func(t *testing.T) {
-		broker := ottlatest.Start(t, nil)
+		broker := strict.Start(t, nil)
 		fault := broker.Fault(t, lostReply)
 		send(t, broker, "paid")
 		expectHits(t, fault, 1)
 		expectStored(t, broker, "paid")
 	})
 	t.Run("off", func(t *testing.T) {
-		broker := ottlatest.Start(t, nil)
+		broker := strict.Start(t, nil)
 		fault := broker.Fault(t, lostReply)
 		send(t, broker, "paid", kgo.DisableIdempotentWrite())
 		expectHits(t, fault, 1)
@@ -38,7 +40,7 @@ func TestIdempotence(t *testing.T) {
 }
 
 func TestRebalanceListener(t *testing.T) {
-	broker := ottlatest.Start(t, nil)
+	broker := strict.Start(t, nil)
 	send(t, broker, "first")
 	committed := make(chan error, 2) // the end of the test revokes too
 	consumer := connect(t, broker, kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(),
@@ -59,7 +61,7 @@ func TestRebalanceListener(t *testing.T) {
 func TestRetention(t *testing.T) {
 	const day = 24 * time.Hour
 	// Kafka deletes whole segments. By default both records would share one, and the new one would keep the old.
-	broker := ottlatest.Start(t, ottlatest.Settings{"log.roll.hours": "24"})
+	broker := strict.Start(t, ottlatest.Settings{"log.roll.hours": "24"})
 	send(t, broker, "old")
 	must(t, broker.Advance(6*day))
 	send(t, broker, "new")
@@ -70,7 +72,7 @@ func TestRetention(t *testing.T) {
 }
 
 func TestSharedBroker(t *testing.T) {
-	broker := ottlatest.Start(t, nil)
+	broker := strict.Start(t, nil)
 	send(t, broker, "seed")
 	must(t, broker.Snapshot("seeded"))
 	for _, value := range []string{"one", "two"} {

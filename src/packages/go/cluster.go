@@ -55,6 +55,9 @@ func (o Options) NewCluster(nodes int, settings Settings) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	if o.Strict, err = o.isStrict(); err != nil {
+		return nil, err
+	}
 	id := newID()
 	words := append([]string{"cluster", "--nodes=" + strconv.Itoa(nodes)}, o.flags(id, chaos, "0")...)
 	process, err := serve(id, settings, &output{}, "", words...)
@@ -105,6 +108,9 @@ func (c *Cluster) Stop() {
 	c.warningsAtStop.Store(&warnings)
 	for at := range c.urls {
 		c.setSilent(at+1, true)
+		if log, err := c.Log(at + 1); err == nil {
+			showNotice(log)
+		}
 	}
 	c.process.stop()
 }

@@ -37,6 +37,10 @@ type Options struct {
 	ChaosOnly string
 	// NoChaos disables chaos, whatever $OTTLA_CHAOS and the other options say.
 	NoChaos bool
+	// Strict gives clients Kafka's response wherever Ottla's is more lenient. By default, $OTTLA_STRICT decides.
+	Strict bool
+	// NoStrict disables strict mode, whatever $OTTLA_STRICT and Strict say.
+	NoStrict bool
 }
 
 // flags returns flags rather than environment variables, so that an older binary rejects them.
@@ -54,6 +58,9 @@ func (o Options) flags(id id, chaos chaos, registryPort string) []string {
 	}
 	if o.Seed != "" {
 		flags = append(flags, "--seed="+o.Seed)
+	}
+	if o.Strict {
+		flags = append(flags, "--strict")
 	}
 	if o.UI {
 		flags = append(flags, "--ui")
@@ -113,6 +120,9 @@ func (o Options) New(settings Settings) (*Broker, error) {
 	}
 	chaos, err := o.chooseChaos()
 	if err != nil {
+		return nil, err
+	}
+	if o.Strict, err = o.isStrict(); err != nil {
 		return nil, err
 	}
 	b := &Broker{id: newID(), options: o, settings: Settings{"listeners": "PLAINTEXT://127.0.0.1:0"}}

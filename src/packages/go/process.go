@@ -141,6 +141,7 @@ func (p *process) run(spawned chan<- error, log *output) {
 		line, err = lines.ReadString('\n')
 		log.add(line)
 		showSetupWarning(line)
+		showNotice(line)
 	}
 	_ = p.cmd.Wait() // the outcome is in ProcessState
 }

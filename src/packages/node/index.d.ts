@@ -18,6 +18,8 @@ export interface Options {
   readonly chaos?: boolean | number;
   /** The kinds of fault to inject, such as `["evict"]`. It implies `chaos`. */
   readonly chaosOnly?: readonly string[];
+  /** Whether clients get Kafka's response wherever Ottla's is more lenient. By default, $OTTLA_STRICT decides. */
+  readonly strict?: boolean;
 }
 
 /** What `wait` waits for. Without `members` and `caughtUp`, the group must be stable with at least one member. */

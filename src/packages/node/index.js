@@ -6,6 +6,7 @@ const { once } = require("node:events");
 const { existsSync, readFileSync, unlinkSync } = require("node:fs");
 const { tmpdir } = require("node:os");
 const { join } = require("node:path");
+const { createInterface } = require("node:readline");
 // Not the global ones, which tests replace with fake timers.
 const { setTimeout, clearTimeout } = require("node:timers");
 const { promisify } = require("node:util");
@@ -14,6 +15,7 @@ const { connect } = require("./controls");
 const { holdSeconds, reportFailures, warningsIn, watch } = require("./failure");
 const { flagsOf } = require("./options");
 const { packed } = require("./packed");
+const { showNotice } = require("./strict");
 const { system } = require("./system");
 
 const PATIENCE_MS = 60_000;
@@ -121,18 +123,19 @@ async function startCluster(nodes = 3, settings = {}, options = {}) {
     else runningNodes.add(Number(node));
   };
   const hasLog = (/** @type {number} */ node) => existsSync(join(directory, `node-${node}`, "log"));
+  const logged = () => address.split(",").map((_, at) => at + 1).filter(hasLog);
   /** @type {string[] | undefined} */
   let warningsAtStop;
   function warnings() {
     if (warningsAtStop) return warningsAtStop;
-    const logged = address.split(",").map((_, at) => at + 1).filter(hasLog);
-    const lines = logged.flatMap((node) => warningsIn(log(node)).map((line) => line.replace("] ", `] node ${node} `)));
+    const lines = logged().flatMap((node) => warningsIn(log(node)).map((line) => line.replace("] ", `] node ${node} `)));
     // Each line begins with its time.
     return lines.sort((one, other) => one.split("]")[0].localeCompare(other.split("]")[0]));
   }
   const { report, beforeStop, forgetFaultCount } = watch(address, admin, warnings, chaos?.howToRepeat);
   async function stop() {
     if (hasLog(1)) showSetupWarnings(log(1));
+    logged().map(log).forEach(showNotice);
     warningsAtStop = warnings();
     await beforeStop();
     runningNodes.clear();
@@ -179,6 +182,7 @@ async function serve(words, id, settings, registryPort, adminListener) {
     throw new Error(`${program} cannot be run (OTTLA_BIN names the binary): ${cause.message}`, { cause });
   });
   child.once("close", () => showSetupWarnings(log()));
+  createInterface({ input: child.stdout }).on("line", showNotice);
   let address;
   // Fake timers leave this clock alone. Sleeps cannot be counted instead, because each takes up to 16 ms on Windows.
   const deadline = process.uptime() + PATIENCE_MS / 1000;

@@ -4,8 +4,9 @@
 const { resolve } = require("node:path");
 const { fileURLToPath } = require("node:url");
 const { inspect } = require("node:util");
+const { isStrict } = require("./strict");
 
-const OF_START = ["asVersion", "schemaRegistry", "topics", "seed", "ui", "chaos", "chaosOnly"];
+const OF_START = ["asVersion", "schemaRegistry", "topics", "seed", "ui", "chaos", "chaosOnly", "strict"];
 
 /**
  * Flags, not variables, so that an older binary refuses them.
@@ -16,11 +17,12 @@ function flagsOf(settings, options) {
   const misplaced = OF_START.find((name) => settings?.[name] !== undefined);
   if (misplaced) throw new TypeError(`${misplaced} is an option: it belongs in the argument after the settings`);
   refuseUnknown(options, OF_START);
-  const { asVersion, topics, seed, ui } = options;
+  const { asVersion, topics, seed, ui, strict } = options;
   const flags = declarationsOf(topics ?? []).map((topic) => `--topic=${topic}`);
   if (asVersion !== undefined) flags.push(`--as-version=${asVersion}`);
   if (seed !== undefined) flags.push(`--seed=${pathOf(seed)}`);
   if (ui) flags.push("--ui");
+  if (isStrict(strict)) flags.push("--strict");
   return flags;
 }
 

@@ -7,7 +7,8 @@ const SETTINGS = { nonsense: 1 };
 const TIMEOUT_MS = 120_000;
 
 async function beRefused(server, name) {
-  const kafka = new Kafka({ brokers: [server.bootstrapServers], clientId: `client-${name}`, logLevel: logLevel.NOTHING });
+  const clientId = `client-${name}-kafkajs`;
+  const kafka = new Kafka({ brokers: [server.bootstrapServers], clientId, logLevel: logLevel.NOTHING });
   const producer = kafka.producer();
   await producer.connect();
   await producer.send({ topic: "orders", messages: [{ value: "placed" }], acks: 1 });

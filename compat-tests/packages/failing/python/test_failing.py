@@ -8,7 +8,8 @@ SETTINGS = {"nonsense": 1}
 
 
 def be_refused(kafka, name):
-    producer = Producer({"bootstrap.servers": kafka.bootstrap_servers, "client.id": f"client-{name}", "acks": 1})
+    client_id = f"client-{name}-kafkajs"
+    producer = Producer({"bootstrap.servers": kafka.bootstrap_servers, "client.id": client_id, "acks": 1})
     producer.produce("orders", b"placed")
     producer.flush(120)
     kafka.fault("Produce", error="TOPIC_AUTHORIZATION_FAILED")

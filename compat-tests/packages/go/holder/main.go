@@ -21,6 +21,7 @@ var options = ottlatest.Options{AsVersion: os.Getenv("AS_VERSION"), SchemaRegist
 func init() { runtime.LockOSThread() }
 
 func main() {
+	options.Strict, options.NoStrict = os.Getenv("STRICT") == "true", os.Getenv("STRICT") == "false"
 	settings := ottlatest.Settings{}
 	for at := 1; at < len(os.Args); at += 2 {
 		settings[os.Args[at]] = os.Args[at+1]

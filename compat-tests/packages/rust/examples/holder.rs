@@ -12,6 +12,9 @@ fn main() -> Result {
     if env::var("SCHEMA_REGISTRY").is_ok() {
         options = options.schema_registry();
     }
+    if let Ok(strict) = env::var("STRICT") {
+        options = if strict == "true" { options.strict() } else { options.without_strict() };
+    }
     if let Ok(nodes) = env::var("NODES") {
         let cluster = thread::spawn(move || options.start_cluster(nodes.parse().unwrap())).join().unwrap()?;
         obey(cluster.bootstrap_servers(), |action, node| of_cluster(&cluster, action, node));

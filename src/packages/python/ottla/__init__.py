@@ -18,6 +18,7 @@ from pathlib import Path
 from ._chaos import Chaos, NoFaultWarning, choose_chaos
 from ._controls import ControlError, Controls, Fault
 from ._failure import Server, hold_seconds, warnings_in
+from ._strict import NOTICE, is_strict
 from ._system import system
 
 __all__ = ["Broker", "Cluster", "ControlError", "Controls", "Fault", "NoFaultWarning", "StartError", "binary"]
@@ -46,6 +47,7 @@ class Broker(Server, AbstractContextManager["Broker"]):
     With `ui` it serves the web UI at `admin_url`.
     `chaos` injects faults: it is True, a seed, or False to ignore $OTTLA_CHAOS. `chaos_only`, such as ["evict"], limits
     the kinds of fault and implies `chaos`.
+    With `strict`, clients get Kafka's response wherever Ottla's is more lenient. None follows $OTTLA_STRICT.
     """
 
     bootstrap_servers: str
@@ -55,9 +57,10 @@ class Broker(Server, AbstractContextManager["Broker"]):
     def __init__(self, settings: Mapping[str, str | float | bool] | None = None, *, as_version: str | None = None,
                  schema_registry: bool = False, topics: Iterable[str] | Mapping[str, int] | None = None,
                  seed: str | os.PathLike[str] | None = None, ui: bool = False,
-                 chaos: bool | int | None = None, chaos_only: Iterable[str] | None = None) -> None:
+                 chaos: bool | int | None = None, chaos_only: Iterable[str] | None = None,
+                 strict: bool | None = None) -> None:
         chosen = choose_chaos(chaos, chaos_only)
-        self._flags = _flags(as_version, topics, seed, ui, chosen)
+        self._flags = _flags(as_version, topics, seed, ui, chosen, strict)
         self._id, self._directory = _new_directory()
         self._settings = {"listeners": "PLAINTEXT://127.0.0.1:0", **(settings or {})}
         self._lines: list[str] = []
@@ -119,6 +122,7 @@ class Broker(Server, AbstractContextManager["Broker"]):
             if self._janitor:
                 self._janitor.communicate(b"\n")
             self._is_stopped = True
+        self._find_notice()
         _show_setup_warnings(self.log())
         self._warn_if_no_fault()
 
@@ -130,6 +134,9 @@ class Broker(Server, AbstractContextManager["Broker"]):
 
     def _warnings(self) -> list[str]:
         return warnings_in(self.log())
+
+    def _find_notice(self) -> None:
+        NOTICE.find_in(self.log())
 
 
 class Cluster(Server, AbstractContextManager["Cluster"]):
@@ -144,10 +151,11 @@ class Cluster(Server, AbstractContextManager["Cluster"]):
                  as_version: str | None = None, schema_registry: bool = False,
                  topics: Iterable[str] | Mapping[str, int] | None = None, seed: str | os.PathLike[str] | None = None,
                  ui: bool = False,
-                 chaos: bool | int | None = None, chaos_only: Iterable[str] | None = None) -> None:
+                 chaos: bool | int | None = None, chaos_only: Iterable[str] | None = None,
+                 strict: bool | None = None) -> None:
         chosen = choose_chaos(chaos, chaos_only)
         identity, self._directory = _new_directory()
-        self._process = _Process(["cluster", f"--nodes={nodes}", *_flags(as_version, topics, seed, ui, chosen)],
+        self._process = _Process(["cluster", f"--nodes={nodes}", *_flags(as_version, topics, seed, ui, chosen, strict)],
                                  identity, settings or {}, [], registry_port="0" if schema_registry else "")
         self._warnings_at_stop: list[str] = []
         self.bootstrap_servers = self._process.address
@@ -187,6 +195,7 @@ class Cluster(Server, AbstractContextManager["Cluster"]):
         """Ends all nodes and removes their data. A second call does nothing."""
         log = self.log(1) if (self._directory / "node-1" / "log").exists() else ""
         self._before_stop()
+        self._find_notice()
         self._warnings_at_stop = self._warnings()
         self._is_stopped = True
         self._silent_nodes.update(range(1, len(self._urls) + 1))
@@ -209,6 +218,11 @@ class Cluster(Server, AbstractContextManager["Cluster"]):
                 lines += [line.replace("] ", f"] node {node} ", 1) for line in warnings_in(self.log(node))]
         # Each line begins with its time.
         return sorted(lines, key=lambda line: line.partition("]")[0])
+
+    def _find_notice(self) -> None:
+        for node in range(1, len(self._urls) + 1):
+            with suppress(OSError):
+                NOTICE.find_in(self.log(node))
 
     def _ask(self, action: str, node: int) -> None:
         done = subprocess.run([binary(), "cluster", action, str(node), f"--dir={self._directory}"], stdin=subprocess.DEVNULL,
@@ -310,7 +324,7 @@ def _new_directory() -> tuple[str, Path]:
 
 
 def _flags(as_version: str | None, topics: Iterable[str] | Mapping[str, int] | None, seed: str | os.PathLike[str] | None,
-           ui: bool, chaos: Chaos | None) -> list[str]:
+           ui: bool, chaos: Chaos | None, strict: bool | None) -> list[str]:
     """Flags, not variables, so that an older binary refuses them."""
     if isinstance(topics, Mapping):
         topics = [f"{name}:{partitions}" for name, partitions in topics.items()]
@@ -322,6 +336,8 @@ def _flags(as_version: str | None, topics: Iterable[str] | Mapping[str, int] | N
         flags.append(f"--seed={Path(seed).absolute()}")
     if chaos:
         flags += chaos.flags()
+    if is_strict(strict):
+        flags.append("--strict")
     return [*flags, "--ui"] if ui else flags
 
 

@@ -1,7 +1,8 @@
-"""What a failed test shows of its brokers: a report and, with $OTTLA_UI_ON_FAILURE, the web UI."""
+"""What a test run shows of its brokers: failure reports, the web UI, and the notice that recommends strict mode."""
 
 from __future__ import annotations
 
+import atexit
 import os
 import re
 import sys
@@ -12,6 +13,7 @@ from dataclasses import dataclass, field
 
 from ._chaos import Chaos, NoFaultWarning
 from ._controls import Controls
+from ._strict import NOTICE
 from ._system import system
 
 _WARNINGS_MAX = 20
@@ -31,6 +33,7 @@ class Watch:
     # A descriptor of standard error that pytest does not capture.
     stderr: int = 2
     is_interrupted: bool = False
+    is_notice_taken: bool = False
 
 
 WATCH = Watch()
@@ -60,6 +63,9 @@ class Server(Controls):
         return text or "No warnings and no failed requests."
 
     def _warnings(self) -> list[str]:
+        raise NotImplementedError
+
+    def _find_notice(self) -> None:
         raise NotImplementedError
 
     def _request_sections(self) -> dict[str, list[str]]:
@@ -106,6 +112,23 @@ class Server(Controls):
         if not WATCH.is_under_pytest:
             print(f"ottla at {self.bootstrap_servers}\n{self.report()}", file=sys.stderr)
         hold([self], f"{type(error).__name__}: {error}")
+
+
+def take_notice() -> str:
+    """Returns the notice that recommends strict mode, at most once. It also checks brokers that are still running."""
+    if WATCH.is_notice_taken:
+        return ""
+    for server in list(WATCH.servers):
+        server._find_notice()
+    WATCH.is_notice_taken = bool(NOTICE.text)
+    return NOTICE.text
+
+
+@atexit.register
+def _print_notice() -> None:
+    """Runs at exit, because a test runner may discard the output of a test that passes."""
+    if notice := take_notice():
+        print(notice, file=sys.stderr)
 
 
 def warnings_in(log: str) -> list[str]:

@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from . import Broker, Cluster
-from ._failure import WATCH, hold, hold_seconds
+from ._failure import WATCH, hold, hold_seconds, take_notice
+from ._strict import NOTICE
 
 
 @pytest.fixture
@@ -59,15 +60,21 @@ def ottla_chaos_only() -> list[str]:
 
 
 @pytest.fixture
+def ottla_strict() -> bool | None:
+    """Whether `ottla_broker` and `ottla_cluster` run in strict mode. None follows $OTTLA_STRICT."""
+    return None
+
+
+@pytest.fixture
 def ottla_broker(
     ottla_settings: dict[str, str], ottla_as_version: str | None, ottla_schema_registry: bool,
     ottla_topics: list[str] | dict[str, int], ottla_seed: str | os.PathLike[str] | None, ottla_ui: bool,
-    ottla_chaos: bool | int | None, ottla_chaos_only: list[str],
+    ottla_chaos: bool | int | None, ottla_chaos_only: list[str], ottla_strict: bool | None,
 ) -> Iterator[Broker]:
     """An empty Kafka broker for this test, at `ottla_broker.bootstrap_servers`."""
     with Broker(ottla_settings, as_version=ottla_as_version, schema_registry=ottla_schema_registry,
                 topics=ottla_topics, seed=ottla_seed, ui=ottla_ui,
-                chaos=ottla_chaos, chaos_only=ottla_chaos_only) as broker:
+                chaos=ottla_chaos, chaos_only=ottla_chaos_only, strict=ottla_strict) as broker:
         yield broker
 
 
@@ -75,12 +82,12 @@ def ottla_broker(
 def ottla_cluster(
     ottla_settings: dict[str, str], ottla_as_version: str | None, ottla_schema_registry: bool,
     ottla_topics: list[str] | dict[str, int], ottla_seed: str | os.PathLike[str] | None, ottla_ui: bool,
-    ottla_chaos: bool | int | None, ottla_chaos_only: list[str],
+    ottla_chaos: bool | int | None, ottla_chaos_only: list[str], ottla_strict: bool | None,
 ) -> Iterator[Cluster]:
     """An empty Kafka cluster of three nodes for this test, at `ottla_cluster.bootstrap_servers`."""
     with Cluster(3, ottla_settings, as_version=ottla_as_version, schema_registry=ottla_schema_registry,
                  topics=ottla_topics, seed=ottla_seed, ui=ottla_ui,
-                 chaos=ottla_chaos, chaos_only=ottla_chaos_only) as cluster:
+                 chaos=ottla_chaos, chaos_only=ottla_chaos_only, strict=ottla_strict) as cluster:
         yield cluster
 
 
@@ -116,3 +123,21 @@ def pytest_runtest_makereport(item: pytest.Item, call: Any) -> Generator[None, A
         hold(servers, f"{item.nodeid} failed" + (f": {call.excinfo.exconly()}" if call.excinfo else ""))
     if WATCH.is_interrupted:
         item.session.shouldstop = "Ctrl-C"
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_sessionfinish(session: pytest.Session) -> None:
+    """An xdist worker has no terminal, so it sends its notice to the controller."""
+    if hasattr(session.config, "workeroutput"):
+        session.config.workeroutput["ottla_notice"] = take_notice()
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_testnodedown(node: Any) -> None:
+    """Receives the notice of an xdist worker. A worker that has crashed has no output."""
+    NOTICE.text = NOTICE.text or getattr(node, "workeroutput", {}).get("ottla_notice", "")
+
+
+def pytest_terminal_summary(terminalreporter: Any) -> None:
+    if notice := take_notice():
+        terminalreporter.write_line(notice)

@@ -3,7 +3,7 @@
 use crate::chaos::Chaos;
 use crate::failure::{self, ReportOnPanic};
 use crate::process::{Addresses, Home, Output, Process};
-use crate::{Controls, Error, Options, Result, lock};
+use crate::{Controls, Error, Options, Result, lock, strict};
 use std::fmt;
 use std::io::Write;
 use std::ops::Deref;
@@ -38,6 +38,7 @@ impl Broker {
     pub(crate) fn start_with(mut options: Options) -> Result<Broker> {
         let ui_on_failure = failure::read_variables(&mut options)?;
         let chaos = options.chaos.choose()?;
+        options.strict = Some(strict::is_on(options.strict)?);
         options.settings.entry("listeners".to_owned()).or_insert_with(|| "PLAINTEXT://127.0.0.1:0".to_owned());
         let (home, output) = (Home::new(), Output::default());
         let mut command = home.command(&[], &options, "0");

@@ -4,7 +4,7 @@ use crate::chaos::Chaos;
 use crate::failure::{self, ReportOnPanic};
 use crate::options::flag;
 use crate::process::{self, Addresses, Home, Output, Process};
-use crate::{Controls, Error, Options, Result, lock};
+use crate::{Controls, Error, Options, Result, lock, strict};
 use serde_json::{Value, json};
 use std::ops::Deref;
 use std::sync::Mutex;
@@ -32,6 +32,7 @@ impl Cluster {
     pub(crate) fn start_with(mut options: Options, nodes: u16) -> Result<Cluster> {
         let ui_on_failure = failure::read_variables(&mut options)?;
         let chaos = options.chaos.choose()?;
+        options.strict = Some(strict::is_on(options.strict)?);
         let home = Home::new();
         let mut command = home.command(&["cluster", &format!("--nodes={nodes}")], &options, "0");
         command.args(chaos.iter().flat_map(Chaos::flags));
@@ -104,6 +105,7 @@ impl Cluster {
     pub fn stop(&self) {
         failure::warn_if_no_fault(&self.controls);
         (1..=self.nodes).for_each(|node| self.controls.set_silent(node));
+        (1..=self.nodes).filter_map(|node| self.log(node).ok()).for_each(|log| strict::show_notice(&log));
         *lock(&self.process) = None;
     }
 

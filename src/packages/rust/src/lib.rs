@@ -23,6 +23,7 @@ mod fault;
 mod http;
 mod options;
 mod process;
+mod strict;
 #[cfg(unix)]
 mod unix;
 mod until;

@@ -14,6 +14,7 @@ pub struct Options {
     pub(crate) schema_registry: bool,
     pub(crate) ui: bool,
     pub(crate) chaos: ChaosOptions,
+    pub(crate) strict: Option<bool>,
     as_version: Option<String>,
     topics: Vec<String>,
     seed: Option<PathBuf>,
@@ -87,6 +88,18 @@ impl Options {
         self
     }
 
+    /// Gives clients Kafka's response wherever Ottla's is more lenient. By default, `OTTLA_STRICT` decides.
+    pub fn strict(mut self) -> Options {
+        self.strict = Some(true);
+        self
+    }
+
+    /// Disables strict mode, even if `OTTLA_STRICT` is set.
+    pub fn without_strict(mut self) -> Options {
+        self.strict = Some(false);
+        self
+    }
+
     /// Starts a broker, and returns when it serves.
     pub fn start(&self) -> Result<Broker> {
         Broker::start_with(self.clone())
@@ -105,6 +118,7 @@ impl Options {
         flags.extend(self.seed.iter().map(|file| flag("seed", file)));
         flags.extend(self.as_version.iter().map(|release| flag("as-version", release)));
         flags.extend(self.ui.then(|| "--ui".into()));
+        flags.extend((self.strict == Some(true)).then(|| "--strict".into()));
         flags
     }
 }

@@ -21,6 +21,10 @@ public final class Holder {
                 Options options = new Options().withSchemaRegistry().asVersion(asVersion);
                 return nodes == null ? options.start(settings) : options.startCluster(Integer.parseInt(nodes), settings);
             }
+            if (System.getenv("STRICT") != null) {
+                Options options = System.getenv("STRICT").equals("true") ? new Options().withStrict() : new Options().withoutStrict();
+                return nodes == null ? options.start(settings) : options.startCluster(Integer.parseInt(nodes), settings);
+            }
             return nodes == null
                     ? Broker.start(settings, asVersion)
                     : Cluster.start(Integer.parseInt(nodes), settings, asVersion);

@@ -50,6 +50,12 @@ is_zookeeper_mode() {
     [[ -n ${KAFKA_ZOOKEEPER_CONNECT-} && -z ${KAFKA_PROCESS_ROLES-} ]]
 }
 
+# In strict mode, the image's defaults must keep Kafka's initial rebalance delay. The node rejects an invalid value.
+is_strict() {
+    local value=${OTTLA_STRICT-}
+    [[ ${value,,} =~ ^[[:space:]]*(1|true|yes|on)[[:space:]]*$ ]]
+}
+
 # Whether the configuration was written for Bitnami's image. That one takes roles, ZooKeeper and listeners without CFG_ too.
 is_bitnami() {
     local names="${!KAFKA_CFG_*}" guards=()

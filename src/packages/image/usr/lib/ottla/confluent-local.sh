@@ -79,7 +79,7 @@ default_combined_node() {
 
 default_the_rest() {
     local name
-    default GROUP_INITIAL_REBALANCE_DELAY_MS 0
+    is_strict || default GROUP_INITIAL_REBALANCE_DELAY_MS 0
     if [[ -d /tmp/kraft-combined-logs && -z ${KAFKA_LOG_DIR-} ]] && ! has_data_elsewhere; then
         default LOG_DIRS /tmp/kraft-combined-logs
     fi

@@ -179,6 +179,7 @@ lay_over_defaults() {
     if [[ -n ${settings[listeners]-}${settings[listener.security.protocol.map]-} ]]; then follow_listeners "${id:-1}"; fi
     if [[ -n ${settings[security.inter.broker.protocol]-} ]]; then dropped[inter.broker.listener.name]=1; fi
     if [[ -n ${settings[log.dir]-} ]]; then dropped[log.dirs]=1; fi
+    if is_strict; then dropped[group.initial.rebalance.delay.ms]=1; fi
     while IFS= read -r line || [[ -n $line ]]; do
         if [[ $line == "log.dirs=$usual" ]]; then
             if ((${#settings[@]})) && [[ -d /tmp/kafka-logs && ! -d $usual ]]; then usual=/tmp/kafka-logs; fi

@@ -167,6 +167,7 @@ public final class Cluster extends Controls implements AutoCloseable {
         warnIfNoFault();
         if (Files.exists(directory.resolve("node-1/log"))) {
             Run.showSetupWarnings(log(1));
+            logLines().forEach(Strict::showNotice);
         }
         IntStream.rangeClosed(1, urls().size()).forEach(silentNodes::add);
         run.stop();

@@ -90,4 +90,7 @@ public @interface EmbeddedOttla {
 
     /** The kinds of fault to inject, such as "evict". It implies {@link #chaos}. */
     String[] chaosOnly() default {};
+
+    /** Whether to run in {@linkplain Options#withStrict strict mode}: "true" or "false". By default, OTTLA_STRICT decides. */
+    String strict() default "";
 }

@@ -42,7 +42,7 @@ final class EmbeddedOttlaAttributes {
     }
 
     private Options options() {
-        Options options = new Options();
+        Options options = new Options().withStrictSetting(placeholders.apply(annotation.strict()));
         if (!annotation.seed().isBlank()) {
             options = options.withSeed(seed());
         }

@@ -123,7 +123,7 @@ public final class EmbeddedOttlaBroker extends Controls implements EmbeddedKafka
         Options all = options.withPort(portToUse()).withTopics(declaredTopics.stream()
                 .map(topic -> topic + ":" + partitions + ":" + count)
                 .toArray(String[]::new));
-        Map<String, String> settings = EmbeddedOttlaSettings.of(count, partitions, properties);
+        Map<String, String> settings = EmbeddedOttlaSettings.of(options, count, partitions, properties);
         running = count == 1 ? all.start(settings) : all.startCluster(count, settings);
         LIVE.add(this);
         addressProperties().forEach(System::setProperty);

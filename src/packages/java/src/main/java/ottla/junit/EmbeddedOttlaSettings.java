@@ -16,15 +16,17 @@ final class EmbeddedOttlaSettings {
 
     private EmbeddedOttlaSettings() {}
 
-    static Map<String, String> of(int count, int partitions, Map<String, String> properties) {
+    static Map<String, String> of(Options options, int count, int partitions, Map<String, String> properties) {
         Map<String, String> given = withoutController(properties);
         Map<String, String> settings = new HashMap<>(Map.of(
                 "num.partitions", "" + partitions,
                 "default.replication.factor", "1",
                 "min.insync.replicas", "1",
                 "offsets.topic.replication.factor", "" + count,
-                "transaction.state.log.replication.factor", "" + Math.min(3, count),
-                "group.initial.rebalance.delay.ms", "0"));
+                "transaction.state.log.replication.factor", "" + Math.min(3, count)));
+        if (!options.isStrict()) {
+            settings.put("group.initial.rebalance.delay.ms", "0");
+        }
         if (count > 1) {
             refuseListeners(count, given);
         } else {

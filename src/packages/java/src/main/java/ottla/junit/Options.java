@@ -23,14 +23,16 @@ public final class Options {
     /** These two have the syntax of OTTLA_CHAOS and OTTLA_CHAOS_ONLY, and are empty if not set. */
     private final String chaos;
     private final String chaosOnly;
+    /** It has the syntax of OTTLA_STRICT, and is empty if not set. */
+    private final String strict;
 
     /** The defaults. */
     public Options() {
-        this(null, false, List.of(), null, false, 0, "", "");
+        this(null, false, List.of(), null, false, 0, "", "", "");
     }
 
     private Options(String asVersion, boolean hasSchemaRegistry, List<String> topics, Path seed, boolean hasUi,
-            int port, String chaos, String chaosOnly) {
+            int port, String chaos, String chaosOnly, String strict) {
         this.asVersion = asVersion;
         this.hasSchemaRegistry = hasSchemaRegistry;
         this.topics = List.copyOf(topics);
@@ -39,16 +41,17 @@ public final class Options {
         this.port = port;
         this.chaos = chaos;
         this.chaosOnly = chaosOnly;
+        this.strict = strict;
     }
 
     /** These options, and the API versions of a Kafka release, such as "3.6". */
     public Options asVersion(String release) {
-        return new Options(release, hasSchemaRegistry, topics, seed, hasUi, port, chaos, chaosOnly);
+        return new Options(release, hasSchemaRegistry, topics, seed, hasUi, port, chaos, chaosOnly, strict);
     }
 
     /** These options, and a schema registry at {@link Broker#schemaRegistryUrl}. */
     public Options withSchemaRegistry() {
-        return new Options(asVersion, true, topics, seed, hasUi, port, chaos, chaosOnly);
+        return new Options(asVersion, true, topics, seed, hasUi, port, chaos, chaosOnly, strict);
     }
 
     /**
@@ -59,17 +62,18 @@ public final class Options {
     public Options withTopics(String... declared) {
         List<String> all = new ArrayList<>(topics);
         all.addAll(List.of(declared));
-        return new Options(asVersion, hasSchemaRegistry, all, seed, hasUi, port, chaos, chaosOnly);
+        return new Options(asVersion, hasSchemaRegistry, all, seed, hasUi, port, chaos, chaosOnly, strict);
     }
 
     /** These options, and the topics, schemas and records of a YAML or JSON file, at the start and after each reset. */
     public Options withSeed(Path file) {
-        return new Options(asVersion, hasSchemaRegistry, topics, file.toAbsolutePath(), hasUi, port, chaos, chaosOnly);
+        Path absolute = file.toAbsolutePath();
+        return new Options(asVersion, hasSchemaRegistry, topics, absolute, hasUi, port, chaos, chaosOnly, strict);
     }
 
     /** These options, and the web UI at {@link Broker#adminUrl}. OTTLA_UI=1 does the same for every broker. */
     public Options withUi() {
-        return new Options(asVersion, hasSchemaRegistry, topics, seed, true, port, chaos, chaosOnly);
+        return new Options(asVersion, hasSchemaRegistry, topics, seed, true, port, chaos, chaosOnly, strict);
     }
 
     /** Injects faults, with the seed in OTTLA_CHAOS or else a random one. */
@@ -95,6 +99,16 @@ public final class Options {
         return withChaosSettings("false", chaosOnly);
     }
 
+    /** Gives clients Kafka's response wherever Ottla's is more lenient. By default, OTTLA_STRICT decides. */
+    public Options withStrict() {
+        return withStrictSetting("true");
+    }
+
+    /** Disables strict mode, even if OTTLA_STRICT is set. */
+    public Options withoutStrict() {
+        return withStrictSetting("false");
+    }
+
     /** As {@link Broker#start(Map)}, with these options. */
     public Broker start(Map<String, ?> settings) {
         return new Broker(settings, this);
@@ -106,7 +120,7 @@ public final class Options {
     }
 
     Options withChaosSettings(String value, String kinds) {
-        return new Options(asVersion, hasSchemaRegistry, topics, seed, hasUi, port, value, kinds);
+        return new Options(asVersion, hasSchemaRegistry, topics, seed, hasUi, port, value, kinds, strict);
     }
 
     /** Every call gives the same settings, because a JVM's environment and its random seed do not change. */
@@ -114,8 +128,16 @@ public final class Options {
         return Chaos.choose(chaos, chaosOnly);
     }
 
+    Options withStrictSetting(String value) {
+        return new Options(asVersion, hasSchemaRegistry, topics, seed, hasUi, port, chaos, chaosOnly, value);
+    }
+
+    boolean isStrict() {
+        return Strict.isOn(strict);
+    }
+
     Options withPort(int first) {
-        return new Options(asVersion, hasSchemaRegistry, topics, seed, hasUi, first, chaos, chaosOnly);
+        return new Options(asVersion, hasSchemaRegistry, topics, seed, hasUi, first, chaos, chaosOnly, strict);
     }
 
     List<String> portArguments() {

@@ -1,8 +1,8 @@
 package ottla.junit;
 
-import java.io.ByteArrayOutputStream;
+import java.io.BufferedReader;
 import java.io.IOException;
-import java.io.InputStream;
+import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -25,7 +25,7 @@ final class Run {
     final List<String> adminUrls;
     final String registryUrl;
     final Optional<Chaos> chaos;
-    private final ByteArrayOutputStream log = new ByteArrayOutputStream();
+    private final StringBuffer log = new StringBuffer();
     private final CompletableFuture<Void> logEnded = new CompletableFuture<>();
     private final Process process;
 
@@ -43,6 +43,9 @@ final class Run {
         options.topics.forEach(topic -> words.add("--topic=" + topic));
         if (options.seed != null) {
             words.add("--seed=" + options.seed);
+        }
+        if (options.isStrict()) {
+            words.add("--strict");
         }
         chaos = options.chooseChaos();
         chaos.map(Chaos::flags).ifPresent(words::addAll);
@@ -98,7 +101,7 @@ final class Run {
     }
 
     String log() {
-        return log.toString(StandardCharsets.UTF_8);
+        return log.toString();
     }
 
     void kill() {
@@ -131,8 +134,11 @@ final class Run {
         try {
             Process child = Binary.spawn(words, variables);
             spawned.complete(child);
-            try (InputStream output = child.getInputStream()) {
-                output.transferTo(log);
+            try (var output = new BufferedReader(new InputStreamReader(child.getInputStream(), StandardCharsets.UTF_8))) {
+                output.lines().forEach(line -> {
+                    log.append(line + "\n");
+                    Strict.showNotice(line);
+                });
             }
             showSetupWarnings(log());
         } catch (IOException | RuntimeException error) {
