@@ -1,3 +1,7 @@
 //! `--strict`: each lenient response is replaced by Kafka's, and stays without the option.
 
+mod first_use;
+mod input;
 mod manual;
+mod share_quota;
+mod topic_rules;

@@ -32,6 +32,56 @@ macro_rules! leniencies {
 leniencies! {
     /// The request that triggers a topic's auto-creation gets the topic, not an error.
     AutoCreation = "auto-creation",
+    /// The FindCoordinator request that creates an internal topic gets the coordinator, not an error.
+    FirstCoordinator = "first-coordinator",
+    /// A node's first InitProducerId request waits for a block of producer ids.
+    FirstProducerId = "first-producer-id",
+    /// An InitProducerId request that aborts an open transaction waits for the abort.
+    AbortAtInit = "abort-at-init",
+    /// The development defaults set `group.initial.rebalance.delay.ms` to 0.
+    InitialRebalanceDelay = "initial-rebalance-delay",
+    /// A static member of a consumer or streams group may repeat its join.
+    StaticRejoin = "static-rejoin",
+    /// A group's assignment or deletion is split into several batches if it exceeds `max.message.bytes`.
+    SplitGroupWrites = "split-group-writes",
+    /// A consumer group is rebalanced when a member changes to a pattern without matches.
+    UnmatchedPattern = "unmatched-pattern",
+    /// A member of a streams group may have an endpoint before the group's topics are ready.
+    EarlyStreamsEndpoint = "early-streams-endpoint",
+    /// A member of a streams group that has missed its tasks gets them again.
+    ResentTasks = "resent-tasks",
+    /// A fetch of recent records ends with a complete batch, even if its size limit cuts the next one.
+    CompleteBatches = "complete-batches",
+    /// A fetch from remote storage returns a batch even if its size limit is 0.
+    RemoteFirstBatch = "remote-first-batch",
+    /// A search by timestamp ignores `max.decompressed.message.bytes`.
+    LargeRecordSearch = "large-record-search",
+    /// One partition may use all of a ShareFetch request's `max_bytes`.
+    ShareFetchBytes = "share-fetch-bytes",
+    /// A share consumer that exceeds its quota still gets the records that it has acquired.
+    ShareQuota = "share-quota",
+    /// With `--as-version`, topics have the current release's settings, defaults and bounds.
+    NewerTopicSettings = "newer-topic-settings",
+    /// With `--as-version` 3.6 or earlier, `min.insync.replicas` is capped at the number of replicas.
+    CappedMinIsr = "capped-min-isr",
+    /// A client may set topic settings that Apache Kafka does not have.
+    ExtraTopicSettings = "extra-topic-settings",
+    /// An ACL request with the code UNKNOWN gets a response.
+    UnknownAclCode = "unknown-acl-code",
+    /// A SCRAM client may repeat its nonce, as librdkafka did before 2.6.1.
+    ScramNonce = "scram-nonce",
+    /// The parts of a SASL message that the broker does not use may be malformed.
+    SaslSyntax = "sasl-syntax",
+    /// The claims of an OAuth token that the broker does not use may be invalid.
+    TokenClaims = "token-claims",
+    /// The schema registry ignores `Content-Type` and `Accept`.
+    RegistryMediaTypes = "registry-media-types",
+    /// The schema registry understands spellings and routes that Confluent's does not.
+    RegistryApi = "registry-api",
+    /// The schema registry omits the response fields on which old Java clients fail.
+    RegistryOldClients = "registry-old-clients",
+    /// A new Avro schema may have any namespace, and letters outside ASCII in its names.
+    AvroNames = "avro-names",
 }
 
 /// Whether a node is in strict mode. By default it is not.
@@ -61,5 +111,11 @@ impl Strictness {
     /// The older Kafka release whose rules apply, with `--strict --as-version`.
     pub fn release(self) -> Option<&'static str> {
         self.release
+    }
+
+    /// Whether the rules of a release before `major.minor` apply.
+    pub fn is_before(self, major: u32, minor: u32) -> bool {
+        let numbers = |release: &'static str| release.split('.').filter_map(|number| number.parse::<u32>().ok());
+        self.release.is_some_and(|release| numbers(release).lt([major, minor]))
     }
 }

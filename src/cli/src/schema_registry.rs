@@ -2,7 +2,9 @@
 
 use crate::help;
 use clap::Args;
+use ottla_base::config::layers::parse_switch;
 use ottla_base::config::properties;
+use ottla_base::strict::{self, Strictness};
 use ottla_broker::boot::{Signals, write_ready_file};
 use ottla_broker::http;
 use ottla_broker::http::schema_registry::{VARIABLE, front};
@@ -53,6 +55,12 @@ pub struct FrontArguments {
     /// The proxy is ready once a broker has responded.
     #[arg(long, value_name = "PATH", help_heading = "Server")]
     ready_file: Option<PathBuf>,
+
+    /// Respond as strictly as Confluent does.
+    ///
+    /// The brokers' own --strict does not apply to this port. Variable: OTTLA_STRICT=1.
+    #[arg(long, help_heading = "Server")]
+    strict: bool,
 }
 
 pub fn run(arguments: &FrontArguments) -> ExitCode {
@@ -92,7 +100,10 @@ async fn serve(arguments: &FrontArguments) -> io::Result<()> {
         .configure(&list(http::guard::HOSTS_VARIABLE), &list(http::ORIGINS_VARIABLE))
         .map_err(io::Error::other)?;
     let url = bound.url.clone();
-    front::open(bound, config).await?;
+    let variable = std::env::var(strict::VARIABLE).unwrap_or_default();
+    let is_strict = arguments.strict || parse_switch(strict::VARIABLE, &variable).map_err(io::Error::other)?;
+    let strictness = if is_strict { Strictness::strict(None) } else { Strictness::default() };
+    front::open_with(bound, config, strictness).await?;
     // Harnesses of Confluent's image wait for these words.
     tracing::info!("Schema registry at {url}. Server started, listening for requests...");
     arguments.ready_file.iter().try_for_each(|path| write_ready_file(path, &url)).map_err(io::Error::other)?;

@@ -98,7 +98,7 @@ pub fn check(state: &State, request: &Request, subject: &str, version: Option<Ve
         Some(version) => Some(state.find(subject, version, false)?),
     };
     let mut submitted = SchemaRequest::of(state, request, subject, false)?.parse(state)?;
-    submitted.check_text(state, subject)?;
+    submitted.check_text(state, request, subject)?;
     submitted.inherit(state, subject);
     if let Some(configured) = ConfiguredMetadata::of(state, subject) {
         submitted.content.metadata = Some(configured.apply(submitted.content.metadata.as_deref())?);

@@ -11,6 +11,7 @@ use crate::request::Request;
 use crate::reserved_fields::VALIDATE_FIELDS;
 use crate::settings::{CompatibilityLevel, IMPORT, LEVEL, MODES, scopes};
 use crate::state::State;
+use ottla_base::strict::Leniency;
 use serde_json::{Map, Value, json};
 
 const SETTINGS: &str = "compatibility, normalize, alias, compatibilityGroup, compatibilityPolicy, defaultMetadata, \
@@ -40,6 +41,13 @@ pub fn config(state: &State, subject: &Option<String>, defaults_to_global: bool)
 /// Merges the request's settings into the stored ones.
 pub fn set_config(state: &State, request: &Request, subject: Option<String>) -> Result<Decision> {
     let mut requested = request.body()?;
+    // Confluent's server uses this name only in responses, and silently ignores it in a request.
+    if !request.parameters.strictness.allows(Leniency::RegistryApi)
+        && requested.shift_remove(LEVEL).is_some()
+        && requested.is_empty()
+    {
+        return Ok(Decision::response(json!({})));
+    }
     let mut settings = state.configs.get(&subject).cloned().unwrap_or_default();
     let (context, own_name) = names::split(subject.as_deref().unwrap_or(DEFAULT));
     for (name, value) in &mut requested {

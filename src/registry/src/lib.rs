@@ -35,6 +35,8 @@ mod retired;
 mod search;
 pub mod settings;
 mod state;
+#[doc(hidden)]
+pub mod strict;
 #[cfg(test)]
 mod tests;
 pub mod validation;

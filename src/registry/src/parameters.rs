@@ -7,6 +7,7 @@
 
 use crate::errors::{Code, Result};
 use crate::names::{self, ANY, DEFAULT};
+use ottla_base::strict::{Leniency, Strictness};
 use percent_encoding::percent_decode_str;
 
 /// The parameters that are rejected, because Confluent's server acts on them and Ottla does not implement them.
@@ -14,6 +15,8 @@ const UNSUPPORTED: [&str; 7] =
     ["aliases", "associationType", "deletedAsNegative", "findTags", "lifecycle", "resourceType", "ruleType"];
 /// Ottla's own parameter, which [`crate::legacy::mark`] adds.
 pub const LEGACY_FIELDS: &str = "legacyFields";
+/// Ottla's own parameter, which [`crate::strict::admit`] adds.
+pub const STRICT_MARK: &str = "ottlaStrict=true";
 
 #[derive(Clone, Debug, Default)]
 pub struct Parameters {
@@ -35,6 +38,7 @@ pub struct Parameters {
     pub permanent: bool,
     pub qualifies_references: bool,
     pub recursive: bool,
+    pub strictness: Strictness,
     /// The subject or the context in which an id is looked up, with the context of the base path.
     pub subject: String,
     /// The prefix of the subjects to list, qualified with the context of the base path. Each route has its own default.
@@ -51,6 +55,9 @@ impl Parameters {
     /// Parses a query string. `base` is the context of the base path.
     pub fn of(query: &str, base: &str) -> Result<Parameters> {
         let mut all = Parameters { base: base.to_owned(), ..Parameters::default() };
+        if query.split('&').any(|pair| pair == STRICT_MARK) {
+            all.strictness = Strictness::strict(None);
+        }
         // Iterate backwards, so that the first value of a repeated parameter wins.
         for pair in query.rsplit('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -81,6 +88,7 @@ impl Parameters {
         self.is_from_newer_client |= matches!(name, "normalize" | "subject" | "format" | "withReferenced");
         // Confluent's client for Python sends the spellings with an underscore.
         match name {
+            "deleted_only" | "reference_format" if !self.strictness.allows(Leniency::RegistryApi) => {}
             "contextPrefix" => self.context_prefix = value,
             "defaultToGlobal" => self.default_to_global = is_true,
             "deleted" => self.deleted = is_true,

@@ -4,6 +4,7 @@ use crate::content::{AVRO, Content, Reference, hash};
 use crate::errors::{Code, Error, Result};
 use crate::names;
 use crate::state::State;
+use ottla_base::strict::{Leniency, Strictness};
 use ottla_schema::{Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work, avro, json, protobuf};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -69,11 +70,12 @@ impl Parsed {
     }
 
     /// Runs the checks that only new versions must pass.
-    pub(crate) fn check_new(&self) -> Result<()> {
-        match self {
-            Parsed::Avro(schema) => schema.check_defaults().map_err(invalid),
-            Parsed::Protobuf(_) | Parsed::Json(_) => Ok(()),
+    pub(crate) fn check_new(&self, strictness: Strictness) -> Result<()> {
+        let Parsed::Avro(schema) = self else { return Ok(()) };
+        if !strictness.allows(Leniency::AvroNames) {
+            schema.check_names().map_err(|why| invalid(format!("{why} (--strict)")))?;
         }
+        schema.check_defaults().map_err(invalid)
     }
 
     /// Parses the reply to a request for a schema with `withReferenced=true`.

@@ -16,6 +16,7 @@ use crate::search;
 use crate::settings::IMPORT;
 use crate::state::State;
 use crate::version_property;
+use ottla_base::strict::Leniency;
 use ottla_schema::{TEXT_BYTES_MAX, Work};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
@@ -65,6 +66,11 @@ impl SchemaRequest {
     /// Reads the request's body. With `with_deleted`, references may name soft-deleted versions.
     pub fn of(state: &State, request: &Request, subject: &str, with_deleted: bool) -> Result<SchemaRequest> {
         let body = request.body_without(&UNSUPPORTED)?;
+        if !request.parameters.strictness.allows(Leniency::RegistryApi)
+            && body.get("schemaType").is_some_and(|name| name == "")
+        {
+            return Err(invalid("schemaType is empty, but must be AVRO, PROTOBUF, JSON or absent (--strict)"));
+        }
         let types = "schema and schemaType must be strings, references a list of {name, subject, version}, metadata and ruleSet objects";
         let mut content = Content::of(&body).ok_or_else(|| invalid(types))?;
         content.context = names::context_of(subject).to_owned();
@@ -185,9 +191,9 @@ impl SchemaRequest {
 
 impl SubmittedSchema {
     /// Runs the checks for new versions, unless the subject already has this text.
-    pub fn check_text(&self, state: &State, subject: &str) -> Result<()> {
+    pub fn check_text(&self, state: &State, request: &Request, subject: &str) -> Result<()> {
         let is_stored = state.versions(subject, false).any(|(_, it)| it.content.text == self.content.text);
-        if is_stored { Ok(()) } else { self.parsed.check_new() }
+        if is_stored { Ok(()) } else { self.parsed.check_new(request.parameters.strictness) }
     }
 
     /// Takes the metadata and the rule set from the latest version, where the client has sent none.
@@ -269,7 +275,7 @@ pub fn register(state: &State, request: &Request, subject: &str) -> Result<Decis
         }
         (true, Some(_)) => {}
         (false, None) => {
-            submitted.check_text(state, subject)?;
+            submitted.check_text(state, request, subject)?;
             submitted.content.check_rules()?;
             submitted.inherit(state, subject);
             submitted.content.canonicalize_contract().map_err(|why| {

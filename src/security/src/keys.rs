@@ -7,6 +7,7 @@ use crate::{JavaOptions, Result};
 use ottla_base::config::value::split_list;
 use ottla_base::config::{ConfigError, Scope, table};
 use ottla_base::java;
+use ottla_base::strict::Strictness;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::str::FromStr;
@@ -25,6 +26,7 @@ pub struct Keys {
     /// The cache of decrypted stores, which all clones share.
     pub(crate) stores: Arc<crate::tls::StoreCache>,
     pub(crate) replays: Replays,
+    pub(crate) strictness: Strictness,
 }
 
 opaque!(Keys);
@@ -39,6 +41,7 @@ impl Keys {
             java,
             stores: Arc::default(),
             replays: Replays::default(),
+            strictness: Strictness::default(),
         }
     }
 
@@ -55,6 +58,12 @@ impl Keys {
     /// Sets the Kerberos replay cache of listeners that are built from these settings.
     pub fn with_replays(self, replays: &Replays) -> Keys {
         Keys { replays: replays.clone(), ..self }
+    }
+
+    /// Sets the strictness of listeners that are built from these settings.
+    #[doc(hidden)]
+    pub fn with_strictness(self, strictness: Strictness) -> Keys {
+        Keys { strictness, ..self }
     }
 
     pub fn of_listener(&self, listener: &str) -> Keys {

@@ -1,7 +1,8 @@
 //! Avro schemas, as Avro's Java library 1.12 reads, prints and compares them. `scripts/compat avro-oracle` checks that.
 //!
 //! Parsing does not check whether a field's default fits its type, because older registries have stored such schemas.
-//! [`Schema::check_defaults`] does that for new ones. The characters of a namespace are never checked.
+//! [`Schema::check_defaults`] does that for new ones. Only [`Schema::check_names`] looks at the characters of a
+//! namespace.
 
 mod compare;
 mod decode;
@@ -94,6 +95,27 @@ impl Schema {
     /// Rejects a field whose default does not match its type. The references are not checked.
     pub fn check_defaults(&self) -> Result<(), Invalid> {
         defaults::check(&self.types, self.first_own, &mut Work::default())
+    }
+
+    /// Rejects names, namespace parts and symbols that break the specification, as Java's strict name validator does.
+    #[doc(hidden)]
+    pub fn check_names(&self) -> Result<(), Invalid> {
+        let check = |name: &str| {
+            let is_allowed = |c: char| c == '_' || c.is_ascii_alphanumeric();
+            if name.starts_with(|c: char| !c.is_ascii_digit()) && name.chars().all(is_allowed) {
+                return Ok(());
+            }
+            let rule = "must begin with a letter or '_', and have only ASCII letters, digits and '_'";
+            Err(Invalid(format!("the name or namespace part {} {rule}", quoted(name))))
+        };
+        self.types.iter().try_for_each(|it| {
+            it.named.iter().flat_map(|named| named.name.full().split('.')).try_for_each(check)?;
+            match &it.kind {
+                types::Kind::Record { fields, .. } => fields.keys().map(String::as_str).try_for_each(check),
+                types::Kind::Enum { symbols, .. } => symbols.iter().map(String::as_str).try_for_each(check),
+                _ => Ok(()),
+            }
+        })
     }
 
     fn resolved(&self) -> &str {

@@ -10,7 +10,9 @@ use crate::{Keys, Result};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ottla_base::config::ConfigError;
+use ottla_base::strict::{Leniency, Strictness};
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 const HANDLER: &str = "sasl.server.callback.handler.class";
 const SIGNED: &str = "OAuthBearerValidatorCallbackHandler";
@@ -19,6 +21,8 @@ const JWKS: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const LOGGER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
 /// The maximum size of a token, which is parsed before its sender is authenticated.
 pub const TOKEN_BYTES_MAX: usize = 128 * 1024;
+/// Kafka converts a session's lifetime to nanoseconds, and closes the connection if that overflows.
+const KAFKA_LIFETIME_MS_MAX: i64 = i64::MAX / 1_000_000;
 
 /// A parsed but unverified token.
 pub struct Jwt<'a> {
@@ -76,12 +80,13 @@ impl Jwt<'_> {
 pub struct Validator {
     kind: Kind,
     user_claim: String,
+    scope_claim: String,
     skew_ms: i64,
+    strictness: Strictness,
 }
 
 enum Kind {
     Unsecured {
-        scope_claim: String,
         scopes: Vec<String>,
     },
     /// The audience and the issuer are checked only if they are configured.
@@ -90,6 +95,17 @@ enum Kind {
         audiences: Vec<String>,
         issuer: Option<String>,
     },
+}
+
+/// Whether the names in a scope claim are distinct and not blank. As in Kafka, a string counts as one name.
+fn has_distinct_names(scope: &Value) -> bool {
+    let names = match scope {
+        Value::Array(names) => names.as_slice(),
+        Value::String(_) => std::slice::from_ref(scope),
+        _ => &[],
+    };
+    let mut seen = BTreeSet::new();
+    names.iter().all(|name| name.as_str().map(str::trim).is_some_and(|name| !name.is_empty() && seen.insert(name)))
 }
 
 /// Which of Kafka's two handlers a listener names.
@@ -123,8 +139,13 @@ impl Validator {
             .map_err(|_| ConfigError("unsecuredValidatorAllowableClockSkewMs must be a number, 0 or more".into()))?
             .into();
         let scopes = option("RequiredScope", "").split_whitespace().map(str::to_owned).collect();
-        let kind = Kind::Unsecured { scope_claim: option("ScopeClaimName", "scope").into(), scopes };
-        Ok(Validator { kind, user_claim: option("PrincipalClaimName", "sub").into(), skew_ms })
+        Ok(Validator {
+            kind: Kind::Unsecured { scopes },
+            user_claim: option("PrincipalClaimName", "sub").into(),
+            scope_claim: option("ScopeClaimName", "scope").into(),
+            skew_ms,
+            strictness: keys.strictness,
+        })
     }
 
     fn signed(keys: &Keys, module: &Module) -> Result<Validator> {
@@ -145,7 +166,13 @@ impl Validator {
             issuer: keys.get("sasl.oauthbearer.expected.issuer").map(str::to_owned),
         };
         let skew_ms = 1000 * i64::from(keys.number::<u32>("sasl.oauthbearer.clock.skew.seconds")?);
-        Ok(Validator { kind, user_claim: keys.get("sasl.oauthbearer.sub.claim.name").unwrap_or("sub").into(), skew_ms })
+        Ok(Validator {
+            kind,
+            user_claim: keys.get("sasl.oauthbearer.sub.claim.name").unwrap_or("sub").into(),
+            scope_claim: keys.get("sasl.oauthbearer.scope.claim.name").unwrap_or("scope").into(),
+            skew_ms,
+            strictness: keys.strictness,
+        })
     }
 
     /// Validates a token, and returns its user. The error is sent to the client.
@@ -160,11 +187,43 @@ impl Validator {
         };
         let jwt = Jwt::parse(token).ok_or_else(|| invalid("it is not a JWT"))?;
         let identity = self.check_claims(&jwt, wall_ms).map_err(invalid)?;
+        if !self.strictness.allows(Leniency::TokenClaims)
+            && let Some(why) = self.rejection_by_kafka(&jwt, wall_ms)
+        {
+            return Err(invalid(&format!("{why} (--strict)")));
+        }
         match &self.kind {
-            Kind::Unsecured { scope_claim, scopes } if !scopes.iter().all(|scope| jwt.has(scope_claim, scope)) => {
+            Kind::Unsecured { scopes } if !scopes.iter().all(|scope| jwt.has(&self.scope_claim, scope)) => {
                 Err(format!(r#"{{"status":"insufficient_scope", "scope":"[{}]"}}"#, scopes.join(", ")))
             }
             _ => Ok(identity),
+        }
+    }
+
+    /// Returns the reason why Kafka would reject a token that has passed [`Validator::check_claims`].
+    fn rejection_by_kafka(&self, jwt: &Jwt<'_>, wall_ms: i64) -> Option<&'static str> {
+        let claims = &jwt.claims;
+        let scope = &claims[&self.scope_claim];
+        let expiry_ms = jwt.time_ms("exp")?;
+        // The overflow has only been observed in the current release.
+        if expiry_ms.saturating_sub(wall_ms) > KAFKA_LIFETIME_MS_MAX && self.strictness.release().is_none() {
+            return Some("it expires in centuries, so its exp claim is probably not in seconds");
+        }
+        let is_signed = matches!(self.kind, Kind::Signed { .. });
+        let has_wrong_type = if is_signed {
+            !(claims["jti"].is_null() || claims["jti"].is_string())
+                || claims["aud"].as_array().is_some_and(|all| !all.iter().all(Value::is_string))
+        } else {
+            scope.is_number() || claims.get("iat").is_some_and(Value::is_null)
+        };
+        if has_wrong_type {
+            Some("its jti, aud, iat or scope claim has the wrong type")
+        } else if is_signed && !has_distinct_names(scope) {
+            Some("its scope is empty, or lists an empty or repeated name")
+        } else if is_signed && !(0..=expiry_ms).contains(&jwt.time_ms("iat")?) {
+            Some("its iat claim is negative, or later than its expiry")
+        } else {
+            None
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! `server` and `client` are the two sides. `scram` and `oauthbearer` have the messages of both. `jwt` validates tokens
 //! with the keys from `jwks`, and `tokens` refreshes a client's own token. `strimzi` implements Strimzi's OAuth
-//! classes, and `gssapi` is Kerberos on a listener.
+//! classes, and `gssapi` is Kerberos on a listener. `syntax` has the additional checks of strict mode.
 
 mod client;
 mod gssapi;
@@ -13,6 +13,7 @@ mod provider;
 mod scram;
 mod server;
 pub(crate) mod strimzi;
+mod syntax;
 #[cfg(test)]
 mod tests;
 mod tokens;

@@ -7,6 +7,7 @@ use crate::is_equal;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ottla_base::scram::ScramMechanism;
+use ottla_base::strict::{Leniency, Strictness};
 
 /// The maximum size of the client-first message, which is kept until the client-final message arrives.
 const FIRST_BYTES_MAX: usize = 8192;
@@ -114,7 +115,7 @@ pub fn challenge(
 
 impl Challenged {
     /// Verifies the client-final message. The credential is looked up again, since it may have been deleted meanwhile.
-    pub fn finish(self, last: &str, accounts: &dyn Accounts) -> Result<Step, Refusal> {
+    pub fn finish(self, last: &str, accounts: &dyn Accounts, strictness: Strictness) -> Result<Step, Refusal> {
         let Challenged { hash, name, is_token, client_nonce, nonce, transcript } = self;
         let read = || {
             let (without_proof, proof) = last.rsplit_once(",p=")?;
@@ -122,9 +123,13 @@ impl Challenged {
             let given = attribute(&mut attributes, "c=").and(attribute(&mut attributes, "r="))?;
             // CVE-2024-56128. Before 2.6.1, librdkafka prepends its own nonce a second time.
             let is_ours = given == nonce || given.strip_prefix(&client_nonce) == Some(&nonce);
-            Some((without_proof, STANDARD.decode(proof).ok().filter(|_| is_ours)?))
+            Some((without_proof, given, STANDARD.decode(proof).ok().filter(|_| is_ours)?))
         };
-        let (without_proof, proof) = read().ok_or(Refusal::InvalidCredentials)?;
+        let (without_proof, given, proof) = read().ok_or(Refusal::InvalidCredentials)?;
+        if given != nonce && !strictness.allows(Leniency::ScramNonce) && !strictness.is_before(4, 0) {
+            let why = "the client repeats its nonce, which Kafka 4 rejects (--strict). Upgrade librdkafka to 2.6.1";
+            return Err(Refusal::Logged(why.to_owned()));
+        }
         let (credential, identity) = find(hash, &name, is_token, accounts).unzip();
         let Credential { stored_key, server_key, iterations, .. } = credential.unwrap_or_default();
         let sign = |key: &[u8]| hash.hmac(key, &[transcript.as_bytes(), b",", without_proof.as_bytes()]);

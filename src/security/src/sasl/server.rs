@@ -3,9 +3,10 @@
 use super::jwt::Validator;
 use super::scram::{self, Credential};
 use super::strimzi::{self, Inquiry};
-use super::{Mechanism, gssapi, oauthbearer};
+use super::{Mechanism, gssapi, oauthbearer, syntax};
 use crate::{Keys, Result, is_equal};
 use ottla_base::scram::ScramMechanism;
+use ottla_base::strict::{Leniency, Strictness};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -85,6 +86,7 @@ struct Enabled {
     session_ms_max: i64,
     /// A hash of the settings that the mechanism was built from.
     fingerprint: Vec<u8>,
+    strictness: Strictness,
 }
 
 enum Check {
@@ -218,7 +220,13 @@ impl Enabled {
             },
         };
         let session_ms_max = keys.number("connections.max.reauth.ms")?;
-        Ok(Enabled { mechanism, check, session_ms_max, fingerprint: keys.sasl_fingerprint() })
+        Ok(Enabled {
+            mechanism,
+            check,
+            session_ms_max,
+            fingerprint: keys.sasl_fingerprint(),
+            strictness: keys.strictness,
+        })
     }
 }
 
@@ -287,14 +295,20 @@ impl Exchange {
     ) -> std::result::Result<Step, Refusal> {
         let bytes = message;
         let message = std::str::from_utf8(bytes).map_err(|_| Refusal::InvalidCredentials);
-        match (std::mem::replace(&mut self.state, State::Finished), &self.enabled.check) {
+        let state = std::mem::replace(&mut self.state, State::Finished);
+        if let Ok(text) = message
+            && !self.enabled.strictness.allows(Leniency::SaslSyntax)
+        {
+            check_syntax(self.enabled.mechanism, &state, text)?;
+        }
+        match (state, &self.enabled.check) {
             (State::First, Check::Passwords(users)) => plain(users, message?),
             (State::First, Check::Scram(hash, secret)) => {
                 let (challenge, state) = scram::challenge(*hash, message?, accounts, secret)?;
                 self.state = State::Scram(Box::new(state));
                 Ok(Step::Challenge(challenge.into()))
             }
-            (State::Scram(state), _) => state.finish(message?, accounts),
+            (State::Scram(state), _) => state.finish(message?, accounts, self.enabled.strictness),
             (State::First, Check::Tokens(validator)) => {
                 let (authorization_id, token) = oauthbearer::read_first(message?).ok_or(Refusal::InvalidCredentials)?;
                 match validator.validate(token, wall_ms) {
@@ -322,6 +336,16 @@ impl Exchange {
             }
         }
     }
+}
+
+fn check_syntax(mechanism: Mechanism, state: &State, message: &str) -> std::result::Result<(), Refusal> {
+    let checked = match (mechanism, state) {
+        (Mechanism::Scram(_), State::First) => syntax::scram_first(message),
+        (_, State::Scram(_)) => syntax::scram_final(message),
+        (Mechanism::OAuthBearer, State::First | State::Introspecting(_)) => syntax::oauthbearer_first(message),
+        _ => Ok(()),
+    };
+    checked.map_err(|rule| Refusal::Logged(format!("{rule} (--strict)")))
 }
 
 /// Authenticates with Strimzi's validator. An invalid token fails the login immediately, whereas Kafka's handler sends

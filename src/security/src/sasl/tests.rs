@@ -1,5 +1,7 @@
 //! Tests of the client against the server, including inputs that other implementations have wrongly accepted.
 
+mod strict;
+
 use super::jwt::Jwt;
 use super::*;
 use crate::JavaOptions;

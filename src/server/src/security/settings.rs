@@ -139,6 +139,7 @@ impl<'a> ResolvedSettings<'a> {
         }
         let dynamic = config.settings.iter().filter(|(_, setting)| setting.origin == Origin::Dynamic);
         let keys = Keys::new(set, around.java.clone()).with_dynamic(dynamic.map(|(key, _)| key.to_owned()).collect());
+        let keys = keys.with_strictness(config.strictness());
         ResolvedSettings {
             config,
             needs_kubernetes: places.was_asked(),

@@ -7,6 +7,7 @@
 //!
 //! Runs in the connection's task.
 
+use super::acl_codes;
 use super::context::{API_VERSIONS_KEY, Api, ConnectionInfo, Forwarding, Permissions, RequestContext, Spent};
 use super::own_fields::Exchange;
 use super::reply::{HandlerFuture, Reply, throttle_time_in};
@@ -14,6 +15,7 @@ use crate::controller::envelope::Body;
 use bytes::Bytes;
 use kafka_protocol::protocol::{Decodable, Encodable};
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::strict::Leniency;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::header::RequestHeader;
 use std::sync::Arc;
@@ -80,6 +82,12 @@ pub fn memory_to_handle(info: &ConnectionInfo, decoded_bytes: usize) -> Option<u
 impl Api {
     /// Starts a request, here or at the controller.
     pub fn start(&self, mut context: RequestContext, body: Bytes) -> HandlerFuture {
+        if !context.node().config.strictness().allows(Leniency::UnknownAclCode)
+            && acl_codes::has_unknown(&context, &body)
+        {
+            let why = "an ACL or a filter has a field with the code UNKNOWN, which Kafka rejects (--strict)";
+            return Box::pin(std::future::ready(Reply::Close(why)));
+        }
         if let Some(timeout_ms) = self.forwarding_timeout_ms(&context, &body) {
             return Box::pin(self.forward(context, body, timeout_ms));
         }

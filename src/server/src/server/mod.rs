@@ -14,6 +14,7 @@
 //!
 //! Runs on the data runtime (tokio, multi-thread), except `listener`, which runs on the control runtime.
 
+mod acl_codes;
 mod admission;
 mod causes;
 mod chaos;

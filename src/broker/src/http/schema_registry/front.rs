@@ -7,6 +7,7 @@ use crate::http::binding::Acceptor;
 use crate::server::schema_registry::calls;
 use crate::time::{self, Instant};
 use hyper::HeaderMap;
+use ottla_base::strict::Strictness;
 use ottla_base::sync::Mutex;
 use ottla_client::connection::Connection;
 use ottla_client::{Config, Session};
@@ -41,9 +42,15 @@ enum Failure {
 }
 
 /// Starts serving, and returns once a broker responds. An error carries a message for the user.
-pub async fn open(Bound { sockets, hosts, .. }: Bound, config: Config) -> io::Result<()> {
+pub async fn open(bound: Bound, config: Config) -> io::Result<()> {
+    open_with(bound, config, Strictness::default()).await
+}
+
+/// Like [`open`], but optionally in strict mode.
+#[doc(hidden)]
+pub async fn open_with(Bound { sockets, hosts, .. }: Bound, config: Config, strictness: Strictness) -> io::Result<()> {
     let front = Arc::new(Front { config, permits: Semaphore::new(CONNECTIONS_MAX), idle: Mutex::default() });
-    tokio::spawn(boxed(port::accept(Acceptor::new(sockets)?, hosts, Arc::clone(&front))));
+    tokio::spawn(boxed(port::accept(Acceptor::new(sockets)?, hosts, strictness, Arc::clone(&front))));
     let mut next_log = Instant::now();
     let mut hang_ups = 0;
     loop {

@@ -46,7 +46,7 @@ pub fn open(Bound { sockets, address, hosts, url }: Bound, node: &Arc<Node>) -> 
         tracing::warn!("The schema registry rejects all requests: {}.", http::login::ONLY_KERBEROS);
     }
     let service = NodeService { node: Arc::clone(node), logins: Logins::default() };
-    tokio::spawn(boxed(port::accept(Acceptor::new(sockets)?, hosts, service)));
+    tokio::spawn(boxed(port::accept(Acceptor::new(sockets)?, hosts, node.config.strictness(), service)));
     Ok(url)
 }
 

@@ -11,11 +11,12 @@ use hyper::body::{Body, Incoming};
 use hyper::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use hyper::{HeaderMap, Request, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use ottla_base::strict::Strictness;
 use ottla_net::task::boxed;
 use ottla_net::transport::Transport;
 use ottla_registry::call::{BODY_BYTES_MAX, Call, Reply};
 use ottla_registry::errors::{Code, Error};
-use ottla_registry::legacy;
+use ottla_registry::strict;
 use ottla_security::tls;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -62,15 +63,16 @@ pub trait Service: Send + Sync + 'static {
 struct Port<S> {
     service: S,
     hosts: Hosts,
+    strictness: Strictness,
     request_slots: Semaphore,
     /// Responses have their own slots, so that stalled uploads keep nobody from reading.
     response_slots: Arc<Semaphore>,
 }
 
 /// Serves until dropped.
-pub async fn accept<S: Service>(mut acceptor: Acceptor, hosts: Hosts, service: S) {
+pub async fn accept<S: Service>(mut acceptor: Acceptor, hosts: Hosts, strictness: Strictness, service: S) {
     let response_slots = Arc::new(Semaphore::new(SLOTS));
-    let port = Arc::new(Port { service, hosts, request_slots: Semaphore::new(SLOTS), response_slots });
+    let port = Arc::new(Port { service, hosts, strictness, request_slots: Semaphore::new(SLOTS), response_slots });
     // Each connection's flag says whether a request is in progress.
     let mut open: Vec<(Arc<AtomicBool>, JoinHandle<_>)> = Vec::new();
     loop {
@@ -145,7 +147,10 @@ impl<S: Service> Port<S> {
         is_busy.store(true, Ordering::Relaxed);
         let target = head.uri.path_and_query().map_or("/", |it| it.as_str()).to_owned();
         let mut call = Call { method: head.method.to_string(), target, body: body.into() };
-        legacy::mark(&mut call, |name| head.headers.get(name).and_then(|it| it.to_str().ok()).unwrap_or_default());
+        let header = |name: &str| head.headers.get(name).and_then(|it| it.to_str().ok()).unwrap_or_default();
+        if let Err(rejection) = strict::admit(&mut call, self.strictness, header) {
+            return Ok(rejection);
+        }
         let mut reply = self.service.answer(user, call).await;
         if reply.body.len() > SMALL_BYTES {
             // The response cannot wait for a slot, because it holds its memory already.

@@ -5,7 +5,7 @@
 //! Runs in the connection's task. Levels of broker loggers change here, at once; all else is decided by the controller
 //! and in effect on this node before the response.
 
-use super::{RequestContext, failure_of, owner_of_config, with_default_message};
+use super::{RequestContext, extra_settings, failure_of, owner_of_config, with_default_message};
 use crate::node::Node;
 use crate::node::configs::DynamicMaps;
 use crate::telemetry::loggers::{PROCESS, Refused};
@@ -20,6 +20,7 @@ use std::sync::Arc;
 
 /// How long a change of configuration may wait for the controller (`request.timeout.ms` of the broker's own channel).
 const TIMEOUT_MS: i32 = 30_000;
+const SET: i8 = 0;
 const DELETE: i8 = 1;
 
 /// One resource of a request.
@@ -74,7 +75,7 @@ async fn alter_at_controller(
     for alteration in alterations {
         let resource = &alteration.resource;
         match form {
-            _ if resource.resource_type != ConfigResource::BROKER_LOGGER => match authorize(context, resource) {
+            _ if resource.resource_type != ConfigResource::BROKER_LOGGER => match admit(context, alteration) {
                 Ok(()) => asked.push(alteration),
                 Err(error) => answered.push((resource.clone(), error)),
             },
@@ -101,6 +102,15 @@ async fn alter_at_controller(
     };
     results.extend(answered);
     results
+}
+
+/// Runs the checks that apply on both kinds of listener before the controller decides.
+fn admit(context: &RequestContext, Alteration { resource, changes }: &Alteration) -> Result<(), ApiError> {
+    authorize(context, resource)?;
+    if resource.resource_type != ConfigResource::TOPIC {
+        return Ok(());
+    }
+    extra_settings::check(context.node(), changes.iter().filter(|c| c.op == SET).map(|c| c.name.as_str()))
 }
 
 fn authorize(context: &RequestContext, resource: &ConfigResource) -> Result<(), ApiError> {
@@ -189,7 +199,7 @@ async fn check(
     let node = context.node();
     match resource.resource_type {
         ConfigResource::TOPIC | ConfigResource::CLIENT_METRICS | ConfigResource::GROUP => {
-            authorize(context, resource).map(|()| Next::Controller)
+            admit(context, alteration).map(|()| Next::Controller)
         }
         ConfigResource::BROKER => {
             authorize(context, resource).map_err(|error| ApiError::bare(error.error))?;

@@ -7,7 +7,9 @@
 //! - 4: −1 means the broker's defaults. 5: counts and effective configurations in the response. 7: topic id.
 
 use super::mutations::Mutations;
-use super::{Forwarding, RequestContext, failure_of, refusals, take_denied, text, topic_name, typed_api};
+use super::{
+    Forwarding, RequestContext, extra_settings, failure_of, refusals, take_denied, text, topic_name, typed_api,
+};
 use crate::node::configs::topic_entries;
 use crate::server::dispatch::{peek, refused};
 use crate::server::faults::FaultTarget;
@@ -60,6 +62,7 @@ async fn handle(context: RequestContext, request: CreateTopicsRequest) -> Create
         }
         name => context.authorize(Operation::Create, Resource::Topic(name)),
     });
+    let invalid = take_with_extra_settings(&context, &mut asked.topics);
     let mut throttled = Vec::new();
     if let Some(mut quota) = Mutations::of(&context, STRICT_SINCE) {
         let validated = CreateTopics { validate_only: true, ..asked.clone() };
@@ -108,7 +111,22 @@ async fn handle(context: RequestContext, request: CreateTopicsRequest) -> Create
     });
     let denied =
         denied.iter().map(|(topic, error)| result(&topic.name, &ApiError::new(*error, "Authorization failed.")));
-    response.with_topics(decided.chain(denied).collect())
+    response.with_topics(decided.chain(invalid).chain(denied).collect())
+}
+
+/// Removes the topics whose settings strict mode rejects, and returns their results. An existing topic stays, because
+/// TOPIC_ALREADY_EXISTS takes precedence.
+fn take_with_extra_settings(context: &RequestContext, topics: &mut Vec<CreatableTopic>) -> Vec<CreatableTopicResult> {
+    let node = context.node();
+    let mut results = Vec::new();
+    topics.retain(|topic| match extra_settings::check(node, topic.configs.iter().map(|(name, _)| name.as_str())) {
+        Err(error) if node.metadata.image().topic(&topic.name).is_none() => {
+            results.push(result(&topic.name, &error));
+            false
+        }
+        _ => true,
+    });
+    results
 }
 
 fn result(name: &str, error: &ApiError) -> CreatableTopicResult {
