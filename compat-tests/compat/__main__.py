@@ -10,7 +10,7 @@ from . import bench_flags, cache, workspace
 
 # In these suites no cluster loses a node and no case needs an internal wait to expire. So their nodes wait out a stalled machine
 # instead of returning a retriable error (src/server/src/limits/waits.rs). The limit stays below the clients' request timeout of 30 s.
-SUITES_WITH_RAISED_WAITS = {"as-version", "clients", "foreign", "frameworks", "resets", "schema-clients", "uses"}
+SUITES_WITH_RAISED_WAITS = {"as-version", "clients", "foreign", "frameworks", "resets", "schema-clients", "uses", "verdicts"}
 RAISED_WAIT_MS = 25_000
 
 
@@ -26,6 +26,7 @@ def main():
 
     differential = suite("differential", "Kafka's console tools, compared with Apache Kafka's recorded answers")
     differential.add_argument("--only", action="append", help="a file of compat-tests/differential, without .runs")
+    differential.add_argument("--strict", action="store_true", help="run Ottla with --strict")
     differential.add_argument("--live", action="store_true", help="compare with an Apache Kafka that runs beside")
     differential.add_argument("--record", action="store_true", help="record Apache Kafka's answers")
     differential.add_argument("--document", action="store_true", help="write docs/dev/tool-differences.md")
@@ -42,9 +43,11 @@ def main():
     replies = suite("replies", "requests in every version; replies compared with Apache Kafka's field by field")
     replies.add_argument("--only", action="append", help="a file of compat-tests/replies, without .cases")
     replies.add_argument("--record", action="store_true", help="record Apache Kafka's replies anew")
+    replies.add_argument("--strict", choices=["sample", "all"], help="run Ottla with --strict, and allow only the differences that remain")
     replies.add_argument("--verbose", action="store_true", help="print every reply")
     rights = suite("rights", "every API, asked by principals with one right each; replies compared with Apache Kafka's")
     rights.add_argument("--only", default="", help="a regular expression that titles of cases match; default: all")
+    rights.add_argument("--strict", action="store_true", help="run Ottla with --strict, and allow no difference")
     rights.add_argument("--record", action="store_true", help="record Apache Kafka's replies anew")
     oracle = suites.add_parser("acl-oracle", help="Kafka's authorizer and ours decide the same random cases")
     oracle.add_argument("--cases", type=int, default=10_000)
@@ -86,6 +89,13 @@ def main():
     chaos.add_argument("--first-seed", type=int, default=1, help="default: 1")
     chaos.add_argument("--only", default="", metavar="REGEX", help="the programs whose names match; default: all")
     chaos.add_argument("--jobs", type=int, default=min(2 * (os.cpu_count() or 1), 16), help="concurrent runs; default: two per core, at most 16")
+    races = suite("races", "measures which errors and outdated responses clients get just after a change")
+    races.add_argument("--nodes", type=int, default=1, help="default: 1")
+    races.add_argument("--rounds", type=int, default=20, help="samples of each case; default: 20")
+    naive = suites.add_parser("verdicts", help="naive programs of eight clients get Apache Kafka's verdict under --strict")
+    naive.add_argument("--only", default="", metavar="REGEX", help="the programs whose CLIENT/NAME matches; default: all")
+    naive.add_argument("--record", action="store_true", help="instead: run on Apache Kafka, and add to its recorded counts")
+    naive.add_argument("--jobs", type=int, default=4, help="concurrent runs on Ottla; default: 4")
     schemas = suites.add_parser("schema-registry", help="the schema registry by plain HTTP and with Confluent's client for Python")
     schemas.add_argument("--only", default="", help="a regular expression that names of cases, or `figures`, match; default: all")
     serializers = suites.add_parser("schema-clients", help="six clients of the schema registry read what each of them wrote")
@@ -209,7 +219,7 @@ def main():
             return differential.write_document()
         if args.record:
             return differential.record(args.only, args.verbose)
-        return differential.main(args.target, args.only, args.verbose, args.live)
+        return differential.main(args.target, args.only, args.verbose, args.live, args.strict)
     if args.suite == "native":
         from . import native as compared
         from . import native_times
@@ -221,10 +231,10 @@ def main():
         return processes.main(args.target, args.program)
     if args.suite == "replies":
         from . import replies
-        return replies.main(args.target, args.only, args.record, args.verbose)
+        return replies.main(args.target, args.only, args.record, args.verbose, args.strict)
     if args.suite == "rights":
         from . import rights as by_api
-        return by_api.main(args.target, args.only, args.record)
+        return by_api.main(args.target, args.only, args.record, args.strict)
     if args.suite == "acl-oracle":
         from . import acl_oracle
         return acl_oracle.main(args.cases, args.seed)
@@ -273,9 +283,15 @@ def main():
     if args.suite == "chaos":
         from . import chaos
         return chaos.main(range(args.first_seed, args.first_seed + args.seeds), args.only, args.jobs)
+    if args.suite == "verdicts":
+        from . import verdicts
+        return verdicts.record(args.only) if args.record else verdicts.main(args.only, args.jobs)
     if args.suite == "schema-registry":
         from . import schema_registry
         return schema_registry.main(args.only)
+    if args.suite == "races":
+        from .races import measure
+        return measure.main(args.target, args.nodes, args.rounds)
     if args.suite == "schema-clients":
         from .schema_registry import languages
         return languages.main(args.client)
@@ -416,9 +432,11 @@ def main():
     if args.suite == "fetch":
         from . import clients
         from .secured import suite as secured
+        from .verdicts import programs
         if not args.only:
             secured.fetch()
             cache.kafka_jars(cache.FORMER_KAFKA)
+        programs.fetch(args.only or list(clients.LANGUAGES))
         return clients.fetch(args.only or list(clients.LANGUAGES))
 
 

@@ -205,8 +205,9 @@ def check_coverage(rounds: list[Round], report: summary.Report) -> None:
     print(f"  {sum(len(asked.normal) for asked in rounds)} replies, to {len(sent)} versions of APIs on two listeners")
 
 
-def main(target: str, only: str, to_record: bool) -> int:
-    report = summary.Report("rights")
+def main(target: str, only: str, to_record: bool, strict: bool = False) -> int:
+    report = summary.Report("rights-strict" if strict else "rights")
+    nodes.Ottla.strict = strict
     own = tomllib.loads((DATA / "rules.toml").read_text())["rule"]
     rules = replies.Rules(replies.Rules.load().entries + own)
     with replies.WireJvm() as jvm:
@@ -214,7 +215,7 @@ def main(target: str, only: str, to_record: bool) -> int:
             record(jvm, rules, report)
             return report.close()
         asker = ask(jvm, target, rules, only)
-    differences = None if target == "kafka" else replies.Differences(DATA / "rules.toml")
+    differences = None if target == "kafka" else replies.Differences(DATA / "rules.toml", strict)
     recorded = replies.read_recorded("rights")
     for asked in asker.rounds:
         request = asked.request
