@@ -5,7 +5,8 @@ The correct programs must pass every seed, and each run must get a fault. Even s
 of the same variant without chaos, and never fail the suite. They are only meaningful on a machine with idle CPU.
 
 Each planted bug must pass without chaos, and fail for its intended reason within five seeds. The counter of
-docs/chaos.md must pass those seeds once the page's diff is applied.
+docs/chaos.md must pass those seeds once the page's diff is applied. Under Kafka's races, an admin client that polls
+must pass them too, and each of its first attempts must fail in one of them.
 
 A failed case keeps its directory, with the output, the broker's log and the chaos report.
 """
@@ -69,6 +70,9 @@ PROGRAMS: dict[str, Callable[[], Command]] = {
     "franz-go": lambda: go(FOLDER / "pipeline.go"),
 }
 FIXED_COUNTER = "fixed-counter"
+# The number of nodes for each case.
+RACES = {"races-one-node": 1, "races-three-nodes": 3}
+RACED_STEPS = ["create", "grow", "alter", "delete"]
 
 
 @dataclass
@@ -98,7 +102,7 @@ def main(seeds: range, only: str, jobs: int) -> int:
     if not seeds or seeds.start < 1 or jobs < 1:
         given = f"{seeds.stop - seeds.start}, {seeds.start} and {jobs}"
         raise SystemExit(f"--seeds, --first-seed and --jobs are {given}, but each must be at least 1")
-    known = [*PROGRAMS, *BUGS, FIXED_COUNTER]
+    known = [*PROGRAMS, *BUGS, *RACES, FIXED_COUNTER]
     if not (names := [name for name in known if re.search(only, name)]):
         raise SystemExit(f"--only {only} matches none of: {', '.join(known)}")
     stage = Stage({name: build() for name, build in PROGRAMS.items() if name in names})
@@ -106,6 +110,7 @@ def main(seeds: range, only: str, jobs: int) -> int:
     pool = ThreadPoolExecutor(jobs)
     try:
         others = [pool.submit(stage.planted_bug, name) for name in names if name in BUGS]
+        others += [pool.submit(stage.races, name) for name in names if name in RACES]
         if FIXED_COUNTER in names:
             others.append(pool.submit(stage.fixed_counter))
         # Alternating the programs keeps the JVMs from all starting at once.
@@ -150,6 +155,13 @@ class Stage:
     def fixed_counter(self) -> None:
         run = ottla_run(FIVE_SEEDS, python("-c", fixed_counter_source()))
         self.record(f"{FIXED_COUNTER} passes five seeds", run, run.failure_under_chaos())
+
+    def races(self, name: str) -> None:
+        flags = ["--strict", "--chaos-only=races", f"--nodes={RACES[name]}", *FIVE_SEEDS]
+        run = ottla_run(flags, python(FOLDER / "polling_admin.py"))
+        missed = [step for step in RACED_STEPS if f"too early: {step}" not in run.output]
+        failure = run.failure() or (f"no seed delayed these steps: {', '.join(missed)}" if missed else None)
+        self.record(f"{name}: polling passes five seeds, and single attempts do not", run, failure)
 
     def record(self, case: str, run: Run, failure: str | None) -> None:
         shown = "\n".join(line[:400] for line in run.output.splitlines()[-SHOWN_LINES:])

@@ -10,6 +10,7 @@ mod guards;
 mod health;
 mod insights;
 mod page;
+mod races;
 mod reading;
 mod requests;
 mod reset;

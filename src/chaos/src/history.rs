@@ -1,7 +1,7 @@
 //! What one node has injected and seen. The nodes of a development cluster run one binary, so the encoding may change
 //! between releases.
 
-use crate::kinds::Kind;
+use crate::kinds::{Kind, Race};
 use ottla_diagnostics::TopicPartition;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
@@ -17,6 +17,8 @@ pub struct History {
     pub(crate) count_since_reset: u64,
     pub(crate) last_reset: Stamp,
     pub(crate) faults: VecDeque<(Stamp, Injected)>,
+    #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
+    pub(crate) races: VecDeque<(Stamp, LostRace)>,
     pub(crate) evictions: VecDeque<Eviction>,
     pub(crate) resumptions: VecDeque<Resumption>,
     pub(crate) readings: VecDeque<Reading>,
@@ -58,6 +60,30 @@ impl fmt::Display for Injected {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Injected { kind, api, client_id, resource, outcome } = self;
         write!(f, "{}: {api} for {resource} from client {client_id:?}: {outcome}", kind.name())
+    }
+}
+
+/// A request that was made to lose a race.
+#[doc(hidden)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LostRace {
+    pub race: Race,
+    pub api: String,
+    pub client_id: String,
+    pub resource: Option<Name>,
+    /// The name of the error, or `None` for an outdated response.
+    pub error: Option<String>,
+}
+
+impl fmt::Display for LostRace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let LostRace { race, api, client_id, resource, error } = self;
+        let resource = resource.as_ref().map(|name| format!(" for {name}")).unwrap_or_default();
+        write!(f, "{}: {api}{resource} from client {client_id:?}: ", race.name())?;
+        match error {
+            Some(error) => write!(f, "it failed with {error}"),
+            None => f.write_str("the response did not show the change yet"),
+        }
     }
 }
 

@@ -44,17 +44,52 @@ impl Kind {
         NAMES[self as usize].1
     }
 
-    fn bit(self) -> u16 {
-        1 << self as u16
+    fn bit(self) -> u32 {
+        1 << self as u32
     }
 }
 
-/// A set of kinds. The default has all that a client can recover from.
+/// A kind of fault that only strict mode has: something that Kafka completes after its response.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Race {
+    Topic,
+    Partition,
+    Config,
+    Acl,
+    Deletion,
+    Coordinator,
+    Markers,
+}
+
+/// In the order of the enum.
+const RACE_NAMES: [(Race, &str); 7] = [
+    (Race::Topic, "late-topic"),
+    (Race::Partition, "late-partition"),
+    (Race::Config, "late-config"),
+    (Race::Acl, "late-acl"),
+    (Race::Deletion, "late-deletion"),
+    (Race::Coordinator, "loading-coordinator"),
+    (Race::Markers, "late-markers"),
+];
+
+impl Race {
+    pub fn name(self) -> &'static str {
+        RACE_NAMES[self as usize].1
+    }
+
+    fn bit(self) -> u32 {
+        1 << (NAMES.len() + self as usize)
+    }
+}
+
+/// A set of kinds. The default has all that a client can recover from, and no races.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Kinds(u16);
+pub struct Kinds(u32);
 
 impl Kinds {
     const ALL: Kinds = Kinds((1 << NAMES.len()) - 1);
+    const RACES: Kinds = Kinds(((1 << RACE_NAMES.len()) - 1) << NAMES.len());
 
     pub fn contains(self, kind: Kind) -> bool {
         self.0 & kind.bit() != 0
@@ -66,7 +101,25 @@ impl Kinds {
 
     /// Whether none of the kinds can happen on a single node.
     pub fn needs_cluster(self) -> bool {
-        self.iter().all(|kind| matches!(kind, Kind::Leader | Kind::Coordinator))
+        self.0 & !(Kind::Leader.bit() | Kind::Coordinator.bit()) == 0
+    }
+
+    #[doc(hidden)]
+    pub fn with_races(self) -> Kinds {
+        Kinds(self.0 | Kinds::RACES.0)
+    }
+
+    #[doc(hidden)]
+    pub fn races(self) -> impl Iterator<Item = Race> {
+        RACE_NAMES.into_iter().map(|(race, _)| race).filter(move |race| self.has_race(*race))
+    }
+
+    pub(crate) fn has_race(self, race: Race) -> bool {
+        self.0 & race.bit() != 0
+    }
+
+    pub(crate) fn names(self) -> Vec<&'static str> {
+        self.iter().map(Kind::name).chain(self.races().map(Race::name)).collect()
     }
 }
 
@@ -78,12 +131,16 @@ impl Default for Kinds {
 
 impl fmt::Display for Kinds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&Vec::from_iter(self.iter().map(Kind::name)).join(","))
+        f.write_str(&self.names().join(","))
     }
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a kind of fault; expected default or one of {all}", all = NAMES.map(|(_, name)| name).join(", "))]
+#[error(
+    "{0:?} is not a kind of fault; expected default or one of {faults}; with --strict, also races or one of {races}",
+    faults = Kinds::ALL.names().join(", "),
+    races = Kinds::RACES.names().join(", ")
+)]
 pub struct UnknownKind(String);
 
 impl FromStr for Kinds {
@@ -91,9 +148,11 @@ impl FromStr for Kinds {
 
     fn from_str(list: &str) -> Result<Kinds, UnknownKind> {
         list.split(',').map(str::trim).try_fold(Kinds(0), |kinds, word| {
-            match NAMES.iter().find(|(_, name)| name.eq_ignore_ascii_case(word)) {
-                Some((kind, _)) => Ok(Kinds(kinds.0 | kind.bit())),
-                None if word.eq_ignore_ascii_case("default") => Ok(Kinds(kinds.0 | Kinds::default().0)),
+            let sets = [(Kinds::default().0, "default"), (Kinds::RACES.0, "races")];
+            let faults = NAMES.map(|(kind, name)| (kind.bit(), name));
+            let races = RACE_NAMES.map(|(race, name)| (race.bit(), name));
+            match sets.iter().chain(&faults).chain(&races).find(|(_, name)| name.eq_ignore_ascii_case(word)) {
+                Some((bits, _)) => Ok(Kinds(kinds.0 | bits)),
                 None => Err(UnknownKind(word.to_owned())),
             }
         })
@@ -114,5 +173,15 @@ mod tests {
         assert!(!Kinds::default().contains(Kind::Fence));
         assert_eq!("delay,evcit".parse::<Kinds>(), Err(UnknownKind("evcit".into())));
         assert!("".parse::<Kinds>().is_err());
+    }
+
+    #[test]
+    fn races_are_chosen_by_name_and_are_not_in_the_default() {
+        for (race, name) in RACE_NAMES {
+            let kinds: Kinds = name.parse().unwrap();
+            assert_eq!((Vec::from_iter(kinds.races()), kinds.to_string()), (vec![race], name.to_owned()));
+            assert!(!kinds.needs_cluster() && !Kinds::default().has_race(race));
+        }
+        assert_eq!("default,races".parse(), Ok(Kinds::default().with_races()));
     }
 }

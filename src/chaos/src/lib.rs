@@ -3,7 +3,7 @@
 //! In reading order: [`Kinds`] (what the user allows), [`Trigger`] (the requests that can get a fault, and the
 //! [`Action`]s that Kafka could take on each), [`Planner`] (when, and which one), [`Groups`] (whether an eviction is
 //! useful and harmless), [`Sender`] (what a client library cannot handle), [`Recorder`] and [`History`] (what one node
-//! has seen), and [`Report`] (all nodes together).
+//! has seen), and [`Report`] (all nodes together). `races` decides on Kafka's races in strict mode.
 //!
 //! Pure: the caller passes the time, carries out the actions, and owns each value.
 //!
@@ -17,13 +17,19 @@ mod groups;
 mod history;
 mod kinds;
 mod planner;
+#[doc(hidden)]
+pub mod races;
 mod recorder;
 mod report;
 mod trigger;
 
 pub use clients::Sender;
 pub use groups::Groups;
+#[doc(hidden)]
+pub use history::LostRace;
 pub use history::{History, Injected, Name, Stamp};
+#[doc(hidden)]
+pub use kinds::Race;
 pub use kinds::{Kind, Kinds, Settings, UnknownKind};
 pub use planner::{Planned, Planner};
 pub use recorder::Recorder;

@@ -1,6 +1,6 @@
 //! Writes a node's [`History`].
 
-use crate::history::{Duplicates, Eviction, History, Injected, Reading, Resumption, Stamp};
+use crate::history::{Duplicates, Eviction, History, Injected, LostRace, Reading, Resumption, Stamp};
 use crate::{ENTRIES_MAX, with_room};
 use ottla_diagnostics::TopicPartition;
 use std::collections::{BTreeMap, VecDeque};
@@ -44,10 +44,20 @@ impl Recorder {
     }
 
     pub fn on_injected(&mut self, fault: Injected, now_ms: i64) {
-        let at = self.stamp(now_ms);
+        let at = self.count_fault(now_ms);
+        push(&mut self.history.faults, (at, fault), LISTED_MAX);
+    }
+
+    #[doc(hidden)]
+    pub fn on_race_lost(&mut self, race: LostRace, now_ms: i64) {
+        let at = self.count_fault(now_ms);
+        push(&mut self.history.races, (at, race), LISTED_MAX);
+    }
+
+    fn count_fault(&mut self, now_ms: i64) -> Stamp {
         self.history.count += 1;
         self.history.count_since_reset += 1;
-        push(&mut self.history.faults, (at, fault), LISTED_MAX);
+        self.stamp(now_ms)
     }
 
     pub fn on_evicted(&mut self, group: &str, client_id: &str, offsets: &[(TopicPartition, i64)], now_ms: i64) {

@@ -2,11 +2,12 @@
 //! so effects are found here and not on one node.
 
 use crate::history::{Eviction, History, Name, Reading, Stamp};
-use crate::kinds::{Kind, Settings};
+use crate::kinds::{Race, Settings};
 use ottla_base::words::counted;
 use ottla_diagnostics::TopicPartition;
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::ops::Range;
 
 const EFFECTS_MAX: usize = 200;
@@ -24,7 +25,7 @@ pub enum Period {
 #[derive(Debug, Serialize)]
 pub struct Report {
     seed: u32,
-    kinds: Vec<Kind>,
+    kinds: Vec<&'static str>,
     count: u64,
     faults: Vec<Fault>,
     effects: Vec<Effect>,
@@ -35,7 +36,7 @@ pub struct Report {
 struct Fault {
     time_ms: i64,
     node: i32,
-    kind: Kind,
+    kind: &'static str,
     api: String,
     client_id: String,
     text: String,
@@ -57,6 +58,7 @@ impl Report {
         format_time: &dyn Fn(i64) -> String,
     ) -> Report {
         let (mut count, mut faults, mut effects) = (0, Vec::new(), Vec::new());
+        let mut races = BTreeSet::new();
         let readings = readings_by_client(nodes);
         for (node, history) in nodes {
             let (since, injected) = match period {
@@ -64,11 +66,19 @@ impl Report {
                 Period::SinceReset => (history.last_reset, history.count_since_reset),
             };
             count += injected;
-            for (at, it) in history.faults.iter().filter(|(at, it)| *at > since && may_describe(&it.resource)) {
-                let (time_ms, api, client_id) = (at / 1000, it.api.clone(), it.client_id.clone());
+            let mut list = |at: Stamp, kind, api: &str, client_id: &str, it: &dyn Display| {
+                let (time_ms, api, client_id) = (at / 1000, api.to_owned(), client_id.to_owned());
                 let place = if nodes.len() > 1 { format!(" node {node}:") } else { String::new() };
                 let text = format!("[{}]{place} {it}", format_time(time_ms));
-                faults.push(Fault { time_ms, node: *node, kind: it.kind, api, client_id, text });
+                faults.push(Fault { time_ms, node: *node, kind, api, client_id, text });
+            };
+            for (at, it) in history.faults.iter().filter(|(at, it)| *at > since && may_describe(&it.resource)) {
+                list(*at, it.kind.name(), &it.api, &it.client_id, it);
+            }
+            for (at, it) in history.races.iter().filter(|(at, it)| *at > since && it.resource.iter().all(may_describe))
+            {
+                list(*at, it.race.name(), &it.api, &it.client_id, it);
+                races.insert(it.race);
             }
             let mut add = |at: Stamp, effect, names: &[Name], text| {
                 if at > since && names.iter().all(may_describe) {
@@ -97,11 +107,13 @@ impl Report {
                 add(Stamp::MAX, "open-transaction", &[Name::TransactionalId(id.clone())], text);
             }
         }
+        let hints = races.into_iter().map(|race| format!("{}: {}", race.name(), hint(race)));
+        effects.extend(hints.map(|text| (Stamp::MAX, Effect { effect: "race", text })));
         faults.sort_by_key(|it| it.time_ms);
         effects.sort_by_key(|(at, _)| *at);
         let omitted = effects.len().saturating_sub(EFFECTS_MAX);
         let effects = effects.into_iter().skip(omitted).map(|(_, effect)| effect).collect();
-        let report = Report { seed, kinds: kinds.iter().collect(), count, faults, effects, text: String::new() };
+        let report = Report { seed, kinds: kinds.names(), count, faults, effects, text: String::new() };
         Report { text: report.render(omitted), ..report }
     }
 
@@ -122,6 +134,20 @@ impl Report {
         lines.extend(effects.iter().map(|it| format!("  {}", it.text)));
         lines.push(CAVEATS.to_owned());
         lines.join("\n")
+    }
+}
+
+fn hint(race: Race) -> &'static str {
+    match race {
+        Race::Topic => "A topic was used just after its creation. Retry the request, even if the topic is listed.",
+        Race::Partition => "A partition was used just after it was added. Refresh the metadata, and retry the request.",
+        Race::Config => {
+            "A setting was used just after it changed. Poll until you see the new value, or retry the write."
+        }
+        Race::Acl => "An ACL was used just after it changed. Poll until you see the change, or retry the request.",
+        Race::Deletion => "A topic was looked up just after its deletion. Poll until it is no longer listed.",
+        Race::Coordinator => "A coordinator was used before it had loaded. Find it again, and retry the request.",
+        Race::Markers => "A transaction began before the previous one was complete. Retry the request.",
     }
 }
 

@@ -15,8 +15,8 @@ const RANDOM_SEED_MAX: u64 = 999_999;
 pub struct ChaosArguments {
     /// Inject faults that clients should survive.
     ///
-    /// SEED is a number that selects the faults, and is random by default. Implies --test-controls. Variable:
-    /// OTTLA_CHAOS.
+    /// SEED is a number that selects the faults, and is random by default. With --strict, they include Kafka's races.
+    /// Implies --test-controls. Variable: OTTLA_CHAOS.
     #[arg(long, value_name = "SEED", num_args = 0..=1, require_equals = true, value_parser = parse_seed)]
     #[arg(help_heading = help::TESTING)]
     chaos: Option<Option<u32>>,
@@ -24,7 +24,9 @@ pub struct ChaosArguments {
     /// Inject only these kinds of faults.
     ///
     /// Separate them with commas: evict, lost-response, disconnect, error, delay, small-fetch, share-lock, leader,
-    /// coordinator, fence, or default (all except fence). Implies --chaos. Variable: OTTLA_CHAOS_ONLY.
+    /// coordinator, fence, or default (all of these except fence). With --strict, there are also late-topic,
+    /// late-partition, late-config, late-acl, late-deletion, loading-coordinator, late-markers, or races (all seven).
+    /// Implies --chaos. Variable: OTTLA_CHAOS_ONLY.
     #[arg(long, value_name = "KINDS", help_heading = help::TESTING)]
     chaos_only: Option<String>,
 }
@@ -39,6 +41,10 @@ pub enum Error {
     Kinds(String, ottla_chaos::UnknownKind),
     #[error("--chaos-only (OTTLA_CHAOS_ONLY) is \"{0}\", which needs several nodes: use --nodes 3, or add other kinds")]
     SingleNode(Kinds),
+    #[error(
+        "--chaos-only (OTTLA_CHAOS_ONLY) is {0:?}, but races need strict mode: add --strict, or set OTTLA_STRICT=1"
+    )]
+    NotStrict(String),
 }
 
 impl ChaosArguments {
@@ -48,7 +54,7 @@ impl ChaosArguments {
     }
 
     /// Combines the options with their variables. If neither has a seed, each call picks another one.
-    pub fn settings(&self, variable: impl Fn(&str) -> Option<String>) -> Result<Option<Settings>, Error> {
+    pub fn settings(&self, strict: bool, variable: impl Fn(&str) -> Option<String>) -> Result<Option<Settings>, Error> {
         let (switch, inherited_seed) = match variable(SEED_VARIABLE) {
             None => (None, None),
             Some(text) => match &*text.to_lowercase() {
@@ -62,10 +68,22 @@ impl ChaosArguments {
         if !is_on {
             return Ok(None);
         }
-        let kinds = kinds.map(|text| text.parse::<Kinds>().map_err(|error| Error::Kinds(text, error))).transpose()?;
+        let kinds = kinds.map_or(Ok(implied_kinds(strict)), |text| parse_kinds(text, strict))?;
         let random = || 1 + Rng::from_entropy().below(RANDOM_SEED_MAX) as u32;
         let seed = self.chaos.flatten().or(inherited_seed).unwrap_or_else(random);
-        Ok(Some(Settings { seed, kinds: kinds.unwrap_or_default() }))
+        Ok(Some(Settings { seed, kinds }))
+    }
+}
+
+/// Returns the kinds that apply without `--chaos-only`.
+fn implied_kinds(strict: bool) -> Kinds {
+    if strict { Kinds::default().with_races() } else { Kinds::default() }
+}
+
+fn parse_kinds(text: String, strict: bool) -> Result<Kinds, Error> {
+    match text.parse::<Kinds>() {
+        Ok(kinds) if !strict && kinds.races().next().is_some() => Err(Error::NotStrict(text)),
+        parsed => parsed.map_err(|error| Error::Kinds(text, error)),
     }
 }
 
@@ -82,13 +100,15 @@ pub fn check_nodes(settings: Option<Settings>, nodes: u16) -> Result<(), Error> 
 }
 
 /// Returns the options that give the same settings to a process that inherits this one's variables.
-pub fn arguments(Settings { seed, kinds }: Settings) -> Vec<String> {
-    let needs_kinds = kinds != Kinds::default() || std::env::var_os(KINDS_VARIABLE).is_some();
+pub fn arguments(Settings { seed, kinds }: Settings, strict: bool) -> Vec<String> {
+    let needs_kinds = kinds != implied_kinds(strict) || std::env::var_os(KINDS_VARIABLE).is_some();
     std::iter::once(format!("--chaos={seed}")).chain(needs_kinds.then(|| format!("--chaos-only={kinds}"))).collect()
 }
 
 pub fn variables(Settings { seed, kinds }: Settings) -> [(&'static str, String); 2] {
-    [(SEED_VARIABLE, seed.to_string()), (KINDS_VARIABLE, kinds.to_string())]
+    // Implied races are not named, because a test's own broker that turns strict mode off would reject them.
+    let kinds = if kinds == implied_kinds(true) { String::new() } else { kinds.to_string() };
+    [(SEED_VARIABLE, seed.to_string()), (KINDS_VARIABLE, kinds)]
 }
 
 /// Returns the 7 of `--chaos 7`, which would otherwise be taken for a file or a command.
@@ -118,7 +138,7 @@ mod tests {
 
     fn seed(chaos: Option<Option<u32>>, variables: &[(&str, &str)]) -> Option<u32> {
         let variable = |name: &str| variables.iter().find(|it| it.0 == name).map(|it| it.1.to_owned());
-        ChaosArguments { chaos, chaos_only: None }.settings(variable).unwrap().map(|settings| settings.seed)
+        ChaosArguments { chaos, chaos_only: None }.settings(false, variable).unwrap().map(|settings| settings.seed)
     }
 
     #[test]
@@ -128,6 +148,19 @@ mod tests {
         assert_eq!(seed(Some(None), &[(SEED_VARIABLE, "5")]), Some(5));
         assert_eq!(seed(Some(Some(7)), &[(SEED_VARIABLE, "5")]), Some(7));
         assert!(seed(Some(None), &[(SEED_VARIABLE, "off")]).is_some());
+    }
+
+    #[test]
+    fn strict_mode_adds_races_unless_kinds_are_named() {
+        let settings = |strict, only: Option<&str>| {
+            let arguments = ChaosArguments { chaos: Some(Some(1)), chaos_only: only.map(str::to_owned) };
+            arguments.settings(strict, |_| None).map(Option::unwrap)
+        };
+        assert_eq!(settings(false, None).unwrap().kinds, Kinds::default());
+        assert_eq!(settings(true, None).unwrap().kinds, "default,races".parse().unwrap());
+        let without_races = settings(true, Some("default")).unwrap();
+        assert_eq!(arguments(without_races, true)[1], format!("--chaos-only={}", Kinds::default()));
+        assert!(settings(false, Some("delay,late-acl")).unwrap_err().to_string().contains("add --strict"));
     }
 
     #[test]

@@ -84,7 +84,7 @@ impl ForTests {
         let ui_write = self.ui_write || is_on(UI_WRITE_VARIABLE)?;
         let diagnoses = self.diagnoses || is_on(DIAGNOSES_VARIABLE)?;
         let strict = self.strict || is_on(strict::VARIABLE)?;
-        let chaos = self.chaos.settings(variable).map_err(|error| error.to_string())?;
+        let chaos = self.chaos.settings(strict, variable).map_err(|error| error.to_string())?;
         let test_controls = test_controls || chaos.is_some();
         Ok(Chosen { strict, test_controls, chaos, ui: ui || ui_write, ui_write, diagnoses, as_version: as_version? })
     }
@@ -97,7 +97,8 @@ impl ForTests {
             .chain([(self.diagnoses, "--diagnoses"), (self.strict, "--strict")])
             .filter(|(is_set, _)| *is_set)
             .map(|(_, flag)| flag.to_owned());
-        let flags = flags.chain(settings.into_iter().flat_map(chaos::arguments));
+        let strict = self.chosen().is_ok_and(|chosen| chosen.strict);
+        let flags = flags.chain(settings.into_iter().flat_map(|settings| chaos::arguments(settings, strict)));
         flags.chain(self.as_version.iter().map(|release| format!("--as-version={release}"))).collect()
     }
 }

@@ -38,7 +38,7 @@ use std::fs::File;
 use std::io::{self, Seek, Write};
 use std::path::PathBuf;
 use std::process::{ExitCode, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::process::{Child, Command};
@@ -187,10 +187,10 @@ pub fn run(mut arguments: RunArguments) -> ExitCode {
 /// Runs the command once, or once for each seed of `--repeat`.
 async fn execute(arguments: &RunArguments) -> io::Result<i32> {
     let mut signals = Signals::listen()?;
-    let settings = arguments.for_tests.chosen().map_err(io::Error::other)?.chaos;
-    chaos::check_nodes(settings, arguments.nodes).map_err(io::Error::other)?;
-    let Some(first) = settings else { return with_broker(arguments, None, &mut signals).await };
-    let mut seeds = Seeds::new(first, arguments.repeat, arguments.command.len());
+    let chosen = arguments.for_tests.chosen().map_err(io::Error::other)?;
+    chaos::check_nodes(chosen.chaos, arguments.nodes).map_err(io::Error::other)?;
+    let Some(first) = chosen.chaos else { return with_broker(arguments, None, &mut signals).await };
+    let mut seeds = Seeds::new(first, chosen.strict, arguments.repeat, arguments.command.len());
     while !seeds.have_all_passed() {
         let code = with_broker(arguments, Some(&mut seeds), &mut signals).await;
         let interruption = signals.interruption();
@@ -281,6 +281,9 @@ async fn run_command(
     }
     if let Ok(urls) = std::fs::read_to_string(broker.dir.join("schema-registry")) {
         command.envs(variables::REGISTRY.set_to(urls.trim(), arguments.chooses_registry_port()));
+    }
+    if arguments.for_tests.chosen().is_ok_and(|chosen| chosen.strict) {
+        command.env(ottla_base::strict::VARIABLE, "1");
     }
     if let Some(seeds) = &seeds {
         // Brokers that the command's test packages start are then under chaos too.
@@ -560,6 +563,19 @@ impl Broker {
         let _ = io::stderr().write_all(text.as_bytes());
     }
 
+    /// Prints the first notice that suggests `--strict`, once for all seeds of `--repeat`.
+    fn show_strict_notice(&mut self) {
+        static SHOWN: Once = Once::new();
+        let mut notice = lock(&self.output).strict_notice.take();
+        for log in self.node_logs.values_mut() {
+            let _ = log.rewind();
+            report::read_lines(log, |line| notice = notice.take().or_else(|| report::strict_notice_in(line)));
+        }
+        if let Some(notice) = notice {
+            SHOWN.call_once(|| _ = writeln!(io::stderr(), "ottla: {notice}"));
+        }
+    }
+
     /// Stops the broker, and returns the diagnoses if they are requested.
     async fn stop(mut self, wants_diagnoses: bool) -> Option<Collected> {
         let is_requested = wants_diagnoses && self.observations.request().is_ok();
@@ -574,6 +590,7 @@ impl Broker {
         // The log is complete only after the broker has stopped.
         let _ = tokio::time::timeout(LAST_LINES_TIMEOUT, &mut self.output_end).await;
         self.report_failure();
+        self.show_strict_notice();
         if let Some(log) = &mut self.log {
             for of_node in self.node_logs.values_mut() {
                 let _ = of_node.rewind().and_then(|()| io::copy(of_node, log));

@@ -81,7 +81,8 @@ impl Publisher {
                     (Notice::Committed(published), None) => committed = Some(published),
                 }
             }
-            if let Some(Published { image, .. }) = &committed {
+            if let Some(Published { image, changes, .. }) = &committed {
+                self.metadata.on_committed(image, changes);
                 // A controller's listener is open while the node catches up, so its security settings must not wait for
                 // that.
                 if (self.config.roles.controller || self.may_apply(image)) && std::mem::take(&mut may_have_new_security)

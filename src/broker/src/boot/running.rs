@@ -96,6 +96,7 @@ impl RunningNode {
     /// Announces that the node serves: `/ready`, the lines that harnesses wait for, and the ready file.
     pub(super) fn announce(&self) -> Result<(), StartError> {
         crate::http::note_first_settings(&self.node, self.ephemeral.is_some() || self.has_admin_peers);
+        crate::node::races::start(&self.node);
         self.node.serves.store(true, Ordering::Release);
         let id = self.node.id;
         if self.node.config.roles.broker {

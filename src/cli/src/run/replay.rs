@@ -4,11 +4,11 @@ use ottla_chaos::Settings;
 use ottla_os::shell::quoted;
 
 /// `command_words` is the number of words, at the end of this process's arguments, that belong to the user's command.
-pub fn command_line(settings: Settings, command_words: usize) -> String {
+pub fn command_line(settings: Settings, strict: bool, command_words: usize) -> String {
     let words = Vec::from_iter(std::env::args_os().map(|word| word.to_string_lossy().into_owned()));
     let (own, command) = words.split_at(words.len().saturating_sub(command_words));
-    let line =
-        [without_chaos(own), crate::chaos::arguments(settings), vec!["--".to_owned()], command.to_vec()].concat();
+    let chaos = crate::chaos::arguments(settings, strict);
+    let line = [without_chaos(own), chaos, vec!["--".to_owned()], command.to_vec()].concat();
     Vec::from_iter(line.iter().map(|word| quoted(word))).join(" ")
 }
 

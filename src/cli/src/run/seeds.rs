@@ -10,6 +10,7 @@ use std::io::{self, Write};
 #[derive(Debug)]
 pub struct Seeds {
     pub current: Settings,
+    strict: bool,
     first_seed: u32,
     repeat: Option<u32>,
     command_words: usize,
@@ -23,9 +24,10 @@ pub struct Seeds {
 }
 
 impl Seeds {
-    pub fn new(first: Settings, repeat: Option<u32>, command_words: usize) -> Seeds {
+    pub fn new(first: Settings, strict: bool, repeat: Option<u32>, command_words: usize) -> Seeds {
         Seeds {
             current: first,
+            strict,
             first_seed: first.seed,
             repeat,
             command_words,
@@ -106,7 +108,8 @@ impl Seeds {
             say(&format!("{verb} at seed {}, after {} of {total} had passed", self.current.seed, self.passed));
         }
         if self.has_command_ended {
-            say(&format!("to repeat this seed, run:\n  {}", replay::command_line(self.current, self.command_words)));
+            let line = replay::command_line(self.current, self.strict, self.command_words);
+            say(&format!("to repeat this seed, run:\n  {line}"));
         }
     }
 }

@@ -3,10 +3,11 @@
 use super::deleted_topics::DeletedTopics;
 use crate::time;
 use arc_swap::{ArcSwap, Guard};
+use ottla_metadata::changes::Changes;
 use ottla_metadata::image::MetadataImage;
 use ottla_metadata::registration::Endpoint;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -19,6 +20,17 @@ pub struct MetadataCache {
     kraft_version: AtomicI16,
     permissions_offset: AtomicI64,
     pub deleted_topics: DeletedTopics,
+    watcher: OnceLock<Watcher>,
+}
+
+type OnCommit = dyn Fn(&MetadataImage, &Changes) + Send + Sync;
+
+struct Watcher(Box<OnCommit>);
+
+impl std::fmt::Debug for Watcher {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Watcher")
+    }
 }
 
 impl MetadataCache {
@@ -30,6 +42,7 @@ impl MetadataCache {
             kraft_version: AtomicI16::new(0),
             permissions_offset: AtomicI64::new(-1),
             deleted_topics: DeletedTopics::default(),
+            watcher: OnceLock::new(),
         })
     }
 
@@ -90,6 +103,18 @@ impl MetadataCache {
     /// Returns when this node has applied the record at `offset`. False when the node stops before.
     pub async fn wait_applied(&self, offset: i64) -> bool {
         self.applied.subscribe().wait_for(|applied| *applied >= offset).await.is_ok()
+    }
+
+    /// Sets the only watcher, which sees each change before any part of the node follows it.
+    pub(crate) fn watch_commits(&self, watcher: impl Fn(&MetadataImage, &Changes) + Send + Sync + 'static) {
+        self.watcher.get_or_init(|| Watcher(Box::new(watcher)));
+    }
+
+    #[doc(hidden)]
+    pub fn on_committed(&self, image: &MetadataImage, changes: &Changes) {
+        if let Some(Watcher(watcher)) = self.watcher.get() {
+            watcher(image, changes);
+        }
     }
 
     /// Makes `image` the latest one: this node begins to apply it.

@@ -1,7 +1,18 @@
 //! The state of `--chaos`. `server/chaos` shows it the requests and carries out its faults.
 
+use crate::security::authorization::Authorization;
 use ottla_base::sync::Mutex;
 use ottla_chaos::{Groups, Planner, Recorder, Settings};
+use ottla_metadata::MetadataImage;
+use std::sync::Arc;
+
+/// The state before a change that a race makes late.
+#[derive(Debug)]
+pub(crate) struct Before {
+    pub image: Arc<MetadataImage>,
+    /// Present if the ACLs have changed.
+    pub authorization: Option<Authorization>,
+}
 
 /// No two of the locks are held together.
 #[derive(Debug)]

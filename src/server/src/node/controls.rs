@@ -3,13 +3,14 @@
 //!
 //! Invariant: a fault hits no more requests than it was set for, however many connections race for it.
 
-use super::chaos::Chaos;
+use super::chaos::{Before, Chaos};
 use super::consumers::Consumers;
 use crate::telemetry::failed_requests::{Digest, Failure};
 use crate::time::{self, Instant};
 use arc_swap::ArcSwap;
 use ottla_base::errors::KafkaError;
 use ottla_base::sync::Mutex;
+use ottla_chaos::races::Races;
 use ottla_metadata::MetadataImage;
 use ottla_record::batch::BatchHeader;
 use std::collections::BTreeMap;
@@ -35,6 +36,8 @@ pub struct Controls {
     pub first_image: OnceLock<Arc<MetadataImage>>,
     pub consumers: Consumers,
     pub chaos: Option<Chaos>,
+    /// Set at the end of startup, with `--strict --chaos`.
+    pub(crate) races: OnceLock<Mutex<Races<Arc<Before>>>>,
     /// Client requests wait until this time.
     held_until: watch::Sender<Option<Instant>>,
 }
@@ -45,6 +48,19 @@ const REFUSED_MAX: usize = 10_000;
 impl Controls {
     pub fn new(chaos: Option<ottla_chaos::Settings>) -> Controls {
         Controls { chaos: chaos.map(Chaos::new), ..Controls::default() }
+    }
+
+    /// Makes every change visible to clients.
+    #[doc(hidden)]
+    pub fn end_races(&self) {
+        self.races.get().into_iter().for_each(|races| races.lock().end_all());
+    }
+
+    /// Begins the next test's faults and races.
+    #[doc(hidden)]
+    pub fn reset_chaos(&self, now_ms: i64) {
+        self.chaos.iter().for_each(|chaos| chaos.reset(now_ms));
+        self.races.get().into_iter().for_each(|races| races.lock().reset());
     }
 
     /// Whether an idempotent producer's batch overtakes one that a fault has rejected. A log accepts any sequence from

@@ -3,8 +3,9 @@
 //! In reading order: this file (the shared state), [`config`], [`configs`] (as DescribeConfigs reports them),
 //! [`lifecycle`] (the broker at its controller), [`progress`] (whether it should lead), [`shares`] (of share
 //! consumers), `topics` (automatic creation), `streams_topics` (those that streams groups ask for), [`controls`],
-//! [`consumers`], [`chaos`], [`leader_move`] and [`as_version`] (for tests), [`schema_verdicts`] (the cache of schema
-//! validation), [`declared`] (what `--topic` and `--seed` ask for), [`observer`] (for diagnoses).
+//! [`consumers`], [`chaos`], `races`, [`leader_move`] and [`as_version`] (for tests), [`schema_verdicts`] (the cache of schema
+//! validation), [`declared`] (what `--topic` and `--seed` ask for), [`observer`] (for diagnoses), `first_use` and
+//! `strict_notice` (with and without `--strict`).
 
 pub mod as_version;
 pub mod chaos;
@@ -13,13 +14,18 @@ pub mod configs;
 pub mod consumers;
 pub mod controls;
 pub mod declared;
+mod first_use;
 pub mod leader_move;
 pub mod lifecycle;
 pub mod observer;
 pub mod progress;
+#[doc(hidden)]
+pub mod races;
 pub mod schema_verdicts;
 pub mod shares;
 mod streams_topics;
+#[doc(hidden)]
+pub mod strict_notice;
 pub mod topics;
 
 use crate::controller::{ControllerHandle, MetadataCache};

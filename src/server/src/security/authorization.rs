@@ -76,6 +76,11 @@ impl Authorization {
         Ok(Some(Authorization(RwLock::new(State { authorizer, is_recent: false, began_empty: None, has_super_users }))))
     }
 
+    /// Returns a separate authorizer with the ACLs of `image`.
+    pub(crate) fn as_of(config: &BrokerConfig, image: &MetadataImage) -> Option<Authorization> {
+        Authorization::new(config).ok()?.inspect(|authorization| authorization.follow(image, true))
+    }
+
     pub(super) fn follow(&self, image: &MetadataImage, is_recent: bool) {
         let mut state = self.0.write();
         state.authorizer.follow(image);

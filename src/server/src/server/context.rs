@@ -1,6 +1,7 @@
 //! The context of a request: its connection, its caller, and the checks of permissions, quotas and faults on it.
 
 mod api;
+mod races;
 
 use super::faults::{FaultTarget, Tap};
 use super::output::FrameBuilder;
@@ -27,7 +28,9 @@ use ottla_base::clock::Now;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
 use ottla_base::sync::Mutex;
+use ottla_chaos::races::Access;
 use ottla_diagnostics::Cause;
+use ottla_metadata::MetadataImage;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::api::{Listener, PEER};
 use ottla_protocol::frame::finish_frame;
@@ -39,6 +42,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 pub use api::*;
+pub(crate) use races::Racing;
 
 #[derive(Debug)]
 pub struct ConnectionInfo {
@@ -349,7 +353,14 @@ impl RequestContext {
     /// Returns the error that a test injects for `target`. Handlers call it where they check no permission.
     #[inline]
     pub fn injected(&self, target: FaultTarget<'_>) -> Result<(), KafkaError> {
-        self.tap.as_ref().map_or(Ok(()), |tap| tap.meet(self.node(), &self.header, self.connection.peer, target))
+        let Some(tap) = &self.tap else { return Ok(()) };
+        tap.meet(self.node(), &self.header, self.connection.peer, target)?;
+        Racing::of(self).map_or(Ok(()), |racing| racing.check_target(target))
+    }
+
+    /// Returns the metadata to describe: the current image, or an older one if the request loses an injected race.
+    pub(crate) fn described_image<'n>(&self, accesses: impl IntoIterator<Item = Access<'n>>) -> Arc<MetadataImage> {
+        Racing::of(self).map_or_else(|| self.node().metadata.image_full(), |racing| racing.image(accesses))
     }
 
     /// Whether the node acts as an older release, which lists the APIs of this feature and has it switched off.
@@ -433,11 +444,9 @@ impl RequestContext {
             "{key} checks {operation} on {resource:?}"
         );
         let caller = self.caller().ok_or(KafkaError::IllegalSaslState)?;
-        self.node()
-            .security
-            .authorization
-            .as_ref()
-            .map_or(Ok(()), |all| all.authorize(caller, key, operation, resource, audit))
+        let Some(authorization) = &self.node().security.authorization else { return Ok(()) };
+        let decision = authorization.authorize(caller, key, operation, resource, audit);
+        Racing::of(self).map_or(decision, |racing| racing.check_permission(operation, resource, decision))
     }
 
     /// Whether there is any topic that the caller may write to.

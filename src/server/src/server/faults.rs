@@ -35,6 +35,8 @@ pub(super) struct Seen {
     /// Whether a topic has failed. If so, `names` lists only the failed topics.
     has_failed_topic: bool,
     is_claimed_by_chaos: bool,
+    /// Set if the request has lost an injected race. An outdated response without an error has `KafkaError::None`.
+    pub race_error: Option<KafkaError>,
 }
 
 /// The thing that a handler is about to work on.
@@ -80,6 +82,14 @@ impl Tap {
     pub(super) fn claim_for_chaos(&self) -> bool {
         let mut seen = self.0.lock();
         seen.hit.is_none() && !std::mem::replace(&mut seen.is_claimed_by_chaos, true)
+    }
+
+    /// Makes the logs attribute a race's error to chaos. The handler must have ended, or all its parts would fail.
+    pub(super) fn attribute_race(&self) {
+        let mut seen = self.0.lock();
+        if let Some(error) = seen.race_error.filter(|error| !error.is_none()) {
+            seen.hit.get_or_insert_with(|| Arc::new(Fault::of_chaos(Effect::Error(error))));
+        }
     }
 
     fn note(&self, resource: Resource<'_>) {

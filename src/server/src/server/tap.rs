@@ -52,6 +52,9 @@ pub fn start(api: &'static Api, mut context: RequestContext, body: Bytes) -> Han
             }
             Some(Effect::Error(_)) | None => reply,
         };
+        if controls.is_some() {
+            tap.attribute_race();
+        }
         logged::request(&tap, api, &context, &reply);
         reply
     })

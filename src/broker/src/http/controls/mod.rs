@@ -182,12 +182,13 @@ impl TestControls {
             Step::CatchUp { offset } => {
                 let late = |_| Refusal::unavailable(format!("node {} has not received the new metadata", node.id));
                 time::timeout(support::TIMEOUT, node.metadata.wait_applied(offset)).await.map_err(late)?;
+                state.end_races();
             }
             Step::Forget => {
                 faults::remove_locally(state, None);
                 *state.failed.lock() = Default::default();
                 node.observer.iter().for_each(|observer| observer.reset(node.clock.now().wall_ms));
-                state.chaos.iter().for_each(|chaos| chaos.reset(node.clock.now().wall_ms));
+                state.reset_chaos(node.clock.now().wall_ms);
                 node.skipped.forget();
                 node.metadata.deleted_topics.clear();
                 node.replicas.remove_deleted_now();

@@ -6,6 +6,7 @@
 
 use super::{RequestContext, refusals, text, typed_api};
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_chaos::races::Access;
 use ottla_metadata::acl::{Acl, Filter};
 use ottla_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use ottla_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
@@ -24,7 +25,7 @@ async fn handle(context: RequestContext, request: DescribeAclsRequest) -> Descri
         [request.resource_type_filter, request.pattern_type_filter, request.operation, request.permission_type],
         texts,
     );
-    let image = context.node().metadata.image();
+    let image = context.described_image([Access::Acls]);
     let mut patterns: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for acl in image.acls().map(|record| Acl::of(record)).filter(|acl| filter.matches(acl)) {
         let entry = AclDescription::default().with_principal(text(acl.principal)).with_host(text(acl.host));

@@ -15,6 +15,7 @@ use crate::node::configs;
 use ottla_base::config::describe::DescribedConfig;
 use ottla_base::config::{Scope, documentation};
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_chaos::races::Access;
 use ottla_controller::topics::validate_topic_name;
 use ottla_metadata::acl::Operation;
 use ottla_metadata::image::ConfigResource;
@@ -82,7 +83,7 @@ async fn handle(context: RequestContext, request: DescribeConfigsRequest) -> Des
 fn describe(context: &RequestContext, kind: i8, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
     context.authorize(Operation::DescribeConfigs, owner_of_config(kind, name)).map_err(with_default_message)?;
     let node = context.node();
-    let image = node.metadata.image();
+    let image = context.described_image((kind == ConfigResource::TOPIC).then_some(Access::Settings(name)));
     let invalid = |message: String| ApiError::new(KafkaError::InvalidRequest, message);
     match kind {
         ConfigResource::TOPIC => {

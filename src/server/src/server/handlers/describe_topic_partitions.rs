@@ -9,6 +9,7 @@ use super::metadata::offline_replicas;
 use super::{OPERATIONS_NOT_ASKED, RequestContext, broker_ids, topic_name, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::is_internal_topic;
+use ottla_chaos::races::Access;
 use ottla_controller::topics::validate_topic_name;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_topic_partitions_response::{
@@ -21,10 +22,11 @@ typed_api!("DescribeTopicPartitions", 0..=0, DescribeTopicPartitionsRequest, han
 
 async fn handle(context: RequestContext, request: DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
     let node = context.node();
-    let image = node.metadata.image();
     let listener = &*context.connection.listener;
     let mut response = DescribeTopicPartitionsResponse::default();
     let all = request.topics.is_empty();
+    let named = request.topics.iter().map(|topic| Access::Topic(topic.name.as_str()));
+    let image = context.described_image(named.chain(all.then_some(Access::AllTopics)));
     let cursor_topic = request.cursor.as_ref().map_or("", |c| c.topic_name.as_str());
     let mut names: BTreeSet<String> = if all {
         image.topics_from(cursor_topic).map(|t| t.name.to_string()).collect()

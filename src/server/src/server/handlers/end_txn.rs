@@ -7,6 +7,7 @@
 
 use super::{RequestContext, producer_code, typed_api};
 use crate::server::chaos::UnderChaos;
+use crate::server::context::Racing;
 use crate::server::faults::FaultTarget;
 use ottla_coordinator::runtime::TransactionResult;
 use ottla_coordinator::transaction::api::{Answer, EPOCH_BUMP_VERSION, Operation};
@@ -32,7 +33,11 @@ async fn handle(context: RequestContext, request: EndTxnRequest) -> EndTxnRespon
             return response.with_error_code(error.code());
         }
     }
-    match context.node().transactions.request(&request.transactional_id, operation).await {
+    let result = context.node().transactions.request(&request.transactional_id, operation).await;
+    if let Some(racing) = Racing::of(&context).filter(|_| result.is_ok()) {
+        racing.on_transaction_ended(&request.transactional_id);
+    }
+    match result {
         Ok(Answer::Producer(next)) => response.with_producer_id(ProducerId(next.id)).with_producer_epoch(next.epoch),
         Ok(_) => response,
         Err(error) => response.with_error_code(producer_code(&context, error, 2)),

@@ -7,22 +7,26 @@
 //! - A missing topic is created when the client and `auto.create.topics.enable` allow it, and the response waits until
 //!   it is there (Kafka returns UNKNOWN_TOPIC_OR_PARTITION and lets the client retry, which takes longer). A topic that
 //!   was deleted is created a moment later, and gets that error until then, as in Kafka: programs wait for that error
-//!   after a deletion.
+//!   after a deletion. Under `--strict`, every missing topic is created at once, and the response has Kafka's error.
 //! Versions
 //! - 0: no topics means all; from 1 on null means all. 4: allow_auto_topic_creation. 6: LISTENER_NOT_FOUND instead of
 //!   LEADER_NOT_AVAILABLE. 8–10: cluster operations. 10: topic ids in responses. 12: look-up by id. 13: top-level error.
 //! Not done, and why
 //! - REBOOTSTRAP_REQUIRED (13): Kafka's own broker never sends it either.
 
+use super::first_use::StrictFirstUse;
 use super::mutations::Mutations;
 use super::{
     OPERATIONS_NOT_ASKED, RequestContext, any_controller, broker_ids, cluster_operations, text, topic_name, typed_api,
     wait_for_latest_metadata,
 };
+use crate::server::context::Racing;
 use crate::server::observe::Observing;
 use crate::telemetry::request_log::shortened;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID, is_internal_topic};
+use ottla_base::strict::Leniency;
+use ottla_chaos::races::Access;
 use ottla_controller::topics::validate_topic_name;
 use ottla_diagnostics::Event;
 use ottla_metadata::acl::{Operation, Resource};
@@ -44,6 +48,7 @@ const RECREATION_DELAY: Duration = Duration::from_millis(250);
 typed_api!(#[frequent] "Metadata", 0..=13, MetadataRequest, handle; Describe Topic, Create Cluster, Create Topic, Describe Cluster);
 
 async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataResponse {
+    let strict = StrictFirstUse::of(&context, Leniency::AutoCreation);
     // Wait for metadata that is being applied. A client that lost its leader asks immediately, and backs off if the
     // response is still stale.
     wait_for_latest_metadata(&context).await;
@@ -77,9 +82,17 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
             allowed.is_ok()
         });
     }
+    let raced = Racing::of(&context).map(|racing| {
+        let image = node.metadata.image();
+        let by_id = ids.iter().filter_map(|id| image.topic_name(*id)).map(|name| &**name);
+        let named = names.iter().map(String::as_str).chain(by_id).map(Access::Topic);
+        racing.image(named.chain(all.then_some(Access::AllTopics)))
+    });
     if !all && ids.is_empty() && request.allow_auto_topic_creation && node.config.auto_create_topics_enable {
         let mut missing: Vec<String> =
             names.iter().filter(|n| node.metadata.image().topic(n).is_none()).cloned().collect();
+        // A deleted topic that lingers is not recreated.
+        missing.retain(|name| raced.as_ref().is_none_or(|image| image.topic(name).is_none()));
         if !missing.is_empty() && !context.may(Operation::Create, Resource::Cluster) {
             for (name, error) in
                 super::take_denied(&mut missing, |name| context.authorize(Operation::Create, Resource::Topic(name)))
@@ -94,24 +107,26 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
                 names.remove(&name);
                 response.topics.push(error_topic(KafkaError::UnknownTopicOrPartition, Some(&name), ZERO_UUID));
             }
-            let missing = defer_deleted(&context, missing);
-            for (name, error) in node.auto_create_topics(context.sender().as_ref(), &missing).await {
+            for (name, error) in Box::pin(auto_create(&context, strict, missing)).await {
                 if error != KafkaError::None {
                     names.remove(&name);
                     response.topics.push(error_topic(error, Some(&name), ZERO_UUID));
-                } else if !is_internal_topic(&name) {
-                    note_created(&context, &name);
                 }
             }
         }
     }
 
-    let image = node.metadata.image();
+    let current = node.metadata.image();
+    let image = raced.as_ref().unwrap_or(&current);
     let listener = &*context.connection.listener;
-    let describe = |topic: &TopicImage| describe(&image, topic, listener, version);
+    let describe = |topic: &TopicImage| describe(image, topic, listener, version);
+    let is_hidden = |topic: &TopicImage| strict.is_some_and(|strict| strict.hides(topic));
     if all {
         response.topics.extend(
-            image.topics().filter(|t| context.may(Operation::Describe, Resource::Topic(&t.name))).map(|t| describe(t)),
+            image
+                .topics()
+                .filter(|t| !is_hidden(t) && context.may(Operation::Describe, Resource::Topic(&t.name)))
+                .map(|t| describe(t)),
         );
     } else if !ids.is_empty() {
         response.topics.extend(ids.into_iter().map(|id| match image.topic_by_id(id) {
@@ -123,6 +138,10 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
         }));
     } else {
         response.topics.extend(names.iter().map(|name| match image.topic(name) {
+            Some(topic) if is_hidden(topic) => {
+                let error = strict.filter(|_| request.allow_auto_topic_creation).map(StrictFirstUse::creation_error);
+                error_topic(error.unwrap_or(KafkaError::UnknownTopicOrPartition), Some(name), ZERO_UUID)
+            }
             Some(topic) => describe(topic),
             None if validate_topic_name(name).is_err() => {
                 error_topic(KafkaError::InvalidTopicException, Some(name), ZERO_UUID)
@@ -165,12 +184,38 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
         Some(entry)
     });
     response.brokers = brokers.collect();
-    response.controller_id = any_controller(&context, &image);
+    response.controller_id = any_controller(&context, image);
     response.cluster_authorized_operations = OPERATIONS_NOT_ASKED;
     if (8..=10).contains(&version) && request.include_cluster_authorized_operations {
         response.cluster_authorized_operations = cluster_operations(&context);
     }
     response
+}
+
+/// Creates the `missing` topics, and returns their error codes. With NONE, the response describes the topic.
+async fn auto_create(
+    context: &RequestContext,
+    strict: Option<StrictFirstUse<'_>>,
+    missing: Vec<String>,
+) -> Vec<(String, KafkaError)> {
+    let (node, sender) = (context.node(), context.sender());
+    let mut results = match strict {
+        Some(strict) => strict.create(&missing, node.auto_create_topics(sender.as_ref(), &missing)).await,
+        None => node.auto_create_topics(sender.as_ref(), &defer_deleted(context, missing)).await,
+    };
+    for (name, error) in &mut results {
+        if error.is_none() && !is_internal_topic(name) {
+            note_created(context, name);
+            if let Some(observing) = Observing::of(context).filter(|_| strict.is_none()) {
+                observing.got_new_topic(name, context.client_id(), context.version());
+            }
+        }
+        // Kafka does not wait, so it does not report that an internal topic cannot be created either.
+        if let (Some(strict), KafkaError::None | KafkaError::CoordinatorNotAvailable) = (strict, *error) {
+            *error = strict.creation_error();
+        }
+    }
+    results
 }
 
 fn note_created(context: &RequestContext, topic: &str) {

@@ -15,6 +15,7 @@
 //! - For transactions 11: TRANSACTION_ABORTABLE. 12: the leader adds the partition (KIP-890).
 
 mod causes;
+mod min_isr;
 mod schemas;
 mod transactional;
 
@@ -27,6 +28,7 @@ use crate::replica::local::TopicReplicas;
 use crate::replica::replica::{ProduceToken, QueuedAppend, Replica};
 use crate::replica::validation::validate;
 use crate::server::chaos::UnderChaos;
+use crate::server::context::Racing;
 use crate::server::context::{Api, Forwarding, PRODUCE_KEY, RequestContext};
 use crate::server::faults::FaultTarget;
 use crate::server::logged;
@@ -43,6 +45,7 @@ use kafka_protocol::messages::{BrokerId, ProduceRequest, ProduceResponse, TopicN
 use kafka_protocol::protocol::Decodable;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID, is_internal_topic};
+use ottla_base::strict::Leniency;
 use ottla_diagnostics::Cause;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::image::{MetadataImage, TopicImage};
@@ -455,6 +458,9 @@ async fn append(
         return reject(KafkaError::UnknownTopicOrPartition, why);
     }
     if let Some(chaos) = UnderChaos::of(context) {
+        if let Some(Err(error)) = Racing::of(context).map(|it| it.before_append(&topic.name, index, &records, acks)) {
+            return refuse(error);
+        }
         Box::pin(chaos.before_append(&topic.name, index, &records, acks)).await;
     }
     if let Err(error) = context.injected(FaultTarget::Batch(&topic.name, index, &records)) {
@@ -499,6 +505,13 @@ async fn append(
     };
     replica.meters.mark(TopicMeter::TotalProduceRequests, 1);
     let settings = replica.settings();
+    if acks == -1
+        && !node.config.strictness().allows(Leniency::CappedMinIsr)
+        && let Some(why) = min_isr::rejection(context, topic, index, settings.min_insync_replicas)
+    {
+        count_failure(&replica, KafkaError::NotEnoughReplicas.code(), 0);
+        return reject(KafkaError::NotEnoughReplicas, why);
+    }
     let validated = match validate(&replica, &settings, &records, version, node.skipped.after(context.received)).await {
         Some(Ok(validated)) => validated,
         Some(Err(error)) => return invalid(&replica, error, records.len(), shared),

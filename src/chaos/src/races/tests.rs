@@ -1,0 +1,110 @@
+use super::*;
+use std::collections::BTreeSet;
+
+const READ: Access = Access::Read { topic: "t", partition: 1 };
+const RAISED: TopicChange = TopicChange::Reconfigured { newly_allowed_batch_bytes: 101..=200 };
+const GROWN: TopicChange = TopicChange::Grown { first_new_partition: 1 };
+
+fn write(partition: i32, batch_bytes: usize) -> Access<'static> {
+    Access::Write { topic: "t", partition, batch_bytes }
+}
+
+fn change(topic: &str, change: TopicChange) -> Change {
+    Change { topics: [(topic.to_owned(), change)].into(), has_acls: false }
+}
+
+fn node(seed: u32, kinds: &str) -> Races<()> {
+    Races::new(Settings { seed, kinds: kinds.parse().unwrap() })
+}
+
+/// Returns a node for each of five seeds, on which the topic "t" changed at time 0.
+fn nodes_after(topic_change: TopicChange) -> impl Iterator<Item = Races<()>> {
+    (1..=5).map(move |seed| {
+        let mut node = node(seed, "races");
+        node.on_change(change("t", topic_change.clone()), (), 0);
+        node
+    })
+}
+
+fn response(node: &mut Races<()>, access: Access<'_>, received_ms: u64) -> &'static str {
+    let lost = node.on_access(access, Arrival { received_ms, has_lost: false });
+    lost.map_or("new", |lost| lost.error.map_or("old", |error| error.name()))
+}
+
+#[test]
+fn five_seeds_give_a_slow_client_each_of_kafkas_responses() {
+    let errors = ["NOT_LEADER_OR_FOLLOWER", "UNKNOWN_TOPIC_OR_PARTITION", "new"];
+    let cases: [(_, _, &[&str]); 12] = [
+        (TopicChange::Created, READ, &errors),
+        (TopicChange::Created, Access::AllTopics, &["new", "old"]),
+        (TopicChange::Created, Access::Topic("other"), &["new"]),
+        (GROWN, write(1, 1), &errors),
+        (GROWN, write(0, 1), &["new"]),
+        (GROWN, Access::Topic("t"), &["new", "old"]),
+        (RAISED, Access::Settings("t"), &["new", "old"]),
+        (RAISED, write(0, 101), &["MESSAGE_TOO_LARGE", "new"]),
+        (RAISED, write(0, 100), &["new"]),
+        (RAISED, Access::AllTopics, &["new"]),
+        (TopicChange::Deleted, Access::AllTopics, &["new", "old"]),
+        (TopicChange::Deleted, write(0, 1), &["new"]),
+    ];
+    for (change, access, expected) in cases {
+        let responses = nodes_after(change.clone()).map(|mut node| response(&mut node, access, LIFETIME_MS - 1));
+        assert_eq!(Vec::from_iter(BTreeSet::from_iter(responses)), expected, "{change:?}, {access:?}");
+    }
+}
+
+#[test]
+fn the_third_attempt_and_a_late_first_attempt_succeed() {
+    for mut node in nodes_after(TopicChange::Created) {
+        assert_eq!([0, 80, 160].map(|ms| response(&mut node, READ, ms))[2], "new");
+    }
+    assert!(nodes_after(TopicChange::Created).all(|mut node| response(&mut node, READ, LIFETIME_MS) == "new"));
+}
+
+#[test]
+fn the_parts_of_a_request_count_once() {
+    let mut second_losses = 0;
+    for mut node in nodes_after(TopicChange::Created) {
+        let has_lost = response(&mut node, READ, 0) != "new";
+        let part = node.on_access(READ, Arrival { received_ms: 0, has_lost });
+        assert_eq!(part.map(|lost| lost.is_reported), has_lost.then_some(false));
+        second_losses += u32::from(response(&mut node, READ, 1000) != "new");
+    }
+    assert_eq!(second_losses, 2);
+}
+
+#[test]
+fn a_node_never_goes_back() {
+    let ends: [fn(&mut Races<()>); 4] = [
+        |node| node.on_change(change("later", TopicChange::Created), (), 0),
+        |node| assert_eq!(response(node, write(0, 1), 0), "new"),
+        |node| node.on_topic_seen("t"),
+        Races::reset,
+    ];
+    for end in ends {
+        for mut node in nodes_after(RAISED) {
+            end(&mut node);
+            assert_eq!(response(&mut node, Access::Settings("t"), 0), "new");
+        }
+    }
+}
+
+#[test]
+fn a_seed_repeats_only_the_chosen_races_and_later_ones_are_rare() {
+    let losses = |node: &mut Races<()>, id| {
+        Vec::from_iter((1..=100).filter(|ms| {
+            node.on_transaction_ended(id, *ms);
+            assert_eq!(response(node, Access::NextTransaction("other"), *ms), "new");
+            response(node, Access::NextTransaction(id), *ms) == "CONCURRENT_TRANSACTIONS"
+        }))
+    };
+    let mut first = node(7, "late-markers");
+    let lost = losses(&mut first, "a");
+    assert!(lost.iter().all(|it| *it <= EARLY_CHANGES || it.is_multiple_of(LATER_GAP)), "{lost:?}");
+    assert_eq!(losses(&mut node(7, "races"), "b"), lost);
+    assert_ne!(losses(&mut node(8, "races"), "a"), lost);
+    assert!(losses(&mut node(7, "default,late-topic"), "a").is_empty());
+    first.reset();
+    assert!(losses(&mut first, "a")[1] <= EARLY_CHANGES);
+}
