@@ -15,7 +15,7 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from . import cache, clients, nodes, older_kafka, process, summary
+from . import as_version_strict, cache, clients, nodes, older_kafka, process, summary
 from .harness import temporary_process
 from .older_kafka import Answer, span
 from .waiting import eventually
@@ -73,6 +73,7 @@ def main(target: str) -> int:
         api_versions(report)
         command_line(report)
         cluster(report)
+        as_version_strict.check(report)
     return int(report.close())
 
 

@@ -35,6 +35,8 @@ class Process:
     """Runs `ottla` with the arguments `words` and a ready file. Its directory `home` persists across restarts."""
 
     timeout = Timeout()
+    # A command that executes its remaining arguments, such as one that first sets a resource limit.
+    wrapper: Sequence[str] = ()
 
     def __init__(self, home: Path, words: list[str], variables: Settings) -> None:
         self.home, self.words = home, words
@@ -45,7 +47,7 @@ class Process:
     def launch(self) -> Self:
         (self.home / "ready").unlink(missing_ok=True)
         with open(self.home / "log", "ab") as log:
-            command = [str(nodes.ottla_binary()), *self.words, "--ready-file", str(self.home / "ready")]
+            command = [*self.wrapper, str(nodes.ottla_binary()), *self.words, "--ready-file", str(self.home / "ready")]
             self.running = subprocess.Popen(
                 command, cwd=self.home, env=self.variables, stdin=subprocess.DEVNULL, stdout=log, stderr=log
             )

@@ -1,24 +1,27 @@
-"""Runs older Apache Kafka releases from Maven's jars, and records their ApiVersions responses.
+"""Runs older Apache Kafka releases from Maven's jars, and records their ApiVersions responses and topic settings.
 
 `scripts/generate` builds the table of `--as-version` from that recording. The brokers are queried, and their message
 schemas are not read, because a broker hides APIs and versions by rules that differ from release to release.
 
 Each release from 2.8 to 4.3 must match compat-tests/releases/recorded.json, and must close the connection on a newer
-request version. `--record` updates that file.
+request version. The table of topic settings must match the jars, and some releases must also give the recorded results
+to the operations of `topic_rules`. `--record` updates the three files.
 """
 
 import io
 import json
 import socket
 import struct
+import subprocess
 from pathlib import Path
 from typing import TypedDict
 
-from . import cache, nodes, process, summary
+from . import cache, nodes, process, summary, topic_rules
 from .harness import KAFKA, Node
 
 FOLDER = cache.COMPAT / "releases"
 RECORDED = FOLDER / "recorded.json"
+SETTINGS_TABLE = cache.COMPAT.parent / "src/base/src/config/releases/generated.rs"
 # The last patch of each release.
 PATCHES = [
     *["2.8.2", "3.0.2", "3.1.2", "3.2.3", "3.3.2", "3.4.1", "3.5.2", "3.6.2", "3.7.2", "3.8.1", "3.9.2"],
@@ -58,20 +61,39 @@ class Answer(TypedDict):
 def main(record: bool) -> int:
     """Starts each release in turn, and compares its response with the recording or updates the recording."""
     report = summary.Report("older-kafka")
-    answers = {}
+    answers, results, table = {}, {}, settings_table()
     for patch in PATCHES:
         broker = OlderKafka(patch)
         with broker:
             answers[patch] = settled_answer(str(broker.bootstrap))
             closed = refused(str(broker.bootstrap))
             report.check(f"{patch} refuses what it does not list", closed == unlisted(answers[patch]), closed)
+            if patch in topic_rules.PATCHES:
+                results[patch] = topic_rules.results_of(str(broker.bootstrap))
             broker.kill()  # A broker cannot stop cleanly while the ZooKeeper in its JVM does.
         print(f"  {patch}: {len(answers[patch]['apis'])} APIs", flush=True)
     if record:
         RECORDED.write_text(text_of(answers))
+        SETTINGS_TABLE.write_text(table)
+        topic_rules.record(results)
+    report.check("the table of topic settings matches the jars", SETTINGS_TABLE.read_text() == table, table)
+    for patch, found in results.items():
+        differences = topic_rules.differences(found, topic_rules.recorded().get(patch, {}))
+        report.check(f"{patch} applies topic settings as recorded", not differences, differences)
     for patch, answer in answers.items():
         report.check(f"{patch} answers as recorded", answer == recorded().get(patch), answer)
     return int(report.close())
+
+
+def jars_of(patch: str) -> Path:
+    return cache.maven_jars("kafka-release", FOLDER / "pom.xml", f"-Dkafka.version={patch}")
+
+
+def settings_table() -> str:
+    """Extracts the topic settings from the jars of all releases, and returns them as Rust source."""
+    releases = [f"{patch.rpartition('.')[0]}={jars_of(patch)}" for patch in PATCHES]
+    command = ["java", *nodes.TEST_HEAP, str(FOLDER / "TopicSettings.java"), *releases]
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
 def recorded() -> dict[str, Answer]:
@@ -93,7 +115,7 @@ class OlderKafka(Node):
 
     def __init__(self, patch: str, settings: dict[str, str] | None = None) -> None:
         super().__init__(KAFKA, settings, static_quorum=True, flags=nodes.TEST_HEAP)
-        self.jars = cache.maven_jars("kafka-release", FOLDER / "pom.xml", f"-Dkafka.version={patch}")
+        self.jars = jars_of(patch)
         self.has_kraft = tuple(map(int, patch.split("."))) >= FIRST_WITH_KRAFT
 
     def java(self, *arguments: str | Path) -> list[str]:

@@ -3,8 +3,10 @@
 
 use crate::topic_name::validate_topic_name;
 use ottla_base::config::group::{self, ClientMetricsError};
+use ottla_base::config::releases::TopicRules;
 use ottla_base::config::{BrokerConfig, ConfigDef, Scope, TopicDefaults, Values, keys, table, topic};
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::ids::REMOTE_LOG_METADATA_TOPIC;
 use ottla_metadata::{ConfigResource, MetadataImage, VersionedRecord};
 use ottla_record::generated::metadata::{ConfigRecord, MetadataRecord};
 use std::collections::BTreeMap;
@@ -68,6 +70,11 @@ impl ConfigSchema {
         self.topic_defaults.get(MIN_INSYNC_REPLICAS).unwrap_or("1").to_owned()
     }
 
+    /// Whether a stored setting has no effect, because only other Kafka releases accept it.
+    pub(crate) fn is_dormant(&self, resource: &ConfigResource, key: &str, value: &str) -> bool {
+        resource.resource_type == ConfigResource::TOPIC && self.topic_defaults.rules().is_dormant(key, value)
+    }
+
     /// Validates a resource's name and its new configs (`ControllerConfigurationValidator.validate`).
     pub(crate) fn validate(
         &self,
@@ -78,6 +85,11 @@ impl ConfigSchema {
         let invalid = |error: ConfigValidationError| ApiError::new(KafkaError::InvalidConfig, error.to_string());
         let bad = |text: &str| Err(ApiError::new(KafkaError::InvalidRequest, text));
         match resource.resource_type {
+            // Brokers create this topic with settings that the oldest releases do not have.
+            ConfigResource::TOPIC if resource.name == REMOTE_LOG_METADATA_TOPIC => {
+                let defaults = self.topic_defaults.clone().with_rules(TopicRules::default());
+                topic::validate(old, new, &defaults, self.remote_storage_enabled).map_err(invalid)
+            }
             ConfigResource::TOPIC => {
                 if resource.name.is_empty() {
                     return bad("Default topic resources are not allowed.");

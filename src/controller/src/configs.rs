@@ -9,7 +9,7 @@ use crate::requests::{AlterConfigOp, AlterConfigs, IncrementalAlterConfigs, OpTy
 use ottla_base::config::{Type, keys, schema_validation};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::java;
-use ottla_metadata::{ConfigResource, Configs, TopicImage, VersionedRecord};
+use ottla_metadata::{ConfigResource, TopicImage, VersionedRecord};
 use ottla_record::generated::metadata::{ClearElrRecord, MetadataRecord, PartitionChangeRecord};
 use ottla_storage::remote_log::metadata_topic;
 use std::collections::{BTreeMap, BTreeSet};
@@ -103,14 +103,15 @@ fn replace_resource(
 ) -> Result<Vec<VersionedRecord>, ApiError> {
     let current = ctx.image.configs(resource);
     let is_broker = resource.resource_type == ConfigResource::BROKER;
+    let active = active_configs(ctx, resource);
     let mut altered: Vec<(String, Option<String>)> = configs
         .iter()
-        .filter(|(key, value)| is_broker || current.and_then(|c| c.get(*key)) != Some(*value))
+        .filter(|(key, value)| is_broker || active.get(*key) != Some(*value))
         .map(|(key, value)| (key.clone(), Some(value.clone())))
         .collect();
     let dropped = current.into_iter().flatten().map(|(key, _)| key).filter(|key| !configs.contains_key(*key));
     altered.extend(dropped.map(|key| (key.clone(), None)));
-    validate_alter(ctx, resource, &altered, current, NewResource::No, via)?;
+    validate_alter(ctx, resource, &altered, &active, NewResource::No, via)?;
     Ok(altered.into_iter().map(|(key, value)| config_record(resource, key, value)).collect())
 }
 
@@ -130,6 +131,7 @@ pub(crate) fn alter_resource(
     via: Via,
 ) -> Result<Vec<VersionedRecord>, ApiError> {
     let current = ctx.image.configs(resource);
+    let active = active_configs(ctx, resource);
     let mut altered = Vec::new();
     for op in last_of_each_key(ops) {
         let key = op.name.as_str();
@@ -144,12 +146,21 @@ pub(crate) fn alter_resource(
         // them.
         let is_rewritten = resource.resource_type == ConfigResource::BROKER
             || resource.resource_type == ConfigResource::TOPIC && schema_validation::find(key).is_some();
-        if current_value != new_value.as_ref() || is_rewritten {
+        let is_dormant = current_value.is_some() && !active.contains_key(key);
+        if current_value != new_value.as_ref() || is_rewritten || is_dormant {
             altered.push((key.to_owned(), new_value));
         }
     }
-    validate_alter(ctx, resource, &altered, current, new_resource, via)?;
+    validate_alter(ctx, resource, &altered, &active, new_resource, via)?;
     Ok(altered.into_iter().map(|(key, value)| config_record(resource, key, value)).collect())
+}
+
+/// Returns the stored settings of a resource without the dormant ones. Those block no other change, and setting one
+/// again is validated as a change.
+fn active_configs(ctx: &Context<'_>, resource: &ConfigResource) -> BTreeMap<String, String> {
+    let stored = ctx.image.configs(resource).into_iter().flatten();
+    let active = stored.filter(|(key, value)| !ctx.config.configs.is_dormant(resource, key, value));
+    active.map(|(key, value)| (key.clone(), value.clone())).collect()
 }
 
 /// Keeps the last operation on each setting, in order of first appearance, as Kafka's map does.
@@ -195,13 +206,11 @@ fn validate_alter(
     ctx: &Context<'_>,
     resource: &ConfigResource,
     altered: &[(String, Option<String>)],
-    current: Option<&Configs>,
+    old: &BTreeMap<String, String>,
     new_resource: NewResource,
     via: Via,
 ) -> Result<(), ApiError> {
     let invalid = |text: &str| Err(ApiError::new(KafkaError::InvalidConfig, text));
-    let old: BTreeMap<String, String> =
-        current.map(|c| c.iter().map(|(k, v)| (k.clone(), v.clone())).collect()).unwrap_or_default();
     let mut all = old.clone();
     let is_broker = resource.resource_type == ConfigResource::BROKER;
     for (key, value) in altered {
@@ -235,7 +244,7 @@ fn validate_alter(
             }
         }
     }
-    ctx.config.configs.validate(resource, &all, &old)?;
+    ctx.config.configs.validate(resource, &all, old)?;
     if new_resource == NewResource::No {
         check_existence(ctx, resource)?;
         // New topics are not checked. Kafka and earlier releases may create the remote log metadata topic with a

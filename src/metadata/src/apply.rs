@@ -12,8 +12,7 @@ use crate::image::{
 };
 use crate::partition::PartitionRegistration;
 use crate::registration::{BrokerRegistration, ControllerRegistration, sorted};
-use ottla_base::config::Scope;
-use ottla_base::config::table;
+use ottla_base::config::{Scope, releases, table};
 use ottla_base::ids::Uuid;
 use ottla_record::generated::metadata::{
     BrokerRegistrationChangeRecord, ClearElrRecord, ClientQuotaRecord, ConfigRecord, FeatureLevelRecord,
@@ -75,9 +74,11 @@ pub enum ApplyError {
 }
 
 /// Whether this release knows the key. A resource with an unknown key could never be altered again
-/// (`SupportedConfigChecker`).
+/// (`SupportedConfigChecker`). The topic settings of older releases are kept for `--strict --as-version`. They block no
+/// change, because the controller ignores them while they are dormant.
 fn is_supported(record: &ConfigRecord) -> bool {
     let scope = match record.resource_type {
+        ConfigResource::TOPIC if releases::is_in_older_release(&record.name) => return true,
         ConfigResource::TOPIC => Scope::Topic,
         ConfigResource::GROUP => Scope::Group,
         ConfigResource::CLIENT_METRICS => Scope::ClientMetrics,

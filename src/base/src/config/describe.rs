@@ -8,10 +8,11 @@ use super::broker::{BrokerConfig, EffectiveBroker};
 use super::def::{ConfigDef, DynamicMode, Scope, Unit};
 use super::dynamic::{BrokerResource, DynamicConfigs, effective, static_originals, usable};
 use super::listeners::listener_suffix;
+use super::releases::TopicRules;
 use super::table;
 use super::value::ConfigError;
 use super::values::Values;
-use super::{generated, group, schema_validation};
+use super::{group, schema_validation};
 use crate::java;
 use std::collections::BTreeMap;
 
@@ -69,12 +70,14 @@ pub fn topic(
     overrides: &Map,
 ) -> Result<Vec<DescribedConfig>, ConfigError> {
     let broker = effective(config, dynamic);
-    let values = Values::parse(Scope::Topic, |name| {
-        overrides.get(name).map(String::as_str).or_else(|| broker.topic_defaults.get(name))
-    })?;
+    let rules = broker.topic_defaults.rules();
+    let mut overrides = overrides.clone();
+    overrides.retain(|name, value| !rules.is_dormant(name, value));
+    let values = broker.topic_defaults.values(&overrides)?;
     let sources = Sources::new(config, dynamic);
     let entry = |name: &str, value: Option<String>| {
-        let def = table::find(Scope::Topic, name);
+        let own = rules.find(name);
+        let def = own.as_ref().or_else(|| table::find(Scope::Topic, name));
         let sensitive = def.is_none_or(ConfigDef::sensitive);
         let value = value.filter(|_| !sensitive);
         let mut synonyms = match def.and_then(|d| d.synonyms.first()) {
@@ -87,7 +90,7 @@ pub fn topic(
         }
         described(name, value, def, sensitive, false, synonyms)
     };
-    Ok(entries(Scope::Topic, &values, overrides).map(|(name, value)| entry(&name, value)).collect())
+    Ok(entries(&rules.all(), &values, &overrides).map(|(name, value)| entry(&name, value)).collect())
 }
 
 /// A group's entries.
@@ -130,7 +133,7 @@ pub fn group(
             set.entry(def.name.to_owned()).or_insert_with(|| value.clone());
         }
     }
-    Ok(entries(Scope::Group, &values, &set).map(|(name, value)| entry(&name, value)).collect())
+    Ok(entries(table::all(Scope::Group), &values, &set).map(|(name, value)| entry(&name, value)).collect())
 }
 
 /// A client metrics subscription's entries.
@@ -149,14 +152,14 @@ pub fn client_metrics(overrides: &Map) -> Result<Vec<DescribedConfig>, ConfigErr
             .collect();
         described(name, value, def, false, false, synonyms)
     };
-    Ok(entries(Scope::ClientMetrics, &values, overrides).map(|(name, value)| entry(&name, value)).collect())
+    Ok(entries(table::all(Scope::ClientMetrics), &values, overrides).map(|(name, value)| entry(&name, value)).collect())
 }
 
 /// This broker's entries (resource name: its id).
 pub fn broker(config: &BrokerConfig, dynamic: DynamicConfigs<'_>) -> Vec<DescribedConfig> {
     let EffectiveBroker { originals, values, .. } = effective(config, dynamic);
     let sources = Sources::new(config, dynamic);
-    entries(Scope::Broker, &values, &originals)
+    entries(table::all(Scope::Broker), &values, &originals)
         .map(|(name, value)| broker_entry(&sources, &name, value, |_| true))
         .collect()
 }
@@ -232,6 +235,7 @@ struct Sources {
     own: Map,
     cluster: Map,
     statics: Map,
+    rules: TopicRules,
 }
 
 impl Sources {
@@ -240,6 +244,7 @@ impl Sources {
             own: usable(dynamic.broker, BrokerResource::Own),
             cluster: usable(dynamic.cluster, BrokerResource::Cluster),
             statics: static_originals(config),
+            rules: config.topic_defaults.rules(),
         }
     }
 
@@ -269,7 +274,8 @@ impl Sources {
             }
         }
         for name in &names {
-            add(name, table::find(Scope::Broker, name).and_then(ConfigDef::default_text), ConfigSource::Default);
+            let current = table::find(Scope::Broker, name).and_then(ConfigDef::default_text);
+            add(name, self.rules.broker_default(name).or(current), ConfigSource::Default);
         }
         // Kafka drops what precedes the key itself: listener overrides of a base key, but also, oddly, the hours that
         // were set for a key in milliseconds.
@@ -281,20 +287,20 @@ impl Sources {
 /// The entries in the order of `createResponseConfig`: first the unknown and internal settings that were set, then the
 /// table.
 fn entries<'a>(
-    scope: Scope,
+    definitions: &'a [ConfigDef],
     values: &'a Values,
     originals: &'a Map,
 ) -> impl Iterator<Item = (String, Option<String>)> + 'a {
     let mut beyond: Vec<(String, Option<String>)> = originals
         .iter()
-        .filter(move |(name, _)| table::find(scope, name).is_none_or(|def| def.internal))
+        .filter(|(name, _)| definitions.iter().find(|def| def.name == name.as_str()).is_none_or(|def| def.internal))
         .map(|(name, value)| (name.clone(), Some(value.clone())))
         .collect();
     // Kafka copies the map in one call, so Java derives the number of buckets from its total size.
     let buckets = (originals.len() * 4 / 3 + 1).next_power_of_two();
     beyond.sort_by_key(|(name, _)| java::hash_bucket(name, buckets as u32));
     // Kafka fills a `HashMap` in the order of its definitions.
-    let mut table: Vec<&ConfigDef> = table::all(scope).iter().filter(|def| !def.internal).collect();
+    let mut table: Vec<&ConfigDef> = definitions.iter().filter(|def| !def.internal).collect();
     table.sort_by_key(|def| def.position);
     java::hash_order(&mut table, |def| java::string_hash(def.name));
     beyond
@@ -311,7 +317,7 @@ pub fn created_topic(config: &BrokerConfig, dynamic: DynamicConfigs<'_>, overrid
         (dynamic.cluster, ConfigSource::DynamicDefaultBroker),
         (&statics, ConfigSource::StaticBroker),
     ];
-    let resolve = |def: &'static ConfigDef| {
+    let resolve = |def: &ConfigDef| {
         if let Some(value) = overrides.get(def.name) {
             return (Some(value.clone()), ConfigSource::Topic);
         }
@@ -324,7 +330,8 @@ pub fn created_topic(config: &BrokerConfig, dynamic: DynamicConfigs<'_>, overrid
         }
         (def.default_text().map(str::to_owned), ConfigSource::Default)
     };
-    let all = generated::TOPIC.iter().chain(&schema_validation::KEYS);
+    let of_kafka = config.topic_defaults.rules().all();
+    let all = of_kafka.iter().chain(&schema_validation::KEYS);
     let mut shown: Vec<&ConfigDef> = all.filter(|def| !def.internal || overrides.contains_key(def.name)).collect();
     shown.sort_by_key(|def| def.name);
     shown

@@ -5,7 +5,7 @@
 //!   [`documentation`] (Kafka's texts). [`schema_validation`] has the five topic keys that are Confluent's.
 //!   [`secrets`] says whose values are hidden.
 //! - Values: [`value`] (parsing and validation with Kafka's texts), [`values`] (every key's parsed value), [`keys`]
-//!   (keys as constants), [`listeners`], [`topic`], [`group`].
+//!   (keys as constants), [`listeners`], `releases` (the topic settings of older releases), [`topic`], [`group`].
 //! - Sources: [`properties`] (the form of files), [`layers`] (file, environment, overrides), [`providers`].
 //! - A node: [`broker`] (its typed configuration), `validate` (rules over several settings), `parse`, `unsupported`
 //!   (settings that prevent startup), [`notices`] (startup warnings), [`explain`] (`ottla config`), `first_file` (what
@@ -40,6 +40,8 @@ mod problems;
 pub mod properties;
 pub mod providers;
 mod reconfiguration;
+#[doc(hidden)]
+pub mod releases;
 pub mod schema_validation;
 pub mod secrets;
 pub mod table;

@@ -7,6 +7,7 @@ use super::broker::{
 use super::def::{ConfigDef, Scope};
 use super::layers::{LOG_DIR_MARGIN, Settings, locate};
 use super::listeners::{Endpoint, Ports, ProtocolMap, SecurityProtocol, parse_csv_map, parse_listeners};
+use super::releases::TopicRules;
 use super::topic::{TopicDefaults, TopicSettings};
 use super::validate;
 use super::value::{ConfigError, Voter, parse_bootstrap_servers, parse_voters};
@@ -46,9 +47,10 @@ impl BrokerConfig {
         }
         // Kafka requires a controller listener, but a node without a properties file runs without one.
         let optional: &[&str] = if settings.has_file { &[] } else { &["controller.listener.names"] };
+        let rules = TopicRules::of(settings.strictness());
         let values = Values::parse_with(
             Scope::Broker,
-            |name| settings.get(name).map(|setting| setting.value.as_str()),
+            |name| settings.get(name).map(|setting| setting.value.as_str()).or_else(|| rules.broker_default(name)),
             optional,
             |def, error| explain(def, error, &settings),
         )?;
@@ -89,7 +91,7 @@ impl BrokerConfig {
         let metadata_log_dir = values
             .opt_string("metadata.log.dir")
             .map_or_else(|| log_dirs.first().cloned().unwrap_or_default(), str::to_owned);
-        let topic_defaults = TopicDefaults::of(&values);
+        let topic_defaults = TopicDefaults::of(&values).with_rules(TopicRules::of(settings.strictness()));
         let when_set = |key: &str| settings.get(key).map(|_| values.int(key));
         Ok(BrokerConfig {
             node_id,

@@ -3,6 +3,7 @@
 //! Pure. [`TopicSettings`] is a snapshot; its owner must replace it when an override or a broker default changes.
 
 use super::def::Scope;
+use super::releases::{self, TIMESTAMP_DIFFERENCE_MAX_MS, TopicRules};
 use super::schema_validation::SchemaValidation;
 use super::table;
 use super::value::{ConfigError, Value, parse_value};
@@ -104,9 +105,7 @@ impl TopicSettings {
     /// `LogConfig.fromProps`: a topic's overrides over the broker's defaults. Overrides of unknown names are ignored; a
     /// value that does not parse is an error (it cannot come from an alteration that [`validate`] let pass).
     pub fn resolve(overrides: &TopicOverrides, defaults: &TopicDefaults) -> Result<TopicSettings, ConfigError> {
-        let values = Values::parse(Scope::Topic, |name| {
-            overrides.get(name).or_else(|| defaults.map.get(name)).map(String::as_str)
-        })?;
+        let values = defaults.values(overrides)?;
         let schema_validation = SchemaValidation::of(overrides)?.map(Arc::new);
         Ok(TopicSettings { schema_validation, ..TopicSettings::from_values(&values) })
     }
@@ -114,12 +113,18 @@ impl TopicSettings {
     /// The settings in a full set of parsed topic values.
     pub fn from_values(values: &Values) -> TopicSettings {
         let has_policy = |policy: &str| values.list("cleanup.policy").iter().any(|p| p.eq_ignore_ascii_case(policy));
+        // Until Kafka 4.0, a timestamp limit that is at its default falls back to the setting that it replaced.
+        let timestamp_limit = |name| match values.long(name) {
+            i64::MAX => values.opt_long(TIMESTAMP_DIFFERENCE_MAX_MS).unwrap_or(i64::MAX),
+            limit => limit,
+        };
         TopicSettings {
             segment_bytes: values.opt_int("internal.segment.bytes").unwrap_or_else(|| values.int("segment.bytes")),
             segment_ms: values.long("segment.ms"),
             segment_jitter_ms: values.long("segment.jitter.ms"),
             segment_index_bytes: values.int("segment.index.bytes"),
-            flush_messages: values.long("flush.messages"),
+            // Older releases accept 0, which also flushes every append.
+            flush_messages: values.long("flush.messages").max(1),
             flush_ms: values.long("flush.ms"),
             retention_bytes: values.long("retention.bytes"),
             retention_ms: values.long("retention.ms"),
@@ -151,8 +156,8 @@ impl TopicSettings {
                 "LogAppendTime" => TimestampType::LogAppendTime,
                 _ => TimestampType::CreateTime,
             },
-            message_timestamp_before_max_ms: values.long("message.timestamp.before.max.ms"),
-            message_timestamp_after_max_ms: values.long("message.timestamp.after.max.ms"),
+            message_timestamp_before_max_ms: timestamp_limit("message.timestamp.before.max.ms"),
+            message_timestamp_after_max_ms: timestamp_limit("message.timestamp.after.max.ms"),
             tiering: values.boolean("remote.storage.enable").then(|| Tiering::of(values, has_policy("compact"))),
             schema_validation: None,
         }
@@ -183,6 +188,7 @@ impl std::default::Default for TopicSettings {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TopicDefaults {
     map: BTreeMap<&'static str, String>,
+    rules: TopicRules,
 }
 
 impl TopicDefaults {
@@ -205,7 +211,22 @@ impl TopicDefaults {
             };
             map.insert(def.name, text);
         }
-        TopicDefaults { map }
+        TopicDefaults { map, rules: TopicRules::default() }
+    }
+
+    #[doc(hidden)]
+    pub fn with_rules(self, rules: TopicRules) -> TopicDefaults {
+        TopicDefaults { rules, ..self }
+    }
+
+    #[doc(hidden)]
+    pub fn rules(&self) -> TopicRules {
+        self.rules
+    }
+
+    /// Parses a topic's overrides, and these defaults for all other settings.
+    pub(super) fn values(&self, overrides: &TopicOverrides) -> Result<Values, ConfigError> {
+        self.rules.values(|name| overrides.get(name).map(String::as_str).or_else(|| self.get(name)))
     }
 
     /// The default of one key, if brokers have one for it.
@@ -235,8 +256,14 @@ pub fn validate(
     defaults: &TopicDefaults,
     remote_storage_enabled: bool,
 ) -> Result<(), ConfigError> {
-    validate_names(new.keys().map(String::as_str))?;
-    let values = Values::parse(Scope::Topic, |name| new.get(name).map(String::as_str).or_else(|| defaults.get(name)))?;
+    if defaults.rules.is_older() {
+        // A setting that was stored under a newer release must not block changes to the others.
+        let mut changed = new.iter().filter(|(name, value)| existing.get(*name) != Some(*value));
+        changed.try_for_each(|(name, value)| defaults.rules.check(name, value))?;
+    } else {
+        validate_names(new.keys().map(String::as_str))?;
+    }
+    let values = defaults.values(new)?;
     validate_lags(&values)?;
     SchemaValidation::of(new)?;
     if values.boolean("remote.storage.enable") {
@@ -259,7 +286,7 @@ pub fn validate(
 /// `LogConfig.validateNames`.
 pub fn validate_names<'a>(names: impl IntoIterator<Item = &'a str>) -> Result<(), ConfigError> {
     match names.into_iter().find(|name| table::find(Scope::Topic, name).is_none()) {
-        Some(name) => Err(ConfigError(format!("Unknown topic config name: {name}"))),
+        Some(name) => Err(releases::unknown(name)),
         None => Ok(()),
     }
 }
@@ -271,7 +298,7 @@ pub fn parse_one(name: &str, text: &str) -> Result<Option<Value>, ConfigError> {
             SchemaValidation::of(&TopicOverrides::from([(name.to_owned(), text.to_owned())]))?;
             parse_value(def, Some(Some(text)))
         }
-        None => Err(ConfigError(format!("Unknown topic config name: {name}"))),
+        None => Err(releases::unknown(name)),
     }
 }
 

@@ -100,6 +100,10 @@ impl Values {
         Ok(Values { map })
     }
 
+    pub(super) fn from_map(map: BTreeMap<&'static str, Option<Value>>) -> Values {
+        Values { map }
+    }
+
     /// Returns the value of a broker setting.
     pub fn of<T: Kind>(&self, key: Key<T>) -> T::Read<'_> {
         T::read(self, key.name)

@@ -147,7 +147,7 @@ impl Loader<'_> {
 
     fn add_seed_topic(&mut self, value: &Value, schemas: &mut Schemas, dir: &Path) -> Result<(), LoadError> {
         let fields = value.fields("a topic", &topics::FIELDS)?;
-        let mut topic = topics::from_seed(fields)?;
+        let mut topic = topics::from_seed(fields, self.sources.config.topic_defaults.rules())?;
         if let Some(at) = self.option_topics.iter().position(|other| other.name == topic.name) {
             topics::merge(&mut topic, self.option_topics.remove(at))?;
         }

@@ -3,7 +3,9 @@
 use super::error::{FieldError, LoadError, TopicError};
 use super::yaml::{Fields, Kind, Value, hint};
 use crate::node::declared::Topic;
-use ottla_base::config::{BrokerConfig, Scope, TopicDefaults, TopicOverrides, TopicSettings, keys, table, topic};
+use ottla_base::config::releases::TopicRules;
+use ottla_base::config::schema_validation::SchemaValidation;
+use ottla_base::config::{BrokerConfig, TopicOverrides, TopicSettings, keys, table, topic};
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
 use ottla_controller::topics::validate_topic_name;
 
@@ -80,13 +82,13 @@ pub fn split_variable(text: &str, separators: Option<&str>) -> Vec<String> {
     entries
 }
 
-pub fn from_seed(fields: Fields<'_>) -> Result<Topic, LoadError> {
+pub fn from_seed(fields: Fields<'_>, rules: TopicRules) -> Result<Topic, LoadError> {
     let name = fields.required("name")?;
     check_name(name.text("name")?).map_err(|why| name.place.error(why))?;
     let mut config = TopicOverrides::new();
     for entry in fields.get("config").map_or(Ok(&[][..]), |config| config.entries("config"))? {
         let text = config_value(&entry.key, &entry.value)?;
-        check_key(&entry.key, &text).map_err(|why| entry.place.error(why))?;
+        check_key(rules, &entry.key, &text).map_err(|why| entry.place.error(why))?;
         config.insert(entry.key.to_string(), text);
     }
     Ok(Topic {
@@ -131,11 +133,11 @@ pub fn merge(topic: &mut Topic, other: Topic) -> Result<(), LoadError> {
 pub fn check(declared: &Topic, config: &BrokerConfig) -> Result<TopicSettings, LoadError> {
     let at_place = |cause: TopicError| LoadError::at(&declared.place, cause);
     check_name(&declared.name).map_err(at_place)?;
-    declared.config.iter().try_for_each(|(key, value)| check_key(key, value)).map_err(at_place)?;
-    let defaults = TopicDefaults::of(&config.values);
+    let defaults = &config.topic_defaults;
+    declared.config.iter().try_for_each(|(key, value)| check_key(defaults.rules(), key, value)).map_err(at_place)?;
     let is_tiered = config.values.of(keys::REMOTE_LOG_STORAGE_SYSTEM_ENABLE);
-    topic::validate(&TopicOverrides::new(), &declared.config, &defaults, is_tiered)
-        .and_then(|()| TopicSettings::resolve(&declared.config, &defaults))
+    topic::validate(&TopicOverrides::new(), &declared.config, defaults, is_tiered)
+        .and_then(|()| TopicSettings::resolve(&declared.config, defaults))
         .map_err(|why| at_place(TopicError::InvalidSetting(why)))
 }
 
@@ -147,10 +149,11 @@ fn check_name(name: &str) -> Result<(), TopicError> {
     Ok(())
 }
 
-fn check_key(key: &str, value: &str) -> Result<(), TopicError> {
-    if table::find(Scope::Topic, key).is_none() || key == table::SEEDING.name {
-        let hint = hint(key, table::all(Scope::Topic).iter().map(|def| def.name));
+fn check_key(rules: TopicRules, key: &str, value: &str) -> Result<(), TopicError> {
+    if rules.find(key).is_none() || key == table::SEEDING.name {
+        let hint = hint(key, rules.all().iter().map(|def| def.name));
         return Err(TopicError::UnknownSetting { key: key.to_owned(), hint });
     }
-    topic::parse_one(key, value).map(drop).map_err(TopicError::InvalidSetting)
+    let alone = TopicOverrides::from([(key.to_owned(), value.to_owned())]);
+    SchemaValidation::of(&alone).and_then(|_| rules.check(key, value)).map_err(TopicError::InvalidSetting)
 }

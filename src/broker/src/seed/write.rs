@@ -9,7 +9,7 @@ use crate::server::admin_client::offsets::{self, OffsetSpec};
 use crate::server::admin_client::{ask, checked};
 use crate::time::{self, Instant};
 use bytes::Bytes;
-use ottla_base::config::{TopicDefaults, TopicOverrides, TopicSettings};
+use ottla_base::config::{TopicOverrides, TopicSettings};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_client::producer::partitioner::partition_of_key;
 use ottla_client::text;
@@ -66,7 +66,7 @@ impl Writer<'_> {
         let image = self.node.metadata.image();
         let overrides = image.topic_configs(topic).into_iter().flatten();
         let overrides = TopicOverrides::from_iter(overrides.map(|(key, value)| (key.clone(), value.clone())));
-        let settings = TopicSettings::resolve(&overrides, &TopicDefaults::of(&self.node.config.values));
+        let settings = TopicSettings::resolve(&overrides, &self.node.config.topic_defaults);
         let most = settings.map_or(BATCH_BYTES_MAX, |it| it.max_message_bytes.min(it.segment_bytes));
         usize::try_from(most.min(BATCH_BYTES_MAX)).unwrap_or(0)
     }

@@ -4,7 +4,10 @@ use super::http_ports::HttpPorts;
 use super::node::{self, Node, per_node_variables};
 use super::ports::{Reservation, free_ports};
 use super::{ClusterArguments, NODES_MAX};
+use ottla_base::config::keys::GROUP_INITIAL_REBALANCE_DELAY_MS;
+use ottla_base::config::layers::environment_key;
 use ottla_base::config::properties::escape;
+use ottla_base::strict;
 use ottla_broker::boot::{self, Options};
 use ottla_chaos::Settings;
 use ottla_os::child::detach;
@@ -15,7 +18,10 @@ use std::path::Path;
 /// Validates `--topic` and the seed file before any directory is created. Returns the warnings.
 pub fn check_declared(arguments: &ClusterArguments) -> io::Result<Vec<String>> {
     let chosen = Vec::from_iter(per_node_variables());
-    let options = Options {
+    // With --strict, the release decides which topic settings and timestamps are valid.
+    let for_tests = arguments.for_tests.chosen().map_err(io::Error::other)?;
+    let mut options = Options {
+        as_version: for_tests.as_version,
         overrides: arguments.overrides.clone(),
         environment: crate::environment::variables().into_iter().filter(|(name, _)| !chosen.contains(name)).collect(),
         schema_registry: arguments.registry.address(),
@@ -23,6 +29,8 @@ pub fn check_declared(arguments: &ClusterArguments) -> io::Result<Vec<String>> {
         seed: arguments.declared.seed.clone(),
         ..Options::default()
     };
+    options.environment.retain(|(name, _)| name != strict::VARIABLE);
+    options.environment.push((strict::VARIABLE.to_owned(), for_tests.strict.to_string()));
     boot::check_declared(&options, arguments.nodes.cast_signed()).map_err(io::Error::other)
 }
 
@@ -36,6 +44,7 @@ pub fn prepare(
     let dir_of = |id: u16| node::dir_of(&arguments.dir, id);
     // Overrides take precedence over the properties that an earlier run has written.
     let overrides: Vec<_> = arguments.overrides.iter().map(|text| format!("--override={text}")).collect();
+    let is_strict = arguments.for_tests.chosen().map_err(io::Error::other)?.strict;
     let node = |id| {
         Node::new(
             id,
@@ -44,6 +53,7 @@ pub fn prepare(
                 http_ports.arguments(id),
                 arguments.declared.arguments(),
                 arguments.for_tests.arguments(chaos),
+                if is_strict { strict_overrides(&dir_of(id)) } else { Vec::new() },
                 overrides.clone(),
             ]
             .concat(),
@@ -104,6 +114,16 @@ pub fn prepare(
         }
     }
     Ok(nodes().collect())
+}
+
+/// Returns the options that restore Kafka's initial rebalance delay (`Leniency::InitialRebalanceDelay`), unless a
+/// variable or an edited file sets it. The file itself stays as it is, because a later run may not be strict.
+fn strict_overrides(dir: &Path) -> Vec<String> {
+    let key = GROUP_INITIAL_REBALANCE_DELAY_MS.name;
+    let file = std::fs::read_to_string(dir.join("server.properties")).unwrap_or_default();
+    let is_default = file.lines().filter_map(|line| line.strip_prefix(key)).eq(["=0"])
+        && !crate::environment::variables().iter().any(|(name, _)| environment_key(name).as_deref() == Some(key));
+    Vec::from_iter(is_default.then(|| format!("--override={key}=3000")))
 }
 
 fn properties(id: u16, port: u16, controller: u16, controllers: &[u16], dir: &Path, overrides: &[String]) -> String {

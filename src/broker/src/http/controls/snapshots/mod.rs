@@ -250,6 +250,7 @@ pub async fn restore(nodes: &mut Nodes, snapshot: &Snapshot) -> Answer<()> {
 
 /// Creates the topics, and waits until every node has them.
 pub async fn create_topics(nodes: &mut Nodes, topics: &[CreatableTopic]) -> Answer<()> {
+    let rules = nodes.node.config.topic_defaults.rules();
     let mut left = topics.iter().peekable();
     while left.peek().is_some() {
         let mut topics = Vec::new();
@@ -257,7 +258,10 @@ pub async fn create_topics(nodes: &mut Nodes, topics: &[CreatableTopic]) -> Answ
         let size = |topic: &CreatableTopic| 1 + topic.assignments.len() + topic.configs.len();
         while let Some(topic) = left.next_if(|next| records == 0 || records + size(next) <= RECORDS_PER_REQUEST) {
             records += size(topic);
-            topics.push(topic.clone());
+            // The controller would reject settings that were stored under another `--as-version`.
+            let mut topic = topic.clone();
+            topic.configs.retain(|(key, value)| value.as_ref().is_none_or(|value| rules.check(key, value).is_ok()));
+            topics.push(topic);
         }
         let request = Request::CreateTopics(CreateTopics { topics, validate_only: false });
         if let Response::CreateTopics(results) =

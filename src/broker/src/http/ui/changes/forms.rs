@@ -55,5 +55,6 @@ pub fn settings(Writer { node, user }: &Writer<'_>, body: Value) -> Answer {
         json!({ "name": it.name, "default": it.value.filter(|_| sees_defaults), "documentation": about })
     });
     let set = topic.and_then(|name| image.topic_configs(name)).into_iter().flatten();
+    let set = set.filter(|(name, value)| !node.config.topic_defaults.rules().is_dormant(name, value));
     Ok(json!({ "keys": Vec::from_iter(keys), "set": Vec::from_iter(set.map(|(name, value)| json!([name, value]))) }))
 }
