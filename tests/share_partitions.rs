@@ -32,7 +32,7 @@ const REJECT: i8 = 3;
 pub struct Member {
     client: Client,
     id: String,
-    topic_id: Uuid,
+    pub topic_id: Uuid,
     session_epoch: i32,
 }
 

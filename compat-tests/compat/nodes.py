@@ -117,6 +117,8 @@ class Node:
     """A broker process with a directory of its own. Use as a context manager; `bootstrap` is its address."""
 
     name = "?"
+    # Whether an Ottla node starts with --strict.
+    strict = False
 
     def __init__(self, settings=None, directory=None, static_quorum=False, id=1):
         self.static_quorum = static_quorum
@@ -294,7 +296,7 @@ class Ottla(Node):
     def launch(self):
         # Variables like KAFKA_HEAP_OPTS of the caller's shell are no part of a test.
         env = {k: v for k, v in os.environ.items() if not k.startswith("KAFKA_")}
-        self.spawn([self.binary, self.properties, "--ready-file", self.ready_file], env)
+        self.spawn([self.binary, self.properties, "--ready-file", self.ready_file, *(["--strict"] if self.strict else [])], env)
 
     def announced(self):
         """The address in the ready file, LookupError before there is one."""

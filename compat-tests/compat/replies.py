@@ -22,6 +22,10 @@ from . import cache, cases, nodes, summary
 DATA = cache.COMPAT / "replies"
 RECORDED = DATA / "recorded"
 UNTIL_SECONDS = 60
+# The values of `remains`, which differences.toml explains.
+REASONS_TO_REMAIN = {"protects data", "both fail", "stricter", "not observable", "informational"}
+# The files that `--strict sample` runs in addition to those with a difference that strict mode removes.
+STRICT_SAMPLE = {"10-metadata", "50-groups", "92-txn-offsets"}
 # Kafka answers these when its controller is done, some milliseconds before its broker has followed.
 CHANGES = {"CreateTopics", "DeleteTopics", "CreatePartitions", "AlterConfigs", "IncrementalAlterConfigs", "AlterClientQuotas", "ElectLeaders",
            "AlterPartitionReassignments", "UpdateFeatures", "AlterUserScramCredentials", "DeleteRecords", "AlterReplicaLogDirs"}
@@ -295,13 +299,22 @@ def differing(kafka, ours, path=""):
 class Differences:
     """What Ottla answers otherwise on purpose. An entry names the case, the place, both values, and the reason."""
 
-    def __init__(self, path=DATA / "differences.toml"):
-        self.entries = tomllib.loads(path.read_text()).get("difference", [])
+    def __init__(self, path=DATA / "differences.toml", strict: bool = False):
+        entries = tomllib.loads(path.read_text()).get("difference", [])
+        self.entries = [entry for entry in entries if not (strict and "strict" in entry)]
         for entry in self.entries:
             entry["at"], entry["used"] = pattern_of(entry["path"]), 0
         # APIs that docs/reference/apis.md says are not there.
         self.absent = {listener: {f"/apiKeys/{key}" for key, _, kafka, _, ours in compatibility() if listener in kafka and listener not in ours}
                        for listener in "BC"}
+
+    def unclassified(self) -> list[str]:
+        """Returns the entries that do not have exactly one valid `strict` or `remains`."""
+        # A Rust test keeps this section equal to the broker's table of leniencies.
+        page = (cache.ROOT / "docs" / "reference" / "strict.md").read_text()
+        section = page.partition("\n## What strict mode changes")[2].partition("\n## ")[0]
+        valid = {(name, None) for name in re.findall(r"^\| `([\w-]+)`", section, re.MULTILINE)} | {(None, why) for why in REASONS_TO_REMAIN}
+        return [f"{entry['case']} {entry['path']}" for entry in self.entries if (entry.get("strict"), entry.get("remains")) not in valid]
 
     def declared(self, corpus, reply, found):
         path, kafka, ours = found
@@ -405,8 +418,10 @@ def self_test(samples, rules, report):
 
 # ---- The suite ----
 
-def run_file(jvm, corpus, target):
-    with nodes.node(target, settings=corpus.settings, static_quorum=corpus.static_quorum) as node:
+def run_file(jvm, corpus, target, strict=False):
+    node = nodes.node(target, settings=corpus.settings, static_quorum=corpus.static_quorum)
+    node.strict = strict
+    with node:
         return node, Runner(jvm, node, corpus).run()
 
 
@@ -454,15 +469,20 @@ def compare(run: Runner, rules: Rules, differences: Differences | None, report: 
     return replies
 
 
-def main(target, only, to_record, verbose):
-    report = summary.Report("replies")
+def main(target, only, to_record, verbose, strict=None):
+    report = summary.Report("replies-strict" if strict else "replies")
+    for directory in ("replies", "tiered"):
+        unclassified = Differences(cache.COMPAT / directory / "differences.toml").unclassified()
+        report.check(f"every entry of {directory}/differences.toml has a valid `strict` or `remains`", not unclassified, "; ".join(unclassified))
+    if strict == "sample" and not only:
+        only = STRICT_SAMPLE | {entry["case"].partition(":")[0] for entry in Differences().entries if "strict" in entry}
     corpora = [cases.parse(path) for path in sorted(DATA.glob("*.cases")) if not only or path.stem in only]
     with WireJvm() as jvm:
         if to_record:
             return record(jvm, corpora, report)
-        rules, differences, samples, seen, apis = Rules.load(), Differences(), [], set(), set()
+        rules, differences, samples, seen, apis = Rules.load(), Differences(strict=bool(strict)), [], set(), set()
         for corpus in corpora:
-            node, run = run_file(jvm, corpus, target)
+            node, run = run_file(jvm, corpus, target, bool(strict))
             apis |= {(reply.listener, reply.api, reply.api_version) for reply in run.replies}
             for reply, normal in compare(run, rules, None if target == "kafka" else differences, report, corpus.name):
                 if verbose:
@@ -485,6 +505,7 @@ def main(target, only, to_record, verbose):
             if target != "kafka":
                 for entry in differences.entries:
                     report.check(f"difference {entry['case']} {entry['path']} is needed", entry["used"] > 0, "there is none: remove it")
-        self_test(samples, rules, report)
+        if not strict:
+            self_test(samples, rules, report)
         print(f"  {len(apis)} versions of {len({api for _, api, _ in apis})} APIs")
     return report.close()

@@ -43,15 +43,19 @@ def run(case: Case) -> None:
     settings = {**metadata_topic(1), **corpus.settings, "broker.session.timeout.ms": "60000"}
     with contextlib.ExitStack() as stack:
         stages = [
-            stack.enter_context(Stage(case, stack.enter_context(AivenDirectory()), [kind], settings))
-            for kind in (KAFKA, case.target)
+            Stage(case, stack.enter_context(AivenDirectory()), [kind], settings)
+            for kind in (KAFKA, case.target, case.target)
         ]
+        stages[-1].nodes[0].strict = True
+        for stage in stages:
+            stack.enter_context(stage)
         runners = [Runner(stage.wire, stage.nodes[0], corpus) for stage in stages]
         nodes.together(*(runner.run for runner in runners))
-        compare(case, *runners)
+        for runner in runners[1:]:
+            compare(case, runners[0], runner)
         jvm = stack.enter_context(tools.ToolJvm())
         for time in TIMES:
-            kafkas, ours = (get_offsets(jvm, stage, time) for stage in stages)
+            kafkas, ours = (get_offsets(jvm, stage, time) for stage in stages[:2])
             case.check(
                 f"kafka-get-offsets --time {time}", kafkas == ours and ours.out.startswith("long:0:"), (kafkas, ours)
             )
@@ -60,13 +64,16 @@ def run(case: Case) -> None:
 
 
 def compare(case: Case, kafka: Runner, ours: Runner) -> None:
-    rules, differences = replies.Rules.load(), replies.Differences(DATA / "differences.toml")
+    rules, differences = replies.Rules.load(), replies.Differences(DATA / "differences.toml", ours.node.strict)
+    mode = "strict: " if ours.node.strict else ""
     for expected, reply in zip(kafka.replies, ours.replies, strict=True):
         found = replies.differing(rules.normal(expected, kafka.node), rules.normal(reply, ours.node))
         odd = [each for each in found if not differences.declared(ours.corpus.name, reply, each)]
-        case.check(reply.name, not odd, "".join(f"\n    {path}: kafka {a!r}, other {b!r}"[:600] for path, a, b in odd))
+        shown = "".join(f"\n    {path}: kafka {a!r}, other {b!r}"[:600] for path, a, b in odd)
+        case.check(mode + reply.name, not odd, shown)
     for entry in differences.entries if case.target != KAFKA else []:
-        case.check(f"difference {entry['case']} {entry['path']} is needed", entry["used"], "there is none: remove it")
+        name = f"{mode}difference {entry['case']} {entry['path']} is needed"
+        case.check(name, entry["used"], "there is none: remove it")
 
 
 def get_offsets(jvm: tools.ToolJvm, stage: Stage, time: str) -> tools.Outcome:

@@ -13,6 +13,7 @@ use ottla_base::config::{BrokerConfig, group, keys};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_base::rng::Rng;
+use ottla_base::strict::Strictness;
 use ottla_coordinator::group::api::{
     DeletedTopic, DescribedGroup, ListedGroup, OffsetFetchRequest, OffsetFetchResponse,
 };
@@ -41,6 +42,7 @@ const MATCHINGS_MAX: usize = 1024;
 #[derive(Debug)]
 pub struct GroupKind {
     config: GroupConfig,
+    strictness: Strictness,
     /// The connections to the leaders of the partitions of share groups.
     pub(super) brokers: Brokers,
     /// Whether `consumer` is among `group.coordinator.rebalance.protocols`.
@@ -60,7 +62,7 @@ impl Kind for GroupKind {
     const TOPIC: &'static str = CONSUMER_OFFSETS_TOPIC;
 
     fn machine(&self, _: i32, image: &Arc<MetadataImage>) -> GroupCoordinator {
-        let mut machine = GroupCoordinator::new(self.config.clone());
+        let mut machine = GroupCoordinator::new(self.config.clone()).with_strictness(self.strictness);
         machine.on_metadata(image);
         machine
     }
@@ -82,6 +84,7 @@ impl GroupCoordinators {
         let protocols = config.values.of(keys::GROUP_COORDINATOR_REBALANCE_PROTOCOLS);
         let kind = GroupKind {
             config: group_config(config),
+            strictness: config.strictness(),
             brokers: Brokers::new(config, &host, format!("broker-{}-end-offsets", config.node_id)),
             has_consumer_protocol: protocols.iter().any(|name| name.eq_ignore_ascii_case(GroupType::Consumer.name())),
             has_streams_protocol: protocols.iter().any(|name| name.eq_ignore_ascii_case(GroupType::Streams.name())),

@@ -7,6 +7,7 @@ use super::api::ResolvedRegexes;
 use super::group::{ConsumerGroup, ResolvedRegularExpression};
 use super::records::ConsumerChange;
 use crate::group::modern::{Change, Env, Existing, sorted_names};
+use ottla_base::strict::Leniency;
 
 /// The least time between two resolutions for a group, as in Kafka. A resolution that takes longer counts as lost.
 const REFRESH_INTERVAL_MS_MIN: u32 = 10_000;
@@ -51,7 +52,8 @@ impl ConsumerGroup {
         }
         // A member that switched to an expression without matches still has its old target assignment, which also needs
         // a new epoch.
-        result.update_epoch(has_changed || result.has_mismatched_targets());
+        let may_correct = env.strictness.allows(Leniency::UnmatchedPattern);
+        result.update_epoch(has_changed || may_correct && result.has_mismatched_targets());
         result.append(Existing::Own(self), env);
     }
 }

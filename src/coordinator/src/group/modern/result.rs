@@ -14,6 +14,7 @@ use crate::memory::Held;
 use crate::runtime::Replay;
 use ottla_base::clock::Now;
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::strict::{Leniency, Strictness};
 use ottla_record::generated::group::CoordinatorRecordValue as Value;
 use std::sync::Arc;
 
@@ -22,6 +23,7 @@ use std::sync::Arc;
 pub struct Env<'a, 'b> {
     pub cx: &'a mut GroupCx<'b>,
     pub config: &'a GroupConfig,
+    pub(crate) strictness: Strictness,
     pub topics: &'a Topics,
     /// Set to the group's id if the operation computes a target assignment, so that its duration can be noted.
     pub last_assigned: &'a mut Option<Arc<str>>,
@@ -82,15 +84,15 @@ pub struct CoordinatorResult<'a, K: GroupKind> {
     pub(crate) records: Vec<CoordinatorRecord>,
     pub(crate) completion: Option<AppendCompletion>,
     pub(crate) config: &'a GroupConfig,
+    pub(crate) strictness: Strictness,
     pub(crate) topics: &'a Topics,
     pub(crate) now: Now,
 }
 
 impl<'a, K: GroupKind> CoordinatorResult<'a, K> {
     pub(crate) fn new(group: ModernGroup<K>, env: &Env<'a, '_>) -> Self {
-        let config = env.config;
-        let topics = env.topics;
-        CoordinatorResult { group, records: Vec::new(), completion: None, config, topics, now: env.cx.now }
+        let Env { config, strictness, topics, .. } = *env;
+        CoordinatorResult { group, records: Vec::new(), completion: None, config, strictness, topics, now: env.cx.now }
     }
 
     /// Begins an operation on a group that must exist.
@@ -167,7 +169,9 @@ impl<'a, K: GroupKind> CoordinatorResult<'a, K> {
         };
         // After a lost response or a fenced epoch, the owner of an instance id joins again as a dynamic member does.
         // Kafka rejects it.
-        let old = self.group.static_member(instance_id).filter(|old| !(is_unreleased(old) && *old.id == *member_id));
+        let may_repeat = self.strictness.allows(Leniency::StaticRejoin);
+        let old = self.group.static_member(instance_id);
+        let old = old.filter(|old| !(may_repeat && is_unreleased(old) && *old.id == *member_id));
         let joined = match instance_id.zip(old.cloned()) {
             Some((instance_id, old)) if is_unreleased(&old) => {
                 let text = format!(
@@ -352,7 +356,7 @@ impl<'a, K: GroupKind> CoordinatorResult<'a, K> {
         if has_assigned {
             *env.last_assigned = Some(Arc::clone(&group.id));
         }
-        let mut cuts = cuts(&records);
+        let mut cuts = if env.strictness.allows(Leniency::SplitGroupWrites) { cuts(&records) } else { Vec::new() };
         match existing {
             Existing::Own(existing) => {
                 // The hash may reflect records that the log will reject, so force it to be recomputed. Current

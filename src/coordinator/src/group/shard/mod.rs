@@ -23,6 +23,7 @@ use super::{AppendCompletion, CoordinatorRecord, GroupConfig, GroupCx, TimerKey,
 use crate::runtime::{ReplayEnv, RequestToken, StateMachine, TransactionResult, WriteFailure, operation_error};
 use ottla_base::clock::Now;
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::strict::Strictness;
 use ottla_metadata::MetadataImage;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -34,6 +35,7 @@ const FENCE_RETRY_MS: u64 = 500;
 #[derive(Debug)]
 pub struct GroupCoordinator {
     config: GroupConfig,
+    strictness: Strictness,
     pub(super) groups: GroupRegistry,
     offsets: OffsetStore,
     topics: Topics,
@@ -48,12 +50,18 @@ impl GroupCoordinator {
     pub fn new(config: GroupConfig) -> GroupCoordinator {
         GroupCoordinator {
             config,
+            strictness: Strictness::default(),
             groups: GroupRegistry::default(),
             offsets: OffsetStore::default(),
             topics: Topics::default(),
             undeleted: Vec::new(),
             last_assigned: None,
         }
+    }
+
+    #[doc(hidden)]
+    pub fn with_strictness(self, strictness: Strictness) -> GroupCoordinator {
+        GroupCoordinator { strictness, ..self }
     }
 
     /// Applies changed settings. Timers that are set keep their deadlines.
@@ -67,10 +75,8 @@ impl GroupCoordinator {
 
     /// Borrows the groups and an operation's context at the same time.
     fn split<'a, 'b>(&'a mut self, cx: &'a mut GroupCx<'b>) -> (&'a mut GroupRegistry, Env<'a, 'b>) {
-        (
-            &mut self.groups,
-            Env { cx, config: &self.config, topics: &self.topics, last_assigned: &mut self.last_assigned },
-        )
+        let GroupCoordinator { config, strictness, groups, topics, last_assigned, .. } = self;
+        (groups, Env { cx, config, strictness: *strictness, topics, last_assigned })
     }
 
     /// Looks up `group_id` for an operation of the kind `K`, and returns the operation's context too.

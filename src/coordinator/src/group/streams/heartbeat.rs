@@ -10,6 +10,7 @@ use crate::group::modern::{Env, Existing, MemberState, Protocol, Topics};
 use crate::group::records::group_metadata_tombstone;
 use crate::group::{ClassicGroupState, GroupState, Requester, TimerKey, TimerTask};
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::strict::Leniency;
 use std::sync::Arc;
 
 pub(crate) fn heartbeat(
@@ -139,13 +140,21 @@ impl StreamsResult<'_> {
         }
         // Resend the tasks if the member reports different ones. Kafka sends them only once, so there a member that
         // misses the response never runs them.
-        let is_behind = owned.is_some_and(|owned| !after.current.assigned.are_those_of(&owned));
+        let is_behind = self.strictness.allows(Leniency::ResentTasks)
+            && owned.is_some_and(|owned| !after.current.assigned.are_those_of(&owned));
         let endpoints = (transient.endpoint_epoch != request.endpoint_epoch).then(|| {
             let mut known = std::mem::take(&mut self.group.transient.kind.endpoints);
             let all = known.all(&self.group, &after, hash, &|topic| self.partition_count(topic), &self.config.memory);
             self.group.transient.kind.endpoints = known;
             all
         });
+        // Kafka fails with an exception when it lists the partitions of an endpoint while the task counts are unknown.
+        if !self.strictness.allows(Leniency::EarlyStreamsEndpoint)
+            && configured.fault.as_ref().is_some_and(|fault| fault.code != StatusCode::MissingInternalTopics)
+            && endpoints.as_ref().is_some_and(|all| !all.is_empty())
+        {
+            return Err(ApiError::bare(KafkaError::UnknownServerError));
+        }
         let group = &self.group;
         let partition_count = &|topic: &str| self.partition_count(topic);
         Ok(HeartbeatResult {

@@ -13,4 +13,5 @@ mod reading;
 mod shares;
 mod simulation;
 mod streams;
+mod strict;
 mod writing;

@@ -44,6 +44,7 @@ use kafka_protocol::messages::fetch_request::FetchTopic;
 use kafka_protocol::protocol::Decodable;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::ZERO_UUID;
+use ottla_base::strict::Strictness;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_replication::fetch_session::{
@@ -103,6 +104,8 @@ struct Params {
     bound: ReadBound,
     /// The stage of the pause, if the request arrived during a reset. Its offsets may then predate the reset.
     pause: Option<Pause>,
+    /// Never strict for a follower.
+    strictness: Strictness,
 }
 
 /// The partitions of a fetch. Their handles are weak: a session must not keep the files of a deleted topic open.
@@ -125,6 +128,7 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
         replica_epoch: if version >= 15 { request.replica_state.replica_epoch } else { -1 },
         max_wait: if pause.is_some() { max_wait.min(PAUSED_WAIT_MAX) } else { max_wait },
         pause,
+        strictness: if replica_id < 0 { node.config.strictness() } else { Strictness::default() },
         min_bytes: i64::from(request.min_bytes.min(max_bytes)),
         max_bytes,
         bound: match (replica_id, request.isolation_level) {

@@ -17,13 +17,16 @@ use crate::server::faults::FaultTarget;
 use crate::server::observe::Observing;
 use crate::time::Instant;
 use ottla_base::errors::KafkaError;
+use ottla_base::strict::Leniency;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
 use ottla_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
 };
+use ottla_record::batch::{BatchError, BatchHeader, MAX_DECOMPRESSED_BYTES, RecordStream};
+use ottla_record::compression::CompressionType;
 use ottla_replication::partition::ReadBound;
-use ottla_storage::log::TimestampAndOffset;
+use ottla_storage::log::{LogSnapshot, ReadError, TimestampAndOffset};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -197,5 +200,30 @@ fn look_up(
         MAX_TIMESTAMP => view.log.max_timestamp_offset(),
         timestamp => view.log.offset_for_timestamp(timestamp),
     };
-    shown.of(found.map_err(|error| node.replicas.report_read(&replica, &error))?)
+    let failed = |error: ReadError| node.replicas.report_read(&replica, &error);
+    let found = found.map_err(failed)?;
+    if !node.config.strictness().allows(Leniency::LargeRecordSearch)
+        && let Some(found) = found.filter(|found| found.offset >= view.log.local_start_offset)
+    {
+        let bytes_max = replica.settings().max_decompressed_message_bytes;
+        if reaches_large_record(&view.log, found.offset, bytes_max).map_err(failed)? {
+            return Err(KafkaError::InvalidRecord);
+        }
+    }
+    shown.of(found)
+}
+
+/// Whether a search that ends at `offset` has to decompress a record of more than `bytes_max` bytes.
+fn reaches_large_record(log: &LogSnapshot, offset: i64, bytes_max: i32) -> Result<bool, ReadError> {
+    let batch = log.read(offset, 1, log.log_end_offset, true)?.read_all()?;
+    let is_compressed = |header: &BatchHeader| header.compression().is_ok_and(|codec| codec != CompressionType::None);
+    let Some(header) = BatchHeader::parse(&batch).ok().filter(is_compressed) else { return Ok(false) };
+    let Ok(records) = RecordStream::new(&batch, MAX_DECOMPRESSED_BYTES) else { return Ok(false) };
+    let mut records = records.with_record_limit(bytes_max);
+    loop {
+        match records.next_meta() {
+            Some(Ok(record)) if header.record_offset(record.offset_delta) < offset => {}
+            last => return Ok(matches!(last, Some(Err(BatchError::InvalidRecord(_))))),
+        }
+    }
 }

@@ -16,6 +16,7 @@ use crate::server::faults::FaultTarget;
 use crate::telemetry::metrics::TopicMeter;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::ZERO_UUID;
+use ottla_base::strict::Leniency;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_replication::fetch_session::{FetchPartition, PartitionRequest, Wanted, Watch};
 use ottla_replication::partition::{FollowerFetch, PartitionView, ReadBound};
@@ -324,6 +325,9 @@ fn read_one(
         ) {
             Source::Local(offset) => {
                 let mut plan = view.log.try_read(offset, max_bytes, bound, min_one).map_err(failed)?;
+                if !params.strictness.allows(Leniency::CompleteBatches) {
+                    plan = plan.map(|plan| view.log.fill(plan, max_bytes, bound)).transpose().map_err(failed)?;
+                }
                 if let Some(read) = plan.as_ref().filter(|it| is_committed && !it.first_entry_incomplete && it.size > 0)
                 {
                     let end = view.log.upper_bound_of(read).min(bound);
@@ -348,6 +352,7 @@ fn read_one(
                 plan
             }
             Source::Remote(window) => {
+                let min_one = min_one && (max_bytes > 0 || params.strictness.allows(Leniency::RemoteFirstBatch));
                 let (plan, end) = window.read(asked.fetch_offset, max_bytes, bound, min_one);
                 aborted = window.aborted_in(asked.fetch_offset..end);
                 found = if plan.size > 0 { Found::Remote } else { Found::Other };
