@@ -1,0 +1,157 @@
+"""Checks that naive programs get the same verdict from `ottla run --strict` as from Apache Kafka.
+
+The programs of compat-tests/verdicts are written as their clients' READMEs suggest, without added retries or sleeps.
+Each run gets a new broker, and is compared with Kafka's recorded verdict:
+
+- A program that always passes on Kafka must pass.
+- A program that always fails must fail with one of the errors that it got from Kafka.
+- A flaky program must fail with such an error within ten seeds of `--chaos-only races`.
+
+Each program also runs once without `--strict`. That verdict is only counted, but the notice that suggests `--strict` is
+checked. Times are printed, and never fail the suite.
+
+`--record --only CLIENT/NAME` adds runs on Kafka to a program's counts. If the program, its client or Kafka has changed,
+delete its entry in kafka.json first. Do not remove a program because it disagrees: add it to `DISAGREEMENTS`.
+"""
+
+import re
+import statistics
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+
+from .. import nodes, summary
+from . import programs, recording
+from .programs import Program, Run
+from .recording import Recorded, Verdict
+
+SEEDS = range(1, 11)
+NOTICE = re.compile(r"(?m)^ottla: This can fail on Kafka: .*--strict")
+# Without --strict, these get the notice. Programs that always pass on Kafka must not get it.
+WITH_NOTICE = {
+    "kafka-go/produce-to-missing-topic",
+    "kafka-go/subscribe-to-missing-topic",
+    "kafkajs/subscribe-to-missing-topic",
+    "nestjs/subscribe-to-missing-topic",
+}
+# These fail only if the client is not stalled between two steps, on Kafka too. So they get several runs to fail.
+NEED_A_PROMPT_CLIENT = {"kafka-go/first-group-offsets", "librdkafka/poll-once"}
+PROMPT_RUNS_MAX = 10
+# These count as disagreements, even in a run in which they happen to agree.
+DISAGREEMENTS = {
+    "librdkafka/list-reports-missing-topic": (
+        "it fails on Kafka if the topic appears between librdkafka's two Metadata requests, "
+        "and chaos only makes topics appear later"
+    ),
+}
+
+
+@dataclass
+class Comparison:
+    program: Program
+    kafka: Recorded
+    default: Run
+    # For a flaky program, this is the run with the last seed that was tried.
+    strict: Run
+    seed: int | None = None
+
+    @property
+    def agrees(self) -> bool:
+        return str(self.program) not in DISAGREEMENTS and matches(self.strict, self.kafka)
+
+
+def record(only: str) -> int:
+    return recording.record(programs.matching(only))
+
+
+def main(only: str, jobs: int) -> int:
+    if jobs < 1:
+        raise SystemExit(f"--jobs is {jobs}, but must be at least 1")
+    chosen, recorded, report = programs.matching(only), recording.load(), summary.Report("verdicts")
+    names = set(map(str, chosen))
+    if missing := sorted(names - recorded.keys()):
+        raise SystemExit(
+            f"Kafka's verdict is missing. Run: scripts/compat verdicts --record --only '{'|'.join(missing)}'"
+        )
+    if not only:
+        unknown = {*recorded, *WITH_NOTICE, *NEED_A_PROMPT_CLIENT, *DISAGREEMENTS} - names
+        report.check("every listed program exists", not unknown, sorted(unknown))
+    pool = ThreadPoolExecutor(jobs)
+    try:
+        comparisons = list(pool.map(lambda program: compare(program, recorded[str(program)]), chosen))
+    finally:
+        pool.shutdown(cancel_futures=True)
+    for comparison in comparisons:
+        check_verdict(comparison, report)
+        check_notice(comparison, report)
+    print_agreement(comparisons)
+    print_times([each for each in comparisons if each.kafka.first_record_ms])
+    return report.close()
+
+
+def compare(program: Program, kafka: Recorded) -> Comparison:
+    default = on_ottla(program)
+    if kafka.verdict is not Verdict.FLAKY:
+        for _ in range(PROMPT_RUNS_MAX if str(program) in NEED_A_PROMPT_CLIENT else 1):
+            if (strict := on_ottla(program, "--strict")).code:
+                break
+        return Comparison(program, kafka, default, strict)
+    for seed in SEEDS:
+        strict = on_ottla(program, "--strict", f"--chaos={seed}", "--chaos-only=races")
+        if matches(strict, kafka):
+            break
+    return Comparison(program, kafka, default, strict, seed)
+
+
+def on_ottla(program: Program, *flags: str) -> Run:
+    options = [f"--seed={programs.FOLDER / 'seed.yaml'}", *flags]
+    options += [f"--override={key}={value}" for key, value in program.settings.items()]
+    return programs.run([nodes.ottla_binary(), "run", *options, "--", *program.command])
+
+
+def matches(run: Run, kafka: Recorded) -> bool:
+    return run.code == 0 if kafka.verdict is Verdict.PASSES else run.code != 0 and run.error in kafka.failures
+
+
+def check_verdict(comparison: Comparison, report: summary.Report) -> None:
+    name, kafka, strict = str(comparison.program), comparison.kafka, comparison.strict
+    case = f"{name} {kafka.verdict.value}"
+    if name in DISAGREEMENTS:
+        report.skip(case, f"a known disagreement: {DISAGREEMENTS[name]}")
+        return
+    report.check(case, comparison.agrees, f"\nKafka: {kafka}\nOttla with --strict: {strict.error or strict}")
+    if comparison.agrees and comparison.seed:
+        print(f"  {name}: fails with seed {comparison.seed}")
+
+
+def check_notice(comparison: Comparison, report: summary.Report) -> None:
+    name, default, strict = str(comparison.program), comparison.default, comparison.strict
+    notices = len(NOTICE.findall(default.output))
+    if name in WITH_NOTICE:
+        report.check(f"{name} passes with one notice by default", (default.code, notices) == (0, 1), default)
+        report.check(f"{name} gets no notice with --strict", not NOTICE.search(strict.output), strict)
+    elif comparison.kafka.verdict is Verdict.PASSES:
+        report.check(f"{name} passes without a notice by default", (default.code, notices) == (0, 0), default)
+    elif comparison.kafka.verdict is Verdict.FAILS and (default.code, notices) == (0, 0):
+        print(f"  {name}: always fails on Kafka, but passes by default without a notice")
+
+
+def print_agreement(comparisons: list[Comparison]) -> None:
+    print_row("same verdict as on Kafka", "programs", "default", "--strict")
+    rows = {verdict.value: [each for each in comparisons if each.kafka.verdict is verdict] for verdict in Verdict}
+    for title, row in (rows | {"total": comparisons}).items():
+        by_default = sum(matches(each.default, each.kafka) for each in row)
+        print_row(title, len(row), by_default, sum(each.agrees for each in row))
+
+
+def print_times(comparisons: list[Comparison]) -> None:
+    if comparisons:
+        print_row("ms to a group's first record", "Kafka", "default", "--strict", "added")
+    for each in comparisons:
+        default, strict = each.default.first_record_ms, each.strict.first_record_ms
+        if default is not None and strict is not None:
+            kafka = statistics.median_low(each.kafka.first_record_ms)
+            print_row(each.program.client, kafka, default, strict, strict - default)
+
+
+def print_row(title: str, *cells: int | str) -> None:
+    print(f"  {title:<30}", *(f"{cell:>9}" for cell in cells))
