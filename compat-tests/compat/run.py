@@ -411,6 +411,28 @@ def invalid_chaos_options_are_explained(job: Job) -> None:
         assert (done.returncode, said in done.stderr) == (code, True), done
 
 
+def strict_mode_is_suggested_once_and_only_to_a_client_that_fails_on_kafka(job: Job) -> None:
+    for options, client_id, code, notices in [
+        ("--fail-on all", "kafkajs", 0, 1),
+        ("--nodes 3", "kafkajs", 3, 1),
+        ("--repeat 2 --chaos-only evict", "kafkajs", 0, 1),
+        ("--strict", "kafkajs", 0, 0),
+        ("--as-version 2.8", "kafkajs", 0, 0),
+        ("", "shop", 0, 0),
+    ]:
+        script = f"{PRODUCES} --command-property client.id={client_id} && exit {code}"
+        done = job.shell(f"ottla run {options} -- sh -c '{script}'", OTTLA_LOG="warn")
+        assert (done.returncode, done.stderr.count("Use --strict")) == (code, notices), done
+
+
+def a_strict_cluster_has_kafkas_rebalance_delay_unless_it_is_set(job: Job) -> None:
+    key = "group.initial.rebalance.delay.ms"
+    script = 'ottla kafka-configs --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS" --describe --all --broker 1'
+    for options, wanted in [("", 0), ("--strict", 3000), (f"--strict --override {key}=0", 0)]:
+        done = job.shell(f"ottla run --nodes 2 {options} -- sh -c '{script}'")
+        assert f" {key}={wanted} " in done.stdout, done
+
+
 def main() -> int:
     report = summary.Report("run")
     for case in (
@@ -446,6 +468,8 @@ def main() -> int:
         a_signal_ends_the_wait_for_the_report_of_paused_nodes,
         all_nodes_share_a_random_seed_also_after_a_restart,
         invalid_chaos_options_are_explained,
+        strict_mode_is_suggested_once_and_only_to_a_client_that_fails_on_kafka,
+        a_strict_cluster_has_kafkas_rebalance_delay_unless_it_is_set,
     ):
         with tempfile.TemporaryDirectory(prefix="ottla-run-") as path:
             job = Job(Path(path))

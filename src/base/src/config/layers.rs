@@ -9,7 +9,7 @@ use super::properties::{self, Property};
 use super::secrets::is_secret;
 use super::table;
 use super::value::ConfigError;
-use crate::strict::Strictness;
+use crate::strict::{Leniency, Strictness};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
@@ -209,6 +209,10 @@ impl Settings {
     #[doc(hidden)]
     pub fn with_strictness(mut self, strictness: Strictness) -> Settings {
         self.strictness = strictness;
+        let delay = "group.initial.rebalance.delay.ms";
+        if !strictness.allows(Leniency::InitialRebalanceDelay) && self.origin(delay) == &Origin::Sample {
+            self.remove(delay);
+        }
         self
     }
 

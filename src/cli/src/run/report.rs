@@ -2,6 +2,7 @@
 //!
 //! Both are read from the logs. This needs neither an admin listener nor authentication, and also covers killed nodes.
 
+use ottla_broker::node::strict_notice;
 use ottla_broker::telemetry::failed_requests::{CAUSE_START, CauseText, Digest, KIND_END, LOGGER, Repeated};
 use std::collections::VecDeque;
 use std::fmt::Write as _;
@@ -27,9 +28,19 @@ pub fn show_if_urgent(line: &[u8]) {
     }
 }
 
-/// Returns the value of [`LOG_VARIABLE`] with which the brokers log failed requests. The user's entries win.
+/// Returns the notice that suggests `--strict`, if this log line is one.
+pub fn strict_notice_in(line: &[u8]) -> Option<String> {
+    let line = std::str::from_utf8(line).ok()?.trim_end().strip_prefix('[')?;
+    let line = line.strip_suffix(')')?.strip_suffix(strict_notice::LOGGER)?.strip_suffix(" (")?;
+    let text = line.split_once("] ")?.1.strip_prefix("INFO ")?;
+    // Another message can end like this too, if it quotes a client's text with a line break.
+    text.starts_with(strict_notice::START).then(|| text.to_owned())
+}
+
+/// Returns the value of [`LOG_VARIABLE`] with which the brokers log failed requests and the notice about
+/// `--strict`. The user's entries win.
 pub fn log_levels() -> String {
-    format!("{LOGGER}=debug,{}", std::env::var(LOG_VARIABLE).unwrap_or_default())
+    format!("{LOGGER}=debug,{}=info,{}", strict_notice::LOGGER, std::env::var(LOG_VARIABLE).unwrap_or_default())
 }
 
 /// Returns the current time in the log's format, which sorts chronologically.
@@ -54,6 +65,7 @@ pub struct Findings {
     prefix: String,
     /// Lines after this time are ignored, because they concern the shutdown and not the command.
     pub until: Option<String>,
+    pub strict_notice: Option<String>,
     /// The timestamp and message of each warning.
     warnings: VecDeque<(String, String)>,
     /// The failed requests, with their causes.
@@ -66,6 +78,7 @@ impl Findings {
     }
 
     pub fn note(&mut self, line: &[u8]) {
+        self.strict_notice = self.strict_notice.take().or_else(|| strict_notice_in(line));
         let line = String::from_utf8_lossy(line);
         let Some((time, text)) = line.trim_end().strip_prefix('[').and_then(|rest| rest.split_once("] ")) else {
             return;
@@ -146,6 +159,16 @@ mod tests {
         ];
         assert_eq!(Vec::from_iter(report(&logs.each_ref(), false).lines()), wanted);
         assert_eq!(report(&[&Findings::default()], false), "");
+    }
+
+    #[test]
+    fn a_clients_text_is_not_taken_for_the_strict_notice() {
+        let text = format!("{}x", strict_notice::START);
+        let line = format!("[1] INFO {text} (ottla.strict)\n");
+        assert_eq!(strict_notice_in(line.as_bytes()), Some(text));
+        for start in ["[1] INFO Group ", "\t"] {
+            assert_eq!(strict_notice_in(format!("{start}{line}").as_bytes()), None);
+        }
     }
 
     #[test]

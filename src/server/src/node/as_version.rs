@@ -2,9 +2,18 @@
 
 #[doc(hidden)]
 pub use crate::earlier_releases::is_of_earlier_broker;
+use ottla_base::strict::Strictness;
 use ottla_metadata::features::KAFKA_VERSION;
 use ottla_protocol::generated::releases::RELEASES;
 pub use ottla_protocol::generated::releases::Release;
+
+/// Earlier releases ran with ZooKeeper in production.
+pub(crate) const FIRST_WITH_KRAFT: (u32, u32) = (3, 3);
+
+/// Whether the node acts as a release before this major and minor version, with or without `--strict`.
+pub(crate) fn is_before(release: Option<&Release>, (major, minor): (u32, u32)) -> bool {
+    Strictness::strict(release.map(|release| release.name)).is_before(major, minor)
+}
 
 /// Parses a Kafka release such as `3.6` or `3.6.2`. Returns `None` for the release that Ottla implements by default.
 pub fn parse(text: &str) -> Result<Option<&'static Release>, String> {

@@ -4,6 +4,7 @@
 //! A connection's [`Observed`] is locked before the node's tables.
 
 use super::Node;
+use super::strict_notice::{self, StrictNotice};
 use ottla_base::ids::is_internal_topic;
 use ottla_base::sync::Mutex;
 use ottla_diagnostics::{Client, Event, Observations, TopicPartition, Watch};
@@ -32,6 +33,7 @@ pub struct Observer {
     /// The advertised host names that have been looked up.
     looked_up: Mutex<BTreeSet<String>>,
     dir: Option<PathBuf>,
+    pub(crate) strict_notice: Mutex<StrictNotice>,
 }
 
 /// What has been seen of one connection.
@@ -72,6 +74,7 @@ impl Observer {
             connections: Mutex::default(),
             looked_up: Mutex::default(),
             dir,
+            strict_notice: Mutex::default(),
         })
     }
 
@@ -122,6 +125,7 @@ impl Observer {
 
     pub fn remove_connection(&self, number: usize) {
         self.connections.lock().remove(&number);
+        strict_notice::log(self.strict_notice.lock().on_closed(number));
     }
 
     pub fn connections(&self) -> ClientConnections {
@@ -149,8 +153,10 @@ impl Node {
         Some(snapshot)
     }
 
-    /// Writes the observations to the directory of [`DIR_VARIABLE`], if that exists.
+    /// Writes the observations to the directory of [`DIR_VARIABLE`], if that exists. The node is stopping, so this also
+    /// logs a deferred notice about `--strict`.
     pub fn save_observations(&self) -> io::Result<()> {
+        strict_notice::log(self.observer.as_ref().and_then(|observer| observer.strict_notice.lock().on_stopping()));
         let dir = self.observer.as_ref().and_then(|observer| observer.dir.as_ref()).filter(|dir| dir.is_dir());
         let Some((dir, observations)) = dir.and_then(|dir| Some((dir, self.observations()?))) else { return Ok(()) };
         ottla_os::file::create_private(&dir.join(format!("node-{}.json", self.id)))?

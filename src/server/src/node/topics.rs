@@ -4,6 +4,7 @@
 //! is short, and is not repeated in full for an unresponsive controller.
 
 use super::Node;
+use super::first_use::FirstUse;
 use super::streams_topics::StreamsTopics;
 use crate::controller::ControllerHandle;
 use crate::controller::envelope::Sender;
@@ -26,6 +27,7 @@ use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// The controller request timeout for creating an internal topic, independent of how long clients wait.
@@ -35,6 +37,7 @@ const ATTEMPT_MS: i32 = 30_000;
 #[derive(Debug, Default)]
 pub struct Creating {
     pub for_streams: StreamsTopics,
+    pub(crate) first_use: FirstUse,
     /// Whether the last request to the controller got no response.
     is_unanswered: AtomicBool,
     /// The latest attempt to make each internal topic.
@@ -69,10 +72,7 @@ impl Node {
             return results;
         }
         let asked: Vec<String> = topics.iter().map(|t| t.name.clone()).collect();
-        let wait = match self.creating.is_unanswered.load(Ordering::Relaxed) {
-            true => self.config.waits.topic_creation_after_timeout,
-            false => self.config.waits.topic_creation,
-        };
+        let wait = self.creation_wait();
         match self.creating.create_topics(&self.controller, sender, topics, timeout_ms(wait)).await {
             Ok(Response::CreateTopics(created)) => {
                 for topic in created {
@@ -99,6 +99,24 @@ impl Node {
             _ => results.extend(asked.into_iter().map(|name| (name, KafkaError::UnknownTopicOrPartition))),
         }
         results
+    }
+
+    /// Waits until this node has the topics that were created through other nodes, at most as long as for a creation.
+    pub(crate) async fn wait_for_existing_topics(&self) {
+        let wait = self.creation_wait();
+        let decided = self.controller.last_decided(wait).await;
+        self.creating.is_unanswered.store(decided.is_err(), Ordering::Relaxed);
+        if let Ok(offset) = decided {
+            // After a timeout, the caller treats these topics as missing, and the client retries.
+            let _ = time::timeout(wait, self.metadata.wait_applied(offset)).await;
+        }
+    }
+
+    fn creation_wait(&self) -> Duration {
+        match self.creating.is_unanswered.load(Ordering::Relaxed) {
+            true => self.config.waits.topic_creation_after_timeout,
+            false => self.config.waits.topic_creation,
+        }
     }
 
     /// Describes a topic to create automatically. It gets this broker's settings if they are set, and otherwise the

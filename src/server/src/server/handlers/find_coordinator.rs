@@ -5,12 +5,15 @@
 //!   waits for it (Kafka returns COORDINATOR_NOT_AVAILABLE and lets the client retry, which takes longer).
 //! - Transactional ids: the same with `__transaction_state`, once all brokers have transactions.
 //! - Share partitions (`group:topic id:partition`): the same with `__share_group_state`.
+//! - Under `--strict`, the request that creates one of these topics gets Kafka's error.
 //! Versions
 //! - 1: key type, error text. 4: several keys. 6: share coordinators.
 
+use super::first_use::StrictFirstUse;
 use super::{RequestContext, text, typed_api, with_default_message};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
+use ottla_base::strict::Leniency;
 use ottla_coordinator::share_state::SharePartitionKey;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::find_coordinator_response::Coordinator;
@@ -32,14 +35,17 @@ const NOWHERE: Found = Found { id: -1, host: String::new(), port: -1 };
 
 async fn handle(context: RequestContext, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
     let version = context.version();
+    let strict = StrictFirstUse::of(&context, Leniency::FirstCoordinator);
     let mut response = FindCoordinatorResponse::default();
     // Check this once for all keys, because it may send requests to other brokers.
     let served =
         if request.key_type == TRANSACTION { context.node().transactions.check_served().await } else { Ok(()) };
+    let mut has_caught_up = false;
     if version >= 4 {
         for key in &request.coordinator_keys {
             let allowed = authorize(&context, request.key_type, key);
-            let (error, found) = find(&context, request.key_type, key, allowed.and(served)).await;
+            let (error, found) =
+                find(&context, strict, &mut has_caught_up, request.key_type, key, allowed.and(served)).await;
             let mut coordinator = Coordinator::default().with_key(text(key.to_string())).with_error_code(error.code());
             // Kafka throws at a kind that it does not know, and only then gives a text.
             let is_known =
@@ -54,7 +60,7 @@ async fn handle(context: RequestContext, request: FindCoordinatorRequest) -> Fin
     }
     let key_type = if version >= 1 { request.key_type } else { GROUP };
     let allowed = authorize(&context, key_type, &request.key);
-    let (error, found) = find(&context, key_type, &request.key, allowed.and(served)).await;
+    let (error, found) = find(&context, strict, &mut has_caught_up, key_type, &request.key, allowed.and(served)).await;
     response.error_code = error.code();
     if version >= 1 {
         response.error_message = Some(text(error_text(error, allowed)));
@@ -85,6 +91,8 @@ fn error_text(error: KafkaError, allowed: Result<(), KafkaError>) -> String {
 
 async fn find(
     context: &RequestContext,
+    strict: Option<StrictFirstUse<'_>>,
+    has_caught_up: &mut bool,
     key_type: i8,
     key: &str,
     served: Result<(), KafkaError>,
@@ -98,11 +106,24 @@ async fn find(
         _ => return (KafkaError::InvalidRequest, NOWHERE),
     };
     let node = context.node();
-    if node.ensure_internal_topic(topic).await.is_err() {
+    let is_missing = || node.metadata.image().topic(topic).is_none();
+    // Another node may have had the first use already. Check once for all keys, because the controller may be down.
+    if strict.is_some() && is_missing() && !std::mem::replace(has_caught_up, true) {
+        Box::pin(node.wait_for_existing_topics()).await;
+    }
+    let creates_strictly = strict.filter(|_| is_missing());
+    let exists = match creates_strictly {
+        Some(strict) => Box::pin(strict.create(&[topic.to_owned()], node.ensure_internal_topic(topic))).await,
+        None => node.ensure_internal_topic(topic).await,
+    };
+    if exists.is_err() {
         node.too_few_brokers(topic).into_iter().for_each(|cause| context.explain(cause));
         return (KafkaError::CoordinatorNotAvailable, NOWHERE);
     }
     let image = node.metadata.image();
+    if creates_strictly.is_some() || strict.zip(image.topic(topic)).is_some_and(|(strict, topic)| strict.hides(topic)) {
+        return (KafkaError::CoordinatorNotAvailable, NOWHERE);
+    }
     let leader = match share_key {
         Some(key) => node.share_coordinators.leader_for(&key.to_string(), &image),
         None if key_type == GROUP => node.groups.leader_for(key, &image),

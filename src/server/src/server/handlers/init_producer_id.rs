@@ -4,13 +4,17 @@
 //! - Without a transactional id: a fresh producer id with epoch 0, from a block that the controller handed to this node.
 //! - With a transactional id: the next epoch of its producer. An open transaction is aborted first; the response waits
 //!   for that for a moment (Kafka returns CONCURRENT_TRANSACTIONS at once).
+//! - Under `--strict`, that abort and the node's first need for a producer id get Kafka's retriable errors.
 //! Versions
 //! - 3: the producer's present id and epoch. 4: PRODUCER_FENCED.
 
+use super::first_use::StrictFirstUse;
 use super::{RequestContext, producer_code, typed_api};
 use crate::server::faults::FaultTarget;
 use ottla_base::config::keys;
 use ottla_base::errors::KafkaError;
+use ottla_base::strict::Leniency;
+use ottla_coordinator::transaction::TransactionState;
 use ottla_coordinator::transaction::api::{Answer, Operation};
 use ottla_diagnostics::Cause;
 use ottla_metadata::acl::{self, Resource};
@@ -43,7 +47,10 @@ async fn init(context: &RequestContext, request: &InitProducerIdRequest) -> Resu
         (id, epoch) => Some(Producer { id, epoch }),
     };
     let id = match &request.transactional_id {
-        None => return Ok(Producer { id: node.transactions.new_producer_id().await?, epoch: 0 }),
+        None => {
+            check_producer_ids(context)?;
+            return Ok(Producer { id: node.transactions.new_producer_id().await?, epoch: 0 });
+        }
         Some(id) if id.is_empty() => return Err(KafkaError::InvalidRequest),
         Some(id) => id,
     };
@@ -60,8 +67,22 @@ async fn init(context: &RequestContext, request: &InitProducerIdRequest) -> Resu
         });
         return Err(KafkaError::InvalidTransactionTimeout);
     }
-    match node.transactions.request(id, Operation::InitProducerId { timeout_ms, expected }).await? {
+    let mut waits_for_markers = true;
+    if !node.config.strictness().allows(Leniency::AbortAtInit) {
+        match node.transactions.describe(id).await {
+            // The retry does wait, because on Kafka its result depends on a race with the markers.
+            Ok(known) => waits_for_markers = known.state != TransactionState::Ongoing,
+            Err(KafkaError::TransactionalIdNotFound) => check_producer_ids(context)?,
+            Err(error) => return Err(error),
+        }
+    }
+    let operation = Operation::InitProducerId { timeout_ms, expected };
+    match node.transactions.submit(id, operation, waits_for_markers).await.answer().await?? {
         Answer::Producer(producer) => Ok(producer),
         Answer::Done | Answer::Verified(_) => Err(KafkaError::UnknownServerError),
     }
+}
+
+fn check_producer_ids(context: &RequestContext) -> Result<(), KafkaError> {
+    StrictFirstUse::of(context, Leniency::FirstProducerId).map_or(Ok(()), StrictFirstUse::check_producer_ids)
 }

@@ -196,11 +196,14 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
 async fn auto_create(
     context: &RequestContext,
     strict: Option<StrictFirstUse<'_>>,
-    missing: Vec<String>,
+    mut missing: Vec<String>,
 ) -> Vec<(String, KafkaError)> {
     let (node, sender) = (context.node(), context.sender());
     let mut results = match strict {
-        Some(strict) => strict.create(&missing, node.auto_create_topics(sender.as_ref(), &missing)).await,
+        Some(strict) => {
+            strict.retain_missing(&mut missing).await;
+            strict.create(&missing, node.auto_create_topics(sender.as_ref(), &missing)).await
+        }
         None => node.auto_create_topics(sender.as_ref(), &defer_deleted(context, missing)).await,
     };
     for (name, error) in &mut results {

@@ -5,6 +5,7 @@
 //! Versions
 //! - 2–4: retention time. 6: leader epoch. 7: static members. 9: KIP-848 errors. 10: topic ids (UNKNOWN_TOPIC_ID).
 
+use super::first_use::check_group_coordinator;
 use super::{RequestContext, typed_api};
 use crate::server::chaos::UnderChaos;
 use crate::server::faults::FaultTarget;
@@ -22,6 +23,7 @@ typed_api!(#[frequent] "OffsetCommit", 2..=10, OffsetCommitRequest, handle; Read
 async fn handle(context: RequestContext, request: OffsetCommitRequest) -> OffsetCommitResponse {
     let ask = async |asked: api::OffsetCommitRequest| {
         let group_id = asked.group_id.clone();
+        check_group_coordinator(&context)?;
         context.node().groups.request(&group_id, GroupRequest::OffsetCommit(context.group_context(), asked)).await
     };
     commit(&context, request, context.version() >= 10, Ok(()), ask).await

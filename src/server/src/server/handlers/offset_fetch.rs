@@ -11,6 +11,7 @@
 //! - 1: one group. 2: null topics mean all; group-level error. 5: leader epochs. 7: require_stable. 8: several groups.
 //!   9: member id and epoch. 10: topic ids (UNKNOWN_TOPIC_ID).
 
+use super::first_use::check_group_coordinator;
 use super::{RequestContext, ResponseBudget, typed_api};
 use crate::server::chaos::UnderChaos;
 use crate::server::observe::Observing;
@@ -141,7 +142,8 @@ async fn fetch(
     let groups = &context.node().groups;
     let group_id = asked.group_id.clone();
     let is_for_all = asked.topics.is_none();
-    if let Err(error) = context.authorize(Operation::Describe, Resource::Group(&group_id)) {
+    let allowed = context.authorize(Operation::Describe, Resource::Group(&group_id));
+    if let Err(error) = allowed.and_then(|()| check_group_coordinator(context)) {
         return api::OffsetFetchResponse { group_id, error, topics: Vec::new() };
     }
     let authorize = |name: &str| context.authorize(Operation::Describe, Resource::Topic(name));

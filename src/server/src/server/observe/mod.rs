@@ -8,7 +8,9 @@ mod groups;
 mod keys;
 
 use super::context::{ConnectionInfo, RequestContext};
+use crate::node::as_version::{FIRST_WITH_KRAFT, is_before};
 use crate::node::observer::{ClientConnection, Observed, Observer};
+use crate::node::strict_notice::{self, AutoCreation};
 use crate::replica::Replica;
 use crate::telemetry::request_log::{Names, RESOURCE_BYTES_MAX, shortened};
 use ottla_base::clock::Now;
@@ -52,6 +54,9 @@ impl<'a> Observing<'a> {
 
     pub fn record(&self, event: Event<'_>) {
         let connection = self.connection;
+        if matches!(event, Event::BeganWriting { .. }) {
+            self.observer.strict_notice.lock().on_produced(connection.number);
+        }
         let client = Client {
             address: connection.peer.ip().to_canonical(),
             id: connection.client_id.get().cloned().unwrap_or_default(),
@@ -70,11 +75,30 @@ impl<'a> Observing<'a> {
             Ok(Metadata | FindCoordinator | InitProducerId | DescribeCluster | GetTelemetrySubscriptions) => {
                 drop(self.state())
             }
+            Ok(JoinGroup) => {
+                drop(self.at_advertised_address());
+                strict_notice::log(self.observer.strict_notice.lock().on_joined_group(self.connection.number));
+            }
             Ok(ShareFetch) => {
                 drop(self.at_advertised_address());
                 names.topics.iter().for_each(|topic| self.record(Event::TopicRead(topic)));
             }
             _ => drop(self.at_advertised_address()),
+        }
+    }
+
+    pub fn asked_for_api_versions(&self, version: i16) {
+        self.observer.strict_notice.lock().on_api_versions(self.connection.number, version);
+    }
+
+    /// Records that the client is about to get a topic that its Metadata request has created.
+    pub fn got_new_topic(&self, topic: &str, client_id: &str, metadata_version: i16) {
+        let ConnectionInfo { node, number, .. } = self.connection;
+        // With ZooKeeper, Kafka returns LEADER_NOT_AVAILABLE, which these clients expect.
+        if !is_before(node.as_version, FIRST_WITH_KRAFT) {
+            let is_only_broker = node.metadata.image().brokers().nth(1).is_none();
+            let creation = AutoCreation { topic, client_id, metadata_version, is_only_broker };
+            strict_notice::log(self.observer.strict_notice.lock().on_auto_created(*number, creation));
         }
     }
 
