@@ -13,7 +13,7 @@ import tempfile
 from pathlib import Path
 from xml.etree import ElementTree
 
-from . import cache, clients, nodes, summary
+from . import cache, clients, nodes, strict_probe, summary
 
 PROJECT = cache.COMPAT / "packages" / "python"
 TIMEOUT_SECONDS = 600
@@ -39,6 +39,7 @@ def main() -> int:
         shutil.copy(PROJECT / "test_controls.py", scratch)
         shutil.copy(PROJECT / "test_chaos.py", scratch)
         shutil.copy(PROJECT / "test_strict.py", scratch)
+        shutil.copy(strict_probe.__file__, scratch)
         pytest = [str(python), "-m", "pytest", "-p", "ottla.fixtures", "-W", "error", "--junit-xml=cases.xml"]
         done = subprocess.run(pytest, cwd=scratch, env=env, capture_output=True, text=True, timeout=TIMEOUT_SECONDS)
         if report.check("pytest runs the tests", done.returncode in (0, 1), done.stdout + done.stderr):

@@ -21,7 +21,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from unittest import mock
 
-from . import cache, failed_tests, first_use, fixtures, holders, network, nodes, packages_dotnet, packages_rust, process, shipped, summary
+from . import cache, failed_tests, first_use, fixtures, holders, network, nodes, packages_dotnet, packages_rust, process, shipped, strict_probe, summary
 
 PROJECTS = cache.COMPAT / "packages"
 NOT_INHERITED = ("OTTLA_", "KAFKA_", "PYTHONPATH", "CARGO_TARGET_DIR", "NODES", "AS_VERSION", "SCHEMA_REGISTRY", "STRICT")
@@ -168,6 +168,7 @@ def python(project: Project) -> None:
     project.env.update(PATH=f"{project.directory}/.venv/bin:{project.env['PATH']}", PIP_CONSTRAINT="constraints.txt")
     project.build_foreign()
     fixtures.write_recipes(project.directory)
+    shutil.copy(strict_probe.__file__, project.directory)
     project.follow_page(says="= 56 passed in")
     for header, _, platform in FOREIGN.values():
         with project.case(f"pip chooses the wheel for {platform}"):
