@@ -67,3 +67,12 @@ def test_a_port_of_its_own_waits_for_a_broker_without_the_option(stage):
     broker.start()
     until("the broker's return", lambda: status() == 200)
     same(registry.get("/subjects?deleted=True"), ["a/b"])
+
+
+def test_a_port_of_its_own_can_be_strict(stage):
+    broker, [port] = stage.plain().start(), nodes.free_ports(1)
+    address = f"127.0.0.1:{broker.words[1]}"
+    stage.process("schema-registry", "--bootstrap-server", address, "--listen", str(port), "--strict").start()
+    registry = Registry(f"http://127.0.0.1:{port}")
+    registry.refuses(42201, "POST /subjects/s/versions", {"schema": '{"type":"fixed","name":"my-shop.Id","size":1}'})
+    same(registry.register("s", avro(a="int")), 1)
