@@ -147,6 +147,18 @@ fn a_permission_is_late_but_a_denial_applies_at_once() {
 }
 
 #[test]
+fn a_late_permission_drops_no_write_with_acks_0() {
+    let node = with_races("late-acl", security::SETTINGS);
+    let [mut admin, mut alice] = ["admin", "alice"].map(|user| security::connect_at(node.broker.address, user));
+    for topic in ["a", "b", "c", "d", "e"] {
+        create(&mut admin, topic, 1, &[]);
+        node.allow_alice(Operation::Write, ResourceType::Topic, topic);
+        alice.send(&produce_request(topic, 0, batch(&["v"]), 0), 12);
+        assert_eq!(produce(&mut alice, topic, batch(&["v"])).base_offset, 1);
+    }
+}
+
+#[test]
 fn a_new_coordinator_is_loading() {
     let (node, mut client) = start("loading-coordinator");
     let request = OffsetFetchRequest::default().with_group_id(group("g")).with_topics(None);

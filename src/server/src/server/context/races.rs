@@ -12,6 +12,7 @@ use crate::security::authorization::Audit;
 use crate::server::faults::{FaultTarget, Tap};
 use crate::telemetry::request_log::{RESOURCE_BYTES_MAX, shortened};
 use ottla_base::errors::KafkaError;
+use ottla_base::ids::Uuid;
 use ottla_base::sync::Mutex;
 use ottla_chaos::races::{Access, Arrival, Coordinator, Lost, Races};
 use ottla_chaos::{Action, LostRace, Name, Race, Sender, Trigger};
@@ -57,6 +58,20 @@ impl<'a> Racing<'a> {
             Some(Arc::clone(&before.image))
         });
         older.unwrap_or(current)
+    }
+
+    /// Ends the races that a write must not lose: a late deletion of its topics, and with `acks=0` a late permission.
+    pub fn before_produce<'n>(self, acks: i16, topics: impl Iterator<Item = (&'n str, Uuid)>) {
+        let current = self.context.node().metadata.image_full();
+        let mut races = self.races.lock();
+        if acks == 0 {
+            races.on_acls_seen();
+        }
+        let Some(before) = races.before().cloned() else { return };
+        let known = topics.filter_map(|(name, id)| before.image.topic(name).or_else(|| before.image.topic_by_id(id)));
+        for deleted in known.filter(|topic| current.topic_by_id(topic.id).is_none()) {
+            races.on_topic_seen(&deleted.name);
+        }
     }
 
     /// Rejects a batch for a partition or a size limit that is late.

@@ -180,6 +180,9 @@ async fn append_all(context: &RequestContext, request: ProduceRequest, frame_byt
     let memory = context.memory.as_ref().map(|memory| memory.of_records(records.map(Bytes::len).sum()));
     let copy_of = |name: &TopicName| TopicName(text(name.as_str().to_owned()));
     let mut request = without_repetitions(request);
+    if let Some(racing) = Racing::of(context) {
+        racing.before_produce(acks, request.topic_data.iter().map(|topic| (topic.name.as_str(), topic.topic_id)));
+    }
     let mut whole = transactional_error(context, &request);
     // Remove the denied topics, so that they are neither validated nor appended.
     let denied = take_denied(&mut request.topic_data, |topic| authorize(context, topic));
