@@ -182,6 +182,7 @@ class Node(nodes.Node):
         else:
             admin = ["--admin-listener", self.admin] if self.has_admin_listener else []
             command = [self.ottla(), self.properties, "--ready-file", self.ready_file, *admin]
+            command += ["--strict"] if self.strict else []
         inherited = {name: value for name, value in os.environ.items() if not NOT_INHERITED.fullmatch(name)}
         self.run(command, inherited | self.variables)
 
