@@ -49,8 +49,8 @@ pub(crate) struct Notice {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Caller {
     KafkaJs,
-    KafkaGoWriter,
-    KafkaGoReader,
+    GoWriter,
+    GoReader,
 }
 
 impl StrictNotice {
@@ -107,9 +107,9 @@ fn caller(connection: Option<&Connection>, creation: AutoCreation<'_>) -> Option
         (Some(2), 6) => Some(Caller::KafkaJs),
         // KafkaJS sends ApiVersions only on its first connection.
         (None, version) if id.contains("kafkajs") || version == 6 && id.contains("nestjs") => Some(Caller::KafkaJs),
-        (Some(0), 8) => Some(Caller::KafkaGoWriter),
+        (Some(0), 8) => Some(Caller::GoWriter),
         // Outside a group, this is usually DialLeader, which retries.
-        (Some(0), 6) if connection?.has_joined_group => Some(Caller::KafkaGoReader),
+        (Some(0), 6) if connection?.has_joined_group => Some(Caller::GoReader),
         _ => None,
     }
 }
@@ -125,8 +125,8 @@ impl fmt::Display for Notice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (client, consequence) = match self.caller {
             Caller::KafkaJs => ("KafkaJS", "subscribe() throws"),
-            Caller::KafkaGoWriter => ("kafka-go", "WriteMessages fails"),
-            Caller::KafkaGoReader => ("kafka-go", "the reader gets no partitions"),
+            Caller::GoWriter => ("kafka-go", "WriteMessages fails"),
+            Caller::GoReader => ("kafka-go", "the reader gets no partitions"),
         };
         write!(
             f,
@@ -149,8 +149,8 @@ mod tests {
         for (api_versions_version, metadata_version, client_id, is_member, wanted) in [
             (Some(2), 6, "shop", false, Some(Caller::KafkaJs)),
             (None, 6, "nestjs-consumer-server", false, Some(Caller::KafkaJs)),
-            (Some(0), 8, "", false, Some(Caller::KafkaGoWriter)),
-            (Some(0), 6, "shop", true, Some(Caller::KafkaGoReader)),
+            (Some(0), 8, "", false, Some(Caller::GoWriter)),
+            (Some(0), 6, "shop", true, Some(Caller::GoReader)),
             (Some(0), 6, "shop", false, None),
             (Some(0), 5, "aiokafka", true, None),
             (Some(3), 6, "sarama", false, None),
