@@ -28,7 +28,7 @@ module.exports = ({ afterAll, afterEach, beforeAll, describe, test }) => {
   for (const [name, begin] of Object.entries({ passes: start, own: start, cluster: (it) => startCluster(1, it) })) {
     describe(`with a new broker: ${name}`, () => {
       let server;
-      afterAll(() => server.stop(), TIMEOUT_MS);
+      afterAll(() => server?.stop(), TIMEOUT_MS);
       test(name, async () => {
         server = await begin(SETTINGS);
         await beRefused(server, name);
