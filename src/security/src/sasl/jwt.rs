@@ -82,6 +82,7 @@ pub struct Validator {
     user_claim: String,
     scope_claim: String,
     skew_ms: i64,
+    has_session_limit: bool,
     strictness: Strictness,
 }
 
@@ -106,6 +107,11 @@ fn has_distinct_names(scope: &Value) -> bool {
     };
     let mut seen = BTreeSet::new();
     names.iter().all(|name| name.as_str().map(str::trim).is_some_and(|name| !name.is_empty() && seen.insert(name)))
+}
+
+/// Whether the listener shortens a session enough that Kafka accepts a token with any expiry.
+fn has_session_limit(keys: &Keys) -> bool {
+    keys.number::<i64>("connections.max.reauth.ms").is_ok_and(|ms| (1..=KAFKA_LIFETIME_MS_MAX).contains(&ms))
 }
 
 /// Which of Kafka's two handlers a listener names.
@@ -144,6 +150,7 @@ impl Validator {
             user_claim: option("PrincipalClaimName", "sub").into(),
             scope_claim: option("ScopeClaimName", "scope").into(),
             skew_ms,
+            has_session_limit: has_session_limit(keys),
             strictness: keys.strictness,
         })
     }
@@ -171,6 +178,7 @@ impl Validator {
             user_claim: keys.get("sasl.oauthbearer.sub.claim.name").unwrap_or("sub").into(),
             scope_claim: keys.get("sasl.oauthbearer.scope.claim.name").unwrap_or("scope").into(),
             skew_ms,
+            has_session_limit: has_session_limit(keys),
             strictness: keys.strictness,
         })
     }
@@ -205,8 +213,9 @@ impl Validator {
         let claims = &jwt.claims;
         let scope = &claims[&self.scope_claim];
         let expiry_ms = jwt.time_ms("exp")?;
+        let overflows = !self.has_session_limit && expiry_ms.saturating_sub(wall_ms) > KAFKA_LIFETIME_MS_MAX;
         // The overflow has only been observed in the current release.
-        if expiry_ms.saturating_sub(wall_ms) > KAFKA_LIFETIME_MS_MAX && self.strictness.release().is_none() {
+        if overflows && self.strictness.release().is_none() {
             return Some("it expires in centuries, so its exp claim is probably not in seconds");
         }
         let is_signed = matches!(self.kind, Kind::Signed { .. });

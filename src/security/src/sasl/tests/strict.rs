@@ -1,4 +1,4 @@
-//! Logins that succeed by default. In strict mode, each has the outcome that was observed on Kafka 4.4.0.
+//! Logins that succeed by default. In strict mode, each has the outcome that it has on Kafka 4.4.0.
 
 use super::*;
 use base64::engine::general_purpose::STANDARD;
@@ -78,6 +78,12 @@ fn unsecured_tokens_must_have_valid_claims() {
     for (claim, value) in [("exp", json!(NOW_MS)), ("scope", json!(1)), ("iat", Value::Null)] {
         assert_oauth(&listener("OAUTHBEARER", &[]), &(token("none", claim, value) + "."), false);
     }
+}
+
+#[test]
+fn a_distant_expiry_is_valid_if_the_listener_limits_sessions() {
+    let keys = listener("OAUTHBEARER", &[("connections.max.reauth.ms", "3600000")]);
+    assert_oauth(&keys, &(token("none", "exp", json!(NOW_MS)) + "."), true);
 }
 
 #[test]
