@@ -135,6 +135,26 @@ fn every_kind_of_reset_returns_to_the_seeds_offsets() {
 }
 
 #[test]
+fn a_reset_refills_a_topic_that_validates_schemas() {
+    let seed = r#"
+schema_registry: true
+schemas: [{subject: t-value, schema: '"int"'}]
+topics: [{name: t, config: {confluent.value.schema.validation: true}, records: [{value: 1}]}]
+"#;
+    for strict in ["0", "1"] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut options = options(dir.path(), seed);
+        options.environment.push(("OTTLA_STRICT".into(), strict.into()));
+        let broker = Broker::of(options);
+        // A kept topic continues at its end offset.
+        for (body, offset) in [("{}", 0), (r#"{"keep_topics":true}"#, 1)] {
+            http(&dir.path().join("admin"), "POST /control/reset", body);
+            assert_eq!(read(&mut broker.connect(), "t", offset).len(), 1, "{body}");
+        }
+    }
+}
+
+#[test]
 fn an_interrupted_load_is_completed_unless_a_client_has_written() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::on(dir.path(), &[]);

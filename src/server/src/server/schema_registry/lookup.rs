@@ -44,7 +44,7 @@ async fn look_up(node: Arc<Node>, question: Question, lookup: Lookup) {
         time::sleep_until(lookup.not_before).await;
     }
     let asked = Instant::now();
-    let verdict = match time::timeout(calls::TIME_MAX, ask(&node, &question)).await {
+    let verdict = match time::timeout(calls::TIME_MAX, ask_across_resets(&node, &question)).await {
         Ok(Ok(verdict)) => verdict,
         Ok(Err(Unavailable(why))) => Verdict::Unavailable(shortened(&why)),
         Err(_) => no_answer(),
@@ -58,6 +58,17 @@ fn no_answer() -> Verdict {
 
 /// The reason why the registry is unavailable.
 struct Unavailable(String);
+
+/// An acceptance must not wait for a reset, because the reset waits for the validation of the seed's records. Any other
+/// result may come from a registry that is only partly restored, so the question is repeated after the reset.
+async fn ask_across_resets(node: &Arc<Node>, question: &Question) -> Result<Verdict, Unavailable> {
+    loop {
+        let result = ask(node, question).await;
+        let is_accepted = matches!(result, Ok(Verdict::Accepted));
+        let Some(controls) = node.controls.as_ref().filter(|it| !is_accepted && it.is_held()) else { return result };
+        controls.released().await;
+    }
+}
 
 async fn ask(node: &Arc<Node>, question: &Question) -> Result<Verdict, Unavailable> {
     let Question { topic, validation, field, schema, .. } = question;
@@ -130,7 +141,7 @@ fn path(schema: SchemaId) -> String {
 
 /// Sends a GET call to the registry. Returns null if the resource does not exist or its name is invalid.
 async fn get(node: &Arc<Node>, target: String) -> Result<Value, Unavailable> {
-    let reply = calls::answer(node, &Call::get(target), None).await;
+    let reply = calls::answer_at_once(node, &Call::get(target)).await;
     match reply.status {
         200 => Ok(reply.json()),
         404 | 422 => Ok(Value::Null),
