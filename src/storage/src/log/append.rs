@@ -287,7 +287,10 @@ impl Log {
     ) -> Result<AppendInfo, AppendError> {
         self.check_online()?;
         let size: u64 = request.batches.iter().map(AppendBatch::size).sum();
-        self.check_segment_size(size)?;
+        // A marker may exceed a tiny segment. If it were rejected, its transaction would never end.
+        if !matches!(request.batches, [only] if only.header.is_control() && only.header.is_transactional()) {
+            self.check_segment_size(size)?;
+        }
         let first_offset = stage.end_offset;
         let mut next_offset = first_offset;
         let mut max_timestamp = -1;

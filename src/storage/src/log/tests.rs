@@ -272,6 +272,23 @@ fn a_group_that_does_not_fit_continues_in_the_next_segment() {
 }
 
 #[test]
+fn a_transaction_ends_although_its_marker_is_larger_than_a_segment() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(&dir, LogConfig { segment_bytes: 75, ..LogConfig::default() }, OpenParams::default());
+    let mut data = BatchBuilder::new(0);
+    data.producer(7, 0, 0).transactional(true);
+    data.append_kv(1000, None, Some(b"v"));
+    let mut marker = BatchBuilder::new(0);
+    marker.producer(7, 0, -1).transactional(true).control(true);
+    marker.append_kv(1000, Some(&[0, 0, 0, 1]), Some(&[0, 0, 0, 0, 0, 1]));
+    for bytes in [data.build().unwrap(), marker.build().unwrap()] {
+        log.append_as_leader(&[AppendBatch::new(&bytes).unwrap()], AppendOrigin::Coordinator, EPOCH, now(1)).unwrap();
+    }
+    log.set_high_watermark(2);
+    assert_eq!(log.last_stable_offset(), 2);
+}
+
+#[test]
 fn retention_deletes_what_is_too_old_or_too_much_but_nothing_above_the_high_watermark() {
     let dir = tempfile::tempdir().unwrap();
     let config = LogConfig { segment_bytes: 400, retention_ms: 1000, ..LogConfig::default() };
