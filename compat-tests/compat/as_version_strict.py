@@ -55,7 +55,9 @@ def expected(patch: str) -> Results:
 def cluster(report: summary.Report) -> None:
     """Seeds a topic that clients cannot write to with acks=all, and a schema, on nodes that act as 2.8."""
     records = [{"partition": index, "value": "seeded"} for index in range(3)]
-    topic = {"name": "single", "partitions": 3, "replicas": 1, "config": OLD_SETTINGS, "records": records}
+    # `ottla copy` adds this setting to every topic, although 2.8 does not have it.
+    config = {**OLD_SETTINGS, "message.timestamp.after.max.ms": str(2**63 - 1)}
+    topic = {"name": "single", "partitions": 3, "replicas": 1, "config": config, "records": records}
     with tempfile.NamedTemporaryFile("w", suffix=".json") as seed:
         json.dump({"schemas": [{"subject": "ids", "schema": {"type": "long"}}], "topics": [topic]}, seed)
         seed.flush()

@@ -88,6 +88,9 @@ pub fn from_seed(fields: Fields<'_>, rules: TopicRules) -> Result<Topic, LoadErr
     let mut config = TopicOverrides::new();
     for entry in fields.get("config").map_or(Ok(&[][..]), |config| config.entries("config"))? {
         let text = config_value(&entry.key, &entry.value)?;
+        if lifts_missing_limit(rules, &entry.key, &text) {
+            continue;
+        }
         check_key(rules, &entry.key, &text).map_err(|why| entry.place.error(why))?;
         config.insert(entry.key.to_string(), text);
     }
@@ -99,6 +102,12 @@ pub fn from_seed(fields: Fields<'_>, rules: TopicRules) -> Result<Topic, LoadErr
         config,
         ..Topic::default()
     })
+}
+
+/// Whether a setting lifts the limit on future timestamps in a release without that limit. Every seed that `ottla copy`
+/// writes has this setting.
+fn lifts_missing_limit(rules: TopicRules, key: &str, value: &str) -> bool {
+    key == keys::topic::MESSAGE_TIMESTAMP_AFTER_MAX_MS && value.parse() == Ok(i64::MAX) && rules.find(key).is_none()
 }
 
 fn config_value(key: &str, value: &Value) -> Result<String, LoadError> {

@@ -2,6 +2,7 @@
 
 use super::ReplicaManager;
 use crate::replica::recovery;
+use ottla_base::config::releases::{TopicRules, is_in_older_release};
 use ottla_base::config::topic::{self, TopicOverrides};
 use ottla_base::config::{BrokerConfig, TopicSettings, keys};
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
@@ -17,14 +18,15 @@ impl ReplicaManager {
         let mut overrides: TopicOverrides =
             image.topic_configs(topic).into_iter().flatten().map(|(k, v)| (k.clone(), v.clone())).collect();
         metadata_topic::pin(topic, &mut overrides);
-        let mut settings = match TopicSettings::resolve(&overrides, &self.defaults.read()) {
+        let defaults = self.defaults.read();
+        let mut settings = match TopicSettings::resolve(&overrides, &defaults) {
             Ok(settings) => settings,
             Err(error) => {
                 tracing::warn!(
                     "Ignoring an invalid setting of topic {topic}: {error}. The broker's default applies instead. \
                      Correct or delete the setting with kafka-configs."
                 );
-                TopicSettings::resolve(&valid_overrides(overrides), &self.defaults.read())
+                TopicSettings::resolve(&valid_overrides(overrides, defaults.rules()), &defaults)
                     .unwrap_or_else(|_| self.config.topic_settings.clone())
             }
         };
@@ -69,10 +71,12 @@ impl ReplicaManager {
     }
 }
 
-/// Returns `overrides` without the invalid values. If a retention or cleanup setting is invalid, the result retains all
-/// records.
-pub(super) fn valid_overrides(mut overrides: TopicOverrides) -> TopicOverrides {
-    let is_valid = |name: &str, value: &str| topic::parse_one(name, value).is_ok();
+/// Returns `overrides` without the values that both the current release and `rules` reject. If a retention or cleanup
+/// setting is invalid, the result retains all records.
+pub(super) fn valid_overrides(mut overrides: TopicOverrides, rules: TopicRules) -> TopicOverrides {
+    let is_valid = |name: &str, value: &str| {
+        topic::parse_one(name, value).is_ok() || is_in_older_release(name) && rules.check(name, value).is_ok()
+    };
     let decides = |name: &str| {
         [keys::topic::CLEANUP_POLICY, keys::topic::RETENTION_MS, keys::topic::RETENTION_BYTES].contains(&name)
     };

@@ -6,6 +6,7 @@ use crate::replica::cleaner::{self, Look};
 use crate::replica::log_config;
 use crate::replica::replica::ProduceToken;
 use ottla_base::clock::SystemClock;
+use ottla_base::config::releases::TopicRules;
 use ottla_base::config::topic::TopicOverrides;
 use ottla_base::config::{Settings, Sources};
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
@@ -923,11 +924,16 @@ fn only_the_invalid_override_is_ignored_and_no_records_are_deleted() {
     let of = |pairs: &[(&str, &str)]| -> TopicOverrides {
         pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     };
+    let current = TopicRules::default();
     // Topics of earlier releases may have this value. The minimum segment size is now one megabyte.
     let small = [("segment.bytes", "500000"), ("cleanup.policy", "compact"), ("retention.ms", "-1")];
-    assert_eq!(valid_overrides(of(&small)), of(&small[1..]));
+    assert_eq!(valid_overrides(of(&small), current), of(&small[1..]));
     let everything = of(&[("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")]);
-    assert_eq!(valid_overrides(of(&[("retention.ms", "x"), ("retention.bytes", "5")])), everything);
+    assert_eq!(valid_overrides(of(&[("retention.ms", "x"), ("retention.bytes", "5")]), current), everything);
+    // Kafka 3.6 rejects only the first of these.
+    let older = TopicRules::of(ottla_base::strict::Strictness::strict(Some("3.6")));
+    let mixed = [("flush.messages", "0"), ("segment.bytes", "200"), ("message.timestamp.difference.max.ms", "5")];
+    assert_eq!(valid_overrides(of(&mixed), older), of(&mixed[1..]));
 }
 
 #[test]
