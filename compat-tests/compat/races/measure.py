@@ -14,6 +14,7 @@ from functools import partial
 from typing import NamedTuple
 
 from .. import harness
+from ..waiting import Timeout
 from .probe import ERRORS, OK, TIMEOUT_MS, Probe
 
 UNKNOWN, TOO_LARGE, DENIED, EXISTS = (ERRORS[code] for code in (3, 10, 29, 36))
@@ -116,11 +117,11 @@ def cases(admin: Probe, client: Probe, leader: int, coordinator: Probe) -> dict[
 def poll(step: Step, name: str) -> Sample:
     early: dict[str, None] = {}
     begin = time.monotonic()
-    while (ms := (time.monotonic() - begin) * 1000) < TIMEOUT_MS:
+    for _ in Timeout(TIMEOUT_MS // 1000, POLL_SECONDS).attempts():
+        ms = (time.monotonic() - begin) * 1000
         if (response := step.request(name)) == step.final:
             return Sample(tuple(early), ms)
         early[response] = None
-        time.sleep(POLL_SECONDS)
     raise SystemExit(f"{name}: expected {step.final} within {TIMEOUT_MS} ms, but got only {', '.join(early)}")
 
 
