@@ -23,6 +23,9 @@ pub struct MetadataCache {
     watcher: OnceLock<Watcher>,
 }
 
+// Released programs may rely on this trait, which the `watcher` field would remove. A panic ends the node anyway.
+impl std::panic::UnwindSafe for MetadataCache {}
+
 type OnCommit = dyn Fn(&MetadataImage, &Changes) + Send + Sync;
 
 struct Watcher(Box<OnCommit>);
