@@ -9,10 +9,14 @@ use std::time::Duration;
 
 const HOUR: Duration = Duration::from_secs(3600);
 pub const NEVER_IDLE: &str = "connections.max.idle.ms=-1";
+/// With the default timeout, two advances between two heartbeats fence the broker. Its coordinators then load again,
+/// which restarts their timers.
+pub const NEVER_FENCED: &str = "broker.session.timeout.ms=2000000000";
 
 pub fn with_clock(settings: &[&str], test: impl FnOnce(&Broker, &MovableClock)) {
     let (dir, clock) = (tempfile::tempdir().unwrap(), Arc::new(MovableClock::default()));
-    let broker = Broker::of(Options { clock: Some(Arc::clone(&clock)), ..Broker::options(dir.path(), settings) });
+    let options = Broker::options(dir.path(), &[&[NEVER_FENCED], settings].concat());
+    let broker = Broker::of(Options { clock: Some(Arc::clone(&clock)), ..options });
     test(&broker, &clock);
 }
 

@@ -203,7 +203,8 @@ fn a_lost_reply_leaves_the_work_done_and_a_disconnect_does_not() {
 #[test]
 fn a_delay_and_a_period_end_by_the_clock() {
     let clock = std::sync::Arc::new(ottla_broker::time::MovableClock::default());
-    let node = Controlled::of(&[crate::clock::NEVER_IDLE], |options| options.clock = Some(clock.clone()));
+    let settings = [crate::clock::NEVER_IDLE, crate::clock::NEVER_FENCED];
+    let node = Controlled::of(&settings, |options| options.clock = Some(clock.clone()));
     let (mut client, mut other) = (node.broker.connect(), node.broker.connect());
     create(&mut client, "t", 1, &[]);
     node.control("faults", json!({ "api": "Produce", "delay_ms": 3_600_000, "for_ms": 3_000_000 }));

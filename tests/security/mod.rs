@@ -33,8 +33,7 @@ pub const SETTINGS: &[&str] = &[
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users=User:admin",
     "delegation.token.secret.key=key",
-    // Tests advance the clock by hours, which must not expire the broker's session or idle connections.
-    "broker.session.timeout.ms=2000000000",
+    // Tests advance the clock by hours, which must not close idle connections.
     crate::clock::NEVER_IDLE,
 ];
 
