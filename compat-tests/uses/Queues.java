@@ -144,7 +144,9 @@ final class Queues {
     static void locksAreLimited(Trial trial) throws Exception {
         var topic = trial.topic();
         var group = Group.of(trial, topic, "share.partition.max.record.locks=100");
-        writeBatch(trial, topic, 150);
+        // The limit falls between two batches. The rest of a split batch is already in flight, so a prefetch could take it.
+        writeBatch(trial, topic, 100);
+        writeBatch(trial, topic, 50);
         var worker = group.join("share.acquire.mode=record_limit");
         expect("the first", 100, worker.take().size());
         expect("the commit", "ok", worker.settle(record -> ACCEPT));

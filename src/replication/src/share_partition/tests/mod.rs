@@ -76,6 +76,14 @@ fn limits_extend_to_the_batch_boundary_unless_strict() {
 }
 
 #[test]
+fn the_rest_of_a_batch_that_the_in_flight_limit_splits_goes_to_the_next_fetch() {
+    let mut case = Case::new(150);
+    assert_eq!(case.fetch(500, 500, true), [(0, 99, 1)]);
+    assert_eq!(case.fetch(500, 500, true), [(100, 149, 1)]);
+    assert_eq!(case.fetch(500, 500, true), []);
+}
+
+#[test]
 fn failing_records_are_redelivered_in_smaller_groups_and_finally_alone() {
     let mut case = Case::new(16);
     let mut deliveries = Vec::new();
