@@ -170,7 +170,8 @@ def command(name: str) -> list[str | Path]:
 
 def build_go(folder: Path) -> None:
     # Confluent's serializers import its producer, which links librdkafka.
-    env = {**os.environ, "CGO_ENABLED": "1", "GOFLAGS": "-mod=readonly", "GOTOOLCHAIN": "local"}
+    # The Go from conda-forge has no default C compiler.
+    env = {"CC": "gcc", **os.environ, "CGO_ENABLED": "1", "GOFLAGS": "-mod=readonly", "GOTOOLCHAIN": "local"}
     cache.command(
         ["go", "build", "-buildvcs=false", "-o", folder / "orders", "."], tries=3, cwd=CLIENTS / "go", env=env
     )
