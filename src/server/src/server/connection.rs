@@ -687,6 +687,9 @@ impl Connection<'_> {
                     next = next.min(check);
                 } else if self.is_too_slow(moved, now.duration_since(since)) {
                     return Poll::Ready(Closed::TooSlow);
+                } else if moved < self.out.len() && self.out.holds_deleted_file() {
+                    // At this rate, the peer would still keep the file's disk space in use at the next check.
+                    return Poll::Ready(Closed::Handler("it did not read a response whose segment has been deleted"));
                 } else {
                     self.window = None;
                 }
@@ -727,7 +730,7 @@ impl Connection<'_> {
                 let holds_frame = moved == 0
                     && self.input.has_reservation()
                     && self.input.held().is_some_and(|(_, reading)| reading.is_waited_for());
-                holds_frame || moved < least && self.info.node.budget.is_outgoing_above_limit()
+                holds_frame || moved < least && self.out.holds_needed_memory()
             }
         }
     }

@@ -172,6 +172,18 @@ impl Output {
         self.len == 0
     }
 
+    /// Whether an unsent response keeps the disk space of a deleted file in use. This asks the file system.
+    pub(crate) fn holds_deleted_file(&self) -> bool {
+        self.parts.iter().any(|part| matches!(part, Part::FileRange { file, .. } if file.is_deleted()))
+    }
+
+    /// Whether closing the connection would free memory that other responses need. Below the budget's ceiling, a peer
+    /// that holds little, such as a slow reader of files, does not count.
+    pub(crate) fn holds_needed_memory(&self) -> bool {
+        let holds_little = self.counted + self.chunk_counted + self.unflushed <= 4 * CHUNK_MIN;
+        self.budget.outgoing() > if holds_little { self.budget.ceiling() } else { self.budget.limit() }
+    }
+
     pub fn push(&mut self, part: Part) {
         if part.is_empty() {
             return;
@@ -447,6 +459,19 @@ mod tests {
 
     fn pattern(len: usize, salt: usize) -> Vec<u8> {
         (0..len).map(|i| ((i * 31 + salt) % 251) as u8).collect()
+    }
+
+    #[test]
+    fn an_unsent_range_counts_as_deleted_only_once_its_file_is_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let storage = DiskStorage::new(SyncMode::Ephemeral);
+        let [live, renamed] = ["segment", "segment.deleted"].map(|name| dir.path().join(name));
+        let mut output = Output::new(&Budget::new(1 << 20));
+        output.push(Part::FileRange { file: storage.open(&live, OpenMode::Create).unwrap(), position: 0, len: 1 });
+        storage.rename(&live, &renamed).unwrap();
+        assert!(!output.holds_deleted_file());
+        storage.remove_file(&renamed).unwrap();
+        assert!(output.holds_deleted_file());
     }
 
     #[test]

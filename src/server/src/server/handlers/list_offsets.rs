@@ -197,8 +197,8 @@ fn look_up(
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => {
             return Ok(Some(TimestampAndOffset { timestamp: -1, offset: -1, leader_epoch: Some(-1) }));
         }
-        MAX_TIMESTAMP => view.log.max_timestamp_offset(),
-        timestamp => view.log.offset_for_timestamp(timestamp),
+        MAX_TIMESTAMP => replica.read_log(&view.log, LogSnapshot::max_timestamp_offset),
+        timestamp => replica.read_log(&view.log, |log| log.offset_for_timestamp(timestamp)),
     };
     let failed = |error: ReadError| node.replicas.report_read(&replica, &error);
     let found = found.map_err(failed)?;

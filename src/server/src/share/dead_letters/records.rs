@@ -6,7 +6,7 @@ use ottla_record::batch::builder::Record;
 use ottla_record::batch::stream::for_each_record;
 use ottla_record::batch::{BatchBuilder, BatchError, BatchHeader, MAX_DECOMPRESSED_BYTES, RECORD_BATCH_OVERHEAD};
 use ottla_replication::share_partition::DlqRange;
-use ottla_storage::log::LogSnapshot;
+use ottla_storage::log::{LogSnapshot, ReadError};
 use ottla_storage::remote_log::Window;
 use std::sync::Arc;
 
@@ -28,7 +28,8 @@ pub struct DlqRecords {
 impl DlqRecords {
     /// Builds a batch with as many of the first records as fit, but at least one. Also returns the last source offset
     /// in it. Keys and values are copied from `source`, which may block, and from its `remote` part. They are left out
-    /// where the source record is gone, unreadable, or too large for the topic.
+    /// where the source record is gone, unreadable, or too large for the topic. Returns `None` if `source` is too
+    /// outdated to read the first record.
     pub fn batch(
         &self,
         source: Option<&LogSnapshot>,
@@ -41,6 +42,9 @@ impl DlqRecords {
         let mut batch = DlqBatchBuilder { letters: self, ranges, last_offset: -1, builder, bytes_max, wall_ms };
         while source.and_then(|log| batch.copy_from(log, remote)).is_some() {}
         batch.fill_below(i64::MAX);
+        if batch.builder.is_empty() && source.is_some_and(LogSnapshot::is_outdated) {
+            return None;
+        }
         Some((batch.builder.build().ok()?, batch.last_offset))
     }
 }
@@ -71,7 +75,14 @@ impl DlqBatchBuilder<'_> {
                 self.ranges = &[];
                 return None;
             }
-            None => log.read(from, 1, log.high_watermark, true).ok()?,
+            None => match log.read(from, 1, log.high_watermark, true) {
+                Err(ReadError::Storage(_)) if log.is_outdated() => {
+                    // The record may be in a newer segment, so leave it to the next batch.
+                    self.ranges = &[];
+                    return None;
+                }
+                plan => plan.ok()?,
+            },
         };
         let stored = plan.read_all().ok()?;
         let header = BatchHeader::parse_stored(&stored).ok().filter(|header| header.next_offset() > from)?;
