@@ -337,6 +337,9 @@ pub struct FetchSessions<H> {
     by_connection: Mutex<BTreeSet<(usize, i32)>>,
     evictions: AtomicU64,
     next_warning_ms: AtomicU64,
+    /// The memory that a consumer's last failed search could have evicted. It is valid until `next_search_ms`.
+    evictable_bytes: AtomicUsize,
+    next_search_ms: AtomicU64,
 }
 
 impl<H: Clone> FetchSessions<H> {
@@ -353,6 +356,8 @@ impl<H: Clone> FetchSessions<H> {
             by_connection: Mutex::default(),
             evictions: 0.into(),
             next_warning_ms: 0.into(),
+            evictable_bytes: 0.into(),
+            next_search_ms: 0.into(),
         }
     }
 

@@ -10,6 +10,9 @@ use std::cmp::Reverse;
 use std::sync::atomic::Ordering::Relaxed;
 
 const WARNING_INTERVAL_MS: u64 = 600_000;
+/// How long the result of a failed search for memory is reused. A consumer without a session asks with every fetch, and a
+/// search visits all sessions.
+pub(super) const SEARCH_INTERVAL_MS: u64 = 1_000;
 
 impl<H: Clone> FetchSessions<H> {
     /// Makes the sessions of a closed connection the first to be evicted. They are not closed yet, because a client may
@@ -22,6 +25,7 @@ impl<H: Clone> FetchSessions<H> {
             let session = lock(&entry.session);
             if session.as_ref().is_some_and(|session| session.connection == Some(connection)) {
                 entry.is_disconnected.store(true, Relaxed);
+                self.next_search_ms.store(0, Relaxed);
             }
         }
     }
@@ -45,17 +49,27 @@ impl<H: Clone> FetchSessions<H> {
         if missing == 0 {
             return true;
         }
+        let is_consumer = !reader.is_privileged();
+        let has_searched = is_consumer && now.mono_ms < self.next_search_ms.load(Relaxed);
+        if has_searched && self.evictable_bytes.load(Relaxed) < missing {
+            return false;
+        }
         let mut candidates = Vec::new();
         for shard in &self.shards {
             for (id, entry) in shard.entries().iter() {
                 let liveness = entry.liveness(now);
-                if liveness != Liveness::InUse || reader.is_privileged() && !entry.privileged {
+                if liveness != Liveness::InUse || !is_consumer && !entry.privileged {
                     // Among sessions in use the largest go first, which disturbs the fewest consumers.
                     candidates.push((liveness, Reverse(entry.bytes()), *id));
                 }
             }
         }
-        if candidates.iter().map(|(_, bytes, _)| bytes.0).sum::<usize>() < missing {
+        let evictable_bytes: usize = candidates.iter().map(|(_, bytes, _)| bytes.0).sum();
+        if evictable_bytes < missing {
+            if is_consumer {
+                self.evictable_bytes.store(evictable_bytes, Relaxed);
+                self.next_search_ms.store(now.mono_ms + SEARCH_INTERVAL_MS, Relaxed);
+            }
             self.warn_of_memory(now);
             return false;
         }

@@ -651,6 +651,21 @@ fn a_growing_session_evicts_a_dead_one_of_another_shard() {
 }
 
 #[test]
+fn a_failed_search_for_memory_is_repeated_only_after_a_pause_or_a_disconnect() {
+    let mut f = Fixture::new(10);
+    f.create_on(1, 600);
+    f.later(MIN_EVICTION_MS);
+    assert_eq!(f.create_on(2, 600), 0);
+    f.later(1);
+    assert_eq!(f.create_on(2, 600), 0, "a search would have found the idle session");
+    f.later(eviction::SEARCH_INTERVAL_MS);
+    assert_ne!(f.create_on(2, 600), 0);
+    assert_eq!(f.create_on(3, 600), 0);
+    f.sessions.on_disconnected(2);
+    assert_ne!(f.create_on(3, 600), 0);
+}
+
+#[test]
 fn only_an_authorized_follower_takes_the_memory_of_consumers() {
     let mut f = Fixture::new(10);
     let consumers = [f.create_on(1, 100), f.create_on(2, 800)];
