@@ -38,6 +38,17 @@ pub struct Limits {
     pub partition_bytes_max: i32,
 }
 
+impl Limits {
+    /// Lowers the size of a response to at most `bytes`, in whole multiples of a partition's limit. Otherwise a lagging
+    /// partition would leave the next one a small remainder in every response. The leader counts that as its turn, so it
+    /// would stay behind the lagging partition, and could fall out of the ISR.
+    pub(crate) fn lowered_to(self, bytes: usize) -> Limits {
+        let Some(bytes) = i32::try_from(bytes).ok().filter(|bytes| *bytes < self.bytes_max) else { return self };
+        let remainder = bytes.checked_rem(self.partition_bytes_max.min(bytes)).unwrap_or(0);
+        Limits { bytes_max: bytes - remainder, ..self }
+    }
+}
+
 /// One follower's session with one leader.
 #[derive(Debug, Default)]
 pub struct Session {
@@ -271,6 +282,13 @@ mod tests {
             t.partitions.iter().map(|p| (t.topic_id.as_u128(), p.partition, p.fetch_offset)).collect()
         };
         request.topics.iter().flat_map(of).collect()
+    }
+
+    #[test]
+    fn a_lowered_response_leaves_no_partition_a_remainder() {
+        let limits = Limits { bytes_max: 12, ..LIMITS };
+        assert_eq!([3, 6, 11, 12, usize::MAX].map(|bytes| limits.lowered_to(bytes).bytes_max), [3, 5, 10, 12, 12]);
+        assert_eq!(Limits { partition_bytes_max: 0, ..limits }.lowered_to(6).bytes_max, 6);
     }
 
     #[test]

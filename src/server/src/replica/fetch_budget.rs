@@ -24,7 +24,7 @@ impl FetchBudget {
         FetchBudget { plan, fetchers: Gauge::default(), used_bytes: Gauge::default() }
     }
 
-    /// Returns the `max_bytes` of a fetcher's next request.
+    /// Returns the upper bound for the `max_bytes` of a fetcher's next request.
     pub fn response_bytes(&self) -> usize {
         self.plan.replica_fetch_response_bytes(self.fetchers.get())
     }

@@ -512,8 +512,7 @@ impl Fetcher {
         self.abandoned.check(&mut self.session);
         let own = (self.shared.node_id, self.shared.controller.broker_epoch());
         let positions = unthrottled.as_ref().unwrap_or(&self.positions);
-        let mut limits = self.shared.limits;
-        limits.bytes_max = self.shared.replicas.fetch_budget.response_bytes().try_into().unwrap_or(limits.bytes_max);
+        let mut limits = self.shared.limits.lowered_to(self.shared.replicas.fetch_budget.response_bytes());
         if is_first {
             limits.wait_ms_max = 0;
         }
