@@ -130,3 +130,23 @@ fn at_start_writes_records_that_are_in_memory() {
     runtime.block_on(Box::pin(ottla_broker::seed::at_start(node, declared, true))).unwrap();
     assert_eq!(read(&mut broker.connect(), "t", 0), [(0, "a".to_owned())]);
 }
+
+#[test]
+fn at_start_finds_the_records_of_the_nodes_own_declarations() {
+    let (runtime, dir) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
+    let seed = dir.path().join("seed.yaml");
+    std::fs::write(&seed, "topics: [{name: t, records: [{value: a}]}]").unwrap();
+    let broker = Broker::of(ottla_broker::boot::Options {
+        seed: Some(seed),
+        port: Some(0),
+        test_controls: true,
+        admin_file: Some(dir.path().join("admin")),
+        ..Broker::options(dir.path(), &[])
+    });
+    let node = Arc::clone(broker.node().unwrap().node());
+    delete(&mut broker.connect(), "t");
+    wait_for("the deletion", || node.metadata.image().topic("t").is_none());
+    let declared = Arc::clone(node.seeding.declared.get().unwrap());
+    runtime.block_on(Box::pin(ottla_broker::seed::at_start(node, declared, true))).unwrap();
+    assert_eq!(read(&mut broker.connect(), "t", 0), [(0, "a".to_owned())]);
+}

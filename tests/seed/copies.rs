@@ -135,6 +135,16 @@ fn every_kind_of_reset_returns_to_the_seeds_offsets() {
 }
 
 #[test]
+fn startup_leaves_the_cache_of_recent_batches_to_clients() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::of(options(dir.path(), "topics: [{name: t, records: [{value: a}]}]"));
+    let charged_bytes = || broker.node().unwrap().node().replicas.tail_cache().pinned();
+    assert_eq!(charged_bytes(), 0);
+    assert_eq!(produce(&mut broker.connect(), "t", batch(&["b"])).base_offset, 1);
+    assert!(charged_bytes() > 0);
+}
+
+#[test]
 fn a_reset_writes_the_original_records_after_their_file_has_changed_or_vanished() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("r.jsonl");

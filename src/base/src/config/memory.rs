@@ -5,7 +5,7 @@
 //! Invariants:
 //! - An explicit setting wins over the limit.
 //! - A limit only lowers a budget. Without a limit, each budget has its default.
-//! - A budget that follows the limit delays work, or evicts what can be rebuilt. It never decides a rejection.
+//! - A budget that follows the limit delays work, evicts what can be rebuilt, or at worst makes a client retry.
 
 use super::broker::BrokerConfig;
 use super::keys;

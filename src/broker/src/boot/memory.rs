@@ -50,7 +50,7 @@ pub(super) async fn run(node: Arc<Node>, control_woke: Arc<Notify>, data: Handle
             Decision::Release => {
                 let cost = release(&data, &rounds).await;
                 let bytes = memory::anonymous_bytes().unwrap_or(0);
-                policy.on_released(start.elapsed(), cost, bytes);
+                policy.on_released(start.elapsed(), usage::cpu_time(), cost, bytes);
                 if is_burst {
                     policy.note_work();
                 }

@@ -32,6 +32,9 @@ pub(super) fn detect(config: &mut BrokerConfig, options: &Options) -> Result<(),
 pub(super) fn apply_to_process(config: &BrokerConfig) {
     let plan = config.memory_plan();
     limits::limit_cores(plan.cores_max());
+    if plan.limit_bytes().is_some() {
+        limits::disk_reads::limit(plan.blocking_threads_max());
+    }
     if let Some(bytes) = plan.allocator_bytes() {
         // The control runtime and the controller are busy beside the data workers.
         ottla_os::memory::limit_retained(bytes, limits::cores() + 2);

@@ -84,14 +84,17 @@ impl Policy {
             return Decision::Idle;
         }
         let limit = self.limit_bytes.unwrap_or(u64::MAX);
+        let is_busy = used > elapsed / BUSY_DIVISOR;
         let pause = if self.is_near_limit(bytes) && bytes - self.lowest_bytes > limit / 32 {
             self.release_cost * URGENT_COST_FACTOR
-        } else if used > elapsed / BUSY_DIVISOR {
+        } else if is_busy {
             BUSY_PAUSE.max(self.release_cost * COST_FACTOR)
         } else {
             self.released.map_or(Duration::ZERO, |_| QUIET_PAUSE.max(self.release_cost * COST_FACTOR))
         };
         if paused >= pause.min(PAUSE_MAX) {
+            // The work of a busy node may end during the release, where it is not measured.
+            self.has_worked = is_busy;
             return Decision::Release;
         }
         Decision::CheckAfter(if bytes > limit / 3 { CHECK_INTERVAL_MIN } else { CHECK_INTERVAL })
@@ -102,10 +105,10 @@ impl Policy {
         self.has_worked = true;
     }
 
-    /// Records a release that took `cost` of CPU time and left `bytes`. The cost does not count as work.
-    pub fn on_released(&mut self, now: Duration, cost: Duration, bytes: u64) {
-        self.cpu_time += cost;
-        self.has_worked = false;
+    /// Records a release that took `cost` of CPU time and left `bytes`. No CPU time up to `cpu_time` counts as work:
+    /// `cost` covers only one thread, and the time of the others would make each release cause the next.
+    pub fn on_released(&mut self, now: Duration, cpu_time: Duration, cost: Duration, bytes: u64) {
+        self.cpu_time = cpu_time;
         self.released = Some(now);
         self.release_cost = cost;
         self.lowest_bytes = bytes;
@@ -133,7 +136,7 @@ mod tests {
     use super::*;
 
     /// Runs phases of (seconds, CPU milliseconds per second, MiB), and returns the seconds with a release. Each release
-    /// takes `cost_ms`, and leaves at most 90 MiB.
+    /// takes `cost_ms`, and 100 ms on other threads, and leaves at most 90 MiB.
     fn releases(limit_mib: Option<u64>, cost_ms: u64, phases: &[(u64, u64, u64)]) -> Vec<u64> {
         let mut policy = Policy::new(limit_mib.map(|mib| mib << 20));
         let (mut now, mut cpu_time, mut releases) = (Duration::ZERO, Duration::ZERO, Vec::new());
@@ -142,8 +145,8 @@ mod tests {
                 now += Duration::from_secs(1);
                 cpu_time += Duration::from_millis(cpu_ms);
                 if policy.check(now, cpu_time, || Some(mib << 20)) == Decision::Release {
-                    cpu_time += Duration::from_millis(cost_ms);
-                    policy.on_released(now, Duration::from_millis(cost_ms), mib.min(90) << 20);
+                    cpu_time += Duration::from_millis(cost_ms + 100);
+                    policy.on_released(now, cpu_time, Duration::from_millis(cost_ms), mib.min(90) << 20);
                     releases.push(now.as_secs());
                 }
             }

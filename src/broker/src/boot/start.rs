@@ -177,7 +177,7 @@ fn start_with(
     let remote = store.as_ref().map(|_| remote_runtime(&options)).transpose()?;
     let clock: Arc<dyn Clock> = options.clock.clone().unwrap_or_default();
     let release_rounds = Arc::new(ReleaseRounds::default());
-    let data = data_runtime(&options, &config, &release_rounds)?;
+    let data = data_runtime(&options, &release_rounds)?;
     let spare_worker = SpareWorker::hold(data.handle());
 
     let admin = options.admin_listener.as_deref().or(options.variable(admin::VARIABLE));
@@ -258,6 +258,8 @@ fn start_with(
     control.spawn(boxed(space::run(Arc::clone(node), reserve)));
     if !seed.declared.is_empty() {
         node.seeding.begin();
+        // No client reads yet, and a seed with many partitions would fill the entire cache.
+        node.replicas.tail_cache().set_paused(true);
     }
     addresses.extend(listeners.open(node, of_broker).map_err(failed)?);
     spawn_background_tasks(&wired, &registration, control.handle(), data.handle());
@@ -315,6 +317,7 @@ fn apply_declared(node: &Arc<Node>, seed: Seed, data: &Handle) -> Result<(), Sta
     }
     let applying = data.spawn(boxed(seed::at_startup(Arc::clone(node), seed, is_alone)));
     data.block_on(applying).map_err(failed)?.map_err(failed)?;
+    node.replicas.tail_cache().set_paused(false);
     node.seeding.finish();
     Ok(())
 }
@@ -440,14 +443,9 @@ fn control_runtime(options: &Options, process: Process) -> Result<Control, Start
 }
 
 /// The runtime for connections and handlers, with a worker for each core and a [`SpareWorker`].
-fn data_runtime(
-    options: &Options,
-    config: &NodeConfig,
-    release_rounds: &Arc<ReleaseRounds>,
-) -> Result<Runtime, StartError> {
+fn data_runtime(options: &Options, release_rounds: &Arc<ReleaseRounds>) -> Result<Runtime, StartError> {
     Builder::new_multi_thread()
         .worker_threads(crate::limits::cores() + 1)
-        .max_blocking_threads(config.memory_plan().blocking_threads_max())
         .thread_name("data")
         .on_thread_start(time::thread_start(options.clock.clone()))
         .on_thread_park(release_rounds.on_park())

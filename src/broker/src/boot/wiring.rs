@@ -51,8 +51,7 @@ use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 use tokio::runtime::Handle;
 
-/// Produces that wait for a transaction coordinator may hold the node's budget divided by this. Further ones are
-/// rejected, so this does not follow the memory limit.
+/// Produces that wait for a transaction coordinator may hold the node's budget divided by this.
 const VERIFICATION_BUDGET_DIVISOR: usize = 4;
 
 /// The inputs from which the parts of a node are built.
@@ -254,7 +253,7 @@ impl Wiring<'_> {
             as_version: self.options.as_version,
             budget: Budget::lowered(config.memory_plan().request_bytes(), budget_bytes),
             peer_budget: Budget::new(config.memory_plan().peer_request_bytes()),
-            verification_budget: Budget::new(budget_bytes / VERIFICATION_BUDGET_DIVISOR),
+            verification_budget: Budget::new(config.memory_plan().request_bytes() / VERIFICATION_BUDGET_DIVISOR),
             connections: ConnectionCounts::new(limits.clone()),
             controller_connections: ConnectionCounts::new(limits),
             security: Arc::clone(&self.security),

@@ -78,8 +78,14 @@ pub(crate) async fn at_startup(node: Arc<Node>, seed: Arc<Seed>, is_standalone: 
 /// Seeds the cluster from declarations that have their records in memory.
 #[deprecated(note = "set `boot::Options::seed`")]
 pub async fn at_start(node: Arc<Node>, declared: Arc<Declared>, is_standalone: bool) -> Result<(), Failure> {
-    let seed = Arc::new(spool_all(declared, &node.config));
+    let seed = seed_of(&node, declared);
     at_startup(node, seed, is_standalone).await
+}
+
+/// The node's own declarations have their records in its spool. Those of an embedding program have them in memory.
+fn seed_of(node: &Node, declared: Arc<Declared>) -> Arc<Seed> {
+    let kept = node.seeding.kept().filter(|seed| Arc::ptr_eq(&seed.declared, &declared));
+    kept.unwrap_or_else(|| Arc::new(spool_all(declared, &node.config)))
 }
 
 async fn in_background(node: Arc<Node>, seed: Arc<Seed>) {
@@ -113,8 +119,7 @@ async fn in_background(node: Arc<Node>, seed: Arc<Seed>) {
 /// deleted on every node, and those with fixed offsets must be deleted.
 pub async fn after_reset(node: &Arc<Node>) -> Result<(), Failure> {
     let Some(declared) = node.seeding.declared.get() else { return Ok(()) };
-    // A program that embeds the node may have set the public field itself.
-    let seed = node.seeding.kept().unwrap_or_else(|| Arc::new(spool_all(Arc::clone(declared), &node.config)));
+    let seed = seed_of(node, Arc::clone(declared));
     let image = node.metadata.image_full();
     let mut run = Run { node, seed: &seed, topics: Vec::from_iter(&seed.declared.topics), schema_ids: Vec::new() };
     match run.attempt().await {

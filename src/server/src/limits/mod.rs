@@ -1,9 +1,11 @@
 //! Limits on clients: memory, connections, quotas and waits. The caller names the client: nothing here knows a request.
 //!
-//! In reading order: [`budget`], [`connection_limits`], [`quotas`], [`waits`].
+//! In reading order: [`budget`], [`connection_limits`], `disk_reads`, [`quotas`], [`waits`].
 
 pub mod budget;
 pub mod connection_limits;
+#[doc(hidden)]
+pub mod disk_reads;
 pub mod quotas;
 pub mod unauthenticated;
 pub mod waits;

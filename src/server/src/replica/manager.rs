@@ -208,6 +208,11 @@ impl ReplicaManager {
         Ok(manager)
     }
 
+    #[doc(hidden)]
+    pub fn tail_cache(&self) -> &TailCache {
+        &self.cache
+    }
+
     /// Returns the memory of the cached recent batches. This visits every replica.
     #[doc(hidden)]
     pub fn tail_cache_bytes_used(&self) -> usize {

@@ -94,8 +94,10 @@ pub enum Closed {
     /// No traffic for `connections.max.idle.ms`.
     #[error("idle for too long")]
     Idle,
-    /// The peer held memory that others waited for, and neither sent nor read enough.
-    #[error("it sent or read too slowly, while it held memory that other clients were waiting for")]
+    /// The peer held a deleted file, or memory that others waited for, and neither sent nor read enough.
+    #[error(
+        "it sent or read too slowly, while it held a deleted segment or memory that other clients were waiting for"
+    )]
     TooSlow,
     /// The login has failed.
     #[error("{0}")]
@@ -687,9 +689,6 @@ impl Connection<'_> {
                     next = next.min(check);
                 } else if self.is_too_slow(moved, now.duration_since(since)) {
                     return Poll::Ready(Closed::TooSlow);
-                } else if moved < self.out.len() && self.out.holds_deleted_file() {
-                    // At this rate, the peer would still keep the file's disk space in use at the next check.
-                    return Poll::Ready(Closed::Handler("it did not read a response whose segment has been deleted"));
                 } else {
                     self.window = None;
                 }
@@ -719,7 +718,7 @@ impl Connection<'_> {
     }
 
     /// Whether the peer, which has transferred `moved` bytes in `time`, is too slow while other connections need its
-    /// memory.
+    /// memory, or while it keeps a deleted file open.
     fn is_too_slow(&self, moved: usize, time: Duration) -> bool {
         let least = usize::try_from(time.as_millis()).unwrap_or(usize::MAX).saturating_mul(STALL_BYTES_PER_MS);
         match self.unfinished() {
@@ -730,7 +729,7 @@ impl Connection<'_> {
                 let holds_frame = moved == 0
                     && self.input.has_reservation()
                     && self.input.held().is_some_and(|(_, reading)| reading.is_waited_for());
-                holds_frame || moved < least && self.out.holds_needed_memory()
+                holds_frame || moved < least && self.out.holds_needed_memory() || self.out.delays_deletion(moved, time)
             }
         }
     }

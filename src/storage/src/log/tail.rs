@@ -129,7 +129,7 @@ impl Tail {
         // Without readers, free the memory at once: it can be reused while it is still in the CPU cache.
         if cache.limit > 0
             && ring.unread <= TAIL_BATCHES
-            && let Some(cached) = Cached::new(serial, contents, cache.limit / 4)
+            && let Some(cached) = Cached::new(serial, contents, cache.batch_limit.load(Ordering::Relaxed))
         {
             let charge = cached.charge;
             ring.cached.push_back(cached);
@@ -217,6 +217,8 @@ struct Admitted {
 #[derive(Debug)]
 pub struct TailCache {
     limit: usize,
+    /// The most memory that one batch may keep allocated. It is 0 while the cache is paused.
+    batch_limit: AtomicUsize,
     oldest_first: SegQueue<Admitted>,
     pinned: AtomicUsize,
 }
@@ -224,7 +226,15 @@ pub struct TailCache {
 impl TailCache {
     /// Creates a cache that keeps at most `limit` bytes allocated. With 0 it keeps no batch contents.
     pub fn new(limit: usize) -> TailCache {
-        TailCache { limit, oldest_first: SegQueue::new(), pinned: AtomicUsize::new(0) }
+        let cache = TailCache { limit, batch_limit: 0.into(), oldest_first: SegQueue::new(), pinned: 0.into() };
+        cache.set_paused(false);
+        cache
+    }
+
+    /// A paused cache admits no new batches.
+    #[doc(hidden)]
+    pub fn set_paused(&self, is_paused: bool) {
+        self.batch_limit.store(if is_paused { 0 } else { self.limit / 4 }, Ordering::Relaxed);
     }
 
     /// Returns the bytes that are charged to the budget. A batch that its log has dropped stays charged until its turn

@@ -18,6 +18,7 @@ const COMPRESSED_BYTES_MIN: usize = 4 << 10;
 /// The size of the records that are sorted at once. Each such window adds a block to every partition that occurs in it.
 const WINDOW_BYTES: usize = 16 << 20;
 
+/// In the spool, a block ends with a checksum, so that corrupt records are never written to a topic.
 #[derive(Clone, Debug)]
 struct Block {
     spool: Arc<Spool>,
@@ -32,7 +33,9 @@ impl Block {
         let mut compressed = Vec::new();
         let is_compressed = records.len() >= COMPRESSED_BYTES_MIN
             && compression::compress(Compression::of(CompressionType::Lz4), records, &mut compressed).is_ok();
-        let bytes = if is_compressed { &compressed } else { &*records };
+        let bytes = if is_compressed { &mut compressed } else { &mut *records };
+        let sum = checksum(bytes);
+        bytes.extend_from_slice(&sum);
         let (position, length) = (spool.append(bytes), bytes.len() as u32);
         records.clear();
         Block { spool: Arc::clone(spool), position, length, is_compressed }
@@ -40,11 +43,19 @@ impl Block {
 
     fn read(&self) -> io::Result<Vec<u8>> {
         let bytes = self.spool.read(self.position, self.length as usize)?;
+        let (bytes, _) =
+            bytes.split_last_chunk::<4>().filter(|(bytes, sum)| checksum(bytes) == **sum).ok_or_else(corrupt)?;
         if !self.is_compressed {
-            return Ok(bytes);
+            return Ok(bytes.to_vec());
         }
-        compression::decompress(CompressionType::Lz4, &bytes, u32::MAX as usize).map_err(io::Error::other)
+        compression::decompress(CompressionType::Lz4, bytes, u32::MAX as usize).map_err(io::Error::other)
     }
+}
+
+fn checksum(bytes: &[u8]) -> [u8; 4] {
+    let mut crc = flate2::Crc::new();
+    crc.update(bytes);
+    crc.sum().to_be_bytes()
 }
 
 #[derive(Debug)]
@@ -207,13 +218,32 @@ impl Cursor {
 }
 
 fn decode<'a>(input: &mut &'a [u8]) -> io::Result<Entry<'a>> {
-    Entry::decode(input).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "their temporary file is corrupt"))
+    Entry::decode(input).ok_or_else(corrupt)
+}
+
+fn corrupt() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "their temporary file is corrupt")
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::entry::Field;
     use super::*;
+
+    #[test]
+    fn a_flipped_bit_in_any_byte_of_a_block_is_detected() {
+        let spool = Spool::new(Vec::new());
+        for size in [10, COMPRESSED_BYTES_MIN] {
+            let block = Block::write(&spool, &mut vec![7; size]);
+            assert_eq!(block.read().unwrap(), vec![7; size]);
+            for at in 0..block.length as usize {
+                let mut bytes = spool.read(block.position, block.length as usize).unwrap();
+                bytes[at] ^= 1;
+                let changed = Block { position: spool.append(&bytes), ..block.clone() };
+                assert_eq!(changed.read().unwrap_err().kind(), io::ErrorKind::InvalidData);
+            }
+        }
+    }
 
     #[test]
     fn sorting_keeps_the_order_of_each_partition_across_windows() {

@@ -206,7 +206,7 @@ fn look_up(
         && let Some(found) = found.filter(|found| found.offset >= view.log.local_start_offset)
     {
         let bytes_max = replica.settings().max_decompressed_message_bytes;
-        if reaches_large_record(&view.log, found.offset, bytes_max).map_err(failed)? {
+        if replica.read_log(&view.log, |log| reaches_large_record(log, found.offset, bytes_max)).map_err(failed)? {
             return Err(KafkaError::InvalidRecord);
         }
     }

@@ -146,3 +146,36 @@ impl DlqBatchBuilder<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ottla_base::clock::Now;
+    use ottla_base::ids::Uuid;
+    use ottla_base::storage::SimStorage;
+    use ottla_replication::share_partition::Span;
+    use ottla_storage::log::{Log, LogConfig, OpenParams, TailCache};
+    use std::path::Path;
+
+    #[test]
+    fn an_outdated_view_yields_no_batch_instead_of_dead_letters_without_values() {
+        let now = Now { mono_ms: 0, wall_ms: 1, ahead_ms: 0 };
+        let params = OpenParams { cache: Arc::new(TailCache::new(0)), ..OpenParams::default() };
+        let mut log =
+            Log::open(Arc::new(SimStorage::new()), Path::new("/t-0"), LogConfig::default(), params, now).unwrap();
+        let mut source = BatchBuilder::new(0);
+        source.partition_leader_epoch(0).append_kv(1, None, Some(&[7; 10_000]));
+        log.append_as_follower(&source.build().unwrap(), 0, now).unwrap();
+        log.set_high_watermark(1);
+        let letters = DlqRecords {
+            key: SharePartitionKey { group_id: "g".into(), topic_id: Uuid::from_u128(7), partition: 0 },
+            topic: "t".into(),
+            ranges: [DlqRange { offsets: Span { first: 0, last: 0 }, delivery_count: 1, is_rejected: true }].into(),
+        };
+        let view = log.snapshot();
+        let build = || letters.batch(Some(&view), None, BATCH_BYTES_MAX, 1);
+        assert!(build().unwrap().0.len() > 10_000);
+        log.detach_segments();
+        assert_eq!(build(), None);
+    }
+}
