@@ -236,8 +236,7 @@ impl Store {
         if manifest.checksums.is_some_and(|checksums| checksums[index as usize] != crc32c::crc32c(&bytes)) {
             return Err(Error(format!("its index {index:?} is corrupt")));
         }
-        // Indexes are cached, and a small one is a slice of the connection's read buffer.
-        Ok(Bytes::copy_from_slice(&bytes))
+        Ok(bytes)
     }
 
     /// Reads `range`, up to the segment's end. A read of a compressed segment extends to the end of a chunk.

@@ -148,10 +148,6 @@ impl File for DiskFile {
         }
     }
 
-    fn is_deleted(&self) -> bool {
-        os::is_unlinked(&self.file)
-    }
-
     fn as_std(&self) -> Option<&fs::File> {
         Some(&self.file)
     }

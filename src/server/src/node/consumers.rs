@@ -4,8 +4,7 @@
 use crate::limits::connection_limits::Activity;
 use crate::time::Instant;
 use ottla_base::sync::Mutex;
-use ottla_diagnostics::Table;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -29,7 +28,7 @@ pub enum Pause {
 #[derive(Debug, Default)]
 pub struct Consumers {
     /// The connection on which a coordinator last answered each member, by group and member id.
-    answered: Mutex<Table<(String, String), Weak<Activity>, ENTRIES_MAX>>,
+    answered: Mutex<BTreeMap<(String, String), Weak<Activity>>>,
     /// The pause, and when it ends at the latest.
     pause: Mutex<Option<(Pause, Instant)>>,
     fetched: Mutex<BTreeSet<Fetched>>,
@@ -39,8 +38,12 @@ pub struct Consumers {
 
 impl Consumers {
     pub fn on_answered(&self, group: &str, member_id: &str, connection: &Arc<Activity>) {
+        let mut answered = self.answered.lock();
+        if answered.len() >= ENTRIES_MAX {
+            answered.clear();
+        }
         if group.len() + member_id.len() <= NAMES_BYTES_MAX {
-            self.answered.lock().insert((group.to_owned(), member_id.to_owned()), Arc::downgrade(connection));
+            answered.insert((group.to_owned(), member_id.to_owned()), Arc::downgrade(connection));
         }
     }
 
@@ -55,7 +58,7 @@ impl Consumers {
 
     /// Makes clients' fetches come back empty, for at most `limit` in case the pause is never ended.
     pub fn pause(&self, limit: Duration) {
-        *self.answered.lock() = Table::default();
+        self.answered.lock().clear();
         *self.tasks.lock() = JoinSet::new();
         *self.pause.lock() = Some((Pause::HidingErrors, Instant::now() + limit));
     }
@@ -85,20 +88,5 @@ impl Consumers {
     /// Returns what was fetched in this pause since the last call.
     pub fn take_fetched(&self) -> BTreeSet<Fetched> {
         std::mem::take(&mut self.fetched.lock())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn former_members_do_not_displace_a_recent_one() {
-        let (consumers, connection) = (Consumers::default(), Activity::new());
-        (1..ENTRIES_MAX).for_each(|number| consumers.on_answered("former", &number.to_string(), &connection));
-        ["a", "b"].iter().for_each(|member| consumers.on_answered("live", member, &connection));
-        let answered = consumers.answered();
-        assert!(answered.len() < ENTRIES_MAX);
-        assert_eq!(answered.iter().filter(|((group, _), _)| group == "live").count(), 2);
     }
 }

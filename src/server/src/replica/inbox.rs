@@ -21,8 +21,6 @@ use tokio::sync::Notify;
 const MAX_GROUP: usize = 64;
 /// The byte limit of a group of messages, and of the inbox.
 const GROUP_BYTES: usize = 2 << 20;
-/// The capacity in messages that an empty inbox keeps after a burst.
-const IDLE_CAPACITY: usize = 16;
 
 /// State that handles messages, several at a time.
 pub trait Handle {
@@ -127,11 +125,7 @@ impl<S: Handle> Actor<S> {
             bytes += S::bytes(next);
         }
         inbox.bytes -= bytes;
-        let group = inbox.messages.drain(..count).collect();
-        if inbox.messages.is_empty() {
-            inbox.messages.shrink_to(IDLE_CAPACITY);
-        }
-        group
+        inbox.messages.drain(..count).collect()
     }
 
     /// Takes the state for a synchronous read or change, waiting for its owner. Messages that came meanwhile are
@@ -230,16 +224,6 @@ mod tests {
         });
         assert!(third.poll(&mut cx).is_ready());
         assert_eq!(actor.with(|state| state.0.clone()), [vec![half, half], vec![1]]);
-    }
-
-    #[test]
-    fn an_inbox_does_not_keep_the_memory_of_a_burst() {
-        for count in [100, 1000] {
-            let actor = Actor::new(Collect::default(), count);
-            (0..count).for_each(|number| actor.enter((0, number)).unwrap());
-            actor.drain();
-            assert!(actor.inbox.lock().messages.capacity() <= IDLE_CAPACITY);
-        }
     }
 
     #[test]

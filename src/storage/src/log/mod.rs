@@ -95,8 +95,6 @@ mod interop_tests;
 #[cfg(test)]
 mod loss_tests;
 #[cfg(test)]
-mod memory_tests;
-#[cfg(test)]
 mod moving_tests;
 #[cfg(test)]
 mod overflow_tests;

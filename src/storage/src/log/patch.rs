@@ -101,9 +101,8 @@ impl Patch {
                 self.origin.other_epochs.push(EpochEntry { epoch, start_offset: header.base_offset });
             }
         }
-        match &mut self.content {
-            Content::Part(scratch, file) => scratch.append(file.as_ref(), &bytes[..size])?,
-            Content::WholeLog(new) => new.release_buffer()?,
+        if let Content::Part(scratch, file) = &mut self.content {
+            scratch.append(file.as_ref(), &bytes[..size])?;
         }
         self.bytes += size as u64;
         self.origin.fetched.add(self.next_offset..next_offset);

@@ -27,7 +27,6 @@ use std::sync::{OnceLock, Weak};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
-mod compaction;
 mod scale;
 
 const DIRS: [&str; 2] = ["/a", "/b"];

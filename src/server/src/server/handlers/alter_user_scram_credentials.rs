@@ -28,8 +28,7 @@ async fn handle(
         user: upsertion.name.to_string(),
         mechanism: upsertion.mechanism,
         iterations: upsertion.iterations,
-        // The metadata keeps the salt, and a slice would keep the request with its salted passwords.
-        salt: bytes::Bytes::copy_from_slice(&upsertion.salt),
+        salt: upsertion.salt,
         salted_password: upsertion.salted_password,
         keys: None,
     });
