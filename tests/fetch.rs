@@ -313,6 +313,20 @@ fn a_session_returns_only_changed_partitions() {
 }
 
 #[test]
+fn sessions_of_closed_connections_make_way_for_new_ones() {
+    let broker = Broker::with(&["max.incremental.fetch.session.cache.slots=8"]);
+    let (mut client, mut killed) = (broker.connect(), broker.connect());
+    let topic = topic(&mut client, 1);
+    let full = in_session(0, 0, &[(&topic, 0, 0)]);
+    for _ in 0..8 {
+        assert_ne!(killed.call(&full, 12).session_id, 0);
+    }
+    assert_eq!(client.call(&full, 12).session_id, 0);
+    drop(killed);
+    wait_for("a session", || client.call(&full, 12).session_id != 0);
+}
+
+#[test]
 fn session_errors_have_no_partitions() {
     let broker = Broker::start();
     let mut client = broker.connect();

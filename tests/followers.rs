@@ -197,6 +197,38 @@ fn followed(broker: &Broker, other: &Follower, partitions: i32) -> (Uuid, Asked)
 }
 
 #[test]
+fn a_follower_asks_for_what_fits_its_memory_and_replicates_a_larger_batch() {
+    let broker = Broker::with(&["broker.session.timeout.ms=600000", "memory.limit.bytes=16777216"]);
+    let other = Follower::join(&broker);
+    let (topic_id, first) = followed(&broker, &other, 1);
+    assert_eq!(first.request.max_bytes, 1 << 20);
+    let mut batch = BatchBuilder::new(0);
+    let batch = batch.partition_leader_epoch(0).append_kv(now_ms(), None, Some(&vec![7; 2 << 20])).build().unwrap();
+    let partition = fetch_response::PartitionData::default().with_high_watermark(1).with_log_start_offset(0);
+    let next = Asked::next(first.respond(topic_id, vec![partition.with_records(Some(batch))]));
+    assert_eq!(next.named(), [(0, 1)]);
+    let replicas = &broker.node().unwrap().node().replicas;
+    assert_eq!((replicas.replica_fetch_bytes_used(), replicas.tail_cache_bytes_used()), (0, 0));
+}
+
+#[test]
+fn only_fetchers_with_replicas_get_a_share_of_the_memory() {
+    let broker = Broker::with(&[
+        "broker.session.timeout.ms=600000",
+        "num.replica.fetchers=2",
+        "replica.fetch.response.max.bytes=1000",
+    ]);
+    let other = Follower::join(&broker);
+    let replicas = &broker.node().unwrap().node().replicas;
+    replicated_on(&mut broker.connect(), "t", 2, [2, 1]);
+    wait_for("two shares", || replicas.replica_fetch_bytes_max() == 2000);
+    delete(&mut broker.connect(), "t");
+    // This ends the pending fetches.
+    drop(other);
+    wait_for("the shares to be returned", || replicas.replica_fetch_bytes_max() == 1000);
+}
+
+#[test]
 fn a_follower_names_only_its_new_replica_unless_it_has_missed_a_response() {
     for count in [5, 50] {
         let broker = leader();

@@ -32,6 +32,7 @@ mod links;
 // Only a build with debug assertions counts locks.
 #[cfg(debug_assertions)]
 mod locks;
+mod memory_limit;
 mod message_imports;
 mod moves;
 mod observers;

@@ -304,3 +304,23 @@ fn the_dead_letters_of_scattered_records_share_their_batches() {
         assert!(batches.contains(&count), "{count} batches");
     }
 }
+
+#[test]
+fn a_connected_client_keeps_no_share_partition_of_a_deleted_topic_and_no_idle_fetch_session() {
+    crate::clock::with_clock(&[SETTINGS, &[crate::clock::NEVER_IDLE]].concat(), |broker, clock| {
+        let mut client = prepare(broker, &[]);
+        assert_ne!(client.call(&fetch_request(&[("t", 0, 0)]).with_session_epoch(0), 12).session_id, 0);
+        // The member acquires no records, because the expiry of their locks would drop the share partition too.
+        let mut member = Member::join(broker);
+        wait_for("the share partition", || member.fetch(0).is_ok());
+        wait_for("the start offset", || start_offset_and_lag(&mut client) == (10, 0));
+        let node = broker.node().unwrap().node();
+        let handle = std::sync::Arc::downgrade(node.shares.partitions.lock().values().next().unwrap());
+        delete(&mut client, "t");
+        wait_for("both to be freed", || {
+            clock.advance(std::time::Duration::from_secs(120));
+            handle.strong_count() == 0 && node.fetch_sessions.sessions() == 0
+        });
+        assert_eq!(node.shares.sessions.lock().counts().0, 1, "the member is still connected");
+    });
+}

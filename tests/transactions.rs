@@ -238,3 +238,28 @@ fn produces_that_wait_for_a_coordinator_get_only_a_share_of_the_memory() {
     assert_eq!(write(0, false), 0);
     assert_eq!(write(1, true), 0, "an open transaction needs no coordinator");
 }
+
+#[test]
+fn a_stalled_coordinator_leaves_most_of_a_lowered_budget_to_other_producers() {
+    const NOT_ENOUGH_REPLICAS: i16 = 19;
+    let broker = Broker::with(&["memory.limit.bytes=134217728"]);
+    let mut producer = Producer::first(&broker);
+    let budget = &broker.node().unwrap().node().verification_budget;
+    let mut write = || {
+        let records = build(|b| {
+            b.producer(producer.id, producer.epoch, 0).transactional(true);
+            b.append_kv(now_ms(), None, Some(&[0; 100_000]));
+        });
+        let request = produce_request("t", 0, records, -1).with_transactional_id(Some(id()));
+        producer.client.call(&request, 12).responses[0].partition_responses[0].error_code
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let [_quarter, overdraft] = [4 << 20, 1].map(|bytes| {
+        let mut stalled = ottla_broker::limits::budget::Reservation::new(budget);
+        runtime.block_on(stalled.grow(bytes));
+        stalled
+    });
+    assert_eq!(write(), NOT_ENOUGH_REPLICAS);
+    drop(overdraft);
+    assert_eq!(write(), 0, "a full share rejects nothing while requests leave it");
+}

@@ -149,6 +149,10 @@ def main():
     damaged.add_argument("--first", type=int, default=1, metavar="ROUND", help="the number of the first round")
     damaged.add_argument("--only", default="", help="a regular expression that names of cases match; `round` leaves out the fixed ones")
     damaged.add_argument("--tiered", action="store_true", help="with a tiered topic too")
+    soak = suites.add_parser("soak", help="three nodes under churn and restarts: checks every record, and samples memory, descriptors and disk")
+    form = soak.add_mutually_exclusive_group()
+    form.add_argument("--minutes", type=float, help="run this long, to find slow growth; default: a short, fixed amount of work")
+    form.add_argument("--sizing", action="store_true", help="1,000 partitions, 500 clients and 20 MB/s within 128 MiB per node")
     suites.add_parser("upgrade", help="a cluster moves from each release to this build and back, under load ($OTTLA_UPGRADE=full: all of it)")
     moving = suite("live-move", "a running cluster of Apache Kafka becomes Ottla and goes back, as docs/migrate.md says")
     moving.add_argument("--only", action="append", metavar="CASE", help="default: under-kafka")
@@ -172,7 +176,9 @@ def main():
     copied = suites.add_parser("copy", help="`ottla copy` from Apache Kafka: stock clients read the same from the source and the seed")
     copied.add_argument("--only", default="", metavar="REGEX", help="the cases whose names match, or with --figures the sizes; default: all")
     copied.add_argument("--figures", action="store_true", help="instead: measure the rate and memory for 100 MB and 1 GB")
-    suites.add_parser("seed", help="declared topics, schemas and records: `ottla run`, resets, clusters, a kill during the start")
+    seeded = suites.add_parser("seed", help="declared topics, schemas and records: `ottla run`, resets, clusters, a kill during the start")
+    seeded.add_argument("--figures", type=int, metavar="RECORDS", help="instead: measure the CPU time and memory to load that many records")
+    seeded.add_argument("--partitions", type=int, default=3, help="with --figures; default: 3")
     suite("as-version", "`--as-version`: ApiVersions of each older release, stock clients, the tools, a cluster")
     older = suites.add_parser("older-kafka", help="real brokers of Apache Kafka 2.8 to 4.3 answer ApiVersions as recorded")
     older.add_argument("--record", action="store_true", help="record their answers anew, for scripts/generate")
@@ -207,6 +213,8 @@ def main():
         # The figures of a debug build say nothing about the product.
         os.environ["OTTLA_BIN"] = os.environ.get("OTTLA_BIN") or str(workspace.newest_binary(only_optimised=True))
 
+    # Nodes find no cgroup there, so the memory limit of this machine does not change their budgets.
+    os.environ.setdefault("OTTLA_TEST_CGROUP_ROOT", os.devnull)
     if args.suite in SUITES_WITH_RAISED_WAITS:
         os.environ.setdefault("OTTLA_TEST_WAIT_MS_MIN", str(RAISED_WAIT_MS))
 
@@ -352,6 +360,9 @@ def main():
     if args.suite == "damage":
         from . import damage
         return damage.main(args.seed, args.first, args.rounds, args.only, args.tiered)
+    if args.suite == "soak":
+        from .soak import suite as soaking
+        return soaking.main(args.minutes, args.sizing)
     if args.suite == "upgrade":
         from . import upgrade
         return upgrade.main()
@@ -380,8 +391,8 @@ def main():
         from . import copying
         return copying.main(args.only, args.figures)
     if args.suite == "seed":
-        from . import seed
-        return seed.main()
+        from . import seed, seed_figures
+        return seed_figures.main(args.figures, args.partitions) if args.figures else seed.main()
     if args.suite == "as-version":
         from . import as_version
         return as_version.main(args.target)

@@ -40,7 +40,8 @@ class Process:
 
     def __init__(self, home: Path, words: list[str], variables: Settings) -> None:
         self.home, self.words = home, words
-        inherited = {name: os.environ[name] for name in ("PATH", "OTTLA_TEST_WAIT_MS_MIN") if name in os.environ}
+        passed_on = ("PATH", "OTTLA_TEST_WAIT_MS_MIN", "OTTLA_TEST_CGROUP_ROOT")
+        inherited = {name: os.environ[name] for name in passed_on if name in os.environ}
         self.variables = {**inherited, "TMPDIR": str(home), **variables}
         self.running: subprocess.Popen[bytes] | None = None
 

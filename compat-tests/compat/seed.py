@@ -15,7 +15,7 @@ import traceback
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from . import cache, nodes, summary
+from . import cache, nodes, seed_figures, summary
 from .harness import OTTLA, Cluster, Process, same
 
 # The first YAML block of the page.
@@ -170,6 +170,19 @@ def brokers_that_start_one_after_the_other_get_their_topics(home: Path) -> None:
         cluster.wait("both topics", lambda: replicas() == [("one", "1"), ("two", "2")], replicas)
 
 
+def ten_times_the_records_need_no_more_memory(home: Path) -> None:
+    def peak_mib(records: int) -> float:
+        # The limit and the variable make the cache and glibc's arenas independent of the number of cores.
+        options = ["--test-controls", f"--override=memory.limit.bytes={64 << 20}"]
+        broker = Process(home, options, {"MALLOC_ARENA_MAX": "1"})
+        shape = seed_figures.Shape(records, partitions=3, is_copy=True, value_bytes=4000)
+        return seed_figures.measure(broker, shape, idle_seconds=0).peak_mib
+
+    # The additional records have 36 MiB.
+    small, large = peak_mib(1000), peak_mib(10_000)
+    assert large - small < 24, (small, large)
+
+
 CASES: list[Callable[[Path], None]] = [
     the_example_is_there_at_the_start_and_once_after_each_reset,
     ottla_run_takes_the_options_and_the_variables,
@@ -177,6 +190,7 @@ CASES: list[Callable[[Path], None]] = [
     one_node_of_a_cluster_writes_the_records,
     a_record_that_only_the_leader_has_keeps_a_half_written_topic,
     brokers_that_start_one_after_the_other_get_their_topics,
+    ten_times_the_records_need_no_more_memory,
 ]
 
 

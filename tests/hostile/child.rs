@@ -6,7 +6,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// With these settings, no attack may make the node take more than [`PEAK_MAX_KIB`].
-const SMALL: [&str; 4] = [
+const SMALL: [&str; 5] = [
+    "memory.limit.bytes=-1",
     "socket.request.max.bytes=8388608",
     "queued.max.request.bytes=8388608",
     "listeners=PLAINTEXT://127.0.0.1:0",
@@ -86,7 +87,8 @@ impl Node {
         cfg!(target_os = "linux").then(|| self.status("VmHWM:").saturating_sub(self.status("RssFile:")))
     }
 
-    fn status(&self, key: &str) -> u64 {
+    /// Returns a figure of the process that Linux reports, in KiB.
+    pub fn status(&self, key: &str) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.process.id())).unwrap();
         let line = status.lines().find(|line| line.starts_with(key)).expect("a line of /proc/PID/status");
         line.split_whitespace().nth(1).unwrap().parse().unwrap()

@@ -4,7 +4,8 @@
 //! In reading order: [`child`] is the node under attack, a process of its own, so that its memory can be measured and a
 //! panic cannot hide; [`samples`] makes valid bodies of every version of every API; [`lengths`] lies about every length
 //! in them; [`frames`] attacks framing and sizes; [`batches`] what Produce carries; [`bounds`] fills every queue of a
-//! node in this process and sees the read loop pause and resume; [`limits`] covers connection counts and idle time.
+//! node in this process and sees the read loop pause and resume; [`limits`] covers connection counts and idle time;
+//! [`memory`] checks that memory returns after a burst.
 //!
 //! `OTTLA_TEST_SIZE=full` multiplies the work; `OTTLA_BIN` names the binary to attack instead of this one.
 
@@ -15,6 +16,7 @@ mod frames;
 mod handshakes;
 mod lengths;
 mod limits;
+mod memory;
 pub mod samples;
 
 use crate::client::frame;

@@ -1,4 +1,4 @@
-//! Checks that the deprecated items of release 734412a6 still work.
+//! Checks that the deprecated items of earlier releases still work.
 
 #![allow(deprecated)]
 
@@ -9,6 +9,7 @@ use ottla_base::ids::Uuid;
 use ottla_base::storage::{SimStorage, Space};
 use ottla_broker::client::Connection;
 use ottla_broker::client::fetch::log_range;
+use ottla_broker::node::declared;
 use ottla_broker::replica::changes::EarliestDeadline;
 use ottla_broker::replica::cleaner::CleanerState;
 use ottla_broker::replica::effects::EffectRunner;
@@ -115,4 +116,37 @@ fn a_daemon_has_its_own_name_and_process_group() {
     let process_group = rustix::process::getpgid(Some(id));
     assert_eq!(child.wait_with_output().unwrap().stdout, b"daemon/sh\n");
     assert_eq!(process_group, Ok(id));
+}
+
+#[test]
+fn at_start_writes_records_that_are_in_memory() {
+    let runtime = Runtime::new().unwrap();
+    let broker = Broker::start();
+    let value = Some(declared::Payload { schema: None, bytes: b"a".to_vec() });
+    let records = vec![declared::Record { value, ..Default::default() }];
+    let topics = vec![declared::Topic { name: "t".into(), records, ..Default::default() }];
+    let declared = Arc::new(declared::Declared { topics, ..Default::default() });
+    let node = Arc::clone(broker.node().unwrap().node());
+    runtime.block_on(Box::pin(ottla_broker::seed::at_start(node, declared, true))).unwrap();
+    assert_eq!(read(&mut broker.connect(), "t", 0), [(0, "a".to_owned())]);
+}
+
+#[test]
+fn at_start_finds_the_records_of_the_nodes_own_declarations() {
+    let (runtime, dir) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
+    let seed = dir.path().join("seed.yaml");
+    std::fs::write(&seed, "topics: [{name: t, records: [{value: a}]}]").unwrap();
+    let broker = Broker::of(ottla_broker::boot::Options {
+        seed: Some(seed),
+        port: Some(0),
+        test_controls: true,
+        admin_file: Some(dir.path().join("admin")),
+        ..Broker::options(dir.path(), &[])
+    });
+    let node = Arc::clone(broker.node().unwrap().node());
+    delete(&mut broker.connect(), "t");
+    wait_for("the deletion", || node.metadata.image().topic("t").is_none());
+    let declared = Arc::clone(node.seeding.declared.get().unwrap());
+    runtime.block_on(Box::pin(ottla_broker::seed::at_start(node, declared, true))).unwrap();
+    assert_eq!(read(&mut broker.connect(), "t", 0), [(0, "a".to_owned())]);
 }

@@ -135,6 +135,33 @@ fn every_kind_of_reset_returns_to_the_seeds_offsets() {
 }
 
 #[test]
+fn startup_leaves_the_cache_of_recent_batches_to_clients() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::of(options(dir.path(), "topics: [{name: t, records: [{value: a}]}]"));
+    let charged_bytes = || broker.node().unwrap().node().replicas.tail_cache().pinned();
+    assert_eq!(charged_bytes(), 0);
+    assert_eq!(produce(&mut broker.connect(), "t", batch(&["b"])).base_offset, 1);
+    assert!(charged_bytes() > 0);
+}
+
+#[test]
+fn a_reset_writes_the_original_records_after_their_file_has_changed_or_vanished() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("r.jsonl");
+    let values = ["a", "b", "c"].map(|letter| letter.repeat(100_000));
+    std::fs::write(&file, values.each_ref().map(|value| json!({ "value": value }).to_string()).join("\n")).unwrap();
+    let broker = Broker::of(options(dir.path(), "topics: [{name: t, partitions: 2, records_file: r.jsonl}]"));
+    let assert_restored = || {
+        http(&dir.path().join("admin"), "POST /control/reset", "{}");
+        assert!(read(&mut broker.connect(), "t", 0) == [(0, values[0].clone()), (1, values[2].clone())]);
+    };
+    std::fs::write(&file, r#"{"value":"other"}"#).unwrap();
+    assert_restored();
+    std::fs::remove_file(&file).unwrap();
+    assert_restored();
+}
+
+#[test]
 fn a_reset_refills_a_topic_that_validates_schemas() {
     let seed = r#"
 schema_registry: true

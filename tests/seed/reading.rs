@@ -263,6 +263,65 @@ fn json_lines_keep_every_character_and_ignore_decoded_fields() {
     }
 }
 
+#[test]
+fn a_json_line_has_the_same_result_as_an_item_of_a_list() {
+    let fields = [
+        r#""value":"é\n","key":"null","topic":"x","timestamp":1"#,
+        r#""value":"\"a\"","key":null,"key_base64":"/w==""#,
+        r#""value_base64":null,"headers":null,"timestamp":null"#,
+        r#""value_base64":"AA E=""#,
+        r#""value_base64":"?""#,
+        r#""value":"a","value_base64":"AA""#,
+        r#""key":"a""#,
+        r#""value":null,"value":null"#,
+        r#""value":null,"other":1"#,
+        r#""value":null,"timestamp":-2"#,
+        r#""value":null,"timestamp":9000000000000000"#,
+        r#""value":null,"timestamp_type":"LogAppendTime""#,
+        r#""value":null,"headers":{"a":"","b":null}"#,
+        r#""value":null,"headers":{"a":"1","a":"2"}"#,
+        r#""value":null,"headers":[{"key":"a"},{"key":"a","value_base64":"AA"}]"#,
+        r#""value":null,"headers":[{"key":null}]"#,
+        r#""value":null,"headers":[["a","b"]]"#,
+    ];
+    let positions = ["", r#""partition":1,"offset":0,"#, r#""partition":0,"offset":-1,"#];
+    let lines = fields.iter().map(|it| format!(r#"{{"partition":0,"offset":3,{it}}}"#));
+    for line in lines.chain(positions.map(|it| format!(r#"{{{it}"value":"a"}}"#))) {
+        for seed in [
+            "topics: [{name: t, records_file: r}]",
+            "topics: [{name: t, records_file: r, keep_offsets: true}]",
+            "topics: [{name: t, records_file: r}]\nschemas: [{subject: t-value, schema: '\"string\"'}]",
+        ] {
+            let result = |text: &str| {
+                let mut loaded = load(&[("s.yaml", seed.as_bytes()), ("r", text.as_bytes())], |_| ())?;
+                let topic = loaded.declared.topics.remove(0);
+                Ok::<_, String>((topic.records, topic.kept_offsets, loaded.warnings.len()))
+            };
+            assert_eq!(result(&line), result(&format!("[{line}]")), "{line} in {seed}");
+        }
+    }
+}
+
+#[test]
+fn characters_and_line_endings_may_span_two_reads() {
+    const READ_BYTES: usize = 128 << 10;
+    let seed = ("s.yaml", &b"topics: [{name: t, records_file: r}]"[..]);
+    for (width, ending) in [(1, "\r\r\n"), (1, "\r"), (2, "\r\n")] {
+        let encode = |text: &str| match width {
+            1 => text.as_bytes().to_vec(),
+            _ => text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        };
+        for shift in 1..10 {
+            let value = "x".repeat(READ_BYTES / width - r#"{"value":""#.len() - shift) + "😀";
+            let text = format!(r#"{{"value":"{value}"}}{ending}{{"value":null}}{ending}"#);
+            let found = records(&[seed, ("r", &encode(&text))]).into_iter().map(|record| record.value);
+            assert!(found.eq([payload(value.as_bytes()), None]), "{ending:?}, {shift}");
+            let said = load(&[seed, ("r", &encode(&(text + "\x01")))], |_| ()).map(drop).unwrap_err();
+            assert!(said.starts_with("r, line 3: a control character"), "{ending:?}, {shift}: {said}");
+        }
+    }
+}
+
 fn described(loaded: &Loaded) -> Vec<String> {
     let topics = loaded.declared.topics.iter();
     topics.map(|it| format!("{} {:?} {:?} {:?}", it.name, it.partitions, it.replicas, it.config)).collect()

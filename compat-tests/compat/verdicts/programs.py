@@ -91,7 +91,8 @@ def matching(pattern: str) -> list[Program]:
 def run(command: Command, kafka: str | None = None) -> Run:
     """`kafka` is the address of Apache Kafka, unless the command starts its own broker."""
     with tempfile.TemporaryDirectory(prefix="ottla-verdicts-", ignore_cleanup_errors=True) as home:
-        env = {name: os.environ[name] for name in ("PATH", "OTTLA_TEST_WAIT_MS_MIN") if name in os.environ}
+        passed_on = ("PATH", "OTTLA_TEST_WAIT_MS_MIN", "OTTLA_TEST_CGROUP_ROOT")
+        env = {name: os.environ[name] for name in passed_on if name in os.environ}
         env |= {"TMPDIR": home, "UNIQUE_NAME": f"unique-{uuid.uuid4().hex}"}
         if kafka:
             env["KAFKA_BOOTSTRAP_SERVERS"] = kafka

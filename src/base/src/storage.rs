@@ -95,6 +95,12 @@ pub trait File: Send + Sync + Debug {
         Ok(())
     }
 
+    /// Whether the file is known to be deleted, so that only its handles keep its disk space in use. May block.
+    #[doc(hidden)]
+    fn is_deleted(&self) -> bool {
+        false
+    }
+
     /// The underlying file for zero-copy sends; `None` on a simulated disk and on Windows.
     fn as_std(&self) -> Option<&fs::File> {
         None

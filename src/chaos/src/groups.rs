@@ -4,7 +4,7 @@
 //! committed an offset. No application code could prevent that. So a member is evicted only if each of the group's
 //! partitions has a committed offset, or the consumer was seen to start at the earliest offset.
 
-use crate::{ENTRIES_MAX, with_room};
+use crate::{ENTRIES_MAX, Table};
 use ottla_diagnostics::TopicPartition;
 use std::collections::BTreeMap;
 
@@ -14,9 +14,9 @@ pub struct Groups {
     /// The number of partitions in `groups`.
     partitions: usize,
     /// The clients that have found no committed offset, by client id and topic, until they fetch.
-    resetting: BTreeMap<(String, String), Reset>,
+    resetting: Table<(String, String), Reset>,
     /// The value of `deliveries` when a client last got records of a topic, by client id and topic.
-    delivered: BTreeMap<(String, String), u64>,
+    delivered: Table<(String, String), u64>,
     deliveries: u64,
 }
 
@@ -36,7 +36,7 @@ struct Topic {
     starts_at_earliest: Option<bool>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Reset {
     /// At most two groups. If two share the client id, its requests could be for either.
     groups: Vec<String>,
@@ -51,7 +51,7 @@ impl Groups {
         let known = self.store(group, partition, offset);
         known.has_started = true;
         if offset.is_none() && known.topics.get(&partition.topic).is_some_and(|it| it.starts_at_earliest.is_none()) {
-            let reset = with_room(&mut self.resetting).entry((client_id.into(), partition.topic.clone())).or_default();
+            let reset = self.resetting.entry((client_id.into(), partition.topic.clone()), Reset::default);
             if reset.groups.len() < 2 && reset.groups.iter().all(|it| it != group) {
                 reset.groups.push(group.to_owned());
             }
@@ -80,7 +80,7 @@ impl Groups {
         }
         if has_records {
             self.deliveries += 1;
-            with_room(&mut self.delivered).insert(key, self.deliveries);
+            self.delivered.insert(key, self.deliveries);
         }
     }
 

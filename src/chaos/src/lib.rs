@@ -39,10 +39,4 @@ pub use trigger::{Action, Trigger};
 /// The maximum number of entries in one table.
 const ENTRIES_MAX: usize = 10_000;
 
-/// Returns `table` with room for another entry. A full table is emptied.
-fn with_room<K, V>(table: &mut std::collections::BTreeMap<K, V>) -> &mut std::collections::BTreeMap<K, V> {
-    if table.len() >= ENTRIES_MAX {
-        table.clear();
-    }
-    table
-}
+type Table<K, V> = ottla_diagnostics::Table<K, V, ENTRIES_MAX>;

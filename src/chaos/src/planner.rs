@@ -8,7 +8,7 @@
 
 use crate::kinds::Settings;
 use crate::trigger::{Action, CHOICES, Trigger};
-use crate::{ENTRIES_MAX, with_room};
+use crate::{ENTRIES_MAX, Table};
 use ottla_base::rng::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,18 +22,18 @@ const DELAY_MS_MAX: u64 = 100;
 #[derive(Debug)]
 pub struct Planner {
     settings: Settings,
-    schedules: BTreeMap<(Trigger, String), Schedule>,
+    schedules: Table<(Trigger, String), Schedule>,
     /// The number of resources that each trigger has had. It survives a reset, so that the next test gets other faults.
     resources: BTreeMap<Trigger, u64>,
     /// The client ids whose last request of a trigger got a fault. Their next one is probably the retry.
-    retrying: BTreeMap<(Trigger, String), ()>,
+    retrying: Table<(Trigger, String), ()>,
     /// The topics that a producer without idempotence has written to. A full set stands for all topics.
     plain_topics: BTreeSet<String>,
     faults: u64,
     last_fault_ms: u64,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Schedule {
     /// The position of the resource in the order of appearance.
     ordinal: u64,
@@ -61,7 +61,7 @@ impl Planner {
         if self.retrying.remove(&(trigger, client_id.to_owned())).is_some() {
             return None;
         }
-        let schedule = with_room(&mut self.schedules).entry((trigger, resource.to_owned())).or_insert_with(|| {
+        let schedule = self.schedules.entry((trigger, resource.to_owned()), || {
             let count = self.resources.entry(trigger).or_default();
             *count += 1;
             Schedule { ordinal: *count, faults: 0, gap: 0 }
@@ -91,7 +91,7 @@ impl Planner {
     }
 
     pub fn on_injected(&mut self, trigger: Trigger, client_id: &str, now_ms: u64) {
-        with_room(&mut self.retrying).insert((trigger, client_id.to_owned()), ());
+        self.retrying.insert((trigger, client_id.to_owned()), ());
         self.faults += 1;
         self.last_fault_ms = now_ms;
     }
@@ -194,7 +194,17 @@ mod tests {
         let faults = faults(&mut planner, IdempotentProduce, &topics);
         assert_eq!(faults.len() as u64, UNSPACED_FAULTS + 19);
         assert!(faults.windows(2).all(|pair| pair[1].0 > pair[0].0 + 1));
-        assert!(planner.schedules.len() <= ENTRIES_MAX);
+        assert!(planner.schedules.iter().count() <= ENTRIES_MAX);
+    }
+
+    #[test]
+    fn former_topics_do_not_restart_the_schedule_of_a_recent_one() {
+        let mut planner = planner(1);
+        faults(&mut planner, Fetch, &Vec::from_iter((0..ENTRIES_MAX - 100).map(|n| n.to_string())));
+        let mut is_hit = |topic: &str| planner.on_request(Fetch, topic, "other", u64::MAX).is_some();
+        assert!(is_hit("recent"));
+        assert!((0..200).all(|n| is_hit(&format!("new-{n}"))));
+        assert!(!is_hit("recent"));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Writes a node's [`History`].
 
 use crate::history::{Duplicates, Eviction, History, Injected, LostRace, Reading, Resumption, Stamp};
-use crate::{ENTRIES_MAX, with_room};
+use crate::{ENTRIES_MAX, Table};
 use ottla_diagnostics::TopicPartition;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,7 +19,7 @@ pub struct Recorder {
     history: History,
     last_stamp: Stamp,
     /// By connection and partition: the stamp of the current reading, and whether its last fetch returned records.
-    readers: BTreeMap<(usize, TopicPartition), (Stamp, bool)>,
+    readers: Table<(usize, TopicPartition), (Stamp, bool)>,
     /// When connections of producers without idempotence lost a response. Their later requests get none either.
     lost_connections: BTreeMap<usize, Stamp>,
     /// The records that those connections wrote, by fingerprint: when the response was lost, and how many there are.
@@ -95,14 +95,17 @@ impl Recorder {
             let (at, client_id, partition) = (self.stamp(now_ms), client_id.to_owned(), key.1.clone());
             let reading = Reading { at, client_id, partition, first_offset: offset, next_offset: offset };
             push(&mut self.history.readings, reading, ENTRIES_MAX);
-            with_room(&mut self.readers).insert(key, (at, true));
+            self.readers.insert(key, (at, true));
         }
     }
 
     /// Notes that a producer without idempotence will get no more responses on this connection.
     pub fn on_produce_response_lost(&mut self, connection: usize, now_ms: i64) {
         let at = self.stamp(now_ms);
-        with_room(&mut self.lost_connections).insert(connection, at);
+        self.lost_connections.insert(connection, at);
+        if self.lost_connections.len() > ENTRIES_MAX {
+            self.lost_connections.pop_first();
+        }
     }
 
     /// Whether [`Recorder::on_produced`] needs the records of this connection, which costs work for each record.

@@ -23,6 +23,8 @@ use tokio::net::{TcpSocket, TcpStream};
 
 /// The most memory that is allocated for a response before its body arrives.
 const INITIAL_BUFFER_BYTES: usize = 1 << 20;
+/// A full buffer grows by up to this multiple of its size. The steps are large, because each may need both buffers.
+const GROWTH_FACTOR: usize = 15;
 
 /// How long sent bytes may stay unacknowledged by TCP. Without this limit, the first messages after a network partition
 /// would wait for the next retransmission, whose delay grows with the length of the outage.
@@ -290,11 +292,13 @@ impl Connection {
         self.stream.read_exact(&mut size[usize::from(self.first_byte.take().is_some())..]).await?;
         let announced = usize::try_from(i32::from_be_bytes(size)).ok().filter(|size| *size <= bytes_max);
         let size = announced.ok_or(io::ErrorKind::InvalidData)?;
-        let mut response = BytesMut::with_capacity(size.min(INITIAL_BUFFER_BYTES));
+        let mut response = Vec::with_capacity(size.min(INITIAL_BUFFER_BYTES));
         while response.len() < size {
-            // Grow the buffer in proportion to the bytes received, not to the announced size.
-            response.reserve((size - response.len()).min(response.len().max(INITIAL_BUFFER_BYTES)));
             let missing = size - response.len();
+            if response.len() == response.capacity() {
+                // Grow the buffer in proportion to the bytes received, not to the announced size.
+                response.reserve_exact(missing.min(response.len().saturating_mul(GROWTH_FACTOR)));
+            }
             let mut buffer = (&mut response).limit(missing);
             if self.stream.read_buf(&mut buffer).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
@@ -302,7 +306,7 @@ impl Connection {
         }
         self.traffic.responses += 1;
         self.traffic.bytes_received += size_of::<i32>() + size;
-        let mut response = response.freeze();
+        let mut response = Bytes::from(response);
         let flexible = Api::of(api_key).is_some_and(|api| api.response_header_version(version) >= 1);
         let header = response.split_to(response.len().min(if flexible { 5 } else { 4 }));
         match header.first_chunk().map(|id| i32::from_be_bytes(*id)) {

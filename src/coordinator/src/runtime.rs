@@ -40,6 +40,9 @@ pub const STEPS_LARGE: usize = 2_000;
 /// The base cost of every timer in steps, because most timers append to the log.
 const TIMER_STEPS: usize = 20;
 
+/// The capacity that the empty queue of pending writes keeps after a burst.
+const PENDING_CAPACITY: usize = 64;
+
 /// Names a request that waits in a shard. Chosen by the shell, unique among those that wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestToken(pub u64);
@@ -444,6 +447,9 @@ impl<S: StateMachine> Shard<S> {
                 outcome.writes.extend(more.writes);
                 outcome.replies.extend(more.replies);
             }
+        }
+        if self.pending.is_empty() {
+            self.pending.shrink_to(PENDING_CAPACITY);
         }
         outcome
     }

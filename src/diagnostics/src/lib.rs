@@ -31,4 +31,6 @@ pub use groups::Rebalance;
 pub use observations::Observations;
 pub use repeats::{Repeats, Summary};
 pub use rules::{Coverage, diagnose, rebalances};
+#[doc(hidden)]
+pub use table::Table;
 pub use watch::{Fetched, Produced, Watch};

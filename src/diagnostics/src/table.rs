@@ -7,7 +7,8 @@ use std::ops::RangeFrom;
 /// A map of at most `MAX` entries. When full, it drops the least recently written quarter of its entries.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(from = "Listed<K, V>", into = "Listed<K, V>")]
-pub(crate) struct Table<K: Ord + Clone, V: Clone, const MAX: usize> {
+#[doc(hidden)]
+pub struct Table<K: Ord + Clone, V: Clone, const MAX: usize> {
     /// Each value is stored with the sequence number of its last write.
     entries: BTreeMap<K, (u64, V)>,
     writes: u64,
@@ -45,6 +46,10 @@ impl<K: Ord + Clone, V: Clone, const MAX: usize> Table<K, V, MAX> {
     pub fn insert(&mut self, key: K, value: V) {
         self.entries.remove(&key);
         self.entry(key, || value);
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.entries.is_empty()
     }
 
     pub fn get(&self, key: &K) -> Option<&V> {

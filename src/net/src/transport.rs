@@ -76,6 +76,15 @@ impl Transport {
         ottla_os::socket::set_low_water(self.socket(), bytes)
     }
 
+    /// Sets whether TLS may read ahead. A connection keeps those bytes in memory for as long as it is not read.
+    #[doc(hidden)]
+    pub fn set_reads_ahead(&mut self, reads_ahead: bool) {
+        if let Transport::Tls(stream) = self {
+            let socket = stream.get_mut().0;
+            socket.reads_ahead = reads_ahead;
+        }
+    }
+
     /// Returns the peer's certificate, which the TLS handshake has verified.
     pub fn certificate(&self) -> Option<&[u8]> {
         match self {
@@ -168,19 +177,27 @@ pub struct Socket {
     is_secured: bool,
     /// Whether the last read filled its buffer.
     is_streaming: bool,
+    reads_ahead: bool,
     received: usize,
 }
 
 impl Socket {
     fn new(stream: TcpStream) -> Socket {
-        Socket { stream, ahead: BytesMut::new(), is_secured: false, is_streaming: false, received: 0 }
+        Socket {
+            stream,
+            ahead: BytesMut::new(),
+            is_secured: false,
+            is_streaming: false,
+            reads_ahead: true,
+            received: 0,
+        }
     }
 }
 
 impl AsyncRead for Socket {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let (own, before) = (self.get_mut(), buf.filled().len());
-        if own.ahead.is_empty() && !own.is_streaming {
+        if own.ahead.is_empty() && !(own.is_streaming && own.reads_ahead) {
             ready!(Pin::new(&mut own.stream).poll_read(cx, buf))?;
             own.received = own.received.saturating_add(buf.filled().len() - before);
             own.is_streaming = own.is_secured && buf.remaining() == 0;

@@ -21,6 +21,12 @@ pub fn is_busy(error: &io::Error) -> bool {
     system::is_busy(error)
 }
 
+/// Whether an open file has lost its last name. Never true on Windows, where Ottla deletes only closed files.
+#[doc(hidden)]
+pub fn is_unlinked(file: &File) -> bool {
+    system::is_unlinked(file)
+}
+
 /// Repeats `attempt` for about two seconds while its error `is_transient`. `pause` waits between the attempts.
 pub fn retry_while<T>(
     is_transient: impl Fn(&io::Error) -> bool,

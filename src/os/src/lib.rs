@@ -8,6 +8,8 @@
 //! Deliberately absent: log lines. The caller knows the logger, and what a failure means.
 
 pub mod authorities;
+#[doc(hidden)]
+pub mod cgroup;
 #[cfg(feature = "tokio")]
 pub mod channel;
 #[cfg(feature = "tokio")]

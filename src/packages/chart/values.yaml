@@ -114,7 +114,7 @@ metrics:
     enabled: false
     labels: {}
 
-# The page cache counts towards a memory limit, and so do 320 MiB for requests and responses.
+# With limits.memory, each node fits its buffers and caches to that limit. The page cache counts towards it too.
 resources:
   requests:
     cpu: 100m

@@ -14,6 +14,12 @@ use std::fmt;
 use std::io::{self, Read};
 use thiserror::Error;
 
+/// Frees the zstd context that this thread keeps for its next batch, which can take megabytes.
+#[doc(hidden)]
+pub fn drop_spare_context() {
+    zstd::drop_spare_context();
+}
+
 /// A batch's codec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Hash)]
 pub enum CompressionType {

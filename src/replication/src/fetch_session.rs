@@ -12,22 +12,26 @@
 //! size.
 //!
 //! Invariants
-//! - A fetch locks only its own session and its own [`Watch`]. A shard is locked only to add or remove a session.
+//! - A fetch locks only its own session and its own [`Watch`]. Shared locks are taken only to add or remove a session,
+//!   or to move it to another connection.
 //! - All partitions are read when the permissions or the reader have changed. Those without a [`Presence`] are also
 //!   read at the first check after [`Reader::settled_ms`]. Neither wakes a delayed fetch.
 //! - A partition that returned records goes to the end of its session, so that a small `max_bytes` starves none.
 //! - A partition that returned an error is included again once the error has cleared.
-//! - The numbers of sessions and cached partitions are bounded. A client that cannot get a session receives session id
-//!   0 and sends full fetches.
+//! - The number of sessions and their memory are bounded. A client that cannot get a session receives session id 0 and
+//!   sends full fetches. Abandoned sessions are evicted before that happens.
 //!
 //! Differences from Kafka
-//! - The total number of cached partitions is bounded ([`FetchSessions::new`]).
+//! - The memory of all sessions is bounded ([`FetchSessions::new`]), and abandoned sessions expire.
+//! - A session whose connection has closed can be evicted at once.
+//! - A follower's session has priority only if the follower is authorized.
 //! - A session id outside the range of every shard gets FETCH_SESSION_ID_NOT_FOUND instead of an unexpected error.
 //! - If a session is evicted while its fetch waits, the response includes all unsettled partitions, changed or not.
 //!
 //! The caller reads the partitions, applies quotas and encodes the response.
 
 mod cache;
+mod eviction;
 mod session;
 mod watch;
 
@@ -40,10 +44,10 @@ use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_base::rng::Rng;
 use ottla_base::sync::lock;
 use session::Session;
-use std::collections::HashMap;
-use std::sync::Arc;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
 pub use watch::{Change, Slot, Watch};
@@ -54,6 +58,10 @@ pub const INVALID_SESSION_ID: i32 = 0;
 pub const INITIAL_EPOCH: i32 = 0;
 /// The epoch of a sessionless fetch. If the fetch has a session id, that session is closed.
 pub const FINAL_EPOCH: i32 = -1;
+
+/// The memory of one partition in a session, including spare capacity and its entry among the replica's watchers.
+#[doc(hidden)]
+pub const PARTITION_BYTES: usize = 384;
 
 /// The number of cache shards, as in Kafka.
 const SHARDS: i32 = 8;
@@ -94,6 +102,11 @@ enum Key {
 }
 
 impl FetchPartition {
+    /// The memory of a name that came from a request. It need not be the name of a topic, so it can be very long.
+    fn name_bytes(&self) -> usize {
+        self.topic.as_ref().filter(|_| self.topic_id == ZERO_UUID).map_or(0, |name| name.len())
+    }
+
     fn key(&self) -> Key {
         match (&self.topic, self.topic_id) {
             (Some(topic), ZERO_UUID) => Key::Name(Arc::clone(topic), self.partition),
@@ -131,8 +144,7 @@ pub struct PartitionRequest {
 pub struct Reader {
     /// Identifies the connection, and thereby the principal. `None` for a follower that may read all partitions.
     pub connection: Option<usize>,
-    /// The follower's broker id, or a negative number for a consumer. A follower's session may evict those of
-    /// consumers.
+    /// The follower's broker id, or a negative number for a consumer.
     pub replica_id: i32,
     /// A follower's broker epoch, or -1.
     pub replica_epoch: i64,
@@ -141,6 +153,14 @@ pub struct Reader {
     pub settled_ms: u64,
     /// Whether a read may fail although its replica has marked no change. If so, a [`Presence`] is ignored.
     pub expects_faults: bool,
+}
+
+impl Reader {
+    /// Whether this reader's session may evict those of consumers. Any client can send a replica id, so that is not
+    /// enough.
+    fn is_privileged(&self) -> bool {
+        self.replica_id >= 0 && self.connection.is_none()
+    }
 }
 
 /// The time and the permissions at which a fetch reads its partitions.
@@ -209,6 +229,7 @@ pub struct FetchContext<H> {
     kind: Kind,
     reader: Reader,
     opened: Moment,
+    connection: Option<usize>,
     /// The partitions to read. Their positions are stable, because [`FetchSessions::look_again`] only appends.
     pub partitions: Vec<Wanted<H>>,
     /// The number of other partitions in the session, all of which are settled.
@@ -229,7 +250,21 @@ impl<H> FetchContext<H> {
     /// Creates a non-incremental fetch, which reads exactly the partitions in its request.
     fn non_incremental(kind: Kind, request: SessionRequest, opened: Moment) -> FetchContext<H> {
         let partitions = if matches!(kind, Kind::Error(_)) { Vec::new() } else { deduplicated(request.partitions) };
-        FetchContext { kind, reader: request.reader, opened, partitions, settled: 0, watch: Arc::default() }
+        FetchContext {
+            kind,
+            reader: request.reader,
+            opened,
+            connection: None,
+            partitions,
+            settled: 0,
+            watch: Arc::default(),
+        }
+    }
+
+    /// Names the connection of this fetch. Once the fetch is finished, its session belongs to that connection.
+    #[doc(hidden)]
+    pub fn set_connection(&mut self, connection: usize) {
+        self.connection = Some(connection);
     }
 
     /// The positions of [`FetchContext::partitions`], in the order in which they are to be read and returned.
@@ -296,16 +331,40 @@ pub struct FetchSessions<H> {
     shards: Vec<CacheShard<H>>,
     next_shard: AtomicUsize,
     partitions: AtomicUsize,
-    partitions_max: usize,
+    bytes: AtomicUsize,
+    bytes_max: usize,
+    /// The connection and the id of each session. This lock is taken after a session's lock.
+    by_connection: Mutex<BTreeSet<(usize, i32)>>,
     evictions: AtomicU64,
+    next_warning_ms: AtomicU64,
+    /// The memory that a consumer's last failed search could have evicted. It is valid until `next_search_ms`.
+    evictable_bytes: AtomicUsize,
+    next_search_ms: AtomicU64,
 }
 
 impl<H: Clone> FetchSessions<H> {
     /// `slots` is `max.incremental.fetch.session.cache.slots`; as in Kafka each of the 8 shards gets an eighth of it,
-    /// rounded down. `partitions_max` bounds the partitions that all sessions cache in total.
+    /// rounded down. All sessions together may use the memory of `partitions_max` cached partitions.
     pub fn new(slots: usize, partitions_max: usize, mut rng: Rng) -> FetchSessions<H> {
         let shards = (0..SHARDS).map(|n| CacheShard::new(n, slots / SHARDS as usize, rng.fork())).collect();
-        FetchSessions { shards, next_shard: 0.into(), partitions: 0.into(), partitions_max, evictions: 0.into() }
+        FetchSessions {
+            shards,
+            next_shard: 0.into(),
+            partitions: 0.into(),
+            bytes: 0.into(),
+            bytes_max: partitions_max.saturating_mul(PARTITION_BYTES),
+            by_connection: Mutex::default(),
+            evictions: 0.into(),
+            next_warning_ms: 0.into(),
+            evictable_bytes: 0.into(),
+            next_search_ms: 0.into(),
+        }
+    }
+
+    /// Returns the memory of all sessions.
+    #[doc(hidden)]
+    pub fn used_bytes(&self) -> usize {
+        self.bytes.load(Relaxed)
     }
 
     pub fn sessions(&self) -> usize {
@@ -326,31 +385,43 @@ impl<H: Clone> FetchSessions<H> {
         self.shards.get(usize::try_from(session_id / SESSION_ID_RANGE).ok()?)
     }
 
+    fn entry(&self, session_id: i32) -> Option<Arc<Entry<H>>> {
+        self.shard(session_id)?.get(session_id)
+    }
+
     /// Runs `f` under the session's lock. Returns `None` if there is no such session.
     fn with_session<R>(&self, session_id: i32, f: impl FnOnce(&mut Session<H>) -> R) -> Option<R> {
-        let entry = self.shard(session_id)?.get(session_id)?;
+        let entry = self.entry(session_id)?;
         lock(&entry.session).as_mut().map(f)
     }
 
-    /// Updates the partition total when a session's size changes from `before` to `after`. Returns false if the total
-    /// would exceed the limit.
-    fn recount(&self, before: usize, after: usize) -> bool {
-        let within_bound = |all: usize| Some(all - before + after).filter(|all| *all <= self.partitions_max);
-        before == after || self.partitions.fetch_update(Relaxed, Relaxed, within_bound).is_ok()
+    /// Notes the connection that uses a session. The caller holds the session's lock.
+    fn bind(&self, session_id: i32, session: &mut Session<H>, connection: Option<usize>) {
+        if session.connection == connection {
+            return;
+        }
+        let mut by_connection = lock(&self.by_connection);
+        if let Some(before) = std::mem::replace(&mut session.connection, connection) {
+            by_connection.remove(&(before, session_id));
+        }
+        by_connection.extend(connection.map(|connection| (connection, session_id)));
     }
 
-    fn close(&self, session_id: i32) {
-        if let Some(entry) = self.shard(session_id).and_then(|shard| shard.remove(session_id)) {
-            self.release(&entry);
-        }
+    /// Returns whether the session was still open.
+    fn close(&self, session_id: i32) -> bool {
+        let entry = self.shard(session_id).and_then(|shard| shard.remove(session_id));
+        entry.inspect(|entry| self.release(session_id, entry)).is_some()
     }
 
     /// Frees the partitions of a session that has left its shard.
-    fn release(&self, entry: &Entry<H>) {
+    fn release(&self, session_id: i32, entry: &Entry<H>) {
         // Close the session under its lock first, so that a fetch that already holds the entry cannot change its size
         // afterwards.
-        *lock(&entry.session) = None;
-        self.recount(entry.size(), 0);
+        if let Some(mut session) = lock(&entry.session).take() {
+            self.bind(session_id, &mut session, None);
+        }
+        recount(&self.partitions, entry.size(), 0);
+        recount(&self.bytes, entry.bytes(), 0);
     }
 
     /// Begins a fetch. `resolve` gives the name of a topic id, for session partitions whose topic was not known before.
@@ -384,7 +455,7 @@ impl<H: Clone> FetchSessions<H> {
     ) -> Result<FetchContext<H>, Kind> {
         const NOT_FOUND: Kind = Kind::Error(KafkaError::FetchSessionIdNotFound);
         let session_id = request.session_id;
-        let entry = self.shard(session_id).and_then(|shard| shard.get(session_id)).ok_or(NOT_FOUND)?;
+        let entry = self.entry(session_id).ok_or(NOT_FOUND)?;
         let mut locked = lock(&entry.session);
         let session = locked.as_mut().ok_or(NOT_FOUND)?;
         if session.epoch != request.session_epoch {
@@ -399,27 +470,35 @@ impl<H: Clone> FetchSessions<H> {
         for partition in &request.forgotten {
             session.remove(&partition.key());
         }
-        if session.is_empty() || !self.recount(entry.size(), session.len()) {
-            // If the limit is exceeded, the client falls back to a full fetch and gets no session.
-            let kind = if session.is_empty() { Kind::Sessionless } else { NOT_FOUND };
-            *locked = None;
+        if session.is_empty() {
             drop(locked);
             self.close(session_id);
-            return Err(kind);
+            return Err(Kind::Sessionless);
         }
-        entry.touch(session.len(), moment.now);
         session.epoch = next_epoch(session.epoch);
         session.begin(request.reader, moment);
+        let has_grown = session.bytes() > entry.bytes();
+        recount(&self.partitions, entry.size(), session.len());
+        recount(&self.bytes, entry.bytes(), session.bytes());
+        entry.touch(session, moment.now);
         let mut partitions = Vec::new();
         session.copy_unsettled(&mut partitions, resolve);
-        Ok(FetchContext {
+        let context = FetchContext {
             kind: Kind::Incremental { session_id, expected_epoch: session.epoch },
             reader: request.reader,
             opened: moment,
+            connection: None,
             settled: session.len() - partitions.len(),
             partitions,
             watch: Arc::clone(&session.watch),
-        })
+        };
+        drop(locked);
+        if has_grown && !self.make_room(0, request.reader, moment.now) {
+            // The client falls back to full fetches.
+            self.close(session_id);
+            return Err(NOT_FOUND);
+        }
+        Ok(context)
     }
 
     /// Collects the changes since a delayed fetch last checked. Calls `changed` with the position of each partition
@@ -485,6 +564,7 @@ impl<H: Clone> FetchSessions<H> {
                         }
                     }
                     session.end();
+                    self.bind(session_id, session, context.connection);
                     reply(KafkaError::None, session_id, Include::Changed(which))
                 };
                 self.with_session(session_id, finish).unwrap_or(reply(KafkaError::None, session_id, Include::All))
@@ -533,11 +613,19 @@ impl<H: Clone> FetchSessions<H> {
         now: Now,
     ) -> Option<i32> {
         let size = context.partitions.len();
-        let privileged = context.reader.replica_id >= 0;
+        let privileged = context.reader.is_privileged();
         let shard = self.shards.get(self.next_shard.fetch_add(1, Relaxed) % self.shards.len())?;
-        if !shard.admits((privileged, size), now) || !self.recount(0, size) {
+        if !shard.admits((privileged, size), now) {
+            self.warn_of_slots(now);
             return None;
         }
+        let bytes = session::bytes_for(size, context.partitions.iter().map(|it| it.partition.name_bytes()).sum());
+        let reserve = |used: usize| Some(used + bytes).filter(|used| *used <= self.bytes_max);
+        // If another session takes the memory in between, the client asks again with its next fetch.
+        if !self.make_room(bytes, context.reader, now) || self.bytes.fetch_update(Relaxed, Relaxed, reserve).is_err() {
+            return None;
+        }
+        recount(&self.partitions, 0, size);
         let mut session = Session::new(uses_topic_ids);
         session.adopt(&context.watch, &context.partitions, (context.reader, context.opened));
         for (at, outcome) in outcomes {
@@ -546,15 +634,24 @@ impl<H: Clone> FetchSessions<H> {
             session.move_to_end(read.slot);
         }
         session.end();
-        let Some((id, evicted)) = shard.insert(Entry::new(session, privileged, now), now) else {
-            self.recount(size, 0);
+        let Some((id, evicted)) = shard.insert(Entry::new(session, bytes, privileged, now), now) else {
+            recount(&self.partitions, size, 0);
+            recount(&self.bytes, bytes, 0);
             return None;
         };
-        if let Some(evicted) = evicted {
+        self.with_session(id, |session| self.bind(id, session, context.connection));
+        if let Some((evicted_id, evicted)) = evicted {
             self.evictions.fetch_add(1, Relaxed);
-            self.release(&evicted);
+            self.release(evicted_id, &evicted);
         }
         Some(id)
+    }
+}
+
+/// Updates a total when one session's part of it changes. Most fetches change nothing, and then write no shared memory.
+fn recount(total: &AtomicUsize, before: usize, after: usize) {
+    if before != after {
+        total.fetch_add(after.wrapping_sub(before), Relaxed);
     }
 }
 

@@ -236,7 +236,8 @@ impl Store {
         if manifest.checksums.is_some_and(|checksums| checksums[index as usize] != crc32c::crc32c(&bytes)) {
             return Err(Error(format!("its index {index:?} is corrupt")));
         }
-        Ok(bytes)
+        // Indexes are cached, and a small one is a slice of the connection's read buffer.
+        Ok(Bytes::copy_from_slice(&bytes))
     }
 
     /// Reads `range`, up to the segment's end. A read of a compressed segment extends to the end of a chunk.

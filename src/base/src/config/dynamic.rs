@@ -89,7 +89,10 @@ pub fn validate(props: &BTreeMap<String, String>, resource: BrokerResource) -> R
         Err(ConfigError(format!("{text}: [{}]", names.join(", "))))
     };
     refuse(
-        names(&|n| table::find(Scope::Broker, n).is_some_and(|d| d.dynamic == DynamicMode::ReadOnly)),
+        names(&|n| {
+            n == super::layers::MEMORY_LIMIT
+                || table::find(Scope::Broker, n).is_some_and(|d| d.dynamic == DynamicMode::ReadOnly)
+        }),
         "Cannot update these configs dynamically",
     )?;
     refuse(

@@ -5,10 +5,13 @@
 use super::broker::BrokerConfig;
 use super::def::{ConfigDef, Scope};
 use super::effect::Effect;
-use super::layers::{Origin, is_known, listener_base_key};
+use super::layers::{LOG_DIR_MARGIN, MEMORY_LIMIT, Origin, is_known, listener_base_key};
 use super::properties;
 use super::table;
 use std::fmt;
+
+/// The settings that Kafka does not have.
+const OWN_SETTINGS: [&str; 2] = [LOG_DIR_MARGIN, MEMORY_LIMIT];
 
 /// One key with its value and origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +43,7 @@ impl fmt::Display for Explained {
 pub fn explain(config: &BrokerConfig) -> Vec<Explained> {
     let beyond = config.settings.iter().filter(|(key, _)| table::find(Scope::Broker, key).is_none());
     let mut all: Vec<Explained> = beyond
+        .filter(|(key, _)| !OWN_SETTINGS.contains(key))
         .map(|(key, setting)| {
             let def = listener_base_key(key);
             // The value of an unknown key might be a secret.
@@ -56,6 +60,7 @@ pub fn explain(config: &BrokerConfig) -> Vec<Explained> {
         })
         .collect();
     all.extend(table::all(Scope::Broker).iter().map(|def| of_table(config, def)));
+    all.extend(OWN_SETTINGS.map(|key| of_own(config, key)));
     all.sort_by(|a, b| a.key.cmp(&b.key));
     all
 }
@@ -67,11 +72,37 @@ pub fn settings(config: &BrokerConfig) -> String {
     set.map(text).collect::<Vec<_>>().join(", ")
 }
 
+fn of_own(config: &BrokerConfig, key: &str) -> Explained {
+    let container = config.settings.container_memory().filter(|_| key == MEMORY_LIMIT);
+    let (value, note) = match config.settings.get(key) {
+        Some(setting) => (Some(setting.value.clone()), None),
+        None => container.map(|container| (container.bytes.to_string(), container.source.clone())).unzip(),
+    };
+    Explained { key: key.to_owned(), value, origin: config.settings.origin(key).clone(), note }
+}
+
+/// Returns the value in force, if the memory limit has lowered the default of the setting `name`.
+fn lowered(config: &BrokerConfig, name: &str) -> Option<usize> {
+    let (bytes, default) = match name {
+        "queued.max.request.bytes" => (config.memory_plan().request_bytes(), config.sockets.memory_budget_bytes),
+        "log.cleaner.dedupe.buffer.size" => {
+            (config.memory_plan().compaction_bytes(), config.values.long(name).try_into().ok()?)
+        }
+        "replica.fetch.response.max.bytes" => {
+            (config.memory_plan().replica_fetch_response_bytes(1), config.values.long(name).try_into().ok()?)
+        }
+        _ => return None,
+    };
+    (default > bytes as u64).then_some(bytes)
+}
+
 fn of_table(config: &BrokerConfig, def: &'static ConfigDef) -> Explained {
     let origin = config.settings.origin(def.name).clone();
     let value =
         config.values.get(def.name).map(|value| if def.sensitive() { "[hidden]".to_owned() } else { value.to_text() });
+    let lowered = lowered(config, def.name).map(|bytes| bytes.to_string());
     let (value, note) = match def.name {
+        _ if lowered.is_some() => (lowered, Some(format!("lowered to fit {MEMORY_LIMIT}"))),
         "queued.max.request.bytes" if config.values.long(def.name) <= 0 => {
             (Some(config.sockets.memory_budget_bytes.to_string()), Some("Kafka has no bound by default".to_owned()))
         }
@@ -114,7 +145,7 @@ mod tests {
         .unwrap();
         let all = explain(&BrokerConfig::new(settings).unwrap());
         let line = |key: &str| all.iter().find(|e| e.key == key).unwrap().to_string();
-        assert_eq!(all.len(), table::all(Scope::Broker).len() + 2);
+        assert_eq!(all.len(), table::all(Scope::Broker).len() + OWN_SETTINGS.len() + 2);
         for (key, expected) in [
             ("node.id", "node.id=1  # in s.properties, line 2"),
             ("num.partitions", "num.partitions=4  # by the environment variable KAFKA_NUM_PARTITIONS"),

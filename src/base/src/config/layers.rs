@@ -129,6 +129,16 @@ pub struct Settings {
     /// Whether errors contain only Kafka's message. See [`Settings::without_places`].
     omits_error_details: bool,
     strictness: Strictness,
+    container_memory: Option<ContainerMemory>,
+}
+
+/// This node's part of its container's memory limit, which is the default of [`MEMORY_LIMIT`].
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ContainerMemory {
+    pub bytes: u64,
+    /// Where the limit was found, as a phrase for the log.
+    pub source: String,
 }
 
 /// What [`Settings::load`] reads.
@@ -220,6 +230,16 @@ impl Settings {
     #[inline]
     pub fn strictness(&self) -> Strictness {
         self.strictness
+    }
+
+    #[doc(hidden)]
+    pub fn with_container_memory(self, container_memory: Option<ContainerMemory>) -> Settings {
+        Settings { container_memory, ..self }
+    }
+
+    #[doc(hidden)]
+    pub fn container_memory(&self) -> Option<&ContainerMemory> {
+        self.container_memory.as_ref()
     }
 
     /// Sets or replaces one value.
@@ -359,10 +379,14 @@ impl Settings {
 /// Ottla's own setting for the bytes that users' topics leave free on each volume.
 pub const LOG_DIR_MARGIN: &str = "log.dir.margin.bytes";
 
+/// Ottla's own setting for the memory that sizes a node's budgets.
+#[doc(hidden)]
+pub const MEMORY_LIMIT: &str = "memory.limit.bytes";
+
 /// Whether `key` is valid in a broker's properties file, as a broker, per-listener or plugin setting.
 pub fn is_known(key: &str) -> bool {
     table::find(Scope::Broker, key).is_some()
-        || ["super.users", "allow.everyone.if.no.acl.found", LOG_DIR_MARGIN].contains(&key)
+        || ["super.users", "allow.everyone.if.no.acl.found", LOG_DIR_MARGIN, MEMORY_LIMIT].contains(&key)
         || listener_base_key(key).is_some()
         || ["config.providers.", "rsm.config.", "rlmm.config."].iter().any(|prefix| key.starts_with(prefix))
 }

@@ -7,7 +7,8 @@
 //! - Values: [`value`] (parsing and validation with Kafka's texts), [`values`] (every key's parsed value), [`keys`]
 //!   (keys as constants), [`listeners`], `releases` (the topic settings of older releases), [`topic`], [`group`].
 //! - Sources: [`properties`] (the form of files), [`layers`] (file, environment, overrides), [`providers`].
-//! - A node: [`broker`] (its typed configuration), `validate` (rules over several settings), `parse`, `unsupported`
+//! - A node: [`broker`] (its typed configuration), `memory` (the sizes of its budgets),
+//!   `validate` (rules over several settings), `parse`, `unsupported`
 //!   (settings that prevent startup), [`notices`] (startup warnings), [`explain`] (`ottla config`), `first_file` (what
 //!   an incomplete file needs), `problems` (all errors at once).
 //! - A running node: `reconfiguration` (which changes it rejects), [`dynamic`] (what changes), [`describe`]
@@ -34,6 +35,8 @@ pub mod group;
 pub mod keys;
 pub mod layers;
 pub mod listeners;
+#[doc(hidden)]
+pub mod memory;
 pub mod notices;
 mod parse;
 mod problems;

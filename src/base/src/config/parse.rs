@@ -5,7 +5,7 @@ use super::broker::{
     QuorumConfig, Roles, SocketConfig, TopicCreation,
 };
 use super::def::{ConfigDef, Scope};
-use super::layers::{LOG_DIR_MARGIN, Settings, locate};
+use super::layers::{LOG_DIR_MARGIN, MEMORY_LIMIT, Settings, locate};
 use super::listeners::{Endpoint, Ports, ProtocolMap, SecurityProtocol, parse_csv_map, parse_listeners};
 use super::releases::TopicRules;
 use super::topic::{TopicDefaults, TopicSettings};
@@ -54,6 +54,7 @@ impl BrokerConfig {
             optional,
             |def, error| explain(def, error, &settings),
         )?;
+        super::memory::limit_bytes(&settings).map_err(|error| locate(error, &settings, [MEMORY_LIMIT]))?;
         Ok(BrokerConfig { has_broker_id, ..BrokerConfig::build(values, settings)? })
     }
 

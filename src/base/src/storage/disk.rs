@@ -148,6 +148,10 @@ impl File for DiskFile {
         }
     }
 
+    fn is_deleted(&self) -> bool {
+        os::is_unlinked(&self.file)
+    }
+
     fn as_std(&self) -> Option<&fs::File> {
         Some(&self.file)
     }

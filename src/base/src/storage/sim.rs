@@ -111,6 +111,8 @@ struct Disk {
     fail_at: BTreeMap<u64, io::ErrorKind>,
     bounds: Bounds,
     open: u64,
+    /// The number of handles of each open node.
+    handles: BTreeMap<u64, u64>,
     open_max: Option<u64>,
     clock_ms: i64,
 }
@@ -249,10 +251,14 @@ impl Disk {
 
     /// The disk space in use, excluding removed files.
     fn used(&self) -> u64 {
-        let len = |id: &u64| if let Some(Node::File(f)) = self.nodes.get(id) { f.content.len() as u64 } else { 0 };
         let is_removed = |name: &str| windows::is_under_test() && is_tombstone(name);
         let children = |dir: &DirNode| dir.entries.iter().filter(|it| !is_removed(it.0)).map(|it| *it.1).collect();
-        self.reachable(children).iter().map(len).sum()
+        self.size_of(&self.reachable(children))
+    }
+
+    fn size_of(&self, nodes: &BTreeSet<u64>) -> u64 {
+        let len = |id: &u64| if let Some(Node::File(f)) = self.nodes.get(id) { f.content.len() as u64 } else { 0 };
+        nodes.iter().map(len).sum()
     }
 
     fn reachable(&self, children: impl Fn(&DirNode) -> Vec<u64>) -> BTreeSet<u64> {
@@ -313,6 +319,7 @@ impl SimStorage {
             open: 0,
             open_max: None,
             clock_ms: 0,
+            handles: BTreeMap::new(),
         };
         SimStorage::of(disk)
     }
@@ -352,9 +359,18 @@ impl SimStorage {
         self.plain.lock()
     }
 
+    /// Returns the bytes in use as `df` counts them, including files that are deleted but still open.
+    #[doc(hidden)]
+    pub fn allocated(&self) -> u64 {
+        let disk = self.lock();
+        let mut nodes = disk.reachable(|dir| dir.entries.values().copied().collect());
+        nodes.extend(disk.handles.keys());
+        disk.size_of(&nodes)
+    }
+
     /// Returns an independent copy of this disk, with both its cached and its durable state.
     pub fn fork(&self) -> SimStorage {
-        SimStorage::of(Disk { open: 0, ..self.lock().clone() })
+        SimStorage::of(Disk { open: 0, handles: BTreeMap::new(), ..self.lock().clone() })
     }
 
     /// How many operations have changed something.
@@ -538,6 +554,7 @@ impl SimVolume {
             disk.file(node)?;
         }
         disk.open += 1;
+        *disk.handles.entry(node).or_default() += 1;
         Ok(Arc::new(SimFile { disk: self.clone(), node, generation: disk.generation, writable }))
     }
 
@@ -602,6 +619,9 @@ impl Drop for SimFile {
     fn drop(&mut self) {
         let mut disk = self.disk.lock();
         disk.open = disk.open.saturating_sub(1);
+        if let Some(count @ 2..) = disk.handles.remove(&self.node) {
+            disk.handles.insert(self.node, count - 1);
+        }
     }
 }
 

@@ -64,7 +64,8 @@ fn waits(options: &Options) -> Result<Waits, StartError> {
 
 /// Returns every value that a node with these options would use, and the warnings that it would log.
 pub fn explain_config(options: &Options) -> Result<(Vec<Explained>, Vec<String>), StartError> {
-    let config = read_config(options, None)?;
+    let mut config = read_config(options, None)?;
+    super::memory_limit::detect(&mut config, options)?;
     let refused =
         config.check_supported().err().map(|error| format!("a node with this configuration cannot start: {error}"));
     Ok((

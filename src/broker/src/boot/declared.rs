@@ -5,8 +5,8 @@ use super::error::{StartError, failed};
 use super::options::Options;
 use crate::http::schema_registry::LEVEL_VARIABLE;
 use crate::node::config::NodeConfig;
-use crate::node::declared::Declared;
-use crate::seed::{self, Loaded, Sources};
+use crate::node::declared::Seed;
+use crate::seed::{self, Sources};
 use ottla_base::clock::Clock;
 use ottla_base::config::{BrokerConfig, VOLUME_VARIABLE};
 use ottla_registry::settings::CompatibilityLevel;
@@ -15,18 +15,18 @@ use tracing::warn;
 
 /// Reads and validates the declared topics, schemas and records, and logs the warnings. A controller-only node ignores
 /// the declarations. If the seed enables the schema registry and `options` has no address for it, one is added.
-pub(super) fn load(options: &mut Options, config: &NodeConfig) -> Result<Declared, StartError> {
+pub(super) fn load(options: &mut Options, config: &NodeConfig) -> Result<Seed, StartError> {
     if !config.roles.broker {
-        return Ok(Declared::default());
+        return Ok(Seed::default());
     }
-    let Loaded { declared, warnings } = read(options, config, is_alone(config).then_some(1))?;
+    let (seed, warnings) = read(options, config, is_alone(config).then_some(1))?;
     warnings.iter().for_each(|warning| warn!("{warning}"));
-    if declared.enables_registry {
+    if seed.declared.enables_registry {
         // `ottla run` and the test packages set the ephemeral id, and their brokers run side by side.
         let uses_free_ports = options.port == Some(0) || options.ephemeral_id.is_some();
         options.schema_registry.get_or_insert_with(|| seed::registry_port(uses_free_ports));
     }
-    Ok(declared)
+    Ok(seed)
 }
 
 /// Validates the declarations before a development cluster is prepared. Its nodes report configuration errors.
@@ -34,7 +34,7 @@ pub(super) fn load(options: &mut Options, config: &NodeConfig) -> Result<Declare
 /// Returns the warnings, because the nodes write theirs only to log files.
 pub fn check_declared(options: &Options, brokers: i16) -> Result<Vec<String>, StartError> {
     configuration(options)
-        .map_or(Ok(Vec::new()), |config| read(options, &config, Some(brokers)).map(|loaded| loaded.warnings))
+        .map_or(Ok(Vec::new()), |config| read(options, &config, Some(brokers)).map(|(_, warnings)| warnings))
 }
 
 /// Returns whether this is expected to be the only broker. Other brokers can join even a sole controller, so the
@@ -47,7 +47,7 @@ pub(super) fn is_alone(config: &NodeConfig) -> bool {
     config.roles.controller && is_sole_controller && config.groups.offsets_topic_replication_factor == 1
 }
 
-fn read(options: &Options, config: &BrokerConfig, brokers: Option<i16>) -> Result<Loaded, StartError> {
+fn read(options: &Options, config: &BrokerConfig, brokers: Option<i16>) -> Result<(Seed, Vec<String>), StartError> {
     // `kafka-server-start` normally ignores `KAFKA_*` variables. The image starts the node with that script, and cannot
     // convert these variables to properties, so in the image they are still read.
     let is_read = !options.ignores_variables || options.variable(VOLUME_VARIABLE).is_some();
@@ -64,5 +64,5 @@ fn read(options: &Options, config: &BrokerConfig, brokers: Option<i16>) -> Resul
         registry: options.schema_registry.as_ref().map(|_| level.unwrap_or_default()),
         now_ms: options.clock.clone().unwrap_or_default().now().wall_ms,
     };
-    seed::load_with_level(&sources, level.unwrap_or_default()).map_err(failed)
+    seed::load_spooled(&sources, level.unwrap_or_default()).map_err(failed)
 }

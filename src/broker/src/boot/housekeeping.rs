@@ -17,6 +17,9 @@ use tokio::task::JoinSet;
 /// The pause before a full log directory, or a log that could not be opened, is tried again.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How often abandoned fetch sessions and other cached state of clients are removed.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
+
 /// Tells the log directories whether the metadata log is waiting for disk space. Ends when the metadata log is closed.
 pub(super) async fn watch_metadata_disk(node: Arc<Node>, mut is_disk_full: tokio::sync::watch::Receiver<bool>) {
     is_disk_full.mark_changed();
@@ -40,14 +43,23 @@ pub async fn probes(node: Arc<Node>, publisher: Sender<Notice>) {
     }
 }
 
-/// Runs retention, expiry of producers and checkpoints, until dropped.
+/// Runs retention, checkpoints, and the expiry of producers and cached state, until dropped.
 pub async fn run(node: Arc<Node>) {
     let mut directories = JoinSet::new();
     for directory in node.replicas.directories().indexes() {
         directories.spawn(run_in(Arc::clone(&node), directory));
     }
     let expiry_check = millis(node.config.logs.producer_id_expiration_check_interval_ms);
-    every(expiry_check, expiry_check, &node, |node| node.replicas.remove_expired_producers()).await;
+    tokio::join!(
+        every(expiry_check, expiry_check, &node, |node| node.replicas.remove_expired_producers()),
+        every(SWEEP_INTERVAL, SWEEP_INTERVAL, &node, sweep),
+    );
+}
+
+fn sweep(node: &Node) {
+    node.fetch_sessions.expire(node.clock.now());
+    node.schema_verdicts.expire(time::Instant::now());
+    crate::share::partitions::drop_obsolete(node);
 }
 
 async fn run_in(node: Arc<Node>, directory: usize) {

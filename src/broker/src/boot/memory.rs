@@ -1,30 +1,102 @@
-//! Returns memory to the operating system after many connections have closed. An allocator releases free memory only
-//! while it is being called, and mimalloc releases only the calling thread's.
+//! Returns free memory to the operating system when [`Policy`] says so, and warns if too much remains. An allocator
+//! releases free memory only while it is being called, and mimalloc releases only the calling thread's.
 //!
-//! Runs on the control runtime. Invariant: no data worker waits here. Each gives its memory back when it next has
-//! nothing to do.
+//! Runs on the control runtime.
+//!
+//! Invariants
+//! - No data worker waits here. Each gives its memory back when it next has nothing to do.
+//! - An idle node has no timer here. It is checked when a heartbeat, a connection or disk I/O wakes the runtime anyway.
 
-use crate::limits::connection_limits::ConnectionCounts;
-use crate::time;
+use super::memory_policy::{CHECK_INTERVAL_MIN, Decision, Policy};
+use crate::node::Node;
+use crate::node::memory::budgets;
+use crate::time::{self, Instant};
+use ottla_base::config::layers::MEMORY_LIMIT;
 use ottla_os::memory;
+use ottla_os::usage::{self, ThreadClock};
 use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::runtime::Handle;
+use tokio::sync::Notify;
+use tokio::task::spawn_blocking;
 
-/// Releases free memory whenever many connections have closed. Runs until dropped.
-pub(super) async fn run(connections: Arc<ConnectionCounts>, data: Handle, rounds: Arc<ReleaseRounds>) {
-    /// The delay before the release, in which further connections can finish closing.
-    const PAUSE: Duration = Duration::from_secs(1);
+/// While requests and responses hold this much, another release is pending, however little work it takes to end them.
+const BURST_BYTES: usize = 4 << 20;
+
+/// Runs until dropped.
+pub(super) async fn run(node: Arc<Node>, control_woke: Arc<Notify>, data: Handle, rounds: Arc<ReleaseRounds>) {
+    let limit_bytes = node.config.memory_plan().limit_bytes();
+    let mut policy = Policy::new(limit_bytes);
+    let start = Instant::now();
     loop {
-        connections.ebbed().await;
-        time::sleep(PAUSE).await;
-        if memory::IS_PER_THREAD {
-            rounds.ask(&data).await;
+        let now = start.elapsed();
+        let is_burst = node.budget.used() + node.budget.outgoing() >= BURST_BYTES;
+        if is_burst {
+            policy.note_work();
         }
-        memory::release();
+        match policy.check(now, usage::cpu_time(), memory::anonymous_bytes) {
+            Decision::Idle => loop {
+                tokio::select! {
+                    () = control_woke.notified() => {}
+                    () = node.connections.ebbed() => policy.note_work(),
+                }
+                if start.elapsed() >= now + CHECK_INTERVAL_MIN {
+                    break;
+                }
+            },
+            Decision::CheckAfter(interval) => time::sleep(interval).await,
+            Decision::Release => {
+                let cost = release(&data, &rounds).await;
+                let bytes = memory::anonymous_bytes().unwrap_or(0);
+                policy.on_released(start.elapsed(), usage::cpu_time(), cost, bytes);
+                if is_burst {
+                    policy.note_work();
+                }
+                let state_bytes = if policy.is_near_limit(bytes) { outside_budgets(&node, bytes).await } else { 0 };
+                if policy.should_warn(now, state_bytes) {
+                    warn_of_state(state_bytes, limit_bytes.unwrap_or(0));
+                }
+                time::sleep(CHECK_INTERVAL_MIN).await;
+            }
+        }
     }
+}
+
+/// Returns the CPU time that the release took, where the system reports it.
+async fn release(data: &Handle, rounds: &ReleaseRounds) -> Duration {
+    let timed = || {
+        let cpu_time = || ThreadClock::current().and_then(ThreadClock::cpu_time).unwrap_or_default();
+        let before = cpu_time();
+        memory::release();
+        cpu_time().saturating_sub(before)
+    };
+    if memory::IS_PER_THREAD {
+        let cost = timed();
+        rounds.ask(data).await;
+        return cost;
+    }
+    // glibc walks the entire heap, which could delay heartbeats.
+    spawn_blocking(timed).await.unwrap_or_default()
+}
+
+/// Returns the part of `bytes` that no budget counts. Reading the budgets takes locks that data workers may hold.
+async fn outside_budgets(node: &Arc<Node>, bytes: u64) -> u64 {
+    let node = Arc::clone(node);
+    let counted = spawn_blocking(move || budgets(&node).iter().map(|budget| budget.used_bytes as u64).sum());
+    counted.await.map_or(0, |counted| bytes.saturating_sub(counted))
+}
+
+fn warn_of_state(state_bytes: u64, limit_bytes: u64) {
+    tracing::warn!(
+        target: "kafka.server.KafkaRaftServer",
+        "The node's state takes {} MiB of its memory limit of {} MiB, which leaves too little for requests and caches. \
+         Under load, the node may exceed the limit and be killed. Raise the container's limit, and {MEMORY_LIMIT} if it \
+         is set, or reduce the number of partitions, connections, groups or producers.",
+        state_bytes >> 20,
+        limit_bytes >> 20
+    );
 }
 
 /// Makes each worker of a runtime release its free memory once per round.

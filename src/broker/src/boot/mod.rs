@@ -5,7 +5,7 @@
 //! [`registration`] and `assignments` (requests to the controller), [`publisher`] (applies new metadata to every
 //! component), [`housekeeping`] (periodic work), `space` (low disk space), `watchdog` (stall detection), `running` (the
 //! shutdown sequence). [`check`] reports startup problems in advance. `strimzi` prepares startup in a pod of Strimzi's
-//! operator.
+//! operator. `memory_limit` finds the memory limit, and `memory` returns free memory when `memory_policy` says so.
 
 mod assignments;
 mod binding;
@@ -20,6 +20,8 @@ mod lifecycle;
 mod log_reports;
 mod log_starts;
 mod memory;
+mod memory_limit;
+mod memory_policy;
 mod metadata_source;
 mod options;
 pub mod publisher;

@@ -24,6 +24,7 @@ use super::error::{StartError, failed};
 use super::housekeeping;
 use super::lifecycle;
 use super::memory::{self, ReleaseRounds};
+use super::memory_limit;
 use super::options::Options;
 use super::ready_file;
 use super::registration::{self, Registration};
@@ -38,7 +39,7 @@ use crate::coordinator::Coordinators;
 use crate::http::{self, admin, schema_registry};
 use crate::node::Node;
 use crate::node::config::NodeConfig;
-use crate::node::declared::Declared;
+use crate::node::declared::Seed;
 use crate::replica::blocking::SpareWorker;
 use crate::replica::watched::{Disks, WatchedStorage};
 use crate::security::Security;
@@ -61,7 +62,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 use tracing::{info, warn};
 
 /// Runs a node until SIGTERM, SIGINT or SIGHUP. A second signal ends the wait for other brokers to take over; the node
@@ -77,11 +78,11 @@ pub fn run_in_pod(options: Options, pod: &Pod) -> Result<(), StartError> {
 
 fn run(options: Options, pod: Option<&Pod>) -> Result<(), StartError> {
     let storage = disk(&options);
-    let control = control_runtime(&options)?;
-    let signals = control.block_on(async { Signals::new() }).map_err(failed)?;
+    let control = control_runtime(&options, Process::Own(Arc::default()))?;
+    let signals = control.runtime.block_on(async { Signals::new() }).map_err(failed)?;
     let (serves, served) = oneshot::channel();
     let ephemeral = ephemeral_dir(&options);
-    let starting = control.spawn(boxed(signals.exit_on_signal_until(served, ephemeral.clone())));
+    let starting = control.runtime.spawn(boxed(signals.exit_on_signal_until(served, ephemeral.clone())));
     let running = boot(options, pod, ephemeral, storage, control)?;
     // Signals must stop the node cleanly from the moment it is announced.
     let _ = serves.send(());
@@ -117,7 +118,7 @@ pub fn start_in_pod(options: Options, pod: &Pod, storage: Arc<dyn Storage>) -> R
 
 fn start_announced(options: Options, pod: Option<&Pod>, storage: Arc<dyn Storage>) -> Result<RunningNode, StartError> {
     let ephemeral = ephemeral_dir(&options);
-    let control = control_runtime(&options)?;
+    let control = control_runtime(&options, Process::Shared)?;
     let running = boot(options, pod, ephemeral, storage, control)?;
     match running.announce() {
         Ok(()) => Ok(running),
@@ -131,12 +132,16 @@ fn boot(
     pod: Option<&Pod>,
     ephemeral_dir: Option<PathBuf>,
     storage: Arc<dyn Storage>,
-    control: Runtime,
+    control: Control,
 ) -> Result<RunningNode, StartError> {
     for path in options.ready_file.iter().chain(&options.admin_file).chain(&options.schema_registry_file) {
         ready_file::remove_stale(path)?;
     }
-    let config = load_config(&options, ephemeral_dir.as_deref())?;
+    let mut config = load_config(&options, ephemeral_dir.as_deref())?;
+    if let Process::Own(_) = control.process {
+        memory_limit::detect(&mut config.broker, &options)?;
+        memory_limit::apply_to_process(&config);
+    }
     let is_held = |dir: &PathBuf| matches!(DirLock::acquire(dir), Err(LockError::Held { .. }));
     // A locked directory belongs to a running node with the same ephemeral id, and must not be removed.
     let own_dir = ephemeral_dir.clone().filter(|dir| !is_held(dir));
@@ -154,18 +159,19 @@ fn start_with(
     mut config: NodeConfig,
     ephemeral: Option<PathBuf>,
     storage: Arc<dyn Storage>,
-    control: Runtime,
+    Control { runtime: control, process }: Control,
     mut rng: Rng,
 ) -> Result<RunningNode, StartError> {
     raise_open_files_limit();
     log_start(&config, options.commit);
+    memory_limit::log(&config);
     if let Some(release) = options.as_version {
         info!(target: "kafka.server.KafkaRaftServer", "Clients get the APIs and versions of Kafka {}", release.name);
     }
     if config.strictness().is_strict() {
         info!(target: "kafka.server.KafkaRaftServer", "Strict mode is on: clients get Kafka's response where Ottla's is more lenient");
     }
-    let declared = declared::load(&mut options, &config)?;
+    let seed = declared::load(&mut options, &config)?;
     let security = Arc::new(Security::new(&config, &options.environment).map_err(failed)?);
     let store = remote_store(&config, &options.environment).map_err(failed)?;
     let remote = store.as_ref().map(|_| remote_runtime(&options)).transpose()?;
@@ -250,11 +256,16 @@ fn start_with(
     let reserve = (node.config.roles.broker && ephemeral.is_none())
         .then(|| Reserve::take(&dirs.metadata_dir, node.config.logs.margin_bytes));
     control.spawn(boxed(space::run(Arc::clone(node), reserve)));
-    if !declared.is_empty() {
+    if !seed.declared.is_empty() {
         node.seeding.begin();
+        // No client reads yet, and a seed with many partitions would fill the entire cache.
+        node.replicas.tail_cache().set_paused(true);
     }
     addresses.extend(listeners.open(node, of_broker).map_err(failed)?);
-    spawn_background_tasks(&wired, &registration, release_rounds, control.handle(), data.handle());
+    spawn_background_tasks(&wired, &registration, control.handle(), data.handle());
+    if let Process::Own(control_woke) = process {
+        control.spawn(boxed(memory::run(Arc::clone(node), control_woke, data.handle().clone(), release_rounds)));
+    }
     control.spawn(boxed(watchdog::run(
         Arc::clone(node),
         data.handle().clone(),
@@ -282,7 +293,7 @@ fn start_with(
         ephemeral,
         _locks: dirs.locks,
     };
-    if let Err(error) = apply_declared(&running.node, declared, &data_handle) {
+    if let Err(error) = apply_declared(&running.node, seed, &data_handle) {
         return running.stop().and(Err(error));
     }
     let mut url_file = options.schema_registry_file;
@@ -295,17 +306,18 @@ fn start_with(
 }
 
 /// Creates the declared topics, schemas and records, and then resumes the waiting client requests.
-fn apply_declared(node: &Arc<Node>, declared: Declared, data: &Handle) -> Result<(), StartError> {
-    if declared.is_empty() {
+fn apply_declared(node: &Arc<Node>, seed: Seed, data: &Handle) -> Result<(), StartError> {
+    if seed.declared.is_empty() {
         return Ok(());
     }
     let is_alone = declared::is_alone(&node.config);
-    let declared = Arc::new(declared);
+    let seed = Arc::new(seed);
     if node.controls.is_some() {
-        node.seeding.declared.get_or_init(|| Arc::clone(&declared));
+        node.seeding.keep_for_resets(&seed);
     }
-    let applying = data.spawn(boxed(seed::at_start(Arc::clone(node), declared, is_alone)));
+    let applying = data.spawn(boxed(seed::at_startup(Arc::clone(node), seed, is_alone)));
     data.block_on(applying).map_err(failed)?.map_err(failed)?;
+    node.replicas.tail_cache().set_paused(false);
     node.seeding.finish();
     Ok(())
 }
@@ -389,16 +401,9 @@ async fn register_in_time(node: &Arc<Node>, registration: &Registration) -> Resu
 }
 
 /// Starts the tasks that run as long as the node. They end with their runtimes.
-fn spawn_background_tasks(
-    wired: &Wired,
-    registration: &Registration,
-    release_rounds: Arc<ReleaseRounds>,
-    control: &Handle,
-    data: &Handle,
-) {
+fn spawn_background_tasks(wired: &Wired, registration: &Registration, control: &Handle, data: &Handle) {
     let node = &wired.node;
     control.spawn(boxed(housekeeping::run(Arc::clone(node))));
-    control.spawn(boxed(memory::run(Arc::clone(&node.connections), data.clone(), release_rounds)));
     control.spawn(boxed(crate::replica::cleaner::run(Arc::clone(&node.replicas))));
     control.spawn(boxed(crate::replica::moves::run(Arc::clone(&node.replicas))));
     data.spawn(boxed(super::log_starts::run(Arc::clone(node))));
@@ -413,15 +418,28 @@ fn spawn_background_tasks(
     node.remote.iter().for_each(|remote| remote.start());
 }
 
+/// Whether the node manages the memory of its process.
+enum Process {
+    /// It does. The control runtime notifies this whenever it wakes up.
+    Own(Arc<Notify>),
+    /// The process runs other nodes too, as in tests, so neither its memory nor its container's limit is this node's.
+    Shared,
+}
+
+struct Control {
+    runtime: Runtime,
+    process: Process,
+}
+
 /// The runtime for work that must not wait for the data workers.
-fn control_runtime(options: &Options) -> Result<Runtime, StartError> {
-    Builder::new_multi_thread()
-        .worker_threads(1)
-        .thread_name("control")
-        .on_thread_start(time::thread_start(options.clock.clone()))
-        .enable_all()
-        .build()
-        .map_err(failed)
+fn control_runtime(options: &Options, process: Process) -> Result<Control, StartError> {
+    let mut builder = Builder::new_multi_thread();
+    builder.worker_threads(1).thread_name("control").on_thread_start(time::thread_start(options.clock.clone()));
+    if let Process::Own(woke) = &process {
+        let woke = Arc::clone(woke);
+        builder.on_thread_unpark(move || woke.notify_one());
+    }
+    Ok(Control { runtime: builder.enable_all().build().map_err(failed)?, process })
 }
 
 /// The runtime for connections and handlers, with a worker for each core and a [`SpareWorker`].
@@ -440,7 +458,7 @@ fn data_runtime(options: &Options, release_rounds: &Arc<ReleaseRounds>) -> Resul
 fn remote_runtime(options: &Options) -> Result<Runtime, StartError> {
     let mut builder = Builder::new_multi_thread();
     builder.thread_name("remote").on_thread_start(time::thread_start(options.clock.clone()));
-    builder.enable_all().build().map_err(failed)
+    builder.worker_threads(crate::limits::cores()).enable_all().build().map_err(failed)
 }
 
 fn disk(options: &Options) -> Arc<dyn Storage> {

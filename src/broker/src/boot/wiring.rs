@@ -42,7 +42,8 @@ use ottla_base::sync::Mutex;
 use ottla_registry::machine::RegistryConfig;
 use ottla_registry::settings::CompatibilityLevel;
 use ottla_replication::broker_lifecycle::BrokerLifecycle;
-use ottla_replication::fetch_session::FetchSessions;
+use ottla_replication::fetch_session::{self, FetchSessions};
+use ottla_replication::share_partition::sessions as share_sessions;
 use ottla_store::Store;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc;
@@ -50,15 +51,6 @@ use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 use tokio::runtime::Handle;
 
-/// The size per core of the cache for the newest batches of all logs. The core count is clamped to between 2 and 16.
-const TAIL_CACHE_BYTES_PER_CORE: usize = 8 << 20;
-/// The maximum total number of partitions in all fetch sessions.
-const FETCH_SESSION_PARTITIONS_MAX: usize = 1 << 20;
-/// The approximate memory use of one partition in a fetch session. All sessions together are limited to the size of the
-/// node's memory budget.
-const FETCH_SESSION_PARTITION_BYTES: usize = 384;
-/// Fetches and requests between nodes have a budget of their own: the node's budget divided by this.
-const PEER_BUDGET_DIVISOR: usize = 4;
 /// Produces that wait for a transaction coordinator may hold the node's budget divided by this.
 const VERIFICATION_BUDGET_DIVISOR: usize = 4;
 
@@ -139,7 +131,7 @@ impl Wiring<'_> {
             dirs: self.dirs.dirs.clone(),
             metadata_dir: self.dirs.metadata_dir.clone(),
             config: config.broker.clone(),
-            tail_cache_bytes: TAIL_CACHE_BYTES_PER_CORE * crate::limits::cores().clamp(2, 16),
+            tail_cache_bytes: config.broker.memory_plan().tail_cache_bytes(crate::limits::cores()),
             effects: Arc::clone(effects),
             rng: self.rng.fork(),
         };
@@ -240,8 +232,8 @@ impl Wiring<'_> {
             self.rng.fork(),
         );
         let coordinators = in_load_order(&groups, &transactions, &share_coordinators, &schemas);
-        let budget_bytes = usize::try_from(config.sockets.memory_budget_bytes).unwrap_or(usize::MAX);
-        let session_partitions_max = FETCH_SESSION_PARTITIONS_MAX.min(budget_bytes / FETCH_SESSION_PARTITION_BYTES);
+        let budget_bytes = config.memory_plan().request_ceiling_bytes();
+        let share_partitions_max = config.memory_plan().share_session_bytes() / share_sessions::PARTITION_BYTES;
         let options = self.options;
         let dir = options.variable(observer::DIR_VARIABLE).map(Into::into);
         let observes =
@@ -259,9 +251,9 @@ impl Wiring<'_> {
             rejections: Arc::default(),
             ui_writes: self.options.ui && (self.options.ui_write || self.options.test_controls),
             as_version: self.options.as_version,
-            budget: Budget::new(budget_bytes),
-            peer_budget: Budget::new(budget_bytes / PEER_BUDGET_DIVISOR),
-            verification_budget: Budget::new(budget_bytes / VERIFICATION_BUDGET_DIVISOR),
+            budget: Budget::lowered(config.memory_plan().request_bytes(), budget_bytes),
+            peer_budget: Budget::new(config.memory_plan().peer_request_bytes()),
+            verification_budget: Budget::new(config.memory_plan().request_bytes() / VERIFICATION_BUDGET_DIVISOR),
             connections: ConnectionCounts::new(limits.clone()),
             controller_connections: ConnectionCounts::new(limits),
             security: Arc::clone(&self.security),
@@ -280,10 +272,10 @@ impl Wiring<'_> {
             coordinators,
             fetch_sessions: FetchSessions::new(
                 usize::try_from(config.fetch.session_slots).unwrap_or(0),
-                session_partitions_max,
+                config.memory_plan().fetch_session_bytes() / fetch_session::PARTITION_BYTES,
                 self.rng.fork(),
             ),
-            shares: crate::node::shares::Shares::new(&config, session_partitions_max),
+            shares: crate::node::shares::Shares::new(&config, share_partitions_max),
             rng: Mutex::new(self.rng.fork()),
             metrics: Arc::clone(&self.metrics),
             seeding: Default::default(),

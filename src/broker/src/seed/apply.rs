@@ -5,12 +5,13 @@
 //! so two brokers cannot deadlock.
 
 use super::commit::commit;
+use super::content::spool_all;
 use super::failure::Failure;
 use super::register::register;
 use super::restore::{Filled, restore};
 use super::write::{Progress, Writer, progress};
 use crate::node::Node;
-use crate::node::declared::{Declared, Topic};
+use crate::node::declared::{Declared, Seed, Topic};
 use crate::time::{self, Instant};
 use ottla_base::config::table::SEEDING;
 use ottla_base::errors::{ApiError, KafkaError};
@@ -41,14 +42,15 @@ const RESEED: &str = "To seed it again, delete the topic, which loses all its re
 
 /// Seeds the cluster at startup, and returns when clients may be served. If required brokers are still missing, a
 /// background task keeps retrying.
-pub async fn at_start(node: Arc<Node>, declared: Arc<Declared>, is_standalone: bool) -> Result<(), Failure> {
+pub(crate) async fn at_startup(node: Arc<Node>, seed: Arc<Seed>, is_standalone: bool) -> Result<(), Failure> {
     let image = node.metadata.image_full();
-    let (complete, topics): (Vec<&Topic>, _) = declared.topics.iter().partition(|it| is_complete(&image, it));
-    complete.iter().for_each(|topic| log_differences(&image, topic));
-    let is_optional = declared.schemas.is_empty() && topics.iter().all(|topic| topic.is_optional);
+    let (complete, topics): (Vec<&Topic>, _) =
+        seed.declared.topics.iter().partition(|it| is_complete(&image, &seed, it));
+    complete.iter().for_each(|topic| log_differences(&image, &seed, topic));
+    let is_optional = seed.declared.schemas.is_empty() && topics.iter().all(|topic| topic.is_optional);
     let timeout = if is_optional { OPTIONAL_BROKER_TIMEOUT } else { BROKER_TIMEOUT };
     let began = Instant::now();
-    let mut run = Run { node: &node, declared: &declared, topics, schema_ids: Vec::new() };
+    let mut run = Run { node: &node, seed: &seed, topics, schema_ids: Vec::new() };
     while !is_standalone && alive_brokers(&node) < run.expected_brokers() && began.elapsed() < timeout {
         time::sleep(RETRY_INTERVAL).await;
     }
@@ -65,7 +67,7 @@ pub async fn at_start(node: Arc<Node>, declared: Arc<Declared>, is_standalone: b
                      retrying. Check that the controller and enough brokers are running.",
                     clause(&failure)
                 );
-                tokio::spawn(boxed(in_background(Arc::clone(&node), Arc::clone(&declared))));
+                tokio::spawn(boxed(in_background(Arc::clone(&node), Arc::clone(&seed))));
                 return Ok(());
             }
         }
@@ -73,9 +75,22 @@ pub async fn at_start(node: Arc<Node>, declared: Arc<Declared>, is_standalone: b
     }
 }
 
-async fn in_background(node: Arc<Node>, declared: Arc<Declared>) {
+/// Seeds the cluster from declarations that have their records in memory.
+#[deprecated(note = "set `boot::Options::seed`")]
+pub async fn at_start(node: Arc<Node>, declared: Arc<Declared>, is_standalone: bool) -> Result<(), Failure> {
+    let seed = seed_of(&node, declared);
+    at_startup(node, seed, is_standalone).await
+}
+
+/// The node's own declarations have their records in its spool. Those of an embedding program have them in memory.
+fn seed_of(node: &Node, declared: Arc<Declared>) -> Arc<Seed> {
+    let kept = node.seeding.kept().filter(|seed| Arc::ptr_eq(&seed.declared, &declared));
+    kept.unwrap_or_else(|| Arc::new(spool_all(declared, &node.config)))
+}
+
+async fn in_background(node: Arc<Node>, seed: Arc<Seed>) {
     let mut run =
-        Run { node: &node, declared: &declared, topics: Vec::from_iter(&declared.topics), schema_ids: Vec::new() };
+        Run { node: &node, seed: &seed, topics: Vec::from_iter(&seed.declared.topics), schema_ids: Vec::new() };
     loop {
         let brokers = alive_brokers(&node);
         match run.attempt().await {
@@ -104,8 +119,9 @@ async fn in_background(node: Arc<Node>, declared: Arc<Declared>) {
 /// deleted on every node, and those with fixed offsets must be deleted.
 pub async fn after_reset(node: &Arc<Node>) -> Result<(), Failure> {
     let Some(declared) = node.seeding.declared.get() else { return Ok(()) };
+    let seed = seed_of(node, Arc::clone(declared));
     let image = node.metadata.image_full();
-    let mut run = Run { node, declared, topics: Vec::from_iter(&declared.topics), schema_ids: Vec::new() };
+    let mut run = Run { node, seed: &seed, topics: Vec::from_iter(&seed.declared.topics), schema_ids: Vec::new() };
     match run.attempt().await {
         Err(Failure::TooFewBrokers(why)) if run.topics.iter().all(|topic| topic.is_optional) => {
             warn!(
@@ -115,7 +131,7 @@ pub async fn after_reset(node: &Arc<Node>) -> Result<(), Failure> {
         }
         attempted => attempted?,
     }
-    let kept = declared.topics.iter().filter(|topic| !topic.records.is_empty() && is_complete(&image, topic));
+    let kept = declared.topics.iter().filter(|topic| seed.record_count(topic) > 0 && is_complete(&image, &seed, topic));
     let kept = Vec::from_iter(kept.filter_map(|topic| Some((topic, image.topic(&topic.name)?))));
     if !kept.is_empty() {
         let writer = run.writer().await?;
@@ -132,7 +148,7 @@ struct SeedingMarker {
     broker: i32,
     broker_epoch: i64,
     producer_id: i64,
-    /// The [`checksum`] of the declaration that is being written.
+    /// The checksum of the declaration that is being written.
     checksum: Option<i64>,
     /// The default timestamp in a topic with `keep_offsets`, where a resumed load must build the same batches.
     started_ms: Option<i64>,
@@ -159,32 +175,10 @@ impl fmt::Display for SeedingMarker {
     }
 }
 
-/// Hashes everything that determines the partitions and offsets of the records, so that an incomplete topic is never
-/// resumed from a different version of the seed.
-fn checksum(topic: &Topic) -> i64 {
-    let settings = format!("{:?} {:?}", topic.partitions, Vec::from_iter(&topic.config));
-    let mut sum = crc32c::crc32c(settings.as_bytes());
-    if let Some(logs) = &topic.kept_offsets {
-        sum = crc32c::crc32c_append(sum, format!("{logs:?}").as_bytes());
-    }
-    for record in &topic.records {
-        if let Some(offset) = record.offset {
-            sum = crc32c::crc32c_append(sum, &offset.to_be_bytes());
-        }
-        sum = crc32c::crc32c_append(sum, &record.partition.unwrap_or(-1).to_be_bytes());
-        for payload in [&record.key, &record.value] {
-            let length = payload.as_ref().map_or(-1, |it| it.bytes.len() as i64);
-            sum = crc32c::crc32c_append(sum, &length.to_be_bytes());
-            sum = crc32c::crc32c_append(sum, payload.as_ref().map_or(&[], |it| &it.bytes));
-        }
-    }
-    sum.into()
-}
-
 /// Returns whether the topic exists and has its declared records. If this node declares no records, it does not wait
 /// for those that another node is writing.
-fn is_complete(image: &MetadataImage, topic: &Topic) -> bool {
-    image.topic(&topic.name).is_some() && (!topic.has_content() || SeedingMarker::of(image, &topic.name).is_none())
+fn is_complete(image: &MetadataImage, seed: &Seed, topic: &Topic) -> bool {
+    image.topic(&topic.name).is_some() && (!seed.has_content(topic) || SeedingMarker::of(image, &topic.name).is_none())
 }
 
 /// A failure's text without the period that the controller's messages end with.
@@ -196,7 +190,7 @@ fn alive_brokers(node: &Node) -> usize {
     node.metadata.image().alive_brokers().count()
 }
 
-fn log_differences(image: &MetadataImage, declared: &Topic) {
+fn log_differences(image: &MetadataImage, seed: &Seed, declared: &Topic) {
     let Topic { name, place, .. } = declared;
     let Some(topic) = image.topic(name) else { return };
     let mut differences = Vec::new();
@@ -231,7 +225,7 @@ fn log_differences(image: &MetadataImage, declared: &Topic) {
         );
     } else if !declared.groups.is_empty() {
         info!("{place}: {name} exists, so no records are written to it, and no offsets of groups are committed");
-    } else if declared.has_content() {
+    } else if seed.has_content(declared) {
         info!("{place}: {name} exists, so no records are written to it");
     }
 }
@@ -239,7 +233,7 @@ fn log_differences(image: &MetadataImage, declared: &Topic) {
 /// The seeding of one startup or reset. A failed attempt can be retried.
 struct Run<'a> {
     node: &'a Arc<Node>,
-    declared: &'a Declared,
+    seed: &'a Seed,
     /// The topics that are still incomplete. A topic leaves this list once complete, so it is not recreated if a client
     /// deletes it.
     topics: Vec<&'a Topic>,
@@ -264,7 +258,7 @@ impl<'a> Run<'a> {
     fn replicas_for_schemas(&self) -> Option<i32> {
         let is_missing = self.node.metadata.image().topic(ottla_registry::TOPIC).is_none();
         let replicas = self.node.config.groups.offsets_topic_replication_factor.into();
-        (is_missing && !self.declared.schemas.is_empty()).then_some(replicas)
+        (is_missing && !self.seed.declared.schemas.is_empty()).then_some(replicas)
     }
 
     /// Returns the replication factor of the offsets topic, if that still has to be created for the groups of `topic`.
@@ -288,7 +282,7 @@ impl<'a> Run<'a> {
 
     async fn attempt(&mut self) -> Result<(), Failure> {
         let image = self.node.metadata.image_full();
-        self.topics.retain(|topic| !is_complete(&image, topic));
+        self.topics.retain(|topic| !is_complete(&image, self.seed, topic));
         let missing = Vec::from_iter(self.topics.iter().copied().filter(|topic| image.topic(&topic.name).is_none()));
         // The controller validates all topics before anything is changed, because it knows the existing ones.
         let mut creatable = Vec::new();
@@ -308,7 +302,7 @@ impl<'a> Run<'a> {
         self.resume_incomplete().await?;
         self.create_and_fill(&creatable).await?;
         let image = self.node.metadata.image_full();
-        self.topics.retain(|topic| !is_complete(&image, topic));
+        self.topics.retain(|topic| !is_complete(&image, self.seed, topic));
         match (self.topics.iter().find(|topic| image.topic(&topic.name).is_some()), postponed, self.topics.first()) {
             (Some(topic), ..) => Err(Failure::Busy(format!("another broker writes the records of {}", topic.name))),
             (None, Some(failure), Some(_)) => Err(failure),
@@ -318,14 +312,14 @@ impl<'a> Run<'a> {
     }
 
     async fn register_schemas(&mut self) -> Result<(), Failure> {
-        if self.schema_ids.len() == self.declared.schemas.len() {
+        if self.schema_ids.len() == self.seed.declared.schemas.len() {
             return Ok(());
         }
         if let Some(replicas) = self.replicas_for_schemas().filter(|it| *it as usize > alive_brokers(self.node)) {
             let why = format!("schemas need {replicas} brokers, by offsets.topic.replication.factor");
             return Err(Failure::TooFewBrokers(why));
         }
-        self.schema_ids = register(self.node, &self.declared.schemas).await?;
+        self.schema_ids = register(self.node, &self.seed.declared.schemas).await?;
         Ok(())
     }
 
@@ -333,7 +327,7 @@ impl<'a> Run<'a> {
     /// even if two nodes do this concurrently. A topic that a client has written to is left unchanged.
     async fn resume_incomplete(&self) -> Result<(), Failure> {
         let image = self.node.metadata.image_full();
-        for declared in self.topics.iter().copied().filter(|topic| !is_complete(&image, topic)) {
+        for declared in self.topics.iter().copied().filter(|topic| !is_complete(&image, self.seed, topic)) {
             let Topic { name, place, .. } = declared;
             let Some((topic, mark)) = image.topic(name).zip(SeedingMarker::of(&image, name)) else { continue };
             let writer = image.broker(mark.broker).filter(|it| it.epoch == mark.broker_epoch && !it.fenced);
@@ -341,7 +335,7 @@ impl<'a> Run<'a> {
                 continue;
             }
             let what = format!("{place}: {name} has only some of its records");
-            if mark.checksum.is_some_and(|first| first != checksum(declared)) {
+            if mark.checksum.is_some_and(|first| Some(first) != self.seed.checksum(declared)) {
                 warn!("{what}. The rest is not written, because the seed has changed since. {RESEED}");
                 self.remove_markers(&[topic]).await?;
                 continue;
@@ -356,8 +350,12 @@ impl<'a> Run<'a> {
                 Some(Progress::Unknown) => warn_of_clients(declared),
                 Some(Progress::Written(counts)) => {
                     info!("{what}. Writing the rest");
-                    let writer =
-                        Writer { node: self.node, producer_id: mark.producer_id, schema_ids: &self.schema_ids };
+                    let writer = Writer {
+                        node: self.node,
+                        seed: self.seed,
+                        producer_id: mark.producer_id,
+                        schema_ids: &self.schema_ids,
+                    };
                     fill(writer, declared, topic, &counts, mark.started_ms).await?;
                 }
             }
@@ -370,7 +368,7 @@ impl<'a> Run<'a> {
         if topics.is_empty() {
             return Ok(());
         }
-        let has_content = topics.iter().any(|topic| topic.has_content());
+        let has_content = topics.iter().any(|topic| self.seed.has_content(topic));
         let writer = if has_content { Some(self.writer().await?) } else { None };
         // Apache Kafka's controllers reject unknown topic settings.
         let mark = writer.filter(|_| !self.node.controller.is_kafka()).map(|writer| SeedingMarker {
@@ -389,7 +387,7 @@ impl<'a> Run<'a> {
                 return Err(failure);
             }
             let Some(topic) = image.topic(&declared.name).filter(|_| !error.is_failure()) else { continue };
-            if let Some(writer) = writer.filter(|_| declared.has_content()) {
+            if let Some(writer) = writer.filter(|_| self.seed.has_content(declared)) {
                 // Another node may have filled the topic while this one was disconnected.
                 if SeedingMarker::of(&image, &declared.name).map(|it| it.producer_id) != mark.map(|it| it.producer_id) {
                     continue;
@@ -397,7 +395,7 @@ impl<'a> Run<'a> {
                 fill(writer, declared, topic, &[], mark.and_then(|mark| mark.started_ms)).await?;
                 filled.push(topic);
             }
-            info!("Created the declared topic {} with {} records", declared.name, declared.records.len());
+            info!("Created the declared topic {} with {} records", declared.name, self.seed.record_count(declared));
         }
         if mark.is_some() { self.remove_markers(&filled).await } else { Ok(()) }
     }
@@ -406,7 +404,7 @@ impl<'a> Run<'a> {
         let producer_id = self.node.transactions.new_producer_id().await;
         let producer_id =
             producer_id.map_err(|error| Failure::of("there is no producer id", &ApiError::bare(error)))?;
-        Ok(Writer { node: self.node, producer_id, schema_ids: &self.schema_ids })
+        Ok(Writer { node: self.node, seed: self.seed, producer_id, schema_ids: &self.schema_ids })
     }
 
     /// Returns the controller's result for each topic.
@@ -441,11 +439,11 @@ impl<'a> Run<'a> {
         let mut topic = self.node.creatable_topic(&declared.name);
         topic.replication_factor = declared.replicas.unwrap_or(topic.replication_factor);
         topic.configs = declared.config.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
-        if declared.has_content() {
+        if self.seed.has_content(declared) {
             // The records were checked against this broker's default, and the controller may have another.
             topic.num_partitions = self.node.config.topics.num_partitions;
             if let Creation::Create(Some(mark)) = creation {
-                let mark = SeedingMarker { checksum: Some(checksum(declared)), ..mark };
+                let mark = SeedingMarker { checksum: self.seed.checksum(declared), ..mark };
                 topic.configs.push((SEEDING.name.to_owned(), Some(mark.to_string())));
             }
         }

@@ -1,16 +1,19 @@
 //! Reads and validates the declarations in `--topic`, the seed file and `KAFKA_CREATE_TOPICS`. It changes nothing.
 
+use super::content::{Collector, new_spool};
 use super::error::{LoadError, SchemaError, TopicError};
 use super::offsets::KeptOffsets;
 use super::records::Records;
 use super::schemas::Schemas;
 use super::yaml::{self, Kind, Value};
 use super::{groups, text, topics};
-use crate::node::declared::{Declared, Topic};
+use crate::node::declared::spool::Spool;
+use crate::node::declared::{Content, Declared, Seed, Topic};
 use ottla_base::config::{BrokerConfig, TopicSettings};
 use ottla_registry::settings::CompatibilityLevel;
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 
 pub const VARIABLE: &str = "OTTLA_SEED_FILE";
 pub const TOPICS_VARIABLE: &str = "KAFKA_CREATE_TOPICS";
@@ -41,13 +44,35 @@ pub struct Loaded {
     pub warnings: Vec<String>,
 }
 
-/// Reads and validates all declarations.
+/// Reads and validates all declarations, and returns them with all records in memory.
 pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
     load_with_level(sources, sources.registry.unwrap_or_default())
 }
 
 /// As [`load`]. `level` is the default compatibility level, also of a registry that only the seed enables.
 pub fn load_with_level(sources: &Sources<'_>, level: CompatibilityLevel) -> Result<Loaded, LoadError> {
+    let Loader { mut loaded, contents, .. } = read(sources, level)?;
+    for topic in &mut loaded.declared.topics {
+        let Some(content) = contents.get(&topic.name) else { continue };
+        let copied = content.records.all().consume_while(&mut |record| {
+            topic.records.push(record.to_record());
+            true
+        });
+        copied.map_err(|source| LoadError::Unreadable {
+            path: sources.seed.map(Path::to_owned).unwrap_or_default(),
+            source,
+        })?;
+    }
+    Ok(loaded)
+}
+
+/// As [`load_with_level`], but leaves the records in their temporary file. Also returns the warnings.
+pub(crate) fn load_spooled(sources: &Sources<'_>, level: CompatibilityLevel) -> Result<(Seed, Vec<String>), LoadError> {
+    let Loader { loaded, contents, .. } = read(sources, level)?;
+    Ok((Seed { declared: Arc::new(loaded.declared), contents }, loaded.warnings))
+}
+
+fn read<'a>(sources: &'a Sources<'a>, level: CompatibilityLevel) -> Result<Loader<'a>, LoadError> {
     let mut option_topics: Vec<Topic> = Vec::new();
     for text in sources.topics {
         let topic = topics::from_option(text, format!("--topic {text}"))?;
@@ -56,7 +81,14 @@ pub fn load_with_level(sources: &Sources<'_>, level: CompatibilityLevel) -> Resu
             None => option_topics.push(topic),
         }
     }
-    let mut loader = Loader { sources, loaded: Loaded::default(), option_topics, names: BTreeMap::new(), bytes: 0 };
+    let mut loader = Loader {
+        sources,
+        loaded: Loaded::default(),
+        contents: BTreeMap::new(),
+        option_topics,
+        names: BTreeMap::new(),
+        bytes: 0,
+    };
     if let Some(path) = sources.seed {
         loader.seed(path, level)?;
     }
@@ -72,7 +104,7 @@ pub fn load_with_level(sources: &Sources<'_>, level: CompatibilityLevel) -> Resu
                 .push(format!("{why}. The topic is not created. Fix the entry, and restart the node."));
         }
     }
-    Ok(loader.loaded)
+    Ok(loader)
 }
 
 /// Returns whether a seed has `schema_registry: true`, without reading its other files. [`load`] reports errors.
@@ -106,6 +138,7 @@ fn check_path(path: &Path) -> Result<(), LoadError> {
 struct Loader<'a> {
     sources: &'a Sources<'a>,
     loaded: Loaded,
+    contents: BTreeMap<String, Content>,
     /// The topics of `--topic` that the seed has not named so far.
     option_topics: Vec<Topic>,
     /// The name of each topic and where it is declared. The key has `_` for `.`, because such names collide in Kafka.
@@ -135,8 +168,9 @@ impl Loader<'_> {
             }
             schemas.add(schema, dir)?;
         }
+        let spool = new_spool(self.sources.config);
         for topic in fields.items("topics")? {
-            self.add_seed_topic(topic, &mut schemas, dir)?;
+            self.add_seed_topic(topic, &mut schemas, dir, &spool)?;
         }
         for group in fields.items("groups")? {
             groups::add(group, &mut self.loaded.declared.topics, self.sources.config)?;
@@ -145,7 +179,13 @@ impl Loader<'_> {
         Ok(())
     }
 
-    fn add_seed_topic(&mut self, value: &Value, schemas: &mut Schemas, dir: &Path) -> Result<(), LoadError> {
+    fn add_seed_topic(
+        &mut self,
+        value: &Value,
+        schemas: &mut Schemas,
+        dir: &Path,
+        spool: &Arc<Spool>,
+    ) -> Result<(), LoadError> {
         let fields = value.fields("a topic", &topics::FIELDS)?;
         let mut topic = topics::from_seed(fields, self.sources.config.topic_defaults.rules())?;
         if let Some(at) = self.option_topics.iter().position(|other| other.name == topic.name) {
@@ -161,7 +201,7 @@ impl Loader<'_> {
             value_schema: schemas.encoder(&topic.name, fields, "value")?,
             now_ms: self.sources.now_ms,
             bytes: &mut self.bytes,
-            records: Vec::new(),
+            collector: Collector::new(spool),
             expired: None,
         };
         fields.items("records")?.iter().try_for_each(|record| records.add(record))?;
@@ -171,11 +211,13 @@ impl Loader<'_> {
             None => &[],
         };
         for path in paths {
-            records.add_file(&text::read(&dir.join(path.text("records_file")?), Some(&path.place))?)?;
+            records.add_file(text::Reader::open(&dir.join(path.text("records_file")?), Some(&path.place))?)?;
         }
+        topic.kept_offsets = records.kept_offsets.map(KeptOffsets::into_ranges);
+        let content = records.collector.finish(&topic);
         // Without the count, lines that are missing from a file would pass for a gap in the offsets.
         if let Some(count) = fields.get("record_count") {
-            let (declared, found) = (count.number("record_count", 0, usize::MAX)?, records.records.len());
+            let (declared, found) = (count.number("record_count", 0, usize::MAX)?, content.records.record_count());
             if declared != found {
                 return Err(count.place.error(TopicError::RecordCount { name: topic.name.clone(), declared, found }));
             }
@@ -188,9 +230,7 @@ impl Loader<'_> {
                 topic.name, settings.retention_ms
             )
         }));
-        topic.records = records.records;
-        topic.records.shrink_to_fit();
-        topic.kept_offsets = records.kept_offsets.map(KeptOffsets::into_ranges);
+        self.contents.insert(topic.name.clone(), content);
         self.loaded.declared.topics.push(topic);
         Ok(())
     }

@@ -1,10 +1,12 @@
 //! Declared state: the topics, schemas and records of `--topic`, `KAFKA_CREATE_TOPICS` and `--seed`.
 //!
-//! [`load`] reads and validates everything before the node touches a directory: `text` decodes a file, `yaml` or
+//! `load` reads and validates everything before the node touches a directory: `text` decodes a file, `yaml` or
 //! `json_line` parses it, and `schemas`, `topics`, `records`, `offsets` and `groups` interpret it. `apply` creates what
 //! is missing, using `register` for schemas, `write` or `restore` for records, and `commit` for groups.
 //!
 //! Invariants
+//! - Each file is read once. `content` puts the validated records into a temporary file, from which startup and every
+//!   reset write them. A later change to the seed's files therefore has no effect.
 //! - Startup deletes nothing, and never changes a complete topic. The node that creates a topic writes its records.
 //! - A topic has a marker in its configuration from its creation until its records and its groups' offsets are written.
 //!   If its writer is gone and no client has written to it, the next startup writes the rest.
@@ -12,6 +14,7 @@
 mod apply;
 mod calls;
 mod commit;
+mod content;
 pub mod error;
 mod failure;
 mod groups;
@@ -27,8 +30,12 @@ mod topics;
 mod write;
 mod yaml;
 
-pub use apply::{after_reset, at_start};
+pub use apply::after_reset;
+#[allow(deprecated)]
+pub use apply::at_start;
+pub(crate) use apply::at_startup;
 pub use failure::Failure;
+pub(crate) use load::load_spooled;
 pub use load::{
     Loaded, SEPARATOR_VARIABLE, Sources, TOPICS_VARIABLE, VARIABLE, enables_registry, load, load_with_level,
     registry_port,

@@ -20,6 +20,14 @@ struct Bounds {
     last_record: Option<i64>,
 }
 
+impl Bounds {
+    /// The offsets that the next record may have.
+    fn allowed(&self) -> Range<i64> {
+        let start = self.start.or(self.declared_end.map(|end| end - SPAN_MAX)).unwrap_or(0).max(0);
+        self.last_record.map_or(start, |last| last + 1)..self.declared_end.unwrap_or(end_max(self.start))
+    }
+}
+
 impl KeptOffsets {
     /// Reads a topic's fields `keep_offsets` and `offsets`. Returns `None` if the topic does not keep its offsets.
     pub fn of(topic: Fields<'_>, partitions: i32) -> Result<Option<KeptOffsets>, LoadError> {
@@ -45,17 +53,23 @@ impl KeptOffsets {
             let needed = "the fields partition and offset in every record";
             return Err(record.place.error(FieldError::Needs { name: "keep_offsets", needed }));
         };
-        let bounds = self.0.entry(partition).or_default();
-        let start = bounds.start.or(bounds.declared_end.map(|end| end - SPAN_MAX)).unwrap_or(0).max(0);
-        let min = bounds.last_record.map_or(start, |last| last + 1);
-        let end = bounds.declared_end.unwrap_or(end_max(bounds.start));
-        let offset = value.number("offset", min, end - 1).map_err(|_| {
+        let offset = value.scalar().and_then(|text| text.parse().ok());
+        offset.filter(|offset| self.accept(partition, *offset)).ok_or_else(|| {
+            let Range { start, end } = self.0.entry(partition).or_default().allowed();
             let rule = format!("offsets ascend from the start of partition {partition} to its end");
-            value.invalid("offset", format_args!("a whole number of at least {min} and below {end}, because {rule}"))
-        })?;
-        bounds.start.get_or_insert(offset);
-        bounds.last_record = Some(offset);
-        Ok(offset)
+            value.invalid("offset", format_args!("a whole number of at least {start} and below {end}, because {rule}"))
+        })
+    }
+
+    /// Records the offset of the next record, or returns false if it is not allowed.
+    pub fn accept(&mut self, partition: i32, offset: i64) -> bool {
+        let bounds = self.0.entry(partition).or_default();
+        let is_allowed = bounds.allowed().contains(&offset);
+        if is_allowed {
+            bounds.start.get_or_insert(offset);
+            bounds.last_record = Some(offset);
+        }
+        is_allowed
     }
 
     /// Returns the log start and end offsets of the partitions that do not end at 0.

@@ -1,11 +1,14 @@
 //! Reads and encodes the records of a declared topic, and validates them as the leader will.
 
+use super::content::Collector;
 use super::error::{FieldError, LoadError, RecordError};
 use super::json_line;
 use super::offsets::KeptOffsets;
 use super::schemas::Encoder;
-use super::text::{File, Place};
+use super::text::{Place, Reader};
 use super::yaml::{self, Fields, Kind, Value, json_string};
+use crate::node::declared::entry::{Entry, Field};
+use crate::node::declared::scan;
 use crate::node::declared::{Payload, Record};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
@@ -34,12 +37,13 @@ const FIELDS: [&str; 12] = [
 const DECODED_FIELDS: [&str; 2] = ["key_decoded", "value_decoded"];
 /// With `keep_offsets`, a record of this size is accepted in any topic, because its source may have compressed it.
 const KEPT_RECORD_BYTES_MAX: usize = 64 << 20;
-/// The memory limit for the records of all topics.
-pub const BYTES_MAX: usize = 2 << 30;
+/// The limit for the records of all topics. It bounds their temporary file and its index.
+pub const BYTES_MAX: usize = 16 << 30;
 /// The prefix of Confluent's wire format: a zero byte and the schema id.
 pub const PREFIX_BYTES: usize = 5;
 /// An upper bound for the framing of a batch with one record, and also for the framing of one header.
 pub const OVERHEAD_BYTES: usize = 100;
+const TIMESTAMP_FORMS: &str = "milliseconds since 1970, or a time with its zone, such as 2026-03-01T12:00:00Z";
 
 /// Collects the records of one topic.
 #[derive(Debug)]
@@ -52,25 +56,52 @@ pub struct Records<'a> {
     pub now_ms: i64,
     /// The total size of the records read so far, across all topics.
     pub bytes: &'a mut usize,
-    pub records: Vec<Record>,
+    pub collector: Collector,
     /// The first record that is older than the topic's retention.
     pub expired: Option<Place>,
 }
 
+/// Describes the values that are allowed instead of an invalid one.
+struct Allowed(String);
+
 impl Records<'_> {
     /// Reads JSON Lines, or a list in JSON or YAML.
-    pub fn add_file(&mut self, file: &File) -> Result<(), LoadError> {
-        if ["yaml", "yml"].contains(&&*file.extension) || file.text.trim_start().starts_with('[') {
-            return yaml::parse(file)?.items("the file")?.iter().try_for_each(|record| self.add(record));
+    pub fn add_file(&mut self, mut reader: Reader<'_>) -> Result<(), LoadError> {
+        let mut part = reader.first_part()?;
+        if ["yaml", "yml"].contains(&&*part.extension) || part.text.trim_start().starts_with('[') {
+            return yaml::for_each_item(&reader.complete(part)?, |record| self.add(record));
         }
-        for (lines, line) in file.text.lines().enumerate() {
-            // Concatenated files may have a byte order mark in the middle.
-            let line = line.trim_start_matches('\u{feff}').trim_end();
-            if !line.is_empty() {
-                self.add(&json_line::parse(line, &file.start.plus_lines(lines), &DECODED_FIELDS)?)?;
+        loop {
+            for (lines, line) in part.text.lines().enumerate() {
+                // Concatenated files may have a byte order mark in the middle.
+                let line = line.trim_start_matches('\u{feff}').trim_end();
+                if !line.is_empty() {
+                    self.add_line(line, &part.start.plus_lines(lines))?;
+                }
             }
+            let Some(next) = reader.next_part()? else { return Ok(()) };
+            part = next;
         }
-        Ok(())
+    }
+
+    /// Most lines need no tree of values. The others, including all invalid ones, take the general path.
+    fn add_line(&mut self, line: &str, place: &Place) -> Result<(), LoadError> {
+        let format = scan::Format {
+            has_key_schema: self.key_schema.is_some(),
+            has_value_schema: self.value_schema.is_some(),
+            keeps_offsets: self.kept_offsets.is_some(),
+        };
+        if let Some(record) = scan::record(line, format)
+            && record.partition.is_none_or(|partition| (0..self.partitions).contains(&partition))
+            && record.timestamp_ms.is_none_or(|ms| self.check_timestamp(ms, place).is_ok())
+            // This must be the last condition, because an offset is accepted only once.
+            && self.kept_offsets.as_mut().is_none_or(|kept| {
+                record.partition.zip(record.offset).is_some_and(|(partition, offset)| kept.accept(partition, offset))
+            })
+        {
+            return self.store(&record, place);
+        }
+        self.add(&json_line::parse(line, place, &DECODED_FIELDS)?)
     }
 
     pub fn add(&mut self, value: &Value) -> Result<(), LoadError> {
@@ -79,7 +110,7 @@ impl Records<'_> {
             return Err(fields.place.error(RecordError::MissingValue));
         }
         let partition = fields.get("partition").map(|it| it.number("partition", 0, self.partitions - 1)).transpose()?;
-        let mut record = Record {
+        let record = Record {
             key: payload(fields, ["key", "key_base64"], self.key_schema.as_ref())?,
             value: payload(fields, ["value", "value_base64"], self.value_schema.as_ref())?,
             headers: fields.get("headers").map_or(Ok(Vec::new()), headers)?,
@@ -88,9 +119,12 @@ impl Records<'_> {
             is_log_append_time: self.is_log_append_time(fields)?,
             timestamp_ms: fields.get("timestamp").map(|it| self.timestamp(it)).transpose()?,
         };
-        self.check(&record).map_err(|why| fields.place.error(why))?;
-        record.headers.shrink_to_fit();
-        self.records.push(record);
+        self.store(&Entry::of(&record), fields.place)
+    }
+
+    fn store(&mut self, record: &Entry<'_>, place: &Place) -> Result<(), LoadError> {
+        self.check(record).map_err(|why| place.error(why))?;
+        self.collector.push(record);
         Ok(())
     }
 
@@ -114,9 +148,15 @@ impl Records<'_> {
             time.ok().map(|time| time.timestamp_millis())
         };
         let ms = value.scalar().and_then(|text| text.parse::<i64>().ok().or_else(|| as_time(text)));
-        let allowed = "milliseconds since 1970, or a time with its zone, such as 2026-03-01T12:00:00Z";
+        let ms = ms.ok_or_else(|| value.invalid("timestamp", TIMESTAMP_FORMS))?;
+        self.check_timestamp(ms, &value.place).map_err(|Allowed(allowed)| value.invalid("timestamp", allowed))
+    }
+
+    fn check_timestamp(&mut self, ms: i64, place: &Place) -> Result<i64, Allowed> {
         let is_kept = self.kept_offsets.is_some();
-        let ms = ms.filter(|ms| is_kept || *ms >= NO_TIMESTAMP).ok_or_else(|| value.invalid("timestamp", allowed))?;
+        if ms < NO_TIMESTAMP && !is_kept {
+            return Err(Allowed(TIMESTAMP_FORMS.to_owned()));
+        }
         let settings = self.settings;
         if ms < 0 || !is_kept && settings.message_timestamp_type == TimestampType::LogAppendTime {
             return Ok(ms);
@@ -127,16 +167,16 @@ impl Records<'_> {
             (-age_ms, "message.timestamp.after.max.ms", settings.message_timestamp_after_max_ms),
         ] {
             if distance_ms > limit && !is_kept {
-                return Err(value.invalid("timestamp", format_args!("a time within {key}={limit} from now")));
+                return Err(Allowed(format!("a time within {key}={limit} from now")));
             }
         }
         if settings.delete && (0..age_ms).contains(&settings.retention_ms) {
-            self.expired.get_or_insert_with(|| value.place.clone());
+            self.expired.get_or_insert_with(|| place.clone());
         }
         Ok(ms)
     }
 
-    fn check(&mut self, record: &Record) -> Result<(), RecordError> {
+    fn check(&mut self, record: &Entry<'_>) -> Result<(), RecordError> {
         // A topic may hold records from before its present settings, so kept records need not satisfy those.
         let is_kept = self.kept_offsets.is_some();
         if self.settings.compact && record.key.is_none() && !is_kept {
@@ -146,7 +186,7 @@ impl Records<'_> {
             for (side, strategy, payload) in
                 [("key", validation.key, &record.key), ("value", validation.value, &record.value)]
             {
-                let has_no_id = |it: &Payload| it.schema.is_none() && it.bytes.first() != Some(&0);
+                let has_no_id = |it: &Field<'_>| it.schema.is_none() && it.bytes.first() != Some(&0);
                 if strategy.is_some() && record.headers.is_empty() && payload.as_ref().is_some_and(has_no_id) {
                     return Err(RecordError::MissingSchema { side });
                 }
@@ -167,18 +207,19 @@ impl Records<'_> {
 }
 
 /// An upper bound for the size of a batch with this record alone.
-pub fn bytes_at_most(record: &Record) -> usize {
+pub fn bytes_at_most(record: &Entry<'_>) -> usize {
     let payloads = record.key.iter().chain(&record.value).map(|payload| PREFIX_BYTES + payload.bytes.len());
     let headers =
-        record.headers.iter().map(|(key, value)| OVERHEAD_BYTES + key.len() + value.as_ref().map_or(0, Vec::len));
+        record.headers.iter().map(|(key, value)| OVERHEAD_BYTES + key.len() + value.as_deref().map_or(0, <[u8]>::len));
     OVERHEAD_BYTES + payloads.chain(headers).sum::<usize>()
 }
 
 /// The exact size of a batch with this record alone.
-fn batch_bytes(record: &Record) -> usize {
-    let with_prefix = |it: &Payload| [&[0; PREFIX_BYTES][..it.schema.map_or(0, |_| PREFIX_BYTES)], &it.bytes].concat();
+fn batch_bytes(record: &Entry<'_>) -> usize {
+    let with_prefix =
+        |it: &Field<'_>| [&[0; PREFIX_BYTES][..it.schema.map_or(0, |_| PREFIX_BYTES)], &it.bytes].concat();
     let (key, value) = (record.key.as_ref().map(with_prefix), record.value.as_ref().map(with_prefix));
-    let headers = &Vec::from_iter(record.headers.iter().map(|(key, value)| (key.as_str(), value.as_deref())));
+    let headers = &record.borrowed_headers();
     let record = batch::Record { timestamp: 0, key: key.as_deref(), value: value.as_deref(), headers };
     BatchBuilder::new(0).append(record).uncompressed_size()
 }

@@ -9,7 +9,8 @@ use super::failure::Failure;
 use super::records::bytes_at_most;
 use super::write::{Writer, retry};
 use crate::node::Node;
-use crate::node::declared::{Record, Topic};
+use crate::node::declared::Topic;
+use crate::node::declared::blocks::Cursor;
 use crate::server::admin_client::checked;
 use crate::server::handlers::seeded_batches::{self, CHUNK_OFFSETS_MAX, Chunk, FOREIGN_RECORDS};
 use bytes::{Buf, Bytes};
@@ -35,15 +36,15 @@ pub enum Filled {
 /// Writes what the topic is missing. `now_ms` is the timestamp of records that declare none.
 pub async fn restore(writer: Writer<'_>, declared: &Topic, topic: &TopicImage, now_ms: i64) -> Result<Filled, Failure> {
     let what = format!("{}: the records of {} cannot be written", declared.place, declared.name);
-    let partitions = writer.by_partition(&declared.records, topic.partition_count());
-    let partitions = partitions.ok_or_else(|| Failure::Rejected(format!("{what}: it has too few partitions")))?;
+    let rejected = |error: io::Error| Failure::Rejected(format!("{what}: {error}"));
+    let partitions = writer.by_partition(declared, topic).await.map_err(rejected)?;
     let bytes_max = writer.batch_bytes_max(&declared.name);
-    for (partition, records) in (0_i32..).zip(&partitions) {
+    for (partition, records) in (0_i32..).zip(partitions) {
         let Some(log) = declared.kept_offsets.as_ref().and_then(|logs| logs.get(&partition)) else { continue };
         let mut remaining = Remaining { writer, records, offsets: log.clone(), bytes_max, now_ms };
         // An empty partition gets a chunk too, which sets its log start offset.
         loop {
-            let batches = remaining.take_chunk().map_err(|error| Failure::Rejected(format!("{what}: {error}")))?;
+            let batches = remaining.take_chunk().map_err(rejected)?;
             let chunk = Chunk { topic_id: topic.id, partition, log: log.clone(), batches };
             match retry(|| send(writer.node, &chunk)).await {
                 Ok(()) if remaining.offsets.is_empty() => break,
@@ -74,7 +75,7 @@ async fn send(node: &Node, chunk: &Chunk) -> Result<(), KafkaError> {
 /// The records and offsets of a partition that are not in a batch yet.
 struct Remaining<'a> {
     writer: Writer<'a>,
-    records: &'a [&'a Record],
+    records: Cursor,
     offsets: Range<i64>,
     /// The size limit of a batch with several records.
     bytes_max: usize,
@@ -86,34 +87,34 @@ impl Remaining<'_> {
         let limit = self.offsets.end.min(self.offsets.start + CHUNK_OFFSETS_MAX);
         let mut chunk = Vec::new();
         while self.offsets.start < limit && chunk.len() < CHUNK_BYTES {
-            chunk.extend_from_slice(&self.take_batch(limit).build()?);
+            chunk.extend_from_slice(&self.take_batch(limit)?.build()?);
         }
         Ok(chunk.into())
     }
 
     /// Builds the next batch. If no further record lies below `limit`, the batch covers all offsets up to there.
-    fn take_batch(&mut self, limit: i64) -> BatchBuilder {
-        let now_ms = self.now_ms;
-        // A batch has one append time for all its records.
-        let append_time = |record: &Record| record.is_log_append_time.then(|| record.timestamp_ms.unwrap_or(now_ms));
-        let batch_time = self.records.first().and_then(|record| append_time(record));
+    fn take_batch(&mut self, limit: i64) -> io::Result<BatchBuilder> {
         let mut builder = BatchBuilder::new(self.offsets.start);
-        while let [record, rest @ ..] = self.records
-            && let Some(offset) = record.offset.filter(|offset| *offset < limit)
-        {
+        // A batch has one append time for all its records.
+        let mut batch_time = None;
+        let mut end = limit;
+        self.records.consume_while(&mut |record| {
+            let Some(offset) = record.offset.filter(|offset| *offset < limit) else { return false };
+            let append_time = record.is_log_append_time.then(|| record.timestamp_ms.unwrap_or(self.now_ms));
             let is_full = builder.uncompressed_size() + bytes_at_most(record) > self.bytes_max;
-            if !builder.is_empty() && (is_full || append_time(record) != batch_time) {
-                self.offsets.start = builder.next_offset();
-                return builder;
+            if !builder.is_empty() && (is_full || append_time != batch_time) {
+                end = builder.next_offset();
+                return false;
             }
+            batch_time = append_time;
             if let Some(ms) = batch_time {
                 builder.log_append_time(ms);
             }
-            self.writer.append(&mut builder, offset, record, now_ms);
-            self.records = rest;
-        }
-        builder.last_offset(limit - 1);
-        self.offsets.start = limit;
-        builder
+            self.writer.append(&mut builder, offset, record, self.now_ms);
+            true
+        })?;
+        builder.last_offset(end - 1);
+        self.offsets.start = end;
+        Ok(builder)
     }
 }

@@ -4,21 +4,22 @@
 use super::failure::Failure;
 use super::records::bytes_at_most;
 use crate::node::Node;
-use crate::node::declared::{Payload, Record, Topic};
+use crate::node::declared::blocks::Cursor;
+use crate::node::declared::entry::Entry;
+use crate::node::declared::{Seed, Topic};
 use crate::server::admin_client::offsets::{self, OffsetSpec};
 use crate::server::admin_client::{ask, checked};
 use crate::time::{self, Instant};
 use bytes::Bytes;
 use ottla_base::config::{TopicOverrides, TopicSettings};
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_client::producer::partitioner::partition_of_key;
 use ottla_client::text;
 use ottla_metadata::TopicImage;
 use ottla_protocol::messages::describe_producers_request::TopicRequest;
 use ottla_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use ottla_protocol::messages::{DescribeProducersRequest, ProduceRequest};
 use ottla_record::batch::{self, BatchBuilder};
-use std::borrow::Cow;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,6 +34,7 @@ const PRODUCE_VERSION: i16 = 13;
 #[derive(Clone, Copy, Debug)]
 pub struct Writer<'a> {
     pub node: &'a Arc<Node>,
+    pub seed: &'a Seed,
     pub producer_id: i64,
     /// The id of each declared schema.
     pub schema_ids: &'a [i32],
@@ -48,14 +50,18 @@ impl Writer<'_> {
         let what = format!("{}: the records of {} cannot be written", declared.place, declared.name);
         let batch_bytes_max = self.batch_bytes_max(&declared.name);
         let now_ms = self.node.data_time().wall_ms;
-        let partitions = self.by_partition(&declared.records, topic.partition_count());
-        let partitions = partitions.ok_or_else(|| Failure::Rejected(format!("{what}: it has too few partitions")))?;
-        for (index, records) in (0_i32..).zip(partitions) {
+        let rejected = |error: io::Error| Failure::Rejected(format!("{what}: {error}"));
+        for (index, mut records) in (0_i32..).zip(self.by_partition(declared, topic).await.map_err(rejected)?) {
             let mut written = counts.get(index as usize).copied().unwrap_or(0);
-            while written < records.len() {
-                let builder = self.batch(&records[written..], written as i32, batch_bytes_max, now_ms);
+            let mut skipped = 0..written;
+            records.consume_while(&mut |_| skipped.next().is_some()).map_err(rejected)?;
+            loop {
+                let builder = self.batch(&mut records, written as i32, batch_bytes_max, now_ms).map_err(rejected)?;
+                if builder.is_empty() {
+                    break;
+                }
                 written += builder.count() as usize;
-                let batch = builder.build().map_err(|error| Failure::Rejected(format!("{what}: {error}")))?;
+                let batch = builder.build().map_err(rejected)?;
                 self.send(topic, index, batch).await.map_err(|error| Failure::of(&what, &error))?;
             }
         }
@@ -71,47 +77,33 @@ impl Writer<'_> {
         usize::try_from(most.min(BATCH_BYTES_MAX)).unwrap_or(0)
     }
 
-    /// Assigns the records to partitions. Returns `None` if a record names a partition that does not exist.
-    pub fn by_partition<'r>(&self, records: &'r [Record], count: usize) -> Option<Vec<Vec<&'r Record>>> {
-        let mut partitions = vec![Vec::new(); count];
-        let mut round_robin = (0..count).cycle();
-        for record in records {
-            let index = match (record.partition, &record.key) {
-                (Some(index), _) => usize::try_from(index).ok()?,
-                (None, Some(key)) => partition_of_key(&self.bytes(key), count.max(1)),
-                (None, None) => round_robin.next()?,
-            };
-            partitions.get_mut(index)?.push(record);
-        }
-        Some(partitions)
+    /// Returns the records of each partition.
+    pub async fn by_partition(&self, declared: &Topic, topic: &TopicImage) -> io::Result<Vec<Cursor>> {
+        let records = self.seed.contents.get(&declared.name).map(|it| Arc::clone(&it.records)).unwrap_or_default();
+        let (count, schema_ids) = (topic.partition_count(), self.schema_ids.to_vec());
+        tokio::task::spawn_blocking(move || records.by_partition(count, &schema_ids)).await?
     }
 
-    fn bytes<'p>(&self, payload: &'p Payload) -> Cow<'p, [u8]> {
-        match payload.schema.and_then(|index| self.schema_ids.get(index)) {
-            Some(id) => [&[0][..], &id.to_be_bytes(), &payload.bytes].concat().into(),
-            None => Cow::Borrowed(&payload.bytes),
-        }
-    }
-
-    /// Builds a batch from as many records as fit, but at least one.
-    fn batch(&self, records: &[&Record], sequence: i32, bytes_max: usize, now_ms: i64) -> BatchBuilder {
+    /// Builds a batch from as many records as fit. It is empty only if no record is left.
+    fn batch(&self, records: &mut Cursor, sequence: i32, bytes_max: usize, now_ms: i64) -> io::Result<BatchBuilder> {
         let mut builder = BatchBuilder::new(0);
         builder.producer(self.producer_id, 0, sequence);
-        for record in records {
-            if !builder.is_empty() && builder.uncompressed_size() + bytes_at_most(record) > bytes_max {
-                break;
+        records.consume_while(&mut |record| {
+            let fits = builder.is_empty() || builder.uncompressed_size() + bytes_at_most(record) <= bytes_max;
+            if fits {
+                let offset = builder.next_offset();
+                self.append(&mut builder, offset, record, now_ms);
             }
-            let offset = builder.next_offset();
-            self.append(&mut builder, offset, record, now_ms);
-        }
-        builder
+            fits
+        })?;
+        Ok(builder)
     }
 
     /// Adds a record to a batch. `now_ms` is its default timestamp.
-    pub fn append(&self, builder: &mut BatchBuilder, offset: i64, record: &Record, now_ms: i64) {
-        let key = record.key.as_ref().map(|key| self.bytes(key));
-        let value = record.value.as_ref().map(|value| self.bytes(value));
-        let headers = &Vec::from_iter(record.headers.iter().map(|(key, value)| (key.as_str(), value.as_deref())));
+    pub fn append(&self, builder: &mut BatchBuilder, offset: i64, record: &Entry<'_>, now_ms: i64) {
+        let key = record.key.as_ref().map(|key| key.with_schema_id(self.schema_ids));
+        let value = record.value.as_ref().map(|value| value.with_schema_id(self.schema_ids));
+        let headers = &record.borrowed_headers();
         let timestamp = record.timestamp_ms.unwrap_or(now_ms);
         builder.append_at(offset, batch::Record { timestamp, key: key.as_deref(), value: value.as_deref(), headers });
     }

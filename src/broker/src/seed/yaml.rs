@@ -52,12 +52,32 @@ pub struct Entry {
 
 /// Parses a whole file. One that is named `.json` must be JSON.
 pub fn parse(file: &File) -> Result<Value, LoadError> {
+    parse_with(file, None)
+}
+
+/// Parses a file that is a list, with only one item in memory at a time.
+pub fn for_each_item(file: &File, mut read: impl FnMut(&Value) -> Result<(), LoadError>) -> Result<(), LoadError> {
+    // A syntax error is reported first, because it may be the reason why the item before it is invalid.
+    let mut result = Ok(());
+    let mut sink = |item: Value| {
+        if result.is_ok() {
+            result = read(&item);
+        }
+    };
+    parse_with(file, Some(&mut sink))?.items("the file")?;
+    result
+}
+
+/// Receives the items of a top-level list, which then stays empty.
+type Sink<'s> = Option<&'s mut dyn FnMut(Value)>;
+
+fn parse_with(file: &File, sink: Sink<'_>) -> Result<Value, LoadError> {
     let is_like_json = file.text.trim_start().starts_with(['{', '[']);
     if is_like_json && (file.extension == "json" || serde_json::from_str::<IgnoredAny>(&file.text).is_ok()) {
         check_json(&file.text, &file.start)?;
-        parse_yaml(&json_as_yaml(&file.text), &file.start)
+        parse_yaml(&json_as_yaml(&file.text), &file.start, sink)
     } else {
-        parse_yaml(&file.text, &file.start)
+        parse_yaml(&file.text, &file.start, sink)
     }
 }
 
@@ -98,9 +118,10 @@ fn json_as_yaml(json: &str) -> Cow<'_, str> {
     yaml.replace('\t', " ").into()
 }
 
-fn parse_yaml(text: &str, start: &Place) -> Result<Value, LoadError> {
+fn parse_yaml(text: &str, start: &Place, sink: Sink<'_>) -> Result<Value, LoadError> {
     let parser = Parser::new_from_str(text);
-    let mut reader = Reader { text, parser, start, anchors: BTreeMap::new(), alias_bytes: 0, event_has_text: false };
+    let mut reader =
+        Reader { text, parser, start, sink, anchors: BTreeMap::new(), alias_bytes: 0, event_has_text: false };
     let mut root = Value { place: start.clone(), kind: Kind::Plain("".into()) };
     loop {
         match reader.next()? {
@@ -115,17 +136,18 @@ fn parse_yaml(text: &str, start: &Place) -> Result<Value, LoadError> {
     }
 }
 
-struct Reader<'a> {
+struct Reader<'a, 's> {
     text: &'a str,
     parser: Parser<'a, StrInput<'a>>,
     start: &'a Place,
+    sink: Sink<'s>,
     anchors: BTreeMap<usize, Value>,
     alias_bytes: usize,
     /// Whether the span of the last event covers any characters.
     event_has_text: bool,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> Reader<'a, '_> {
     fn next(&mut self) -> Result<(Event<'a>, Place), LoadError> {
         match self.parser.next_event() {
             Some(Ok((event, span))) => {
@@ -180,7 +202,13 @@ impl<'a> Reader<'a> {
         loop {
             match self.next()? {
                 (Event::SequenceEnd, _) => return Ok(items),
-                (event, place) => items.push(self.value(event, place, depth)?),
+                (event, place) => {
+                    let item = self.value(event, place, depth)?;
+                    match &mut self.sink {
+                        Some(sink) if depth == 1 => sink(item),
+                        _ => items.push(item),
+                    }
+                }
             }
         }
     }

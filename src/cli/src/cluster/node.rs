@@ -1,6 +1,7 @@
 //! One node of a development cluster: its process, and the files that show its state.
 
 use ottla_base::config::layers::environment_key;
+use ottla_base::config::memory::NODES_VARIABLE;
 use ottla_base::storage::lock::{DirLock, LockError};
 use ottla_broker::http::FIRST_SETTINGS_FILE;
 use ottla_broker::http::schema_registry::VARIABLE;
@@ -34,6 +35,8 @@ pub struct Node {
     pub dir: PathBuf,
     /// Arguments in addition to the properties file and the ready file.
     arguments: Vec<String>,
+    /// The number of nodes in the cluster, which share the memory limit of one container.
+    cluster_size: u16,
     child: Option<Child>,
     /// Ends even a paused node, which cannot notice that its parent has exited.
     job: Option<Job>,
@@ -41,8 +44,8 @@ pub struct Node {
 }
 
 impl Node {
-    pub fn new(id: u16, dir: PathBuf, arguments: Vec<String>) -> Node {
-        Node { id, dir, arguments, child: None, job: None, is_paused: false }
+    pub fn new(id: u16, cluster_size: u16, dir: PathBuf, arguments: Vec<String>) -> Node {
+        Node { id, dir, arguments, cluster_size, child: None, job: None, is_paused: false }
     }
 
     fn start_timeout(&self) -> Duration {
@@ -68,6 +71,7 @@ impl Node {
             .arg(self.ready_file())
             .arg("--stop-with-parent")
             .args(&self.arguments)
+            .env(NODES_VARIABLE, self.cluster_size.to_string())
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)

@@ -48,6 +48,7 @@ pub fn prepare(
     let node = |id| {
         Node::new(
             id,
+            arguments.nodes,
             dir_of(id),
             [
                 http_ports.arguments(id),

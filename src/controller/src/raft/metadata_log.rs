@@ -211,9 +211,11 @@ impl MetadataLog for KafkaMetadataLog {
         let age_ms_max = self.config.retention_ms;
         let too_old = age_ms_max >= 0 && last_ms.is_some_and(|ms| now.wall_ms.saturating_sub(ms) > age_ms_max);
         if too_large || too_old {
-            self.trim_to(offset, now)?;
+            return self.trim_to(offset, now);
         }
-        Ok(())
+        // A controller keeps only two snapshots. If the metadata changes often, neither of them is ever too old.
+        let expired_end = self.log.snapshot().expired_end(offset, age_ms_max, now.wall_ms);
+        expired_end.map_or(Ok(()), |end| self.trim_to(end, now))
     }
 
     fn start_at(&mut self, offset: i64, now: Now) -> Result<(), MetadataLogError> {
@@ -223,5 +225,30 @@ impl MetadataLog for KafkaMetadataLog {
 
     fn close(&mut self, now: Now) -> Result<(), MetadataLogError> {
         self.log.close_clean(now).map_err(failed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ottla_base::storage::SimStorage;
+    use ottla_record::batch::BatchBuilder;
+
+    #[test]
+    fn old_segments_expire_although_every_snapshot_is_recent() {
+        let at = |seconds: i64| Now { mono_ms: seconds as u64 * 1000, wall_ms: (1 + seconds) * 1000, ahead_ms: 0 };
+        let config = MetadataLogConfig { segment_ms: 1, retention_ms: 4_500, ..MetadataLogConfig::default() };
+        let mut log = KafkaMetadataLog::open(Arc::new(SimStorage::new()), Path::new("/log"), config, 0, at(0)).unwrap();
+        for offset in 0..30 {
+            let now = at(offset);
+            let mut batch = BatchBuilder::new(offset);
+            batch.partition_leader_epoch(1).append_kv(now.wall_ms, None, Some(b"change"));
+            log.append(&batch.build().unwrap(), now).unwrap();
+            log.retain_from(offset, Some(now.wall_ms - 1000), now).unwrap();
+            assert_eq!(log.start_offset(), (offset - 4).max(0));
+        }
+        assert_eq!(log.snapshot().segment_count(), 5);
+        log.retain_from(27, None, at(100)).unwrap();
+        assert_eq!(log.start_offset(), 27, "records after the snapshot stay, however old they are");
     }
 }

@@ -179,7 +179,7 @@ impl Observer {
                 (None, _) => self.log.epoch_at(offset - 1),
             };
             end = Some(header.next_offset());
-            self.last_batch = Some(LastBatch { header, bytes: bytes.slice_ref(batch), epoch_before });
+            self.last_batch = Some(LastBatch { header, bytes: Bytes::copy_from_slice(batch), epoch_before });
         }
         Ok(end)
     }

@@ -139,6 +139,8 @@ impl ServedLog {
         };
         match read() {
             Ok(records) => Ok(ObserverFetchResult::Records { records, high_watermark }),
+            // The log has just been trimmed. The observer retries, and the next view redirects it to a snapshot.
+            Err(ReadError::Storage(_)) if self.log.is_outdated() => Err(KafkaError::KafkaStorageError),
             Err(error) => {
                 tracing::error!(
                     "Cannot read the metadata log at offset {}: {error}. The broker that fetches it gets \

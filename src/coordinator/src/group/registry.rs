@@ -106,6 +106,8 @@ register!(Consumer, Share, Streams);
 
 /// The offset of a change whose record has not been appended yet.
 const UNWRITTEN: i64 = i64::MAX;
+/// The capacity that the empty queue of changes keeps, for example after many groups have expired at once.
+const UNCOMMITTED_CAPACITY: usize = 64;
 
 #[derive(Debug)]
 struct Slot {
@@ -238,6 +240,9 @@ impl GroupRegistry {
         while let Some((_, group_id)) = self.uncommitted.pop_front_if(|(offset, _)| *offset < high_watermark) {
             self.settle(&group_id);
         }
+        if self.uncommitted.is_empty() {
+            self.uncommitted.shrink_to(UNCOMMITTED_CAPACITY);
+        }
     }
 
     fn change(&mut self, key: Arc<str>, group: Option<Group>, offset: i64) {
@@ -272,7 +277,7 @@ impl Slot {
     /// Drops what no read can see any more.
     fn forget_below(&mut self, high_watermark: i64) {
         if self.changed_at < high_watermark {
-            self.before.clear();
+            self.before = Vec::new();
         } else if let Some(seen) = self.before.iter().rposition(|(offset, _)| *offset < high_watermark) {
             self.before.drain(..seen);
         }
@@ -311,5 +316,16 @@ mod tests {
         assert!(groups.committed("g").is_some() && groups.latest("g").is_none());
         groups.commit(2);
         assert!(groups.committed("g").is_none() && groups.slots.is_empty());
+    }
+
+    #[test]
+    fn committed_changes_keep_no_memory() {
+        for count in [200, 2_000] {
+            let mut groups = GroupRegistry::default();
+            (0..count).for_each(|offset: i64| groups.ensure_exists(&offset.to_string(), offset, 1));
+            groups.commit(count);
+            assert!(groups.uncommitted.capacity() <= UNCOMMITTED_CAPACITY);
+            assert!(groups.slots.values().all(|slot| slot.before.capacity() == 0));
+        }
     }
 }

@@ -4,7 +4,7 @@ use rustix::fs::{Access, FlockOperation, access, fcntl_lock};
 use rustix::io::{Errno, pread, pwritev, retry_on_intr};
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, IoSlice};
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
 #[cfg(target_vendor = "apple")]
@@ -17,6 +17,10 @@ pub const RENAMES_OPEN_FILES: bool = true;
 
 /// `IOV_MAX`: the kernel rejects a vectored write with more buffers.
 const PARTS_MAX: usize = 1024;
+
+pub fn is_unlinked(file: &File) -> bool {
+    file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
+}
 
 pub fn is_busy(_: &io::Error) -> bool {
     false

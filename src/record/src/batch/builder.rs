@@ -246,8 +246,16 @@ impl BatchBuilder {
             record_count: self.count,
         };
         seal(&header, &mut out);
-        Ok(Bytes::from(out))
+        Ok(without_slack(out))
     }
+}
+
+/// Frees the space that a compressor reserved for its worst case, because a cache charges a batch for its length.
+pub(crate) fn without_slack(mut batch: Vec<u8>) -> Bytes {
+    if batch.capacity() / 2 > batch.len() {
+        batch.shrink_to_fit();
+    }
+    Bytes::from(batch)
 }
 
 /// Writes `header` over the first 61 bytes of `batch`, with the CRC of what follows.
@@ -352,4 +360,19 @@ fn put_varlong(out: &mut Vec<u8>, value: i64) {
         raw >>= 7;
     }
     out.push(raw as u8);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_compressed_batch_does_not_keep_the_space_for_the_worst_case() {
+        for size in [3_000, 30_000] {
+            let mut builder = BatchBuilder::new(0);
+            builder.compression(Compression::Snappy).append_kv(0, None, Some(&vec![0; size]));
+            let batch = builder.build().unwrap().try_into_mut().unwrap();
+            assert!(batch.capacity() <= 2 * batch.len(), "{} bytes keep {}", batch.len(), batch.capacity());
+        }
+    }
 }

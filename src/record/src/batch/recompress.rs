@@ -141,7 +141,7 @@ impl Rebuild {
             record_count: self.count,
         };
         builder::seal(&header, &mut out);
-        Ok(Some(Bytes::from(out)))
+        Ok(Some(builder::without_slack(out)))
     }
 }
 

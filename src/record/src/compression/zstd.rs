@@ -18,6 +18,11 @@ thread_local! {
     static SPARE: Cell<Option<DCtx<'static>>> = const { Cell::new(None) };
 }
 
+pub(super) fn drop_spare_context() {
+    // A thread that is ending has dropped it already.
+    let _ = SPARE.try_with(Cell::take);
+}
+
 pub(super) struct Decoder<'a> {
     context: Option<DCtx<'static>>,
     rest: &'a [u8],

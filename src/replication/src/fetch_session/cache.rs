@@ -14,10 +14,23 @@ use ottla_base::clock::Now;
 use ottla_base::rng::Rng;
 use ottla_base::sync::lock;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex};
 
-/// The eviction order: followers' sessions rank higher, then those with more partitions.
+/// How long a session whose connection has closed is kept after its last fetch.
+pub(super) const DISCONNECTED_EXPIRY_MS: u64 = 30_000;
+/// The same for any other session. This is the default of `connections.max.idle.ms`.
+pub(super) const IDLE_EXPIRY_MS: u64 = 600_000;
+
+/// How likely a session is to be used again, in the order of eviction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Liveness {
+    Disconnected { last_used_ms: u64 },
+    Idle { last_used_ms: u64 },
+    InUse,
+}
+
+/// The eviction order of sessions in use: followers' sessions rank higher, then those with more partitions.
 type Priority = (bool, usize);
 
 /// A session, and the values that an eviction compares without its lock.
@@ -25,21 +38,26 @@ type Priority = (bool, usize);
 pub(super) struct Entry<H> {
     /// `None` once the session is closed.
     pub(super) session: Mutex<Option<Session<H>>>,
-    /// Whether a follower created the session.
-    privileged: bool,
+    /// Whether an authorized follower created the session.
+    pub(super) privileged: bool,
+    /// Whether the session's connection has closed since its last fetch began.
+    pub(super) is_disconnected: AtomicBool,
     created_ms: u64,
     last_used_ms: AtomicU64,
-    /// The number of this session's partitions that count towards the node's limit. It changes only under the session's
-    /// lock.
+    /// The partitions that the node's total includes for this session. It changes only under the session's lock.
     size: AtomicUsize,
+    /// The same for its memory.
+    bytes: AtomicUsize,
 }
 
 impl<H> Entry<H> {
-    pub(super) fn new(session: Session<H>, privileged: bool, now: Now) -> Entry<H> {
+    pub(super) fn new(session: Session<H>, bytes: usize, privileged: bool, now: Now) -> Entry<H> {
         Entry {
             size: AtomicUsize::new(session.len()),
             session: Mutex::new(Some(session)),
+            bytes: AtomicUsize::new(bytes),
             privileged,
+            is_disconnected: AtomicBool::new(false),
             created_ms: now.mono_ms,
             last_used_ms: AtomicU64::new(now.mono_ms),
         }
@@ -49,9 +67,34 @@ impl<H> Entry<H> {
         self.size.load(Relaxed)
     }
 
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes.load(Relaxed)
+    }
+
+    pub(super) fn liveness(&self, now: Now) -> Liveness {
+        let last_used_ms = self.last_used_ms.load(Relaxed);
+        if self.is_disconnected.load(Relaxed) {
+            Liveness::Disconnected { last_used_ms }
+        } else if now.mono_ms.saturating_sub(last_used_ms) > MIN_EVICTION_MS {
+            Liveness::Idle { last_used_ms }
+        } else {
+            Liveness::InUse
+        }
+    }
+
+    pub(super) fn is_expired(&self, now: Now) -> bool {
+        match self.liveness(now) {
+            Liveness::Disconnected { last_used_ms } => now.mono_ms > last_used_ms + DISCONNECTED_EXPIRY_MS,
+            Liveness::Idle { last_used_ms } => now.mono_ms > last_used_ms + IDLE_EXPIRY_MS,
+            Liveness::InUse => false,
+        }
+    }
+
     /// Notes a use, and the session's size. The caller holds the session's lock.
-    pub(super) fn touch(&self, size: usize, now: Now) {
-        self.size.store(size, Relaxed);
+    pub(super) fn touch(&self, session: &Session<H>, now: Now) {
+        self.size.store(session.len(), Relaxed);
+        self.bytes.store(session.bytes(), Relaxed);
+        self.is_disconnected.store(false, Relaxed);
         self.last_used_ms.store(now.mono_ms, Relaxed);
     }
 
@@ -85,6 +128,10 @@ impl<H> CacheShard<H> {
         self.sessions.load().len()
     }
 
+    pub(super) fn entries(&self) -> Arc<OrdMap<i32, Arc<Entry<H>>>> {
+        self.sessions.load_full()
+    }
+
     #[cfg(test)]
     pub(super) fn count_partitions(&self) -> usize {
         self.sessions.load().values().map(|entry| lock(&entry.session).as_ref().map_or(0, Session::len)).sum()
@@ -101,11 +148,14 @@ impl<H> CacheShard<H> {
     }
 
     /// Returns the new session's id, and the session that it has evicted. `None` if there is no slot for it.
-    pub(super) fn insert(&self, entry: Entry<H>, now: Now) -> Option<(i32, Option<Arc<Entry<H>>>)> {
+    pub(super) fn insert(&self, entry: Entry<H>, now: Now) -> Option<(i32, Option<(i32, Arc<Entry<H>>)>)> {
         let mut rng = lock(&self.writer);
         let mut sessions = OrdMap::clone(&self.sessions.load());
-        let evicted =
-            if sessions.len() < self.slots { None } else { sessions.remove(&self.victim(entry.priority(), now)?) };
+        let evicted = if sessions.len() < self.slots {
+            None
+        } else {
+            sessions.remove_with_key(&self.victim(entry.priority(), now)?)
+        };
         let id = self.new_id(&mut rng);
         sessions.insert(id, Arc::new(entry));
         self.sessions.store(Arc::new(sessions));
@@ -127,10 +177,9 @@ impl<H> CacheShard<H> {
     /// Returns the id of the session that a new one may evict.
     fn victim(&self, new: Priority, now: Now) -> Option<i32> {
         let sessions = self.sessions.load();
-        let (last_used_ms, oldest) =
-            sessions.iter().map(|(id, entry)| (entry.last_used_ms.load(Relaxed), *id)).min()?;
-        if now.mono_ms.saturating_sub(last_used_ms) > MIN_EVICTION_MS {
-            return Some(oldest);
+        let (liveness, id) = sessions.iter().map(|(id, entry)| (entry.liveness(now), *id)).min()?;
+        if liveness != Liveness::InUse {
+            return Some(id);
         }
         let evictable = sessions.iter().filter(|(_, entry)| entry.is_evictable_by(new));
         evictable.min_by_key(|(_, entry)| entry.priority()).map(|(id, _)| *id)

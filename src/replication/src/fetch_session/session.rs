@@ -9,7 +9,7 @@
 //!   order.
 
 use super::watch::{Change, Slot, Watch};
-use super::{FetchPartition, Key, Moment, PartitionOutcome, PartitionRequest, Reader, Wanted};
+use super::{FetchPartition, Key, Moment, PARTITION_BYTES, PartitionOutcome, PartitionRequest, Reader, Wanted};
 use crate::presence::LastFetch;
 use ottla_base::ids::Uuid;
 use std::collections::{BTreeSet, HashMap};
@@ -17,6 +17,13 @@ use std::sync::Arc;
 
 /// A session is compacted once its free slots exceed its used ones by this many.
 const FREE_SLOTS_SLACK: usize = 64;
+/// The memory of a session without its partitions.
+const SESSION_BYTES: usize = 1024;
+
+/// Returns the memory of a session that has allocated `slots` slots.
+pub(super) fn bytes_for(slots: usize, name_bytes: usize) -> usize {
+    SESSION_BYTES + slots * PARTITION_BYTES + name_bytes
+}
 
 /// A partition of a session (`FetchSession.CachedPartition`).
 #[derive(Debug)]
@@ -55,6 +62,10 @@ pub(super) struct Session<H> {
     /// The epoch that the next fetch must have.
     pub(super) epoch: i32,
     pub(super) watch: Arc<Watch>,
+    /// The connection of the last finished fetch.
+    pub(super) connection: Option<usize>,
+    /// The sum of [`FetchPartition::name_bytes`].
+    name_bytes: usize,
     /// The reader and the moment of the last read of all polled partitions.
     refreshed: Option<(Reader, Moment)>,
     slots: Vec<Option<CachedPartition<H>>>,
@@ -73,6 +84,8 @@ impl<H> Session<H> {
             uses_topic_ids,
             epoch: super::next_epoch(super::INITIAL_EPOCH),
             watch: Arc::default(),
+            connection: None,
+            name_bytes: 0,
             refreshed: None,
             slots: Vec::new(),
             free: Vec::new(),
@@ -88,6 +101,18 @@ impl<H> Session<H> {
         self.slot_of.len()
     }
 
+    pub(super) fn bytes(&self) -> usize {
+        bytes_for(self.slots.capacity(), self.name_bytes)
+    }
+
+    /// Measures the allocations of the session's tables. A B-tree's nodes are at least about half full.
+    #[cfg(test)]
+    pub(super) fn allocated_bytes(&self) -> usize {
+        self.slots.capacity() * size_of::<Option<CachedPartition<H>>>()
+            + self.slot_of.capacity().next_power_of_two() * (size_of::<(Key, Slot)>() + 1)
+            + (self.free.capacity() + self.unsettled.capacity() + 3 * self.polled.len()) * size_of::<Slot>()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.slot_of.is_empty()
     }
@@ -101,6 +126,7 @@ impl<H> Session<H> {
         let slot = match self.slot_of.get(&partition.key()) {
             Some(slot) => *slot,
             None => {
+                self.name_bytes += partition.name_bytes();
                 let wanted = Wanted::new(partition.clone(), request, 0);
                 self.insert(CachedPartition { wanted, high_watermark: -1, log_start_offset: -1, unsettled_at: None })
             }
@@ -113,6 +139,10 @@ impl<H> Session<H> {
 
     fn insert(&mut self, mut cached: CachedPartition<H>) -> Slot {
         let slot = self.free.pop().unwrap_or_else(|| {
+            if self.slots.len() == self.slots.capacity() {
+                // Doubling would charge a session twice its size for one more partition.
+                self.slots.reserve_exact(self.slots.len() / 8 + 1);
+            }
             self.slots.push(None);
             self.slots.len() - 1
         });
@@ -133,6 +163,7 @@ impl<H> Session<H> {
     pub(super) fn remove(&mut self, key: &Key) {
         if let Some(slot) = self.slot_of.remove(key) {
             if let Some(mut cached) = self.slots[slot].take() {
+                self.name_bytes -= cached.wanted.partition.name_bytes();
                 cached.stop_presence();
             }
             self.polled.remove(&slot);
@@ -140,13 +171,14 @@ impl<H> Session<H> {
         }
     }
 
-    /// Renumbers the slots if most are free, because the node's limit counts only the slots in use.
+    /// Renumbers the slots if most are free, which returns their memory.
     fn compact(&mut self) {
         if self.free.len() <= self.len() + FREE_SLOTS_SLACK {
             return;
         }
         let mut all: Vec<_> = std::mem::take(&mut self.slots).into_iter().flatten().collect();
         all.sort_unstable_by_key(|cached| cached.wanted.place);
+        self.slots.reserve_exact(all.len());
         self.free = Vec::new();
         self.slot_of = HashMap::new();
         self.unsettled = Vec::new();
@@ -227,6 +259,8 @@ impl<H: Clone> Session<H> {
     pub(super) fn adopt(&mut self, watch: &Arc<Watch>, partitions: &[Wanted<H>], read: (Reader, Moment)) {
         self.watch = Arc::clone(watch);
         self.refreshed = Some(read);
+        self.slots.reserve_exact(partitions.len());
+        self.slot_of.reserve(partitions.len());
         for wanted in partitions {
             self.add_or_update(&wanted.partition, wanted.request);
         }

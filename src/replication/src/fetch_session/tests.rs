@@ -51,6 +51,7 @@ struct Fixture {
     now: Now,
     version: i16,
     follower: bool,
+    is_authorized: bool,
     permissions_offset: i64,
     connection: usize,
     expects_faults: bool,
@@ -66,6 +67,7 @@ impl Fixture {
             now: NOW,
             version: 12,
             follower: false,
+            is_authorized: true,
             permissions_offset: 0,
             connection: 0,
             expects_faults: false,
@@ -87,13 +89,15 @@ impl Fixture {
             partitions: partitions.iter().map(|(p, offset)| (p.clone(), partition_request(*offset))).collect(),
             forgotten: forgotten.to_vec(),
         };
-        self.sessions.open(request, self.moment(), |_| None)
+        let mut context = self.sessions.open(request, self.moment(), |_| None);
+        context.set_connection(self.connection);
+        context
     }
 
     fn reader(&self) -> Reader {
         let replica_id = if self.follower { 1 } else { -1 };
         Reader {
-            connection: Some(self.connection),
+            connection: (!(self.follower && self.is_authorized)).then_some(self.connection),
             replica_id,
             replica_epoch: -1,
             expects_faults: self.expects_faults,
@@ -148,6 +152,19 @@ impl Fixture {
         let context = self.open(0, 0, &partitions, &[]);
         let outcomes: Vec<_> = partitions.into_iter().map(|(p, _)| (p, read_outcome(10, false))).collect();
         self.finish(&context, &outcomes).session_id
+    }
+
+    fn create_on(&mut self, connection: usize, size: i32) -> i32 {
+        self.connection = connection;
+        self.create_settled(size).0
+    }
+
+    fn are_open<const N: usize>(&self, ids: [i32; N]) -> [bool; N] {
+        ids.map(|id| self.sessions.entry(id).is_some())
+    }
+
+    fn has_warned(&self) -> bool {
+        self.sessions.next_warning_ms.load(Relaxed) > 0
     }
 
     fn later(&mut self, ms: u64) {
@@ -469,7 +486,8 @@ fn a_followers_session_evicts_a_consumers_at_once_and_never_the_reverse() {
 fn cached_partitions_are_bounded() {
     let mut f = Fixture::new(10);
     assert_eq!(f.create(1_001), 0);
-    let id = f.create(999);
+    let id = f.create(993);
+    assert_ne!(id, 0);
     assert_eq!(f.create(2), 0);
     let more = [(named("u", 0), 0), (named("u", 1), 0)];
     assert_eq!(f.open(id, 1, &more, &[]).error(), Some(KafkaError::FetchSessionIdNotFound));
@@ -535,6 +553,9 @@ fn random_use_keeps_the_counts() {
         assert!(f.sessions.sessions() <= 3);
         let counted = f.sessions.shards[0].count_partitions();
         assert_eq!(f.sessions.cached_partitions(), counted);
+        let entries = f.sessions.shards[0].entries();
+        let bytes: usize = entries.values().map(|entry| lock(&entry.session).as_ref().unwrap().bytes()).sum();
+        assert_eq!((f.sessions.used_bytes(), lock(&f.sessions.by_connection).len()), (bytes, entries.len()));
     }
     assert!(f.sessions.evictions() > 50);
 }
@@ -598,4 +619,99 @@ fn idle_partitions_are_read_for_other_permissions_another_reader_or_a_fault() {
         assert_eq!(f.open(id, 1, &[], &[]).partitions.len(), 3);
         assert!(presences.iter().all(|it| it.last_fetch_ms() < Some(f.now.mono_ms)));
     }
+}
+
+#[test]
+fn disconnected_sessions_are_evicted_first_and_then_idle_ones() {
+    // The first cache runs out of slots, and the second out of memory.
+    for (slots, size) in [(3, 1), (10, 300)] {
+        let mut f = Fixture::new(slots);
+        let idle = f.create_on(1, size);
+        f.later(MIN_EVICTION_MS + 1);
+        let ids = [idle, f.create_on(2, size), f.create_on(3, size)];
+        f.sessions.on_disconnected(3);
+        for expected in [[true, true, false], [false, true, false]] {
+            assert_ne!(f.create_on(4, size), 0);
+            assert_eq!((f.are_open(ids), f.has_warned()), (expected, false));
+        }
+        assert_eq!((f.create_on(4, size), f.sessions.evictions(), f.has_warned()), (0, 2, true));
+    }
+}
+
+#[test]
+fn a_growing_session_evicts_a_dead_one_of_another_shard() {
+    let mut f = Fixture::new(1);
+    f.sessions = FetchSessions::new(80, 1_000, Rng::from_seed(1));
+    let (dead, live) = (f.create_on(1, 600), f.create_on(2, 300));
+    f.sessions.on_disconnected(1);
+    assert_eq!((f.create_on(2, 800), f.are_open([dead])), (0, [true]), "an eviction that cannot help is left out");
+    let more = Vec::from_iter((0..300).map(|index| (named("u", index), 0)));
+    assert_eq!(f.open(live, 1, &more, &[]).error(), None);
+    assert_eq!((f.are_open([dead, live]), f.sessions.cached_partitions()), ([false, true], 600));
+}
+
+#[test]
+fn a_failed_search_for_memory_is_repeated_only_after_a_pause_or_a_disconnect() {
+    let mut f = Fixture::new(10);
+    f.create_on(1, 600);
+    f.later(MIN_EVICTION_MS);
+    assert_eq!(f.create_on(2, 600), 0);
+    f.later(1);
+    assert_eq!(f.create_on(2, 600), 0, "a search would have found the idle session");
+    f.later(eviction::SEARCH_INTERVAL_MS);
+    assert_ne!(f.create_on(2, 600), 0);
+    assert_eq!(f.create_on(3, 600), 0);
+    f.sessions.on_disconnected(2);
+    assert_ne!(f.create_on(3, 600), 0);
+}
+
+#[test]
+fn only_an_authorized_follower_takes_the_memory_of_consumers() {
+    let mut f = Fixture::new(10);
+    let consumers = [f.create_on(1, 100), f.create_on(2, 800)];
+    (f.follower, f.is_authorized) = (true, false);
+    assert_eq!(f.create_on(3, 600), 0);
+    f.is_authorized = true;
+    assert_ne!(f.create_on(4, 600), 0);
+    assert_eq!(f.create_on(5, 600), 0, "followers do not evict each other");
+    assert_eq!(f.are_open(consumers), [true, false]);
+}
+
+#[test]
+fn abandoned_sessions_expire_and_are_freed() {
+    for count in [10, 100] {
+        let mut f = Fixture::new(count + 1);
+        let watches = Vec::from_iter((0..count).map(|_| Arc::downgrade(&f.create_settled(3).1)));
+        let continued = f.create_on(0, 3);
+        f.sessions.on_disconnected(0);
+        f.sessions.expire(f.now);
+        f.connection = 1;
+        let context = f.open(continued, 1, &[], &[]);
+        assert_eq!(f.settle(context), continued);
+        f.later(cache::DISCONNECTED_EXPIRY_MS + 1);
+        f.sessions.expire(f.now);
+        assert!(watches.iter().all(|watch| watch.strong_count() == 0));
+        assert_eq!(*lock(&f.sessions.by_connection), BTreeSet::from([(1, continued)]));
+        f.later(cache::IDLE_EXPIRY_MS);
+        f.sessions.expire(f.now);
+        assert_eq!((f.sessions.sessions(), f.sessions.used_bytes(), f.sessions.evictions()), (0, 0, 0));
+    }
+}
+
+#[test]
+fn a_session_is_charged_for_what_it_has_allocated() {
+    for size in [57, 570] {
+        let mut f = Fixture::new(2);
+        let id = f.create_on(0, size);
+        let half = Vec::from_iter((0..size / 2).map(|index| named("t", index)));
+        for (epoch, forgotten) in [(1, &[][..]), (2, &half[..])] {
+            assert_eq!(f.open(id, epoch, &[(named("u", 0), 0)], forgotten).error(), None);
+            let allocated = f.sessions.with_session(id, |session| session.allocated_bytes()).unwrap();
+            assert!((allocated..3 * allocated).contains(&f.sessions.used_bytes()), "{allocated} bytes");
+        }
+    }
+    let mut f = Fixture::new(2);
+    let long_names = Vec::from_iter((0..20).map(|number| (named(&format!("{number:030000}"), 0), 0)));
+    let context = f.open(0, 0, &long_names, &[]);
+    assert_eq!(f.settle(context), 0);
 }

@@ -388,12 +388,12 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     /// Fails all waiting appends and wakes all delayed fetches.
     pub fn dismiss(&mut self) -> Vec<(P, AppendResult)> {
-        self.unreadable.clear();
+        self.unreadable = VecDeque::new();
         self.proposal = None;
         for waiter in self.waiters.drain(..) {
             waiter.wait.on_readable(u64::MAX);
         }
-        self.awaiting.drain(..).map(|a| (a.token, Err(AppendFailure::NotLeader))).collect()
+        std::mem::take(&mut self.awaiting).into_iter().map(|a| (a.token, Err(AppendFailure::NotLeader))).collect()
     }
 
     /// Checks that enough replicas are in sync for an append with acks=all.
@@ -651,6 +651,12 @@ impl<P, F: FetchWait> Partition<P, F> {
         let high_watermark = self.log.high_watermark();
         while let Some(ack) = self.awaiting.pop_front_if(|a| a.required_offset <= high_watermark) {
             done.push((ack.token, Ok(ack.info)));
+        }
+        if self.unreadable.is_empty() {
+            // Both queues grow while a follower is stalled, in all partitions at once.
+            const IDLE_CAPACITY: usize = 32;
+            self.unreadable.shrink_to(IDLE_CAPACITY);
+            self.awaiting.shrink_to(IDLE_CAPACITY);
         }
         done
     }

@@ -14,6 +14,10 @@ pub const OPEN_EPOCH: i32 = 0;
 /// The epoch of a request that closes a session.
 pub const CLOSE_EPOCH: i32 = -1;
 
+/// The memory of one partition in a session, including spare capacity.
+#[doc(hidden)]
+pub const PARTITION_BYTES: usize = 128;
+
 /// A topic's id, and a partition's number.
 pub type PartitionId = (Uuid, i32);
 
@@ -59,6 +63,12 @@ impl ShareSessions {
         (self.sessions.len(), self.partitions)
     }
 
+    /// Returns the memory of the sessions' partitions.
+    #[doc(hidden)]
+    pub fn used_bytes(&self) -> usize {
+        self.partitions * PARTITION_BYTES
+    }
+
     /// Handles a ShareFetch. Returns the partitions to read, in order.
     pub fn fetch(
         &mut self,
@@ -72,7 +82,8 @@ impl ShareSessions {
             if self.sessions.len() >= self.sessions_max || self.partitions + named.len() > self.partitions_max {
                 return Err(KafkaError::ShareSessionLimitReached);
             }
-            let partitions: IndexMap<_, _> = named.iter().map(|id| (*id, false)).collect();
+            let mut partitions: IndexMap<_, _> = named.iter().map(|id| (*id, false)).collect();
+            partitions.shrink_to_fit();
             self.partitions += partitions.len();
             let all = partitions.keys().copied().collect();
             self.sessions.insert(key.clone(), Session { epoch: 1, connection, turn: 0, partitions });
@@ -81,7 +92,11 @@ impl ShareSessions {
         self.acknowledge(key, epoch)?;
         let Some(session) = self.sessions.get_mut(key).filter(|_| epoch != CLOSE_EPOCH) else { return Ok(Vec::new()) };
         let new = named.iter().filter(|id| !session.partitions.contains_key(*id)).count();
-        if self.partitions + new > self.partitions_max {
+        let mut forgotten = forgotten.to_vec();
+        forgotten.sort_unstable();
+        forgotten.dedup();
+        let leaving = forgotten.iter().filter(|id| session.partitions.contains_key(*id)).count();
+        if self.partitions + new - leaving > self.partitions_max {
             return Err(KafkaError::ShareSessionLimitReached);
         }
         self.partitions -= session.partitions.len();
@@ -89,9 +104,8 @@ impl ShareSessions {
             session.partitions.entry(*id).or_insert(true);
         }
         if !forgotten.is_empty() {
-            let mut forgotten = forgotten.to_vec();
-            forgotten.sort_unstable();
             session.partitions.retain(|id, _| forgotten.binary_search(id).is_err());
+            session.partitions.shrink_to_fit();
         }
         self.partitions += session.partitions.len();
         let mut all: Vec<PartitionId> = session.partitions.keys().copied().collect();
@@ -145,5 +159,23 @@ impl ShareSessions {
     pub fn has_group(&self, group_id: &Arc<str>) -> bool {
         let first = MemberKey { group_id: Arc::clone(group_id), member_id: Arc::default() };
         self.sessions.range(first..).next().is_some_and(|(key, _)| key.group_id == *group_id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn forgotten_partitions_make_way_for_new_ones_and_are_freed() {
+        for count in [100, 1_000] {
+            let key = MemberKey { group_id: "g".into(), member_id: "m".into() };
+            let old = Vec::from_iter((0..count).map(|index| (Uuid::from_u128(1), index)));
+            let new = [(Uuid::from_u128(2), 0)];
+            let mut sessions = ShareSessions::new(1, old.len());
+            sessions.fetch(&key, (OPEN_EPOCH, 7), &old, &[]).unwrap();
+            assert_eq!(sessions.fetch(&key, (1, 7), &new, &old).unwrap(), new);
+            assert!(sessions.sessions[&key].partitions.capacity() < 8);
+        }
     }
 }

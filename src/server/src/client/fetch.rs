@@ -38,6 +38,17 @@ pub struct Limits {
     pub partition_bytes_max: i32,
 }
 
+impl Limits {
+    /// Lowers the size of a response to at most `bytes`, in whole multiples of a partition's limit. Otherwise a lagging
+    /// partition would leave the next one a small remainder in every response. The leader counts that as its turn, so it
+    /// would stay behind the lagging partition, and could fall out of the ISR.
+    pub(crate) fn lowered_to(self, bytes: usize) -> Limits {
+        let Some(bytes) = i32::try_from(bytes).ok().filter(|bytes| *bytes < self.bytes_max) else { return self };
+        let remainder = bytes.checked_rem(self.partition_bytes_max.min(bytes)).unwrap_or(0);
+        Limits { bytes_max: bytes - remainder, ..self }
+    }
+}
+
 /// One follower's session with one leader.
 #[derive(Debug, Default)]
 pub struct Session {
@@ -48,6 +59,9 @@ pub struct Session {
     sent: BTreeMap<Key, FetchPosition>,
     /// The partitions that may differ from `sent`; `None` if any may. A request compares only these.
     touched: Option<BTreeSet<Key>>,
+    /// Without a session: the first partition that had records in the last response. The next request begins after it,
+    /// so that each partition in turn may exceed the size limits. In a session, the leader rotates the partitions.
+    served_first: Option<Key>,
 }
 
 impl Session {
@@ -89,7 +103,8 @@ impl Session {
         let touched = self.touched.replace(BTreeSet::new());
         let touched = touched.unwrap_or_else(|| partitions.keys().chain(self.sent.keys()).copied().collect());
         let mut gone = Vec::new();
-        for key @ (topic, index) in &touched {
+        let served = self.served_first.map_or(0, |key| touched.range(..=key).count());
+        for key @ (topic, index) in touched.iter().skip(served).chain(touched.iter().take(served)) {
             let Some(position) = partitions.get(key) else {
                 gone.extend(self.sent.remove(key).map(|_| *key));
                 continue;
@@ -150,7 +165,9 @@ impl Session {
         if response.session_id == 0 {
             // The leader's session cache is full, so every request is a full fetch.
             self.restart();
+            self.served_first = response.partitions.iter().find(|it| !it.records.is_empty()).map(|it| it.key);
         } else {
+            self.served_first = None;
             self.epoch = next_epoch(self.epoch);
         }
         true
@@ -244,6 +261,7 @@ fn listed_offsets(body: &Bytes, partitions: &[RangeOf<'_>]) -> Result<Vec<Result
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::fetched::FetchedPartition;
     use ottla_base::ids::Uuid;
 
     const LIMITS: Limits = Limits { wait_ms_max: 500, bytes_min: 1, bytes_max: 10, partition_bytes_max: 5 };
@@ -264,6 +282,34 @@ mod tests {
             t.partitions.iter().map(|p| (t.topic_id.as_u128(), p.partition, p.fetch_offset)).collect()
         };
         request.topics.iter().flat_map(of).collect()
+    }
+
+    #[test]
+    fn a_lowered_response_leaves_no_partition_a_remainder() {
+        let limits = Limits { bytes_max: 12, ..LIMITS };
+        assert_eq!([3, 6, 11, 12, usize::MAX].map(|bytes| limits.lowered_to(bytes).bytes_max), [3, 5, 10, 12, 12]);
+        assert_eq!(Limits { partition_bytes_max: 0, ..limits }.lowered_to(6).bytes_max, 6);
+    }
+
+    #[test]
+    fn without_a_session_each_busy_partition_comes_first_in_turn() {
+        let mut session = Session::default();
+        let partitions = BTreeMap::from([0, 1, 2].map(|index| ((Uuid::nil(), index), at(0))));
+        for order in [[0, 1, 2], [1, 2, 0], [2, 0, 1], [0, 1, 2]] {
+            assert_eq!(named(&session.request(&partitions, (9, 77), LIMITS)), order.map(|index| (0, index, 0)));
+            let served = FetchedPartition {
+                key: (Uuid::nil(), order[0]),
+                error: 0,
+                high_watermark: 0,
+                log_start_offset: 0,
+                diverging: None,
+                leader: None,
+                snapshot: None,
+                purged_end: None,
+                records: Bytes::from_static(b"a batch"),
+            };
+            assert!(session.answered(&Response { partitions: vec![served], ..Response::default() }));
+        }
     }
 
     #[test]

@@ -33,10 +33,30 @@ pub async fn fetch_in(
     request: &FetchRequest,
     limit: Duration,
 ) -> io::Result<Response> {
-    let mut body = BytesMut::new();
-    request.encode(&mut body, version).map_err(io::Error::other)?;
     // The response may exceed the limit by one batch, plus the fields around the records.
     let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).saturating_mul(2) + (128 << 20);
+    fetch_up_to(bytes_max, version, connection, request, limit).await
+}
+
+/// Fetches as a follower of partitions. As in Kafka, the response may have any size: the leader's settings at the time
+/// of the append have decided how large its first batch is. Memory is allocated as the response arrives.
+pub(crate) async fn fetch_partitions(
+    connection: &mut Connection,
+    request: &FetchRequest,
+    limit: Duration,
+) -> io::Result<Response> {
+    fetch_up_to(usize::MAX, VERSION, connection, request, limit).await
+}
+
+async fn fetch_up_to(
+    bytes_max: usize,
+    version: i16,
+    connection: &mut Connection,
+    request: &FetchRequest,
+    limit: Duration,
+) -> io::Result<Response> {
+    let mut body = BytesMut::new();
+    request.encode(&mut body, version).map_err(io::Error::other)?;
     let answer = connection.call(ApiKey::Fetch as i16, version, &body, bytes_max, limit).await?;
     Response::decode(&answer).map_err(io::Error::other)
 }

@@ -5,7 +5,7 @@
 //!
 //! Runs in the task that asks.
 //!
-//! Invariant: a response's size is checked before memory is allocated for it, and every call has a timeout.
+//! Invariant: a response gets memory in proportion to what has arrived of it, and every call has a timeout.
 
 pub mod diagnosis;
 mod dialer;

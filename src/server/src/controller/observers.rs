@@ -27,6 +27,12 @@ struct Known {
     replicas: BTreeMap<(i32, Uuid), ReplicaState>,
 }
 
+impl Known {
+    fn expire(&mut self, now: Now) {
+        self.replicas.retain(|_, replica| now.mono_ms.saturating_sub(replica.heard_ms) < SESSION_MS);
+    }
+}
+
 impl Observers {
     /// Notes a fetch of the node `id` at `offset`, while the log ends at `log_end`.
     pub fn fetched(&self, epoch: i32, id: i32, directory_id: Uuid, offset: i64, log_end: i64, now: Now) {
@@ -35,7 +41,10 @@ impl Observers {
             *known = Known { epoch, replicas: BTreeMap::new() };
         }
         if known.replicas.len() >= OBSERVERS_MAX && !known.replicas.contains_key(&(id, directory_id)) {
-            return;
+            known.expire(now);
+            if known.replicas.len() >= OBSERVERS_MAX {
+                return;
+            }
         }
         let new = || ReplicaState::new(directory_id, 0, now);
         let replica = known.replicas.entry((id, directory_id)).or_insert_with(new);
@@ -46,7 +55,7 @@ impl Observers {
     /// The observers that have fetched lately from the leader of `epoch`.
     pub fn list(&self, epoch: i32, now: Now) -> Vec<QuorumReplica> {
         let mut known = self.0.lock();
-        known.replicas.retain(|_, replica| now.mono_ms.saturating_sub(replica.heard_ms) < SESSION_MS);
+        known.expire(now);
         if known.epoch != epoch {
             return Vec::new();
         }
@@ -80,5 +89,14 @@ mod tests {
         assert_eq!(seen, [(7, 9, 1_000_030, 1_000_010), (8, 9, 1_000_020, 1_000_020)]);
         assert!(observers.list(4, at(40)).is_empty(), "observers of another leader epoch are not listed");
         assert_eq!(observers.list(3, at(SESSION_MS + 25)).len(), 1);
+    }
+
+    #[test]
+    fn expired_observers_make_way_for_a_new_one() {
+        let (observers, start) = (Observers::default(), Now::default());
+        (0..OBSERVERS_MAX).for_each(|disk| observers.fetched(3, 7, Uuid::from_u128(disk as u128), 0, 0, start));
+        let later = start.plus_ms(SESSION_MS);
+        observers.fetched(3, 8, Uuid::from_u128(1), 0, 0, later);
+        assert_eq!(Vec::from_iter(observers.list(3, later).iter().map(|replica| replica.id)), [8]);
     }
 }

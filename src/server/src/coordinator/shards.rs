@@ -725,19 +725,22 @@ impl<K: Kind> Shards<K> {
         epoch: i32,
         goes_on: impl Fn() -> bool,
     ) -> Result<Option<Loading<K::Machine>>, LoadError> {
-        let machine = self.kind.machine(epoch, &self.host.metadata.latest());
-        let shard = Shard::new(machine, self.rng.lock().fork(), self.log.write_timeout_ms);
-        let log = &replica.view().log;
-        let mut loading = Loading::new(shard, log, self.host.clock.now());
-        while let Some(offset) = loading.next_offset() {
-            if !goes_on() {
-                return Ok(None);
+        // A load cannot resume in a newer view, where compaction may have removed the tombstone of a replayed record.
+        replica.read_log(&replica.view().log, |log| {
+            let machine = self.kind.machine(epoch, &self.host.metadata.latest());
+            let shard = Shard::new(machine, self.rng.lock().fork(), self.log.write_timeout_ms);
+            let mut loading = Loading::new(shard, log, self.host.clock.now());
+            while let Some(offset) = loading.next_offset() {
+                if !goes_on() {
+                    return Ok(None);
+                }
+                let plan = log.read(offset, self.log.load_buffer_bytes, log.log_end_offset, true);
+                let portion =
+                    plan.and_then(|plan| Ok(plan.read_all()?)).map_err(|error| LoadError::Read(offset, error))?;
+                loading.replay(&portion, self.host.clock.now())?;
             }
-            let plan = log.read(offset, self.log.load_buffer_bytes, log.log_end_offset, true);
-            let portion = plan.and_then(|plan| Ok(plan.read_all()?)).map_err(|error| LoadError::Read(offset, error))?;
-            loading.replay(&portion, self.host.clock.now())?;
-        }
-        Ok(Some(loading))
+            Ok(Some(loading))
+        })
     }
 
     /// Publishes the result of a load, and wakes the requests that wait for it.

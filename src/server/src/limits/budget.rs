@@ -22,6 +22,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 #[derive(Debug)]
 pub struct Budget {
     limit: usize,
+    /// The limit that would apply without `memory.limit.bytes`. Requests wait at `limit`, but fail only above this.
+    ceiling: usize,
     used: AtomicUsize,
     outgoing: AtomicUsize,
     /// The number of reservations that wait, readable without the lock.
@@ -41,8 +43,15 @@ struct Waiters {
 
 impl Budget {
     pub fn new(limit: usize) -> Arc<Budget> {
+        Budget::lowered(limit, limit)
+    }
+
+    /// Creates a budget that the node's memory limit has lowered from `ceiling` to `limit`.
+    #[doc(hidden)]
+    pub fn lowered(limit: usize, ceiling: usize) -> Arc<Budget> {
         Arc::new(Budget {
             limit: limit.max(1),
+            ceiling: ceiling.max(limit).max(1),
             used: AtomicUsize::new(0),
             outgoing: AtomicUsize::new(0),
             waiting: AtomicUsize::new(0),
@@ -54,6 +63,19 @@ impl Budget {
 
     pub fn limit(&self) -> usize {
         self.limit
+    }
+
+    pub(crate) fn ceiling(&self) -> usize {
+        self.ceiling
+    }
+
+    pub(crate) fn is_lowered(&self) -> bool {
+        self.limit < self.ceiling
+    }
+
+    /// Whether unsent responses take half of a lowered budget, so that further ones should hold little memory.
+    pub(crate) fn is_short_for_responses(&self) -> bool {
+        self.is_lowered() && self.outgoing() > self.limit / 2
     }
 
     /// Bytes that requests hold now.
@@ -91,10 +113,14 @@ impl Budget {
     }
 
     fn try_take(&self, n: usize) -> bool {
+        self.try_take_within(n, self.limit)
+    }
+
+    fn try_take_within(&self, n: usize, limit: usize) -> bool {
         let mut used = self.used.load(Ordering::SeqCst);
         loop {
             // A single reservation above the whole budget is admitted when it is alone.
-            if used.saturating_add(n) > self.limit && used > 0 {
+            if used.saturating_add(n) > limit && used > 0 {
                 return false;
             }
             match self.used.compare_exchange_weak(used, used + n, Ordering::SeqCst, Ordering::SeqCst) {
@@ -193,6 +219,15 @@ impl Reservation {
         }
         self.held += n;
         true
+    }
+
+    /// Adds `n` bytes if they fit below the budget's ceiling. This is for a request that would otherwise fail.
+    pub(crate) fn try_grow_to_ceiling(&mut self, n: usize) -> bool {
+        let is_taken = self.budget.try_take_within(n, self.budget.ceiling);
+        if is_taken {
+            self.held += n;
+        }
+        is_taken
     }
 
     /// Adds `n` bytes, waiting until the budget has them or this reservation is the one that may overdraw it.

@@ -4,7 +4,8 @@
 use crate::limits::connection_limits::Activity;
 use crate::time::Instant;
 use ottla_base::sync::Mutex;
-use std::collections::{BTreeMap, BTreeSet};
+use ottla_diagnostics::Table;
+use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -28,7 +29,7 @@ pub enum Pause {
 #[derive(Debug, Default)]
 pub struct Consumers {
     /// The connection on which a coordinator last answered each member, by group and member id.
-    answered: Mutex<BTreeMap<(String, String), Weak<Activity>>>,
+    answered: Mutex<Table<(String, String), Weak<Activity>, ENTRIES_MAX>>,
     /// The pause, and when it ends at the latest.
     pause: Mutex<Option<(Pause, Instant)>>,
     fetched: Mutex<BTreeSet<Fetched>>,
@@ -38,12 +39,8 @@ pub struct Consumers {
 
 impl Consumers {
     pub fn on_answered(&self, group: &str, member_id: &str, connection: &Arc<Activity>) {
-        let mut answered = self.answered.lock();
-        if answered.len() >= ENTRIES_MAX {
-            answered.clear();
-        }
         if group.len() + member_id.len() <= NAMES_BYTES_MAX {
-            answered.insert((group.to_owned(), member_id.to_owned()), Arc::downgrade(connection));
+            self.answered.lock().insert((group.to_owned(), member_id.to_owned()), Arc::downgrade(connection));
         }
     }
 
@@ -58,7 +55,7 @@ impl Consumers {
 
     /// Makes clients' fetches come back empty, for at most `limit` in case the pause is never ended.
     pub fn pause(&self, limit: Duration) {
-        self.answered.lock().clear();
+        *self.answered.lock() = Table::default();
         *self.tasks.lock() = JoinSet::new();
         *self.pause.lock() = Some((Pause::HidingErrors, Instant::now() + limit));
     }
@@ -88,5 +85,20 @@ impl Consumers {
     /// Returns what was fetched in this pause since the last call.
     pub fn take_fetched(&self) -> BTreeSet<Fetched> {
         std::mem::take(&mut self.fetched.lock())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn former_members_do_not_displace_a_recent_one() {
+        let (consumers, connection) = (Consumers::default(), Activity::new());
+        (1..ENTRIES_MAX).for_each(|number| consumers.on_answered("former", &number.to_string(), &connection));
+        ["a", "b"].iter().for_each(|member| consumers.on_answered("live", member, &connection));
+        let answered = consumers.answered();
+        assert!(answered.len() < ENTRIES_MAX);
+        assert_eq!(answered.iter().filter(|((group, _), _)| group == "live").count(), 2);
     }
 }

@@ -11,9 +11,9 @@ use arc_swap::ArcSwap;
 use ottla_base::errors::KafkaError;
 use ottla_base::sync::Mutex;
 use ottla_chaos::races::Races;
+use ottla_diagnostics::Table;
 use ottla_metadata::MetadataImage;
 use ottla_record::batch::BatchHeader;
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub struct Controls {
     pub has_forgotten_clients: AtomicBool,
     /// The epoch and sequence of a batch that a fault has rejected, until its retry. The key is the topic, partition,
     /// producer and leader epoch. After a change of leader, the retry may have gone to another node.
-    refused: Mutex<BTreeMap<(String, i32, i64, i32), (i16, i32)>>,
+    refused: Mutex<Table<(String, i32, i64, i32), (i16, i32), REFUSED_MAX>>,
     /// The metadata when the node first began to serve with the controls. A reset restores its settings.
     pub first_image: OnceLock<Arc<MetadataImage>>,
     pub consumers: Consumers,
@@ -76,12 +76,9 @@ impl Controls {
         let key = (topic.to_owned(), index, batch.producer_id, leader_epoch);
         let own = (batch.producer_epoch, batch.base_sequence);
         let overtakes = refused.get(&key).is_some_and(|first| first.0 == own.0 && first.1 < own.1);
-        if refused.len() >= REFUSED_MAX {
-            refused.clear();
-        }
         match (overtakes, is_refused) {
             (true, _) => {}
-            (false, true) => _ = refused.insert(key, own),
+            (false, true) => refused.insert(key, own),
             (false, false) => _ = refused.remove(&key),
         }
         overtakes

@@ -1,4 +1,15 @@
 //! The topics, schemas and records that a node is started with, after they were checked. `seed` reads and applies them.
+//!
+//! The submodules do the work for each byte of a seed. They are in this crate because it is optimised for speed.
+
+#[doc(hidden)]
+pub mod blocks;
+#[doc(hidden)]
+pub mod entry;
+#[doc(hidden)]
+pub mod scan;
+#[doc(hidden)]
+pub mod spool;
 
 use ottla_base::config::TopicOverrides;
 use ottla_base::ids::Uuid;
@@ -15,9 +26,21 @@ pub struct Seeding {
     finished: Notify,
     /// Set only with `--test-controls`: other nodes free the records after startup.
     pub declared: OnceLock<Arc<Declared>>,
+    seed: OnceLock<Arc<Seed>>,
 }
 
 impl Seeding {
+    #[doc(hidden)]
+    pub fn keep_for_resets(&self, seed: &Arc<Seed>) {
+        self.seed.get_or_init(|| Arc::clone(seed));
+        self.declared.get_or_init(|| Arc::clone(&seed.declared));
+    }
+
+    #[doc(hidden)]
+    pub fn kept(&self) -> Option<Arc<Seed>> {
+        self.seed.get().cloned()
+    }
+
     /// Makes client requests wait until [`Seeding::finish`].
     pub fn begin(&self) {
         self.is_pending.store(true, Ordering::Release);
@@ -38,6 +61,38 @@ impl Seeding {
             finished.await;
         }
     }
+}
+
+/// Declarations whose records are in a spool instead of [`Topic::records`].
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct Seed {
+    pub declared: Arc<Declared>,
+    /// By topic name. Only the topics of a seed file have an entry.
+    pub contents: BTreeMap<String, Content>,
+}
+
+impl Seed {
+    pub fn record_count(&self, topic: &Topic) -> usize {
+        self.contents.get(&topic.name).map_or(0, |content| content.records.record_count())
+    }
+
+    pub fn checksum(&self, topic: &Topic) -> Option<i64> {
+        self.contents.get(&topic.name).map(|content| content.checksum)
+    }
+
+    /// Whether anything must be written after the topic is created.
+    pub fn has_content(&self, topic: &Topic) -> bool {
+        self.record_count(topic) > 0 || topic.has_content()
+    }
+}
+
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Content {
+    pub records: Arc<blocks::Blocks>,
+    /// Identifies this version of the topic's declaration.
+    pub checksum: i64,
 }
 
 #[derive(Debug, Default)]
@@ -63,6 +118,7 @@ pub struct Topic {
     pub partitions: Option<i32>,
     pub replicas: Option<i16>,
     pub config: TopicOverrides,
+    /// Filled only by `seed::load`. A node keeps the records in a temporary file instead.
     pub records: Vec<Record>,
     /// Whether the topic is from `KAFKA_CREATE_TOPICS`, which never keeps a node from starting.
     pub is_optional: bool,

@@ -5,7 +5,7 @@
 //! consumers), `topics` (automatic creation), `streams_topics` (those that streams groups ask for), [`controls`],
 //! [`consumers`], [`chaos`], `races`, [`leader_move`] and [`as_version`] (for tests), [`schema_verdicts`] (the cache of schema
 //! validation), [`declared`] (what `--topic` and `--seed` ask for), [`observer`] (for diagnoses), `first_use` and
-//! `strict_notice` (with and without `--strict`).
+//! `strict_notice` (with and without `--strict`), `memory` (the use of its budgets).
 
 pub mod as_version;
 pub mod chaos;
@@ -17,6 +17,8 @@ pub mod declared;
 mod first_use;
 pub mod leader_move;
 pub mod lifecycle;
+#[doc(hidden)]
+pub mod memory;
 pub mod observer;
 pub mod progress;
 #[doc(hidden)]

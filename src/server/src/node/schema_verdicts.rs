@@ -15,6 +15,7 @@ use ottla_base::config::TopicSettings;
 use ottla_base::config::schema_validation::SchemaValidation;
 use ottla_base::ids::Uuid;
 use ottla_base::sync::Mutex;
+use ottla_diagnostics::Table;
 use ottla_record::batch::BatchHeader;
 use ottla_registry::validation::{Field, SchemaId};
 use std::collections::HashMap;
@@ -74,7 +75,7 @@ pub enum Known {
 pub struct SchemaVerdicts {
     verdicts: Mutex<Verdicts>,
     /// The key is topic id, partition and producer id.
-    deferred: Mutex<HashMap<(Uuid, i32, i64), Deferred>>,
+    deferred: Mutex<Table<(Uuid, i32, i64), Deferred, DEFERRED_MAX>>,
     warned_at: Mutex<Option<Instant>>,
 }
 
@@ -87,7 +88,7 @@ struct Verdicts {
 
 /// An idempotent producer's first batch that got a retriable error. Under another leader epoch or other settings its
 /// retry may have been appended unseen, so the entry no longer counts then.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Deferred {
     producer_epoch: i16,
     base_sequence: i32,
@@ -145,6 +146,14 @@ impl SchemaVerdicts {
         verdicts.known.insert(question, (asked, verdict));
     }
 
+    /// Frees the verdicts that are too old to be used.
+    #[doc(hidden)]
+    pub fn expire(&self, now: Instant) {
+        let mut verdicts = self.verdicts.lock();
+        verdicts.known.retain(|_, (asked, _)| now < *asked + ACCEPTED_TIME_MAX);
+        verdicts.known.shrink_to_fit();
+    }
+
     /// Remembers a batch that gets a retriable error.
     pub fn defer(&self, replica: &Replica, batch: &BatchHeader) {
         if !batch.has_producer_id() {
@@ -156,11 +165,7 @@ impl SchemaVerdicts {
             leader_epoch: replica.view().leader_epoch,
             settings: Arc::downgrade(&replica.settings()),
         };
-        let mut deferred = self.deferred.lock();
-        if deferred.len() >= DEFERRED_MAX {
-            deferred.clear();
-        }
-        deferred.insert((replica.topic_id, replica.index, batch.producer_id), entry);
+        self.deferred.lock().insert((replica.topic_id, replica.index, batch.producer_id), entry);
     }
 
     /// Whether the batch comes before the retry of an earlier one. A log takes any sequence from a producer that it
@@ -251,5 +256,17 @@ mod tests {
         let started = (1..=2 * LOOKUPS_MAX).filter_map(|id| cache.get(&question(id), later, later).1);
         assert_eq!(started.count(), LOOKUPS_MAX);
         assert!(matches!(cache.get(&question(0), later, later), (Known::Verdict(Verdict::Accepted), None)));
+    }
+
+    #[test]
+    fn expired_verdicts_are_freed() {
+        for count in [10, 100] {
+            let (cache, start) = (SchemaVerdicts::default(), Instant::now());
+            (1..=count).for_each(|id| answer(&cache, id, start, Verdict::Accepted));
+            answer(&cache, 0, start + MS, Verdict::Accepted);
+            cache.expire(start + ACCEPTED_TIME_MAX);
+            let verdicts = cache.verdicts.lock();
+            assert!(verdicts.known.contains_key(&question(0)) && verdicts.known.capacity() < 8);
+        }
     }
 }

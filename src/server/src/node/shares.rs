@@ -7,9 +7,9 @@ use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::sync::Mutex;
 use ottla_coordinator::share_state::SharePartitionKey;
-use ottla_replication::share_partition::sessions::ShareSessions;
+use ottla_replication::share_partition::sessions::{PartitionId, ShareSessions};
 use ottla_replication::share_partition::{SharePartition, SharePartitionConfig, WriteId};
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasher;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, oneshot};
@@ -17,7 +17,7 @@ use tokio::sync::{Semaphore, oneshot};
 /// The limit on share partitions that are loading at once. Any group id adds one until its coordinator responds.
 const LOADS_MAX: usize = 20_000;
 
-/// The maximum number of entries in [`Served`], which then take about 10 MB.
+/// The maximum number of entries in [`Served`], which then take about 17 MB.
 const SERVED_MAX: usize = 500_000;
 
 /// The share sessions and share partitions of a broker.
@@ -45,20 +45,55 @@ impl Shares {
     }
 }
 
-/// The share partitions that this process has served, each with the leader epochs in which it has, as hashes. It may
-/// err towards "served", which only leaves out a check of the state against the log.
+/// The share partitions that this process has served, each with the last leader epoch in which it has. It may err
+/// towards "served", which only leaves out a check of the state against the log.
 #[derive(Debug, Default)]
-pub struct Served(HashSet<u64>);
+pub struct Served {
+    partitions: BTreeMap<PartitionId, ServedGroups>,
+    /// The number of groups in all of `partitions`.
+    count: usize,
+}
+
+#[derive(Debug, Default)]
+struct ServedGroups {
+    /// The last leader epoch, by the hash of the group id.
+    epochs: HashMap<u64, i32>,
+    /// All groups count as served up to this leader epoch, because their entries were evicted.
+    evicted_epoch: i32,
+}
 
 impl Served {
     pub fn add(&mut self, key: &SharePartitionKey, leader_epoch: i32) {
-        if self.0.len() < SERVED_MAX {
-            self.0.insert(self.0.hasher().hash_one((key, leader_epoch)));
+        if self.may_have(key, leader_epoch) {
+            return;
         }
+        if self.count >= SERVED_MAX {
+            self.evict();
+        }
+        let epochs = &mut self.partitions.entry((key.topic_id, key.partition)).or_default().epochs;
+        let hash = epochs.hasher().hash_one(&key.group_id);
+        self.count += usize::from(epochs.insert(hash, leader_epoch).is_none());
     }
 
+    /// The first leader epoch needs no entries, because its state cannot come from an earlier leader.
     pub fn may_have(&self, key: &SharePartitionKey, leader_epoch: i32) -> bool {
-        self.0.len() >= SERVED_MAX || self.0.contains(&self.0.hasher().hash_one((key, leader_epoch)))
+        let last_epoch = self.partitions.get(&(key.topic_id, key.partition)).map_or(0, |groups| {
+            *groups.epochs.get(&groups.epochs.hasher().hash_one(&key.group_id)).unwrap_or(&groups.evicted_epoch)
+        });
+        leader_epoch <= last_epoch
+    }
+
+    /// Forgets the partitions that no longer exist.
+    pub(crate) fn retain(&mut self, exists: impl Fn(PartitionId) -> bool) {
+        self.partitions.retain(|id, _| exists(*id));
+        self.count = self.partitions.values().map(|groups| groups.epochs.len()).sum();
+    }
+
+    /// Evicts the entries of the partition with the most groups. A leader does not learn which groups were deleted.
+    fn evict(&mut self) {
+        let Some(largest) = self.partitions.values_mut().max_by_key(|groups| groups.epochs.len()) else { return };
+        self.count -= largest.epochs.len();
+        largest.evicted_epoch = std::mem::take(&mut largest.epochs).into_values().fold(largest.evicted_epoch, i32::max);
     }
 }
 
@@ -108,4 +143,39 @@ pub enum Phase {
     Failed(KafkaError),
     /// The next request for this partition loads it again.
     Dropped,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ottla_base::ids::Uuid;
+
+    fn key(group: &str, partition: i32) -> SharePartitionKey {
+        SharePartitionKey { group_id: group.into(), topic_id: Uuid::from_u128(1), partition }
+    }
+
+    #[test]
+    fn served_does_not_grow_with_elections_or_deleted_partitions() {
+        for count in [10, 100] {
+            let mut served = Served::default();
+            for number in 1..=count {
+                served.add(&key("g", 0), number);
+                served.add(&key("g", number), 1);
+            }
+            served.retain(|(_, partition)| partition == 0);
+            assert!(served.partitions.values().map(|groups| groups.epochs.capacity()).sum::<usize>() < 8);
+            let asked = [("g", count), ("g", count + 1), ("other", count)];
+            assert_eq!(asked.map(|(group, epoch)| served.may_have(&key(group, 0), epoch)), [true, false, false]);
+        }
+    }
+
+    #[test]
+    fn an_eviction_affects_one_partition_until_its_next_leader_epoch() {
+        let mut served = Served::default();
+        [key("a", 0), key("b", 0), key("a", 1)].iter().for_each(|key| served.add(key, 3));
+        served.evict();
+        let asked = [("a", 0, 3), ("a", 0, 4), ("a", 1, 3), ("b", 1, 3)];
+        let found = asked.map(|(group, partition, epoch)| served.may_have(&key(group, partition), epoch));
+        assert_eq!((found, served.count), ([true, false, true, false], 1));
+    }
 }

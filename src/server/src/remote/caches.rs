@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 
 /// The maximum size of the index cache. `remote.log.index.file.cache.total.size.bytes` is meant for a disk, and counts
 /// only if it is lower.
-const INDEX_BYTES_MAX: usize = 32 << 20;
+pub(super) const INDEX_BYTES_MAX: usize = 32 << 20;
 /// The fixed overhead that is charged for each entry, which bounds the number of entries.
 const ENTRY_BYTES: usize = 4096;
 
@@ -34,6 +34,10 @@ impl Cached {
 }
 
 impl IndexCache {
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub fn get(&mut self, id: Uuid) -> Option<Cached> {
         let at = self.segments.get_index_of(&id)?;
         let last = self.segments.len() - 1;

@@ -4,7 +4,7 @@
 //! A reader never waits here: a miss starts a load, and the reader asks again. A load outlives the request that began
 //! it, so a store that is slower than `remote.fetch.max.wait.ms` can still be read.
 
-use super::caches::{Prefetch, Windows};
+use super::caches::{INDEX_BYTES_MAX, Prefetch, Windows};
 use super::manager::{READ, RemoteLogManager, key_of};
 use crate::replica::Replica;
 use crate::time::{self, Instant};
@@ -14,10 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// The minimum and maximum size of a window that is loaded on demand. Within these bounds, a window has the size of one
-/// response.
+/// A window that is loaded on demand has the size of one response, between this minimum and a fraction of the cache.
 pub(super) const WINDOW_BYTES_MIN: usize = 1 << 20;
-const WINDOW_BYTES_MAX: usize = 16 << 20;
+const WINDOW_DIVISOR: usize = 6;
 pub(super) const FAILURE_PAUSE: Duration = Duration::from_millis(FAILURE_PAUSE_MS);
 /// A reader asks again after this time even if no load has ended: the quota or the cache may allow one by then.
 const ASK_INTERVAL: Duration = Duration::from_millis(100);
@@ -47,6 +46,14 @@ impl RemoteLogManager {
         Loads(self.loads.subscribe())
     }
 
+    /// Returns the name, the size and the bytes in use of each cache.
+    pub(crate) fn budgets(&self) -> [(&'static str, usize, usize); 2] {
+        let index_bytes = self.indexes.lock().bytes();
+        let index_bytes_max = self.limits.load().index_bytes_max.min(INDEX_BYTES_MAX);
+        let windows = self.windows.lock();
+        [("remote_records", windows.bytes_max(), windows.bytes()), ("remote_indexes", index_bytes_max, index_bytes)]
+    }
+
     /// Returns the number of reads that run or wait.
     pub fn pending_reads(&self) -> usize {
         self.windows.lock().loading()
@@ -70,7 +77,7 @@ impl RemoteLogManager {
         let mut windows = self.windows.lock();
         while log.is_remote(offset) {
             let Some(window) = windows.read((readers, offset), &log.epochs, now_ms) else {
-                let size = max_bytes.clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX);
+                let size = max_bytes.min(windows.bytes_max() / WINDOW_DIVISOR).max(WINDOW_BYTES_MIN);
                 if let Some(load) = windows.demand((readers, offset), size, may_load, now_ms) {
                     self.begin_load(replica, load);
                 }

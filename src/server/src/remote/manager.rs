@@ -18,7 +18,7 @@ use ottla_base::sync::Mutex;
 use ottla_metadata::quota::ReplicationQuota;
 use ottla_metadata::{ConfigResource, MetadataImage};
 use ottla_storage::log::LogSnapshot;
-use ottla_storage::remote_log::{RemoteLogStats, RemoteSegment, Repair, SegmentIds, TieredLog};
+use ottla_storage::remote_log::{CACHE_BYTES_MAX, RemoteLogStats, RemoteSegment, Repair, SegmentIds, TieredLog};
 use ottla_store::{Error, Result, Store};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -96,15 +96,21 @@ impl Limits {
         let values = &config.values;
         let count = |key| usize::try_from(values.of::<i32>(key)).unwrap_or(0).clamp(1, 1 << 20);
         let millis = |ms: i64| Duration::from_millis(ms.clamp(1, i32::MAX.into()).unsigned_abs());
+        let plan = config.memory_plan();
+        let lowered =
+            |name: &str, value: usize, max| if config.settings.get(name).is_some() { value } else { value.min(max) };
+        let indexes = keys::REMOTE_LOG_INDEX_FILE_CACHE_TOTAL_SIZE_BYTES;
+        let index_bytes = values.of(indexes).try_into().unwrap_or(0);
+        let copiers = keys::REMOTE_LOG_MANAGER_COPIER_THREAD_POOL_SIZE;
         Limits {
             task_interval: millis(values.of(keys::REMOTE_LOG_MANAGER_TASK_INTERVAL_MS)),
             fetch_wait_max: millis(values.of(keys::REMOTE_FETCH_MAX_WAIT_MS).into()),
             list_offsets_time_max: millis(values.of(keys::REMOTE_LIST_OFFSETS_REQUEST_TIMEOUT_MS)),
             follower_skips_tiered: values.of(keys::FOLLOWER_FETCH_LAST_TIERED_OFFSET_ENABLE),
-            index_bytes_max: values.of(keys::REMOTE_LOG_INDEX_FILE_CACHE_TOTAL_SIZE_BYTES).try_into().unwrap_or(0),
+            index_bytes_max: lowered(indexes.name, index_bytes, plan.remote_index_bytes_max()),
             reads_max: count(keys::REMOTE_LOG_READER_THREADS) + count(keys::REMOTE_LOG_READER_MAX_PENDING_TASKS),
             readers: Semaphore::new(count(keys::REMOTE_LOG_READER_THREADS)),
-            copiers: Semaphore::new(count(keys::REMOTE_LOG_MANAGER_COPIER_THREAD_POOL_SIZE)),
+            copiers: Semaphore::new(lowered(copiers.name, count(copiers), plan.remote_uploads_max())),
             expirers: Semaphore::new(count(keys::REMOTE_LOG_MANAGER_EXPIRATION_THREAD_POOL_SIZE)),
             followers: Semaphore::new(count(keys::REMOTE_LOG_MANAGER_FOLLOWER_THREAD_POOL_SIZE)),
         }
@@ -182,7 +188,7 @@ impl RemoteLogManager {
             deleted: Mutex::default(),
             sweeping: Mutex::default(),
             sweep_requested: Notify::new(),
-            windows: Mutex::default(),
+            windows: Mutex::new(Windows::with_bytes_max(config.memory_plan().remote_read_bytes(CACHE_BYTES_MAX))),
             indexes: Mutex::default(),
             loads: watch::Sender::new(()),
             warned: Mutex::default(),

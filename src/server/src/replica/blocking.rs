@@ -16,7 +16,11 @@ const INLINE_LOCK_WAIT: Duration = Duration::from_millis(20);
 /// Runs `wait` on this thread. If that is a worker, another thread takes over its tasks meanwhile.
 pub fn off_worker<R>(wait: impl FnOnce() -> R) -> R {
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
-        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(wait),
+        Ok(RuntimeFlavor::MultiThread) => {
+            // The thread may stay in the blocking pool, where hundreds of former workers would each keep a context.
+            ottla_record::compression::drop_spare_context();
+            tokio::task::block_in_place(wait)
+        }
         _ => wait(),
     }
 }

@@ -1,13 +1,15 @@
 //! Selects logs for compaction and compacts them (`LogCleaner`, `LogCleanerManager`).
 //!
 //! Owner: the replica manager. [`run`] is one task on the control runtime; scans and cleanings run on the blocking
-//! pool, as many cleanings at once as `log.cleaner.threads` says. A partition's owner is blocked only during the
-//! renames.
+//! pool, as many cleanings at once as `log.cleaner.threads` and the memory limit allow. A partition's owner is blocked
+//! only during the renames.
 //!
 //! Invariants
 //! - A checkpoint is written only after the cleaned segments are on disk.
 //! - A log has at most one cleaning at a time. An uncleanable log is skipped until the process exits. After a transient
 //!   failure, all other logs are cleaned first, which may free disk space.
+//! - A cleaning does not fail for lack of disk space that deleted files in its log directory still use.
+//! - A log whose keys did not fit into the offset map gets further passes, whatever its dirty ratio is by then.
 //! - An idle node sleeps: after a scan that found nothing, the next one follows a change, unless time alone may make
 //!   something cleanable.
 
@@ -41,6 +43,15 @@ pub(super) struct Job {
     key: Key,
     replica: Arc<Replica>,
     cleaning: Cleaning,
+    /// This job's part of [`CleanerState::map_bytes`].
+    map_bytes: usize,
+}
+
+impl ReplicaManager {
+    /// Returns the memory of the offset maps. A map is counted once it has been built.
+    pub(crate) fn compaction_bytes_used(&self) -> usize {
+        self.cleaner.map_bytes.load(Ordering::Relaxed)
+    }
 }
 
 /// Runs the log cleaner until the future is dropped.
@@ -118,6 +129,11 @@ pub fn clean_all(manager: &Arc<ReplicaManager>, deadline: time::Instant) -> bool
 pub(super) fn look(manager: &Arc<ReplicaManager>) -> Look {
     let state = &manager.cleaner;
     let mut backlog = state.backlog.lock();
+    // The cleanings of `clean_all` count too, because each cleaning takes a share of the memory.
+    let threads = state.settings.borrow().threads;
+    if state.in_progress.lock().len() >= threads {
+        return Look::Nothing { again: true };
+    }
     let now_ms = manager.clock.now().mono_ms;
     let mut again = false;
     let mut next =
@@ -140,7 +156,7 @@ pub(super) fn look(manager: &Arc<ReplicaManager>) -> Look {
         Ok(Some(cleaning)) => {
             state.in_progress.lock().insert(key);
             tracing::info!("Beginning cleaning of log {}-{}", replica.topic, replica.index);
-            Look::Clean(Box::new(Job { key, replica, cleaning }))
+            Look::Clean(Box::new(Job { key, replica, cleaning, map_bytes: 0 }))
         }
         Ok(None) => {
             state.postpone(key);
@@ -168,6 +184,7 @@ fn scan(manager: &Arc<ReplicaManager>, again: &mut bool) -> Vec<Key> {
     // Forget deleted logs.
     let is_here = |(topic_id, index): &Key| manager.get(*topic_id, *index).is_some();
     state.postponed.lock().retain(|key, _| is_here(key));
+    state.unfinished.lock().retain(|key, _| is_here(key));
     state.uncleanable.lock().retain(is_here);
     let mut due = Vec::new();
     for replica in manager.all() {
@@ -202,26 +219,31 @@ fn due_part(manager: &Arc<ReplicaManager>, replica: &Arc<Replica>, again: &mut b
         *again |= settings.delete;
         manager.enforce_retention_of(replica);
     }
-    let view = replica.view();
+    let mut view = replica.view();
     let now_ms = manager.clock.now().wall_ms;
     let config = log_config(&settings);
     let name = (replica.topic.to_string(), replica.index);
     let checkpoint = state.offsets.lock().get(&name).map(|cleaned| cleaned.offset);
-    let candidate = match Candidate::of(&view.log, &config, checkpoint, now_ms) {
+    let candidate = Candidate::of(&view.log, &config, checkpoint, now_ms).or_else(|_| {
+        // The files may have been truncated or replaced. A permanent error also occurs with a fresh view.
+        view = replica.view();
+        Candidate::of(&view.log, &config, checkpoint, now_ms)
+    });
+    let candidate = match candidate {
         Ok(candidate) => candidate,
-        // The view may refer to files that were replaced. A permanent error also occurs with a fresh view.
-        Err(_) => match Candidate::of(&replica.view().log, &config, checkpoint, now_ms) {
-            Err(ReadError::Storage(error)) if error.damage() != Damage::Log => {
-                manager.report(replica, &error);
-                *again = true;
-                return None;
-            }
-            Err(error) => {
-                mark_uncleanable(manager, replica, &error);
-                return None;
-            }
-            Ok(candidate) => candidate,
-        },
+        Err(ReadError::Storage(error)) if error.damage() != Damage::Log => {
+            manager.report(replica, &error);
+            *again = true;
+            return None;
+        }
+        Err(_) if view.log.is_outdated() => {
+            *again = true;
+            return None;
+        }
+        Err(error) => {
+            mark_uncleanable(manager, replica, &error);
+            return None;
+        }
     };
     if candidate.reset_checkpoint {
         if !settings.delete {
@@ -237,7 +259,8 @@ fn due_part(manager: &Arc<ReplicaManager>, replica: &Arc<Replica>, again: &mut b
         manager.set_cleaned(replica, candidate.first_dirty_offset, None);
     }
     *again |= candidate.waits_for_time;
-    candidate.is_due(&config).then_some(candidate)
+    let is_unfinished = candidate.cleanable_bytes > 0 && state.unfinished.lock().contains_key(&key);
+    (is_unfinished || candidate.is_due(&config)).then_some(candidate)
 }
 
 fn mark_uncleanable(manager: &ReplicaManager, replica: &Replica, error: &dyn std::fmt::Display) {
@@ -263,13 +286,14 @@ impl Job {
         match &cleaned {
             Ok(()) => {
                 manager.set_cleaned(&self.replica, self.cleaning.end_offset(), Some(&self.cleaning.abort_flag()));
+                state.on_pass(self.key, self.cleaning.end_offset(), self.cleaning.candidate().first_uncleanable_offset);
                 self.tell(took_ms);
             }
             Err(CleanError::Aborted) => {}
             Err(CleanError::Storage(error)) if error.is_disk_full() => {
                 let name = manager::directory_name(&self.replica);
                 tracing::warn!(
-                    "Failed to clean up log for {name}: {error}. Compaction needs disk space for the new segments, and \
+                    "Failed to clean up log for {name}: {error}. Compaction needs free space for one segment, and \
                      is retried. Free disk space on that volume."
                 );
             }
@@ -280,6 +304,7 @@ impl Job {
             }
             Err(error @ CleanError::Uncleanable(_)) => mark_uncleanable(manager, &self.replica, error),
         }
+        state.map_bytes.fetch_sub(self.map_bytes, Ordering::Relaxed);
         let key = self.key;
         // The log must learn that this cleaning has ended before the next scan.
         drop(self);
@@ -290,11 +315,20 @@ impl Job {
     fn clean(&mut self, manager: &ReplicaManager) -> Result<(), CleanError> {
         let abort = self.cleaning.abort_flag();
         let mut is_flushed = false;
-        let space = manager.directories().space(manager.directories().index_of(self.replica.directory()));
+        let directory = manager.directories().index_of(self.replica.directory());
+        let (space, log_dir) = (manager.directories().space(directory), manager.directories().path(directory));
         loop {
             let mut has_room = true;
+            let mut has_removed = false;
             let mut goes_on = |bytes| {
-                has_room = may_use_margin(&self.replica.topic) || space.admits_compaction();
+                // Start a margin early, because producers keep writing while the files are removed.
+                if space.measure().is_some_and(|volume| !volume.admits_copy(volume.margin_bytes)) {
+                    let is_admitted = || may_use_margin(&self.replica.topic) || space.admits_compaction();
+                    if !std::mem::replace(&mut has_removed, true) || !is_admitted() {
+                        manager.effects.remove_now(log_dir, log_dir);
+                        has_room = is_admitted();
+                    }
+                }
                 has_room && pace(manager, &abort, bytes)
             };
             match self.cleaning.work(&mut goes_on) {
@@ -310,6 +344,12 @@ impl Job {
                 }
                 other => other?,
             }
+            self.count_map(&manager.cleaner);
+            // Replaced segments wait for `file.delete.delay.ms` only while they leave producers as much as they take.
+            let replaced_bytes = self.cleaning.stats().bytes_read;
+            if space.measure().is_some_and(|volume| !volume.admits_copy(replaced_bytes)) {
+                manager.effects.remove_now(log_dir, &manager.path_of(&self.replica));
+            }
             let cleaning = &mut self.cleaning;
             if self.replica.with_partition(|partition, now| cleaning.advance(partition.log_mut(), now))? {
                 return Ok(());
@@ -324,6 +364,12 @@ impl Job {
                 }
             }
         }
+    }
+
+    fn count_map(&mut self, state: &CleanerState) {
+        let before = std::mem::replace(&mut self.map_bytes, self.cleaning.map_bytes());
+        // The addition wraps too, so this also subtracts.
+        state.map_bytes.fetch_add(self.map_bytes.wrapping_sub(before), Ordering::Relaxed);
     }
 
     /// Logs the statistics in Kafka's words (`CleanerThread.recordStats`).

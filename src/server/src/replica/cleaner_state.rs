@@ -6,9 +6,13 @@ use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::sync::Mutex;
 use ottla_storage::log::cleaner::CleanerConfig;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 use tokio::sync::watch;
+
+/// The memory of a cleaning beside its offset map: its I/O buffers, and a batch of the default maximum size while it is
+/// rewritten.
+const BUFFER_BYTES: u64 = 4 << 20;
 
 /// `log.cleaner.*`.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -26,17 +30,29 @@ impl CleanerSettings {
         let values = &config.values;
         let long = |key: ottla_base::config::Key<i64>| u64::try_from(values.of(key)).unwrap_or(0);
         let threads = u64::try_from(values.of(keys::LOG_CLEANER_THREADS)).unwrap_or(0).max(1);
+        let configured_bytes = long(keys::LOG_CLEANER_DEDUPE_BUFFER_SIZE);
+        let (threads, map_bytes) = match config.memory_plan().compaction_bytes() as u64 {
+            budget_bytes if budget_bytes < configured_bytes => divide_budget(budget_bytes, threads),
+            _ => (threads, configured_bytes / threads),
+        };
         CleanerSettings {
             enabled: values.of(keys::LOG_CLEANER_ENABLE),
             threads: usize::try_from(threads).unwrap_or(1),
             bounds: CleanerConfig {
-                dedupe_buffer_bytes: long(keys::LOG_CLEANER_DEDUPE_BUFFER_SIZE) / threads,
+                dedupe_buffer_bytes: map_bytes,
                 load_factor: values.of(keys::LOG_CLEANER_IO_BUFFER_LOAD_FACTOR),
             },
             bytes_per_second: values.of(keys::LOG_CLEANER_IO_MAX_BYTES_PER_SECOND),
             backoff: Duration::from_millis(long(keys::LOG_CLEANER_BACKOFF_MS).max(1)),
         }
     }
+}
+
+/// Returns how many cleanings fit into a budget together with their buffers, and the size of each offset map.
+fn divide_budget(budget_bytes: u64, threads_max: u64) -> (u64, u64) {
+    let threads = (budget_bytes / (2 * BUFFER_BYTES)).clamp(1, threads_max);
+    let share = budget_bytes / threads;
+    (threads, share - BUFFER_BYTES.min(share / 2))
 }
 
 /// The offset up to which a log has been cleaned, and the log directory whose checkpoint has that entry.
@@ -71,6 +87,10 @@ pub struct CleanerState {
     pub(super) uncleanable: Mutex<HashSet<Key>>,
     /// The logs whose cleaning had a transient failure, each with its position in the order of failures.
     pub(super) postponed: Mutex<HashMap<Key, u64>>,
+    /// The logs whose keys did not fit into the offset map, each with the offset that its passes have to reach.
+    pub(super) unfinished: Mutex<HashMap<Key, i64>>,
+    /// The memory of the offset maps that have been built and are still in use.
+    pub(super) map_bytes: AtomicUsize,
     /// The monotonic time at which the I/O so far is back within the rate limit.
     pub(super) throttled_until_ms: Mutex<f64>,
     pub(super) stopping: AtomicBool,
@@ -92,6 +112,8 @@ impl CleanerState {
             in_progress: Mutex::default(),
             uncleanable: Mutex::default(),
             postponed: Mutex::default(),
+            unfinished: Mutex::default(),
+            map_bytes: AtomicUsize::new(0),
             throttled_until_ms: Mutex::new(0.0),
             stopping: AtomicBool::new(false),
         }
@@ -113,6 +135,16 @@ impl CleanerState {
     /// Returns the offset at which a partition's latest cleaning ended, or 0 if it was never cleaned.
     pub(super) fn cleaned_up_to(&self, topic: &str, index: i32) -> i64 {
         self.offsets.lock().get(&(topic.to_owned(), index)).map_or(0, |cleaned| cleaned.offset)
+    }
+
+    /// Records that a pass has cleaned a log up to `end_offset`, when it was cleanable up to `cleanable_end`.
+    pub(super) fn on_pass(&self, key: Key, end_offset: i64, cleanable_end: i64) {
+        let mut unfinished = self.unfinished.lock();
+        // Keep the goal of the first pass, or the passes over a busy log would never end.
+        let goal = unfinished.remove(&key).map_or(cleanable_end, |goal| goal.min(cleanable_end));
+        if end_offset < goal {
+            unfinished.insert(key, goal);
+        }
     }
 
     pub(super) fn postpone(&self, key: Key) {

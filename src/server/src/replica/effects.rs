@@ -123,6 +123,8 @@ struct Removals {
 struct RemovalQueue {
     due: BTreeMap<(u64, u64), Removal>,
     is_removing: bool,
+    /// Held from taking a removal out of `due` until it is done. It is locked before `removals`.
+    running: Arc<Mutex<()>>,
 }
 
 #[derive(Debug)]
@@ -132,6 +134,13 @@ enum Removal {
 }
 
 impl Removal {
+    fn is_below(&self, dir: &Path) -> bool {
+        match self {
+            Removal::Files(paths) => paths.iter().any(|path| path.starts_with(dir)),
+            Removal::Dir(path) => path.starts_with(dir),
+        }
+    }
+
     fn log_dir(&self) -> Option<&Path> {
         match self {
             Removal::Files(paths) => paths.first()?.parent()?.parent(),
@@ -332,15 +341,30 @@ impl EffectRunner {
 
     /// Makes the pending removals under `below` due now, or all of them if it is `None`.
     pub fn hurry_removals(&self, below: Option<&Path>) {
-        let is_hurried = |removal: &Removal| match removal {
-            Removal::Files(paths) => below.is_none_or(|dir| paths.iter().any(|path| path.starts_with(dir))),
-            Removal::Dir(path) => below.is_none_or(|dir| path.starts_with(dir)),
-        };
+        let is_hurried = |removal: &Removal| below.is_none_or(|dir| removal.is_below(dir));
         let hurry = |((due, id), removal)| ((if is_hurried(&removal) { 0 } else { due }, id), removal);
         for queue in self.removals.lock().queues.values_mut() {
             queue.due = std::mem::take(&mut queue.due).into_iter().map(hurry).collect();
         }
         self.changed.notify_one();
+    }
+
+    /// Runs the pending removals under `below` on this thread, and waits for the one that is running in `log_dir`.
+    pub(super) fn remove_now(&self, log_dir: &Path, below: &Path) {
+        self.run_selected(log_dir, |queue| {
+            queue.due.extract_if(.., |_, removal| removal.is_below(below)).map(|(_, removal)| removal).collect()
+        });
+    }
+
+    /// Runs the removals that `select` takes from the queue of `log_dir`.
+    fn run_selected(&self, log_dir: &Path, select: impl FnOnce(&mut RemovalQueue) -> Vec<Removal>) {
+        let running = self.removals.lock().queues.get(log_dir).map(|queue| Arc::clone(&queue.running));
+        let Some(running) = running else { return };
+        let _running = running.lock();
+        let selected = self.removals.lock().queues.get_mut(log_dir).map(select).unwrap_or_default();
+        for left in selected.into_iter().filter_map(|removal| remove(&*self.storage, removal)) {
+            self.enqueue(self.clock.now().mono_ms + REMOVAL_RETRY_MS, left);
+        }
     }
 
     fn enqueue(&self, due_mono_ms: u64, removal: Removal) {
@@ -376,11 +400,12 @@ impl EffectRunner {
                 continue;
             }
             queue.is_removing = true;
-            let (this, log_dir, removal) = (Arc::clone(self), log_dir.clone(), first.remove());
+            let (this, log_dir) = (Arc::clone(self), log_dir.clone());
             tokio::task::spawn_blocking(move || {
-                if let Some(left) = remove(&*this.storage, removal) {
-                    this.enqueue(now_ms + REMOVAL_RETRY_MS, left);
-                }
+                this.run_selected(&log_dir, |queue| {
+                    let first = queue.due.first_entry().filter(|first| first.key().0 <= now_ms);
+                    first.map(|first| first.remove()).into_iter().collect()
+                });
                 this.removals.lock().queues.entry(log_dir).or_default().is_removing = false;
                 this.changed.notify_one();
             });

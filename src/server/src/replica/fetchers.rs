@@ -330,13 +330,16 @@ struct Fetcher {
 
 impl Fetcher {
     async fn run(mut self) {
+        let mut share = None;
         while !self.wanted.is_replaced.load(Ordering::Acquire) {
             self.take_changes();
             if self.replicas.is_empty() {
                 self.abandoned.restart(&mut self.session);
+                share = None;
                 self.wanted.has_changed().await;
                 continue;
             }
+            share.get_or_insert_with(|| self.shared.replicas.fetch_budget.fetchers.add(1));
             // Replicas are assigned before their image is published, so only the latest one has their leader's address.
             let leader = self.shared.metadata.latest().broker(self.leader).cloned();
             match self.connect(leader.as_deref()).await {
@@ -509,7 +512,7 @@ impl Fetcher {
         self.abandoned.check(&mut self.session);
         let own = (self.shared.node_id, self.shared.controller.broker_epoch());
         let positions = unthrottled.as_ref().unwrap_or(&self.positions);
-        let mut limits = self.shared.limits;
+        let mut limits = self.shared.limits.lowered_to(self.shared.replicas.fetch_budget.response_bytes());
         if is_first {
             limits.wait_ms_max = 0;
         }
@@ -524,7 +527,7 @@ impl Fetcher {
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
         let limit = wait + self.shared.socket_timeout;
         let mut fetching = Box::pin(async move {
-            let response = fetched::fetch(&mut connection, &request, limit).await?;
+            let response = fetched::fetch_partitions(&mut connection, &request, limit).await?;
             io::Result::Ok((connection, response))
         });
         tokio::select! {
@@ -540,6 +543,8 @@ impl Fetcher {
     }
 
     async fn take_over(&mut self, connection: &mut Connection, partitions: Vec<FetchedPartition>) -> io::Result<()> {
+        let _used =
+            self.shared.replicas.fetch_budget.used_bytes.add(partitions.iter().map(|it| it.records.len()).sum());
         let mut out_of_range = Vec::new();
         for partition in partitions {
             let key = partition.key;

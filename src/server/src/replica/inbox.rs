@@ -21,6 +21,8 @@ use tokio::sync::Notify;
 const MAX_GROUP: usize = 64;
 /// The byte limit of a group of messages, and of the inbox.
 const GROUP_BYTES: usize = 2 << 20;
+/// The capacity in messages that an empty inbox keeps after a burst.
+const IDLE_CAPACITY: usize = 16;
 
 /// State that handles messages, several at a time.
 pub trait Handle {
@@ -125,7 +127,11 @@ impl<S: Handle> Actor<S> {
             bytes += S::bytes(next);
         }
         inbox.bytes -= bytes;
-        inbox.messages.drain(..count).collect()
+        let group = inbox.messages.drain(..count).collect();
+        if inbox.messages.is_empty() {
+            inbox.messages.shrink_to(IDLE_CAPACITY);
+        }
+        group
     }
 
     /// Takes the state for a synchronous read or change, waiting for its owner. Messages that came meanwhile are
@@ -224,6 +230,16 @@ mod tests {
         });
         assert!(third.poll(&mut cx).is_ready());
         assert_eq!(actor.with(|state| state.0.clone()), [vec![half, half], vec![1]]);
+    }
+
+    #[test]
+    fn an_inbox_does_not_keep_the_memory_of_a_burst() {
+        for count in [100, 1000] {
+            let actor = Actor::new(Collect::default(), count);
+            (0..count).for_each(|number| actor.enter((0, number)).unwrap());
+            actor.drain();
+            assert!(actor.inbox.lock().messages.capacity() <= IDLE_CAPACITY);
+        }
     }
 
     #[test]

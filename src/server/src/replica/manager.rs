@@ -24,6 +24,7 @@ use super::cleaner_state::{Cleaned, CleanerState};
 use super::directories::Directories;
 pub use super::directories::LogDir;
 use super::effects::EffectRunner;
+use super::fetch_budget::FetchBudget;
 use super::latest::Latest;
 use super::local::{LocalReplicas, TopicReplicas};
 use super::move_state::Moves;
@@ -89,6 +90,7 @@ pub struct ReplicaManager {
     /// The settings of topics without overrides; follows the cluster's dynamic configuration.
     defaults: RwLock<TopicDefaults>,
     cache: Arc<TailCache>,
+    pub(super) fetch_budget: FetchBudget,
     peers: Arc<Peers>,
     pub(super) effects: Arc<EffectRunner>,
     pub(super) rng: Mutex<Rng>,
@@ -185,6 +187,7 @@ impl ReplicaManager {
             scrub: ScrubState::default(),
             throttles,
             recovery_threads: AtomicUsize::new(recovery::threads_per_directory(&parts.config)),
+            fetch_budget: FetchBudget::new(parts.config.memory_plan()),
             config: parts.config,
             cache: Arc::new(TailCache::new(parts.tail_cache_bytes)),
             peers,
@@ -203,6 +206,35 @@ impl ReplicaManager {
         manager.directories.cordon(manager.config.values.of(keys::CORDONED_LOG_DIRS));
         parts.effects.bind(&manager);
         Ok(manager)
+    }
+
+    #[doc(hidden)]
+    pub fn tail_cache(&self) -> &TailCache {
+        &self.cache
+    }
+
+    /// Returns the memory of the cached recent batches. This visits every replica.
+    #[doc(hidden)]
+    pub fn tail_cache_bytes_used(&self) -> usize {
+        self.all().iter().map(|replica| replica.view().log.cached_bytes()).sum()
+    }
+
+    /// Returns the bytes of records that the fetchers have received and not written yet.
+    #[doc(hidden)]
+    pub fn replica_fetch_bytes_used(&self) -> usize {
+        self.fetch_budget.used_bytes.get()
+    }
+
+    /// Returns the bytes that all fetchers together ask for.
+    #[doc(hidden)]
+    pub fn replica_fetch_bytes_max(&self) -> usize {
+        self.fetch_budget.total_bytes()
+    }
+
+    /// Returns the memory that the offset maps of all cleaner threads may take.
+    pub(crate) fn compaction_bytes_max(&self) -> usize {
+        let settings = self.cleaner.settings.borrow();
+        usize::try_from(settings.bounds.dedupe_buffer_bytes).unwrap_or(usize::MAX).saturating_mul(settings.threads)
     }
 
     pub fn get(&self, topic_id: Uuid, index: i32) -> Option<Arc<Replica>> {

@@ -8,7 +8,8 @@
 //! [`throttles`] (replication quotas), [`isr`] (leaders and the controller agree on who is in sync), [`idle_followers`]
 //! (whose fetches skip a replica), [`validation`] (what producers send), [`space`] (free disk space), `flush_timer`
 //! (`flush.ms`), [`watched`] (calls to disks that do not return), [`blocking`] (workers that wait for them), [`scrub`]
-//! (checks of logs), [`recovery`] (how many logs are not open yet), `work_queue` (the threads that open them).
+//! (checks of logs), [`recovery`] (how many logs are not open yet), `work_queue` (the threads that open them),
+//! `fetch_budget` (the memory of the fetchers).
 //!
 //! The modules are layered without cycles: the tasks depend on the manager, which depends on the state that they share.
 //!
@@ -22,6 +23,7 @@ mod cleaner_state;
 pub mod directories;
 mod earliest_deadline;
 pub mod effects;
+mod fetch_budget;
 pub mod fetchers;
 mod flush_timer;
 pub mod idle_followers;

@@ -3,6 +3,7 @@
 use super::{Key, Replica};
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::sync::Mutex;
+use ottla_diagnostics::Table;
 use ottla_storage::log::moving::FutureLog;
 use ottla_storage::log_manager::FoundFuture;
 use std::collections::BTreeMap;
@@ -84,13 +85,16 @@ impl Move {
     }
 }
 
+/// The limit on preferred directories for partitions that do not exist yet. Kafka has no limit.
+const PREFERRED_MAX: usize = 10_000;
+
 #[derive(Debug)]
 pub(super) struct Moves {
     pub moves: Mutex<BTreeMap<Key, Arc<Move>>>,
     /// The future logs whose moves have not resumed. A partition may have several, if an earlier move left one behind.
     pub found: Mutex<BTreeMap<(String, i32), Vec<FoundFuture>>>,
     /// The preferred directories of partitions that do not exist on this node yet.
-    pub preferred: Mutex<BTreeMap<(String, i32), usize>>,
+    pub preferred: Mutex<Table<(String, i32), usize, PREFERRED_MAX>>,
     /// Serializes AlterReplicaLogDirs requests.
     pub altering: Mutex<()>,
     pub changed: Notify,

@@ -10,13 +10,17 @@ use std::collections::BTreeMap;
 
 /// Opening a log often waits for the disk, so even a machine with few cores gains from this many threads.
 const DEFAULT_THREADS_MIN: usize = 8;
+/// The part of the memory limit for each thread. A thread needs about 10 MiB to rebuild the indexes of a 1 GiB segment.
+const LIMIT_BYTES_PER_THREAD: u64 = 32 << 20;
 
 /// Returns how many threads open the logs of one directory. Kafka's default is not used, because it leaves cores idle.
 pub(super) fn threads_per_directory(config: &BrokerConfig) -> usize {
     let key = keys::NUM_RECOVERY_THREADS_PER_DATA_DIR;
     match config.settings.origin(key.name) {
         Origin::Default | Origin::Sample => {
-            std::thread::available_parallelism().map_or(1, usize::from).max(DEFAULT_THREADS_MIN)
+            let wanted = crate::limits::cores().max(DEFAULT_THREADS_MIN);
+            let total = config.memory_plan().limit_bytes().unwrap_or(u64::MAX) / LIMIT_BYTES_PER_THREAD;
+            (usize::try_from(total).unwrap_or(usize::MAX) / config.log_dirs.len().max(1)).clamp(1, wanted)
         }
         _ => usize::try_from(config.values.of(key)).unwrap_or(1),
     }

@@ -33,8 +33,8 @@ use ottla_replication::presence::Presence;
 use ottla_storage::log::moving::MoveError;
 use ottla_storage::log::repair::Replacement;
 use ottla_storage::log::{
-    AppendError, AppendInfo, AppendOrigin, EpochCache, FlushToken, Log, LogEffect, LogError, OffsetAndEpoch, Producer,
-    StorageError, TxnCheck,
+    AppendError, AppendInfo, AppendOrigin, EpochCache, FlushToken, Log, LogEffect, LogError, LogSnapshot,
+    OffsetAndEpoch, Producer, StorageError, TxnCheck,
 };
 use ottla_storage::log_dirs::space::may_use_margin;
 use smallvec::SmallVec;
@@ -457,10 +457,34 @@ impl Replica {
         self.published.view.load_full()
     }
 
+    /// Runs `read` on `log`. If that fails and segments have been deleted meanwhile, it starts over with a newer view.
+    #[doc(hidden)]
+    pub fn read_log<T, E>(
+        &self,
+        log: &Arc<LogSnapshot>,
+        mut read: impl FnMut(&LogSnapshot) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let mut log = Arc::clone(log);
+        loop {
+            let result = read(&log);
+            if result.is_ok() || !log.is_outdated() {
+                return result;
+            }
+            let failed = std::mem::replace(&mut log, Arc::clone(&self.view().log));
+            if Arc::ptr_eq(&failed, &log) {
+                return result;
+            }
+        }
+    }
+
     /// As [`Replica::view`], for a fetcher that reads up to `bound`. Later changes are marked under `slot` of its `watch`.
     pub fn watch(&self, watch: &Arc<Watch>, slot: Slot, bound: ReadBound) -> Arc<PartitionView> {
         self.published.watchers.add(watch, slot, bound);
         self.view()
+    }
+
+    pub(super) fn prune_watchers(&self) {
+        self.published.watchers.prune();
     }
 
     /// Whether the replica is currently a leader or a follower.

@@ -60,7 +60,13 @@ async fn on_blocking_pool<T: Send + 'static>(work: impl FnOnce() -> T + Send + '
     // Use a separate task, so that the slot stays taken until the work ends, even if the client disconnects.
     let working = tokio::spawn(async move {
         let _slot = LONG_VALIDATIONS.acquire().await.ok()?;
-        tokio::task::spawn_blocking(work).await.ok()
+        let working = tokio::task::spawn_blocking(|| {
+            let result = work();
+            // The next batch may run on any other thread of the pool.
+            ottla_record::compression::drop_spare_context();
+            result
+        });
+        working.await.ok()
     });
     working.await.ok()?
 }

@@ -264,6 +264,10 @@ impl File for WatchedFile {
         self.disks.call(self.disk, || self.file.set_modified_ms(wall_ms))
     }
 
+    fn is_deleted(&self) -> bool {
+        self.disks.call(self.disk, || self.file.is_deleted())
+    }
+
     fn as_std(&self) -> Option<&std::fs::File> {
         self.file.as_std()
     }

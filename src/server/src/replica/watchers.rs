@@ -41,6 +41,13 @@ impl Watchers {
         all.push(Watcher { watch: Arc::downgrade(watch), slot, bound });
     }
 
+    /// Frees the entries of fetchers that are gone. On a quiet partition, no change removes them.
+    pub fn prune(&self) {
+        let mut all = self.0.lock();
+        all.retain(|watcher| watcher.watch.strong_count() > 0);
+        all.shrink_to_fit();
+    }
+
     /// Tells all fetchers that `view` has replaced `before`.
     pub fn mark(&self, before: &PartitionView, view: &PartitionView) {
         let is_same_role = view.leader_epoch == before.leader_epoch && view.is_leader == before.is_leader;
@@ -94,6 +101,18 @@ mod tests {
             let mut marked: Option<usize> = None;
             sessions.look_again(&mut fetch, moment, |_| None, |at| marked = Some(at));
             assert_eq!(marked, expected);
+        }
+    }
+
+    #[test]
+    fn a_quiet_partition_frees_the_entries_of_former_fetchers() {
+        for count in [10, 100] {
+            let watchers = Watchers::default();
+            let mut watches = Vec::from_iter((0..count).map(|_| Arc::new(Watch::default())));
+            watches.iter().for_each(|watch| watchers.add(watch, 0, ReadBound::HighWatermark));
+            watches.truncate(1);
+            watchers.prune();
+            assert_eq!((watchers.0.lock().capacity(), Arc::weak_count(&watches[0])), (1, 1));
         }
     }
 }

@@ -94,8 +94,10 @@ pub enum Closed {
     /// No traffic for `connections.max.idle.ms`.
     #[error("idle for too long")]
     Idle,
-    /// The peer held memory that others waited for, and neither sent nor read enough.
-    #[error("it sent or read too slowly, while it held memory that other clients were waiting for")]
+    /// The peer held a deleted file, or memory that others waited for, and neither sent nor read enough.
+    #[error(
+        "it sent or read too slowly, while it held a deleted segment or memory that other clients were waiting for"
+    )]
     TooSlow,
     /// The login has failed.
     #[error("{0}")]
@@ -716,7 +718,7 @@ impl Connection<'_> {
     }
 
     /// Whether the peer, which has transferred `moved` bytes in `time`, is too slow while other connections need its
-    /// memory.
+    /// memory, or while it keeps a deleted file open.
     fn is_too_slow(&self, moved: usize, time: Duration) -> bool {
         let least = usize::try_from(time.as_millis()).unwrap_or(usize::MAX).saturating_mul(STALL_BYTES_PER_MS);
         match self.unfinished() {
@@ -727,7 +729,7 @@ impl Connection<'_> {
                 let holds_frame = moved == 0
                     && self.input.has_reservation()
                     && self.input.held().is_some_and(|(_, reading)| reading.is_waited_for());
-                holds_frame || moved < least && self.info.node.budget.is_outgoing_above_limit()
+                holds_frame || moved < least && self.out.holds_needed_memory() || self.out.delays_deletion(moved, time)
             }
         }
     }

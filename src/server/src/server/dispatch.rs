@@ -76,7 +76,7 @@ pub(super) fn find(apis: &'static [Api], header: &RequestHeader, connection: &Co
 pub fn memory_to_handle(info: &ConnectionInfo, decoded_bytes: usize) -> Option<usize> {
     let node = &info.node;
     let bytes = WORK_FACTOR.saturating_mul(decoded_bytes);
-    (bytes <= node.budget.limit().max(2 * node.config.socket_request_max_bytes)).then_some(bytes)
+    (bytes <= node.budget.ceiling().max(2 * node.config.socket_request_max_bytes)).then_some(bytes)
 }
 
 impl Api {

@@ -164,6 +164,9 @@ impl Input {
         if !may_start && self.bytes.len() >= READ_CHUNK {
             return Poll::Pending;
         }
+        if produces.is_lowered() {
+            stream.set_reads_ahead(produces.has_headroom());
+        }
         let missing = announced.map_or(0, |len| 4 + len - self.bytes.len());
         // Six bytes include the API key, which selects the budget.
         let is_large = may_start && self.bytes.len() + missing > READ_CHUNK && self.bytes.len() >= 6;
@@ -199,7 +202,10 @@ impl Input {
                 return Poll::Pending;
             }
             self.own_allocation();
-            self.bytes.reserve(want);
+            // Growing a huge frame by doubling could need twice its size while it is copied. Only one connection at a
+            // time overdraws, and pages take no memory until they are written.
+            let overdraws = matches!(&self.memory, Memory::Held(reservation) if reservation.overdraws());
+            self.bytes.reserve(if overdraws && self.bytes.len() >= READ_CHUNK_MAX { missing } else { want });
             // Ask only for what has arrived, because a short read makes the task yield. Reading opens the TCP window
             // for the rest of the frame, which should be read while its start is still in the CPU cache.
             let mut room = (&mut self.bytes).limit(want.min(arrived.clamp(READ_CHUNK, READ_CHUNK_MAX)));

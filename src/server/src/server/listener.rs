@@ -34,17 +34,23 @@ fn is_kept(descriptor: u64, limit: u64, connections: usize) -> bool {
 
 /// Waits until there are enough file descriptors for another client. `new` was just opened. The kernel assigns the
 /// lowest free number, so its number shows how many are in use.
-async fn wait_for_descriptors(new: &tokio::net::TcpStream, listener: &str, connections: impl Fn() -> usize) {
-    let Some(limit) = open_files_max() else { return };
-    let is_kept = |number: u64| is_kept(number, limit, connections());
+async fn wait_for_descriptors(
+    new: &tokio::net::TcpStream,
+    listener: &str,
+    mut read_limit: impl FnMut() -> Option<u64>,
+    connections: impl Fn() -> usize,
+) {
     let mut number = descriptor_number(new);
-    if is_kept(number) {
-        warn!(
-            "Listener {listener} takes no more connections for now: the process may have {limit} open files, and the last ones \
-             are kept for its logs. New clients wait until connections close. Raise the limit with `ulimit -n`."
-        );
-    }
-    while is_kept(number) {
+    let mut has_warned = false;
+    // Read the limit each time, because an operator may raise it while clients wait.
+    while let Some(limit) = read_limit().filter(|limit| is_kept(number, *limit, connections())) {
+        if !std::mem::replace(&mut has_warned, true) {
+            warn!(
+                "Listener {listener} takes no more connections for now: the process may have {limit} open files, and \
+                 the last ones are kept for its logs. New clients wait until connections close. Raise the limit with \
+                 `ulimit -n`, or with `prlimit` while the node runs."
+            );
+        }
         time::sleep(PAUSE).await;
         number = next_descriptor_number(new).unwrap_or(u64::MAX);
     }
@@ -97,7 +103,7 @@ pub async fn accept_loop(
         if !is_controller {
             tokio::select! {
                 _ = stop.wait_for(|stopped| *stopped) => return,
-                () = wait_for_descriptors(&stream, &name, || node.connections.open()) => {}
+                () = wait_for_descriptors(&stream, &name, open_files_max, || node.connections.open()) => {}
             }
         }
         let ip = peer.ip().to_canonical();
@@ -178,6 +184,7 @@ pub async fn accept_loop(
                 _ = stop.wait_for(|stopped| *stopped) => return node.progress.connection_closed(info.number),
             };
             node.progress.connection_closed(info.number);
+            node.fetch_sessions.on_disconnected(info.number);
             observe::closed(&info);
             if info.shares.load(Ordering::Relaxed) {
                 crate::share::partitions::on_disconnected(&node, info.share_id());
@@ -205,5 +212,15 @@ mod tests {
         assert!(!is_kept(223, 256, 200) && is_kept(224, 256, 200) && is_kept(255, 256, 32));
         assert!(!is_kept(255, 256, 31), "a few clients are admitted even if logs use most descriptors");
         assert!(!is_kept(64_000, 65_536, 60_000) && is_kept(64_512, 65_536, 60_000));
+    }
+
+    #[tokio::test]
+    async fn a_waiting_client_is_accepted_once_the_limit_is_raised() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let stream = tokio::net::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let mut limits = [0, 0, 1 << 40].into_iter();
+        let waiting = wait_for_descriptors(&stream, "PLAINTEXT", || limits.next(), || 1);
+        assert!(time::timeout(Duration::from_secs(120), waiting).await.is_ok());
+        assert_eq!(limits.next(), None);
     }
 }

@@ -8,6 +8,7 @@
 //! a worker.
 
 use crate::limits::budget::Budget;
+use crate::limits::disk_reads;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_base::storage::File;
 use ottla_os::socket::{SENDS_FILES, WRITE_BYTES_MAX, send_before_file, send_file};
@@ -16,6 +17,7 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 use tokio::io::{AsyncWrite, Interest};
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
@@ -34,6 +36,10 @@ const SLICES_MAX: usize = 64;
 const SENDFILE_MIN: usize = 16 * 1024;
 /// A range up to this size is taken to be in the page cache if its first and its last byte are.
 const CACHED_MAX: usize = 1024 * 1024;
+
+/// How long a peer may still need for a response with a deleted file. It must cover the request timeouts of clients,
+/// because compaction can replace a segment during every attempt of a slow consumer.
+const DELETED_FILE_TIME: Duration = Duration::from_secs(60);
 
 /// A piece of a response.
 #[derive(Clone, Debug)]
@@ -170,6 +176,20 @@ impl Output {
 
     pub fn is_empty(&self) -> bool {
         self.len == 0
+    }
+
+    /// Whether a peer that reads `moved` bytes per `time` would keep the disk space of a deleted file in use for too
+    /// long. This may ask the file system.
+    pub(crate) fn delays_deletion(&self, moved: usize, time: Duration) -> bool {
+        let is_slow = moved as u128 * DELETED_FILE_TIME.as_millis() < self.len as u128 * time.as_millis();
+        is_slow && self.parts.iter().any(|part| matches!(part, Part::FileRange { file, .. } if file.is_deleted()))
+    }
+
+    /// Whether closing the connection would free memory that other responses need. Below the budget's ceiling, a peer
+    /// that holds little, such as a slow reader of files, does not count.
+    pub(crate) fn holds_needed_memory(&self) -> bool {
+        let holds_little = self.counted + self.chunk_counted + self.unflushed <= 4 * CHUNK_MIN;
+        self.budget.outgoing() > if holds_little { self.budget.ceiling() } else { self.budget.limit() }
     }
 
     pub fn push(&mut self, part: Part) {
@@ -346,7 +366,7 @@ impl Output {
             let file = Arc::clone(file);
             let position = *position;
             let n = (*len).min(max);
-            tokio::task::spawn_blocking(move || {
+            disk_reads::spawn(move || {
                 let mut chunk = vec![0; n];
                 file.read_exact_at(&mut chunk, position).map(|()| chunk)
             })
@@ -447,6 +467,20 @@ mod tests {
 
     fn pattern(len: usize, salt: usize) -> Vec<u8> {
         (0..len).map(|i| ((i * 31 + salt) % 251) as u8).collect()
+    }
+
+    #[test]
+    fn only_a_reader_that_needs_over_a_minute_for_a_removed_file_delays_its_deletion() {
+        let dir = tempfile::tempdir().unwrap();
+        let storage = DiskStorage::new(SyncMode::Ephemeral);
+        let [live, renamed] = ["segment", "segment.deleted"].map(|name| dir.path().join(name));
+        let mut output = Output::new(&Budget::new(1 << 20));
+        output.push(Part::FileRange { file: storage.open(&live, OpenMode::Create).unwrap(), position: 0, len: 60 });
+        let delays = |moved| output.delays_deletion(moved, Duration::from_secs(10));
+        storage.rename(&live, &renamed).unwrap();
+        assert!(!delays(0));
+        storage.remove_file(&renamed).unwrap();
+        assert_eq!([0, 9, 10, 60].map(delays), [true, true, false, false]);
     }
 
     #[test]

@@ -97,8 +97,11 @@ async fn send_some(node: &Node, letters: &DlqRecords) -> Result<i64, ApiError> {
                 },
                 _ => None,
             };
-            let read = move || letters.batch(Some(&log), window.as_ref(), bytes_max, wall_ms);
-            tokio::task::spawn_blocking(read).await.ok().flatten()
+            let read = move || match letters.batch(Some(&log), window.as_ref(), bytes_max, wall_ms) {
+                None if log.is_outdated() => Err(ApiError::bare(KafkaError::KafkaStorageError)),
+                built => Ok(built),
+            };
+            tokio::task::spawn_blocking(read).await.unwrap_or(Ok(None))?
         }
     };
     let (batch, last_offset) = built.ok_or(ApiError::bare(KafkaError::UnknownServerError))?;

@@ -74,7 +74,9 @@ async fn first_offset(node: &Node, replica: &Arc<Replica>, group_id: &str) -> Re
             let found = remote.search(replica, time).found_by(Instant::now() + remote.list_offsets_time_max()).await;
             found.map_err(|_| KafkaError::OffsetNotAvailable)?
         }
-        None => view.log.offset_for_timestamp(time).map_err(|error| node.replicas.report_read(replica, &error))?,
+        None => replica
+            .read_log(&view.log, |log| log.offset_for_timestamp(time))
+            .map_err(|error| node.replicas.report_read(replica, &error))?,
     };
     found.map(|it| it.offset).filter(|offset| *offset < view.log.high_watermark).ok_or(KafkaError::OffsetNotAvailable)
 }

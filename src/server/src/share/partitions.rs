@@ -324,6 +324,20 @@ pub fn on_time_skipped(node: &Arc<Node>) {
     }
 }
 
+/// Drops the share partitions that this broker no longer leads. Members stop asking for them, so a group that keeps its
+/// sessions would otherwise keep them for ever.
+#[doc(hidden)]
+pub fn drop_obsolete(node: &Node) {
+    let handles: Vec<_> = node.shares.partitions.lock().values().cloned().collect();
+    for handle in &handles {
+        leads(node, handle);
+    }
+    let mut served = node.shares.served.lock();
+    // The image is taken under the lock, so that it is at least as new as every entry.
+    let image = node.metadata.latest();
+    served.retain(|(topic_id, index)| image.partition(topic_id, index).is_some());
+}
+
 /// Whether this broker still leads the partition. Drops the share partition if not.
 fn leads(node: &Node, handle: &Arc<SharePartitionHandle>) -> bool {
     let leads = node.replicas.get(handle.key.topic_id, handle.key.partition).is_some_and(|replica| replica.is_leader());

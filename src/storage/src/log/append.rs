@@ -6,7 +6,7 @@ use super::error::{AppendError, StorageError};
 use super::flush::FlushScope;
 use super::producers::{AppendOrigin, Check, Checked, Pending};
 use super::segment::Segment;
-use super::tail::TailBatch;
+use super::tail::{Contents, TailBatch};
 use super::txn_index::AbortedTxn;
 use super::{Log, LogEffect, TxnCheck};
 use crate::checksum::with_checksum;
@@ -71,13 +71,17 @@ pub struct AppendInfo {
 #[derive(Debug)]
 pub(super) struct StagedBatch {
     pub header: BatchHeader,
-    /// The entire batch if `has_header` is set, and otherwise the payload after the header.
+    /// The entire batch if it is replicated, and otherwise the payload after the header.
     bytes: Bytes,
-    has_header: bool,
-    pinned: usize,
+    /// See [`AppendBatch::pinned`]. `None` for a replicated batch.
+    pinned: Option<usize>,
 }
 
 impl StagedBatch {
+    fn has_header(&self) -> bool {
+        self.pinned.is_none()
+    }
+
     fn size(&self) -> u64 {
         self.header.size_in_bytes() as u64
     }
@@ -224,7 +228,7 @@ impl Log {
                 });
             }
             last_offset = header.last_offset();
-            batches.push(StagedBatch { header, bytes: bytes.slice(at..at + size), has_header: true, pinned: size });
+            batches.push(StagedBatch { header, bytes: bytes.slice(at..at + size), pinned: None });
             at += size;
         }
         Ok(batches)
@@ -362,12 +366,7 @@ impl Log {
                     }
                 }
             }
-            stage.batches.push(StagedBatch {
-                header,
-                bytes: batch.records.clone(),
-                has_header: false,
-                pinned: batch.pinned,
-            });
+            stage.batches.push(StagedBatch { header, bytes: batch.records.clone(), pinned: Some(batch.pinned) });
         }
         stage.pending.merge(work);
         stage.bytes += size;
@@ -422,7 +421,7 @@ impl Log {
         let start = self.active.size;
         // A single header is stored inline, so that `Bytes` needs only one allocation for it.
         let mut headers = SmallVec::<[u8; RECORD_BATCH_OVERHEAD.next_power_of_two()]>::new();
-        for batch in stage.batches.iter().filter(|b| !b.has_header) {
+        for batch in stage.batches.iter().filter(|b| !b.has_header()) {
             headers.extend_from_slice(&batch.header.to_bytes());
         }
         let headers = if headers.is_empty() { Bytes::new() } else { Bytes::from_owner(headers) };
@@ -437,7 +436,7 @@ impl Log {
             let mut heads = headers.chunks_exact(RECORD_BATCH_OVERHEAD);
             let mut parts: SmallVec<[IoSlice<'_>; 8]> = SmallVec::new();
             for batch in &stage.batches {
-                if !batch.has_header {
+                if !batch.has_header() {
                     parts.push(IoSlice::new(heads.next().unwrap_or(&[])));
                 }
                 parts.push(IoSlice::new(&batch.bytes));
@@ -503,16 +502,22 @@ impl Log {
         for batch in stage.batches.drain(..) {
             let header = batch.header;
             let size = header.size_in_bytes() as u64;
-            let bytes = if batch.has_header {
-                [batch.bytes, Bytes::new()]
-            } else {
-                let front = headers.slice(head..head + RECORD_BATCH_OVERHEAD);
-                head += RECORD_BATCH_OVERHEAD;
-                [front, batch.bytes]
+            let contents = match batch.pinned {
+                None => Contents::Replicated(batch.bytes),
+                Some(pinned) => {
+                    let front = headers.slice(head..head + RECORD_BATCH_OVERHEAD);
+                    head += RECORD_BATCH_OVERHEAD;
+                    Contents::Produced { parts: [front, batch.bytes], pinned }
+                }
             };
-            let offsets = (header.base_offset, header.last_offset());
-            let kept = TailBatch::new(offsets, base, at, u32::try_from(size).unwrap_or(u32::MAX), bytes);
-            self.tail.push(&self.cache, kept, batch.pinned);
+            let kept = TailBatch {
+                base_offset: header.base_offset,
+                last_offset: header.last_offset(),
+                segment: base,
+                position: at,
+                size: u32::try_from(size).unwrap_or(u32::MAX),
+            };
+            self.tail.push(&self.cache, kept, contents);
             at += size;
         }
         self.log_end_offset = stage.end_offset;

@@ -55,13 +55,13 @@ use transactions::Transactions;
 /// The bytes between two calls of the throttle.
 const PACE_BYTES: usize = 256 << 10;
 
-/// Bytes that are gathered before they are written.
-const WRITE_BYTES: usize = 512 << 10;
+/// The size of the read buffer and of the write buffer. A larger batch is read and written at once.
+const BUFFER_BYTES: usize = 256 << 10;
 
 /// The limits of a cleaning.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct CleanerConfig {
-    /// Memory of one offset map: `log.cleaner.dedupe.buffer.size` per thread.
+    /// The size to which one offset map may grow: `log.cleaner.dedupe.buffer.size` per thread.
     pub dedupe_buffer_bytes: u64,
     /// `log.cleaner.io.buffer.load.factor`.
     pub load_factor: f64,
@@ -326,11 +326,9 @@ impl Log {
             // Cleaned segments would not fit either.
             return Ok(None);
         }
-        // There cannot be more keys than offsets, so a small log needs only a small map.
-        let offsets = candidate.first_uncleanable_offset.saturating_sub(candidate.first_dirty_offset).max(0);
         let load_factor = config.load_factor.clamp(0.01, 1.0);
         let most = config.dedupe_buffer_bytes.min(i32::MAX as u64) / BYTES_PER_ENTRY;
-        let slots = usize::try_from(most).unwrap_or(usize::MAX).min((offsets as f64 / load_factor) as usize + 2);
+        let slots = usize::try_from(most).unwrap_or(usize::MAX);
         let guard = Arc::new(Guard::default());
         self.compaction.running = Arc::downgrade(&guard);
         Ok(Some(Cleaning {
@@ -447,6 +445,12 @@ impl Cleaning {
 
     pub fn stats(&self) -> CleanerStats {
         self.stats
+    }
+
+    /// Returns the memory that the offset map has allocated.
+    #[doc(hidden)]
+    pub fn map_bytes(&self) -> usize {
+        self.map.allocated_bytes()
     }
 
     pub fn candidate(&self) -> Candidate {
@@ -849,10 +853,12 @@ impl<'a> Batches<'a> {
         let file = segment.log_file().map_err(|e| segment.error(e))?;
         let next_base = log.segments.get(log.segments.partition_point(|it| it.base_offset <= segment.base_offset));
         let next_base = next_base.map(|next| next.base_offset);
+        let mut reader = BatchReader::from(file, size, position);
+        reader.set_read_size(BUFFER_BYTES);
         Ok(Batches {
             log,
             segment,
-            reader: BatchReader::from(file, size, position),
+            reader,
             guard,
             since_pace: 0,
             possible: segment.base_offset..next_base.unwrap_or(log.log_end_offset),
@@ -938,21 +944,30 @@ impl Writer {
             self.since_index_entry = 0;
         }
         self.since_index_entry += bytes.len() as u64;
-        self.buffer.extend_from_slice(bytes);
+        if self.buffer.len() + bytes.len() > BUFFER_BYTES {
+            self.flush(pace)?;
+        }
         self.size += bytes.len() as u64;
-        if self.buffer.len() >= WRITE_BYTES { self.flush(pace) } else { Ok(()) }
+        if bytes.len() > BUFFER_BYTES {
+            return self.write_end(bytes, pace);
+        }
+        self.buffer.extend_from_slice(bytes);
+        Ok(())
     }
 
     fn flush(&mut self, pace: &mut dyn FnMut(usize) -> bool) -> Result<(), CleanError> {
-        if self.buffer.is_empty() {
-            return Ok(());
+        if !self.buffer.is_empty() {
+            self.write_end(&self.buffer, pace)?;
+            self.buffer.clear();
         }
-        let at = self.size - self.buffer.len() as u64;
-        self.file.write_all_at(&self.buffer, at).map_err(|e| self.segment.error(e))?;
+        Ok(())
+    }
+
+    /// Writes the last bytes of the segment, which `size` already includes.
+    fn write_end(&self, bytes: &[u8], pace: &mut dyn FnMut(usize) -> bool) -> Result<(), CleanError> {
+        self.file.write_all_at(bytes, self.size - bytes.len() as u64).map_err(|e| self.segment.error(e))?;
         self.segment.set_size(self.size);
-        let written = self.buffer.len();
-        self.buffer.clear();
-        if pace(written) { Ok(()) } else { Err(CleanError::Aborted) }
+        if pace(bytes.len()) { Ok(()) } else { Err(CleanError::Aborted) }
     }
 
     /// Returns the number of bytes appended since the last call.

@@ -1,6 +1,7 @@
 //! Closing a log for a clean shutdown, and renaming its directory when the replica is deleted or replaced.
 
 use super::error::StorageError;
+use super::files::{NameOwner, lock};
 use super::{Log, LogEffect};
 use ottla_base::clock::Now;
 
@@ -61,5 +62,28 @@ impl Log {
         self.label = self.files.label();
         self.note_change(None);
         Ok(())
+    }
+
+    /// Stops keeping files open, because the log's directory is about to be removed. Snapshots work until then.
+    pub(super) fn retire_segments(&mut self) {
+        self.active.file = None;
+        self.segments.iter().chain(&self.undeleted).for_each(|segment| segment.retire());
+    }
+
+    /// Closes the files permanently, because another log may rename or replace them. Reads of existing snapshots fail
+    /// from now on, instead of opening a different file with the same name.
+    #[doc(hidden)]
+    pub fn detach_segments(&mut self) {
+        self.active.file = None;
+        let deleted = std::mem::take(&mut *lock(&self.files.deleted));
+        deleted.values().filter_map(|segment| segment.upgrade()).for_each(|segment| segment.detach());
+        self.segments.iter().chain(&self.undeleted).for_each(|segment| segment.detach());
+    }
+}
+
+impl Drop for Log {
+    fn drop(&mut self) {
+        // The node's cache refers to the tail until other logs have appended enough to evict it.
+        self.tail.clear();
     }
 }

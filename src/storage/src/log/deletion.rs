@@ -106,6 +106,9 @@ impl Log {
     /// Renames the log's directory to `name`, for its removal or as a stray. The caller syncs the log directory.
     pub fn remove_replica(&mut self, topic_id: Uuid, name: &str) -> Result<(), LogError> {
         self.permit(self.log_start_offset..self.log_end_offset, DeleteReason::ReplicaRemoved { topic_id })?;
-        Ok(self.rename_dir_unsynced(name)?)
+        self.tail.clear();
+        self.retire_segments();
+        // After a failure, the directory is renamed later without this log, and a new topic may then take its name.
+        Ok(self.rename_dir_unsynced(name).inspect_err(|_| self.detach_segments())?)
     }
 }

@@ -40,7 +40,7 @@ pub fn offset_of_name(name: &str) -> Option<i64> {
 
 /// A segment that opens its files by name.
 pub(super) trait NameOwner: Send + Sync {
-    /// Gives up the file names. Open files stay readable, and opening another one fails with `NotFound`.
+    /// Gives up the files and their names. Handles that readers hold stay valid, and opening fails with `NotFound`.
     fn detach(&self);
 }
 

@@ -13,8 +13,9 @@ use ottla_base::storage::{File, OpenMode};
 use std::io;
 use std::sync::Arc;
 
-/// Pending entries are written once they reach this many bytes.
-const WRITE_BEHIND_BYTES: usize = 4096;
+/// Pending entries are written once they reach this many bytes. Every busy partition has such buffers, and the time
+/// index's doubles to exactly this size.
+const WRITE_BEHIND_BYTES: usize = 3072;
 
 /// An index file with entries of `N` bytes, of which the first `on_disk` are in the file and the rest in memory.
 #[derive(Debug)]
@@ -112,6 +113,8 @@ impl<const N: usize> IndexFile<N> {
     /// Truncates the file to complete entries, so that leftovers of an earlier process are not read as entries.
     pub fn trim(&mut self, files: &LogFiles) -> io::Result<()> {
         self.write_out(files)?;
+        // The segment is complete. After a rebuild, the buffer is as large as the entire index.
+        self.pending = Vec::new();
         if self.has_partial_entry {
             self.open(files)?.set_len(u64::from(self.on_disk) * N as u64)?;
             self.has_partial_entry = false;

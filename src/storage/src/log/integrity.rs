@@ -179,6 +179,10 @@ impl Log {
         if self.health.is_offline || !self.files.findings.take_pending() {
             return Ok(());
         }
+        if self.segments.last().is_some_and(|active| active.is_retired()) {
+            // The replica has been deleted, so a late reader is expected to miss its files.
+            return Ok(());
+        }
         let log = self.new_snapshot();
         examine_skipped_corruption(&log);
         let listed = match self.files.findings.take_suspect_files() {

@@ -95,6 +95,8 @@ mod interop_tests;
 #[cfg(test)]
 mod loss_tests;
 #[cfg(test)]
+mod memory_tests;
+#[cfg(test)]
 mod moving_tests;
 #[cfg(test)]
 mod overflow_tests;

@@ -243,6 +243,7 @@ impl FutureLog {
                  complete, and the old log is removed later. Check the disk that it was on.",
                 current.label
             );
+            current.detach_segments();
         }
         self.exchange(current);
         Ok(true)
@@ -285,6 +286,7 @@ impl FutureLog {
         new.check_after_change();
         std::mem::swap(new, current);
         self.log.effects.clear();
+        self.log.retire_segments();
         self.log.health.is_offline = true;
     }
 }

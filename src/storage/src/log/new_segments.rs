@@ -10,6 +10,8 @@ use std::sync::Arc;
 
 /// The write size for new segments.
 const WRITE_BYTES: usize = 1 << 20;
+/// The largest write buffer that a repair keeps between two responses.
+const IDLE_BYTES_MAX: usize = 4 << 10;
 
 /// A temporary file. It is removed on drop, or at the next startup because of its suffix.
 #[derive(Debug)]
@@ -108,6 +110,16 @@ impl NewSegments {
             file.and_then(|file| file.sync()).map_err(|e| scratch.error(e))?;
         }
         self.is_synced = true;
+        Ok(())
+    }
+
+    /// Writes what is buffered and frees the buffer, unless it is small. Any number of repairs may be waiting for their
+    /// next response.
+    pub fn release_buffer(&mut self) -> Result<(), StorageError> {
+        if self.open.as_ref().is_some_and(|(_, pending)| pending.capacity() > IDLE_BYTES_MAX) {
+            self.write_pending()?;
+            self.open.iter_mut().for_each(|(_, pending)| *pending = Vec::new());
+        }
         Ok(())
     }
 

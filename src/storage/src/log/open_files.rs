@@ -8,7 +8,7 @@
 //! - Using an open file takes no lock of the cache. Opening one locks a single position of it, and no call to a disk is
 //!   made under that lock.
 //! - A reader that holds a handle can continue to use it after the slot has been closed.
-//! - The cache owns no file, so it does not delay freeing the disk space of a deleted segment.
+//! - Neither the cache nor a retired slot owns a file, so no snapshot keeps the disk space of a deleted segment in use.
 
 use ottla_base::storage::File;
 use ottla_base::sync::lock;
@@ -60,6 +60,8 @@ pub(crate) enum FileSlot {
     Pinned(Option<Arc<dyn File>>),
     /// The cache may close the file at any time.
     Cached(Option<Arc<Entry>>),
+    /// The file may be deleted at any time, so each reader opens it for itself. This state is final.
+    Retired,
 }
 
 impl Default for FileSlot {
@@ -73,6 +75,7 @@ impl FileSlot {
         match self {
             FileSlot::Pinned(file) => file.clone(),
             FileSlot::Cached(entry) => lock(entry.as_ref()?).clone(),
+            FileSlot::Retired => None,
         }
     }
 
@@ -80,6 +83,7 @@ impl FileSlot {
         match self {
             FileSlot::Pinned(file) => *file = Some(opened),
             FileSlot::Cached(entry) => *entry = Some(cache.admit(opened)),
+            FileSlot::Retired => {}
         }
     }
 
@@ -87,6 +91,7 @@ impl FileSlot {
         match self {
             FileSlot::Pinned(file) => *file = None,
             FileSlot::Cached(entry) => *entry = None,
+            FileSlot::Retired => {}
         }
     }
 
@@ -97,10 +102,18 @@ impl FileSlot {
     }
 
     pub fn pin(&mut self) {
-        *self = FileSlot::Pinned(self.get());
+        if !self.is_retired() {
+            *self = FileSlot::Pinned(self.get());
+        }
     }
 
     pub fn unpin(&mut self, cache: &FileCache) {
-        *self = FileSlot::Cached(self.get().map(|file| cache.admit(file)));
+        if !self.is_retired() {
+            *self = FileSlot::Cached(self.get().map(|file| cache.admit(file)));
+        }
+    }
+
+    pub fn is_retired(&self) -> bool {
+        matches!(self, FileSlot::Retired)
     }
 }

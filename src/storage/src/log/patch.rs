@@ -101,8 +101,9 @@ impl Patch {
                 self.origin.other_epochs.push(EpochEntry { epoch, start_offset: header.base_offset });
             }
         }
-        if let Content::Part(scratch, file) = &mut self.content {
-            scratch.append(file.as_ref(), &bytes[..size])?;
+        match &mut self.content {
+            Content::Part(scratch, file) => scratch.append(file.as_ref(), &bytes[..size])?,
+            Content::WholeLog(new) => new.release_buffer()?,
         }
         self.bytes += size as u64;
         self.origin.fetched.add(self.next_offset..next_offset);

@@ -15,8 +15,8 @@ pub use super::replacement::Replacement;
 use super::deletion::{DeleteReason, Permit};
 use super::error::{AppendError, LogError, StorageError};
 use super::files::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, LogFiles, NameOwner,
-    SWAP_SUFFIX, file_name, lock, remove_if_exists,
+    CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, LogFiles, SWAP_SUFFIX,
+    file_name, remove_if_exists,
 };
 use super::manifest::ListedSegment;
 use super::new_segments::{NewSegments, Scratch};
@@ -251,11 +251,7 @@ impl Log {
         log.effects.append(&mut self.effects);
         // Sync the rebuilt indexes, because they lie below the recovery point, where no startup would check them.
         log.close_clean(now)?;
-        // Detach the segments that readers still hold, because the new log will rename and replace files without
-        // updating them.
-        let deleted = std::mem::take(&mut *lock(&self.files.deleted));
-        deleted.values().filter_map(|segment| segment.upgrade()).for_each(|segment| segment.detach());
-        self.segments.iter().for_each(|segment| segment.detach());
+        self.detach_segments();
         *self = log;
         Ok(())
     }

@@ -299,4 +299,14 @@ impl LogSnapshot {
         let is_expired = |segment: &Arc<Segment>| segment.is_older_than(retention_ms, wall_ms).unwrap_or(false);
         let _ = retention_ms >= 0 && self.segments.iter().all(is_expired);
     }
+
+    /// Returns the end of the leading closed segments that lie below `offset` and are older than `retention_ms`, if
+    /// there are any. A segment whose age cannot be read counts as young.
+    #[doc(hidden)]
+    pub fn expired_end(&self, offset: i64, retention_ms: i64, wall_ms: i64) -> Option<i64> {
+        let is_expired =
+            |segment: &Segment| retention_ms >= 0 && segment.is_older_than(retention_ms, wall_ms).unwrap_or(false);
+        let closed = self.segments.windows(2).map(|pair| (&pair[0], pair[1].base_offset));
+        closed.map_while(|(segment, end)| (end <= offset && is_expired(segment)).then_some(end)).last()
+    }
 }

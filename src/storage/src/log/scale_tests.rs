@@ -54,6 +54,49 @@ fn compact(log: &mut Log) {
     }
 }
 
+fn remove_deleted(log: &mut Log) {
+    for effect in log.take_effects() {
+        if let LogEffect::DeleteFiles { paths, .. } = effect {
+            paths.iter().for_each(|path| log.files.storage.remove_file(path).unwrap());
+        }
+    }
+}
+
+#[test]
+fn deleted_files_free_their_space_while_a_view_and_an_upload_refer_to_them() {
+    let deletions: [fn(&mut Log); 4] = [
+        compact,
+        |log| assert_eq!(log.delete_old_segments(now(10_000)).unwrap(), 3),
+        |log| log.truncate_fully_and_start_at(0, None, now(1)).unwrap(),
+        |log| log.remove_replica(Uuid::from_u128(7), "deleted").unwrap(),
+    ];
+    for delete in deletions {
+        let disk = SimStorage::new();
+        let mut log = open(&disk, OpenParams { topic_id: Some(Uuid::from_u128(7)), ..OpenParams::default() });
+        add_segments(&mut log, 3);
+        log.tail.clear();
+        let view = log.snapshot();
+        let upload = view.data_of(&view.closed_segments(0).next().unwrap()).unwrap();
+        let read = || view.read(0, 1, 1, true).map(|plan| plan.read_all().unwrap());
+        let original = read().unwrap();
+        assert!(!view.is_outdated());
+
+        delete(&mut log);
+        assert_eq!(read().unwrap(), original, "the files are readable until they are removed");
+        upload.log.read_exact_at(&mut [0], 0).unwrap();
+        remove_deleted(&mut log);
+        if log.dir().ends_with("deleted") {
+            disk.remove_dir_all(&log.dir()).unwrap();
+        }
+        assert_eq!(disk.allocated(), disk.used());
+        assert!(matches!(read(), Err(ReadError::Storage(error)) if error.damage() == Damage::Log));
+        assert!(upload.log.read_exact_at(&mut [0], 0).is_err());
+        view.examine(&read().unwrap_err());
+        log.note_findings().unwrap();
+        assert!(view.is_outdated() && log.lost().is_empty());
+    }
+}
+
 #[test]
 fn any_number_of_segments_needs_the_same_few_descriptors() {
     for segments in [15, 150] {
@@ -181,10 +224,7 @@ fn an_old_view_never_reads_a_later_segment_with_the_same_name() {
     let mut log = open(&disk, OpenParams::default());
     add_segments(&mut log, 1);
     let view = log.snapshot();
-    let read = || {
-        view.segments[0].close_files();
-        view.read(0, 1, 1, true).map(|plan| plan.read_all().unwrap())
-    };
+    let read = || view.read(0, 1, 1, true).map(|plan| plan.read_all().unwrap());
     let original = read().unwrap();
     log.truncate_fully_and_start_at(0, None, now(1)).unwrap();
     assert_eq!(read().unwrap(), original);
@@ -207,12 +247,7 @@ fn a_cleaning_that_loses_its_files_to_a_truncation_reports_no_corruption() {
     // The first pause comes at the end of the first segment, before the second one is opened.
     let result = cleaning.work(&mut |_| {
         log.truncate_fully_and_start_at(100, None, now(1)).unwrap();
-        for effect in log.take_effects() {
-            if let LogEffect::DeleteFiles { paths, .. } = effect {
-                paths.iter().for_each(|path| log.files.storage.remove_file(path).unwrap());
-            }
-        }
-        view.segments.iter().for_each(|segment| segment.close_files());
+        remove_deleted(&mut log);
         true
     });
     assert!(matches!(result, Err(CleanError::Aborted)), "{result:?}");

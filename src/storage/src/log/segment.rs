@@ -3,7 +3,9 @@
 //! Shared by the log's owner, which writes, and by readers. Files are opened when they are needed and can be closed at
 //! any time (`open_files`); a reader that holds a handle continues to read. The owner alone changes sizes.
 //!
-//! Invariant: a segment opens only its own files. Before another segment takes its file names, it is renamed or detached.
+//! Invariants
+//! - A segment opens only its own files. Before another segment takes its file names, it is renamed or detached.
+//! - A segment that has left its log is retired: it keeps no file open.
 
 use super::checked_ranges::Checked;
 use super::corruption::{header_at, intact_batch_at, may_be_marker, next_intact_batch, rename_aside};
@@ -157,6 +159,7 @@ impl Segment {
     pub fn rename_files(self: &Arc<Self>, suffix: &'static str) -> Result<Vec<PathBuf>, StorageError> {
         let mut is_retry = false;
         if suffix == DELETED_SUFFIX {
+            self.retire();
             // An earlier segment with this base offset may still use the `.deleted` names, after a compaction or
             // truncation. Detach it, so that its readers do not open this segment's files.
             let earlier = lock(&self.files.deleted).insert(self.base_offset, Arc::<Segment>::downgrade(self));
@@ -283,6 +286,15 @@ impl Segment {
 
     pub fn unpin_files(&self) {
         self.for_each_slot(|slot| slot.unpin(&self.files.cache));
+    }
+
+    /// Stops keeping files open, so that their deletion frees the disk space even if a snapshot has this segment.
+    pub fn retire(&self) {
+        self.for_each_slot(|slot| *slot = FileSlot::Retired);
+    }
+
+    pub fn is_retired(&self) -> bool {
+        lock(&self.log).open.is_retired()
     }
 
     pub fn close_cached_files(&self) {
@@ -674,6 +686,7 @@ impl Segment {
 
 impl NameOwner for Segment {
     fn detach(&self) {
+        self.retire();
         self.set_suffix(&mut lock(&self.log), &mut lock(&self.indexes), DETACHED_SUFFIX);
     }
 }

@@ -194,6 +194,19 @@ impl LogSnapshot {
         self.file_plan(&self.segments[index], plan.base_offset, plan.position, len, false)
     }
 
+    /// Returns a plan that reads the same bytes from their file, if `plan` has them in memory and the file can be opened.
+    #[doc(hidden)]
+    pub fn uncached(&self, plan: FetchPlan) -> FetchPlan {
+        let index = self.segments.binary_search_by_key(&plan.segment_base_offset, |it| it.base_offset);
+        match (plan.parts.first(), index) {
+            // The cache can be newer than this view.
+            (Some(PlanPart::Bytes(_)), Ok(index)) if plan.position + plan.size <= self.size_of(index) => {
+                self.file_plan(&self.segments[index], plan.base_offset, plan.position, plan.size, false).unwrap_or(plan)
+            }
+            _ => plan,
+        }
+    }
+
     /// If a read at `offset` fails because of lost offsets, returns the leader epoch of `offset` (-1 if unknown), and
     /// the end of the lost range or of that epoch, whichever is lower.
     pub fn lost_from(&self, offset: i64) -> Option<OffsetAndEpoch> {
@@ -402,6 +415,12 @@ impl LogSnapshot {
         Ok(plan)
     }
 
+    /// Returns the memory that the log takes in the cache of recent batches.
+    #[doc(hidden)]
+    pub fn cached_bytes(&self) -> usize {
+        self.tail.cached_bytes()
+    }
+
     fn read_tail(&self, fetch_offset: i64, max_bytes: u32, upper_bound: i64, min_one: bool) -> Option<FetchPlan> {
         let hit = self.tail.find(fetch_offset, upper_bound, max_bytes as usize)?;
         let wanted = if min_one { max_bytes.max(hit.size) } else { max_bytes };
@@ -484,6 +503,13 @@ impl LogSnapshot {
     /// Returns the total size of the segments in bytes.
     pub fn size(&self) -> u64 {
         (0..self.segments.len()).map(|i| self.size_of(i)).sum()
+    }
+
+    /// Whether a segment has left the log since this view was taken. A failed read may then succeed with a newer view.
+    /// This locks every segment, so call it only after a failure.
+    #[doc(hidden)]
+    pub fn is_outdated(&self) -> bool {
+        self.segments.iter().any(|segment| segment.is_retired())
     }
 
     pub fn segment_count(&self) -> usize {

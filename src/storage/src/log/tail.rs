@@ -4,6 +4,9 @@
 //! Each log has one [`Tail`], written by its owner and read by any thread; its lock is held for a few instructions. The
 //! [`TailCache`] of a node evicts the bytes of the oldest batches, of whatever log, once the budget is spent. Positions
 //! stay. The cache has no lock, because every append of the node passes it.
+//!
+//! Invariant: a cached batch is charged for the entire buffer that it keeps allocated, and for its bookkeeping. A slice
+//! of a buffer of unknown size is copied, or is not cached.
 
 use super::files::lock;
 use bytes::Bytes;
@@ -15,6 +18,14 @@ use std::sync::{Arc, Mutex};
 
 /// The number of batches whose positions are kept per log.
 const TAIL_BATCHES: usize = 64;
+/// The memory of a cached batch besides its buffer: its header, reference counts, and its entries in both queues.
+const OVERHEAD_BYTES: usize = 384;
+/// The largest batch that is worth a copy. Larger ones are read from the page cache.
+const COPY_BYTES_MAX: usize = 4 << 10;
+/// A response is charged for its length, but keeps its batches' buffers until a slow client has read it. So a read uses
+/// the file if these buffers exceed this multiple of its length, plus [`LENT_EXTRA_BYTES`].
+const LENT_FACTOR: usize = 8;
+const LENT_EXTRA_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Debug)]
 pub(crate) struct TailBatch {
@@ -24,13 +35,44 @@ pub(crate) struct TailBatch {
     pub segment: i64,
     pub position: u64,
     pub size: u32,
-    /// Header and payload as written; both empty once they are evicted.
-    pub bytes: [Bytes; 2],
+}
+
+/// The bytes of an appended batch.
+#[derive(Debug)]
+pub(crate) enum Contents {
+    /// The header and the payload, which keeps `pinned` bytes allocated.
+    Produced { parts: [Bytes; 2], pinned: usize },
+    /// A slice of a leader's response, which may be many times larger.
+    Replicated(Bytes),
+}
+
+#[derive(Debug)]
+struct Cached {
+    serial: u64,
+    parts: [Bytes; 2],
+    /// The memory that the batch takes.
+    charge: usize,
+}
+
+impl Cached {
+    /// Returns `None` if the batch is too large for the cache.
+    fn new(serial: u64, contents: Contents, pinned_max: usize) -> Option<Cached> {
+        let (parts, pinned) = match contents {
+            Contents::Produced { parts, pinned } if pinned <= pinned_max => (parts, pinned),
+            Contents::Replicated(batch) if batch.len() <= pinned_max.min(COPY_BYTES_MAX) => {
+                ([Bytes::copy_from_slice(&batch), Bytes::new()], batch.len())
+            }
+            Contents::Produced { .. } | Contents::Replicated(_) => return None,
+        };
+        Some(Cached { serial, parts, charge: pinned + OVERHEAD_BYTES })
+    }
 }
 
 #[derive(Debug, Default)]
 struct Ring {
     batches: VecDeque<TailBatch>,
+    /// The bytes of some of `batches`, in their order. They are kept apart, because most logs have few or none.
+    cached: VecDeque<Cached>,
     /// The serial number for the next batch. Batches are numbered consecutively.
     next_serial: u64,
     /// The number of batches appended since the last read.
@@ -38,6 +80,10 @@ struct Ring {
 }
 
 impl Ring {
+    fn first_serial(&self) -> u64 {
+        self.next_serial - self.batches.len() as u64
+    }
+
     /// Returns the index of the first batch that ends at or after `offset`, or else the ring's length. Returns `None`
     /// if the ring begins after `offset`. It searches backwards, because most readers want the newest batches.
     fn first_reaching(&self, offset: i64) -> Option<usize> {
@@ -60,8 +106,8 @@ pub(crate) struct TailHit {
     pub segment: i64,
     pub position: u64,
     pub size: u32,
-    /// Consecutive complete batches of one segment, starting with the requested one. It is empty if that batch was
-    /// evicted.
+    /// Consecutive complete batches of one segment, starting with the requested one. It is empty if the file has
+    /// to be read.
     pub parts: SmallVec<[Bytes; 4]>,
     /// Total length of `parts`.
     pub len: usize,
@@ -69,23 +115,26 @@ pub(crate) struct TailHit {
 
 impl Tail {
     /// Adds a batch; `position` must follow the batch before it.
-    pub fn push(self: &Arc<Self>, cache: &TailCache, mut batch: TailBatch, pinned: usize) {
+    pub fn push(self: &Arc<Self>, cache: &TailCache, batch: TailBatch, contents: Contents) {
         let mut ring = lock(&self.ring);
+        if ring.batches.len() >= TAIL_BATCHES {
+            let oldest = ring.first_serial();
+            ring.batches.pop_front();
+            ring.cached.pop_front_if(|cached| cached.serial == oldest);
+        }
         let serial = ring.next_serial;
         ring.next_serial += 1;
-        // Without readers, free the memory at once: it can be reused while it is still in the CPU cache.
-        let keep_bytes = cache.limit > 0 && pinned <= cache.limit / 4 && ring.unread < TAIL_BATCHES;
-        ring.unread += 1;
-        if !keep_bytes {
-            batch.bytes = [Bytes::new(), Bytes::new()];
-        }
-        if ring.batches.len() >= TAIL_BATCHES {
-            ring.batches.pop_front();
-        }
         ring.batches.push_back(batch);
-        drop(ring);
-        if keep_bytes {
-            cache.admit(self, serial, pinned);
+        ring.unread += 1;
+        // Without readers, free the memory at once: it can be reused while it is still in the CPU cache.
+        if cache.limit > 0
+            && ring.unread <= TAIL_BATCHES
+            && let Some(cached) = Cached::new(serial, contents, cache.batch_limit.load(Ordering::Relaxed))
+        {
+            let charge = cached.charge;
+            ring.cached.push_back(cached);
+            drop(ring);
+            cache.admit(self, serial, charge);
         }
     }
 
@@ -105,17 +154,25 @@ impl Tail {
             parts: SmallVec::new(),
             len: 0,
         };
-        for next in ring.batches.iter().skip(at) {
+        let serial = ring.first_serial() + at as u64;
+        let cached_at = ring.cached.iter().rposition(|cached| cached.serial < serial).map_or(0, |older| older + 1);
+        let mut lent_bytes = 0;
+        for ((next, cached), serial) in ring.batches.range(at..).zip(ring.cached.range(cached_at..)).zip(serial..) {
             let size = next.size as usize;
             if next.segment != batch.segment
                 || next.last_offset >= upper_bound
-                || next.bytes[0].is_empty()
+                || cached.serial != serial
                 || (hit.len > 0 && hit.len + size > max_bytes)
             {
                 break;
             }
-            hit.parts.extend(next.bytes.iter().filter(|b| !b.is_empty()).cloned());
+            hit.parts.extend(cached.parts.iter().filter(|b| !b.is_empty()).cloned());
             hit.len += size;
+            lent_bytes += cached.charge;
+        }
+        if lent_bytes > LENT_FACTOR * hit.len + LENT_EXTRA_BYTES {
+            hit.parts.clear();
+            hit.len = 0;
         }
         Some(hit)
     }
@@ -126,23 +183,26 @@ impl Tail {
         ring.batches.get(ring.first_reaching(offset)?).map(|b| (b.segment, b.position))
     }
 
-    /// Forgets everything: after a truncation, or when the log falls idle.
+    /// Returns the memory that the cached batches take.
+    pub fn cached_bytes(&self) -> usize {
+        lock(&self.ring).cached.iter().map(|cached| cached.charge).sum()
+    }
+
+    /// Forgets everything: after a truncation, or when the log falls idle or is closed.
     pub fn clear(&self) {
-        lock(&self.ring).batches = VecDeque::new();
-    }
-
-    fn forget_bytes(&self, serial: u64) {
         let mut ring = lock(&self.ring);
-        let at = (serial + ring.batches.len() as u64).checked_sub(ring.next_serial);
-        if let Some(batch) = at.and_then(|at| ring.batches.get_mut(at as usize)) {
-            batch.bytes = [Bytes::new(), Bytes::new()];
-        }
+        ring.batches = VecDeque::new();
+        ring.cached = VecDeque::new();
     }
-}
 
-impl TailBatch {
-    pub fn new(offsets: (i64, i64), segment: i64, position: u64, size: u32, bytes: [Bytes; 2]) -> TailBatch {
-        TailBatch { base_offset: offsets.0, last_offset: offsets.1, segment, position, size, bytes }
+    /// Evicts the bytes of the batches up to `serial`.
+    fn forget_bytes(&self, serial: u64) {
+        let cached = &mut lock(&self.ring).cached;
+        while cached.pop_front_if(|oldest| oldest.serial <= serial).is_some() {}
+        if cached.is_empty() {
+            // Keep a few slots, so that the next append does not allocate.
+            cached.shrink_to(8);
+        }
     }
 }
 
@@ -157,6 +217,8 @@ struct Admitted {
 #[derive(Debug)]
 pub struct TailCache {
     limit: usize,
+    /// The most memory that one batch may keep allocated. It is 0 while the cache is paused.
+    batch_limit: AtomicUsize,
     oldest_first: SegQueue<Admitted>,
     pinned: AtomicUsize,
 }
@@ -164,10 +226,19 @@ pub struct TailCache {
 impl TailCache {
     /// Creates a cache that keeps at most `limit` bytes allocated. With 0 it keeps no batch contents.
     pub fn new(limit: usize) -> TailCache {
-        TailCache { limit, oldest_first: SegQueue::new(), pinned: AtomicUsize::new(0) }
+        let cache = TailCache { limit, batch_limit: 0.into(), oldest_first: SegQueue::new(), pinned: 0.into() };
+        cache.set_paused(false);
+        cache
     }
 
-    /// Returns the pinned bytes, as the appenders have declared them.
+    /// A paused cache admits no new batches.
+    #[doc(hidden)]
+    pub fn set_paused(&self, is_paused: bool) {
+        self.batch_limit.store(if is_paused { 0 } else { self.limit / 4 }, Ordering::Relaxed);
+    }
+
+    /// Returns the bytes that are charged to the budget. A batch that its log has dropped stays charged until its turn
+    /// to be evicted, which bounds the queue.
     pub fn pinned(&self) -> usize {
         self.pinned.load(Ordering::Relaxed)
     }

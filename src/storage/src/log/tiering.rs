@@ -17,6 +17,7 @@ use ottla_base::clock::Now;
 use ottla_base::config::topic::Tiering;
 use ottla_base::storage::{File, OpenMode};
 use ottla_record::batch::{stored_batches, verify_stored_crc};
+use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -226,8 +227,10 @@ impl LogSnapshot {
             segment.with_indexes(|indexes, files| Ok((indexes.offset.all(files)?, indexes.time.all(files)?)))?;
         let mut epochs = (*self.epochs).clone();
         epochs.truncate_from_end(closed.offsets.end);
+        // Report a missing file before the upload is announced.
+        segment.log_file().map_err(|error| segment.error(error))?;
         Ok(SegmentData {
-            log: segment.log_file().map_err(|error| segment.error(error))?,
+            log: Arc::new(UploadedFile(Arc::clone(segment))),
             offset_index: offsets.into_flattened().into(),
             time_index: times.into_flattened().into(),
             txn_index: segment.aborted()?.iter().flat_map(|txn| txn.encode()).collect(),
@@ -245,7 +248,7 @@ impl LogSnapshot {
         for (index, segment) in segments.iter().enumerate().rev() {
             let name = file_name(segment.base_offset, SNAPSHOT_SUFFIX);
             let bytes = match segment.files.storage.read(&segment.files.path(&name)) {
-                Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 read => read.map_err(|error| segment.files.error(&name, error))?,
             };
             match decode_snapshot(&bytes) {
@@ -261,5 +264,31 @@ impl LogSnapshot {
             replay_segment(&mut producers, &pair[0], pair[1].base_offset)?;
         }
         Ok(encode_snapshot(producers.producers()))
+    }
+}
+
+/// Reads a segment's log file without holding it open, so that a slow upload does not keep a deleted segment on disk.
+#[derive(Debug)]
+struct UploadedFile(Arc<Segment>);
+
+impl File for UploadedFile {
+    fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+        self.0.log_file()?.read_at(buf, offset)
+    }
+
+    fn write_vectored_at(&self, _: &[IoSlice<'_>], _: u64) -> io::Result<()> {
+        Err(io::ErrorKind::PermissionDenied.into())
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        self.0.log_file()?.len()
+    }
+
+    fn set_len(&self, _: u64) -> io::Result<()> {
+        Err(io::ErrorKind::PermissionDenied.into())
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.0.log_file()?.sync()
     }
 }

@@ -5,6 +5,8 @@
 //! later spans are *prefetched*, several at once; their queue moves from each window's slot to the next. `T` is the
 //! caller's handle of such a download, and dropping it cancels the download.
 //!
+//! The sizes below are those of the default cache. In a smaller cache, they shrink in proportion.
+//!
 //! Invariants
 //! - A load begins only if at most [`CACHE_BYTES_MAX`] are held then. That counts entire chunks, both buffers of a
 //!   running load, and evicted windows that responses still hold. A batch larger than its span, and the table of
@@ -66,6 +68,16 @@ pub struct WindowCache<T> {
     loans: Vec<Loan>,
     /// The bytes that were loaded since [`WindowCache::take_release`] last returned true.
     loaded_bytes: usize,
+    sizes: Sizes,
+}
+
+/// The limits of one cache, in bytes.
+#[derive(Clone, Copy, Debug)]
+struct Sizes {
+    total: usize,
+    prefetched: usize,
+    lent: usize,
+    waiting: usize,
 }
 
 /// A window that responses may refer to. It stays in memory until they are sent, even after its eviction.
@@ -150,11 +162,27 @@ impl<T> Default for Prefetches<T> {
 
 impl<T> Default for WindowCache<T> {
     fn default() -> Self {
-        WindowCache { slots: BTreeMap::new(), loans: Vec::new(), loaded_bytes: 0 }
+        WindowCache::with_bytes_max(CACHE_BYTES_MAX)
     }
 }
 
 impl<T> WindowCache<T> {
+    /// Creates a cache of `bytes_max`, in whole MiB from 1 MiB to [`CACHE_BYTES_MAX`].
+    #[doc(hidden)]
+    pub fn with_bytes_max(bytes_max: usize) -> Self {
+        let mib = bytes_max.clamp(1 << 20, CACHE_BYTES_MAX) >> 20;
+        let [total, prefetched, lent, waiting] =
+            [CACHE_BYTES_MAX, PREFETCH_BYTES_MAX, LENT_BYTES_MAX, WAITING_BYTES_MAX]
+                .map(|bytes| ((bytes >> 10) * mib / (CACHE_BYTES_MAX >> 20)) << 10);
+        let sizes = Sizes { total, prefetched, lent, waiting };
+        WindowCache { slots: BTreeMap::new(), loans: Vec::new(), loaded_bytes: 0, sizes }
+    }
+
+    #[doc(hidden)]
+    pub fn bytes_max(&self) -> usize {
+        self.sizes.total
+    }
+
     /// Returns the window that has `offset` of the log with these epochs.
     pub fn read(&mut self, (readers, offset): Place, epochs: &EpochCache, now_ms: u64) -> Option<Arc<Window>> {
         let (slot, window) = self.slots.range_mut((readers, 0)..=(readers, offset)).rev().find_map(|(_, slot)| {
@@ -207,7 +235,7 @@ impl<T> WindowCache<T> {
             _ => (Waiting::default(), now_ms),
         };
         self.expire(now_ms);
-        waiting.needed_bytes = reservation(waiting.needed_bytes.max(estimate(size, waiting.after.as_ref())));
+        waiting.needed_bytes = self.sizes.reservation(waiting.needed_bytes.max(estimate(size, waiting.after.as_ref())));
         let bytes = waiting.needed_bytes;
         let reserved_bytes = self.reserved_bytes(|turn| turn < (turn_ms, place), now_ms);
         if !self.free_memory(bytes + reserved_bytes, Claim::Awaited, now_ms) {
@@ -251,10 +279,12 @@ impl<T> WindowCache<T> {
             // differs from the previous segment's.
             *prefetches = Prefetches::default();
         }
-        let bytes = reservation(loading_bytes(span.as_ref().map_or(SPAN_BYTES, Span::held_bytes), Some(&window.next)));
+        let bytes = self
+            .sizes
+            .reservation(loading_bytes(span.as_ref().map_or(SPAN_BYTES, Span::held_bytes), Some(&window.next)));
         let fits = match prefetches.queue.front().map(|(span, _)| queued_bytes(span)) {
             // The prefetch limit does not cancel a download that has begun.
-            Some(counted_bytes) => self.bytes() + bytes <= CACHE_BYTES_MAX + counted_bytes,
+            Some(counted_bytes) => self.bytes() + bytes <= self.sizes.total + counted_bytes,
             None => self.free_memory(bytes, Claim::Prefetched, now_ms),
         };
         if !fits {
@@ -292,7 +322,7 @@ impl<T> WindowCache<T> {
 
     /// Raises a load's reservation once its size is known from the manifest. Returns false if it does not fit.
     pub fn grow(&mut self, place: Place, bytes: usize, now_ms: u64) -> bool {
-        let more = reservation(bytes).saturating_sub(self.slots.get(&place).map_or(0, |slot| slot.bytes));
+        let more = self.sizes.reservation(bytes).saturating_sub(self.slots.get(&place).map_or(0, |slot| slot.bytes));
         // A load that began with a small estimate must not take the memory of readers that have waited longer.
         let turn_ms = self.slots.get(&place).and_then(|slot| slot.turn_ms).unwrap_or(now_ms);
         let reserved_bytes = self.reserved_bytes(|turn| turn < (turn_ms, place), now_ms);
@@ -327,7 +357,7 @@ impl<T> WindowCache<T> {
     /// while, which adds about 50 % to the memory of a full cache. Nothing is released below the prefetch limit, to
     /// spare readers the page faults.
     pub fn take_release(&mut self) -> bool {
-        let is_due = self.loaded_bytes >= RELEASE_BYTES && self.bytes() > PREFETCH_BYTES_MAX;
+        let is_due = self.loaded_bytes >= RELEASE_BYTES && self.bytes() > self.sizes.prefetched;
         if is_due {
             self.loaded_bytes = 0;
         }
@@ -377,7 +407,7 @@ impl<T> WindowCache<T> {
         let mut loans = std::mem::take(&mut self.loans);
         loans.retain(|loan| self.is_open(loan) && loan.window.as_ptr() != Arc::as_ptr(window));
         // A window that is lent already fits again, because its own loan has just been taken out.
-        let fits = loans.iter().map(|loan| loan.bytes).sum::<usize>() + bytes <= LENT_BYTES_MAX;
+        let fits = loans.iter().map(|loan| loan.bytes).sum::<usize>() + bytes <= self.sizes.lent;
         if fits {
             loans.push(Loan { place, window: Arc::downgrade(window), bytes });
         }
@@ -414,7 +444,7 @@ impl<T> WindowCache<T> {
         if others().count() >= WAITING_MAX {
             return false;
         }
-        let room = WAITING_BYTES_MAX.saturating_sub(others().map(|slot| slot.bytes).sum());
+        let room = self.sizes.waiting.saturating_sub(others().map(|slot| slot.bytes).sum());
         if let Some(after) = waiting.after.as_mut().filter(|after| after.rest.len() > room) {
             after.rest = bytes::Bytes::new();
         }
@@ -436,17 +466,17 @@ impl<T> WindowCache<T> {
     /// Returns how many spans each reader may prefetch, beside the window that it reads and the next one.
     fn fair_depth(&self, now_ms: u64) -> usize {
         let is_active = |slot: &&Slot<T>| slot.claim == Claim::Read && slot.idle_ms(now_ms) < IDLE_MS;
-        (PREFETCH_BYTES_MAX / SPAN_BYTES / self.slots.values().filter(is_active).count().max(1)).saturating_sub(2)
+        (self.sizes.prefetched / SPAN_BYTES / self.slots.values().filter(is_active).count().max(1)).saturating_sub(2)
     }
 
     /// Returns whether `bytes` more fit for a load with this claim. It evicts only if that frees enough.
     fn free_memory(&mut self, bytes: usize, claim: Claim, now_ms: u64) -> bool {
         let limit = match claim {
             Claim::Prefetched => {
-                let limit = CACHE_BYTES_MAX.min(PREFETCH_BYTES_MAX + self.evicted_bytes());
+                let limit = self.sizes.total.min(self.sizes.prefetched + self.evicted_bytes());
                 limit.saturating_sub(self.reserved_bytes(|_| true, now_ms))
             }
-            Claim::Awaited | Claim::Read => CACHE_BYTES_MAX,
+            Claim::Awaited | Claim::Read => self.sizes.total,
         };
         let excess = (self.bytes() + bytes).saturating_sub(limit);
         if excess == 0 {
@@ -517,7 +547,9 @@ fn queued_bytes(span: &Span) -> usize {
     span.loading_bytes().max(SLOT_BYTES_MIN)
 }
 
-/// Caps a reservation at the memory that can always be freed, so that even a larger chunk is loaded eventually.
-fn reservation(bytes: usize) -> usize {
-    bytes.clamp(SLOT_BYTES_MIN, CACHE_BYTES_MAX - LENT_BYTES_MAX - WAITING_BYTES_MAX)
+impl Sizes {
+    /// Caps a reservation at the memory that can always be freed, so that even a larger chunk is loaded eventually.
+    fn reservation(self, bytes: usize) -> usize {
+        bytes.clamp(SLOT_BYTES_MIN, self.total - self.lent - self.waiting)
+    }
 }

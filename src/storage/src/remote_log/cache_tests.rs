@@ -175,6 +175,21 @@ fn a_reader_that_waits_gets_several_requests_at_once_and_a_slow_one_does_not() {
 }
 
 #[test]
+fn a_small_cache_serves_every_reader_within_its_size() {
+    for chunk_bytes in [1, 4 << 20] {
+        let mut broker = Broker { chunk_bytes, cache: WindowCache::with_bytes_max(24 * MIB), ..Broker::default() };
+        let mut offsets = [0; 8];
+        while offsets.iter().any(|offset| *offset < 83) {
+            for (partition, offset) in (0..).zip(&mut offsets).filter(|(_, offset)| **offset < 83) {
+                *offset = broker.fetch(partition, *offset);
+                assert!(broker.memory.0.load(Ordering::Relaxed) <= 25 * MIB);
+            }
+            broker.pause(50);
+        }
+    }
+}
+
+#[test]
 fn abandoned_windows_are_evicted_for_prefetching() {
     let mut broker = Broker { chunk_bytes: 1, ..Broker::default() };
     (1..160).for_each(|partition| assert_eq!(broker.fetch(partition, 0), 0));

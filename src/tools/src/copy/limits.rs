@@ -2,7 +2,7 @@
 //!
 //! This crate does not depend on the broker, so a test of the command line compares the two definitions.
 
-pub const SEED_BYTES_MAX: u64 = 2 << 30;
+pub const SEED_BYTES_MAX: u64 = 16 << 30;
 pub const FILE_BYTES_MAX: usize = 256 << 20;
 pub const PARTITIONS_MAX: usize = 9_000;
 /// What the loader counts for each record and each header, in addition to their bytes.

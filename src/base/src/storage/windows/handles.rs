@@ -190,6 +190,10 @@ impl File for Handle {
         }
     }
 
+    fn is_deleted(&self) -> bool {
+        self.handles.table.lock().path(self.id).is_none_or(is_tombstone)
+    }
+
     fn set_modified_ms(&self, wall_ms: i64) -> io::Result<()> {
         self.with_write_access(|file| file.set_modified_ms(wall_ms))
     }

@@ -1,11 +1,12 @@
 //! `/metrics`, in Prometheus's text format and under Kafka's names where Kafka has one.
 //!
 //! Events are counted in `telemetry::metrics`. State is not kept twice: each scrape reads it, on the control runtime's
-//! blocking pool. [`series`] covers the node, [`groups`] and [`lag`] its groups, [`raft`] the metadata quorum, and
-//! [`process`] its process.
+//! blocking pool. [`series`] covers the node, [`groups`] and [`lag`] its groups, [`raft`] the metadata quorum,
+//! [`memory`] its budgets, and [`process`] its process.
 
 mod groups;
 mod lag;
+mod memory;
 mod page;
 mod process;
 mod raft;
@@ -57,6 +58,7 @@ impl Collector for Exporter {
     fn encode(&self, encoder: DescriptorEncoder) -> std::fmt::Result {
         let mut page = page::Page(encoder);
         series::write(&mut page, &self.node)?;
+        memory::write(&mut page, &self.node)?;
         self.process.write(&mut page, self.node.clock.now())
     }
 }

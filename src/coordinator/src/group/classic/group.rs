@@ -246,6 +246,11 @@ impl ClassicGroup {
         if self.is_leader(member_id) {
             self.leader = self.members.keys().next().cloned();
         }
+        if self.members.is_empty() {
+            // Empty collections keep their memory, and an empty group stays for as long as its offsets.
+            self.members = IndexMap::new();
+            self.supported = BTreeMap::new();
+        }
         removed
     }
 

@@ -27,6 +27,7 @@ impl<K: Ord + Clone> Counts<K> {
             0 => self.0.remove(&key),
             count => self.0.insert(key, count),
         };
+        free_if_empty(&mut self.0);
     }
 
     /// The counts in the order of their keys.
@@ -40,5 +41,12 @@ impl<K: Ord + Clone> Counts<K> {
 
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+}
+
+/// Frees the last node of an empty map, which `remove` keeps. An empty group stays for as long as its offsets.
+pub(super) fn free_if_empty<K, V>(map: &mut OrdMap<K, V>) {
+    if map.is_empty() {
+        map.clear();
     }
 }

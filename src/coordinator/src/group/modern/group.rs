@@ -1,5 +1,6 @@
 //! The state of a consumer, share or streams group, and how a record changes it.
 
+use super::counts::free_if_empty;
 use super::{
     Assignment, Change, CurrentAssignment, GroupKind, LEAVE_GROUP_MEMBER_EPOCH, Member, TargetAssignmentMetadata,
     Topics,
@@ -124,6 +125,9 @@ impl<K: GroupKind> ModernGroup<K> {
             }
             Change::Own(change) => K::apply(self, change, memory),
         }
+        free_if_empty(&mut self.members);
+        free_if_empty(&mut self.target_assignment);
+        free_if_empty(&mut self.static_members);
     }
 
     fn insert(&mut self, mut member: Member<K>, memory: &Arc<Memory>) {

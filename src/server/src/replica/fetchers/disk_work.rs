@@ -18,8 +18,6 @@ use tokio::task::spawn_blocking;
 /// Restarted replicas return to the fetcher in groups of this size, so that their first records are spread over several
 /// responses.
 const RESTARTS_AT_ONCE: usize = 64;
-/// No more records are queued once this many bytes of them wait.
-const RECORD_BYTES_MAX: usize = 32 << 20;
 
 /// A response of the leader that may make a log start again at another offset.
 pub(super) enum Restart {
@@ -77,7 +75,7 @@ impl DiskWork {
     }
 
     pub(super) fn takes_records(&self) -> bool {
-        self.record_bytes < RECORD_BYTES_MAX
+        self.record_bytes < self.replicas.fetch_budget.queued_bytes()
     }
 
     pub(super) fn truncate(&mut self, replica: Arc<Replica>, asked: FetchPosition, offset: i64) {

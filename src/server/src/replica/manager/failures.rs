@@ -104,6 +104,9 @@ impl ReplicaManager {
                 self.transient_failure.notify_one();
             }
         }
+        drop(replicas);
+        // This comes last, because a running flush skips detached segments, and its result must no longer count.
+        replica.with_partition(|partition, _| partition.log_mut().detach_segments());
     }
 
     /// As [`ReplicaManager::fail`], while the rest of the log directory stays in service. Heartbeats report whole

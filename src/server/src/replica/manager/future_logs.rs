@@ -13,8 +13,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// The limit on preferred directories for partitions that do not exist yet. Kafka has no limit.
-const PREFERRED_MAX: usize = 10_000;
 /// Longest name of a directory.
 const NAME_MAX: usize = 255;
 
@@ -51,10 +49,7 @@ impl ReplicaManager {
             if found.is_some_and(|t| self.why_absent(t.id, index) == KafkaError::KafkaStorageError) {
                 return Err(KafkaError::KafkaStorageError);
             }
-            let mut preferred = self.moves.preferred.lock();
-            if preferred.len() < PREFERRED_MAX {
-                preferred.insert((topic.to_owned(), index), target);
-            }
+            self.moves.preferred.lock().insert((topic.to_owned(), index), target);
             let unknown = found.is_none();
             return Err(if unknown { KafkaError::UnknownTopicOrPartition } else { KafkaError::ReplicaNotAvailable });
         };

@@ -17,6 +17,7 @@ impl ReplicaManager {
     pub fn check_retention(self: &Arc<Self>, directory: usize) {
         for replica in self.all_in(directory) {
             self.enforce_retention_of(&replica);
+            replica.prune_watchers();
         }
     }
 
@@ -53,8 +54,6 @@ impl ReplicaManager {
         if view.is_leader && settings.delete && settings.tiering.is_none() {
             view.log.confirm_expired(settings.retention_ms, self.clock.now().wall_ms);
         }
-        // The view would keep deleted files open.
-        drop(view);
         let deleted = replica.with_partition(|partition, now| {
             partition.delete_old_segments(now)?;
             partition.expire_committed(now)

@@ -27,6 +27,7 @@ use std::sync::{OnceLock, Weak};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
+mod compaction;
 mod scale;
 
 const DIRS: [&str; 2] = ["/a", "/b"];

@@ -28,7 +28,8 @@ async fn handle(
         user: upsertion.name.to_string(),
         mechanism: upsertion.mechanism,
         iterations: upsertion.iterations,
-        salt: upsertion.salt,
+        // The metadata keeps the salt, and a slice would keep the request with its salted passwords.
+        salt: bytes::Bytes::copy_from_slice(&upsertion.salt),
         salted_password: upsertion.salted_password,
         keys: None,
     });

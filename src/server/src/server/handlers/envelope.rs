@@ -88,7 +88,10 @@ pub(super) async fn answer(
     // Reserve from the clients' budget. The Envelope holds part of the peers' budget, and could deadlock on it.
     let mut reservation = Reservation::new(&context.node().budget);
     // The wait has a timeout, because other requests may hold the memory.
-    time::timeout(MEMORY_WAIT_MAX, reservation.grow(wanted)).await.map_err(|_| KafkaError::RequestTimedOut)?;
+    let waited = time::timeout(MEMORY_WAIT_MAX, reservation.grow(wanted)).await;
+    if waited.is_err() && !reservation.try_grow_to_ceiling(wanted) {
+        return Err(KafkaError::RequestTimedOut);
+    }
     let inner = RequestContext {
         header,
         frame_bytes: frame.len(),

@@ -146,6 +146,7 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
         let moment = moment(node);
         node.fetch_sessions.open(session, moment, |id| image.topic_name(id).cloned())
     };
+    fetch.set_connection(context.connection.number);
     if let Some(error) = fetch.error() {
         return encoded(&context, Response { error: error.code(), ..Response::default() });
     }

@@ -197,8 +197,8 @@ fn look_up(
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => {
             return Ok(Some(TimestampAndOffset { timestamp: -1, offset: -1, leader_epoch: Some(-1) }));
         }
-        MAX_TIMESTAMP => view.log.max_timestamp_offset(),
-        timestamp => view.log.offset_for_timestamp(timestamp),
+        MAX_TIMESTAMP => replica.read_log(&view.log, LogSnapshot::max_timestamp_offset),
+        timestamp => replica.read_log(&view.log, |log| log.offset_for_timestamp(timestamp)),
     };
     let failed = |error: ReadError| node.replicas.report_read(&replica, &error);
     let found = found.map_err(failed)?;
@@ -206,7 +206,7 @@ fn look_up(
         && let Some(found) = found.filter(|found| found.offset >= view.log.local_start_offset)
     {
         let bytes_max = replica.settings().max_decompressed_message_bytes;
-        if reaches_large_record(&view.log, found.offset, bytes_max).map_err(failed)? {
+        if replica.read_log(&view.log, |log| reaches_large_record(log, found.offset, bytes_max)).map_err(failed)? {
             return Err(KafkaError::InvalidRecord);
         }
     }

@@ -80,7 +80,8 @@ const TURN: Duration = Duration::from_millis(5);
 const ADMIN_CLIENT: &str = "__admin_client";
 
 fn handle(context: RequestContext, mut body: Bytes) -> HandlerFuture {
-    let frame_bytes = body.len();
+    // Cached records keep the header allocated too. A body whose strings were repaired may exceed its frame.
+    let frame_bytes = context.frame_bytes.max(body.len());
     match ProduceRequest::decode(&mut body, context.version()) {
         Ok(request) => Box::pin(produce(context, request, frame_bytes)),
         Err(error) => {

@@ -6,7 +6,7 @@ use ottla_record::batch::builder::Record;
 use ottla_record::batch::stream::for_each_record;
 use ottla_record::batch::{BatchBuilder, BatchError, BatchHeader, MAX_DECOMPRESSED_BYTES, RECORD_BATCH_OVERHEAD};
 use ottla_replication::share_partition::DlqRange;
-use ottla_storage::log::LogSnapshot;
+use ottla_storage::log::{LogSnapshot, ReadError};
 use ottla_storage::remote_log::Window;
 use std::sync::Arc;
 
@@ -28,7 +28,8 @@ pub struct DlqRecords {
 impl DlqRecords {
     /// Builds a batch with as many of the first records as fit, but at least one. Also returns the last source offset
     /// in it. Keys and values are copied from `source`, which may block, and from its `remote` part. They are left out
-    /// where the source record is gone, unreadable, or too large for the topic.
+    /// where the source record is gone, unreadable, or too large for the topic. Returns `None` if `source` is too
+    /// outdated to read the first record.
     pub fn batch(
         &self,
         source: Option<&LogSnapshot>,
@@ -41,6 +42,9 @@ impl DlqRecords {
         let mut batch = DlqBatchBuilder { letters: self, ranges, last_offset: -1, builder, bytes_max, wall_ms };
         while source.and_then(|log| batch.copy_from(log, remote)).is_some() {}
         batch.fill_below(i64::MAX);
+        if batch.builder.is_empty() && source.is_some_and(LogSnapshot::is_outdated) {
+            return None;
+        }
         Some((batch.builder.build().ok()?, batch.last_offset))
     }
 }
@@ -71,7 +75,14 @@ impl DlqBatchBuilder<'_> {
                 self.ranges = &[];
                 return None;
             }
-            None => log.read(from, 1, log.high_watermark, true).ok()?,
+            None => match log.read(from, 1, log.high_watermark, true) {
+                Err(ReadError::Storage(_)) if log.is_outdated() => {
+                    // The record may be in a newer segment, so leave it to the next batch.
+                    self.ranges = &[];
+                    return None;
+                }
+                plan => plan.ok()?,
+            },
         };
         let stored = plan.read_all().ok()?;
         let header = BatchHeader::parse_stored(&stored).ok().filter(|header| header.next_offset() > from)?;
@@ -133,5 +144,38 @@ impl DlqBatchBuilder<'_> {
         if next == range.offsets.last {
             self.ranges = &self.ranges[1..];
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ottla_base::clock::Now;
+    use ottla_base::ids::Uuid;
+    use ottla_base::storage::SimStorage;
+    use ottla_replication::share_partition::Span;
+    use ottla_storage::log::{Log, LogConfig, OpenParams, TailCache};
+    use std::path::Path;
+
+    #[test]
+    fn an_outdated_view_yields_no_batch_instead_of_dead_letters_without_values() {
+        let now = Now { mono_ms: 0, wall_ms: 1, ahead_ms: 0 };
+        let params = OpenParams { cache: Arc::new(TailCache::new(0)), ..OpenParams::default() };
+        let mut log =
+            Log::open(Arc::new(SimStorage::new()), Path::new("/t-0"), LogConfig::default(), params, now).unwrap();
+        let mut source = BatchBuilder::new(0);
+        source.partition_leader_epoch(0).append_kv(1, None, Some(&[7; 10_000]));
+        log.append_as_follower(&source.build().unwrap(), 0, now).unwrap();
+        log.set_high_watermark(1);
+        let letters = DlqRecords {
+            key: SharePartitionKey { group_id: "g".into(), topic_id: Uuid::from_u128(7), partition: 0 },
+            topic: "t".into(),
+            ranges: [DlqRange { offsets: Span { first: 0, last: 0 }, delivery_count: 1, is_rejected: true }].into(),
+        };
+        let view = log.snapshot();
+        let build = || letters.batch(Some(&view), None, BATCH_BYTES_MAX, 1);
+        assert!(build().unwrap().0.len() > 10_000);
+        log.detach_segments();
+        assert_eq!(build(), None);
     }
 }

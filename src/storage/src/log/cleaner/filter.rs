@@ -103,26 +103,24 @@ impl Filter<'_> {
             return Ok(Kept::Nothing);
         }
         let payload = if discard { Cow::Borrowed(&[][..]) } else { payload(header, batch)? };
+        // Only a flag is stored for each record, because a parsed record can be ten times as large as its bytes.
         let mut kept = Vec::new();
-        let mut whole = true;
         let mut tombstones = false;
         if !discard {
             for record in records(header, &payload) {
                 let record = record.map_err(|e| e.to_string())?;
                 let offset = header.record_offset(record.offset_delta);
-                if header.is_control() || self.retains(offset, record.key, record.value, is_over) {
-                    tombstones |= record.value.is_none();
-                    kept.push((offset, header.record_timestamp(record.timestamp_delta), record));
-                } else {
-                    whole = false;
-                }
+                let is_kept = header.is_control() || self.retains(offset, record.key, record.value, is_over);
+                tombstones |= is_kept && record.value.is_none();
+                kept.push(is_kept);
             }
         }
-        if kept.is_empty() {
+        let count = kept.iter().filter(|is_kept| **is_kept).count();
+        if count == 0 {
             return if retain_empty { empty(header).map(|bytes| Kept::Part(bytes, 0)) } else { Ok(Kept::Nothing) };
         }
         let starts_horizon = horizon.is_none() && (tombstones || (can_discard && header.is_control()));
-        if whole && !starts_horizon {
+        if count == kept.len() && !starts_horizon {
             return Ok(Kept::Unchanged(batch));
         }
         let mut builder = like(header);
@@ -131,10 +129,12 @@ impl Filter<'_> {
         if let Some(horizon) = new_horizon.or(horizon) {
             builder.delete_horizon_ms(horizon);
         }
-        let count = i32::try_from(kept.len()).unwrap_or(i32::MAX);
-        for (offset, timestamp, record) in &kept {
-            builder.append_view(*offset, *timestamp, record);
+        for (record, _) in records(header, &payload).zip(kept).filter(|(_, is_kept)| *is_kept) {
+            let record = record.map_err(|e| e.to_string())?;
+            let offset = header.record_offset(record.offset_delta);
+            builder.append_view(offset, header.record_timestamp(record.timestamp_delta), &record);
         }
+        let count = i32::try_from(count).unwrap_or(i32::MAX);
         builder.build().map(|bytes| Kept::Part(bytes, count)).map_err(|e| e.to_string())
     }
 

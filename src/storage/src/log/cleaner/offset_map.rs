@@ -1,7 +1,8 @@
-//! The latest offset of each key (`SkimpyOffsetMap`): hashes of keys in a table of fixed size.
+//! The latest offset of each key (`SkimpyOffsetMap`): hashes of keys in tables that grow up to a fixed total size.
 //!
-//! Owned by one cleaning. Memory is bounded by its number of slots, and allocated when they are written to. Two keys
-//! are distinguished by 128 bits of a hash that is seeded per cleaning, so a client cannot craft keys that collide.
+//! Owned by one cleaning. Two keys are distinguished by 128 bits of a hash that is seeded per cleaning, so a client
+//! cannot craft keys that collide. The keys are spread over shards that grow one at a time, because a single table
+//! would need its old and its new size together while it grows.
 //!
 //! Invariant: an entry is a hash and an offset plus one, so a slot of zeros is free.
 
@@ -13,30 +14,41 @@ pub const BYTES_PER_ENTRY: u64 = 24;
 /// The number of slots that are derived from the hash before probing becomes linear.
 const HASH_PROBES: usize = 12;
 
+const SHARDS_MAX: usize = 256;
+/// A shard can grow to at least this many slots, so that chance does not fill one long before the others.
+const SHARD_SLOTS_MIN: usize = 4096;
+const FIRST_SLOTS: usize = 8;
+
 /// Maps the hash of each key to its latest offset.
 #[derive(Debug)]
 pub struct OffsetMap {
-    slots: Vec<[u64; 3]>,
+    shards: Vec<Shard>,
     entries: usize,
     latest_offset: i64,
     seed: u64,
 }
 
 impl OffsetMap {
-    /// Creates an empty map with `slots` slots, and at least two.
+    /// Creates an empty map that can grow to `slots` slots, and at least two.
     pub fn new(slots: usize, seed: u64) -> OffsetMap {
-        OffsetMap { slots: vec![[0; 3]; slots.max(2)], entries: 0, latest_offset: -1, seed }
+        let count = (slots / SHARD_SLOTS_MIN).clamp(1, SHARDS_MAX);
+        let shards = (0..count).map(|index| Shard::new((slots.max(2) - index).div_ceil(count))).collect();
+        OffsetMap { shards, entries: 0, latest_offset: -1, seed }
     }
 
     pub fn clear(&mut self) {
-        self.slots.fill([0; 3]);
+        self.shards.iter_mut().for_each(|shard| *shard = Shard::new(shard.slots_max));
         self.entries = 0;
         self.latest_offset = -1;
     }
 
-    /// Returns how many entries fit.
+    /// Returns the number of slots to which the map can grow.
     pub fn slots(&self) -> usize {
-        self.slots.len()
+        self.shards.iter().map(|shard| shard.slots_max).sum()
+    }
+
+    pub(super) fn allocated_bytes(&self) -> usize {
+        self.shards.iter().map(|shard| shard.slots.capacity() * BYTES_PER_ENTRY as usize).sum()
     }
 
     pub fn len(&self) -> usize {
@@ -59,40 +71,35 @@ impl OffsetMap {
 
     /// Returns the share of the slots that is in use.
     pub fn utilization(&self) -> f64 {
-        self.entries as f64 / self.slots.len() as f64
+        self.entries as f64 / self.slots() as f64
     }
 
     /// Records the newest offset of `key`. Returns false if the map is full.
     pub fn put(&mut self, key: &[u8], offset: i64) -> bool {
         let hash = self.hash(key);
-        for attempt in 0..self.slots.len() + HASH_PROBES {
-            let at = self.position(hash, attempt);
-            let Some(slot) = self.slots.get_mut(at) else { return false };
-            if slot[2] == 0 {
-                self.entries += 1;
-                *slot = [hash[0], hash[1], entry(offset)];
-            } else if slot[..2] == hash {
-                slot[2] = entry(offset);
-            } else {
-                continue;
-            }
-            self.latest_offset = offset;
-            return true;
+        let index = self.shard_of(hash);
+        let shard = &mut self.shards[index];
+        shard.grow_if_crowded();
+        let Some(at) = shard.find(hash) else { return false };
+        if shard.slots[at][2] == 0 {
+            shard.entries += 1;
+            self.entries += 1;
         }
-        false
+        shard.slots[at] = [hash[0], hash[1], entry(offset)];
+        self.latest_offset = offset;
+        true
     }
 
     /// Returns the newest offset of `key`, or -1 if the map does not contain it.
     pub fn get(&self, key: &[u8]) -> i64 {
         let hash = self.hash(key);
-        for attempt in 0..self.slots.len() + HASH_PROBES {
-            match self.slots.get(self.position(hash, attempt)) {
-                Some(slot) if slot[2] == 0 => return -1,
-                Some(slot) if slot[..2] == hash => return slot[2] as i64 - 1,
-                _ => {}
-            }
-        }
-        -1
+        let shard = &self.shards[self.shard_of(hash)];
+        shard.find(hash).map_or(-1, |at| shard.slots[at][2] as i64 - 1)
+    }
+
+    /// Combines both halves of the hash, so that the shard is independent of each position that is probed in it.
+    fn shard_of(&self, hash: [u64; 2]) -> usize {
+        ((hash[0] ^ hash[1]) % self.shards.len() as u64) as usize
     }
 
     fn hash(&self, key: &[u8]) -> [u64; 2] {
@@ -103,6 +110,44 @@ impl OffsetMap {
             hasher.finish()
         };
         [half(0), half(u64::MAX)]
+    }
+}
+
+/// A hash table with open addressing.
+#[derive(Debug)]
+struct Shard {
+    slots: Vec<[u64; 3]>,
+    slots_max: usize,
+    entries: usize,
+}
+
+impl Shard {
+    fn new(slots_max: usize) -> Shard {
+        Shard { slots: Vec::new(), slots_max, entries: 0 }
+    }
+
+    /// Doubles the table once three quarters of it are in use.
+    fn grow_if_crowded(&mut self) {
+        let len = self.slots.len();
+        if len == self.slots_max || self.entries < len / 4 * 3 {
+            return;
+        }
+        let larger = vec![[0; 3]; (2 * len).max(FIRST_SLOTS).min(self.slots_max)];
+        for slot in std::mem::replace(&mut self.slots, larger).into_iter().filter(|slot| slot[2] != 0) {
+            // The new table is larger, so there always is a free slot.
+            if let Some(at) = self.find([slot[0], slot[1]]) {
+                self.slots[at] = slot;
+            }
+        }
+    }
+
+    /// Returns the slot that holds `hash`, or else the free slot where it belongs.
+    fn find(&self, hash: [u64; 2]) -> Option<usize> {
+        if self.slots.is_empty() {
+            return None;
+        }
+        let mut probes = (0..self.slots.len() + HASH_PROBES).map(|attempt| self.position(hash, attempt));
+        probes.find(|at| self.slots[*at][2] == 0 || self.slots[*at][..2] == hash)
     }
 
     /// Returns the slot to probe. The first attempts use different bytes of the hash, and later ones probe linearly.
@@ -148,5 +193,30 @@ mod tests {
         assert!(map.put(b"", 0));
         assert_eq!(map.get(b""), 0);
         assert_eq!(map.get(b"\0"), -1);
+    }
+
+    #[test]
+    fn memory_follows_the_distinct_keys() {
+        for keys in [2_000, 20_000i64] {
+            let mut map = OffsetMap::new(5_000_000, 7);
+            assert!((0..3 * keys).all(|offset| map.put(&(offset % keys).to_be_bytes(), offset)));
+            assert!((0..keys).all(|key| map.get(&key.to_be_bytes()) == 2 * keys + key));
+            assert!(map.allocated_bytes() <= 64 * keys as usize, "{} bytes for {keys} keys", map.allocated_bytes());
+        }
+    }
+
+    #[test]
+    fn a_map_reaches_its_load_factor_in_small_steps_and_never_exceeds_its_size() {
+        let slots = 10 * SHARD_SLOTS_MIN + 7;
+        let bytes_max = slots * BYTES_PER_ENTRY as usize;
+        let mut map = OffsetMap::new(slots, 7);
+        let mut before = 0;
+        while map.put(&map.len().to_be_bytes(), 0) {
+            let after = map.allocated_bytes();
+            assert!(after - before < bytes_max / 10);
+            before = after;
+        }
+        assert_eq!((map.slots(), map.allocated_bytes()), (slots, bytes_max));
+        assert!(map.utilization() > 0.9);
     }
 }

@@ -384,6 +384,18 @@ fn lags_ratio_and_the_last_stable_offset_bound_what_is_cleaned() {
 }
 
 #[test]
+fn batches_smaller_and_larger_than_the_buffers_are_copied_in_order() {
+    let (_disk, mut log) = new_log(&LogConfig { segment_bytes: 1 << 20, ..config() });
+    for (key, len) in [10, BUFFER_BYTES, BUFFER_BYTES / 2, BUFFER_BYTES / 2, 10].into_iter().enumerate() {
+        put(&mut log, &key.to_string(), Some(&"v".repeat(len)), 0);
+    }
+    log.roll(None, now(1)).unwrap();
+    let before = read_batches(&mut log);
+    assert_eq!(clean(&mut log, None, 2).unwrap(), Some(5));
+    assert!(read_batches(&mut log) == before);
+}
+
+#[test]
 fn a_full_offset_map_cleans_a_prefix_and_the_next_cleaning_resumes() {
     let (_disk, mut log) = new_log(&config());
     for i in 0..200u64 {

@@ -71,8 +71,12 @@ impl NodeCopy {
                 format!("the snapshot would take {bytes} bytes of memory, and {bytes_max} are left for snapshots");
             return Err(Refusal::conflict(why));
         }
-        let reading =
-            move || views.iter().map(|(replica, view)| LogCopy::read(replica, &view.log)).collect::<Answer<_>>();
+        let reading = move || {
+            views
+                .iter()
+                .map(|(replica, view)| replica.read_log(&view.log, |log| LogCopy::read(replica, log)))
+                .collect::<Answer<_>>()
+        };
         let logs = tokio::task::spawn_blocking(reading).await.map_err(|_| Refusal::stopping())??;
         Ok(NodeCopy { generation, image, logs, groups, bytes })
     }

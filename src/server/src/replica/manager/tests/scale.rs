@@ -34,6 +34,8 @@ fn recovery_uses_all_cores_unless_the_number_of_threads_is_set() {
     let threads = |overrides: &[&str]| start(&disk(), overrides).manager.recovery_threads.load(Ordering::Relaxed);
     assert!(threads(&[]) >= std::thread::available_parallelism().unwrap().get().max(3));
     assert_eq!(threads(&["num.recovery.threads.per.data.dir=2"]), 2);
+    assert_eq!(threads(&["memory.limit.bytes=16777216"]), 1);
+    assert_eq!(threads(&["memory.limit.bytes=16777216", "num.recovery.threads.per.data.dir=2"]), 2);
 }
 
 /// Runs `work` while the partitions of `replicas` are locked, as they are by a write that hangs.

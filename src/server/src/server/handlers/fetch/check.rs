@@ -23,7 +23,7 @@ pub(super) async fn check(context: &RequestContext, params: &Params, fetch: &mut
         let replicas = Arc::clone(&context.node().replicas);
         let bound = params.bound;
         let mut room = u64::try_from(params.max_bytes).unwrap_or(0);
-        let checking = tokio::task::spawn_blocking(move || {
+        let checking = crate::limits::disk_reads::spawn(move || {
             let mut failed = Vec::new();
             for (at, replica, offset, max_bytes) in unchecked {
                 let view = replica.view();
@@ -39,9 +39,9 @@ pub(super) async fn check(context: &RequestContext, params: &Params, fetch: &mut
                     break;
                 }
             }
-            failed
+            Ok(failed)
         });
-        let Ok(failed) = checking.await else { break };
+        let Ok(Ok(failed)) = checking.await else { break };
         reads.failed_checks.extend(failed);
         reads.read_from_log(context, params, fetch);
         if !reads.awaits_check {

@@ -21,6 +21,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_replication::fetch_session::{FetchPartition, PartitionRequest, Wanted, Watch};
 use ottla_replication::partition::{FollowerFetch, PartitionView, ReadBound};
 use ottla_storage::log::{FetchPlan, ReadError};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -252,7 +253,9 @@ fn read_watched(
     watch: &Arc<Watch>,
     allowance: Allowance,
 ) -> Result<Read, KafkaError> {
-    match read_one(context, params, &replica, wanted, watch, allowance) {
+    let was_outdated = Cell::new(false);
+    let mut read = || read_one(context, params, &replica, wanted, watch, allowance, &was_outdated);
+    match read().or_else(|error| if was_outdated.get() { read() } else { Err(error) }) {
         Ok((response, found)) => Ok(Read { response, replica: Some(replica), found }),
         Err(error) => Err(counted(&replica, error)),
     }
@@ -272,6 +275,7 @@ fn unreadable(context: &RequestContext, params: &Params, replica: &Arc<Replica>,
     if params.replica_id >= 0 { errors::read(error) } else { for_consumer }
 }
 
+/// Reads one partition. Sets `was_outdated` if the read failed after a segment of its view was deleted.
 fn read_one(
     context: &RequestContext,
     params: &Params,
@@ -279,6 +283,7 @@ fn read_one(
     wanted: &mut Wanted<Weak<Replica>>,
     watch: &Arc<Watch>,
     allowance: Allowance,
+    was_outdated: &Cell<bool>,
 ) -> Result<(Partition, Found), KafkaError> {
     let mut view = replica.watch(watch, wanted.slot, params.bound);
     let asked = &wanted.request;
@@ -291,7 +296,10 @@ fn read_one(
         return Err(KafkaError::NotLeaderOrFollower);
     }
     let is_throttled = from_follower && is_follower_throttled(context, params, replica, asked)?;
-    let failed = |error: ReadError| unreadable(context, params, replica, &error);
+    let failed = |error: ReadError| {
+        was_outdated.set(error.storage().is_some() && view.log.is_outdated());
+        unreadable(context, params, replica, &error)
+    };
     let mut out = Partition::error(replica.index, 0);
     // Use the log start offset of the view that the records come from. A follower fails the partition if it gets
     // records below the reported start.
@@ -349,7 +357,8 @@ fn read_one(
                 } else if !is_throttled && asked.fetch_offset >= bound {
                     found = Found::Settled;
                 }
-                plan
+                // An unsent response would keep cached batches in memory after their eviction.
+                if context.node().budget.is_short_for_responses() { view.log.uncached(plan) } else { plan }
             }
             Source::Remote(window) => {
                 let min_one = min_one && (max_bytes > 0 || params.strictness.allows(Leniency::RemoteFirstBatch));

@@ -93,6 +93,10 @@ impl File for ServedFile {
         self.file.sync()
     }
 
+    fn is_deleted(&self) -> bool {
+        self.file.is_deleted()
+    }
+
     fn as_std(&self) -> Option<&std::fs::File> {
         self.file.as_std()
     }

@@ -5,11 +5,16 @@ use crate::coordinator::ClientProtocol;
 use crate::limits::budget::Reservation;
 use crate::server::context::RequestContext;
 use crate::server::handlers::wait_for_latest_metadata;
+use crate::time;
 use kafka_protocol::messages::ProduceRequest;
 use ottla_base::errors::KafkaError;
 use ottla_record::batch::BatchHeader;
 use ottla_record::batch::validate::check_request;
 use ottla_storage::log::{Producer, TxnCheck};
+use std::time::Duration;
+
+/// How long a Produce waits for a verification budget that the memory limit has lowered.
+const BUDGET_WAIT: Duration = Duration::from_secs(1);
 
 /// The check that a batch is appended with, or the error that rejects it.
 pub type Verdict = Result<TxnCheck, KafkaError>;
@@ -59,7 +64,7 @@ pub async fn verify(context: &RequestContext, request: &ProduceRequest, id: &str
             // Reserve from the verification budget, because the frame stays in memory until the coordinator responds,
             // and the coordinator may be waiting for a slow follower.
             let mut share = Reservation::new(&node.verification_budget);
-            if context.memory.is_none() || share.try_grow(context.frame_bytes) {
+            if context.memory.is_none() || reserve(context, &mut share).await {
                 node.transactions.finish_verification(id, producer, protocol(context), &batches, &mut checks).await;
             } else {
                 let unverified = checks.iter_mut().filter(|check| needs_coordinator(check));
@@ -71,6 +76,13 @@ pub async fn verify(context: &RequestContext, request: &ProduceRequest, id: &str
         }
     }
     Some(verdicts)
+}
+
+/// Reserves the frame's size. Ordinary load can fill a lowered budget, so that rejects only if coordinators stall.
+async fn reserve(context: &RequestContext, share: &mut Reservation) -> bool {
+    share.try_grow(context.frame_bytes)
+        || context.node().budget.is_lowered()
+            && time::timeout(BUDGET_WAIT, share.grow(context.frame_bytes)).await.is_ok()
 }
 
 /// Maps a verification error to the producer's error. All producers retry NOT_ENOUGH_REPLICAS, without asking for

@@ -158,9 +158,10 @@ async fn check(node: &Node, asked: &Asked<'_>, sources: &[Source], seen: &[Seen]
             let replicas = Arc::clone(&node.replicas);
             let replica = Arc::clone(&source.replica);
             let view = Arc::clone(view);
-            let checking = tokio::task::spawn_blocking(move || {
+            let checking = crate::limits::disk_reads::spawn(move || {
                 drop(view.log.check_read(next, max_bytes, bound, is_committed));
                 replicas.note_findings(&replica);
+                Ok(())
             });
             drop(checking.await);
         }

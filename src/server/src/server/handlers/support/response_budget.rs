@@ -43,16 +43,21 @@ impl ResponseBudget {
 
     /// Whether the response may grow, perhaps after a wait. If not, the rest of the request is to be rejected.
     pub async fn is_left(&mut self) -> bool {
-        let half_without = |others: usize| (self.budget.limit().saturating_sub(others) / 2).max(RESPONSE_BYTES_MIN);
-        while self.used >= half_without(self.budget.outgoing().saturating_sub(self.used)) {
+        let half_without = |others: usize| (self.budget.ceiling().saturating_sub(others) / 2).max(RESPONSE_BYTES_MIN);
+        loop {
+            let others = self.budget.outgoing().saturating_sub(self.used);
+            let fits = self.used < half_without(others);
+            // A budget that the memory limit has lowered delays a large response, but does not reject it.
+            if fits && (self.used < RESPONSE_BYTES_MIN || others <= self.budget.limit()) {
+                return true;
+            }
             let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + BUDGET_WAIT);
             // Waiting cannot help a response that is too large on its own.
             if self.used >= half_without(0) || Instant::now() >= deadline {
-                return false;
+                return fits;
             }
             time::sleep(BUDGET_CHECK_INTERVAL).await;
         }
-        true
     }
 }
 

@@ -1,0 +1,11 @@
+"""The soak suite: three nodes under mixed load, with every record checked and their resources sampled.
+
+- `suite` runs a form, prints its tables and decides the verdict.
+- `forms` has the load and the steps of the short run, the long run and the sizing run.
+- `stage` controls the cluster and the clients, which are in compat-tests/clients/franz-go/soak.
+- `samples` reads what the operating system reports about each node.
+- `tables` formats the samples.
+
+Expiry and retention are shortened to minutes, so that whatever still grows late in a long run is a leak.
+The steady consumers assign their partitions themselves. Share groups, TLS and tiered storage are not covered.
+"""

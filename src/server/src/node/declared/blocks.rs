@@ -1,0 +1,280 @@
+//! The records of a declared topic, as compressed blocks in a [`Spool`]. Memory holds only the list of blocks.
+//!
+//! Records are stored in their declared order, and sorted by partition just before they are written. Only then are the
+//! schema ids in their keys and the topic's number of partitions known.
+
+use super::entry::Entry;
+use super::spool::Spool;
+use ottla_client::producer::partitioner::partition_of_key;
+use ottla_record::compression::{self, Compression, CompressionType};
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// A block ends with the record that makes it reach this size.
+const BLOCK_BYTES: usize = 128 << 10;
+/// Smaller blocks are not worth the setup of a compressor.
+const COMPRESSED_BYTES_MIN: usize = 4 << 10;
+/// The size of the records that are sorted at once. Each such window adds a block to every partition that occurs in it.
+const WINDOW_BYTES: usize = 16 << 20;
+
+/// In the spool, a block ends with a checksum, so that corrupt records are never written to a topic.
+#[derive(Clone, Debug)]
+struct Block {
+    spool: Arc<Spool>,
+    position: u64,
+    length: u32,
+    is_compressed: bool,
+}
+
+impl Block {
+    /// Moves encoded records into the spool.
+    fn write(spool: &Arc<Spool>, records: &mut Vec<u8>) -> Block {
+        let mut compressed = Vec::new();
+        let is_compressed = records.len() >= COMPRESSED_BYTES_MIN
+            && compression::compress(Compression::of(CompressionType::Lz4), records, &mut compressed).is_ok();
+        let bytes = if is_compressed { &mut compressed } else { &mut *records };
+        let sum = checksum(bytes);
+        bytes.extend_from_slice(&sum);
+        let (position, length) = (spool.append(bytes), bytes.len() as u32);
+        records.clear();
+        Block { spool: Arc::clone(spool), position, length, is_compressed }
+    }
+
+    fn read(&self) -> io::Result<Vec<u8>> {
+        let bytes = self.spool.read(self.position, self.length as usize)?;
+        let (bytes, _) =
+            bytes.split_last_chunk::<4>().filter(|(bytes, sum)| checksum(bytes) == **sum).ok_or_else(corrupt)?;
+        if !self.is_compressed {
+            return Ok(bytes.to_vec());
+        }
+        compression::decompress(CompressionType::Lz4, bytes, u32::MAX as usize).map_err(io::Error::other)
+    }
+}
+
+fn checksum(bytes: &[u8]) -> [u8; 4] {
+    let mut crc = flate2::Crc::new();
+    crc.update(bytes);
+    crc.sum().to_be_bytes()
+}
+
+#[derive(Debug)]
+pub struct BlockWriter {
+    spool: Arc<Spool>,
+    written: Blocks,
+    pending: Vec<u8>,
+    /// The partition that all pending records name, if there is one.
+    partition: Option<i32>,
+}
+
+impl BlockWriter {
+    pub fn new(spool: Arc<Spool>) -> BlockWriter {
+        BlockWriter { spool, written: Blocks::default(), pending: Vec::new(), partition: None }
+    }
+
+    pub fn push(&mut self, record: &Entry<'_>) {
+        self.partition = record.partition.filter(|_| self.pending.is_empty() || self.partition == record.partition);
+        self.written.partition_max = self.written.partition_max.max(record.partition.unwrap_or(0) as usize);
+        self.written.records += 1;
+        record.encode(&mut self.pending);
+        if self.pending.len() >= BLOCK_BYTES {
+            self.flush();
+        }
+    }
+
+    pub fn finish(mut self) -> Blocks {
+        if !self.pending.is_empty() {
+            self.flush();
+        }
+        self.written
+    }
+
+    fn flush(&mut self) {
+        self.written.encoded_bytes += self.pending.len();
+        self.written.blocks.push((Block::write(&self.spool, &mut self.pending), self.partition));
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct Blocks {
+    /// Each block has the partition that all its records name, if there is one. Such a block needs no sorting.
+    blocks: Vec<(Block, Option<i32>)>,
+    records: usize,
+    encoded_bytes: usize,
+    /// The highest partition that a record names.
+    partition_max: usize,
+}
+
+impl Blocks {
+    pub fn record_count(&self) -> usize {
+        self.records
+    }
+
+    /// Returns all records in their declared order.
+    pub fn all(&self) -> Cursor {
+        Cursor::new(self.blocks.iter().map(|(block, _)| block.clone()).collect())
+    }
+
+    /// Returns the records of each of `count` partitions. This may read all records, and blocks on the disk.
+    pub fn by_partition(&self, count: usize, schema_ids: &[i32]) -> io::Result<Vec<Cursor>> {
+        self.sort(count, schema_ids, WINDOW_BYTES)
+    }
+
+    fn sort(&self, count: usize, schema_ids: &[i32], window_bytes: usize) -> io::Result<Vec<Cursor>> {
+        if self.partition_max >= count {
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, "it has too few partitions"));
+        }
+        let Some((first, _)) = self.blocks.first().filter(|_| count > 1) else {
+            return Ok((0..count).map(|_| self.all()).collect());
+        };
+        let mut sorter = Sorter {
+            spool: first.spool.sibling(),
+            window: Vec::with_capacity(window_bytes.min(self.encoded_bytes)),
+            index: Vec::new(),
+            partitions: vec![Vec::new(); count],
+        };
+        let mut round_robin = (0..count).cycle();
+        for (block, partition) in &self.blocks {
+            if let Some(partition) = partition {
+                sorter.flush();
+                sorter.partitions[*partition as usize].push(block.clone());
+                continue;
+            }
+            let bytes = block.read()?;
+            if sorter.window.len() + bytes.len() > window_bytes {
+                sorter.flush();
+            }
+            sorter.add(&bytes, |record| match (record.partition, &record.key) {
+                (Some(index), _) => index as usize,
+                (None, Some(key)) => partition_of_key(&key.with_schema_id(schema_ids), count),
+                (None, None) => round_robin.next().unwrap_or(0),
+            })?;
+        }
+        sorter.flush();
+        Ok(sorter.partitions.into_iter().map(Cursor::new).collect())
+    }
+}
+
+struct Sorter {
+    spool: Arc<Spool>,
+    window: Vec<u8>,
+    /// The partition and the position of each record in `window`.
+    index: Vec<(u32, Range<u32>)>,
+    partitions: Vec<Vec<Block>>,
+}
+
+impl Sorter {
+    fn add(&mut self, mut records: &[u8], mut partition_of: impl FnMut(&Entry<'_>) -> usize) -> io::Result<()> {
+        self.window.extend_from_slice(records);
+        while !records.is_empty() {
+            let start = self.window.len() - records.len();
+            let partition = partition_of(&decode(&mut records)?);
+            self.index.push((partition as u32, start as u32..(self.window.len() - records.len()) as u32));
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self) {
+        self.index.sort_unstable_by_key(|(partition, range)| (*partition, range.start));
+        let mut pending = Vec::new();
+        let mut records = self.index.drain(..).peekable();
+        while let Some((partition, range)) = records.next() {
+            pending.extend_from_slice(&self.window[range.start as usize..range.end as usize]);
+            if pending.len() >= BLOCK_BYTES || records.peek().is_none_or(|(next, _)| *next != partition) {
+                self.partitions[partition as usize].push(Block::write(&self.spool, &mut pending));
+            }
+        }
+        self.window.clear();
+    }
+}
+
+/// Reads records in order, with one block in memory.
+#[derive(Debug)]
+pub struct Cursor {
+    blocks: std::vec::IntoIter<Block>,
+    bytes: Vec<u8>,
+    position: usize,
+}
+
+impl Cursor {
+    fn new(blocks: Vec<Block>) -> Cursor {
+        Cursor { blocks: blocks.into_iter(), bytes: Vec::new(), position: 0 }
+    }
+
+    /// Passes records to `accept` until it returns false. That record is the first one of the next call.
+    pub fn consume_while(&mut self, accept: &mut dyn FnMut(&Entry<'_>) -> bool) -> io::Result<()> {
+        loop {
+            if self.position == self.bytes.len() {
+                let Some(block) = self.blocks.next() else { return Ok(()) };
+                (self.bytes, self.position) = (block.read()?, 0);
+            }
+            let mut rest = &self.bytes[self.position..];
+            if !accept(&decode(&mut rest)?) {
+                return Ok(());
+            }
+            self.position = self.bytes.len() - rest.len();
+        }
+    }
+}
+
+fn decode<'a>(input: &mut &'a [u8]) -> io::Result<Entry<'a>> {
+    Entry::decode(input).ok_or_else(corrupt)
+}
+
+fn corrupt() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "their temporary file is corrupt")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::entry::Field;
+    use super::*;
+
+    #[test]
+    fn a_flipped_bit_in_any_byte_of_a_block_is_detected() {
+        let spool = Spool::new(Vec::new());
+        for size in [10, COMPRESSED_BYTES_MIN] {
+            let block = Block::write(&spool, &mut vec![7; size]);
+            assert_eq!(block.read().unwrap(), vec![7; size]);
+            for at in 0..block.length as usize {
+                let mut bytes = spool.read(block.position, block.length as usize).unwrap();
+                bytes[at] ^= 1;
+                let changed = Block { position: spool.append(&bytes), ..block.clone() };
+                assert_eq!(changed.read().unwrap_err().kind(), io::ErrorKind::InvalidData);
+            }
+        }
+    }
+
+    #[test]
+    fn sorting_keeps_the_order_of_each_partition_across_windows() {
+        let mut writer = BlockWriter::new(Spool::new(vec![std::env::temp_dir()]));
+        let (mut expected, mut round_robin) = (vec![Vec::new(); 5], (0..5).cycle());
+        for number in 0..2000 {
+            let value = Some(Field { schema: None, bytes: vec![0; 1000].into() });
+            let mut record = Entry { value, timestamp_ms: Some(number), ..Entry::default() };
+            // These records fill several blocks, which need no sorting.
+            let partition = if (800..1300).contains(&number) {
+                record.partition = Some(3);
+                3
+            } else if number % 2 == 0 {
+                record.key = Some(Field { schema: Some(0), bytes: vec![number as u8].into() });
+                partition_of_key(&[0, 0, 0, 0, 42, number as u8], 5)
+            } else {
+                round_robin.next().unwrap()
+            };
+            writer.push(&record);
+            expected[partition].push(number);
+        }
+        let blocks = writer.finish();
+        let mut found = vec![Vec::new(); 5];
+        for (mut cursor, numbers) in blocks.sort(5, &[42], 3 * BLOCK_BYTES).unwrap().into_iter().zip(&mut found) {
+            let mut collect = |record: &Entry<'_>| {
+                numbers.push(record.timestamp_ms.unwrap());
+                true
+            };
+            cursor.consume_while(&mut collect).unwrap();
+        }
+        assert_eq!(found, expected);
+        assert_eq!(blocks.by_partition(3, &[42]).unwrap_err().to_string(), "it has too few partitions");
+    }
+}

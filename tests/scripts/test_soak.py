@@ -1,0 +1,40 @@
+"""Tests that the soak suite's samples and tables would show a leak."""
+
+import os
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "compat-tests"))
+
+from compat import capabilities
+from compat.soak import samples, tables
+from compat.soak.samples import Phase, Quantity
+
+
+class Soak(unittest.TestCase):
+    @unittest.skipIf(capabilities.why_no_proc(), capabilities.why_no_proc())
+    def test_a_deleted_file_counts_once_until_it_is_closed(self) -> None:
+        with tempfile.TemporaryDirectory() as directory:
+            path = Path(directory).resolve() / "segment"
+
+            def deleted_sizes() -> list[int]:
+                return [size for name, size in samples.deleted_files(os.getpid()) if name.startswith(str(path))]
+
+            with open(path, "wb", buffering=0) as file, open(path, "rb"):
+                file.write(os.urandom(65536))
+                os.fsync(file)
+                size = path.stat().st_blocks * 512
+                self.assertEqual((samples.used_bytes(directory), deleted_sizes()), (size, []))
+                path.unlink()
+                self.assertEqual((samples.used_bytes(directory), deleted_sizes()), (0, [size]))
+            self.assertEqual(deleted_sizes(), [])
+
+    def test_growth_ignores_the_warm_up_and_short_peaks(self) -> None:
+        for levels, growth in [([1, 5, 9, 9, 9, 9], 0), ([1, 2, 3, 4, 5, 6], 2)]:
+            parts = [Phase(tables.PART) for _ in levels]
+            for number, (part, level) in enumerate(zip(parts, levels, strict=True)):
+                part.values[1, Quantity.MEMORY].update({level: 10, 100 + number: 1})
+            self.assertEqual(tables.growth(parts, 1, Quantity.MEMORY), growth)
+            self.assertEqual(tables.peak(parts, 1, Quantity.MEMORY), 105)
