@@ -98,12 +98,16 @@ def environment(target: str) -> dict[str, str]:
     flags = ["-Cforce-unwind-tables=yes", "-Csymbol-mangling-version=v0"]
     env = {name: value for name, value in os.environ.items() if not name.startswith(("CARGO_PROFILE_", "CFLAGS"))}
     env["SOURCE_DATE_EPOCH"] = "0"
+    of_c = f"CFLAGS_{target.replace('-', '_')}"
     if is_for_windows(target):
         flags.append("-Clink-arg=-Wl,--no-insert-timestamp")
     elif not is_for_macos(target):
         # Include the build id, which tools use to find the symbol file.
         flags = ["-Clinker=rust-lld", *flags, "-Clink-arg=--build-id=sha1"]
         env |= zig_as_compiler(target, target.replace("-unknown", ""))
+        # By default mimalloc puts buffers of 64 to 512 KiB into pages of 4 MiB, one for each size and thread. Only that
+        # thread can free such a page, so every idle thread that was once a worker would keep several MiB.
+        env[of_c] += " -DMI_ENABLE_LARGE_PAGES=0"
     else:
         # Without -S the linker lists the paths of the object files, and the binary's id depends on them.
         flags.append("-Clink-arg=-Wl,-S" if ON_MACOS else "-Clink-arg=-S")
@@ -115,7 +119,6 @@ def environment(target: str) -> dict[str, str]:
             env["SDKROOT"] = str(macos_libraries())
     flags += [f"--remap-path-prefix={place}={name}" for place, name in places.items()]
     # AWS-LC's errors name their source files. CFLAGS is split at spaces, so a path with a space cannot be remapped.
-    of_c = f"CFLAGS_{target.replace('-', '_')}"
     maps = [f"-ffile-prefix-map={place}={name}" for place, name in places.items() if " " not in str(place)]
     env[of_c] = " ".join([env.get(of_c, ""), *maps])
     return {**env, "CARGO_ENCODED_RUSTFLAGS": "\x1f".join(flags)}
