@@ -3,5 +3,6 @@
 mod first_use;
 mod input;
 mod manual;
+mod share_leader_hint;
 mod share_quota;
 mod topic_rules;

@@ -137,7 +137,10 @@ pub(super) fn leader(
     endpoints: &mut Vec<NodeEndpoint>,
 ) -> LeaderIdAndEpoch {
     if error != KafkaError::NotLeaderOrFollower {
-        return LeaderIdAndEpoch::default();
+        // Kafka leaves both fields at 0. After any error, such as a late acknowledgement, franz-go before 1.22.3 takes
+        // that for a move to broker 0 and stops reading the partition. The manual calls this `share-leader-hint`.
+        let unset = if error == KafkaError::None || context.node().config.strictness().is_strict() { 0 } else { -1 };
+        return LeaderIdAndEpoch { leader_id: unset, leader_epoch: unset };
     }
     context.node().sends_on();
     let image = context.node().metadata.latest();
