@@ -23,15 +23,12 @@ impl Fixture {
         PartitionRegistration::clone(self.image().topic("t").unwrap().partition(0).unwrap())
     }
 
-    /// Sets the feature's level, and returns the records of that change.
-    pub(super) fn set_elr(&mut self, level: i16) -> Vec<ottla_metadata::VersionedRecord> {
+    pub(super) fn set_elr(&mut self, level: i16) {
         let upgrade_type = Some(if level > 0 { UpgradeType::Upgrade } else { UpgradeType::SafeDowngrade });
         let feature = ELIGIBLE_LEADER_REPLICAS_VERSION.to_owned();
         let updates = vec![FeatureUpdate { feature, level, upgrade_type }];
-        let decision = self.decide(Request::UpdateFeatures(UpdateFeatures { updates, validate_only: false })).unwrap();
-        self.replay(&decision.records);
+        self.submit(Request::UpdateFeatures(UpdateFeatures { updates, validate_only: false })).unwrap();
         assert_eq!(self.image().is_elr_enabled(), level > 0);
-        decision.records
     }
 
     pub(super) fn stop(&mut self, id: i32) {
@@ -74,7 +71,7 @@ impl Fixture {
         self.assign_directory(id, 0x900 + id as u128, reports_recreated);
     }
 
-    pub(super) fn come_back(&mut self, id: i32, is_clean: bool) {
+    fn come_back(&mut self, id: i32, is_clean: bool) {
         self.register(id, &[0xd0 + id as u128], is_clean);
         self.unfence(id);
     }

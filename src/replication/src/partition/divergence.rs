@@ -6,7 +6,6 @@
 //! - The same truncation is never repeated. If a leader rejects records that it has sent itself, its leader epoch cache
 //!   is wrong.
 
-use super::tail_check::TailCheck;
 use super::{FetchPosition, FetchWait, Follow, FollowError, Partition};
 use ottla_base::clock::Now;
 use ottla_storage::log::OffsetAndEpoch;
@@ -139,7 +138,6 @@ impl<P, F: FetchWait> Partition<P, F> {
         } else {
             self.log.truncate_to(offset, now)?;
         }
-        self.repair.tail = TailCheck::Due;
         self.check_follower();
         Ok(())
     }

@@ -11,9 +11,9 @@
 //! an `aside-*` file.
 
 use super::Log;
+use super::corruption::KeptAside;
 use super::error::{LogError, StorageError};
-use super::integrity::salvage::KeptAside;
-use super::repair::replacement::Replacement;
+use super::replacement::Replacement;
 use super::segment::Segment;
 use ottla_base::ids::Uuid;
 use ottla_base::invariant::{self, Violation, require};
@@ -60,7 +60,6 @@ impl Log {
     /// that their owners may truncate freely: one that moves to another directory, and the metadata log.
     pub fn serve_as_replica(&mut self) {
         self.is_replica = true;
-        self.store_history_if_compacted();
     }
 
     /// Allows the deletion of `offsets`, if the evidence supports `reason`.

@@ -2,14 +2,19 @@
 //!
 //! Reading order
 //! - Building blocks: [`config`], [`error`], `files` (names), [`epochs`], [`producers`], `txn_verification`, `index`,
-//!   `txn_index`, `open_files`, `sync_failure`, `reader`, `segment`, `tail` (the newest batches in memory),
-//!   [`snapshot`] (what readers see).
+//!   `txn_index`, `open_files`, `segment`, `tail` (the newest batches in memory), [`snapshot`] (what readers see).
 //! - The owner's operations: this file, `topic_id`, [`append`], `roll`, `flush` and `unsynced`, `deletion` (the
-//!   evidence that every deletion needs), `truncation`, `retention`, `deleted_prefix`, `close`.
-//! - Three folders, each with its own reading order: `recovery` opens a log, `integrity` detects corruption and lost
-//!   offsets, and [`repair`] restores them from another replica.
-//! - [`cleaner`] (compaction), `compaction_report` and `compaction_history` (what it has removed), [`moving`] (to
-//!   another log directory) and `tiering` (a log that begins in remote storage).
+//!   evidence that every deletion needs), `truncation`, `retention`, `close`.
+//! - Opening: [`load`] and `load_context`, `index_check`, `recovery` and `segment_recovery`, then `replay` and
+//!   `last_batches` (producer state and leader epochs).
+//! - Reading past corruption: `reader`, `walk`, `corruption` (finds the next intact batch), and `corrupt_markers`,
+//!   `deleted_markers` and `abort_check` (transactions whose marker or index entry is corrupt).
+//! - Detecting loss: `integrity` (the owner's state), `lost` (the offsets), `manifest` and `missing` (at startup),
+//!   `checked_ranges` and `segment_check` (before the first read), `resent`, `scrub` (in the background),
+//!   `findings` and `diagnosis`.
+//! - [`repair`] from another replica: `patch`, `replacement`, `new_segments`.
+//! - [`cleaner`] (compaction), [`moving`] (to another log directory) and `tiering` (a log that begins in remote
+//!   storage).
 //!
 //! A [`Log`] has one owner at a time, which calls it with `&mut` and passes `Now`. Readers use [`LogSnapshot`]s that
 //! the owner publishes. Writes go to the page cache inline. Slow work is returned as a [`LogEffect`]: syncs (whose
@@ -28,32 +33,50 @@
 //!
 //! Deliberately absent: splitting of segments whose offsets overflow (KAFKA-6264; such a log is reported as corrupt).
 
+mod abort_check;
 pub mod append;
+mod checked_ranges;
 pub mod cleaner;
 mod close;
-mod compaction_history;
-mod compaction_report;
 pub mod config;
-mod deleted_prefix;
+mod corrupt_markers;
+mod corruption;
+mod deleted_markers;
 mod deletion;
+mod diagnosis;
 pub mod epochs;
 pub mod error;
 mod files;
+mod findings;
 mod flush;
 mod index;
+mod index_check;
 mod integrity;
 mod invariants;
+mod last_batches;
+pub mod load;
+mod load_context;
+mod lost;
+mod manifest;
+mod missing;
 pub mod moving;
+mod new_segments;
 mod open_files;
+mod patch;
 pub mod producers;
 mod reader;
 mod recovery;
 pub mod repair;
+mod replacement;
+mod replay;
+mod resent;
 mod retention;
 mod roll;
+mod scrub;
 mod segment;
+mod segment_check;
+mod segment_recovery;
 pub mod snapshot;
-mod sync_failure;
 mod tail;
 mod tiering;
 pub mod topic_id;
@@ -61,28 +84,42 @@ mod truncation;
 mod txn_index;
 mod txn_verification;
 mod unsynced;
+mod walk;
 
+#[cfg(test)]
+mod crash_tests;
+#[cfg(test)]
+mod damage_tests;
+#[cfg(test)]
+mod interop_tests;
+#[cfg(test)]
+mod loss_tests;
+#[cfg(test)]
+mod memory_tests;
+#[cfg(test)]
+mod moving_tests;
+#[cfg(test)]
+mod overflow_tests;
+#[cfg(test)]
+mod restart_tests;
+#[cfg(test)]
+mod scale_tests;
 #[cfg(test)]
 mod tests;
 
 pub use append::{AppendBatch, AppendInfo, AppendRequest, removed_offsets};
-#[doc(hidden)]
-pub use compaction_report::CompactionReport;
 pub use config::LogConfig;
 pub use epochs::{EpochCache, EpochEntry, OffsetAndEpoch};
 pub use error::{AppendError, Damage, LogError, ReadError, StorageError};
 pub use files::{file_name, offset_of_name};
+pub use findings::CheckCounts;
 pub use flush::{FlushRequest, FlushToken};
-pub use integrity::findings::CheckCounts;
-pub use integrity::lost_offsets::LostOffsets;
-#[doc(hidden)]
-pub use integrity::manifest::DeletedPrefix;
-pub use integrity::manifest::InSync;
-pub use integrity::scrub::{Scrub, ScrubScope};
+pub use load_context::OpenParams;
+pub use lost::LostOffsets;
+pub use manifest::InSync;
 pub use open_files::FileCache;
 pub use producers::{AppendOrigin, BatchMetadata, ProducerStateEntry};
-pub use recovery::load;
-pub use recovery::load_context::OpenParams;
+pub use scrub::{Scrub, ScrubScope};
 pub use snapshot::{FetchPlan, LogSnapshot, PlanPart, TimestampAndOffset};
 pub use tail::TailCache;
 pub use tiering::{ClosedSegment, SegmentData};
@@ -96,14 +133,14 @@ pub(crate) use {
 use cleaner::Compaction;
 use files::LogFiles;
 use flush::Durability;
-use integrity::state::Integrity;
+use integrity::Integrity;
+use last_batches::LastBatches;
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
 use ottla_base::invariant::Violation;
 use ottla_base::rng::Rng;
 use ottla_base::storage::File;
 use producers::ProducerStateManager;
-use recovery::last_batches::LastBatches;
 use segment::Segment;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -168,6 +205,8 @@ pub struct Log {
     segments: Arc<Vec<Arc<Segment>>>,
     /// Segments that have left the log, but whose files could not be renamed yet, in the order of their deletion.
     undeleted: Vec<Arc<Segment>>,
+    /// Whether unflushed segments have left the log, and the directory has not been synced since.
+    deletion_needs_sync: bool,
     active: Active,
     log_start_offset: i64,
     /// The offset up to which the local records are also in remote storage.
@@ -217,7 +256,6 @@ impl Log {
             self.give_up_remote();
         }
         self.config = config;
-        self.store_history_if_compacted();
     }
 
     /// Returns the first offset that may be read.
@@ -237,7 +275,7 @@ impl Log {
 
     /// Returns the offset below which the records and their leader epochs are synced.
     pub fn recovery_point(&self) -> i64 {
-        self.durability.recovery_point.min(self.durability.unsynced_deletion.unwrap_or(i64::MAX))
+        self.durability.recovery_point
     }
 
     /// Returns the high watermark that the partition last set; at first, the log start offset.
@@ -328,9 +366,7 @@ impl Log {
             last_stable_offset: self.last_stable_offset(),
             epochs: self.epochs.clone(),
             lost: self.integrity.share_lost(),
-            deleted_prefix: self.deleted_prefix(),
-            purged_end: self.compaction.history.report.complete_from(),
-            compaction: self.compaction.history.report,
+            purged_end: self.compaction.purged_end,
             generation: self.generation,
         }
     }
@@ -371,19 +407,9 @@ impl Log {
         self.producers.set_expiration_ms(ms);
     }
 
-    /// Closes files and frees memory of a log that is not in use. The next use opens what it needs. Flush the log
-    /// first, because a write-back error of a closed file can be missed.
+    /// Closes files and frees memory of a log that is not in use. The next use opens what it needs.
     pub fn release_idle(&mut self) {
         self.active.file = None;
-        self.segments.iter().for_each(|segment| segment.end_hold(segment.hold()));
-        self.release_synced();
-    }
-
-    /// As [`Self::release_idle`], but the files with unsynced records stay open.
-    pub(crate) fn release_synced(&mut self) {
-        if self.durability.flushed_end_offset >= self.log_end_offset {
-            self.active.file = None;
-        }
         self.tail.clear();
         for segment in self.segments.iter() {
             segment.close_files();

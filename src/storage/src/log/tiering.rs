@@ -9,7 +9,7 @@ use super::error::{LogError, ReadError, StorageError, log_error_of_read};
 use super::files::{SNAPSHOT_SUFFIX, file_name};
 use super::moving::CHUNK_BYTES;
 use super::producers::{ProducerStateManager, decode_snapshot, encode_snapshot};
-use super::recovery::replay::replay_segment;
+use super::replay::replay_segment;
 use super::segment::Segment;
 use super::{EpochCache, EpochEntry, Log, LogSnapshot};
 use bytes::Bytes;
@@ -125,9 +125,9 @@ impl Log {
             let kept = if storage.read(&path).is_ok_and(|stored| stored == snapshot) {
                 // Sync the existing file: the disk may be full.
                 let file = self.files.open(&name, OpenMode::Read);
-                file.and_then(|file| self.files.sync(&*file)).and_then(|()| self.files.sync_dir())
+                file.and_then(|file| file.sync()).and_then(|()| storage.sync_dir(&self.dir()))
             } else {
-                self.files.replace_synced(&name, &snapshot)
+                storage.write_atomically(&path, &snapshot)
             };
             kept.map_err(|error| self.files.error(&name, error))?;
             self.producers.add_snapshot(base_offset);
