@@ -1,7 +1,7 @@
 //! Checks that the files of the listed folders have no dependency cycles.
 //!
 //! The test reads paths in the source: `super::x` and `crate::folder::x`, also where `x` is an item that the folder's
-//! `mod.rs` re-exports. A folder within a folder counts as one file. Tests are left out.
+//! `mod.rs` re-exports. A folder within a folder counts as one file, unless it is in [`GROUPS`]. Tests are left out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -47,6 +47,10 @@ const FOLDERS: &[(&str, &str)] = &[
     ("storage", "log_manager"),
 ];
 
+/// Folders that only group the files of their parent by subject. Such folders may use each other, so each of their
+/// files is checked as a file of the parent.
+const GROUPS: &[&str] = &["storage/src/log/integrity", "storage/src/log/recovery", "storage/src/log/repair"];
+
 /// For each file, the files that it uses.
 type Uses = BTreeMap<String, BTreeSet<String>>;
 
@@ -54,11 +58,16 @@ fn is_of_name(c: char) -> bool {
     c.is_alphanumeric() || c == '_'
 }
 
-/// The text of a file without its comments and its tests.
-fn code_of(path: &Path) -> String {
+/// The text of a file without its comments and its tests. The names of `groups` are removed from its paths.
+fn code_of(path: &Path, groups: &[&str]) -> String {
     let text = std::fs::read_to_string(path).unwrap();
     let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
-    product.lines().map(|line| line.split("//").next().unwrap()).collect::<Vec<_>>().join("\n")
+    let code = product.lines().map(|line| line.split("//").next().unwrap()).collect::<Vec<_>>().join("\n");
+    let parts = code.split_inclusive("::").map(|part| {
+        let before = groups.iter().find_map(|group| part.strip_suffix("::")?.strip_suffix(group));
+        before.filter(|before| !before.ends_with(is_of_name)).unwrap_or(part)
+    });
+    parts.collect()
 }
 
 /// The first name of each path that `text` begins with: `a` of `a::b`, and `a` and `c` of `{a::{b}, c}`.
@@ -87,19 +96,21 @@ fn names_after<'a>(code: &'a str, prefix: &str) -> Vec<&'a str> {
 }
 
 /// The names of the folder that are used by the file or folder at `path`, which is `depth` modules below it.
-fn names_used(path: &Path, depth: usize, absolute_prefix: &str) -> Vec<String> {
+fn names_used(path: &Path, depth: usize, absolute_prefix: &str, groups: &[&str]) -> Vec<String> {
     let stem = path.file_stem().unwrap().to_str().unwrap();
     if stem.ends_with("tests") {
         return Vec::new();
     }
     if path.is_dir() {
         let entries = std::fs::read_dir(path).unwrap();
-        return entries.flat_map(|entry| names_used(&entry.unwrap().path(), depth + 1, absolute_prefix)).collect();
+        return entries
+            .flat_map(|entry| names_used(&entry.unwrap().path(), depth + 1, absolute_prefix, groups))
+            .collect();
     }
     if path.extension().is_none_or(|extension| extension != "rs") {
         return Vec::new();
     }
-    let code = code_of(path);
+    let code = code_of(path, groups);
     let relative_prefix = "super::".repeat(depth - usize::from(stem == "mod"));
     let names = [names_after(&code, &relative_prefix), names_after(&code, absolute_prefix)];
     names.concat().into_iter().map(str::to_owned).collect()
@@ -112,14 +123,19 @@ fn uses_in(krate: &str, folder: &str) -> Uses {
         _ => ("mod", format!("crate::{}::", folder.replace('/', "::"))),
     };
     let mut names = Uses::new();
-    for entry in std::fs::read_dir(&dir).unwrap() {
+    let parent = format!("{krate}/src/{folder}/");
+    let groups: Vec<&str> = GROUPS.iter().filter_map(|group| group.strip_prefix(&parent)).collect();
+    let dirs = groups.iter().map(|group| dir.join(group)).chain([dir.clone()]);
+    let mut root = String::new();
+    for entry in dirs.flat_map(|dir| std::fs::read_dir(dir).unwrap()) {
         let path = entry.unwrap().path();
         let file = path.file_stem().unwrap().to_str().unwrap();
-        if file != root_file {
-            names.entry(file.to_owned()).or_default().extend(names_used(&path, 1, &absolute_prefix));
+        if file == root_file {
+            root.push_str(&code_of(&path, &groups));
+        } else if !groups.contains(&file) {
+            names.entry(file.to_owned()).or_default().extend(names_used(&path, 1, &absolute_prefix, &groups));
         }
     }
-    let root = code_of(&dir.join(format!("{root_file}.rs")));
     let mut file_of: BTreeMap<&str, &String> = BTreeMap::new();
     for file in names.keys() {
         file_of.extend(names_after(&root, &format!("use {file}::")).into_iter().map(|item| (item, file)));
@@ -159,6 +175,10 @@ fn paths_are_read_in_all_their_forms() {
     assert!(controller["failure_detection"].contains("handle"), "through a re-export");
     assert!(controller["event_loop"].contains("inbox"));
     assert!(uses_in("controller", "")["topics"].contains("decision"), "in the root of a crate");
+    let log = uses_in("storage", "log");
+    assert!(log["load"].contains("log_recovery"), "within a group");
+    assert!(log["load"].contains("startup_check"), "between groups");
+    assert!(log["segment"].contains("walk") && log["walk"].contains("reader"), "between a group and its parent");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-"""Checks that Kafka and the storage crate read each other's logs (src/storage/src/log/interop_tests.rs)."""
+"""Checks that Kafka and the storage crate read each other's logs (src/storage/src/log/tests/interop.rs)."""
 
 import os
 import subprocess
@@ -12,7 +12,7 @@ RECORDS = 100
 
 
 def run_test(report: summary.Report, name: str, says: str = "", **variables: str) -> None:
-    command = ["cargo", "test", *workspace.WHOLE, "--lib", "--", "--ignored", "--nocapture", f"interop_tests::{name}"]
+    command = ["cargo", "test", *workspace.WHOLE, "--lib", "--", "--ignored", "--nocapture", f"tests::interop::{name}"]
     env = {**os.environ, **variables}
     done = subprocess.run(command, cwd=cache.ROOT, env=env, capture_output=True, text=True, check=False)
     has_passed = done.returncode == 0 and " 1 passed" in done.stdout

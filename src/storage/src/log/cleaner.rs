@@ -31,12 +31,12 @@ mod transactions;
 
 pub use offset_map::{BYTES_PER_ENTRY, OffsetMap};
 
-use super::abort_check::{self, Correction};
 use super::deletion::{DeleteReason, Permit};
 use super::error::{Damage, ReadError, StorageError};
 use super::files::{CLEANED_SUFFIX, DELETED_SUFFIX, LogFiles, SWAP_SUFFIX, lock};
 use super::flush::FlushRequest;
-use super::manifest::ListedSegment;
+use super::integrity::manifest::ListedSegment;
+use super::integrity::txn_index_check::{self, Correction};
 use super::reader::{BatchReader, Next};
 use super::segment::{SCAN_BYTES, Segment};
 use super::{Log, LogConfig, LogEffect, LogSnapshot};
@@ -528,7 +528,7 @@ impl Cleaning {
             }
             Stage::Map => self.next_group(log),
             Stage::Correct(corrections) => {
-                abort_check::correct_aborts(corrections, &mut log.durability.unsynced)?;
+                txn_index_check::correct_aborts(corrections, &mut log.durability.unsynced)?;
                 self.map.clear();
                 Stage::Map
             }
@@ -629,7 +629,7 @@ impl Cleaning {
         let until = indexed.iter().map(|txn| txn.last_offset.saturating_add(1)).fold(end, i64::max);
         let first = self.log.segments.partition_point(|s| s.base_offset <= from).saturating_sub(1);
         let mut since_pace = 0;
-        abort_check::compare(&self.log, (first, 0), until, |batch_bytes| {
+        txn_index_check::compare(&self.log, (first, 0), until, |batch_bytes| {
             since_pace += batch_bytes.min(SCAN_BYTES);
             if since_pace >= PACE_BYTES && !pace(std::mem::take(&mut since_pace)) {
                 return Err(CleanError::Aborted);

@@ -11,9 +11,9 @@
 //! an `aside-*` file.
 
 use super::Log;
-use super::corruption::KeptAside;
 use super::error::{LogError, StorageError};
-use super::replacement::Replacement;
+use super::integrity::salvage::KeptAside;
+use super::repair::replacement::Replacement;
 use super::segment::Segment;
 use ottla_base::ids::Uuid;
 use ottla_base::invariant::{self, Violation, require};

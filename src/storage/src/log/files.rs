@@ -1,7 +1,7 @@
 //! Names of the files of one partition (`LogFileUtils`) and where they are.
 
 use super::error::StorageError;
-use super::findings::Findings;
+use super::integrity::findings::Findings;
 use super::open_files::FileCache;
 use ottla_base::storage::{File, OpenMode, Storage};
 pub(crate) use ottla_base::sync::lock;

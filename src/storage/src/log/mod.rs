@@ -2,17 +2,12 @@
 //!
 //! Reading order
 //! - Building blocks: [`config`], [`error`], `files` (names), [`epochs`], [`producers`], `txn_verification`, `index`,
-//!   `txn_index`, `open_files`, `segment`, `tail` (the newest batches in memory), [`snapshot`] (what readers see).
+//!   `txn_index`, `open_files`, `reader`, `segment`, `tail` (the newest batches in memory), [`snapshot`] (what readers
+//!   see).
 //! - The owner's operations: this file, `topic_id`, [`append`], `roll`, `flush` and `unsynced`, `deletion` (the
 //!   evidence that every deletion needs), `truncation`, `retention`, `close`.
-//! - Opening: [`load`] and `load_context`, `index_check`, `recovery` and `segment_recovery`, then `replay` and
-//!   `last_batches` (producer state and leader epochs).
-//! - Reading past corruption: `reader`, `walk`, `corruption` (finds the next intact batch), and `corrupt_markers`,
-//!   `deleted_markers` and `abort_check` (transactions whose marker or index entry is corrupt).
-//! - Detecting loss: `integrity` (the owner's state), `lost` (the offsets), `manifest` and `missing` (at startup),
-//!   `checked_ranges` and `segment_check` (before the first read), `resent`, `scrub` (in the background),
-//!   `findings` and `diagnosis`.
-//! - [`repair`] from another replica: `patch`, `replacement`, `new_segments`.
+//! - Three folders, each with its own reading order: `recovery` opens a log, `integrity` detects corruption and lost
+//!   offsets, and [`repair`] restores them from another replica.
 //! - [`cleaner`] (compaction), [`moving`] (to another log directory) and `tiering` (a log that begins in remote
 //!   storage).
 //!
@@ -33,49 +28,27 @@
 //!
 //! Deliberately absent: splitting of segments whose offsets overflow (KAFKA-6264; such a log is reported as corrupt).
 
-mod abort_check;
 pub mod append;
-mod checked_ranges;
 pub mod cleaner;
 mod close;
 pub mod config;
-mod corrupt_markers;
-mod corruption;
-mod deleted_markers;
 mod deletion;
-mod diagnosis;
 pub mod epochs;
 pub mod error;
 mod files;
-mod findings;
 mod flush;
 mod index;
-mod index_check;
 mod integrity;
 mod invariants;
-mod last_batches;
-pub mod load;
-mod load_context;
-mod lost;
-mod manifest;
-mod missing;
 pub mod moving;
-mod new_segments;
 mod open_files;
-mod patch;
 pub mod producers;
 mod reader;
 mod recovery;
 pub mod repair;
-mod replacement;
-mod replay;
-mod resent;
 mod retention;
 mod roll;
-mod scrub;
 mod segment;
-mod segment_check;
-mod segment_recovery;
 pub mod snapshot;
 mod tail;
 mod tiering;
@@ -84,26 +57,7 @@ mod truncation;
 mod txn_index;
 mod txn_verification;
 mod unsynced;
-mod walk;
 
-#[cfg(test)]
-mod crash_tests;
-#[cfg(test)]
-mod damage_tests;
-#[cfg(test)]
-mod interop_tests;
-#[cfg(test)]
-mod loss_tests;
-#[cfg(test)]
-mod memory_tests;
-#[cfg(test)]
-mod moving_tests;
-#[cfg(test)]
-mod overflow_tests;
-#[cfg(test)]
-mod restart_tests;
-#[cfg(test)]
-mod scale_tests;
 #[cfg(test)]
 mod tests;
 
@@ -112,14 +66,15 @@ pub use config::LogConfig;
 pub use epochs::{EpochCache, EpochEntry, OffsetAndEpoch};
 pub use error::{AppendError, Damage, LogError, ReadError, StorageError};
 pub use files::{file_name, offset_of_name};
-pub use findings::CheckCounts;
 pub use flush::{FlushRequest, FlushToken};
-pub use load_context::OpenParams;
-pub use lost::LostOffsets;
-pub use manifest::InSync;
+pub use integrity::findings::CheckCounts;
+pub use integrity::lost_offsets::LostOffsets;
+pub use integrity::manifest::InSync;
+pub use integrity::scrub::{Scrub, ScrubScope};
 pub use open_files::FileCache;
 pub use producers::{AppendOrigin, BatchMetadata, ProducerStateEntry};
-pub use scrub::{Scrub, ScrubScope};
+pub use recovery::load;
+pub use recovery::load_context::OpenParams;
 pub use snapshot::{FetchPlan, LogSnapshot, PlanPart, TimestampAndOffset};
 pub use tail::TailCache;
 pub use tiering::{ClosedSegment, SegmentData};
@@ -133,14 +88,14 @@ pub(crate) use {
 use cleaner::Compaction;
 use files::LogFiles;
 use flush::Durability;
-use integrity::Integrity;
-use last_batches::LastBatches;
+use integrity::state::Integrity;
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
 use ottla_base::invariant::Violation;
 use ottla_base::rng::Rng;
 use ottla_base::storage::File;
 use producers::ProducerStateManager;
+use recovery::last_batches::LastBatches;
 use segment::Segment;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -3,10 +3,10 @@
 //!
 //! For a tiered log, this module deletes only local segments. `remote_log` decides when its log start offset moves.
 
-use super::deleted_markers::end_transactions_below;
 use super::deletion::{DeleteReason, Permit};
 use super::error::{LogError, ReadError, StorageError, log_error_of_read};
 use super::files::DELETED_SUFFIX;
+use super::recovery::deleted_markers::end_transactions_below;
 use super::segment::{Indexes, Segment};
 use super::{Log, LogEffect, LogSnapshot};
 use ottla_base::clock::Now;

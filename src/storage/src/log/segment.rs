@@ -7,18 +7,18 @@
 //! - A segment opens only its own files. Before another segment takes its file names, it is renamed or detached.
 //! - A segment that has left its log is retired: it keeps no file open.
 
-use super::checked_ranges::Checked;
-use super::corruption::{header_at, intact_batch_at, may_be_marker, next_intact_batch, rename_aside};
 use super::error::{Damage, ReadError, StorageError};
 use super::files::{
     CLEANED_SUFFIX, DELETED_SUFFIX, DETACHED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, LogFiles, NameOwner, TIME_INDEX_SUFFIX,
     TXN_INDEX_SUFFIX, file_name, lock, remove_if_exists, rename_if_exists,
 };
 use super::index::{IndexFile, OffsetEntry, TimeEntry};
+use super::integrity::checked_ranges::Checked;
+use super::integrity::salvage::{header_at, intact_batch_at, may_be_marker, next_intact_batch, rename_aside};
+use super::integrity::walk::{Walk, WalkedSegment};
 use super::open_files::FileSlot;
 use super::reader::{BatchPosition, Next};
 use super::txn_index::{AbortedTxn, TxnIndex};
-use super::walk::{Walk, WalkedSegment};
 use ottla_base::clock::Now;
 use ottla_base::storage::{Failure, File, OpenMode};
 use ottla_record::batch::{BatchError, BatchHeader, RECORD_BATCH_OVERHEAD, verify_stored_crc};

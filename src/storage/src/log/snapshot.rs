@@ -4,13 +4,13 @@
 //! A read yields a *plan*: bytes that are in memory, or a range of a file, for the caller to send. A plan has no
 //! unchecked bytes (`segment_check`), and ends before a lost offset.
 
-use super::checked_ranges::Checked;
 use super::epochs::{EpochCache, OffsetAndEpoch};
 use super::error::{ReadError, StorageError};
-use super::lost::LostOffsets;
+use super::integrity::checked_ranges::Checked;
+use super::integrity::lost_offsets::LostOffsets;
+use super::integrity::segment_check::{CheckedLog, PIECE_BYTES, SegmentCheck};
 use super::reader::BatchPosition;
 use super::segment::Segment;
-use super::segment_check::{CheckedLog, PIECE_BYTES, SegmentCheck};
 use super::tail::Tail;
 use super::txn_index::AbortedTxn;
 use bytes::{Bytes, BytesMut};

@@ -9,7 +9,7 @@ use super::error::{LogError, ReadError, StorageError, log_error_of_read};
 use super::files::{SNAPSHOT_SUFFIX, file_name};
 use super::moving::CHUNK_BYTES;
 use super::producers::{ProducerStateManager, decode_snapshot, encode_snapshot};
-use super::replay::replay_segment;
+use super::recovery::replay::replay_segment;
 use super::segment::Segment;
 use super::{EpochCache, EpochEntry, Log, LogSnapshot};
 use bytes::Bytes;

@@ -3,15 +3,15 @@
 //!
 //! A truncation that fails halfway takes the log offline: only opening it again can determine what its files hold.
 
-use super::corruption::{KeptAside, aside_bytes, copy_aside};
-use super::deleted_markers::is_batch_missing;
 use super::deletion::{DeleteReason, Permit};
 use super::error::{LogError, ReadError, StorageError, check_offset, log_error_of_read};
 use super::files::{
     INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, SNAPSHOT_SUFFIX, TIME_INDEX_SUFFIX, file_name, remove_if_exists,
 };
+use super::integrity::salvage::{KeptAside, aside_bytes, copy_aside};
 use super::reader::BatchPosition;
-use super::replay::restore_producer_state;
+use super::recovery::deleted_markers::is_batch_missing;
+use super::recovery::replay::restore_producer_state;
 use super::segment::Segment;
 use super::{EpochCache, Log};
 use crate::checksum::with_checksum;

@@ -661,7 +661,7 @@ fn messages_of_old_formats_are_compacted_into_batches() {
     let config = LogConfig { segment_bytes: 1 << 20, ..config() };
     let disk = SimStorage::new();
     let mut before: Vec<Row> = Vec::new();
-    for message in super::super::damage_tests::write_old_log(&disk) {
+    for message in super::super::tests::corruption::write_old_log(&disk) {
         let each = |header: &BatchHeader, record: RecordView<'_>| {
             let key = record.key.unwrap_or(b"").to_vec();
             before.push((header.record_offset(record.offset_delta), key, record.value.map(<[u8]>::to_vec)));

@@ -1,0 +1,240 @@
+//! The manifest of a log: a file in its directory that lists its closed segments and its lost offsets. With it, startup
+//! finds missing and short segments without reading any ([`super::startup_check`]), also in a compacted log. It also
+//! holds the [`InSync`] entry.
+//!
+//! The log's owner writes it. Its name ends with `.deleted`, so Kafka and earlier releases remove it when they open the
+//! log. They therefore never leave an outdated manifest behind.
+//!
+//! Invariants
+//! - A segment leaves the manifest before its file is removed or truncated. It stays listed while it is being replaced,
+//!   so that a loss during the replacement is detected too.
+//! - Each line has a checksum and is valid by itself. A torn or missing file only holds less information.
+
+use super::lost_offsets::LostOffsets;
+use crate::log::error::{Damage, StorageError};
+use crate::log::files::{LogFiles, remove_if_exists};
+use crate::log::segment::Segment;
+use crate::log::unsynced::Unsynced;
+use ottla_base::storage::OpenMode;
+use std::fmt::Write;
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+pub(in crate::log) const MANIFEST: &str = ".ottla-manifest.deleted";
+
+/// A segment file of `size` bytes that holds every record within `offsets`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::log) struct ListedSegment {
+    pub base_offset: i64,
+    pub size: u64,
+    pub offsets: Range<i64>,
+}
+
+/// Records that the replica was in the ISR in this partition epoch. As long as its log reaches `end_offset`, it has
+/// every record that was committed until then.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct InSync {
+    pub partition_epoch: i32,
+    pub end_offset: i64,
+}
+
+/// The contents of the manifest.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(in crate::log) struct Listing {
+    /// The closed segments.
+    pub segments: Vec<ListedSegment>,
+    /// Segments as they were before a loss, or will be after a repair. If such a file exists, a gap within its
+    /// `offsets` is legal.
+    pub wanted: Vec<ListedSegment>,
+    pub lost: Vec<Range<i64>>,
+    pub in_sync: Option<InSync>,
+}
+
+impl Listing {
+    /// Parses a manifest, skipping corrupt lines.
+    pub fn parse(bytes: &[u8]) -> Listing {
+        let mut listing = Listing::default();
+        for line in bytes.split(|byte| *byte == b'\n').filter_map(|line| std::str::from_utf8(line).ok()) {
+            let Some((text, _)) = line.rsplit_once(' ').filter(|(text, crc)| *crc == checksum(text)) else { continue };
+            let Some((kind, numbers)) = text.split_once(' ') else { continue };
+            let numbers: Vec<i64> = numbers.split(' ').map_while(|n| n.parse().ok().filter(|n| *n >= 0)).collect();
+            match (kind, &numbers[..]) {
+                ("segment" | "wanted", &[start, end, base_offset, size]) => {
+                    let list = if kind == "segment" { &mut listing.segments } else { &mut listing.wanted };
+                    list.push(ListedSegment { base_offset, size: size.unsigned_abs(), offsets: start..end });
+                }
+                ("lost", &[start, end]) => listing.lost.push(start..end),
+                ("in-sync", &[epoch, end_offset]) => {
+                    listing.in_sync =
+                        epoch.try_into().ok().map(|partition_epoch| InSync { partition_epoch, end_offset });
+                }
+                _ => {}
+            }
+        }
+        listing
+    }
+
+    fn encode(&self) -> String {
+        let line = |kind: &str, ListedSegment { base_offset, size, offsets }: &ListedSegment| {
+            format!("{kind} {} {} {base_offset} {size}", offsets.start, offsets.end)
+        };
+        let lost = self.lost.iter().map(|lost| format!("lost {} {}", lost.start, lost.end));
+        let wanted = self.wanted.iter().map(|segment| line("wanted", segment));
+        let mut out = String::new();
+        let in_sync = self.in_sync.map(|it| format!("in-sync {} {}", it.partition_epoch, it.end_offset));
+        // The segments come last, so that a roll can append its line.
+        for text in
+            lost.chain(wanted).chain(in_sync).chain(self.segments.iter().map(|segment| line("segment", segment)))
+        {
+            // Writing to a String cannot fail.
+            let _ = writeln!(out, "{text} {}", checksum(&text));
+        }
+        out
+    }
+}
+
+fn checksum(text: &str) -> String {
+    format!("{:08x}", crc32c::crc32c(text.as_bytes()))
+}
+
+/// The owner's in-memory state of the manifest.
+#[derive(Debug, Default)]
+pub(in crate::log) struct Manifest {
+    /// See [`Listing::wanted`].
+    pub wanted: Vec<ListedSegment>,
+    /// The last new segment of a swap in progress, with the offsets of the gap that it leaves.
+    pub replacing: Option<ListedSegment>,
+    pub in_sync: Option<InSync>,
+    /// The CRC of the file; 0 if there is none.
+    pub written: u32,
+    /// Whether the last write has failed.
+    pub is_stale: bool,
+    /// The length of the file and the offset up to which it lists segments, if a roll may append to it.
+    pub end: Option<(u64, i64)>,
+}
+
+/// Brings the manifest file up to date with a log's segments and lost offsets.
+pub(in crate::log) struct ManifestWriter<'a> {
+    pub manifest: &'a mut Manifest,
+    pub files: &'a LogFiles,
+    pub segments: &'a [Arc<Segment>],
+    pub lost: &'a LostOffsets,
+    pub unsynced: &'a mut Unsynced,
+}
+
+impl ManifestWriter<'_> {
+    /// Rewrites the file. If that fails, removes it, which needs no disk space.
+    pub fn replace_or_remove(&mut self) -> Result<(), StorageError> {
+        let Err(error) = self.replace() else { return Ok(()) };
+        if error.damage() == Damage::Directory {
+            return Err(error);
+        }
+        self.remove()
+    }
+
+    /// Appends the line of the newest closed segment. Returns false if the file has to be rewritten instead.
+    pub fn append(&mut self) -> io::Result<bool> {
+        let manifest = &mut *self.manifest;
+        let [.., closed, active] = self.segments else { return Ok(false) };
+        let offsets = closed.base_offset..active.base_offset;
+        let Some((len, _)) = manifest.end.take().filter(|(_, end)| *end == offsets.start && self.lost.is_empty())
+        else {
+            return Ok(false);
+        };
+        let segments = vec![ListedSegment { base_offset: closed.base_offset, size: closed.size(), offsets }];
+        let line = Listing { segments, ..Listing::default() }.encode();
+        let crc = crc32c::crc32c_append(manifest.written, line.as_bytes());
+        // After a failure the contents are unknown, so the next update must not assume that they are current.
+        manifest.written = !manifest.written | 1;
+        let file = self.files.open(MANIFEST, OpenMode::ReadWrite)?;
+        if file.len()? != len {
+            return Ok(false);
+        }
+        file.write_all_at(line.as_bytes(), len)?;
+        manifest.written = crc;
+        manifest.end = Some((len + line.len() as u64, active.base_offset));
+        self.unsynced.note_change(Some(MANIFEST.to_owned()));
+        Ok(true)
+    }
+
+    /// Rewrites the file if its contents have changed.
+    pub fn replace(&mut self) -> Result<(), StorageError> {
+        let manifest = &mut *self.manifest;
+        manifest.wanted.retain(|segment| self.lost.overlaps(segment.offsets.clone()));
+        let closed = self.segments.windows(2).map(|pair| ListedSegment {
+            base_offset: pair[0].base_offset,
+            size: pair[0].size(),
+            offsets: pair[0].base_offset..pair[1].base_offset,
+        });
+        let wanted = manifest.wanted.iter().chain(&manifest.replacing).cloned().collect();
+        let text = Listing {
+            segments: closed.collect(),
+            wanted,
+            lost: self.lost.ranges().to_vec(),
+            in_sync: manifest.in_sync,
+        }
+        .encode();
+        let crc = crc32c::crc32c(text.as_bytes());
+        manifest.is_stale = crc != manifest.written;
+        // Lines about losses and swaps become outdated, so a file that has any is always replaced.
+        let may_append = !text.is_empty() && self.lost.is_empty() && manifest.replacing.is_none();
+        let end = self.segments.last().filter(|_| may_append).map(|active| (text.len() as u64, active.base_offset));
+        manifest.end = end.filter(|_| !manifest.is_stale);
+        if !manifest.is_stale {
+            return Ok(());
+        }
+        let written = if text.is_empty() {
+            self.remove()
+        } else if self.lost.is_empty() {
+            self.unsynced.replace_file(self.files, MANIFEST, text.as_bytes())
+        } else {
+            // The manifest may be the only record of a loss, so a power cut must leave the old or the new contents.
+            let path = self.files.path(MANIFEST);
+            self.files.storage.write_atomically(&path, text.as_bytes()).map_err(|e| StorageError::new(&path, e))
+        };
+        if written.is_ok() {
+            self.manifest.written = crc;
+            self.manifest.is_stale = false;
+            self.manifest.end = end;
+        } else {
+            // Remove the partial file, because disk space may be scarce.
+            let _ = remove_if_exists(&*self.files.storage, &self.files.path(&format!("{MANIFEST}.tmp")));
+        }
+        written
+    }
+
+    fn remove(&mut self) -> Result<(), StorageError> {
+        remove_if_exists(&*self.files.storage, &self.files.path(MANIFEST))
+            .map_err(|e| self.files.error(MANIFEST, e))?;
+        self.manifest.written = 0;
+        self.unsynced.note_change(None);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_corrupt_manifest_loses_entries_but_has_no_wrong_ones() {
+        let segment = |base_offset| ListedSegment { base_offset, size: 700, offsets: base_offset..base_offset + 10 };
+        let segments = vec![segment(0), segment(20)];
+        let in_sync = Some(InSync { partition_epoch: 7, end_offset: 30 });
+        let whole = Listing { in_sync, segments, wanted: vec![segment(10)], lost: vec![10..20, 25..26] };
+        let bytes = whole.encode().into_bytes();
+        assert_eq!(Listing::parse(&bytes), whole);
+        for at in 0..bytes.len() {
+            let mut flipped = bytes.clone();
+            flipped[at] ^= 1;
+            for Listing { segments, wanted, lost, in_sync } in [Listing::parse(&flipped), Listing::parse(&bytes[..at])]
+            {
+                assert!(in_sync.is_none() || in_sync == whole.in_sync, "byte {at}");
+                assert!(segments.iter().all(|it| whole.segments.contains(it)), "byte {at}");
+                assert!(wanted.iter().all(|it| whole.wanted.contains(it)), "byte {at}");
+                assert!(lost.iter().all(|it| whole.lost.contains(it)), "byte {at}");
+            }
+        }
+    }
+}

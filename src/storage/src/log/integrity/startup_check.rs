@@ -1,0 +1,222 @@
+//! Finds lost offsets at startup without reading old segments.
+//!
+//! The directory listing is compared with the [manifest](super::manifest). If there is none, because Kafka or an
+//! earlier release last had the directory, indexes that outlived their records are the evidence. Both only make offsets
+//! suspect, as does a remembered loss. The files decide: a suspect offset is lost if it lies in corrupt bytes, or in a
+//! gap between two segments.
+//!
+//! Invariant: a gap alone is not a loss, because compaction leaves gaps.
+
+use super::lost_offsets::LostOffsets;
+use super::manifest::{ListedSegment, Listing, MANIFEST, Manifest};
+use super::segment_check::indexed_beyond;
+use crate::log::epochs::EpochEntry;
+use crate::log::error::{LogError, ReadError, log_error_of_read};
+use crate::log::files::{
+    DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name,
+    offset_of_name,
+};
+use crate::log::recovery::load_context::LoadContext;
+use crate::log::segment::Segment;
+use crate::log::{EpochCache, LogSnapshot};
+use ottla_base::storage::{DirEntry, Failure};
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+
+const INDEX_SUFFIXES: [&str; 3] = [INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX];
+
+/// The evidence of loss that is gathered while a log is opened.
+pub(in crate::log) struct Suspicion<'a> {
+    context: &'a LoadContext<'a>,
+    manifest: Manifest,
+    listing: Listing,
+    /// The offsets of segments in [`Listing::wanted`] that exist again. They are checked, but a gap within them is not
+    /// a loss.
+    returned: Vec<Range<i64>>,
+    pub offsets: LostOffsets,
+    /// The base offsets of indexes whose segment is missing. They are kept until the manifest records the loss.
+    orphans: Vec<i64>,
+}
+
+impl<'a> Suspicion<'a> {
+    pub fn new(context: &'a LoadContext<'a>) -> Suspicion<'a> {
+        Suspicion {
+            context,
+            manifest: Manifest::default(),
+            listing: Listing::default(),
+            returned: Vec::new(),
+            offsets: LostOffsets::default(),
+            orphans: Vec::new(),
+        }
+    }
+
+    pub fn add(&mut self, offsets: Range<i64>) {
+        self.offsets.add(offsets);
+    }
+
+    /// Reads the manifest and takes it out of `entries`, so that it is not removed as a leftover.
+    pub fn read_manifest(&mut self, entries: &mut Vec<DirEntry>) -> Result<(), LogError> {
+        if entries.extract_if(.., |entry| entry.name == MANIFEST).count() > 0 {
+            let bytes = match self.context.files.storage.read(&self.context.files.path(MANIFEST)) {
+                Err(error) if Failure::of(&error) == Failure::File => b"unreadable".to_vec(),
+                read => read.map_err(|e| self.context.io(MANIFEST, e))?,
+            };
+            // Distinguish an empty file from a missing one.
+            self.manifest.written = crc32c::crc32c(&bytes) | u32::from(bytes.is_empty());
+            self.listing = Listing::parse(&bytes);
+        }
+        Ok(())
+    }
+
+    /// Removes the indexes of segments whose deletion was interrupted. Otherwise they would be taken for the indexes of
+    /// a lost segment.
+    pub fn finish_deletions(&self, entries: &mut Vec<DirEntry>) -> Result<(), LogError> {
+        let suffix = format!("{LOG_SUFFIX}{DELETED_SUFFIX}");
+        let deleted = entries.iter().filter(|e| e.name.ends_with(&suffix)).filter_map(|e| offset_of_name(&e.name));
+        let has = |name: &str| entries.binary_search_by(|entry| entry.name.as_str().cmp(name)).is_ok();
+        let is_replaced =
+            |base: i64| ["", SWAP_SUFFIX].iter().any(|suffix| has(&format!("{}{suffix}", file_name(base, LOG_SUFFIX))));
+        let left: BTreeSet<String> = deleted
+            .filter(|base| !is_replaced(*base))
+            .flat_map(|base| INDEX_SUFFIXES.map(|suffix| file_name(base, suffix)))
+            .filter(|name| has(name))
+            .collect();
+        entries.retain(|entry| !left.contains(&entry.name));
+        left.iter().try_for_each(|name| self.context.remove(name))
+    }
+
+    /// Compares the segments with the manifest and with their indexes, before a recovery rebuilds those. `orphans` are
+    /// the base offsets of indexes without a segment, each with whether it has entries.
+    pub fn suspect(&mut self, segments: &[Arc<Segment>], orphans: &[(i64, bool)]) -> Result<(), LogError> {
+        let size_at =
+            |base: i64| segments.binary_search_by_key(&base, |s| s.base_offset).ok().map(|at| segments[at].size());
+        let Listing { segments: listed, mut wanted, lost, in_sync } = std::mem::take(&mut self.listing);
+        self.manifest.in_sync = in_sync;
+        lost.into_iter().for_each(|lost| self.add(lost));
+        let returned = wanted.iter().filter(|it| size_at(it.base_offset) == Some(it.size));
+        self.returned = returned.map(|it| it.offsets.clone()).collect();
+        for segment in listed {
+            let is_short = |size: u64| size < segment.size && self.is_short_segment_a_loss(segment.offsets.end);
+            if size_at(segment.base_offset).is_none_or(is_short) {
+                self.add(segment.offsets.clone());
+                wanted.push(segment);
+            }
+        }
+        self.manifest.wanted = wanted;
+        for pair in segments.windows(2).filter(|pair| pair[0].size() == 0) {
+            // An empty segment with time index entries has lost its records. Compaction would have emptied the index
+            // too.
+            if self.is_short_segment_a_loss(pair[1].base_offset) && pair[0].max_timestamp()?.timestamp > 0 {
+                self.add(pair[0].base_offset..pair[1].base_offset);
+            }
+        }
+        for &(base, has_entries) in orphans {
+            match segments.iter().find(|segment| segment.base_offset > base) {
+                Some(next) if has_entries && self.context.tracks_losses() => {
+                    self.add(base..next.base_offset);
+                    self.orphans.push(base);
+                }
+                _ => INDEX_SUFFIXES.iter().try_for_each(|suffix| self.context.remove(&file_name(base, suffix)))?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a segment against its offset index before the index is rebuilt. The old index may be the only sign that
+    /// the segment has lost its end.
+    pub fn suspect_by_index(&mut self, segment: &Segment, next_base: Option<i64>) -> Result<(), LogError> {
+        if let Some(next_base) = next_base.filter(|base| self.is_short_segment_a_loss(*base))
+            && let Some(indexed) = indexed_beyond(segment, segment.size())
+        {
+            let rest = segment.read_next_offset().map_err(log_error_of_read)?..next_base;
+            if rest.contains(&indexed) {
+                self.add(rest);
+            }
+        }
+        Ok(())
+    }
+
+    /// Suspects a loss if, after a clean shutdown, the leader epochs start before the first segment. That also happens
+    /// just after tiered storage was disabled, so it counts only in a replicated log, whose leader knows the true
+    /// start.
+    pub fn suspect_by_epochs(&mut self, segments: &[Arc<Segment>], epochs: &EpochCache) {
+        let is_evidence = self.context.params.clean_shutdown
+            && self.context.params.is_replicated
+            && self.context.config.tiering.is_none();
+        if let (true, Some(first), Some(earliest)) = (is_evidence, segments.first(), epochs.earliest()) {
+            self.add(earliest.start_offset..first.base_offset);
+        }
+    }
+
+    /// Keeps checkpointed epochs that start in corrupt batches. Recovery takes epochs from intact batches only, and a
+    /// leader without such an epoch would make intact replicas truncate its records.
+    pub fn keep_epochs_of_corrupt_batches(&self, checkpointed: &EpochCache, epochs: &mut EpochCache) {
+        let is_hidden = |entry: &&EpochEntry| {
+            let next = epochs.entries().iter().find(|it| it.start_offset > entry.start_offset);
+            self.offsets.overlaps(entry.start_offset..entry.start_offset.saturating_add(1))
+                && (self.context.was_flushed(entry.start_offset) || self.context.was_committed(entry.start_offset))
+                && epochs.epoch_for_offset(entry.start_offset) < Some(entry.epoch)
+                && next.is_none_or(|next| next.epoch >= entry.epoch)
+        };
+        let hidden: Vec<EpochEntry> = checkpointed.entries().iter().filter(is_hidden).copied().collect();
+        epochs.merge(&hidden);
+    }
+
+    /// Checks the suspect offsets, and returns those that are missing between segments. Corruption within a segment is
+    /// recorded in that segment.
+    pub fn find_gaps(&mut self, log: &LogSnapshot) -> Result<LostOffsets, LogError> {
+        self.offsets.remove(i64::MIN..self.context.params.log_start_offset);
+        self.offsets.remove(log.log_end_offset..i64::MAX);
+        let mut gaps = LostOffsets::default();
+        for suspect in self.offsets.ranges() {
+            check_suspect(log, suspect, &mut gaps).map_err(log_error_of_read)?;
+        }
+        self.returned.iter().for_each(|offsets| gaps.remove(offsets.clone()));
+        Ok(gaps)
+    }
+
+    /// Returns the manifest for the opened log. `wanted` lists the segments in which corruption was just found.
+    pub fn take_manifest(&mut self, mut wanted: Vec<ListedSegment>, log_end_offset: i64) -> Manifest {
+        let manifest = std::mem::take(&mut self.manifest);
+        wanted.retain(|segment| !manifest.wanted.contains(segment));
+        wanted.extend(manifest.wanted);
+        let in_sync = manifest.in_sync.filter(|in_sync| in_sync.end_offset <= log_end_offset);
+        Manifest { wanted, in_sync, ..manifest }
+    }
+
+    /// Removes the indexes of missing segments. The manifest must have recorded the loss.
+    pub fn remove_orphans(self) -> Result<(), LogError> {
+        let mut names = self.orphans.into_iter().flat_map(|base| INDEX_SUFFIXES.map(|suffix| file_name(base, suffix)));
+        names.try_for_each(|name| self.context.remove(&name))
+    }
+
+    /// Whether a short segment counts as a loss. A power cut may shorten unflushed data, which a sole replica never
+    /// promised to keep.
+    fn is_short_segment_a_loss(&self, end_offset: i64) -> bool {
+        self.context.params.is_replicated || self.context.was_flushed(end_offset - 1)
+    }
+}
+
+/// Checks the batches within `suspect`, and adds the parts of it that lie between segments to `gaps`.
+fn check_suspect(log: &LogSnapshot, suspect: &Range<i64>, gaps: &mut LostOffsets) -> Result<(), ReadError> {
+    let first_base = log.first_base_offset();
+    if suspect.start < first_base {
+        gaps.add(suspect.start..first_base);
+    }
+    for check in log.segment_checks(suspect.clone()) {
+        let segment = check.segment;
+        let last_byte = check.size.saturating_sub(1);
+        let position_of = |offset: i64| match offset < check.bound {
+            true => segment.position_of(offset.max(segment.base_offset), check.size),
+            false => Ok(None),
+        };
+        let from = position_of(suspect.start)?;
+        let to = position_of(suspect.end)?;
+        check.check(from.unwrap_or(last_byte)..to.map_or(check.size, |to| to + 1))?;
+        if check.is_closed() {
+            gaps.add(segment.read_next_offset()?.max(suspect.start)..check.bound.min(suspect.end));
+        }
+    }
+    Ok(())
+}

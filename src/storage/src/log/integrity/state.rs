@@ -1,0 +1,308 @@
+//! Tracks which offsets a log has lost, and keeps its [manifest](super::manifest) up to date.
+//!
+//! Losses are found at startup (`startup_check`), before the first read (`segment_check`) and later (`scrub`).
+//! None of those modules has access to the [`Log`]. Its owner applies their results here, which is the only place where
+//! the lost offsets change.
+
+use super::checked_ranges::CorruptRange;
+use super::diagnosis::{discard_unreadable_aborts, examine_skipped_corruption, find_shrunk, write_corrected_indexes};
+use super::lost_offsets::LostOffsets;
+use super::manifest::{InSync, ListedSegment, Manifest, ManifestWriter};
+use super::scrub::{Scrub, ScrubScope};
+use super::startup_check::Suspicion;
+use crate::log::Log;
+use crate::log::error::{Damage, LogError, ReadError, StorageError};
+use crate::log::files::{CLEANED_SUFFIX, DELETED_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, file_name, offset_of_name};
+use std::ops::Range;
+use std::sync::Arc;
+
+/// What a log should contain, and which part of that it has lost.
+#[derive(Debug, Default)]
+pub(in crate::log) struct Integrity {
+    lost: Arc<LostOffsets>,
+    /// `None` in the metadata log, where the quorum detects losses.
+    manifest: Option<Manifest>,
+}
+
+impl Integrity {
+    /// Returns the lost offsets for a snapshot of the log.
+    pub fn share_lost(&self) -> Arc<LostOffsets> {
+        Arc::clone(&self.lost)
+    }
+
+    /// Whether the last write of the manifest has failed.
+    pub fn is_manifest_stale(&self) -> bool {
+        self.manifest.as_ref().is_some_and(|manifest| manifest.is_stale)
+    }
+
+    /// Sets [`Manifest::replacing`] in memory.
+    pub fn set_replacing(&mut self, segment: Option<ListedSegment>) {
+        if let Some(manifest) = &mut self.manifest {
+            manifest.replacing = segment;
+        }
+    }
+
+    /// Applies `change` to a copy, because readers share the set. Returns whether the set has changed.
+    fn change_lost(&mut self, change: impl FnOnce(&mut LostOffsets)) -> bool {
+        let mut lost = LostOffsets::clone(&self.lost);
+        change(&mut lost);
+        let has_changed = lost != *self.lost;
+        if has_changed {
+            self.lost = Arc::new(lost);
+        }
+        has_changed
+    }
+}
+
+impl Log {
+    /// Returns the lost offsets between the log's start and its end.
+    pub fn lost(&self) -> &LostOffsets {
+        &self.integrity.lost
+    }
+
+    /// Marks `offsets` as lost. Returns false if they already were.
+    pub fn note_lost(&mut self, offsets: Range<i64>) -> bool {
+        self.note_lost_because(offsets, "they cannot be read")
+    }
+
+    fn note_lost_because(&mut self, offsets: Range<i64>, cause: &str) -> bool {
+        let offsets = offsets.start.max(self.log_start_offset)..offsets.end.min(self.log_end_offset);
+        if !self.change_lost(|lost| lost.add(offsets.clone())) {
+            return false;
+        }
+        let label = &self.label;
+        let first = offsets.start;
+        let last = offsets.end - 1;
+        tracing::error!(
+            "[UnifiedLog partition={label}] Offsets {first} to {last} are lost on this replica: {cause}. Reads of them \
+             fail until they are repaired from another replica or given up. Check the disk, and do not remove any \
+             files."
+        );
+        self.files.findings.count_loss();
+        // Compaction would turn the loss into a legal gap.
+        self.abort_cleaning();
+        true
+    }
+
+    /// Unmarks `offsets`: they are deleted or truncated, or the leader has no records there either. Corrupt bytes among
+    /// them are still not served.
+    pub fn forget_lost(&mut self, offsets: Range<i64>) {
+        if !self.integrity.lost.overlaps(offsets.clone()) {
+            return;
+        }
+        for segment in self.segments.iter() {
+            segment.checked().corruption.retain(|it| !it.bytes.is_empty() || !offsets.contains(&it.offsets.start));
+        }
+        self.change_lost(|lost| lost.remove(offsets));
+    }
+
+    /// Lowers a truncation offset so that the log does not end with lost offsets: the next append would hide them in a
+    /// gap within a segment.
+    pub fn end_without_loss(&self, offset: i64) -> i64 {
+        self.integrity.lost.first_from(offset - 1).map_or(offset, |lost| lost.start.min(offset))
+    }
+
+    fn change_lost(&mut self, change: impl FnOnce(&mut LostOffsets)) -> bool {
+        let has_changed = self.integrity.change_lost(change);
+        if has_changed {
+            self.snapshot = None;
+            self.update_manifest();
+        }
+        has_changed
+    }
+
+    /// Determines which of the offsets that were suspected at startup are lost, and starts to maintain the manifest.
+    pub(in crate::log) fn confirm_losses(&mut self, mut suspicion: Suspicion<'_>) -> Result<(), LogError> {
+        let gaps = suspicion.find_gaps(&self.new_snapshot())?;
+        if let Some(first) = gaps.ranges().first() {
+            // A loss never advances the log start offset.
+            self.log_start_offset = self.log_start_offset.min(first.start);
+            self.snapshot = None;
+        }
+        for gap in gaps.ranges() {
+            self.note_lost_because(gap.clone(), "a segment is missing or truncated");
+        }
+        let wanted = self.note_corruption();
+        // Attach the manifest only now, so that it is never written with only some of the losses.
+        self.integrity.manifest = Some(suspicion.take_manifest(wanted, self.log_end_offset));
+        self.update_manifest();
+        if self.integrity.is_manifest_stale() { Ok(()) } else { suspicion.remove_orphans() }
+    }
+
+    /// Accepts the loss of segments that an operator has removed from a sole replica, as Kafka does: the oldest ones,
+    /// and any that was renamed, e.g. to `….log.bak`. No repair could bring them back.
+    pub fn accept_removed_segments(&mut self) -> Result<(), LogError> {
+        // Remote storage may have the segments that a tiered log is missing.
+        if self.lost().is_empty() || self.config.tiering.is_some() {
+            return Ok(());
+        }
+        let before = self.lost().clone();
+        let entries = self.files.storage.read_dir(&self.dir()).map_err(|e| self.files.error("", e))?;
+        for (base, name) in entries.iter().filter_map(|entry| Some((offset_of_name(&entry.name)?, &entry.name))) {
+            let is_renamed = name
+                .strip_prefix(&file_name(base, LOG_SUFFIX))
+                .is_some_and(|suffix| !["", CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX].contains(&suffix));
+            let next = self.segments.iter().map(|segment| segment.base_offset).find(|next| *next >= base);
+            if let Some(next) = next.filter(|_| is_renamed) {
+                self.forget_lost(base..next);
+            }
+        }
+        let first_base = self.segments.first().map_or(0, |first| first.base_offset);
+        // The oldest segment of a compacted log holds live keys, so its loss is accepted only if it was renamed.
+        let has_live_keys = self.config.compact && self.lost().overlaps(0..first_base);
+        if self.log_start_offset < first_base && !has_live_keys {
+            self.set_high_watermark(self.high_watermark.max(first_base));
+            self.increment_log_start_offset(first_base)?;
+        }
+        let mut given_up = before;
+        self.lost().ranges().iter().for_each(|lost| given_up.remove(lost.clone()));
+        if !given_up.is_empty() {
+            tracing::warn!(
+                "[UnifiedLog partition={}] Continuing without offsets {given_up}, because their segments were removed \
+                 or renamed and there is no other replica. Consumers skip them. If you did not remove the segments, \
+                 check the disk.",
+                self.label
+            );
+        }
+        Ok(())
+    }
+
+    /// Runs [`crate::log::LogSnapshot::examine`] and [`Self::note_findings`] in one call, for an owner that may wait
+    /// for the disk.
+    pub fn note_read_error(&mut self, error: &ReadError) -> Result<(), StorageError> {
+        self.snapshot().examine(error);
+        self.note_findings()
+    }
+
+    /// Applies the findings of checks: marks corrupt offsets as lost, and writes corrected indexes.
+    pub fn note_findings(&mut self) -> Result<(), StorageError> {
+        if self.health.is_offline || !self.files.findings.take_pending() {
+            return Ok(());
+        }
+        if self.segments.last().is_some_and(|active| active.is_retired()) {
+            // The replica has been deleted, so a late reader is expected to miss its files.
+            return Ok(());
+        }
+        let log = self.new_snapshot();
+        examine_skipped_corruption(&log);
+        let listed = match self.files.findings.take_suspect_files() {
+            true => find_shrunk(&log, &self.files)
+                .and_then(|()| discard_unreadable_aborts(&log, &mut self.durability.unsynced)),
+            false => Ok(()),
+        };
+        let wanted = self.note_corruption();
+        if let Some(manifest) = self.integrity.manifest.as_mut().filter(|_| !wanted.is_empty()) {
+            manifest.wanted.extend(wanted);
+            self.update_manifest();
+        }
+        log.segments
+            .iter()
+            .try_for_each(|segment| write_corrected_indexes(segment, &mut self.durability.unsynced))
+            .and(listed)
+    }
+
+    /// Marks the offsets of all corrupt ranges as lost. Returns the manifest entries by which intact copies of the
+    /// newly corrupt segments are recognised.
+    pub(in crate::log) fn note_corruption(&mut self) -> Vec<ListedSegment> {
+        let mut wanted = Vec::new();
+        for segment in Arc::clone(&self.segments).iter() {
+            let corruption = segment.checked().corruption.clone();
+            for CorruptRange { bytes, offsets, reason } in corruption {
+                let is_known = self.integrity.lost.overlaps(offsets.clone());
+                let cause = format!("{} at byte {}: {reason}", segment.log_name(), bytes.start);
+                if self.note_lost_because(offsets.clone(), &cause) && !is_known && !bytes.is_empty() {
+                    wanted.push(ListedSegment { base_offset: segment.base_offset, size: segment.size(), offsets });
+                }
+            }
+        }
+        wanted
+    }
+
+    /// Begins a scrubber pass over this log.
+    pub fn begin_scrub(&self, scope: ScrubScope) -> Scrub {
+        Scrub::new(scope, self.config.index_interval_bytes)
+    }
+
+    /// Runs [`Scrub::step`] and [`Self::note_findings`] in one call, for an owner that may wait for the disk. Returns
+    /// false when the pass is over.
+    pub fn scrub_step(&mut self, scrub: &mut Scrub, bytes_max: u64) -> Result<bool, StorageError> {
+        let stepped = scrub.step(&self.snapshot(), bytes_max);
+        self.note_findings()?;
+        match stepped {
+            Err(ReadError::Storage(error)) if error.damage() == Damage::Directory => Err(error),
+            stepped => Ok(!matches!(stepped, Ok(None))),
+        }
+    }
+
+    /// Records the replica's ISR membership in the manifest, without a sync. If that entry is lost, an election waits
+    /// for more replicas.
+    pub fn note_in_sync(&mut self, in_sync: InSync) {
+        self.integrity.manifest.iter_mut().for_each(|manifest| manifest.in_sync = Some(in_sync));
+        self.update_manifest();
+    }
+
+    /// Drops an [`InSync`] entry from after `partition_epoch`, the current one: the controllers have lost that
+    /// metadata.
+    pub fn forget_in_sync_after(&mut self, partition_epoch: i32) {
+        let is_later = |note: &mut InSync| note.partition_epoch > partition_epoch;
+        if self.integrity.manifest.as_mut().and_then(|manifest| manifest.in_sync.take_if(is_later)).is_some() {
+            self.update_manifest();
+        }
+    }
+
+    /// Returns the last partition epoch up to which this log is known to have every committed record.
+    pub fn in_sync_epoch(&self) -> Option<i32> {
+        let in_sync = self.integrity.manifest.as_ref()?.in_sync?;
+        (in_sync.end_offset <= self.log_end_offset).then_some(in_sync.partition_epoch)
+    }
+
+    /// Updates the manifest after a change, or before listed segments are removed. If the write fails, removes the
+    /// file, which needs no disk space; a later call writes it.
+    pub(in crate::log) fn write_manifest(&mut self) -> Result<(), StorageError> {
+        self.manifest_writer().map_or(Ok(()), |mut writer| writer.replace_or_remove())
+    }
+
+    /// Updates the manifest after a change that leaves the old file valid, so that a failed write is harmless.
+    pub(in crate::log) fn update_manifest(&mut self) {
+        if !self.health.is_offline
+            && let Some(Err(error)) = self.manifest_writer().map(|mut writer| writer.replace())
+            && !error.passes()
+        {
+            tracing::warn!(
+                "Cannot write the segment manifest of {}: {error}. The log keeps working, but the next startup may not \
+                 notice a missing segment. Check the disk and its permissions.",
+                self.label
+            );
+        }
+    }
+
+    /// Adds the segment that a roll has closed. This usually writes one line, however many segments the log has.
+    pub(in crate::log) fn list_rolled_segment(&mut self) {
+        if !matches!(self.manifest_writer().map(|mut writer| writer.append()), Some(Ok(true))) {
+            self.update_manifest();
+        }
+    }
+
+    /// Writes the manifest if the last attempt has failed.
+    pub(in crate::log) fn retry_manifest(&mut self) {
+        if self.integrity.is_manifest_stale() {
+            self.update_manifest();
+        }
+    }
+
+    /// Sets [`Manifest::replacing`] before a swap of segments, and clears it afterwards.
+    pub(in crate::log) fn list_replacing(&mut self, segment: Option<ListedSegment>) -> Result<(), StorageError> {
+        self.integrity.set_replacing(segment);
+        self.write_manifest()
+    }
+
+    fn manifest_writer(&mut self) -> Option<ManifestWriter<'_>> {
+        Some(ManifestWriter {
+            manifest: self.integrity.manifest.as_mut()?,
+            files: &self.files,
+            segments: &self.segments,
+            lost: &self.integrity.lost,
+            unsynced: &mut self.durability.unsynced,
+        })
+    }
+}
