@@ -4,7 +4,7 @@ use crate::admin_listener::get;
 use crate::client::Client;
 use crate::configs::alter_request;
 use crate::fixture::*;
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
@@ -22,7 +22,7 @@ use ottla_protocol::generated::offset_fetch_request::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
 use ottla_record::batch::BatchBuilder;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{ErrorKind, Read};
 use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -171,13 +171,23 @@ impl Asked {
         self.request.topics.iter().flat_map(|it| &it.partitions).map(|it| (it.partition, it.fetch_offset)).collect()
     }
 
-    fn respond(mut self, topic_id: Uuid, partitions: Vec<fetch_response::PartitionData>) -> Client {
+    fn respond(self, topic_id: Uuid, partitions: Vec<fetch_response::PartitionData>) -> Client {
+        self.respond_with_tags(topic_id, partitions, BTreeMap::new())
+    }
+
+    fn respond_with_tags(
+        mut self,
+        topic_id: Uuid,
+        partitions: Vec<fetch_response::PartitionData>,
+        tags: BTreeMap<i32, Bytes>,
+    ) -> Client {
         let topic =
             fetch_response::FetchableTopicResponse::default().with_topic_id(topic_id).with_partitions(partitions);
         let mut frame = BytesMut::new();
         let header = ResponseHeader::default().with_correlation_id(self.header.correlation_id);
         header.encode(&mut frame, 1).unwrap();
-        FetchResponse::default().with_session_id(5).with_responses(vec![topic]).encode(&mut frame, 17).unwrap();
+        let response = FetchResponse::default().with_session_id(5).with_responses(vec![topic]);
+        response.with_unknown_tagged_fields(tags).encode(&mut frame, 17).unwrap();
         self.by.send_frame(&frame);
         self.by
     }
@@ -454,6 +464,60 @@ fn delete_request(topic: &str, partitions: i32) -> DeleteRecordsRequest {
 
 fn results(response: &DeleteRecordsResponse) -> Vec<(i16, i64)> {
     response.topics[0].partitions.iter().map(|p| (p.error_code, p.low_watermark)).collect()
+}
+
+/// The tagged field which says that the leader of epoch 0 has deleted the first record of partition 0.
+fn first_record_deleted(topic_id: Uuid) -> BTreeMap<i32, Bytes> {
+    let entry = [&topic_id.as_u128().to_be_bytes()[..], &[0; 4], &1_i64.to_be_bytes(), &[0; 4]].concat();
+    BTreeMap::from([(0x4f75, entry.into())])
+}
+
+#[test]
+fn a_follower_reports_a_deletion_to_a_leader_that_has_lost_it() {
+    let broker = leader();
+    let other = Follower::join(&broker);
+    let (topic_id, asked) = followed(&broker, &other, 1);
+    let starting_at =
+        |start| vec![fetch_response::PartitionData::default().with_high_watermark(1).with_log_start_offset(start)];
+    let asked = Asked::next(asked.answer(topic_id, 0));
+    let asked = Asked::next(asked.respond_with_tags(topic_id, starting_at(1), first_record_deleted(topic_id)));
+    assert!(asked.request.unknown_tagged_fields.is_empty());
+    let asked = Asked::next(asked.respond(topic_id, starting_at(0)));
+    assert_eq!(asked.request.unknown_tagged_fields, first_record_deleted(topic_id));
+    assert_eq!(asked.request.topics.len(), 1);
+}
+
+#[test]
+fn a_leader_repeats_a_reported_deletion_only_where_delete_records_is_allowed() {
+    let leader = leader();
+    let node = leader.node().unwrap().node();
+    let mut follower = Follower::join(&leader);
+    let client = &mut leader.connect();
+    for (policy, start) in [("delete", 1), ("compact", 0)] {
+        let topic = unique(policy);
+        replicated(client, &topic, 1);
+        fill(client, &mut follower, &topic, 1);
+        let configure = alter_request(2, &topic, &[("cleanup.policy", 0, Some(policy))]);
+        assert_eq!(client.call(&configure, 1).responses[0].error_code, 0);
+        // Removing the follower starts a new leader epoch.
+        reassign(client, &topic, &[1]);
+        reassign(client, &topic, &[1, 2]);
+        let topic_id = node.metadata.image().topic(&topic).unwrap().id;
+        wait_for("the reassignments", || {
+            node.metadata.image().partition(topic_id, 0).is_some_and(|it| it.leader_epoch > 0 && it.replicas.len() == 2)
+        });
+        let mut request = fetch_request(&[("", 0, 1)]).with_replica_id(BrokerId(2)).with_max_wait_ms(0);
+        request.topics[0].topic_id = topic_id;
+        request.unknown_tagged_fields = first_record_deleted(topic_id);
+        request.topics[0].partitions[0].current_leader_epoch = 0;
+        follower.client.call(&request, 13);
+        assert_eq!(list_offsets(client, &topic, &[(0, -2)])[0].offset, 0, "an outdated request deletes nothing");
+        let leader_epoch = node.metadata.image().partition(topic_id, 0).unwrap().leader_epoch;
+        request.topics[0].partitions[0].current_leader_epoch = leader_epoch;
+        let response = follower.client.call(&request, 13);
+        assert_eq!(response.responses[0].partitions[0].log_start_offset, start, "{policy}");
+        assert_eq!(response.unknown_tagged_fields == first_record_deleted(topic_id), start == 1, "{policy}");
+    }
 }
 
 #[test]

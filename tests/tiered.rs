@@ -5,7 +5,7 @@ use crate::client::Client;
 use crate::fixture::*;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteTopicsRequest};
-use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC as METADATA, ZERO_UUID};
+use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC as METADATA, ZERO_UUID, uuid_to_text};
 use ottla_broker::boot::Options;
 use ottla_broker::telemetry::metrics::TopicMeter;
 use ottla_metadata::requests::{DeleteTopics, Request};
@@ -400,7 +400,7 @@ fn copies_are_not_given_up_when_the_local_leader_epochs_are_lost() {
 }
 
 #[test]
-fn offsets_of_an_unfinished_upload_are_not_given_up_while_the_store_is_unmounted() {
+fn offsets_are_not_given_up_at_any_stage_of_their_upload() {
     let dir = tempfile::tempdir().unwrap();
     let broker = start(dir.path());
     let client = &mut broker.connect();
@@ -410,4 +410,25 @@ fn offsets_of_an_unfinished_upload_are_not_given_up_while_the_store_is_unmounted
     assert_eq!(produce(client, TOPIC, batch_at(2_000, &["new"])).error_code, 0);
     wait_for("the upload has started", || without_copy_from(&broker, RECORDS).is_err());
     assert!(without_copy_from(&broker, RECORDS).unwrap_err().contains("may not be mounted"));
+
+    // A directory in place of the manifest stops the upload after it has written the records.
+    let node = broker.node().unwrap().node();
+    let replica = node.find_replica(TOPIC, 0).unwrap();
+    let id = node.remote.as_ref().unwrap().with_tiered(&replica, &replica.view().log, |tiered| {
+        tiered.remote.all().find(|segment| segment.offsets.start == RECORDS).unwrap().key.id
+    });
+    let object = |store: &str, suffix: &str| {
+        let partition = topic_folders(&topic_folders(&dir.path().join(store))[0]).remove(0);
+        partition.join(format!("{RECORDS:020}-{}.{suffix}", uuid_to_text(id)))
+    };
+    std::fs::create_dir(object("away", "rsm-manifest")).unwrap();
+    std::fs::rename(dir.path().join("away"), dir.path().join("store")).unwrap();
+    wait_for("the records are uploaded", || object("store", "log").exists());
+    let error = without_copy_from(&broker, RECORDS).unwrap_err();
+    assert!(error.contains("an upload that did not finish"), "{error}");
+
+    std::fs::remove_dir(object("store", "rsm-manifest")).unwrap();
+    wait_for_ok("the upload has finished", || {
+        without_copy(&broker).map(|left| assert_eq!(left, [(RECORDS + 1, RECORDS + 3)]))
+    });
 }

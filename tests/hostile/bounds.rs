@@ -13,12 +13,14 @@ use kafka_protocol::messages::{
     JoinGroupRequest, ListTransactionsRequest, ProduceResponse, SyncGroupRequest, join_group_request,
 };
 use kafka_protocol::protocol::{Decodable, Encodable};
+use ottla_broker::limits::budget::Reservation;
 use ottla_broker::node::Node;
 use ottla_broker::replica::Replica;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Once, mpsc};
+use std::task::{Context, Waker};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -508,6 +510,59 @@ fn peers_that_do_not_read_large_responses_are_closed_once_the_node_holds_too_man
     }
     assert!(closed > 0, "nobody was closed");
     drop(streams);
+    f.finish();
+}
+
+#[test]
+fn peers_that_do_not_read_are_closed_at_a_budget_that_the_memory_limit_has_lowered() {
+    let f = Fixture::new(&["memory.limit.bytes=67108864"]);
+    make_large_group(&f.broker);
+    let mut body = BytesMut::new();
+    DescribeGroupsRequest::default().with_groups(vec![group("large")]).encode(&mut body, 5).unwrap();
+    let budget = Arc::clone(&f.node().budget);
+    let mut idlers = Vec::new();
+    while !budget.is_outgoing_above_limit() {
+        assert!(idlers.len() < 100, "the responses hold only {} bytes", budget.outgoing());
+        let idler = connect_idler(f.address(), &frame(15, 5, 1, &body));
+        assert_eq!(idler.peek(&mut [0]).unwrap(), 1);
+        idlers.push(idler);
+    }
+    wait_for("a stalled peer to be closed", || !budget.is_outgoing_above_limit());
+    drop(idlers);
+    f.finish();
+}
+
+#[test]
+fn a_peer_that_reads_nothing_is_closed_when_others_wait_for_the_memory_of_its_next_request() {
+    const LIMIT: usize = 64 << 20;
+    const SENT: usize = 12 << 20;
+    let f = Fixture::new(&[&format!("queued.max.request.bytes={LIMIT}"), "socket.request.max.bytes=16777216"]);
+    let budget = Arc::clone(&f.node().budget);
+    // The response repeats the names of the unknown topics, so it does not fit into the socket's buffers.
+    let mut request = produce_request("t", 0, batch(&["value"]), -1).with_timeout_ms(120_000);
+    let topic = request.topic_data[0].clone();
+    request.topic_data.extend((0..2000).map(|index| topic.clone().with_name(name(&format!("{index:0249}")))));
+    let mut body = BytesMut::new();
+    request.encode(&mut body, 9).unwrap();
+
+    // The node reads a part of the next Produce while the first one waits for its partition.
+    let held = f.hold();
+    let mut idler = connect_idler(f.address(), &frame(0, 9, 1, &body));
+    idler.set_write_timeout(Some(Duration::from_secs(120))).unwrap();
+    idler.write_all(&frame(0, 9, 2, &vec![0; SENT])[..SENT]).unwrap();
+    wait_for("the memory of the second request", || budget.used() >= SENT);
+    drop(held);
+    wait_for("the first response", || budget.outgoing() > 0);
+    assert!(budget.used() > SENT / 4 && !budget.is_outgoing_above_limit());
+
+    {
+        let context = &mut Context::from_waker(Waker::noop());
+        let (mut overdrawing, mut other) = (Reservation::new(&budget), Reservation::new(&budget));
+        assert!(Box::pin(overdrawing.grow(LIMIT)).as_mut().poll(context).is_ready());
+        let mut waiting = Box::pin(other.grow(1));
+        assert!(waiting.as_mut().poll(context).is_pending());
+        wait_for("the peer to be closed", || (budget.used(), budget.outgoing()) == (LIMIT, 0));
+    }
     f.finish();
 }
 

@@ -1,6 +1,7 @@
-"""Tests that the soak suite's samples and tables would show a leak."""
+"""Tests that the soak suite's samples and tables would show a leak, and that it would notice a repair."""
 
 import os
+import re
 import sys
 import tempfile
 import unittest
@@ -9,7 +10,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "compat-tests"))
 
 from compat import capabilities
-from compat.soak import samples, tables
+from compat.soak import alarms, samples, tables
 from compat.soak.samples import Phase, Quantity
 
 
@@ -30,6 +31,20 @@ class Soak(unittest.TestCase):
                 path.unlink()
                 self.assertEqual((samples.used_bytes(directory), deleted_sizes()), (0, [size]))
             self.assertEqual(deleted_sizes(), [])
+
+    def test_a_series_that_is_raised_or_missing_is_an_alarm(self) -> None:
+        page = "".join(f"# TYPE {name} counter\n{name} 0.0\n" for name in alarms.SERIES)
+        self.assertEqual(alarms.in_metrics(page), [])
+        raised = page.replace("repairs_total 0.0", "repairs_total 2")
+        self.assertEqual(alarms.in_metrics(raised), ["ottla_repairs_total is 2"])
+        self.assertEqual(alarms.in_metrics(page.replace("repairs", "fixes")), ["ottla_repairs_total is missing"])
+
+    def test_the_broker_has_the_messages_that_count_as_alarms(self) -> None:
+        crates = Path(__file__).resolve().parents[2] / "src"
+        paths = [*crates.glob("storage/**/*.rs"), *crates.glob("replication/**/*.rs")]
+        source = "".join(path.read_text() for path in paths)
+        code = re.sub(r"//.*|\\\n *", "", source)
+        self.assertEqual([message for message in alarms.MESSAGES if message not in code], [])
 
     def test_growth_ignores_the_warm_up_and_short_peaks(self) -> None:
         for levels, growth in [([1, 5, 9, 9, 9, 9], 0), ([1, 2, 3, 4, 5, 6], 2)]:

@@ -3,6 +3,7 @@
 - `suite` runs a form, prints its tables and decides the verdict.
 - `forms` has the load and the steps of the short run, the long run and the sizing run.
 - `stage` controls the cluster and the clients, which are in compat-tests/clients/franz-go/soak.
+- `alarms` finds repairs and reports of lost records, none of which a run may cause.
 - `samples` reads what the operating system reports about each node.
 - `tables` formats the samples.
 

@@ -11,7 +11,7 @@ from typing import Literal
 
 from .. import capabilities, clients, harness, nodes
 from ..waiting import StepFailed, Timeout
-from . import samples
+from . import alarms, samples
 
 DISK_BYTES_MAX = 4 * 10**9
 COMPACTED = "cleaned log"
@@ -29,6 +29,7 @@ class Stage(harness.CheckedCluster):
         self.sampler = samples.Sampler(self.nodes, self.phases)
         self.totals: dict[str, int] = {"bytes": 0}
         self.restarts = Counter[int]()
+        self.alarms: set[str] = set()
         self.clients_log = self.directory / "clients.log"
 
     @contextlib.contextmanager
@@ -88,6 +89,7 @@ class Stage(harness.CheckedCluster):
     def restart(self, id: int, how: Literal["stop", "kill"], down_seconds: float = 0) -> None:
         self.wait_until_in_sync()
         node = self.node(id)
+        self.collect_alarms(node)
         if how == "kill":
             node.kill()
         elif code := node.stop(self.timeout.seconds)[0]:
@@ -96,6 +98,18 @@ class Stage(harness.CheckedCluster):
         self.start(node)
         self.restarts[id] += 1
         self.wait_until_in_sync()
+
+    def collect_alarms(self, node: harness.Node) -> None:
+        """Must run before a restart resets the node's counters, and before its topics are deleted with their files."""
+        metrics = alarms.in_metrics(node.get("/metrics")[1])
+        found = [*metrics, *alarms.aside_files(node.data), *node.lines(alarms.LOG_PATTERN)]
+        self.alarms.update(f"node {node.id}: {alarm}" for alarm in found)
+
+    def check_alarms(self, when: str) -> None:
+        for node in self.nodes:
+            self.collect_alarms(node)
+        found, self.alarms = sorted(self.alarms), set()
+        self.case.check(f"no node reports a loss, repairs a log or sets a file aside {when}", not found, found[:10])
 
     def wait_until_in_sync(self) -> None:
         def is_in_sync(node: harness.Node) -> bool:

@@ -60,6 +60,7 @@ def play(stage: Stage, form: forms.Form) -> None:
     # The clients fail at the first wrong record, so it only remains to check that there were any.
     stage.case.check("every acknowledged record is read exactly once", stage.totals.get("records"), "none was written")
     stage.check_deleted_files("after retention and compaction")
+    stage.check_alarms("under load and restarts")
     stage.begin("deleting the topics")
     stage.call("delete")
 
@@ -68,6 +69,7 @@ def play(stage: Stage, form: forms.Form) -> None:
 
     stage.wait("the directories of deleted topics are removed", lambda: not directories(), lambda: directories()[:10])
     stage.check_deleted_files("after the topics are deleted")
+    stage.check_alarms("up to the end")
     stage.begin("empty")
     stage.hold(form.empty_seconds)
     stage.sampler.complete_phase()

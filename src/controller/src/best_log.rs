@@ -51,8 +51,10 @@ impl Candidates<'_> {
             })
         };
         // Ignore a log that is missing records that another log knows to be committed. It may have lost its tail
-        // unnoticed, so its ISR membership proves nothing.
-        let is_complete = |end: &&LogEnd| ends().all(|other| other.committed <= common_end(end, other));
+        // unnoticed, so its ISR membership proves nothing. Below its own high watermark, differing epochs are no sign
+        // of a loss, because a copy of a compacted log can be missing entire epochs.
+        let is_complete =
+            |end: &&LogEnd| ends().all(|other| other.committed <= common_end(end, other).max(end.committed));
         let epochs = ends().filter(is_complete).filter_map(|end| end.in_sync_epoch);
         // Ignore an epoch above the partition's: it comes from metadata that the controllers have lost.
         let covered = epochs.filter(|epoch| *epoch <= partition.partition_epoch).max();
@@ -125,7 +127,7 @@ impl Candidates<'_> {
         };
         let all: Vec<Candidate> = self.replicas.iter().filter_map(candidate).collect();
         let rank = |it: &&Candidate| {
-            let is_superseded = all.iter().any(|other| other.supersedes(it));
+            let is_superseded = all.iter().any(|other| other.supersedes(it, self.leader_epoch));
             let last_epoch = it.end.epochs.last().map(|(epoch, _)| *epoch);
             Reverse((
                 !is_superseded,
@@ -145,15 +147,21 @@ impl Candidate {
     /// Whether this log has committed records that `other` is missing, while `other` has no committed records at those
     /// offsets. Comparing epochs misses this case if a leader committed its predecessor's records without writing any
     /// itself, or if all records have been deleted.
-    fn supersedes(&self, other: &Candidate) -> bool {
+    fn supersedes(&self, other: &Candidate, leader_epoch: i32) -> bool {
         let common = common_end(&self.end, &other.end);
         if self.unknown_from.is_some_and(|start| start <= common) && self.end.offset <= other.end.offset {
             // This log's epoch is corrupt, and the other log may have the same records with the correct epoch.
             return false;
         }
-        // The last leader's log is authoritative, even if a corrupt epoch makes another log look newer.
+        // The last leader's log is authoritative, even if a corrupt epoch makes another log look newer. That does
+        // not apply to an old backup, which ends before the other log's high watermark. An unclean election can leave
+        // such a short log too, but then the leader's latest records show that it is current.
         if self.was_leader {
-            self.end.uncommitted > common
+            // Losing the leader has raised the partition's leader epoch by one.
+            let is_latest =
+                |&(epoch, start): &(i32, i64)| epoch.saturating_add(1) == leader_epoch && start < self.end.uncommitted;
+            let is_backup = self.end.offset < other.end.committed && !self.end.epochs.last().is_some_and(is_latest);
+            self.end.uncommitted > common && !is_backup
         } else {
             self.end.committed > common && other.end.committed <= common
         }
@@ -245,6 +253,15 @@ mod tests {
     }
 
     #[test]
+    fn records_written_after_an_unclean_election_beat_the_longer_log_that_it_gave_up() {
+        let longer: ReportedLog = (&[(0, 0)], 3000, 3000, 0);
+        // The last leader crashed before it had checkpointed its high watermark.
+        assert_eq!(best(2, &[Some(longer), Some((&[(0, 0), (8, 50)], 60, 50, 0))]), Some(2));
+        // With an earlier epoch, this is a backup whose last records were never committed.
+        assert_eq!(best(2, &[Some(longer), Some((&[(0, 0), (3, 50)], 60, 50, 0))]), Some(1));
+    }
+
+    #[test]
     fn a_log_whose_records_are_all_deleted_beats_an_older_one() {
         assert_eq!(best(1, &[Some((&[(3, 0)], 500, 500, 0)), Some((&[], 1000, 1000, 0))]), Some(2));
     }
@@ -267,5 +284,7 @@ mod tests {
         let copied: ReportedLog = (&[(0, 0), (1, 57), (2, 108)], 125, 117, 0);
         let shorter: ReportedLog = (&[(0, 0), (1, 14), (2, 108)], 124, 123, 0);
         assert_eq!(best(1, &[Some(backup), Some(copied), Some(shorter)]), Some(2));
+        let copied_without_epoch: ReportedLog = (&[(0, 0), (2, 108)], 125, 117, 0);
+        assert_eq!(best(1, &[Some(backup), Some(copied_without_epoch)]), Some(2));
     }
 }

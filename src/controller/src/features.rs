@@ -51,10 +51,15 @@ pub(crate) fn update_features(ctx: &Context<'_>, request: &UpdateFeatures) -> Re
     match proposed_level(request, ELIGIBLE_LEADER_REPLICAS_VERSION) {
         Some(1..) => {
             let mut safety = elr_safety_records(ctx);
+            if !ctx.image.is_elr_enabled() {
+                // Kafka and earlier releases leave the lists behind when they disable the feature. An election would
+                // mistake a stale last known ELR for the last leader.
+                safety.extend(clear_elrs(ctx, |isr| !isr.is_empty()));
+            }
             safety.append(&mut records);
             records = safety;
         }
-        Some(_) => records.extend(in_sync_without_elr(ctx)),
+        Some(_) => records.extend(clear_elrs(ctx, |_| true)),
         None => {}
     }
     Ok(Decision { kraft_version, ..Decision::atomic(records, Response::Done) })
@@ -247,20 +252,27 @@ fn elr_safety_records(ctx: &Context<'_>) -> Vec<VersionedRecord> {
     records
 }
 
-/// Refills empty ISRs from the ELR, or the last known ELR. With the feature off, only ISR members can lead and an ISR
-/// is never empty.
-fn in_sync_without_elr(ctx: &Context<'_>) -> Vec<VersionedRecord> {
+/// Clears the ELR and the last known ELR of each partition whose ISR `is_selected`, and refills an empty ISR from them.
+/// With the feature off, only ISR members can lead, an ISR is never empty, and snapshots omit both lists.
+///
+/// A `ClearElrRecord` is unsuitable: it raises the partition epoch only on the nodes that have these lists, and a node
+/// that has loaded such a snapshot does not.
+fn clear_elrs(ctx: &Context<'_>, is_selected: impl Fn(&[i32]) -> bool) -> Vec<VersionedRecord> {
     let partitions = ctx.image.topics().flat_map(|t| t.partitions.iter().map(|(index, p)| (t.id, *index, p)));
-    let waiting = partitions.filter(|(_, _, partition)| partition.isr.is_empty());
-    let records = waiting.map(|(topic_id, partition_id, partition)| {
-        let isr = if partition.elr.is_empty() { &partition.last_known_elr } else { &partition.elr };
+    let records = partitions.filter_map(|(topic_id, partition_id, partition)| {
+        let eligible = if partition.elr.is_empty() { &partition.last_known_elr } else { &partition.elr };
+        if eligible.is_empty() || !is_selected(&partition.isr) {
+            return None;
+        }
         let record = PartitionChangeRecord {
             topic_id,
             partition_id,
-            isr: Some(isr.clone()),
+            isr: partition.isr.is_empty().then(|| eligible.clone()),
+            eligible_leader_replicas: Some(Vec::new()),
+            last_known_elr: Some(Vec::new()),
             ..PartitionChangeRecord::default()
         };
-        VersionedRecord::new(MetadataRecord::PartitionChange(record), ctx.version.partition_record_version())
+        Some(VersionedRecord::new(MetadataRecord::PartitionChange(record), ctx.version.partition_record_version()))
     });
     records.collect()
 }

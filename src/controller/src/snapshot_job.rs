@@ -5,7 +5,7 @@
 //! Invariant: a job writes only a temporary file of its own, which every startup removes. The controller's thread gives
 //! the file its final name, because only it knows whether the state has been replaced in the meantime.
 
-use crate::raft::checkpoint::{self, CheckpointError, NewCheckpoint, SnapshotId};
+use crate::raft::checkpoint::{self, CheckpointError, SnapshotId};
 use crate::raft::voters::VoterSet;
 use bytes::Bytes;
 use ottla_base::storage::Storage;
@@ -37,13 +37,7 @@ impl SnapshotJob {
         let provenance = self.image.provenance();
         let id =
             SnapshotId { end_offset: provenance.last_contained_offset + 1, epoch: provenance.last_contained_epoch };
-        let bytes = checkpoint::encode(&NewCheckpoint {
-            epoch: id.epoch,
-            last_contained_log_timestamp: provenance.last_contained_log_time_ms,
-            voters: self.voters.as_ref(),
-            records: &self.image.to_records(),
-            wall_ms: self.wall_ms,
-        });
+        let bytes = checkpoint::encode_image(&self.image, self.voters.as_ref(), self.wall_ms);
         let bytes = bytes.and_then(|bytes| {
             if let Some((storage, dir)) = &self.destination {
                 checkpoint::write_synced(&**storage, &dir.join(id.temporary_name()), &bytes)?;

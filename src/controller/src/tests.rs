@@ -4,6 +4,7 @@ mod log_reports;
 mod lost_logs;
 mod remote_log_metadata;
 mod restarts;
+mod snapshots;
 mod topics;
 
 use super::core::*;

@@ -6,6 +6,7 @@
 use crate::apply::ApplyError;
 use crate::changes::Changes;
 use crate::image::{MetadataImage, Provenance};
+use crate::snapshot::IsrHistory;
 use ottla_record::generated::metadata::MetadataRecord;
 use std::sync::Arc;
 
@@ -76,6 +77,12 @@ impl MetadataLoader {
         }
         self.advance(offset, epoch, log_time_ms);
         Ok(())
+    }
+
+    /// Restores the histories of a snapshot, directly after its records have been replayed.
+    #[doc(hidden)]
+    pub fn restore_isr_histories(&mut self, histories: &[IsrHistory]) {
+        histories.iter().for_each(|history| self.image.restore_isr_history(history));
     }
 
     /// Moves the provenance on without a record: control batches, and the end of a batch.

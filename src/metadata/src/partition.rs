@@ -44,8 +44,9 @@ impl LeaderRecoveryState {
     }
 }
 
-/// Each replica outside the ISR, with a partition epoch since which it has not been in it. No record stores this: it is
-/// derived by replay, and less exact after a snapshot. So it takes no part in comparisons.
+/// Each replica outside the ISR, with a partition epoch since which it has not been in it. It is derived by replay,
+/// and Ottla's snapshots store it. After a snapshot by Kafka or an earlier release, the epochs start at the snapshot's
+/// partition epoch. Two nodes can therefore disagree on it, so it takes no part in comparisons.
 #[derive(Clone, Debug, Default, Eq)]
 pub struct OutOfSync(Box<[(i32, i32)]>);
 
@@ -58,6 +59,20 @@ impl PartialEq for OutOfSync {
 impl OutOfSync {
     pub fn since(&self, replica: i32) -> Option<i32> {
         self.0.iter().find(|(id, _)| *id == replica).map(|(_, epoch)| *epoch)
+    }
+
+    /// Returns the entries that a partition record of `partition_epoch` does not imply.
+    pub(crate) fn before(&self, partition_epoch: i32) -> Vec<(i32, i32)> {
+        self.0.iter().copied().filter(|(_, since)| *since < partition_epoch).collect()
+    }
+
+    /// Restores the result of [`Self::before`]. Entries that contradict the partition's state are ignored.
+    pub(crate) fn restore(&mut self, stored: &[(i32, i32)]) {
+        for (replica, since) in &mut self.0 {
+            if let Some((_, epoch)) = stored.iter().find(|(id, epoch)| id == replica && (0..*since).contains(epoch)) {
+                *since = *epoch;
+            }
+        }
     }
 
     fn after(&self, replicas: &[i32], isr: &[i32], partition_epoch: i32) -> OutOfSync {

@@ -1,13 +1,28 @@
 //! State → the records that recreate it, in the order of Kafka's `MetadataImage.write`: features (metadata.version
 //! first, because it may decide how the rest is read), cluster, topics, configurations, client quotas, producer ids,
 //! access control, SCRAM, delegation tokens.
+//!
+//! Invariant: a decision must not depend on whether the image was replayed or loaded. What replay derives and Kafka's
+//! records cannot express is stored beside them, as `IsrHistory`.
 
 use crate::VersionedRecord;
 use crate::features::{METADATA_VERSION, MetadataVersion};
 use crate::image::MetadataImage;
+use ottla_base::ids::Uuid;
 use ottla_record::generated::metadata::{
     ClientQuotaRecord, ConfigRecord, EntityData, FeatureLevelRecord, MetadataRecord, ProducerIdsRecord, TopicRecord,
 };
+use std::sync::Arc;
+
+/// When the replicas outside a partition's ISR left it. An election uses this to decide which replicas to wait for.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IsrHistory {
+    pub topic_id: Uuid,
+    pub partition: i32,
+    /// Each replica with the partition epoch since which it has been outside the ISR.
+    pub out_of_sync: Vec<(i32, i32)>,
+}
 
 impl MetadataImage {
     /// The records of a snapshot of this image. Replaying them into an empty image gives an equal one (but for its
@@ -81,6 +96,29 @@ impl MetadataImage {
             }
         }
         out
+    }
+
+    /// Returns what a snapshot must store in addition to [`Self::to_records`]. It is empty if all replicas are in sync.
+    #[doc(hidden)]
+    pub fn isr_histories(&self) -> Vec<IsrHistory> {
+        let mut histories = Vec::new();
+        for topic in self.topics.values() {
+            for (index, partition) in topic.partitions.iter() {
+                let out_of_sync = partition.out_of_sync.before(partition.partition_epoch);
+                if !out_of_sync.is_empty() {
+                    histories.push(IsrHistory { topic_id: topic.id, partition: *index, out_of_sync });
+                }
+            }
+        }
+        histories
+    }
+
+    pub(crate) fn restore_isr_history(&mut self, history: &IsrHistory) {
+        if let Some(topic) = self.topics.get_mut(&history.topic_id)
+            && let Some(partition) = Arc::make_mut(topic).partitions.get_mut(&history.partition)
+        {
+            Arc::make_mut(partition).out_of_sync.restore(&history.out_of_sync);
+        }
     }
 }
 

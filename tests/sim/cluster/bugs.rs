@@ -128,6 +128,15 @@ pub enum Bug {
     MovesWithoutRecords,
     /// A log claims to have every committed record of the current partition epoch, so no election waits for a stopped one.
     InSyncClaimed,
+    /// A leader that has missed or lost a DeleteRecords request ignores the followers that report it.
+    ReportedDeletionIgnored,
+
+    /// A leader assumes that every compaction gap hid a tombstone.
+    EveryGapSuspected,
+    /// A log forgets that it was in the ISR, so an election waits for every stopped replica.
+    InSyncForgotten,
+    /// A recovery point lies beyond the end of an intact log.
+    RecoveryPointAhead,
 }
 
 impl Bug {
@@ -140,10 +149,10 @@ impl Bug {
         (Bug::HighWatermarkLeftBehind, 1),
         (Bug::EpochLostByEmptyFetch, 1),
         (Bug::LeadsWhileLeaving, 1),
-        (Bug::JoinsBeforeEpochStart, 2),
+        (Bug::JoinsBeforeEpochStart, 7),
         (Bug::FormerLifeCounts, 1740),
         (Bug::CommittedIsrOnly, 277),
-        (Bug::CleanShutdownKept, 2),
+        (Bug::CleanShutdownKept, 3),
         (Bug::DecidesAlone, 1),
         (Bug::AppliesTooEarly, 23),
         (Bug::LateAnswersTaken, 20),
@@ -163,14 +172,14 @@ impl Bug {
 
     /// The bugs of the transactional workload, each with a seed that finds it.
     pub const OF_TRANSACTIONS: [(Bug, u64); 19] = [
-        (Bug::OlderCoordinatorHeard, 26),
+        (Bug::OlderCoordinatorHeard, 0),
         (Bug::RepeatedMarkerTaken, 6),
         (Bug::WriteUnverified, 4),
         (Bug::OffsetsUnverified, 131),
-        (Bug::GuardIgnored, 13),
+        (Bug::GuardIgnored, 19),
         (Bug::InitAmidPrepare, 1),
         (Bug::CommitLostInFailover, 0),
-        (Bug::RepeatedCommitFenced, 26),
+        (Bug::RepeatedCommitFenced, 3),
         (Bug::EpochOverflows, 1),
         (Bug::DecisionUnreplicated, 0),
         (Bug::MarkerUnreplicated, 0),
@@ -180,32 +189,43 @@ impl Bug {
         (Bug::UnstableOffsetTold, 0),
         (Bug::UnstableRecordsRead, 0),
         (Bug::AbortLostAtRoll, 1),
-        (Bug::OpenTransactionCleaned, 2),
-        (Bug::LossTakenForCompaction, 31),
+        (Bug::OpenTransactionCleaned, 7),
+        (Bug::LossTakenForCompaction, 4),
     ];
 
     /// The bugs of the corruption workload, each with a seed that finds it.
-    pub const OF_DAMAGE: [(Bug, u64); 16] = [
-        (Bug::RetriesAtOnce, 39),
+    pub const OF_DAMAGE: [(Bug, u64); 17] = [
+        (Bug::RetriesAtOnce, 29),
         (Bug::LogsUnreported, 2),
-        (Bug::ShortLogUntold, 109),
+        (Bug::ShortLogUntold, 149),
         (Bug::LossForgotten, 0),
         (Bug::FollowerExpires, 0),
         (Bug::DamagedLeaderStays, 18),
-        (Bug::FollowerGivesWay, 64),
+        (Bug::FollowerGivesWay, 81),
         (Bug::ResentUnchecked, 1748),
-        (Bug::StaleFollowerAppends, 57),
+        (Bug::StaleFollowerAppends, 155),
         (Bug::DeletionsNotHeld, 523),
         (Bug::CheckpointsBelieved, 68),
         (Bug::EpochsBelieved, 490),
         (Bug::TimeIndexBelieved, 1754),
-        (Bug::CorruptCommitTruncated, 30),
+        (Bug::CorruptCommitTruncated, 24),
         (Bug::MovesWithoutRecords, 110),
         (Bug::InSyncClaimed, 2),
+        (Bug::ReportedDeletionIgnored, 26),
     ];
 
-    /// The bugs of all three lists.
+    /// The bugs of the healthy workload, each with words from the check that has to find it.
+    pub const OF_HEALTHY: [(Bug, &str); 5] = [
+        (Bug::EveryGapSuspected, "has removed no tombstone"),
+        (Bug::DeletionsNotHeld, "removes the deletion"),
+        (Bug::StaleFollowerAppends, "for the key that was last written"),
+        (Bug::InSyncForgotten, "cannot have more"),
+        (Bug::RecoveryPointAhead, "has lost its end"),
+    ];
+
+    /// The bugs of all lists.
     pub fn all() -> impl Iterator<Item = Bug> {
-        Bug::PLAIN.into_iter().chain(Bug::OF_TRANSACTIONS).chain(Bug::OF_DAMAGE).map(|(bug, _)| bug)
+        let with_seeds = Bug::PLAIN.into_iter().chain(Bug::OF_TRANSACTIONS).chain(Bug::OF_DAMAGE).map(|(bug, _)| bug);
+        with_seeds.chain(Bug::OF_HEALTHY.map(|(bug, _)| bug))
     }
 }

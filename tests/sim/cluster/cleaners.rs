@@ -19,11 +19,11 @@ impl World {
             return Ok(());
         }
         // Occasionally remove tombstones and markers, so that offline replicas and backups never receive them.
-        if self.rng.one_in(if self.load == Load::Damage { 2 } else { 8 }) {
+        if self.load != Load::Healthy && self.rng.one_in(if self.load == Load::Damage { 2 } else { 8 }) {
             return self.clean_fully(id);
         }
         for key in self.compacted(id)? {
-            let steps = self.rng.below(12);
+            let steps = self.rng.below(if self.load == Load::Healthy { 60 } else { 12 });
             self.clean_log(id, key, steps, now)?;
         }
         Ok(())
@@ -68,6 +68,7 @@ impl World {
                 Ok(true) => {
                     self.note(id, || format!("has cleaned {key:?} up to {}", cleaning.end_offset()));
                     self.saw("log compacted");
+                    self.check_deletions_retained(id, key)?;
                     self.process(id)?.replicas.entry(key).and_modify(|it| it.cleaned_to = Some(cleaning.end_offset()));
                     return Ok(());
                 }
@@ -94,6 +95,9 @@ impl World {
         }
         let candidate = Candidate::of(&seen, log.config(), replica.cleaned_to, now.wall_ms);
         let candidate = self.unless_damaged(id, key, candidate)?.filter(|candidate| candidate.cleanable_bytes > 0);
+        if candidate.is_some() {
+            self.note_cleaning(id, key)?;
+        }
         let (Some(candidate), Some(replica)) = (candidate, self.process(id)?.replicas.get_mut(&key)) else {
             return Ok(None);
         };

@@ -6,7 +6,7 @@ use super::network::{Ask, Call, Key, Message, Purpose, Reply, Wish};
 use super::transactions::JOURNAL;
 use super::truth::Committed;
 use super::world::{CLIENTS, Event, Task, World};
-use super::{Load, Run, Stop, TOPICS, ensure};
+use super::{Load, Run, Stop, TOPICS, ensure, healthy};
 use crate::model::{key_of, read_batches};
 use bytes::Bytes;
 use ottla_base::errors::ApiError;
@@ -32,6 +32,7 @@ const CONTENT: u32 = 3;
 pub struct Producer {
     topic: &'static str,
     key: Key,
+    is_compacted: bool,
     /// The producer id, or `None` if the producer is not idempotent.
     id: Option<i64>,
     epoch: i16,
@@ -62,7 +63,9 @@ impl Producer {
         for _ in 0..count {
             self.sent += 1;
             let value = format!("{}/{}", self.id.unwrap_or(-1), self.sent);
-            builder.append_kv(wall_ms, None, Some(value.as_bytes()));
+            let (key, is_tombstone) = self.is_compacted.then(|| healthy::key_of_record(self.topic, self.sent)).unzip();
+            let value = (is_tombstone != Some(true)).then_some(value.as_bytes());
+            builder.append_kv(wall_ms, key.as_deref().map(str::as_bytes), value);
         }
         self.next_seq += count as i32;
         let batch = builder.build()?;
@@ -92,6 +95,7 @@ impl World {
                 self.producers.push(Producer {
                     topic: topic.name,
                     key: *key,
+                    is_compacted: committed.is_compacted,
                     id: is_idempotent.then_some(100 + self.producers.len() as i64),
                     epoch: 0,
                     next_seq: 0,
@@ -336,7 +340,11 @@ impl World {
     fn delete_records(&mut self) -> Run {
         let Some(image) = self.ask_for_metadata() else { return Ok(()) };
         let n = self.rng.below(TOPICS.len() as u64) as usize;
-        let topic = if self.has_transactions { JOURNAL } else { self.topics_of_load()[n].name };
+        let topic = match self.load {
+            _ if self.has_transactions => JOURNAL,
+            Load::Healthy => healthy::EVENTS,
+            _ => self.topics_of_load()[n].name,
+        };
         let Some((key, leader)) = leader_of(&image, topic) else { return Ok(()) };
         let Some(replica) = self.machine(leader).replica(key) else { return Ok(()) };
         if !replica.partition.is_leader() || self.machine(leader).paused_until > self.now {
@@ -353,7 +361,7 @@ impl World {
             committed.deleted_to = committed.deleted_to.max(offset);
         }
         let result = self.with(leader, key, |partition, _| {
-            partition.log_mut().increment_log_start_offset(offset)?;
+            partition.delete_records(offset)?;
             Ok((Vec::new(), ()))
         });
         match result {

@@ -107,6 +107,7 @@ impl World {
     pub fn empty_disk(&mut self, id: i32) {
         let is_voter = self.machine(id).is_voter();
         self.note(id, || "loses its disk".into());
+        self.health.has_disk_fault = true;
         let keeps_id = is_voter && self.is_dynamic;
         let directory_id = Uuid::from_u128(u128::from(self.rng.next_u64()) << 64);
         self.outlive(id);

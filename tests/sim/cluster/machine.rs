@@ -470,6 +470,7 @@ impl World {
         }
         self.checkpoint(id, &[Checkpoint::HighWatermark])?;
         self.process(id)?.replicas.values_mut().for_each(|replica| replica.partition.note_in_sync());
+        self.note_checkpoint(id);
         match self.rng.below(4) {
             0 => self.checkpoint(id, &[Checkpoint::LogStart, Checkpoint::RecoveryPoint])?,
             1 => {
@@ -513,6 +514,7 @@ impl World {
     /// Handles a process crash, possibly with a power failure.
     pub fn die(&mut self, id: i32) {
         let is_power_cut = self.rng.one_in(2) && self.may_lose_writes(id);
+        self.health.has_disk_fault |= is_power_cut;
         let mut rng = self.rng.fork();
         let machine = self.machine(id);
         machine.process = None;

@@ -4,7 +4,8 @@
 //! In reading order: [`world`] (the event loop), [`network`] (messages and their loss), [`machine`] (how a process
 //! starts and ends), [`quorum`] (controllers, and asking them), [`replicas`] (metadata becomes roles), [`replication`]
 //! (leaders and followers), [`clients`], [`shards`], [`coordinators`], [`faults`], [`troubles`], [`disks`], [`stalls`],
-//! [`truth`] (invariants), [`bugs`]. [`transactions`], [`cleaners`] and [`damage`] run in seeds of their own.
+//! [`truth`] (invariants), [`bugs`]. [`transactions`], [`cleaners`], [`damage`] and [`healthy`] run in seeds of their
+//! own.
 //!
 //! These invariants are checked after every event:
 //! - records below a leader's high watermark are at the same offsets, byte for byte, on every later clean leader and on
@@ -29,6 +30,7 @@ mod coordinators;
 mod damage;
 mod disks;
 mod faults;
+mod healthy;
 mod machine;
 mod network;
 mod quorum;
@@ -46,6 +48,7 @@ use bugs::Bug;
 use ottla_replication::partition::Acks;
 use ottla_seed_runner::{Seeds, catch, find_bugs};
 use std::collections::BTreeSet;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use world::World;
@@ -54,6 +57,7 @@ use world::World;
 const SEEDS: u64 = 52;
 const TRANSACTION_SEEDS: u64 = 40;
 const DAMAGE_SEEDS: u64 = 48;
+const HEALTHY_SEEDS: u64 = 4;
 /// Seeds among which a planted bug has to be found.
 const SEEDS_PER_BUG: u64 = 2_000;
 /// `broker.session.timeout.ms`. All times are shorter than a real cluster's, in about the same proportions.
@@ -70,6 +74,7 @@ enum Load {
     Plain,
     Transactions,
     Damage,
+    Healthy,
 }
 
 /// A topic of one partition.
@@ -193,22 +198,27 @@ fn explore(load: Load, count: u64, kept_file: &str, expected: &[&str]) {
     let seeds = Seeds::of_simulator(count).with_kept(kept(kept_file));
     let bug = seeds.planted(Bug::all());
     let (runs, at_limit) = (AtomicUsize::new(0), Mutex::new(BTreeSet::new()));
-    seeds.cover_exactly(expected, |seed| {
-        let mut seen = run(load, seed, bug)?.seen();
+    let run_seed = |seed| {
         runs.fetch_add(1, Ordering::Relaxed);
+        let mut seen = run(load, seed, bug)?.seen();
         if seen.remove(AT_LIMIT).is_some() {
             at_limit.lock().unwrap().insert(seed);
         }
         // Events that belong to another workload are required only of that workload's seeds.
         seen.retain(|what, _| load == Load::Plain || !EVERYTHING.contains(what));
-        seen.retain(|what, _| load != Load::Damage || !transactions::EVERYTHING.contains(what));
+        seen.retain(|what, _| load == Load::Transactions || !transactions::EVERYTHING.contains(what));
+        seen.retain(|what, _| load == Load::Damage || !damage::EVERYTHING.contains(what));
+        seen.retain(|what, _| load == Load::Healthy || !healthy::EVERYTHING.contains(what));
         Ok(seen)
-    });
+    };
+    // The excused runs are counted even if other seeds fail.
+    let covered = catch_unwind(AssertUnwindSafe(|| seeds.cover_exactly(expected, run_seed)));
     let (runs, at_limit) = (runs.into_inner(), at_limit.into_inner().unwrap());
     if load == Load::Damage {
-        println!("{} of {runs} runs {AT_LIMIT}: seeds {at_limit:?}", at_limit.len());
+        println!("{} of {runs} runs are excused, because they {AT_LIMIT}: seeds {at_limit:?}", at_limit.len());
         assert!(at_limit.len() <= 2 + runs / 100, "the limits hide too many losses");
     }
+    covered.unwrap_or_else(|panic| resume_unwind(panic));
 }
 
 #[test]
@@ -224,6 +234,11 @@ fn transactions_are_seen_whole_and_once_whatever_happens_and_none_hangs() {
 #[test]
 fn one_whole_replica_is_enough_and_the_others_heal() {
     explore(Load::Damage, DAMAGE_SEEDS, include_str!("damage/seeds"), damage::EVERYTHING);
+}
+
+#[test]
+fn a_healthy_cluster_needs_no_repair_and_raises_no_alarm() {
+    explore(Load::Healthy, HEALTHY_SEEDS, include_str!("healthy/seeds"), healthy::EVERYTHING);
 }
 
 #[test]
@@ -252,4 +267,10 @@ fn planted_bugs_of_transactions_are_found() {
 #[ignore = "takes minutes once a change has moved the seeds: scripts/sim --damage --bugs"]
 fn planted_bugs_of_damage_are_found() {
     find_bugs(Bug::OF_DAMAGE, SEEDS_PER_BUG, |seed, bug| run(Load::Damage, seed, bug));
+}
+
+#[test]
+#[ignore = "takes minutes in an unoptimised build: scripts/sim --healthy --bugs"]
+fn planted_bugs_of_healthy_clusters_are_found() {
+    find_bugs(Bug::OF_HEALTHY, SEEDS_PER_BUG, |seed, bug| run(Load::Healthy, seed, bug));
 }

@@ -17,6 +17,8 @@ use ottla_coordinator::transaction::api::TransactionResponse;
 use ottla_metadata::requests::{Request, Response};
 use ottla_replication::partition::{Acks, FetchPosition, Fetched, IsrProposal};
 use ottla_storage::log::AppendInfo;
+use ottla_storage::log::CompactionReport;
+use ottla_storage::log::DeletedPrefix;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A partition by its topic's id.
@@ -86,6 +88,7 @@ pub struct FollowerRequest {
     pub broker: i32,
     pub broker_epoch: i64,
     pub positions: BTreeMap<Key, FetchPosition>,
+    pub deletions: Vec<(Key, DeletedPrefix)>,
     pub bytes_max: u32,
 }
 
@@ -93,6 +96,8 @@ pub struct FollowerRequest {
 #[derive(Clone, Debug)]
 pub struct FetchedPartition {
     pub fetched: Fetched,
+    pub report: Option<CompactionReport>,
+    pub deleted_prefix: Option<DeletedPrefix>,
     /// The partition history that the leader's log belongs to (see `truth`). The real protocol has no such field.
     pub history: Option<u32>,
 }

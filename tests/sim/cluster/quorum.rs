@@ -4,7 +4,7 @@ use super::bugs::Bug;
 use super::machine::LOG_DIR;
 use super::network::{Ask, Call, Message, Purpose, Reply, Wish};
 use super::world::{Task, World};
-use super::{Run, SESSION_MS, Stop, ensure};
+use super::{Load, Run, SESSION_MS, Stop, ensure};
 use bytes::{Bytes, BytesMut};
 use ottla_base::clock::Now;
 use ottla_base::config::{BrokerConfig, Settings};
@@ -125,9 +125,15 @@ impl World {
             log: MetadataLogConfig::default(),
             // The limits are small, so that lagging voters need a snapshot.
             raft: RaftParams { heartbeat_ms: HEARTBEAT_MS, entry_log_bytes_max: 8_000, ..RaftParams::default() },
-            snapshots: SnapshotConfig { bytes_max: 10_000, interval_ms: 0 },
+            snapshots: SnapshotConfig {
+                bytes_max: if self.load == Load::Healthy { 600 } else { 10_000 },
+                interval_ms: 0,
+            },
         };
         let mut core = ControllerCore::open(params, now, rng.fork())?;
+        if core.snapshot_id().is_some() {
+            self.saw("controller loads a snapshot");
+        }
         let end = core.image().last_offset() + 1;
         // The previous process may have crashed before it published these committed batches, so the model is updated
         // here.

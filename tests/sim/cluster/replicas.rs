@@ -1,7 +1,6 @@
 //! Committed metadata is applied to a broker's replicas, in the order of `controller::publisher` and `replica::manager`.
 
 use super::bugs::Bug;
-use super::cleaners::DELETE_RETENTION_MS;
 use super::coordinators::OFFSETS;
 use super::machine::{LOG_DIR, LOG_DIRS};
 use super::network::{Ask, Key, Wish};
@@ -41,11 +40,11 @@ impl World {
             segment_bytes: match self.load {
                 Load::Plain => 3_000,
                 Load::Transactions => 900,
-                Load::Damage => 600,
+                Load::Damage | Load::Healthy => 600,
             },
             compact: self.is_compacted(topic),
             delete: !self.is_compacted(topic),
-            delete_retention_ms: DELETE_RETENTION_MS,
+            delete_retention_ms: self.delete_retention_ms,
             index_interval_bytes: 300,
             segment_jitter_ms: 0,
             file_delete_delay_ms: 500,
@@ -190,6 +189,7 @@ impl World {
         let (disk, directory) = (self.machine(id).disk.clone(), self.machine(id).directory_id);
         let name = (change.topic.to_string(), change.index);
         let config = self.log_config(&change.topic);
+        let has_disk_fault = self.health.has_disk_fault;
         let bug = self.bug;
         let is_replicated = change.partition.replicas.len() > 1 && bug != Some(Bug::LossTakenForCompaction);
         let process = self.process(id)?;
@@ -206,13 +206,16 @@ impl World {
         let had_failed = process.failed.get(&key).map(|failed| failed.known);
         let mut known = had_failed.or(process.found.remove(&name)).unwrap_or(anew);
         let high_watermark = known.high_watermark;
+        if bug == Some(Bug::RecoveryPointAhead) && known.clean {
+            known.recovery_point += 1;
+        }
         if bug == Some(Bug::CorruptCommitTruncated) {
             known.high_watermark = 0;
         }
-        // A compacted log without a recovery point is opened as uncompacted, so that the lost end of a segment is
-        // detected. A real broker overlooks that loss (docs/guarantees.md).
+        // After a disk fault, a compacted log without a recovery point is opened as uncompacted, so that the lost end
+        // of a segment is detected. A real broker overlooks that loss (docs/guarantees.md).
         let is_replaced = !damage::files::paths(&disk, &name.0, ".swap").is_empty();
-        let compact = config.compact && (known.recovery_point > 0 || is_replaced);
+        let compact = config.compact && (known.recovery_point > 0 || is_replaced || !has_disk_fault);
         let mut place = Place {
             name: &name,
             topic_id: change.topic_id,
@@ -241,6 +244,7 @@ impl World {
             }
         };
         log.set_config(config);
+        self.check_opened_intact(id, key, &known, &log)?;
         self.note_recovered(id, key, log.log_end_offset(), high_watermark);
         if bug == Some(Bug::CorruptCommitTruncated) {
             log.set_high_watermark(high_watermark);

@@ -158,6 +158,7 @@ impl World {
         let mut report = replica.partition.report().filter(|_| !is_mute);
         match (bug, &mut report) {
             (Some(Bug::MovesWithoutRecords), Some(report)) if is_moving => report.lost = 0,
+            (Some(Bug::InSyncForgotten), Some(LogReport { end: Some(end), .. })) => end.in_sync_epoch = None,
             (Some(Bug::InSyncClaimed), Some(LogReport { end: Some(end), .. })) => {
                 end.in_sync_epoch = registration.map(|it| it.partition_epoch);
             }
@@ -183,6 +184,7 @@ impl World {
             self.note(id, || format!("reports of {key:?}: {report:?}"));
             self.due(id, 0, 1, Task::Live);
         }
+        self.check_no_alarm(id, key)?;
         if has_lost {
             self.note_loss(id, key)?;
         }
@@ -307,7 +309,9 @@ impl World {
                 || bug == Some(Bug::EpochLostByEmptyFetch) && fetcher.empty.contains(key);
             position.last_fetched_epoch = position.last_fetched_epoch.filter(|_| !is_forgotten);
         }
-        let request = FollowerRequest { broker: id, broker_epoch: process.epoch, positions, bytes_max };
+        let deletion_of = |key: &Key| Some((*key, process.replicas.get(key)?.partition.log().deleted_prefix()?));
+        let deletions = positions.keys().filter_map(deletion_of).collect();
+        let request = FollowerRequest { broker: id, broker_epoch: process.epoch, positions, deletions, bytes_max };
         let patience = FETCH_WAIT_MS + PATIENCE_MS;
         let token = self.call(id, leader, Call::Fetch(request), Purpose::Fetch(leader), patience);
         self.process(id)?.fetchers.entry(leader).or_default().call = Some(token);
@@ -364,7 +368,7 @@ impl World {
             asked = position;
         }
         let counts = position == Some(asked);
-        let FetchedPartition { fetched, history } = match answer {
+        let FetchedPartition { fetched, report, deleted_prefix, history } = match answer {
             Ok(answer) => answer,
             Err(error) if Remedy::of(error, &asked, RemoteRecords::None) == Remedy::AskLogRange => {
                 let (epoch, waits) = (asked.leader_epoch, bug == Some(Bug::WaitsForSilentLeader));
@@ -396,7 +400,9 @@ impl World {
         } else {
             fetcher.empty.remove(&key)
         };
-        if counts && fetched.diverging.is_none() {
+        // A fetch below the log's end only compares or repairs batches.
+        let end = self.machine(id).replica(key).map(|replica| replica.partition.log().log_end_offset());
+        if counts && fetched.diverging.is_none() && end == Some(asked.fetch_offset) {
             self.shares_history(id, key, history)?;
         }
         if fetched.diverging.is_some() && bug == Some(Bug::RaisedBeforeTruncation) {
@@ -407,12 +413,15 @@ impl World {
             })?;
         }
         let follow = self.following(id, leader, key, |partition, now| {
-            let follow = partition.on_fetched(&asked, &fetched, now)?;
+            let follow = partition.on_fetched_with_report(&asked, &fetched, report, now)?;
+            if let Some(prefix) = deleted_prefix {
+                partition.log_mut().record_deleted_prefix(prefix);
+            }
             // A follower rejects mismatching batches the first time, which would hide the planted bug, so they are
             // delivered again.
             match partition.fetch_position().filter(|it| it.is_confirming) {
                 Some(again) if is_late && bug == Some(Bug::LateAnswersTaken) => {
-                    partition.on_fetched(&again, &fetched, now)
+                    partition.on_fetched_with_report(&again, &fetched, report, now)
                 }
                 _ => Ok(follow),
             }
@@ -448,6 +457,8 @@ impl World {
     ) -> Run<Option<R>> {
         let process = self.process(id)?;
         let is_full = process.replicas.get(&key).is_some_and(|replica| process.is_full(replica.directory));
+        let is_stale = |world: &mut World| world.machine(id).replica(key).is_some_and(|it| it.partition.is_stale());
+        let was_stale = is_stale(self);
         let followed = if is_full {
             None
         } else {
@@ -458,6 +469,9 @@ impl World {
             });
             self.unless_refused(id, key, followed)?.flatten()
         };
+        if !was_stale && is_stale(self) {
+            self.check_copy_needed(id, leader, key)?;
+        }
         if followed.is_none() {
             self.leave_out(id, leader, key)?;
         }
@@ -497,6 +511,7 @@ impl World {
             let errors = self.process(id)?.logs.end_truncation(&disk, truncation, &unsynced);
             return self.all_refused(id, errors);
         }
+        self.check_nothing_aside(id, key)?;
         self.maybe_crash_soon(id, 5);
         let synced = self.with(id, key, |partition, _| {
             partition.log_mut().sync_truncation()?;
@@ -577,12 +592,28 @@ impl World {
 
     pub fn serve_follower(&mut self, id: i32, from: i32, token: u64, request: FollowerRequest) -> Run {
         let until = self.now + FETCH_WAIT_MS;
-        let process = self.process(id)?;
-        if process.serves() {
-            process.parked.insert(token, Parked { from, request, until, wait: Wait::default() });
+        if self.process(id)?.serves() {
+            self.apply_reported_deletions(id, &request)?;
+            self.process(id)?.parked.insert(token, Parked { from, request, until, wait: Wait::default() });
             self.look_at_parked(id, token)?;
             if self.process(id)?.parked.contains_key(&token) {
                 self.due(id, FETCH_WAIT_MS, 1, Task::Answer(token));
+            }
+        }
+        Ok(())
+    }
+
+    fn apply_reported_deletions(&mut self, id: i32, request: &FollowerRequest) -> Run {
+        if self.bug == Some(Bug::ReportedDeletionIgnored) {
+            return Ok(());
+        }
+        for &(key, prefix) in &request.deletions {
+            if self.machine(id).replica(key).is_some_and(|it| prefix.extends(it.partition.log().deleted_prefix())) {
+                let applied = self.with(id, key, |partition, _| {
+                    partition.on_follower_deleted(request.broker, prefix);
+                    Ok((Vec::new(), ()))
+                });
+                self.unless_refused(id, key, applied)?;
             }
         }
         Ok(())
@@ -700,8 +731,12 @@ impl World {
         };
         let high_watermark = view.high_watermark_for(parts_at.map_or(asked.fetch_offset, |_| i64::MAX));
         let purged_end = view.purged_end().map(|end| if self.bug == Some(Bug::StaleFollowerAppends) { 0 } else { end });
+        let mut report = view.compaction_report().filter(|_| self.bug != Some(Bug::StaleFollowerAppends));
+        if let (Some(Bug::EveryGapSuspected), Some(report)) = (self.bug, &mut report) {
+            report.purged_end = end;
+        }
         let fetched = Fetched { records, high_watermark, log_start_offset, diverging: parts_at, purged_end };
-        Ok(Ok((FetchedPartition { fetched, history }, end)))
+        Ok(Ok((FetchedPartition { fetched, report, deleted_prefix: view.log.deleted_prefix, history }, end)))
     }
 
     /// A leader records a follower's position.

@@ -149,6 +149,7 @@ impl World {
         machine.histories.clear();
         machine.process = None;
         machine.disk = copy;
+        self.health.has_disk_fault = true;
         self.note(id, || "comes back with an older copy of its disk".into());
         self.after(5, 500, Event::Start(id));
     }

@@ -46,7 +46,7 @@ pub struct Truth {
     /// The epoch in which each broker is registered.
     lives: BTreeMap<i32, i64>,
     /// The last leader epoch and the end of each replica's log, when it last changed.
-    log_ends: BTreeMap<(i32, Key), (Option<i32>, i64)>,
+    pub log_ends: BTreeMap<(i32, Key), (Option<i32>, i64)>,
     pub partitions: BTreeMap<Key, Committed>,
 }
 
@@ -469,7 +469,7 @@ impl World {
                 without_log: if is_told { without_log } else { BTreeSet::new() },
                 made_anew: self.machines.iter().filter(|m| m.anew.contains(key)).map(|m| m.id).collect(),
                 are_allowed: TOPICS.iter().any(|known| known.name == &*topic.name && known.may_be_unclean),
-                has_whole_copy: self.load == Load::Damage,
+                has_whole_copy: matches!(self.load, Load::Damage | Load::Healthy),
                 logs,
                 is_elr_on: image.is_elr_enabled(),
                 is_torn: self
@@ -480,6 +480,7 @@ impl World {
             let before = known.registration.clone();
             let is_unclean = known.change(after.clone(), &losses, min_isr, now)?;
             self.check_joined(*key, &before)?;
+            self.note_isr_change(*key, &before, after);
             if is_unclean {
                 if let Some(leader) = self.machines.get_mut(after.leader as usize - 1) {
                     // Its log now defines the partition's contents.
@@ -811,7 +812,7 @@ impl World {
                 }
             }
         }
-        self.what_is_damaged()
+        self.what_is_damaged().or_else(|| self.what_is_undeleted())
     }
 
     /// Checks that all replicas have the same batches, leader epochs and producer state.

@@ -1,9 +1,11 @@
 //! The simulated cluster: machines, network, clients and the event loop.
 
 use super::bugs::Bug;
+use super::cleaners::DELETE_RETENTION_MS;
 use super::clients::{Consumer, Producer};
 use super::coordinators::{Group, OFFSETS};
 use super::damage::{self, Damage};
+use super::healthy::{self, Health};
 use super::machine::Machine;
 use super::network::{Call, Envelope, Message, Purpose, Reply, Waiting};
 use super::stalls::Stalls;
@@ -126,6 +128,8 @@ pub struct World {
     pub rng: Rng,
     pub load: Load,
     pub has_transactions: bool,
+    /// `delete.retention.ms`.
+    pub delete_retention_ms: i64,
     pub bug: Option<Bug>,
     /// Whether the voters are in the metadata log, not in the configuration.
     pub is_dynamic: bool,
@@ -157,6 +161,7 @@ pub struct World {
     pub group: Group,
     pub txn: Transactions,
     pub damage: Damage,
+    pub health: Health,
     /// Copies of each broker's disk of any age, in runs with corruption.
     pub backups: BTreeMap<i32, Vec<SimStorage>>,
     pub stalls: Stalls,
@@ -174,14 +179,26 @@ impl World {
         let count = match load {
             _ if has_dedicated_controllers => 6,
             Load::Damage => 3,
+            // A fourth broker lets partitions with three replicas move.
+            Load::Healthy => 4,
             _ => count,
         };
+        let has_random_faults = matches!(load, Load::Plain | Load::Transactions);
         let mut world = World {
             has_dedicated_controllers,
             load,
-            has_transactions: load == Load::Transactions || load == Load::Damage && seed % 2 == 1,
+            has_transactions: match load {
+                Load::Plain => false,
+                Load::Transactions => true,
+                Load::Damage => seed % 2 == 1,
+                Load::Healthy => seed % 4 == 3,
+            },
+            delete_retention_ms: match load {
+                Load::Healthy if !seed.is_multiple_of(3) => healthy::SHORT_RETENTION_MS,
+                _ => DELETE_RETENTION_MS,
+            },
             has_extra_faults: load == Load::Plain && seed % 5 == 1,
-            lacks: load != Load::Damage && seed % 10 == 5,
+            lacks: has_random_faults && seed % 10 == 5,
             first_level: (load == Load::Plain && seed % 10 == 1)
                 .then(|| 7 + Rng::from_seed(seed ^ 0x1eu64.rotate_left(40)).below(24) as i16),
             is_quorum_lost: false,
@@ -202,6 +219,7 @@ impl World {
             group: Group::default(),
             txn: Transactions::default(),
             damage: Damage::default(),
+            health: Health::of(seed),
             backups: BTreeMap::new(),
             stalls: Stalls::of(seed),
             seen: BTreeMap::new(),
@@ -215,7 +233,7 @@ impl World {
         }
         world.after(200, 100, Event::Administer);
         world.after(800, 100, Event::Consume);
-        if load != Load::Damage {
+        if has_random_faults {
             world.after(1_200, 400, Event::Fault);
         }
         if world.has_extra_faults {
@@ -307,12 +325,16 @@ impl World {
         match self.load {
             _ if self.has_transactions => &transactions::TOPICS,
             Load::Damage => &damage::TOPICS,
+            Load::Healthy => &healthy::TOPICS,
             _ => &TOPICS,
         }
     }
 
     pub fn is_compacted(&self, topic: &str) -> bool {
-        self.has_transactions && transactions::COMPACTED.contains(&topic)
+        match self.has_transactions {
+            true => transactions::COMPACTED.contains(&topic),
+            false => self.load == Load::Healthy && topic != healthy::EVENTS,
+        }
     }
 
     /// Returns the id of a random machine.
@@ -458,6 +480,7 @@ impl World {
             Event::Transact(act) => self.transact(act),
             Event::Administer => {
                 self.after(CLIENT_MS, CLIENT_MS, Event::Administer);
+                self.check_waits()?;
                 self.administer()
             }
             Event::Fault if !self.is_calm => self.fault(),
@@ -507,6 +530,7 @@ impl World {
         let result = match self.load {
             Load::Plain => self.try_to_run(),
             Load::Transactions => self.run_transactions(),
+            Load::Healthy => self.run_healthy(),
             Load::Damage => match self.run_damage() {
                 Err(_) if self.damage.has_hit_known_limit => {
                     self.saw(super::AT_LIMIT);

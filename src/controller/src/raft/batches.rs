@@ -53,10 +53,20 @@ pub fn data_batch(
     wall_ms: i64,
     data: &[VersionedRecord],
 ) -> Result<Bytes, BatchCodecError> {
+    batch_of_values(base_offset, epoch, wall_ms, data.iter().map(|record| record.record.encode_frame(record.version)))
+}
+
+/// Builds a data batch from encoded metadata records.
+pub(super) fn batch_of_values(
+    base_offset: i64,
+    epoch: i32,
+    wall_ms: i64,
+    values: impl Iterator<Item = Result<Bytes, WireError>>,
+) -> Result<Bytes, BatchCodecError> {
     let mut builder = BatchBuilder::new(base_offset);
     builder.partition_leader_epoch(epoch);
-    for record in data {
-        let value = record.record.encode_frame(record.version)?;
+    for value in values {
+        let value = value?;
         builder.append(Record { timestamp: wall_ms, key: None, value: Some(&value), headers: &[] });
     }
     Ok(builder.build()?)
@@ -79,6 +89,14 @@ pub fn control_batch(
 
 /// Decodes the batch at the start of `bytes` and returns it with its size.
 pub fn decode_batch(bytes: &[u8]) -> Result<(MetadataBatch, usize), BatchCodecError> {
+    decode_batch_with(bytes, |_| {})
+}
+
+/// Like [`decode_batch`], but also passes the encoded value of each metadata record to `on_value`.
+pub(super) fn decode_batch_with(
+    bytes: &[u8],
+    mut on_value: impl FnMut(&[u8]),
+) -> Result<(MetadataBatch, usize), BatchCodecError> {
     let header = BatchHeader::parse(bytes)?;
     // Corrupt data must not be applied as metadata.
     verify_crc(bytes)?;
@@ -98,6 +116,7 @@ pub fn decode_batch(bytes: &[u8]) -> Result<(MetadataBatch, usize), BatchCodecEr
             let decoded =
                 MetadataRecord::decode_frame(value).map_err(|error| BatchCodecError::Record { offset, error })?;
             data.push(decoded.0);
+            on_value(value);
         }
     }
     let batch = MetadataBatch {

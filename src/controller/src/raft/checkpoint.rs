@@ -5,10 +5,12 @@
 //! removes leftovers with the longer suffix.
 
 use crate::raft::batches::{self, BatchCodecError, Payload};
+use crate::raft::isr_history;
 use crate::raft::voters::VoterSet;
 use bytes::{Bytes, BytesMut};
 use ottla_base::storage::{OpenMode, Storage};
-use ottla_metadata::VersionedRecord;
+use ottla_metadata::snapshot::IsrHistory;
+use ottla_metadata::{MetadataImage, VersionedRecord};
 use ottla_record::batch::verify_crc;
 use ottla_record::control::ControlRecord;
 use ottla_record::generated::control::{KRaftVersionRecord, SnapshotFooterRecord, SnapshotHeaderRecord};
@@ -105,6 +107,13 @@ pub struct Checkpoint {
     pub records: Vec<MetadataRecord>,
 }
 
+/// The content of a snapshot, including what Ottla adds to Kafka's format.
+#[derive(Debug)]
+pub(crate) struct FullCheckpoint {
+    pub content: Checkpoint,
+    pub isr_histories: Vec<IsrHistory>,
+}
+
 /// The contents of a new snapshot.
 #[derive(Debug)]
 pub struct NewCheckpoint<'a> {
@@ -118,8 +127,28 @@ pub struct NewCheckpoint<'a> {
     pub wall_ms: i64,
 }
 
-/// Encodes a snapshot.
+/// Encodes a snapshot of `image`. `voters` is `None` in a static quorum.
+pub(crate) fn encode_image(
+    image: &MetadataImage,
+    voters: Option<&VoterSet>,
+    wall_ms: i64,
+) -> Result<Bytes, CheckpointError> {
+    let new = NewCheckpoint {
+        epoch: image.provenance().last_contained_epoch,
+        last_contained_log_timestamp: image.provenance().last_contained_log_time_ms,
+        voters,
+        records: &image.to_records(),
+        wall_ms,
+    };
+    encode_full(&new, &image.isr_histories())
+}
+
+/// Encodes a snapshot that has only the given records, and no ISR history.
 pub fn encode(new: &NewCheckpoint<'_>) -> Result<Bytes, CheckpointError> {
+    encode_full(new, &[])
+}
+
+fn encode_full(new: &NewCheckpoint<'_>, isr_histories: &[IsrHistory]) -> Result<Bytes, CheckpointError> {
     let mut head = vec![ControlRecord::SnapshotHeader(SnapshotHeaderRecord {
         version: 0,
         last_contained_log_timestamp: new.last_contained_log_timestamp,
@@ -135,18 +164,30 @@ pub fn encode(new: &NewCheckpoint<'_>) -> Result<Bytes, CheckpointError> {
         out.extend_from_slice(&batches::data_batch(offset, new.epoch, new.wall_ms, chunk)?);
         offset += chunk.len() as i64;
     }
+    for chunk in isr_histories.chunks(RECORDS_PER_BATCH_MAX) {
+        let values = chunk.iter().map(isr_history::encode);
+        out.extend_from_slice(&batches::batch_of_values(offset, new.epoch, new.wall_ms, values)?);
+        offset += chunk.len() as i64;
+    }
     let footer = [ControlRecord::SnapshotFooter(SnapshotFooterRecord { version: 0 })];
     out.extend_from_slice(&batches::control_batch(offset, new.epoch, new.wall_ms, &footer)?);
     Ok(out.freeze())
 }
 
-/// Reads the bytes of a snapshot; every batch's CRC is checked.
-pub fn decode(mut bytes: &[u8]) -> Result<Checkpoint, CheckpointError> {
+/// Reads the bytes of a snapshot as Kafka does, without the ISR history. Every batch's CRC is checked.
+pub fn decode(bytes: &[u8]) -> Result<Checkpoint, CheckpointError> {
+    decode_full(bytes).map(|full| full.content)
+}
+
+/// Like [`decode`], but includes the ISR history.
+pub(crate) fn decode_full(mut bytes: &[u8]) -> Result<FullCheckpoint, CheckpointError> {
+    let mut isr_histories = Vec::new();
     let mut out = Checkpoint::default();
     let mut header = false;
     let mut footer = false;
     while !bytes.is_empty() {
-        let (batch, size) = batches::decode_batch(bytes)?;
+        let (batch, size) =
+            batches::decode_batch_with(bytes, |value| isr_histories.extend(isr_history::decode(value)))?;
         verify_crc(bytes).map_err(BatchCodecError::from)?;
         match batch.payload {
             Payload::Data(records) => out.records.extend(records),
@@ -173,7 +214,7 @@ pub fn decode(mut bytes: &[u8]) -> Result<Checkpoint, CheckpointError> {
     if !footer {
         return Err(CheckpointError::NoFooter);
     }
-    Ok(out)
+    Ok(FullCheckpoint { content: out, isr_histories })
 }
 
 /// How durable a write must be.
@@ -210,6 +251,11 @@ pub(crate) fn write_synced(storage: &dyn Storage, path: &Path, bytes: &[u8]) -> 
 /// Reads the snapshot `name` in `dir`.
 pub fn read(storage: &dyn Storage, dir: &Path, name: &str) -> Result<Checkpoint, CheckpointError> {
     decode(&storage.read(&dir.join(name))?)
+}
+
+/// Like [`read`], but includes the ISR history.
+pub(crate) fn read_full(storage: &dyn Storage, dir: &Path, name: &str) -> Result<FullCheckpoint, CheckpointError> {
+    decode_full(&storage.read(&dir.join(name))?)
 }
 
 /// Lists the complete snapshots in `dir`, oldest first. Leftovers of interrupted writes and deletions are removed.

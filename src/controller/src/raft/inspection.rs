@@ -5,7 +5,7 @@
 //! - No file records the high watermark, so the entire log is replayed.
 
 use crate::raft::batches;
-use crate::raft::checkpoint::{self, CheckpointError, NewCheckpoint, SnapshotId};
+use crate::raft::checkpoint::{self, CheckpointError, SnapshotId};
 use crate::raft::format::metadata_partition_dir;
 use crate::raft::inheritance;
 use crate::raft::observer::{complete_batches, missing};
@@ -60,9 +60,7 @@ impl Inspection {
 
     /// Estimates the size of a snapshot of the state.
     pub fn snapshot_bytes(&self) -> Result<usize, CheckpointError> {
-        let records = &self.image().to_records();
-        let new = NewCheckpoint { epoch: 0, last_contained_log_timestamp: 0, voters: None, records, wall_ms: 0 };
-        checkpoint::encode(&new).map(|bytes| bytes.len())
+        checkpoint::encode_image(self.image(), None, 0).map(|bytes| bytes.len())
     }
 
     /// Checks that a quorum of several voters can take over this log.
@@ -93,9 +91,9 @@ impl Inspection {
         let entries = storage.read_dir(dir)?;
         if let Some(id) = entries.iter().filter_map(|entry| SnapshotId::parse(&entry.name)).max() {
             let name = id.file_name();
-            let content = checkpoint::read(storage, dir, &name);
+            let content = checkpoint::read_full(storage, dir, &name);
             let content = content.map_err(|error| RecoveryError::Checkpoint { name, error })?;
-            self.replayed = Replayed::of_checkpoint(id, &content)?;
+            self.replayed = Replayed::load(id, &content)?;
         }
         let base_of = |name: &str| name.strip_suffix(".log")?.parse::<i64>().ok();
         let segments: Vec<_> = entries.iter().filter_map(|entry| Some((base_of(&entry.name)?, &entry.name))).collect();

@@ -1,8 +1,8 @@
 //! The metadata quorum. raft-rs reaches consensus on record batches, and a Kafka log stores the committed ones.
 //!
 //! The modules, in reading order:
-//! - Formats: [`batches`] (record batches), [`checkpoint`] (snapshot files), [`voters`] (voter sets) and
-//!   [`quorum_state`] (KRaft's election file).
+//! - Formats: [`batches`] (record batches), `isr_history` (Ottla's addition to snapshots), [`checkpoint`] (snapshot
+//!   files), [`voters`] (voter sets) and [`quorum_state`] (KRaft's election file).
 //! - Storage: [`entry_log`] (raft's entries and votes, in the `*.raft` file), [`store`] (the same in memory, for
 //!   raft-rs) and [`metadata_log`] (committed batches).
 //! - Startup: [`mod@format`] (a new directory), [`recovery`] (an existing one) and [`inheritance`] (one written by
@@ -34,6 +34,7 @@ pub mod following;
 pub mod format;
 pub mod inheritance;
 pub mod inspection;
+mod isr_history;
 pub mod metadata_log;
 pub mod node;
 pub mod observer;

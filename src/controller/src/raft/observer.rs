@@ -327,8 +327,8 @@ impl Observer {
         self.check_truncation(id.end_offset)?;
         let name = id.file_name();
         let failed = |error| ObserverError::Snapshot { name: name.clone(), error };
-        let content = checkpoint::decode(bytes).map_err(failed)?;
-        let replayed = Replayed::of_checkpoint(id, &content)?;
+        let content = checkpoint::decode_full(bytes).map_err(failed)?;
+        let replayed = Replayed::load(id, &content)?;
         if id.end_offset < self.committed_end {
             self.move_to_stray(id.end_offset, now)?;
         }
@@ -390,8 +390,8 @@ fn newest_snapshot(
     }
     while let Some(id) = ids.pop() {
         let name = id.file_name();
-        match checkpoint::read(storage, dir, &name) {
-            Ok(content) => return Ok((Replayed::of_checkpoint(id, &content)?, Some(id))),
+        match checkpoint::read_full(storage, dir, &name) {
+            Ok(content) => return Ok((Replayed::load(id, &content)?, Some(id))),
             Err(error) if !matches!(error, CheckpointError::Io(_)) && log_start <= end_of_newest(&ids) => {
                 tracing::error!(
                     "The metadata snapshot {name} in {} is corrupt: {error}. The metadata is loaded from earlier \

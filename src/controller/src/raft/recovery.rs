@@ -8,7 +8,7 @@
 //! are several voters and Ottla wrote `quorum-state`, this voter has lost its entry log, and startup fails.
 
 use crate::raft::batches::{self, BatchCodecError, MetadataBatch, Payload};
-use crate::raft::checkpoint::{self, Checkpoint, CheckpointError, SnapshotId};
+use crate::raft::checkpoint::{self, Checkpoint, CheckpointError, FullCheckpoint, SnapshotId};
 use crate::raft::entry_log::{EntryLog, Marker, Peer, Recovered, Vote};
 use crate::raft::inheritance;
 use crate::raft::metadata_log::{MetadataLog, MetadataLogError};
@@ -140,6 +140,13 @@ impl Replayed {
     }
 
     /// The state that a snapshot holds.
+    pub(crate) fn load(id: SnapshotId, full: &FullCheckpoint) -> Result<Replayed, RecoveryError> {
+        let mut replayed = Replayed::of_checkpoint(id, &full.content)?;
+        replayed.loader.restore_isr_histories(&full.isr_histories);
+        Ok(replayed)
+    }
+
+    /// The state that a snapshot holds, without the ISR history.
     pub fn of_checkpoint(id: SnapshotId, content: &Checkpoint) -> Result<Replayed, RecoveryError> {
         if !(0..=MAX_OFFSET).contains(&id.end_offset) {
             return Err(RecoveryError::SnapshotOutOfRange(id.end_offset));
@@ -198,9 +205,9 @@ pub fn replay(
     let mut ids = checkpoint::list(storage, dir)?;
     while let Some(id) = ids.pop() {
         let name = id.file_name();
-        match checkpoint::read(storage, dir, &name) {
+        match checkpoint::read_full(storage, dir, &name) {
             Ok(content) => {
-                replayed = Replayed::of_checkpoint(id, &content)?;
+                replayed = Replayed::load(id, &content)?;
                 snapshot = Some(id);
                 break;
             }

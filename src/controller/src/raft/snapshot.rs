@@ -35,6 +35,6 @@ pub fn unpack(data: &Bytes) -> Result<Received, RecoveryError> {
     let corrupt = |name: &str, error| RecoveryError::Checkpoint { name: name.to_owned(), error };
     let id = id_of(data).filter(|id| id.end_offset > 0).ok_or_else(|| corrupt("", CheckpointError::NoHeader))?;
     let checkpoint = data.slice(12..);
-    let content = checkpoint::decode(&checkpoint).map_err(|error| corrupt(&id.file_name(), error))?;
-    Ok(Received { id, checkpoint, replayed: Replayed::of_checkpoint(id, &content)? })
+    let content = checkpoint::decode_full(&checkpoint).map_err(|error| corrupt(&id.file_name(), error))?;
+    Ok(Received { id, checkpoint, replayed: Replayed::load(id, &content)? })
 }

@@ -148,6 +148,7 @@ impl Survivor {
         let name = id.file_name();
         let term = id.epoch.unsigned_abs().into();
         let failed = |error| ControllerError::Checkpoint { name: name.clone(), error };
+        // The ISR history is omitted, because a replica may have rejoined its ISR in the metadata that was lost.
         let bytes = checkpoint::encode(&NewCheckpoint {
             epoch: id.epoch,
             last_contained_log_timestamp: self.image().provenance().last_contained_log_time_ms,

@@ -10,7 +10,7 @@
 //!   synced first. If it ends before the snapshot after a power failure, it restarts at the snapshot.
 
 use crate::raft::batches::{self, Payload};
-use crate::raft::checkpoint::{self, CheckpointError, NewCheckpoint, SnapshotConfig, SnapshotId, Sync};
+use crate::raft::checkpoint::{self, CheckpointError, SnapshotConfig, SnapshotId, Sync};
 use crate::raft::following::Leader;
 use crate::raft::format::metadata_partition_dir;
 use crate::raft::metadata_log::{MetadataLog, MetadataLogConfig};
@@ -156,13 +156,8 @@ impl Upkeep {
         let control = &observer.replayed.control;
         let last = image.provenance();
         let id = SnapshotId { end_offset: last.last_contained_offset + 1, epoch: last.last_contained_epoch };
-        let bytes = checkpoint::encode(&NewCheckpoint {
-            epoch: id.epoch,
-            last_contained_log_timestamp: last.last_contained_log_time_ms,
-            voters: (control.kraft_version >= 1).then_some(&control.voters),
-            records: &image.to_records(),
-            wall_ms: now.wall_ms,
-        })?;
+        let voters = (control.kraft_version >= 1).then_some(&control.voters);
+        let bytes = checkpoint::encode_image(image, voters, now.wall_ms)?;
         checkpoint::write(&*self.disk, &self.dir, &id.file_name(), &bytes, Sync::FileAndName)?;
         tracing::info!("Generated the snapshot {} of {} bytes.", id.file_name(), bytes.len());
         observer.snapshot = Some(id);

@@ -6,7 +6,7 @@ use ottla_metadata::partition::LeaderRecoveryState;
 
 impl Fixture {
     /// Sends a heartbeat of broker `id`, with `report` for the partition's current leader epoch.
-    fn report(&mut self, id: i32, report: Option<LogReport>) {
+    pub(super) fn report(&mut self, id: i32, report: Option<LogReport>) {
         let (epoch, offset) = (self.image().broker(id).unwrap().epoch, self.image().last_offset());
         let (key, leader_epoch) = ((self.image().topic("t").unwrap().id, 0), self.partition().leader_epoch);
         let log_reports = Some(report.map(|report| (key, LogReport { leader_epoch, ..report })).into_iter().collect());
@@ -127,6 +127,18 @@ fn a_log_that_is_missing_committed_records_proves_nothing_about_a_stopped_replic
         fixture.report(id, Some(LogReport { end: Some(end), ..LogReport::default() }));
     }
     assert_eq!(fixture.partition().leader, -1);
+}
+
+#[test]
+fn an_epoch_that_compaction_removed_causes_no_wait_for_a_stopped_replica() {
+    let (mut fixture, left_in) = crashed_without_third();
+    let logs = [(1, 20, vec![(0, 0), (1, 10)], None), (2, 40, vec![(0, 0), (2, 30)], Some(left_in))];
+    for (id, offset, epochs, in_sync_epoch) in logs {
+        fixture.register(id, &[0xd0 + id as u128], false);
+        let end = LogEnd { in_sync_epoch, offset, epochs, committed: offset, uncommitted: offset };
+        fixture.report(id, Some(LogReport { end: Some(end), ..LogReport::default() }));
+    }
+    assert_eq!(fixture.partition().leader, 2);
 }
 
 #[test]

@@ -23,12 +23,15 @@ impl Fixture {
         PartitionRegistration::clone(self.image().topic("t").unwrap().partition(0).unwrap())
     }
 
-    pub(super) fn set_elr(&mut self, level: i16) {
+    /// Sets the feature's level, and returns the records of that change.
+    pub(super) fn set_elr(&mut self, level: i16) -> Vec<ottla_metadata::VersionedRecord> {
         let upgrade_type = Some(if level > 0 { UpgradeType::Upgrade } else { UpgradeType::SafeDowngrade });
         let feature = ELIGIBLE_LEADER_REPLICAS_VERSION.to_owned();
         let updates = vec![FeatureUpdate { feature, level, upgrade_type }];
-        self.submit(Request::UpdateFeatures(UpdateFeatures { updates, validate_only: false })).unwrap();
+        let decision = self.decide(Request::UpdateFeatures(UpdateFeatures { updates, validate_only: false })).unwrap();
+        self.replay(&decision.records);
         assert_eq!(self.image().is_elr_enabled(), level > 0);
+        decision.records
     }
 
     pub(super) fn stop(&mut self, id: i32) {
@@ -71,7 +74,7 @@ impl Fixture {
         self.assign_directory(id, 0x900 + id as u128, reports_recreated);
     }
 
-    fn come_back(&mut self, id: i32, is_clean: bool) {
+    pub(super) fn come_back(&mut self, id: i32, is_clean: bool) {
         self.register(id, &[0xd0 + id as u128], is_clean);
         self.unfence(id);
     }

@@ -6,6 +6,7 @@
 //! - The same truncation is never repeated. If a leader rejects records that it has sent itself, its leader epoch cache
 //!   is wrong.
 
+use super::tail_check::TailCheck;
 use super::{FetchPosition, FetchWait, Follow, FollowError, Partition};
 use ottla_base::clock::Now;
 use ottla_storage::log::OffsetAndEpoch;
@@ -138,6 +139,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         } else {
             self.log.truncate_to(offset, now)?;
         }
+        self.repair.tail = TailCheck::Due;
         self.check_follower();
         Ok(())
     }

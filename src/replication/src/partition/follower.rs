@@ -9,11 +9,14 @@
 //! - A response applies only to the role, epoch and position of its request.
 
 use super::suspect_batch::{LogEnd, first_suspect_batch, with_corrected_offset};
+use super::tail_check::TailCheck;
 use super::{FetchWait, Partition, ReadBound, Role};
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_record::batch::BatchHeader;
-use ottla_storage::log::{AppendError, EpochCache, LogError, OffsetAndEpoch, ReadError, StorageError};
+use ottla_storage::log::{
+    AppendError, CompactionReport, EpochCache, LogError, OffsetAndEpoch, ReadError, StorageError,
+};
 use std::ops::Range;
 use thiserror::Error;
 
@@ -95,9 +98,9 @@ impl<P, F: FetchWait> Partition<P, F> {
             return None;
         }
         let end = self.log.log_end_offset();
-        let repair_offset = self.repair_offset().or(self.repair.copy.is_comparing_tail().then_some(end - 1));
-        // Send no last fetched epoch during a repair, or if the confirmed log ends in lost offsets: their epoch may be
-        // unknown here.
+        let repair_offset = self.repair_offset().or(self.repair.tail.fetch_offset(end));
+        // Send no last fetched epoch during a repair or a tail check, or if the confirmed log ends in lost offsets:
+        // their epoch may be unknown here.
         let is_settled =
             repair_offset.is_some() || self.repair.is_end_confirmed && self.log.lost().overlaps(end - 1..end);
         let fetch_offset = repair_offset.unwrap_or(end);
@@ -116,22 +119,48 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     /// Applies the leader's response to a fetch from `asked`.
     pub fn on_fetched(&mut self, asked: &FetchPosition, fetched: &Fetched, now: Now) -> Result<Follow, FollowError> {
-        self.note_response(now);
+        self.on_fetched_with_report(asked, fetched, None, now)
+    }
+
+    /// As [`Self::on_fetched`], with the report that the leader has sent, if any.
+    #[doc(hidden)]
+    pub fn on_fetched_with_report(
+        &mut self,
+        asked: &FetchPosition,
+        fetched: &Fetched,
+        report: Option<CompactionReport>,
+        now: Now,
+    ) -> Result<Follow, FollowError> {
+        let previous_response = self.note_response(now);
         if self.fetch_position() != Some(*asked) {
             return Ok(Follow::On);
         }
+        // Kafka reports nothing, and the `purged_end` of an earlier release is only an upper bound.
+        let source = report
+            .unwrap_or(CompactionReport::unknown_below(fetched.purged_end.unwrap_or(i64::MAX), asked.leader_epoch));
         if self.repair_offset().is_some() {
+            if !self.continues_full_copy(asked, fetched, source) {
+                return Ok(Follow::On);
+            }
             return self.on_repair_fetched(asked, fetched, now);
         }
-        if self.repair.copy.is_comparing_tail() {
-            return Ok(self.on_tail_fetched(asked, fetched));
+        if let Some(follow) = self.on_tail_fetched(asked, fetched, source.unclean_epoch) {
+            return Ok(follow);
         }
         if let Some(theirs) = fetched.diverging {
             let offset = self.truncation_offset(theirs);
+            if self.begin_check_for_absent_epoch(offset, theirs, fetched) {
+                return Ok(Follow::On);
+            }
             return Ok(self.plan_truncation(asked, offset, fetched.log_start_offset, fetched.high_watermark));
         }
-        if let Some(follow) = self.check_compacted(asked, fetched) {
-            return Ok(follow);
+        if self.is_tail_in_doubt(asked, fetched) || self.detect_missed_deletions(fetched, source, now) {
+            return Ok(Follow::On);
+        }
+        let is_caught_up = self.log.config().compact && asked.fetch_offset >= fetched.high_watermark;
+        if let Some(previous) = previous_response.filter(|_| is_caught_up) {
+            // This response may have been delayed, but its request was sent after the previous one arrived.
+            self.log.set_caught_up(report.is_none().then_some(previous.wall_ms));
         }
         self.repair.is_end_confirmed = true;
         self.refuses_truncation = false;
@@ -139,10 +168,14 @@ impl<P, F: FetchWait> Partition<P, F> {
         let suspect_batch = self.repair.suspect_batch;
         let records = self.trusted_prefix(asked, fetched, self.log.latest_epoch());
         if !records.is_empty() {
+            self.log.set_source(source, fetched.high_watermark, asked.leader_epoch);
             let appended = self.append_fetched(&Fetched { records, ..*fetched }, asked.leader_epoch, now);
             if asked.is_confirming && self.log.log_end_offset() == before {
                 // Keep the first batch confirmed. Otherwise the position would alternate, which resets the backoff.
                 self.repair.suspect_batch = suspect_batch;
+            }
+            if self.log.log_end_offset() > before {
+                self.repair.tail = TailCheck::Done;
             }
             appended?;
             self.last_truncation = self.last_truncation.and_then(|last| last.after_append_from(asked.leader));
@@ -235,8 +268,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             let has_moved = self.log.increment_log_start_offset(start.min(self.log.high_watermark()))?;
             return Ok(if has_moved { Follow::On } else { self.skip_repair(0..start.max(asked.fetch_offset + 1)) });
         }
-        if self.repair.copy.is_comparing_tail() {
-            self.repair.copy.keep_tail();
+        if self.repair.tail.abandon() {
             return Ok(Follow::On);
         }
         if end < asked.fetch_offset {

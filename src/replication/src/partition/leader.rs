@@ -21,6 +21,7 @@ use crate::progress::Followers;
 use ottla_base::clock::Now;
 use ottla_base::errors::KafkaError;
 use ottla_metadata::requests::AlteredPartition;
+use ottla_storage::log::DeletedPrefix;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -50,6 +51,8 @@ pub(super) struct Follower {
     pub broker_epoch: Option<i64>,
     /// The leader's log end offset at the last fetch. A follower that reaches it counts as caught up as of that fetch.
     leader_end_at_last_fetch: i64,
+    /// When this leader began to expect fetches from the follower.
+    known_since_mono_ms: u64,
     last_fetch_mono_ms: u64,
     last_caught_up_mono_ms: Option<u64>,
     /// Supplies the last fetch time and the last caught-up time while the partition is idle.
@@ -63,6 +66,7 @@ impl Follower {
             log_start_offset: -1,
             broker_epoch: None,
             leader_end_at_last_fetch: -1,
+            known_since_mono_ms: now.mono_ms,
             last_fetch_mono_ms: 0,
             // An ISR member gets the full lag time for its first fetch.
             last_caught_up_mono_ms: in_sync.then_some(now.mono_ms),
@@ -154,6 +158,8 @@ pub(super) struct LeaderState {
     /// Whether the controller has rejected a transfer of leadership to the followers, and no follower has fetched
     /// since.
     is_handover_rejected: bool,
+    /// A deletion that a follower has reported, and that the high watermark has not reached yet.
+    pub pending_deletion: Option<DeletedPrefix>,
     pub followers: BTreeMap<i32, Follower>,
 }
 
@@ -187,6 +193,7 @@ impl LeaderState {
             isr: leadership.isr.clone(),
             proposed,
             replicas: leadership.replicas.len(),
+            pending_deletion: known.as_ref().and_then(|leader| leader.pending_deletion),
             followed_ms: known.filter(|it| !it.followers.is_empty()).map_or(now.mono_ms, |it| it.followed_ms),
             is_handover_rejected: false,
             followers,
@@ -399,6 +406,12 @@ impl LeaderState {
         let has_fetched =
             |it: &&Follower| it.log_end_offset >= 0 && now.mono_ms.saturating_sub(it.last_fetch_ms()) <= within_ms;
         self.followers.values().filter(has_fetched).map(|follower| follower.log_end_offset).min()
+    }
+
+    /// Whether a follower has not fetched in this leader epoch, and has had no more than `within_ms` to do so.
+    pub fn awaits_first_fetch(&self, within_ms: u64, now: Now) -> bool {
+        let is_new = |it: &Follower| now.mono_ms.saturating_sub(it.known_since_mono_ms) <= within_ms;
+        self.followers.values().any(|follower| follower.log_end_offset < 0 && is_new(follower))
     }
 
     /// Returns the lowest log start offset of the leader and its live followers (`lowWatermarkIfLeader`).

@@ -12,9 +12,10 @@
 //!   matches Kafka, which flushes inside the append.
 //!
 //! In reading order: this file (roles, appends, the high watermark), [`leader`] (followers and the ISR), [`follower`]
-//! (fetch responses), `divergence` (truncation), `compacted` (stale followers), [`fetcher`] (backoff), `repair` and
+//! (fetch responses), `divergence` (truncation), `tail_check` (divergence within a compaction gap),
+//! `compacted` (stale followers), [`fetcher`] (backoff), `repair` and
 //! `accept_loss` (of lost offsets), [`report`] (for the controller), `suspect_batch` (corrupt batch headers), `serving`
-//! (checks before a read), `space` (full disks), [`peers`], `invariants`.
+//! (checks before a read), `space` (full disks), `delete_records`, [`peers`], `invariants`.
 //!
 //! This module does no network I/O. It returns ISR proposals and fetch positions, and the caller sends the requests.
 
@@ -36,6 +37,7 @@ mod accept_loss;
 mod compacted;
 #[cfg(test)]
 mod compacted_tests;
+mod delete_records;
 mod divergence;
 pub mod fetcher;
 pub mod follower;
@@ -56,6 +58,7 @@ mod restore;
 mod serving;
 mod space;
 mod suspect_batch;
+mod tail_check;
 #[cfg(test)]
 mod tests;
 
@@ -344,6 +347,10 @@ impl<P, F: FetchWait> Partition<P, F> {
             None => {
                 let end = self.log.log_end_offset();
                 self.log.assign_epoch_start_offset(leadership.epoch, end)?;
+                self.log.forget_source();
+                if self.membership.is_leader_unclean {
+                    self.log.note_unclean_epoch(leadership.epoch);
+                }
                 self.epoch_high_watermark = self.log.high_watermark();
                 end
             }
@@ -631,6 +638,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         let stable_before = self.log.last_stable_offset();
         if high_watermark > before {
             self.epoch_high_watermark = self.log.set_high_watermark(high_watermark);
+            self.apply_pending_deletion();
             let mut bytes = 0;
             let mut counted_to = before;
             while let Some((end, n)) = self.unreadable.pop_front_if(|(end, _)| *end <= high_watermark) {

@@ -10,6 +10,7 @@
 
 use super::compacted::CopyState;
 use super::suspect_batch::SuspectBatch;
+use super::tail_check::TailCheck;
 use super::{FetchPosition, FetchWait, Fetched, Follow, FollowError, Partition, Role};
 use ottla_base::clock::Now;
 use ottla_storage::log::repair::{Patch, Replacement};
@@ -36,6 +37,7 @@ pub(super) struct RepairState {
     /// Whether the leader has confirmed a gap in its log.
     pub has_confirmed_gap: bool,
     pub copy: CopyState,
+    pub tail: TailCheck,
     /// Whether a truncation is blocked because the `aside-*` files have reached their size limit.
     pub is_aside_full: bool,
     /// The offsets repaired last, when, and how many times in a row.
@@ -69,7 +71,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         let mut wanted = self.log.lost().clone();
         self.repair.skipped.ranges().iter().for_each(|skipped| wanted.remove(skipped.clone()));
         let from = from.max(self.log.local_start_offset());
-        if self.log.config().compact {
+        if self.repairs_whole_log() {
             // Copy the whole log. Patching in part of another compacted log could bring back deleted keys, or records
             // whose transaction marker has been removed here.
             return Some(from..self.log.log_end_offset())
@@ -92,6 +94,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
         let mut patch = match self.repair.patch.take().filter(|patch| self.log.takes(patch)) {
             Some(patch) => patch,
+            None if self.repairs_whole_log() => self.log.begin_full_copy(asked.fetch_offset)?,
             None => self.log.begin_patch(asked.fetch_offset)?,
         };
         let Some(wanted) = self.next_lost(asked.fetch_offset) else { return Ok(self.continue_patch(patch)) };
@@ -138,8 +141,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         if self.fetch_position() != Some(*asked) {
             return Ok(Follow::On);
         }
-        if self.repair.copy.is_comparing_tail() {
-            self.repair.copy.keep_tail();
+        if self.repair.tail.abandon() {
             return Ok(Follow::On);
         }
         if self.is_stale() {
@@ -157,7 +159,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         });
         let has_lasted = now.mono_ms.saturating_sub(since_ms) >= self.peers.lag_ms_max() / 10;
         if self.repair_offset().is_some() && (has_lasted || lost_end.is_some()) {
-            let end = lost_end.or_else(|| Some(self.next_lost(offset)?.end)).filter(|_| !self.log.config().compact);
+            let end = lost_end.or_else(|| Some(self.next_lost(offset)?.end)).filter(|_| !self.repairs_whole_log());
             return Ok(self.skip_repair(end.map_or(0..i64::MAX, |end| offset..end)));
         }
         let Some(OffsetAndEpoch { offset: end, epoch }) = lost.filter(|_| has_lasted) else { return Ok(Follow::Wait) };
@@ -177,7 +179,7 @@ impl<P, F: FetchWait> Partition<P, F> {
     /// Leaves `offsets` out of the repairs of this leader epoch.
     pub(super) fn skip_repair(&mut self, offsets: Range<i64>) -> Follow {
         self.repair.skipped.add(offsets);
-        match self.repair.patch.take().filter(|patch| self.log.takes(patch) && !self.log.config().compact) {
+        match self.repair.patch.take().filter(|patch| self.log.takes(patch) && !self.repairs_whole_log()) {
             Some(patch) => self.continue_patch(patch),
             None => Follow::On,
         }
@@ -207,7 +209,8 @@ impl<P, F: FetchWait> Partition<P, F> {
             let label = dir.file_name().unwrap_or_default().display();
             tracing::info!("[UnifiedLog partition={label}] Repaired offsets {fetched} with the leader's records");
             if is_whole_log {
-                self.repair.copy.refresh();
+                self.repair.copy.finish_full_copy();
+                self.repair.tail = TailCheck::Done;
             }
             self.count_repair(fetched, now);
             self.check_follower();
@@ -217,7 +220,7 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     /// Returns the disk space that a copy of the whole log still needs, if the leader's log is as large as this one.
     pub fn copy_bytes_left(&self) -> u64 {
-        let is_copying = self.log.config().compact && self.repair_offset().is_some();
+        let is_copying = self.repairs_whole_log() && self.repair_offset().is_some();
         let copied = self.repair.patch.as_ref().map_or(0, Patch::bytes);
         if is_copying { self.log.size().saturating_sub(copied) } else { 0 }
     }

@@ -33,7 +33,20 @@ pub(super) struct Cluster {
     epoch: i32,
     partition_epoch: i32,
     pub now: Now,
+    /// Whether leaders report nothing about their compaction, like Kafka.
+    pub is_leader_silent: bool,
     _dir: tempfile::TempDir,
+}
+
+fn open_log(path: &std::path::Path, config: LogConfig, recovery_point: i64) -> Log {
+    let params = OpenParams {
+        clean_shutdown: true,
+        recovery_point,
+        cache: Arc::new(TailCache::new(1 << 20)),
+        rng: Rng::from_seed(1),
+        ..OpenParams::default()
+    };
+    Log::open(Arc::new(DiskStorage::new(SyncMode::Ephemeral)), path, config, params, at(0)).unwrap()
 }
 
 impl Cluster {
@@ -42,23 +55,28 @@ impl Cluster {
         let peers = Arc::new(Peers::new(1_000));
         peers.set_active(ids.iter().map(|id| (*id, 100 + i64::from(*id))).collect());
         let open = |id: &i32| {
-            let params = OpenParams {
-                clean_shutdown: true,
-                cache: Arc::new(TailCache::new(1 << 20)),
-                rng: Rng::from_seed(1),
-                ..OpenParams::default()
-            };
-            let storage = Arc::new(DiskStorage::new(SyncMode::Ephemeral));
-            let path = dir.path().join(id.to_string()).join("t-0");
-            let log = Log::open(storage, &path, LogConfig::default(), params, at(0)).unwrap();
+            let log = open_log(&dir.path().join(id.to_string()).join("t-0"), LogConfig::default(), 0);
             (*id, Partition::new(Uuid::from_u128(9), *id, log, min_isr, Arc::clone(&peers)))
         };
         let replicas = ids.iter().map(open).collect();
-        Cluster { replicas, peers, epoch: -1, partition_epoch: -1, now: at(0), _dir: dir }
+        Cluster { replicas, peers, epoch: -1, partition_epoch: -1, now: at(0), is_leader_silent: false, _dir: dir }
     }
 
     pub fn replica(&mut self, id: i32) -> &mut Partition<u32, NoWait> {
         self.replicas.get_mut(&id).unwrap()
+    }
+
+    /// Closes a replica, lets `change` work on its directory, and opens it again without a role.
+    pub fn restart(&mut self, id: i32, change: impl FnOnce(&std::path::Path)) {
+        let Partition { mut log, topic_id, min_insync_replicas, peers, .. } = self.replicas.remove(&id).unwrap();
+        log.close_clean(self.now).unwrap();
+        let (path, config, committed, end) =
+            (log.dir(), log.config().clone(), log.high_watermark(), log.log_end_offset());
+        drop(log);
+        change(&path);
+        let mut log = open_log(&path, config, end);
+        log.set_high_watermark(committed);
+        self.replicas.insert(id, Partition::new(topic_id, id, log, min_insync_replicas, peers));
     }
 
     /// Elects `leader`, and delivers the new metadata to the brokers in `notified`.
@@ -86,8 +104,12 @@ impl Cluster {
     }
 
     pub fn produce_record(&mut self, leader: i32, key: Option<&str>, value: Option<&str>) {
+        self.produce_stamped(leader, WALL_MS, key, value);
+    }
+
+    pub fn produce_stamped(&mut self, leader: i32, timestamp: i64, key: Option<&str>, value: Option<&str>) {
         let (key, value, now) = (key.map(str::as_bytes), value.map(str::as_bytes), self.now);
-        let bytes = BatchBuilder::new(0).append_kv(WALL_MS, key, value).build().unwrap();
+        let bytes = BatchBuilder::new(0).append_kv(timestamp, key, value).build().unwrap();
         let work = PartitionAppend {
             batches: [AppendBatch::new(&bytes).unwrap()].into(),
             origin: AppendOrigin::Client,
@@ -134,9 +156,10 @@ impl Cluster {
             high_watermark: view.log.high_watermark,
             log_start_offset: view.log.log_start_offset,
             diverging,
-            purged_end: view.purged_end(),
+            purged_end: view.purged_end().filter(|_| !self.is_leader_silent),
         };
-        let follow = self.replica(follower).on_fetched(&asked, &fetched, now).unwrap();
+        let report = view.compaction_report().filter(|_| !self.is_leader_silent);
+        let follow = self.replica(follower).on_fetched_with_report(&asked, &fetched, report, now).unwrap();
         let follower = self.replica(follower);
         match follow {
             Follow::Truncate(offset) => follower.truncate(&asked, offset, now).unwrap(),
@@ -323,8 +346,8 @@ fn diverged_in_a_compaction_gap() -> Cluster {
 #[test]
 fn logs_that_diverge_in_a_compaction_gap_converge() {
     let mut c = diverged_in_a_compaction_gap();
-    let follows = [(); 5].map(|()| c.fetch(1));
-    assert!(follows.iter().all(|it| matches!(it, Follow::On | Follow::Repair)), "{follows:?}");
+    let follows: Vec<_> = (0..8).map(|_| c.fetch(1)).filter(|it| *it != Follow::On).collect();
+    assert_eq!(follows, [Follow::Truncate(1)]);
     assert_eq!(c.content(1), c.content(3));
 }
 

@@ -2,7 +2,7 @@
 
 use super::PartitionView;
 use ottla_base::errors::KafkaError;
-use ottla_storage::log::OffsetAndEpoch;
+use ottla_storage::log::{CompactionReport, OffsetAndEpoch};
 
 /// A request's leader epoch when its sender knows none.
 const NO_EPOCH: i32 = -1;
@@ -36,8 +36,14 @@ impl PartitionView {
         }
     }
 
-    /// Returns the offset that a follower of a compacted log uses to detect whether it has missed tombstones or
-    /// markers.
+    /// Returns what a follower needs to detect whether it has missed tombstones or markers. A topic that is no longer
+    /// compacted still reports those that were removed.
+    #[doc(hidden)]
+    pub fn compaction_report(&self) -> Option<CompactionReport> {
+        Some(self.log.compaction).filter(|report| self.is_compacted || report.purged_end > 0)
+    }
+
+    /// Returns the offset below which tombstones or markers may have been removed, for followers of earlier releases.
     pub fn purged_end(&self) -> Option<i64> {
         self.is_compacted.then_some(self.log.purged_end)
     }

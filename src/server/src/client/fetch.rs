@@ -79,6 +79,12 @@ impl Session {
         }
     }
 
+    /// Makes the next request list a partition, even if its position is unchanged.
+    pub(crate) fn resend(&mut self, key: Key) {
+        self.sent.entry(key).and_modify(|sent| sent.fetch_offset = -1);
+        self.touch(key);
+    }
+
     /// Calls [`Session::touch`] for all partitions.
     pub fn touch_all(&mut self) {
         self.touched = None;

@@ -2,7 +2,7 @@
 //!
 //! The response has a custom decoder, which bounds its allocations and keeps records as slices of the frame.
 
-use super::Connection;
+use super::{Connection, deleted_prefixes};
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::Encodable;
 use ottla_base::ids::Uuid;
@@ -11,12 +11,15 @@ use ottla_controller::raft::checkpoint::SnapshotId;
 use ottla_protocol::messages::ApiKey;
 use ottla_protocol::messages::FetchRequest;
 use ottla_protocol::own_tag;
-use ottla_storage::log::OffsetAndEpoch;
+use ottla_storage::log::{CompactionReport, OffsetAndEpoch};
 use std::io;
 use std::time::Duration;
 
 /// The Fetch version, which has topic ids and the replica state. Every broker since 4.0 supports it.
 const VERSION: i16 = 17;
+
+/// The tagged field of a partition that holds its [`CompactionReport`]. Kafka and earlier releases skip it.
+pub(crate) const COMPACTION_TAG: u32 = own_tag::TAG + 2;
 
 /// A partition by its topic's id.
 pub type Key = (Uuid, i32);
@@ -35,7 +38,7 @@ pub async fn fetch_in(
 ) -> io::Result<Response> {
     // The response may exceed the limit by one batch, plus the fields around the records.
     let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).saturating_mul(2) + (128 << 20);
-    fetch_up_to(bytes_max, version, connection, request, limit).await
+    Ok(fetch_up_to(bytes_max, version, connection, request, limit).await?.0)
 }
 
 /// Fetches as a follower of partitions. As in Kafka, the response may have any size: the leader's settings at the time
@@ -44,7 +47,7 @@ pub(crate) async fn fetch_partitions(
     connection: &mut Connection,
     request: &FetchRequest,
     limit: Duration,
-) -> io::Result<Response> {
+) -> io::Result<(Response, OwnFields)> {
     fetch_up_to(usize::MAX, VERSION, connection, request, limit).await
 }
 
@@ -54,11 +57,11 @@ async fn fetch_up_to(
     connection: &mut Connection,
     request: &FetchRequest,
     limit: Duration,
-) -> io::Result<Response> {
+) -> io::Result<(Response, OwnFields)> {
     let mut body = BytesMut::new();
     request.encode(&mut body, version).map_err(io::Error::other)?;
     let answer = connection.call(ApiKey::Fetch as i16, version, &body, bytes_max, limit).await?;
-    Response::decode(&answer).map_err(io::Error::other)
+    Response::decode_with_own_fields(&answer).map_err(io::Error::other)
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,26 +94,43 @@ pub struct Response {
     pub endpoints: Vec<(i32, String, i32)>,
 }
 
+/// The tagged fields that only an Ottla leader sends to its followers.
+#[derive(Debug, Default)]
+pub(crate) struct OwnFields {
+    /// The value of the [`deleted_prefixes`] field.
+    pub deletions: Bytes,
+    /// The reports of the partitions that have one, in the leader's order.
+    pub compaction: Vec<(Key, CompactionReport)>,
+}
+
 impl Response {
     /// Reads the body of version 17.
     pub fn decode(body: &Bytes) -> Result<Response, WireError> {
+        Ok(Response::decode_with_own_fields(body)?.0)
+    }
+
+    pub(crate) fn decode_with_own_fields(body: &Bytes) -> Result<(Response, OwnFields), WireError> {
         let r = &mut Reader::new(body);
+        let mut own = OwnFields::default();
         let _throttle_ms = r.get_i32()?;
         let mut response = Response { error: r.get_i16()?, session_id: r.get_i32()?, ..Response::default() };
         for _ in 0..r.get_len(FLEXIBLE)?.unwrap_or(0) {
             let topic = r.get_uuid()?;
             for _ in 0..r.get_len(FLEXIBLE)?.unwrap_or(0) {
-                response.partitions.push(partition(body, topic, r)?);
+                response.partitions.push(partition(body, topic, r, &mut own)?);
             }
             r.skip_tags()?;
         }
-        r.get_tags(|tag, r| {
-            if tag == 0 {
-                response.endpoints = r.get_vec(FLEXIBLE, endpoint)?;
+        for _ in 0..r.get_uvarint()? {
+            let (tag, size) = (r.get_uvarint()?, r.get_uvarint()?);
+            let value = r.take(size as usize)?;
+            match tag {
+                0 => response.endpoints = Reader::new(value).get_vec(FLEXIBLE, endpoint)?,
+                deleted_prefixes::TAG => own.deletions = body.slice_ref(value),
+                _ => {}
             }
-            Ok(tag == 0)
-        })?;
-        Ok(response)
+        }
+        Ok((response, own))
     }
 }
 
@@ -120,7 +140,12 @@ fn endpoint(r: &mut Reader<'_>) -> Result<(i32, String, i32), WireError> {
     r.skip_tags().map(|()| endpoint)
 }
 
-fn partition(body: &Bytes, topic: Uuid, r: &mut Reader<'_>) -> Result<FetchedPartition, WireError> {
+fn partition(
+    body: &Bytes,
+    topic: Uuid,
+    r: &mut Reader<'_>,
+    own: &mut OwnFields,
+) -> Result<FetchedPartition, WireError> {
     let index = r.get_i32()?;
     let error = r.get_i16()?;
     let high_watermark = r.get_i64()?;
@@ -145,6 +170,15 @@ fn partition(body: &Bytes, topic: Uuid, r: &mut Reader<'_>) -> Result<FetchedPar
             own_tag::TAG => {
                 purged_end = Some(r.get_i64()?);
                 return Ok(true);
+            }
+            COMPACTION_TAG => {
+                let report = CompactionReport {
+                    purged_end: r.get_i64()?,
+                    unknown_end: r.get_i64()?,
+                    cleaned_end: r.get_i64()?,
+                    unclean_epoch: r.get_i32()?,
+                };
+                own.compaction.push(((topic, index), report));
             }
             _ => return Ok(false),
         }

@@ -1,12 +1,14 @@
 //! Connections to other nodes.
 //!
 //! In reading order: [`connection`] (shared with the tools), `dialer` (opens one), [`fetched`] (one Fetch and its
-//! response), [`fetch`] (followers, with sessions), [`metadata`] (observers), [`voter_versions`] (joining voters).
+//! response), [`fetch`] (followers, with sessions), [`metadata`] (observers), [`voter_versions`] (joining voters),
+//! `deleted_prefixes` (a tagged field of Fetch).
 //!
 //! Runs in the task that asks.
 //!
 //! Invariant: a response gets memory in proportion to what has arrived of it, and every call has a timeout.
 
+pub(crate) mod deleted_prefixes;
 pub mod diagnosis;
 mod dialer;
 pub mod fetch;

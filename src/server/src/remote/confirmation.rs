@@ -83,8 +83,10 @@ impl RemoteLogManager {
 
     async fn remove_copied(&self, replica: &Replica, mut offsets: LostOffsets) -> Result<LostOffsets> {
         self.metadata.catch_up(key_of(replica)).await?;
+        // Use one view for both loops, or neither would see an upload that finishes between them.
+        let segments = self.metadata.segments(key_of(replica));
         // Copies of every lineage count: the leader epochs that would choose among them may be lost too.
-        let copies = Vec::from_iter(self.metadata.segments(key_of(replica)).finished_from(0).cloned());
+        let copies = Vec::from_iter(segments.finished_from(0).cloned());
         for segment in copies {
             let held = segment.offsets.clone();
             if !offsets.overlaps(held.clone()) {
@@ -107,7 +109,7 @@ impl RemoteLogManager {
         // An upload that was never recorded as finished is deleted once the replacement has been uploaded.
         let is_unfinished =
             |it: &&Arc<RemoteSegment>| it.state == State::CopyStarted && offsets.overlaps(it.offsets.clone());
-        let unfinished = Vec::from_iter(self.metadata.segments(key_of(replica)).all().filter(is_unfinished).cloned());
+        let unfinished = Vec::from_iter(segments.all().filter(is_unfinished).cloned());
         for segment in unfinished {
             self.conclusive_presence(&segment).await?;
             if self.check_deletion(&segment).await? {

@@ -55,6 +55,7 @@ pub(super) trait LogOwner: Any + Send + Sync {
     /// Returns by how much `log.flush.scheduler.interval.ms`, if it is set, exceeds a log's `flush.ms`.
     fn flush_delay_ms(&self, key: Key) -> Option<u64>;
     fn on_flush_due(self: Arc<Self>, key: Key);
+    fn on_idle_flush_due(self: Arc<Self>, key: Key);
     fn on_synced(self: Arc<Self>, key: Key, token: FlushToken, result: io::Result<()>) -> Synced;
     fn on_error(self: Arc<Self>, key: Key, error: &StorageError);
     fn on_offline(&self, key: Key);
@@ -78,6 +79,8 @@ pub struct EffectRunner {
     syncs_per_directory: usize,
     pub(super) owner: OnceLock<Weak<dyn LogOwner>>,
     flushes: Vec<Mutex<Flushes>>,
+    /// The task that flushes the idle logs of each log directory.
+    idle_flushes: Mutex<HashMap<Uuid, AbortHandle>>,
     removals: Mutex<Removals>,
     changed: Notify,
     /// Marked whenever a partition's view or recovery point changes.
@@ -166,6 +169,7 @@ impl EffectRunner {
                 .clamp(SYNCS_MIN, SYNCS_MAX),
             owner: OnceLock::new(),
             flushes: (0..FLUSH_SHARDS).map(|_| Mutex::default()).collect(),
+            idle_flushes: Mutex::default(),
             removals: Mutex::default(),
             changed: Notify::new(),
             changes: Arc::new(Changes::new()),
@@ -209,7 +213,7 @@ impl EffectRunner {
         self.flushes[(topic_id.as_u128() as usize).wrapping_add(index as usize) % FLUSH_SHARDS].lock()
     }
 
-    fn sync_permits(&self, directory: Option<Uuid>) -> Arc<Semaphore> {
+    pub(super) fn sync_permits(&self, directory: Option<Uuid>) -> Arc<Semaphore> {
         loop {
             if let Some(permits) = self.syncs.load().get(&directory) {
                 return Arc::clone(permits);
@@ -242,6 +246,29 @@ impl EffectRunner {
             });
         };
         self.runtime.spawn(timer).abort_handle()
+    }
+
+    /// Flushes the idle logs of a directory, instead of those that remain from the previous call. Each is requested
+    /// only when a permit is free, so that a sync for which producers wait never queues behind all of them.
+    pub(super) fn flush_idle(self: &Arc<Self>, directory: Uuid, keys: Vec<Key>) {
+        let Some(owner) = self.owner.get().filter(|_| !keys.is_empty()).cloned() else { return };
+        let permits = self.sync_permits(Some(directory));
+        let task = self.runtime.spawn(async move {
+            for key in keys {
+                let permit = Arc::clone(&permits).acquire_owned().await;
+                let owner = Weak::clone(&owner);
+                let request = move || {
+                    let _permit = permit;
+                    if let Some(owner) = owner.upgrade() {
+                        owner.on_idle_flush_due(key);
+                    }
+                };
+                let _ = tokio::task::spawn_blocking(request).await;
+            }
+        });
+        if let Some(previous) = self.idle_flushes.lock().insert(directory, task.abort_handle()) {
+            previous.abort();
+        }
     }
 
     /// Syncs one log until no request is pending. One sync covers all requests that arrived during the previous one.

@@ -20,11 +20,12 @@ use super::Replica;
 use super::blocking::off_worker;
 use super::manager::{Key, ReplicaManager};
 use crate::client::fetch::{self, Limits, RangeOf, Session};
-use crate::client::fetched::{self, FetchedPartition};
-use crate::client::{Connection, Dialer};
+use crate::client::fetched::{self, FetchedPartition, OwnFields};
+use crate::client::{Connection, Dialer, deleted_prefixes};
 use crate::controller::{ControllerHandle, MetadataCache, failure_detection};
 use crate::time::{self, Instant};
 use abandoned::AbandonedFetches;
+use bytes::{Bytes, BytesMut};
 use disk_work::{DiskWork, Finished, Restart};
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::errors::KafkaError;
@@ -280,6 +281,7 @@ impl Fetchers {
                 origin: Instant::now(),
                 delays: Delays::new(self.backoff_ms_max),
                 behind: BTreeSet::new(),
+                unreported: BTreeSet::new(),
                 session: Session::default(),
                 disk_work: DiskWork::new(Arc::clone(&self.replicas), report),
                 abandoned: AbandonedFetches::default(),
@@ -319,6 +321,8 @@ struct Fetcher {
     delays: Delays<Key>,
     /// The replicas that were missing committed records at the leader's last response, or have had no response yet.
     behind: BTreeSet<Key>,
+    /// The replicas whose leader may not know what DeleteRecords has removed. Their next fetch reports it.
+    unreported: BTreeSet<Key>,
     session: Session,
     disk_work: DiskWork,
     abandoned: AbandonedFetches,
@@ -377,11 +381,13 @@ impl Fetcher {
             match replica {
                 Some(replica) => {
                     self.replicas.insert(key, replica);
+                    self.unreported.insert(key);
                     self.behind.insert(key);
                     self.refresh_position(key);
                 }
                 None => {
                     self.replicas.remove(&key);
+                    self.unreported.remove(&key);
                     self.behind.remove(&key);
                     self.place(key, None);
                 }
@@ -490,12 +496,16 @@ impl Fetcher {
                 continue;
             }
             let fetched = self.fetch_once(connection, unthrottled, next, is_first).await?;
-            let Some((kept, response)) = fetched else { return Ok(()) };
+            let Some((kept, response, own)) = fetched else { return Ok(()) };
             connection = kept;
             is_first = false;
             self.backoff_ms = 0;
             if self.session.answered(&response) {
-                self.take_over(&mut connection, response.partitions).await?;
+                // A replica records only what lies below its log start offset, which the response may raise. The first
+                // call serves the replicas that the response makes busy.
+                self.record_deletions(&own.deletions);
+                self.take_over(&mut connection, response.partitions, &own).await?;
+                self.record_deletions(&own.deletions);
             }
         }
     }
@@ -508,9 +518,10 @@ impl Fetcher {
         unthrottled: Option<BTreeMap<Key, FetchPosition>>,
         next: Option<Instant>,
         is_first: bool,
-    ) -> io::Result<Option<(Connection, fetched::Response)>> {
+    ) -> io::Result<Option<(Connection, fetched::Response, OwnFields)>> {
         self.abandoned.check(&mut self.session);
         let own = (self.shared.node_id, self.shared.controller.broker_epoch());
+        let deletions = self.take_unreported_deletions();
         let positions = unthrottled.as_ref().unwrap_or(&self.positions);
         let mut limits = self.shared.limits.lowered_to(self.shared.replicas.fetch_budget.response_bytes());
         if is_first {
@@ -520,15 +531,18 @@ impl Fetcher {
         if unthrottled.is_some() {
             self.session.touch_all();
         }
-        let request = self.session.request(positions, own, limits);
+        let mut request = self.session.request(positions, own, limits);
         if unthrottled.is_some() {
             self.session.touch_all();
+        }
+        if let Some(deletions) = deletions {
+            request.unknown_tagged_fields.insert(deleted_prefixes::TAG.cast_signed(), deletions);
         }
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
         let limit = wait + self.shared.socket_timeout;
         let mut fetching = Box::pin(async move {
-            let response = fetched::fetch_partitions(&mut connection, &request, limit).await?;
-            io::Result::Ok((connection, response))
+            let (response, own) = fetched::fetch_partitions(&mut connection, &request, limit).await?;
+            io::Result::Ok((connection, response, own))
         });
         tokio::select! {
             response = &mut fetching => return Ok(Some(response?)),
@@ -542,14 +556,49 @@ impl Fetcher {
         Ok(None)
     }
 
-    async fn take_over(&mut self, connection: &mut Connection, partitions: Vec<FetchedPartition>) -> io::Result<()> {
+    /// Returns the [`deleted_prefixes`] field for the next request, if it needs one.
+    fn take_unreported_deletions(&mut self) -> Option<Bytes> {
+        let mut value = BytesMut::new();
+        for key in self.unreported.extract_if(.., |key| self.positions.contains_key(key)) {
+            if let Some(prefix) = self.replicas.get(&key).and_then(|replica| replica.view().log.deleted_prefix) {
+                deleted_prefixes::put(&mut value, key, prefix);
+                // The leader accepts the report only together with the current leader epoch.
+                self.session.resend(key);
+            }
+        }
+        (!value.is_empty()).then(|| value.freeze())
+    }
+
+    /// Stores the new entries of a response's [`deleted_prefixes`] field.
+    fn record_deletions(&self, value: &[u8]) {
+        for (key, prefix) in deleted_prefixes::entries(value).filter(|(key, _)| !self.disk_work.is_busy(*key)) {
+            let Some(replica) = self.replicas.get(&key) else { continue };
+            let log = &replica.view().log;
+            if prefix.up_to(log.log_start_offset).extends(log.deleted_prefix) {
+                replica.with_partition(|partition, _| partition.log_mut().record_deleted_prefix(prefix));
+            }
+        }
+    }
+
+    async fn take_over(
+        &mut self,
+        connection: &mut Connection,
+        partitions: Vec<FetchedPartition>,
+        own: &OwnFields,
+    ) -> io::Result<()> {
         let _used =
             self.shared.replicas.fetch_budget.used_bytes.add(partitions.iter().map(|it| it.records.len()).sum());
         let mut out_of_range = Vec::new();
+        let mut reports = own.compaction.iter().peekable();
         for partition in partitions {
             let key = partition.key;
+            let report = reports.next_if(|(of, _)| *of == key).map(|(_, report)| *report);
             let Some(asked) = self.positions.get(&key).copied() else { continue };
             let Some(replica) = self.replicas.get(&key).cloned() else { continue };
+            // This includes errors, whose offset is −1: a broker that did not lead yet has ignored the report.
+            if partition.log_start_offset.max(0) < asked.log_start_offset {
+                self.unreported.insert(key);
+            }
             let high_watermark = partition.high_watermark;
             let has_records = !partition.records.is_empty();
             let error = KafkaError::from_code(partition.error).unwrap_or(KafkaError::UnknownServerError);
@@ -568,10 +617,17 @@ impl Fetcher {
                     };
                     self.shared.replicas.effects.metrics.replication_bytes_in.mark(fetched.records.len());
                     if fetched.may_restart_log(&asked) {
-                        self.restart(replica, asked, Restart::InsideBatch(fetched));
+                        self.restart(replica, asked, Restart::InsideBatch(fetched, report));
                         continue;
                     }
-                    replica.on_fetched(&asked, &fetched)
+                    let apply = || replica.on_fetched_with_report(&asked, &fetched, report);
+                    // A follower that copies compacted records may have to sync its manifest first.
+                    let is_behind = has_records && asked.fetch_offset < high_watermark;
+                    if is_behind && (report.is_some() || replica.view().is_compacted) {
+                        off_worker(apply)
+                    } else {
+                        apply()
+                    }
                 }
                 error => match self.remedy(&replica, &asked, error) {
                     Remedy::AskLogRange => {
@@ -703,7 +759,7 @@ impl Fetcher {
         self.place(key, None);
         match restart {
             // The records are fetched again when the disk has caught up.
-            Restart::InsideBatch(_) if !self.disk_work.takes_records() => self.delays.put_off(key, self.now_ms()),
+            Restart::InsideBatch(..) if !self.disk_work.takes_records() => self.delays.put_off(key, self.now_ms()),
             restart => self.disk_work.restart(replica, asked, restart),
         }
     }

@@ -176,6 +176,10 @@ impl ReplicaManager {
         this.end.store(future.log().log_end_offset(), Ordering::Release);
         this.size.store(future.log_mut().snapshot().size(), Ordering::Release);
         if copied > 0 {
+            // Rolled segments keep their files open until they are flushed.
+            if future.log().flushed_end_offset() < future.log().active_segment_base_offset() {
+                future.flush(now)?;
+            }
             return Ok(Step::Copied(copied));
         }
         // Flushing now shortens the final sync.

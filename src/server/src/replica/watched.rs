@@ -8,7 +8,7 @@
 //! - No worker of a runtime waits for a [`File::read_at`] that misses the page cache: another thread takes over its
 //!   tasks. That needs Linux and a file system that can tell a miss.
 //! - A sync or a removal may legitimately take long. It counts only where a request waits for it: in the metadata log,
-//!   and inside [`awaited`].
+//!   and inside [`awaited`]. During any other [`File::sync`], another thread takes over a worker's tasks.
 
 use super::blocking::off_worker;
 use ottla_base::storage::{DirEntry, File, OpenMode, Space, Storage};
@@ -125,8 +125,13 @@ impl Disks {
         }
     }
 
+    /// Returns the disk if a request waits for this thread's syncs on it.
+    fn awaited_disk(&self, disk: Option<usize>) -> Option<&Disk> {
+        disk.filter(|at| at + 1 == self.disks.len() || IS_AWAITED.get()).map(|at| &self.disks[at])
+    }
+
     fn sync<R>(&self, disk: Option<usize>, sync: impl FnOnce() -> R) -> R {
-        match disk.filter(|at| at + 1 == self.disks.len() || IS_AWAITED.get()).map(|at| &self.disks[at]) {
+        match self.awaited_disk(disk) {
             Some(disk) => self.count(disk, &disk.syncs, sync),
             None => sync(),
         }
@@ -257,7 +262,11 @@ impl File for WatchedFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.disks.sync(self.disk, || self.file.sync())
+        if self.disks.awaited_disk(self.disk).is_some() {
+            return self.disks.sync(self.disk, || self.file.sync());
+        }
+        // A roll syncs an entire segment on the appending thread if the background flushes are far behind.
+        off_worker(|| self.file.sync())
     }
 
     fn set_modified_ms(&self, wall_ms: i64) -> io::Result<()> {
@@ -316,8 +325,20 @@ mod tests {
         }
 
         fn sync(&self) -> io::Result<()> {
-            Ok(())
+            self.read_at(&mut [], 0).map(drop)
         }
+    }
+
+    #[test]
+    fn the_only_worker_continues_while_a_sync_waits_for_the_disk() {
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().unwrap();
+        let ((is_asked, was_asked), (answer, may_answer)) = (mpsc::channel(), mpsc::channel());
+        let cold = Cold { is_asked, may_answer: ottla_base::sync::Mutex::new(may_answer) };
+        let file = WatchedFile { file: Arc::new(cold), disks: disks(), disk: Some(0) };
+        let syncing = runtime.spawn(async move { file.sync() });
+        was_asked.recv().unwrap();
+        runtime.spawn(async move { answer.send(()) });
+        assert!(runtime.block_on(syncing).unwrap().is_ok());
     }
 
     #[test]

@@ -638,6 +638,21 @@ mod tests {
         assert_eq!(budget.outgoing(), 0);
     }
 
+    #[test]
+    fn below_the_ceiling_only_a_peer_that_holds_much_memory_is_in_the_way() {
+        let budget = Budget::lowered(2 * CHUNK, 4 * CHUNK);
+        let holding = |bytes: usize| {
+            let mut output = Output::new(&budget);
+            output.push(Part::Bytes(vec![0; bytes].into()));
+            output
+        };
+        let peers = [holding(CHUNK_MIN), holding(CHUNK)];
+        for (others, expected) in [(0, [false, false]), (CHUNK, [false, true]), (3 * CHUNK, [true, true])] {
+            let _others = holding(others);
+            assert_eq!(peers.each_ref().map(Output::holds_needed_memory), expected, "{others}");
+        }
+    }
+
     /// A file of which the page cache holds only some pieces.
     #[derive(Debug)]
     struct Cold {

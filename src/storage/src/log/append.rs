@@ -1,6 +1,8 @@
 //! Appending: offsets and epochs are stamped into copied headers, producers are checked, and everything that fits the
 //! segment goes out in one vectored write.
 
+pub use super::compaction_history::removed_offsets;
+
 use super::epochs::EpochCache;
 use super::error::{AppendError, StorageError};
 use super::flush::FlushScope;
@@ -18,7 +20,6 @@ use ottla_record::batch::{
 };
 use smallvec::SmallVec;
 use std::io::IoSlice;
-use std::ops::Range;
 use std::sync::Arc;
 
 /// A validated batch to be appended: its header (timestamps, codec and CRC final; offset and epoch are set here) and
@@ -252,13 +253,7 @@ impl Log {
             let payload = batch.bytes.get(RECORDS_OFFSET..).unwrap_or(&[]);
             self.producers.analyze(&base, &mut stage.pending, &batch.header, payload, check)?;
         }
-        let mut next_offset = self.log_end_offset;
-        for header in stage.batches.iter().map(|batch| &batch.header) {
-            // The leader does not say which of the missing records were tombstones or markers.
-            self.compaction.purged_end =
-                removed_offsets(next_offset, header).map_or(self.compaction.purged_end, |removed| removed.end);
-            next_offset = header.next_offset();
-        }
+        self.inherit_history(stage.batches.iter().map(|batch| &batch.header))?;
         stage.end_offset = last_offset + 1;
         self.write_stage(&mut stage, now, &mut [])?;
         Ok(())
@@ -609,13 +604,6 @@ impl Log {
             other => other,
         }
     }
-}
-
-/// Returns the range between `next_offset` and the end of this batch from which compaction has removed records.
-pub fn removed_offsets(next_offset: i64, header: &BatchHeader) -> Option<Range<i64>> {
-    let is_complete = header.is_legacy() || header.record_count > header.last_offset_delta;
-    let end = if is_complete { header.base_offset } else { header.next_offset() };
-    Some(next_offset..end).filter(|removed| !removed.is_empty())
 }
 
 /// Returns the header with a fresh `LogAppendTime`. The batch may have waited since its validation, and append times

@@ -31,6 +31,8 @@ mod transactions;
 
 pub use offset_map::{BYTES_PER_ENTRY, OffsetMap};
 
+use super::compaction_history::Source;
+use super::compaction_report::History;
 use super::deletion::{DeleteReason, Permit};
 use super::error::{Damage, ReadError, StorageError};
 use super::files::{CLEANED_SUFFIX, DELETED_SUFFIX, LogFiles, SWAP_SUFFIX, lock};
@@ -208,13 +210,21 @@ pub(super) struct Compaction {
     running: Weak<Guard>,
     /// Whether cleaning is paused.
     pub is_paused: bool,
-    /// See [`LogSnapshot::purged_end`].
-    pub purged_end: i64,
+    pub history: History,
+    /// Whether the manifest holds the history.
+    pub is_history_stored: bool,
+    pub source: Source,
 }
 
 impl Compaction {
-    pub fn new(log_end_offset: i64) -> Compaction {
-        Compaction { running: Weak::new(), is_paused: false, purged_end: log_end_offset }
+    pub fn new() -> Compaction {
+        Compaction {
+            running: Weak::new(),
+            is_paused: false,
+            history: History::default(),
+            is_history_stored: false,
+            source: Source::unknown(),
+        }
     }
 
     /// Whether a cleaning exists, even one that was aborted.
@@ -538,6 +548,7 @@ impl Cleaning {
                 let last_base = self.groups.front().and_then(|group| group.last()).unwrap_or(&new).base_offset;
                 let end = log.segments.iter().map(|it| it.base_offset).find(|base| *base > last_base);
                 let offsets = new.read_next_offset()?..end.unwrap_or(last_base);
+                log.note_purged(self.purged_end);
                 log.list_replacing(Some(ListedSegment { base_offset: new.base_offset, size: new.size(), offsets }))?;
                 if let Err(error) = new.rename_files(SWAP_SUFFIX) {
                     *lock(&self.guard.pending) = None;
@@ -557,7 +568,6 @@ impl Cleaning {
                 let end = log.segments.iter().map(|it| it.base_offset).find(|base| *base > last_base);
                 let permit = log.permit(new.base_offset..end.unwrap_or(last_base), DeleteReason::Compaction);
                 let permit = permit.map_err(|error| CleanError::Uncleanable(error.to_string()))?;
-                log.compaction.purged_end = log.compaction.purged_end.max(self.purged_end);
                 log.replace_segments(&new, &old, &self.guard, &permit, now)?;
                 Stage::Placed(new)
             }
@@ -568,6 +578,9 @@ impl Cleaning {
                 {
                     log.health.on_partial_change(error.passes());
                     return Err(error.into());
+                }
+                if self.groups.is_empty() && self.check().is_ok() {
+                    log.note_cleaned(self.end_offset);
                 }
                 log.note_change(None);
                 self.next_group(log)
@@ -586,8 +599,7 @@ impl Cleaning {
     }
 
     fn sync_dir(&self) -> Result<(), StorageError> {
-        let dir = self.files.dir();
-        self.files.storage.sync_dir(&dir).map_err(|source| StorageError::Io { path: dir, source })
+        self.files.sync_dir().map_err(|error| StorageError::of_sync(self.files.dir(), error))
     }
 
     /// Checks the batches that this process has not written or checked. A cleaned segment counts as checked, so a

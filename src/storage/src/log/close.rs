@@ -33,10 +33,13 @@ impl Log {
             Err(error) if error.is_disk_full() => Err(error),
             sealed => Ok(sealed?),
         };
+        self.files.sync_failure.check().map_err(|error| self.on_sync_error(error))?;
         if let Some(request) = self.flush_request(self.log_end_offset)? {
-            // A sync that failed for lack of space is no `DiskFull`, because a retry would prove nothing.
-            request.run().map_err(|source| StorageError::Io { path: self.files.dir(), source })?;
+            request.run().map_err(|error| self.on_sync_error(error))?;
             self.on_flushed(request.token(), now);
+        }
+        if self.durability.unsynced_deletion.is_some() {
+            self.finish_deletions(now)?;
         }
         self.effects.retain(|effect| !matches!(effect, LogEffect::Flush(_)));
         self.release_idle();
@@ -50,7 +53,7 @@ impl Log {
         self.rename_dir_unsynced(name)?;
         let dir = self.files.dir();
         match dir.parent() {
-            Some(parent) => self.files.storage.sync_dir(parent).map_err(|e| StorageError::new(parent, e)),
+            Some(parent) => self.files.storage.sync_dir(parent).map_err(|e| StorageError::of_sync(parent, e)),
             None => Ok(()),
         }
     }

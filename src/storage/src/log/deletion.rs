@@ -60,6 +60,7 @@ impl Log {
     /// that their owners may truncate freely: one that moves to another directory, and the metadata log.
     pub fn serve_as_replica(&mut self) {
         self.is_replica = true;
+        self.store_history_if_compacted();
     }
 
     /// Allows the deletion of `offsets`, if the evidence supports `reason`.

@@ -79,6 +79,11 @@ impl StorageError {
         }
     }
 
+    /// Wraps the error of a sync. It is never [`StorageError::DiskFull`], because a retry would prove nothing.
+    pub(crate) fn of_sync(path: impl Into<PathBuf>, source: io::Error) -> StorageError {
+        StorageError::Io { path: path.into(), source }
+    }
+
     pub fn is_disk_full(&self) -> bool {
         matches!(self, StorageError::DiskFull { .. })
     }

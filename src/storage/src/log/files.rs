@@ -3,6 +3,7 @@
 use super::error::StorageError;
 use super::integrity::findings::Findings;
 use super::open_files::FileCache;
+use super::sync_failure::SyncFailure;
 use ottla_base::storage::{File, OpenMode, Storage};
 pub(crate) use ottla_base::sync::lock;
 use std::collections::BTreeMap;
@@ -51,6 +52,7 @@ pub(crate) struct LogFiles {
     dir: RwLock<PathBuf>,
     pub(super) findings: Findings,
     pub(super) cache: Arc<FileCache>,
+    pub(super) sync_failure: SyncFailure,
     /// The deleted segments that readers may still have, by base offset. Each owns the `.deleted` names of its offset.
     pub(super) deleted: Mutex<BTreeMap<i64, Weak<dyn NameOwner>>>,
     /// The base offset of a temporary segment whose files could not be removed.
@@ -64,6 +66,7 @@ impl LogFiles {
             dir: RwLock::new(dir),
             findings: Findings::default(),
             cache,
+            sync_failure: SyncFailure::default(),
             deleted: Mutex::default(),
             abandoned: Mutex::default(),
         }
@@ -90,6 +93,16 @@ impl LogFiles {
         // The lock is held during the call, because another log may take the directory's old name after a rename.
         let dir = self.dir.read().unwrap_or_else(PoisonError::into_inner);
         self.storage.open(&dir.join(name), mode)
+    }
+
+    /// Syncs a file that belongs to the log. A failure is final.
+    pub fn sync(&self, file: &dyn File) -> io::Result<()> {
+        self.sync_failure.run(|| file.sync())
+    }
+
+    /// Syncs the partition's directory. A failure is final, unless the directory could not be opened.
+    pub fn sync_dir(&self) -> io::Result<()> {
+        self.sync_failure.run(|| self.storage.sync_dir(&self.dir()))
     }
 
     /// Returns the directory's name, for use in messages.
@@ -127,16 +140,24 @@ impl LogFiles {
     /// Replaces a small file without a sync; a later flush makes it durable. A crash of the machine may leave an empty
     /// or partial file, which every reader of such files must survive.
     pub fn replace(&self, name: &str, content: &[u8]) -> Result<(), StorageError> {
-        let path = self.path(name);
+        self.replace_with(name, content, |_| Ok(())).map_err(|e| self.error(name, e))
+    }
+
+    /// Replaces a small file so that a power cut leaves the old or the new content. A failed sync of the temporary file
+    /// is not final, because a retry writes that file again.
+    pub fn replace_synced(&self, name: &str, content: &[u8]) -> io::Result<()> {
+        self.replace_with(name, content, |file| file.sync())?;
+        self.sync_dir()
+    }
+
+    fn replace_with(&self, name: &str, content: &[u8], finish: fn(&dyn File) -> io::Result<()>) -> io::Result<()> {
         let tmp = self.path(&format!("{name}.tmp"));
-        let write = || -> io::Result<()> {
-            let file = self.storage.open(&tmp, OpenMode::Create)?;
-            file.set_len(0)?;
-            file.write_all_at(content, 0)?;
-            drop(file);
-            self.storage.rename(&tmp, &path)
-        };
-        write().map_err(|e| StorageError::new(&path, e))
+        let file = self.storage.open(&tmp, OpenMode::Create)?;
+        file.set_len(0)?;
+        file.write_all_at(content, 0)?;
+        finish(&*file)?;
+        drop(file);
+        self.storage.rename(&tmp, &self.path(name))
     }
 }
 

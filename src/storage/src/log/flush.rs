@@ -5,6 +5,7 @@
 
 use super::error::StorageError;
 use super::files::LogFiles;
+use super::segment::Segment;
 use super::unsynced::{Selection, Unsynced};
 use super::{Log, LogEffect};
 use ottla_base::clock::Now;
@@ -27,6 +28,9 @@ pub(super) struct Durability {
     pub epochs_unwritten: bool,
     /// Whether the log file was truncated, and the disk may still hold the old tail.
     pub truncation_unsynced: bool,
+    /// Set while unflushed segments have left the log, and the directory has not been synced since. A power cut could
+    /// bring them back, so [`Log::recovery_point`] stays at this earlier value.
+    pub unsynced_deletion: Option<i64>,
     /// The generation with which the log was opened, or with which it replaced another log.
     pub first_generation: u64,
 }
@@ -40,6 +44,7 @@ impl Durability {
             unsynced: Unsynced::default(),
             epochs_unwritten: false,
             truncation_unsynced: false,
+            unsynced_deletion: None,
             first_generation,
         }
     }
@@ -56,8 +61,8 @@ impl Durability {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FlushScope {
     Everything,
-    /// Used while producers wait for the flush. It leaves out the offset and time indexes of the active segment. The
-    /// startup after a crash rebuilds those, and a roll or a clean shutdown syncs them.
+    /// Used while producers wait for the flush, and for idle logs. It leaves out the offset and time indexes of the
+    /// active segment. The startup after a crash rebuilds those, and a roll or a clean shutdown syncs them.
     Records,
 }
 
@@ -77,6 +82,7 @@ pub struct FlushRequest {
     log_files: Arc<LogFiles>,
     /// These files are opened one at a time, because any number of them may wait for a slow disk.
     backlog: Selection,
+    active: Arc<Segment>,
     /// The files of the active segment.
     files: Vec<Arc<dyn File>>,
     dirs: Vec<PathBuf>,
@@ -94,16 +100,20 @@ impl FlushRequest {
         for segment in self.backlog.closed_segments() {
             segment.sync_and_close()?;
         }
+        // A segment whose records were all flushed before its roll is not among those above.
+        for segment in self.backlog.rolled_segments().iter().filter(|segment| segment.hold().is_some()) {
+            segment.sync_and_close()?;
+        }
         for file in &self.files {
-            file.sync()?;
+            self.active.sync_file(&**file)?;
         }
         for name in self.backlog.file_names() {
-            ignore_not_found(self.log_files.open(&name, OpenMode::Read).and_then(|file| file.sync()))?;
+            ignore_not_found(self.log_files.open(&name, OpenMode::Read).and_then(|file| self.log_files.sync(&*file)))?;
         }
         for dir in &self.dirs {
-            ignore_not_found(self.log_files.storage.sync_dir(dir))?;
+            ignore_not_found(self.log_files.sync_failure.run(|| self.log_files.storage.sync_dir(dir)))?;
         }
-        Ok(())
+        self.log_files.sync_failure.check()
     }
 
     /// Returns the token for [`Log::on_flushed`], to be used after [`Self::run`] has succeeded.
@@ -150,7 +160,8 @@ impl Log {
             generation: self.generation,
             dir_changes: self.durability.unsynced.last_change(),
         };
-        Ok(Some(FlushRequest { log_files: Arc::clone(&self.files), backlog, files, dirs, token }))
+        let active = self.active_segment()?;
+        Ok(Some(FlushRequest { log_files: Arc::clone(&self.files), backlog, active, files, dirs, token }))
     }
 
     /// Returns the index of the segment that holds the recovery point.
@@ -161,7 +172,8 @@ impl Log {
     /// Opens the files of the active segment, if it begins below `up_to`.
     pub(super) fn files_to_sync(&self, up_to: i64, what: FlushScope) -> Result<Vec<Arc<dyn File>>, StorageError> {
         let Some(segment) = self.segments.last().filter(|s| s.base_offset < up_to) else { return Ok(Vec::new()) };
-        let mut files = vec![segment.log_file().map_err(|e| segment.error(e))?];
+        let log_file = self.active.file.clone().map_or_else(|| segment.log_file(), Ok);
+        let mut files = vec![log_file.map_err(|e| segment.error(e))?];
         let of_indexes = segment.with_indexes(|ix, files| {
             if what == FlushScope::Records {
                 return Ok([None, None, ix.txn.file_to_sync(files)?]);
@@ -192,6 +204,34 @@ impl Log {
         let first_unsynced = self.segments.get(self.recovery_point_index()).map_or(0, |s| s.base_offset);
         self.durability.unsynced.on_synced(token.dir_changes, first_unsynced);
         self.check_after_change();
+    }
+
+    /// Takes the log offline if a sync has failed. It stays online if a file could only not be opened.
+    pub(super) fn on_sync_error(&mut self, error: io::Error) -> StorageError {
+        if self.files.sync_failure.check().is_err() {
+            self.take_offline();
+        }
+        StorageError::of_sync(self.files.dir(), error)
+    }
+
+    /// Whether nothing was appended since the last retention pass, and files are open only because they are unsynced.
+    #[doc(hidden)]
+    pub fn needs_idle_flush(&self) -> bool {
+        if self.is_offline() || self.log_end_offset != self.end_at_last_retention {
+            return false;
+        }
+        let is_unflushed = self.active.file.is_some() && self.durability.flushed_end_offset < self.log_end_offset;
+        is_unflushed || self.durability.unsynced.has_rolled_segments()
+    }
+
+    /// Asks for a flush if [`Self::needs_idle_flush`]. A later retention pass can then close the files.
+    #[doc(hidden)]
+    pub fn flush_if_idle(&mut self) -> Result<(), StorageError> {
+        if self.needs_idle_flush() {
+            let request = self.flush_request_for(self.log_end_offset, FlushScope::Records)?;
+            self.effects.extend(request.map(LogEffect::Flush));
+        }
+        Ok(())
     }
 
     /// Makes the next flush sync the directory, and the file `name` if one is given.

@@ -2,14 +2,14 @@
 //!
 //! Reading order
 //! - Building blocks: [`config`], [`error`], `files` (names), [`epochs`], [`producers`], `txn_verification`, `index`,
-//!   `txn_index`, `open_files`, `reader`, `segment`, `tail` (the newest batches in memory), [`snapshot`] (what readers
-//!   see).
+//!   `txn_index`, `open_files`, `sync_failure`, `reader`, `segment`, `tail` (the newest batches in memory),
+//!   [`snapshot`] (what readers see).
 //! - The owner's operations: this file, `topic_id`, [`append`], `roll`, `flush` and `unsynced`, `deletion` (the
-//!   evidence that every deletion needs), `truncation`, `retention`, `close`.
+//!   evidence that every deletion needs), `truncation`, `retention`, `deleted_prefix`, `close`.
 //! - Three folders, each with its own reading order: `recovery` opens a log, `integrity` detects corruption and lost
 //!   offsets, and [`repair`] restores them from another replica.
-//! - [`cleaner`] (compaction), [`moving`] (to another log directory) and `tiering` (a log that begins in remote
-//!   storage).
+//! - [`cleaner`] (compaction), `compaction_report` and `compaction_history` (what it has removed), [`moving`] (to
+//!   another log directory) and `tiering` (a log that begins in remote storage).
 //!
 //! A [`Log`] has one owner at a time, which calls it with `&mut` and passes `Now`. Readers use [`LogSnapshot`]s that
 //! the owner publishes. Writes go to the page cache inline. Slow work is returned as a [`LogEffect`]: syncs (whose
@@ -31,7 +31,10 @@
 pub mod append;
 pub mod cleaner;
 mod close;
+mod compaction_history;
+mod compaction_report;
 pub mod config;
+mod deleted_prefix;
 mod deletion;
 pub mod epochs;
 pub mod error;
@@ -50,6 +53,7 @@ mod retention;
 mod roll;
 mod segment;
 pub mod snapshot;
+mod sync_failure;
 mod tail;
 mod tiering;
 pub mod topic_id;
@@ -62,6 +66,8 @@ mod unsynced;
 mod tests;
 
 pub use append::{AppendBatch, AppendInfo, AppendRequest, removed_offsets};
+#[doc(hidden)]
+pub use compaction_report::CompactionReport;
 pub use config::LogConfig;
 pub use epochs::{EpochCache, EpochEntry, OffsetAndEpoch};
 pub use error::{AppendError, Damage, LogError, ReadError, StorageError};
@@ -69,6 +75,8 @@ pub use files::{file_name, offset_of_name};
 pub use flush::{FlushRequest, FlushToken};
 pub use integrity::findings::CheckCounts;
 pub use integrity::lost_offsets::LostOffsets;
+#[doc(hidden)]
+pub use integrity::manifest::DeletedPrefix;
 pub use integrity::manifest::InSync;
 pub use integrity::scrub::{Scrub, ScrubScope};
 pub use open_files::FileCache;
@@ -160,8 +168,6 @@ pub struct Log {
     segments: Arc<Vec<Arc<Segment>>>,
     /// Segments that have left the log, but whose files could not be renamed yet, in the order of their deletion.
     undeleted: Vec<Arc<Segment>>,
-    /// Whether unflushed segments have left the log, and the directory has not been synced since.
-    deletion_needs_sync: bool,
     active: Active,
     log_start_offset: i64,
     /// The offset up to which the local records are also in remote storage.
@@ -211,6 +217,7 @@ impl Log {
             self.give_up_remote();
         }
         self.config = config;
+        self.store_history_if_compacted();
     }
 
     /// Returns the first offset that may be read.
@@ -230,7 +237,7 @@ impl Log {
 
     /// Returns the offset below which the records and their leader epochs are synced.
     pub fn recovery_point(&self) -> i64 {
-        self.durability.recovery_point
+        self.durability.recovery_point.min(self.durability.unsynced_deletion.unwrap_or(i64::MAX))
     }
 
     /// Returns the high watermark that the partition last set; at first, the log start offset.
@@ -321,7 +328,9 @@ impl Log {
             last_stable_offset: self.last_stable_offset(),
             epochs: self.epochs.clone(),
             lost: self.integrity.share_lost(),
-            purged_end: self.compaction.purged_end,
+            deleted_prefix: self.deleted_prefix(),
+            purged_end: self.compaction.history.report.complete_from(),
+            compaction: self.compaction.history.report,
             generation: self.generation,
         }
     }
@@ -362,9 +371,19 @@ impl Log {
         self.producers.set_expiration_ms(ms);
     }
 
-    /// Closes files and frees memory of a log that is not in use. The next use opens what it needs.
+    /// Closes files and frees memory of a log that is not in use. The next use opens what it needs. Flush the log
+    /// first, because a write-back error of a closed file can be missed.
     pub fn release_idle(&mut self) {
         self.active.file = None;
+        self.segments.iter().for_each(|segment| segment.end_hold(segment.hold()));
+        self.release_synced();
+    }
+
+    /// As [`Self::release_idle`], but the files with unsynced records stay open.
+    pub(crate) fn release_synced(&mut self) {
+        if self.durability.flushed_end_offset >= self.log_end_offset {
+            self.active.file = None;
+        }
         self.tail.clear();
         for segment in self.segments.iter() {
             segment.close_files();

@@ -98,7 +98,8 @@ impl FutureLog {
     pub fn align(&mut self, current: &LogSnapshot, now: Now) -> Result<(), MoveError> {
         let source = current.segments.first().map(|segment| Arc::downgrade(&segment.files));
         let before = std::mem::replace(&mut self.source, source);
-        if self.log.config.compact && before.zip(self.source.as_ref()).is_some_and(|(a, b)| !a.ptr_eq(b)) {
+        let was_compacted = self.log.config.compact || current.compaction.purged_end > 0;
+        if was_compacted && before.zip(self.source.as_ref()).is_some_and(|(a, b)| !a.ptr_eq(b)) {
             // A repair has replaced the current log with another replica's, which may have dropped the tombstones of
             // records that were already copied. Start the copy again.
             self.log.truncate_fully_and_start_at(self.log.log_start_offset, None, now)?;
@@ -228,6 +229,13 @@ impl FutureLog {
         if !same || view.log_start_offset != checkpointed_start {
             return Ok(false);
         }
+        self.log.copy_history_of(current);
+        if let Some(prefix) = current.deleted_prefix() {
+            self.log.record_deleted_prefix(prefix);
+        }
+        if let Some(in_sync) = current.integrity.in_sync() {
+            self.log.note_in_sync(in_sync);
+        }
         self.flush(now)?;
         // Open both directories before any rename, so that a lack of file descriptors cannot prevent syncing the
         // renames or their rollback.
@@ -274,9 +282,11 @@ impl FutureLog {
         // Copy the epoch cache, because no batch shows the epoch of a leader that wrote nothing.
         new.durability.epochs_unwritten |= new.epochs != current.epochs;
         new.epochs = current.epochs.clone();
+        // The batches show neither pending verifications, nor the producers whose records have been deleted.
+        new.producers
+            .take_over(&mut current.producers, new.segments.last().map(|last| (last.base_offset, last.size())));
         new.config = current.config.clone();
         new.cache = current.cache.clone();
-        new.compaction.purged_end = current.compaction.purged_end;
         new.is_replica = current.is_replica;
         // A flush of the old log must not count for the new one.
         new.generation = new.generation.max(current.generation) + 1;

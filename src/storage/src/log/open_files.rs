@@ -4,6 +4,9 @@
 //! must not run out of descriptors after its bytes are written. All other slots share a [`FileCache`], which closes the
 //! file that was opened longest ago.
 //!
+//! The kernel may forget a write-back error of a file that nobody has open. So a rolled segment keeps its files until
+//! they are synced, for which it needs one of a limited number of [`Hold`]s.
+//!
 //! Invariants
 //! - Using an open file takes no lock of the cache. Opening one locks a single position of it, and no call to a disk is
 //!   made under that lock.
@@ -16,18 +19,42 @@ use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
+const FILES_PER_SEGMENT: usize = 4;
+
 type Entry = Mutex<Option<Arc<dyn File>>>;
 
 /// The most recently opened files of the closed segments in one log directory.
 pub struct FileCache {
     ring: Box<[Mutex<Weak<Entry>>]>,
     next: AtomicUsize,
+    /// Each [`Hold`] has a reference to this.
+    holds: Arc<()>,
+    holds_max: usize,
+}
+
+/// Permission for one rolled segment to keep its files open.
+#[derive(Debug)]
+pub(crate) struct Hold {
+    _counted: Arc<()>,
 }
 
 impl FileCache {
-    /// Creates a cache that leaves at most `capacity` files open, and at least one.
+    /// Creates a cache that leaves at most `capacity` files open, and at least one. About as many again may stay open
+    /// for segments that wait for their flush.
     pub fn new(capacity: usize) -> FileCache {
-        FileCache { ring: (0..capacity.max(1)).map(|_| Mutex::default()).collect(), next: AtomicUsize::new(0) }
+        FileCache {
+            ring: (0..capacity.max(1)).map(|_| Mutex::default()).collect(),
+            next: AtomicUsize::new(0),
+            holds: Arc::default(),
+            holds_max: (capacity / FILES_PER_SEGMENT).max(1),
+        }
+    }
+
+    /// Returns `None` if too many segments are waiting for their flush.
+    pub(super) fn try_hold(&self) -> Option<Hold> {
+        let hold = Hold { _counted: Arc::clone(&self.holds) };
+        let count = Arc::strong_count(&self.holds) - 1;
+        (count <= self.holds_max).then_some(hold)
     }
 
     fn admit(&self, file: Arc<dyn File>) -> Arc<Entry> {
@@ -43,7 +70,7 @@ impl FileCache {
 impl Default for FileCache {
     /// Creates a cache for a single log.
     fn default() -> FileCache {
-        FileCache::new(16)
+        FileCache { holds_max: 32, ..FileCache::new(16) }
     }
 }
 

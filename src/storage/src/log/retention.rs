@@ -73,7 +73,7 @@ impl Log {
     /// `retention.bytes` or `retention.ms`. In a tiered log, it deletes those that are uploaded and beyond
     /// `local.retention.*`. Segments that reach above the high watermark stay. Returns how many were deleted. The files
     /// of closed segments are closed, and a log without an append since the last call releases all its files and
-    /// memory.
+    /// memory. Files with unsynced records stay open.
     pub fn delete_old_segments(&mut self, now: Now) -> Result<usize, LogError> {
         self.delete_up_to(i64::MAX, now)
     }
@@ -87,7 +87,7 @@ impl Log {
     fn delete_up_to(&mut self, start_max: i64, now: Now) -> Result<usize, LogError> {
         let deleted = self.delete_by_retention(start_max, now);
         if self.log_end_offset == self.end_at_last_retention {
-            self.release_idle();
+            self.release_synced();
         } else {
             self.segments.iter().for_each(|segment| segment.close_cached_files());
         }
@@ -138,7 +138,7 @@ impl Log {
             // As in Kafka: segments that are being cleaned are not deleted meanwhile.
             return Ok(0);
         }
-        if !self.undeleted.is_empty() || self.deletion_needs_sync {
+        if !self.undeleted.is_empty() || self.durability.unsynced_deletion.is_some() {
             self.finish_deletions(now)?;
         }
         let start = self.log_start_offset;
@@ -239,7 +239,9 @@ impl Log {
         self.forget_lost(0..new_start);
         // The log start offset does not exclude these unflushed segments. If a power cut brought them back, they would
         // be treated as intact.
-        self.deletion_needs_sync |= is_copied && self.durability.flushed_end_offset < new_start;
+        if is_copied && self.durability.flushed_end_offset < new_start {
+            self.durability.unsynced_deletion = Some(self.recovery_point());
+        }
         self.durability.recovery_point = self.durability.recovery_point.max(new_start);
         self.durability.flushed_end_offset = self.durability.flushed_end_offset.max(new_start);
         let segments = Arc::make_mut(&mut self.segments);
@@ -266,7 +268,7 @@ impl Log {
 
     /// Renames the segments that have left the log. It stops at the first failure, and the next call continues there: a
     /// skipped segment would return at the next startup, with a gap after it.
-    fn finish_deletions(&mut self, now: Now) -> Result<(), StorageError> {
+    pub(super) fn finish_deletions(&mut self, now: Now) -> Result<(), StorageError> {
         self.write_manifest()?;
         let mut paths = Vec::new();
         let mut renamed = 0;
@@ -284,9 +286,9 @@ impl Log {
             self.effects.push(LogEffect::DeleteFiles { paths, due_mono_ms });
         }
         result?;
-        if self.deletion_needs_sync {
-            self.files.storage.sync_dir(&self.files.dir()).map_err(|error| self.files.error("", error))?;
-            self.deletion_needs_sync = false;
+        if self.durability.unsynced_deletion.is_some() {
+            self.files.sync_dir().map_err(|error| self.on_sync_error(error))?;
+            self.durability.unsynced_deletion = None;
         }
         Ok(())
     }

@@ -45,7 +45,9 @@ impl Log {
             Some(first) if first >= 0 => max_timestamp.saturating_sub(first),
             _ => i64::try_from(now.mono_ms.saturating_sub(self.active.created_mono_ms)).unwrap_or(i64::MAX),
         };
-        if waited > self.config.max_segment_ms().saturating_sub(self.active.roll_jitter_ms) {
+        if waited > self.config.max_segment_ms().saturating_sub(self.active.roll_jitter_ms)
+            && !self.postpones_timed_roll()
+        {
             return Ok(Some(true));
         }
         let offset_max = self.config.max_offset_index_entries();
@@ -58,6 +60,12 @@ impl Log {
         // Each staged batch adds at most one index entry.
         let more = u32::try_from(stage.len()).unwrap_or(u32::MAX);
         Ok(if is_full(0) || !is_full(more) { Some(is_full(0)) } else { None })
+    }
+
+    /// Whether other logs have so many unflushed segments that a roll would have to wait for the disk. Partitions that
+    /// were created together reach `segment.ms` together.
+    fn postpones_timed_roll(&self) -> bool {
+        self.files.cache.try_hold().is_none() && !self.durability.unsynced.has_rolled_segments()
     }
 
     /// Rolls if `segment.ms` has passed by the node's clock. Appends compare record timestamps instead.
@@ -98,9 +106,21 @@ impl Log {
             }
         }
         old.with_indexes(|indexes, files| seal(indexes, files, old.base_offset))?;
+        let hold = self.files.cache.try_hold();
+        if hold.is_none() {
+            // The flushes are so far behind that no more files may stay open for them.
+            self.active.file.iter().for_each(|file| old.restore_log_file(Arc::clone(file)));
+            old.sync_and_close().map_err(|error| self.on_sync_error(error))?;
+        }
         let segment = Arc::new(Segment::create(self.files.clone(), base, now.wall_ms)?);
         Arc::make_mut(&mut self.segments).push(segment);
-        old.unpin_files();
+        if let Some(hold) = hold {
+            old.begin_hold(hold);
+            self.active.file.iter().for_each(|file| old.restore_log_file(Arc::clone(file)));
+            self.durability.unsynced.note_roll(&old);
+        } else {
+            old.unpin_files();
+        }
         // Even if the old segment's records are flushed, its sealed indexes are not, nor is a truncation after a failed
         // write.
         for suffix in [LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX] {

@@ -5,7 +5,10 @@
 //!
 //! Invariants
 //! - A segment opens only its own files. Before another segment takes its file names, it is renamed or detached.
+//! - A rolled segment keeps its files open until they are synced.
 //! - A segment that has left its log is retired: it keeps no file open.
+
+mod handles;
 
 use super::error::{Damage, ReadError, StorageError};
 use super::files::{
@@ -16,7 +19,7 @@ use super::index::{IndexFile, OffsetEntry, TimeEntry};
 use super::integrity::checked_ranges::Checked;
 use super::integrity::salvage::{header_at, intact_batch_at, may_be_marker, next_intact_batch, rename_aside};
 use super::integrity::walk::{Walk, WalkedSegment};
-use super::open_files::FileSlot;
+use super::open_files::{FileSlot, Hold};
 use super::reader::{BatchPosition, Next};
 use super::txn_index::{AbortedTxn, TxnIndex};
 use ottla_base::clock::Now;
@@ -25,7 +28,7 @@ use ottla_record::batch::{BatchError, BatchHeader, RECORD_BATCH_OVERHEAD, verify
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 
 /// A timestamp and the last offset of the batch that has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +63,8 @@ pub(crate) struct Segment {
     log: Mutex<LogFile>,
     indexes: Mutex<Indexes>,
     checked: Mutex<Checked>,
+    /// Read-locked by each running sync.
+    syncing: RwLock<()>,
     /// Whether the largest timestamp is known to match the batches. It is false while the value comes only from the
     /// time index file, which has no checksum.
     is_time_confirmed: AtomicBool,
@@ -68,6 +73,8 @@ pub(crate) struct Segment {
 #[derive(Debug)]
 struct LogFile {
     open: FileSlot,
+    /// Set from the roll until the sync. All slots stay pinned meanwhile.
+    hold: Option<Arc<Hold>>,
     /// The suffix of all the segment's files: none, `.cleaned`, `.swap`, `.deleted` or [`DETACHED_SUFFIX`].
     suffix: &'static str,
     /// The file's name between [`Segment::move_aside`] and the segment's deletion.
@@ -92,7 +99,8 @@ impl Segment {
             size: AtomicU64::new(found.log_len),
             modified_ms: AtomicI64::new(found.modified_ms),
             ahead_ms: AtomicI64::new(0),
-            log: Mutex::new(LogFile { open: FileSlot::default(), suffix: "", aside_name: None }),
+            log: Mutex::new(LogFile { open: FileSlot::default(), hold: None, suffix: "", aside_name: None }),
+            syncing: RwLock::default(),
             checked: Mutex::new(Checked::new(found.log_len)),
             is_time_confirmed: AtomicBool::new(found.log_len == 0),
             indexes: Mutex::new(Indexes {
@@ -192,8 +200,7 @@ impl Segment {
     /// segment is deleted. The caller syncs the directory.
     pub fn move_aside(&self) -> Result<(), StorageError> {
         let file = self.log_file().map_err(|e| self.error(e))?;
-        // Even a full disk counts as an I/O error here: the kernel has dropped what it could not write.
-        file.sync().map_err(|source| StorageError::Io { path: self.files.path(&self.log_name()), source })?;
+        self.sync_file(&*file).map_err(|e| self.error(e))?;
         let mut log = lock(&self.log);
         log.aside_name = Some(rename_aside(&self.files, self.base_offset)?.into());
         Ok(())
@@ -202,41 +209,6 @@ impl Segment {
     /// Removes all files of a segment that has not replaced others yet.
     pub fn remove_files(&self) -> Result<(), StorageError> {
         self.files.remove_temporary(self.base_offset)
-    }
-
-    /// Syncs all files of a segment that is no longer written to.
-    pub fn sync(&self) -> Result<(), StorageError> {
-        self.log_file().and_then(|file| file.sync()).map_err(|e| self.error(e))?;
-        let files = self.with_indexes(|indexes, files| {
-            Ok([
-                indexes.offset.file_to_sync(files)?,
-                indexes.time.file_to_sync(files)?,
-                indexes.txn.file_to_sync(files)?,
-            ])
-        })?;
-        for file in files.into_iter().flatten() {
-            file.sync().map_err(|e| self.error(e))?;
-        }
-        Ok(())
-    }
-
-    /// Syncs the files of a closed segment, and closes them. Files that have been deleted meanwhile are skipped.
-    pub fn sync_and_close(&self) -> io::Result<()> {
-        let openers: [&dyn Fn() -> _; 4] = [
-            &|| self.log_file().map(Some),
-            &|| lock(&self.indexes).offset.file_to_sync(&self.files),
-            &|| lock(&self.indexes).time.file_to_sync(&self.files),
-            &|| lock(&self.indexes).txn.existing_file(&self.files),
-        ];
-        for open in openers {
-            match open() {
-                Ok(Some(file)) => file.sync()?,
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                Ok(None) | Err(_) => {}
-            }
-        }
-        self.close_cached_files();
-        Ok(())
     }
 
     pub fn size(&self) -> u64 {
@@ -277,47 +249,6 @@ impl Segment {
     /// file.
     pub(super) fn checked(&self) -> MutexGuard<'_, Checked> {
         lock(&self.checked)
-    }
-
-    /// Exempts the files from eviction, for as long as the segment is written to.
-    pub fn pin_files(&self) {
-        self.for_each_slot(FileSlot::pin);
-    }
-
-    pub fn unpin_files(&self) {
-        self.for_each_slot(|slot| slot.unpin(&self.files.cache));
-    }
-
-    /// Stops keeping files open, so that their deletion frees the disk space even if a snapshot has this segment.
-    pub fn retire(&self) {
-        self.for_each_slot(|slot| *slot = FileSlot::Retired);
-    }
-
-    pub fn is_retired(&self) -> bool {
-        lock(&self.log).open.is_retired()
-    }
-
-    pub fn close_cached_files(&self) {
-        self.for_each_slot(FileSlot::close_unless_pinned);
-    }
-
-    fn for_each_slot(&self, change: impl Fn(&mut FileSlot)) {
-        change(&mut lock(&self.log).open);
-        let indexes = &mut *lock(&self.indexes);
-        [&mut indexes.offset.file, &mut indexes.time.file, &mut indexes.txn.file].into_iter().for_each(change);
-    }
-
-    pub fn close_log_file(&self) {
-        lock(&self.log).open.close();
-    }
-
-    /// Closes every file that is open. Pending index entries stay in memory.
-    pub fn close_files(&self) {
-        self.close_log_file();
-        let mut indexes = lock(&self.indexes);
-        indexes.offset.close();
-        indexes.time.close();
-        indexes.txn.close();
     }
 
     pub fn error(&self, source: io::Error) -> StorageError {

@@ -4,10 +4,12 @@
 //! A read yields a *plan*: bytes that are in memory, or a range of a file, for the caller to send. A plan has no
 //! unchecked bytes (`segment_check`), and ends before a lost offset.
 
+use super::compaction_report::CompactionReport;
 use super::epochs::{EpochCache, OffsetAndEpoch};
 use super::error::{ReadError, StorageError};
 use super::integrity::checked_ranges::Checked;
 use super::integrity::lost_offsets::LostOffsets;
+use super::integrity::manifest::DeletedPrefix;
 use super::integrity::segment_check::{CheckedLog, PIECE_BYTES, SegmentCheck};
 use super::reader::BatchPosition;
 use super::segment::Segment;
@@ -41,9 +43,14 @@ pub struct LogSnapshot {
     pub epochs: Arc<EpochCache>,
     /// Offsets that cannot be read until they are repaired.
     pub lost: Arc<LostOffsets>,
+    /// What DeleteRecords is known to have removed.
+    #[doc(hidden)]
+    pub deleted_prefix: Option<DeletedPrefix>,
     /// Below this offset, compaction may have removed tombstones or transaction markers: here, or on the replica that
-    /// this log was copied from. It is not stored, so it is at least the offset at which the log was opened.
+    /// this log was copied from.
     pub purged_end: i64,
+    #[doc(hidden)]
+    pub compaction: CompactionReport,
     /// The log's generation, which changes with each truncation.
     pub(super) generation: u64,
 }

@@ -125,9 +125,9 @@ impl Log {
             let kept = if storage.read(&path).is_ok_and(|stored| stored == snapshot) {
                 // Sync the existing file: the disk may be full.
                 let file = self.files.open(&name, OpenMode::Read);
-                file.and_then(|file| file.sync()).and_then(|()| storage.sync_dir(&self.dir()))
+                file.and_then(|file| self.files.sync(&*file)).and_then(|()| self.files.sync_dir())
             } else {
-                storage.write_atomically(&path, &snapshot)
+                self.files.replace_synced(&name, &snapshot)
             };
             kept.map_err(|error| self.files.error(&name, error))?;
             self.producers.add_snapshot(base_offset);

@@ -2,20 +2,25 @@
 //! end of the remote segments.
 //!
 //! A truncation that fails halfway takes the log offline: only opening it again can determine what its files hold.
+//!
+//! Invariant: a kill leaves no gap between segments, and a restart at a later offset never shortens the log. The next
+//! startup would mistake either for lost records.
 
 use super::deletion::{DeleteReason, Permit};
-use super::error::{LogError, ReadError, StorageError, check_offset, log_error_of_read};
+use super::error::{Damage, LogError, ReadError, StorageError, check_offset, log_error_of_read};
 use super::files::{
-    INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, SNAPSHOT_SUFFIX, TIME_INDEX_SUFFIX, file_name, remove_if_exists,
+    INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, NameOwner, SNAPSHOT_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX,
+    file_name, remove_if_exists, rename_if_exists,
 };
 use super::integrity::salvage::{KeptAside, aside_bytes, copy_aside};
 use super::reader::BatchPosition;
 use super::recovery::deleted_markers::is_batch_missing;
 use super::recovery::replay::restore_producer_state;
-use super::segment::Segment;
+use super::segment::{Indexes, Segment};
 use super::{EpochCache, Log};
 use crate::checksum::with_checksum;
 use ottla_base::clock::Now;
+use ottla_base::ids::METADATA_TOPIC_ID;
 use std::sync::Arc;
 
 /// The disk space that a log's `aside-*` files may take, however small the log is.
@@ -71,7 +76,7 @@ impl Log {
         let mut later = self.segments[kept..].iter().rev().filter(|segment| segment.size() > 0);
         let renamed = later.try_for_each(|segment| {
             segment.move_aside()?;
-            self.files.storage.sync_dir(&self.files.dir()).map_err(|e| self.files.error("", e))
+            self.files.sync_dir().map_err(|e| self.files.error("", e))
         });
         let renamed = renamed.map_err(LogError::from);
         self.finish_truncation(&renamed);
@@ -94,6 +99,7 @@ impl Log {
         if let Err(error) = result {
             self.health.on_partial_change(error.passes());
         }
+        self.shorten_deleted_prefix();
         self.check_after_change();
     }
 
@@ -103,7 +109,9 @@ impl Log {
         self.durability.on_truncated(offset);
         self.tail.clear();
         let keep = self.segments.partition_point(|s| s.base_offset <= offset);
-        let removed = Arc::make_mut(&mut self.segments).split_off(keep);
+        let mut removed = Arc::make_mut(&mut self.segments).split_off(keep);
+        // Delete the newest segment first, so that a crash leaves a shorter log and no gap.
+        removed.reverse();
         let segment = self.active_segment()?;
         let size = segment.size();
         // A batch that holds the offset is removed entirely, and the log ends before it. (In Kafka it would end at the
@@ -132,12 +140,12 @@ impl Log {
         file.set_len(new_size).map_err(|e| segment.error(e))?;
         self.durability.truncation_unsynced = true;
         if !removed.is_empty() {
-            self.files.storage.sync_dir(&self.files.dir()).map_err(|e| segment.error(e))?;
+            self.files.sync_dir().map_err(|e| segment.error(e))?;
         }
         segment.set_size(new_size);
         self.start_active(now);
+        self.note_truncated(offset);
         self.log_end_offset = offset;
-        self.compaction.purged_end = self.compaction.purged_end.min(offset);
         self.forget_lost(offset..i64::MAX);
         segment.recompute_max_timestamp().map_err(log_error_of_read)?;
         self.durability.epochs_unwritten |= Arc::make_mut(&mut self.epochs).truncate_from_end(offset);
@@ -164,7 +172,7 @@ impl Log {
         }
         let segment = self.active_segment()?;
         let file = segment.log_file().map_err(|e| segment.error(e))?;
-        if let Err(source) = file.sync() {
+        if let Err(source) = segment.sync_file(&*file) {
             self.health.is_offline = true;
             return Err(segment.error(source));
         }
@@ -174,8 +182,7 @@ impl Log {
 
     /// Syncs a truncation that an earlier opening of this log left unfinished.
     pub fn sync_half_truncation(&mut self) -> Result<(), StorageError> {
-        let dir = self.files.dir();
-        self.files.storage.sync_dir(&dir).map_err(|e| StorageError::new(&dir, e))?;
+        self.files.sync_dir().map_err(|e| self.files.error("", e))?;
         self.durability.truncation_unsynced = true;
         self.sync_truncation()
     }
@@ -218,41 +225,50 @@ impl Log {
         permit: &Permit,
         now: Now,
     ) -> Result<(), LogError> {
+        // The metadata log must not keep an end offset without its records: only a snapshot may stand in for them.
+        let keeps_end = offset.max(log_start_offset.unwrap_or(0)) >= self.log_end_offset
+            && self.topic_id != Some(METADATA_TOPIC_ID)
+            && self.end_with_empty_segment(now)?;
         self.generation += 1;
         self.copied_end = 0;
         self.tail.clear();
         let mut removed = Arc::unwrap_or_clone(std::mem::take(&mut self.segments));
         self.forget_lost(0..i64::MAX);
-        if self.config.tiering.is_some() {
+        // The empty segment holds the log end offset while the others are deleted, as in retention.
+        let empty = removed.pop_if(|_| keeps_end);
+        if self.config.tiering.is_some() && !keeps_end {
             // Delete the newest segment first. Otherwise a crash could leave a log whose beginning seems to be in
             // remote storage.
             removed.reverse();
         }
         self.delete_segments(&removed, permit, now)?;
-        // Remove the epoch checkpoint now, because it is outdated and the disk may be too full to replace it.
-        let epochs = self.files.path(LEADER_EPOCH_CHECKPOINT);
-        remove_if_exists(self.files.storage.as_ref(), &epochs).map_err(|e| StorageError::new(&epochs, e))?;
         if let Some((epochs, producers)) = &below {
-            // Write these files before the segment. Startup discards them if it finds no segment.
-            let cleared = self.producers.truncate_fully_and_start_at(&self.files, offset);
-            cleared.map_err(|e| self.files.error("producer snapshot", e))?;
-            self.files.storage.sync_dir(&self.files.dir()).map_err(|e| self.files.error("", e))?;
+            // Write these files before the segment. Startup discards what they say about offsets beyond the log's end.
+            if !keeps_end {
+                let cleared = self.producers.truncate_fully_and_start_at(&self.files, offset);
+                cleared.map_err(|e| self.files.error("producer snapshot", e))?;
+            }
+            self.files.sync_dir().map_err(|e| self.files.error("", e))?;
             let epochs = with_checksum(&epochs.encode());
             let snapshot = file_name(offset, SNAPSHOT_SUFFIX);
             for (name, content) in [(LEADER_EPOCH_CHECKPOINT, epochs.as_bytes()), (&snapshot, producers)] {
-                let written = self.files.storage.write_atomically(&self.files.path(name), content);
-                written.map_err(|e| self.files.error(name, e))?;
+                self.files.replace_synced(name, content).map_err(|e| self.files.error(name, e))?;
             }
+        } else {
+            // Remove the epoch checkpoint now, because it is outdated and the disk may be too full to replace it.
+            self.remove_file(LEADER_EPOCH_CHECKPOINT)?;
+        }
+        if let Some(empty) = empty {
+            self.rename_empty_segment(&empty, offset)?;
         }
         let segment = Segment::create(self.files.clone(), offset, now.wall_ms)?;
         // After a power cut, the deleted segments must not come back beside the new one.
-        let dir = self.files.dir();
-        self.files.storage.sync_dir(&dir).map_err(|e| StorageError::new(&dir, e))?;
+        self.files.sync_dir().map_err(|e| self.files.error("", e))?;
         self.segments = Arc::new(vec![Arc::new(segment)]);
         self.durability.truncation_unsynced = false;
         self.start_active(now);
         self.log_end_offset = offset;
-        self.compaction.purged_end = self.compaction.purged_end.min(offset);
+        self.compaction.history.report.truncate(offset);
         self.log_start_offset = log_start_offset.unwrap_or(offset);
         self.durability.on_truncated(offset);
         // Nothing is left that could be flushed.
@@ -272,6 +288,40 @@ impl Log {
         let cleared = self.producers.truncate_fully_and_start_at(&self.files, offset);
         cleared.map_err(|e| self.files.error("producer snapshot", e))?;
         Ok(())
+    }
+
+    /// Rolls, so that the log stays valid while its records are deleted from the oldest on. Returns false if a full
+    /// disk or a corrupt file prevents that. Neither may stop a restart, which is the remedy for both.
+    fn end_with_empty_segment(&mut self, now: Now) -> Result<bool, LogError> {
+        self.sync_truncation()?;
+        let mut prepared = self.roll_with(Indexes::seal_unless_disk_full, None, now).map_err(LogError::from);
+        if self.config.tiering.is_some() {
+            // After a crash, any of the segments may be the first local one.
+            for segment in Arc::clone(&self.segments).iter().skip(1) {
+                prepared = prepared.and_then(|()| self.keep_open_transactions(segment.base_offset));
+            }
+        }
+        match prepared {
+            Err(error) if error.storage().is_some_and(|error| error.damage() == Damage::Directory) => Err(error),
+            prepared => Ok(prepared.is_ok() && self.active.size == 0),
+        }
+    }
+
+    /// Moves the log's only remaining segment to `base_offset`, in one atomic step.
+    fn rename_empty_segment(&self, empty: &Segment, base_offset: i64) -> Result<(), StorageError> {
+        empty.detach();
+        for suffix in [INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX] {
+            self.remove_file(&file_name(empty.base_offset, suffix))?;
+        }
+        let [from, to] = [empty.base_offset, base_offset].map(|base| self.files.path(&file_name(base, LOG_SUFFIX)));
+        if from != to {
+            rename_if_exists(self.files.storage.as_ref(), &from, &to).map_err(|e| StorageError::new(&from, e))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove_file(&self, name: &str) -> Result<(), StorageError> {
+        remove_if_exists(self.files.storage.as_ref(), &self.files.path(name)).map_err(|e| self.files.error(name, e))
     }
 }
 

@@ -195,6 +195,20 @@ mod tests {
     }
 
     #[test]
+    fn a_guard_stays_valid_when_a_loss_is_accepted() {
+        with_log(|log| {
+            assert_eq!(append(log, &[abort(FIRST, 0)]), [true]);
+            let guard = log.start_verification(FIRST, 0, false, now(0)).unwrap();
+            log.skip_lost(3, now(0)).unwrap();
+            let patch = log.empty_patch(1..3).unwrap();
+            let mut replacement = log.begin_replacement(patch, now(0)).unwrap();
+            replacement.write().unwrap();
+            assert!(log.apply_replacement(replacement, now(0)).unwrap());
+            assert_eq!(append(log, &[record(FIRST, 0, guard)]), [true]);
+        });
+    }
+
+    #[test]
     fn only_the_newest_guards_are_kept() {
         with_log(|log| {
             let producers = (0..=2 * KEPT as i64).map(|id| Producer { id, epoch: 0 });

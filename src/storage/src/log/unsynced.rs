@@ -31,6 +31,8 @@ struct Backlog {
     /// Consecutive closed segments from the recovery point on, by base offset. The references are weak so that they
     /// keep no deleted file open.
     closed: BTreeMap<i64, Weak<Segment>>,
+    /// The segments that hold their files open for a flush, by the change that rolled them.
+    rolled: BTreeMap<u64, Weak<Segment>>,
 }
 
 impl Unsynced {
@@ -42,6 +44,16 @@ impl Unsynced {
         if backlog.last_changes.insert(name.clone(), self.last_change).is_none() {
             backlog.by_first_change.insert((self.last_change, name));
         }
+    }
+
+    /// Makes the next flush sync and close a segment that holds its files open.
+    pub fn note_roll(&mut self, segment: &Arc<Segment>) {
+        self.last_change += 1;
+        lock(&self.backlog).rolled.insert(self.last_change, Arc::downgrade(segment));
+    }
+
+    pub fn has_rolled_segments(&self) -> bool {
+        !lock(&self.backlog).rolled.is_empty()
     }
 
     /// Replaces a small file, and makes the next flush sync it.
@@ -85,7 +97,8 @@ impl Unsynced {
         while let Some(synced) = backlog.closed.first_entry().filter(|first| *first.key() < base_offset) {
             synced.remove();
         }
-        if backlog.last_changes.is_empty() && backlog.closed.is_empty() {
+        backlog.rolled = backlog.rolled.split_off(&(change + 1));
+        if backlog.last_changes.is_empty() && backlog.closed.is_empty() && backlog.rolled.is_empty() {
             // Free the trees, because an emptied tree keeps its root node and a broker may have very many idle logs.
             *backlog = Backlog::default();
         }
@@ -109,6 +122,11 @@ impl Selection {
     /// Returns the closed segments that are still unsynced, oldest first.
     pub fn closed_segments(&self) -> Vec<Arc<Segment>> {
         lock(&self.backlog).closed.range(..self.closed_end).filter_map(|(_, segment)| segment.upgrade()).collect()
+    }
+
+    /// Returns the segments of [`Unsynced::note_roll`], oldest first.
+    pub fn rolled_segments(&self) -> Vec<Arc<Segment>> {
+        lock(&self.backlog).rolled.range(..=self.last_change).filter_map(|(_, segment)| segment.upgrade()).collect()
     }
 
     /// Returns the names of the files that are still unsynced, in the order of their latest changes.

@@ -55,6 +55,14 @@ impl KnownLog {
         self.clean || self.is_new
     }
 
+    /// Whether this log has lost all its segments in `dir`. See [`has_no_segment`].
+    #[doc(hidden)]
+    pub fn is_emptied(&self, storage: &dyn Storage, dir: &Path) -> bool {
+        // An empty segment is no loss if all synced records lie below the log start offset.
+        let has_synced_records = self.recovery_point > self.log_start_offset;
+        has_no_segment(storage, dir, if has_synced_records { self.recovery_point } else { 0 })
+    }
+
     /// Whether `log`, just opened, ends before the offset that its checkpoints record as synced. Unsynced records that
     /// a power cut has lost do not count, because controllers expect that of every broker that has crashed.
     pub fn is_cut_short(&self, log: &Log) -> bool {

@@ -121,7 +121,7 @@ impl<D: DerefMut<Target = LogCheckpoints>> LogManager<D> {
         let mut failed = ByDirectory::new();
         for (directory, partitions) in gone {
             let known = self.of(*directory);
-            let synced = storage.sync_dir(known.dir()).map_err(|error| StorageError::new(known.dir(), error));
+            let synced = storage.sync_dir(known.dir()).map_err(|error| StorageError::of_sync(known.dir(), error));
             if let Err(error) = synced.and(known.forget(storage, partitions)) {
                 failed.insert(*directory, error);
             }

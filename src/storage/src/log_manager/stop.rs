@@ -38,11 +38,11 @@ impl<D: DerefMut<Target = LogCheckpoints>> LogManager<D> {
         broker_epoch: i64,
     ) -> ByDirectory<StorageError> {
         if logs.count() >= MANY {
-            // Errors are ignored here, since they recur below. Files are closed at once, because there may be more logs
-            // than descriptors.
+            // Errors are ignored here, since they recur below. Other files than those with unsynced records are closed
+            // at once, because there may be more logs than descriptors.
             logs.each(&|log, _| {
                 let _ = log.seal();
-                log.release_idle();
+                log.release_synced();
                 Ok(())
             });
             for known in self.dirs.values() {

@@ -57,5 +57,5 @@ pub fn take_back(storage: &dyn Storage, stray: &Path, topic: &str, partition: i3
         live.display()
     );
     let dir = live.parent().unwrap_or(&live);
-    storage.sync_dir(dir).map_err(|error| StorageError::new(dir, error))
+    storage.sync_dir(dir).map_err(|error| StorageError::of_sync(dir, error))
 }

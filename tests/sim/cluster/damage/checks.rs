@@ -6,6 +6,7 @@
 //! - An intact replica truncates no committed record, even if it does not know that the record is committed.
 //! - No follower spins on a response that it cannot use.
 //! - In the end no replica is missing records, according to both its state and its files.
+//! - In the end no replica serves records whose deletion another replica remembers.
 
 use super::super::network::Key;
 use super::super::truth::Committed;
@@ -75,8 +76,11 @@ impl World {
         let (committed, disk) = (&self.truth.partitions[&key], &self.machines[id as usize - 1].disk);
         let leader = self.machines.iter().find(|machine| machine.id == committed.registration.leader);
         let leaders_log = leader.and_then(|machine| Some((&machine.disk, machine.replica(key)?.partition.log())));
+        let end =
+            self.machines[id as usize - 1].replica(key).map_or(i64::MAX, |it| it.partition.log().log_end_offset());
+        // The follower has no copy of offsets that the leader has lost beyond its end.
         if let Some((disk, log)) = leaders_log.filter(|_| committed.is_compacted)
-            && log.lost().is_empty()
+            && !log.lost().overlaps(0..end)
             && log.high_watermark() > offset
             && files::batch_at(disk, &committed.topic, offset).is_ok_and(|batch| batch.is_none())
         {
@@ -108,6 +112,17 @@ impl World {
             base.is_some_and(|base| committed.describe_corruption(disk, base).is_some())
         });
         self.damage.harmed = harmed;
+    }
+
+    /// Finds a replica that starts below a deletion that any replica of its partition remembers.
+    pub fn what_is_undeleted(&self) -> Option<String> {
+        self.truth.partitions.iter().filter(|_| self.load == Load::Damage).find_map(|(key, committed)| {
+            let log_of = |id: &i32| Some((*id, self.machines[*id as usize - 1].replica(*key)?.partition.log()));
+            let mut logs = committed.registration.replicas.iter().filter_map(log_of);
+            let deleted_to = logs.clone().filter_map(|(_, log)| Some(log.deleted_prefix()?.end_offset)).max()?;
+            let (id, _) = logs.find(|(_, log)| log.log_start_offset() < deleted_to)?;
+            Some(format!("{id} serves deleted records of {} below {deleted_to}", committed.topic))
+        })
     }
 
     /// Finds a corrupted replica that is not fully repaired yet.

@@ -15,7 +15,7 @@ impl World {
     /// reach the corruption first. Only a log with bit rot gets further full scans: the first scan must find all
     /// corruption that existed at startup.
     pub fn scrub(&mut self, id: i32) -> Run {
-        if self.load != Load::Damage {
+        if !matches!(self.load, Load::Damage | Load::Healthy) {
             return Ok(());
         }
         for key in self.process(id)?.replicas.keys().copied().collect::<Vec<Key>>() {

@@ -96,7 +96,7 @@ impl World {
     /// Returns whether a machine may lose writes, as in a power failure. If so, marks its replicas as corrupted.
     pub fn may_lose_writes(&mut self, id: i32) -> bool {
         if self.load != Load::Damage {
-            return true;
+            return self.load != Load::Healthy;
         }
         let keys = self.truth.held_by(id);
         let may = keys.iter().all(|key| self.is_intact_elsewhere(id, *key));

@@ -138,6 +138,7 @@ impl World {
             let harm = victims.iter().find(|(victim, _)| victim == id).map(|(_, harm)| harm);
             harm.map_or(stops_all, |harm| harm.needs_stop())
         });
+        self.health.has_disk_fault = true;
         if self.rng.one_in(12) {
             victims.clear();
             self.kill_and_corrupt_all(&brokers)?;
@@ -148,8 +149,7 @@ impl World {
             self.harm(id, harm)?;
         }
         for id in self.shuffled_brokers() {
-            self.damage.kept_down.remove(&id);
-            self.start(id)?;
+            self.bring_back(id)?;
             self.pause()?;
         }
         // A replica that has not noticed its corruption gets a chance to lead.
@@ -179,7 +179,7 @@ impl World {
 
     /// Stops machines in this order, at once or with pauses, and keeps them down. One shutdown in `cleanly_in` is
     /// clean.
-    fn stop_all(&mut self, ids: &[i32], cleanly_in: u64) -> Run {
+    pub(super) fn stop_all(&mut self, ids: &[i32], cleanly_in: u64) -> Run {
         let is_at_once = self.rng.one_in(2);
         for &id in ids {
             self.damage.kept_down.insert(id);
@@ -207,13 +207,19 @@ impl World {
         Ok(())
     }
 
+    /// Starts a machine that was kept down.
+    pub(super) fn bring_back(&mut self, id: i32) -> Run {
+        self.damage.kept_down.remove(&id);
+        self.start(id)
+    }
+
     /// Lets the cluster run for a random time, which may exceed a broker's session timeout.
     fn pause(&mut self) -> Run {
         let spread = [20, 400, 2_500][self.rng.below(3) as usize];
         self.run_for(0, spread)
     }
 
-    fn run_for(&mut self, least: u64, spread: u64) -> Run {
+    pub(super) fn run_for(&mut self, least: u64, spread: u64) -> Run {
         let until = self.now + least + self.rng.below(spread);
         while self.now < until {
             self.step()?;

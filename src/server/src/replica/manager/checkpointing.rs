@@ -126,8 +126,8 @@ impl ReplicaManager {
         for (replica, ..) in cuts {
             if let Err(error) = replica.with_partition(|partition, _| partition.log_mut().sync_truncation()) {
                 tracing::error!(
-                    "Cannot sync the truncation of {}-{} to disk: {error}. Nothing is appended to the replica until \
-                     that succeeds. Check the disk, and restart the node if the replica goes offline.",
+                    "Cannot sync the truncation of {}-{} to disk: {error}. The replica goes offline, unless the node \
+                     only ran out of file descriptors or memory. Check the disk, and then restart the node.",
                     replica.topic,
                     replica.index
                 );

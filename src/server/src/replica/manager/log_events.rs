@@ -26,6 +26,14 @@ impl LogOwner for ReplicaManager {
         }
     }
 
+    fn on_idle_flush_due(self: Arc<Self>, key: Key) {
+        if let Some(replica) = self.get(key.0, key.1)
+            && let Err(error) = replica.with_partition(|partition, _| partition.log_mut().flush_if_idle())
+        {
+            self.report(&replica, &error);
+        }
+    }
+
     fn on_synced(self: Arc<Self>, key: Key, token: FlushToken, result: std::io::Result<()>) -> Synced {
         let Some(replica) = self.get(key.0, key.1) else { return Synced::Done };
         match result {

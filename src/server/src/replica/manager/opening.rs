@@ -9,9 +9,9 @@ use ottla_base::ids::DIRECTORY_LOST;
 use ottla_metadata::changes::LocalPartition;
 use ottla_metadata::image::MetadataImage;
 use ottla_replication::partition::Partition;
-use ottla_storage::log::{Log, LogConfig, LogError, OpenParams};
+use ottla_storage::log::{Log, LogConfig, LogError, OpenParams, StorageError};
 use ottla_storage::log_dirs::names::log_dir_name;
-use ottla_storage::log_manager::{FailedLog, KnownLog, has_no_segment, open_or_replace};
+use ottla_storage::log_manager::{FailedLog, KnownLog, open_or_replace};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -137,7 +137,7 @@ impl ReplicaManager {
         let mut found = self.found.lock();
         let Some(known) = found.get_mut(&(change.topic.to_string(), change.index)) else { return false };
         let dir = self.directories.path(known.directory).join(log_dir_name(&change.topic, change.index));
-        known.was_missing |= has_no_segment(&*self.storage, &dir, known.recovery_point);
+        known.was_missing |= known.is_emptied(&*self.storage, &dir);
         known.was_missing
     }
 
@@ -176,6 +176,8 @@ impl ReplicaManager {
                  the move again. Check the disk.",
                 dir.display()
             );
+            // A later sync of the directory would succeed without reporting this failure.
+            self.directory_failed(future.directory, &StorageError::Io { path: dir.to_path_buf(), source: error });
         }
         Ok(Some(known))
     }

@@ -15,9 +15,16 @@ impl ReplicaManager {
 
     /// Applies retention to the replicas in one directory.
     pub fn check_retention(self: &Arc<Self>, directory: usize) {
+        let mut idle = Vec::new();
         for replica in self.all_in(directory) {
+            if replica.with_partition(|partition, _| partition.log().needs_idle_flush()) {
+                idle.push((replica.topic_id, replica.index));
+            }
             self.enforce_retention_of(&replica);
             replica.prune_watchers();
+        }
+        if let Some(dir) = self.directories.all().get(directory) {
+            self.effects.flush_idle(dir.id, idle);
         }
     }
 

@@ -101,7 +101,7 @@ fn raise_log_start(
         if wanted < 0 || wanted > high_watermark {
             return Err(KafkaError::OffsetOutOfRange);
         }
-        partition.log_mut().increment_log_start_offset(wanted).map_err(|e| errors::log(&e))?;
+        partition.delete_records(wanted).map_err(|e| errors::log(&e))?;
         Ok(partition.log().log_start_offset())
     })?;
     Ok((replica, start))

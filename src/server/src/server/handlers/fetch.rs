@@ -14,6 +14,7 @@
 //! - A throttled replica that is not in sync gets no records while the leader's replication quota is exceeded.
 //! - A replica id that is not among a partition's replicas is NOT_LEADER_OR_FOLLOWER: nobody becomes a follower by
 //!   saying so (CVE-2018-1288). A follower needs CLUSTER_ACTION.
+//! - Leaders and followers tell each other what DeleteRecords has removed, in a tagged field that Kafka skips.
 //! - Permissions are checked whenever a partition is read. All partitions of a session are read again when the ACLs
 //!   change, or when a consumer uses another connection.
 //! Versions
@@ -22,6 +23,7 @@
 
 mod chaos;
 mod check;
+mod deletions;
 mod encode;
 mod metadata;
 mod read;
@@ -139,6 +141,9 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     };
     if !(0..=1).contains(&request.isolation_level) {
         return encoded(&context, refused(&request, version, KafkaError::UnknownServerError));
+    }
+    if replica_id >= 0 {
+        deletions::apply(&context, replica_id, &request);
     }
     let mut fetch = {
         let image = node.metadata.image();

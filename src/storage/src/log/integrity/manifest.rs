@@ -1,6 +1,6 @@
 //! The manifest of a log: a file in its directory that lists its closed segments and its lost offsets. With it, startup
 //! finds missing and short segments without reading any ([`super::startup_check`]), also in a compacted log. It also
-//! holds the [`InSync`] entry.
+//! holds the [`InSync`] entry, the [`DeletedPrefix`] and the [`History`] of the log's compaction.
 //!
 //! The log's owner writes it. Its name ends with `.deleted`, so Kafka and earlier releases remove it when they open the
 //! log. They therefore never leave an outdated manifest behind.
@@ -11,6 +11,7 @@
 //! - Each line has a checksum and is valid by itself. A torn or missing file only holds less information.
 
 use super::lost_offsets::LostOffsets;
+use crate::log::compaction_report::History;
 use crate::log::error::{Damage, StorageError};
 use crate::log::files::{LogFiles, remove_if_exists};
 use crate::log::segment::Segment;
@@ -39,6 +40,26 @@ pub struct InSync {
     pub end_offset: i64,
 }
 
+/// Records that DeleteRecords has removed everything below `end_offset` that was written up to this leader epoch.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DeletedPrefix {
+    pub end_offset: i64,
+    pub leader_epoch: i32,
+}
+
+impl DeletedPrefix {
+    /// Returns the part below `offset`.
+    pub fn up_to(self, offset: i64) -> DeletedPrefix {
+        DeletedPrefix { end_offset: self.end_offset.min(offset), ..self }
+    }
+
+    /// Whether this prefix is longer than the `known` one.
+    pub fn extends(self, known: Option<DeletedPrefix>) -> bool {
+        self.end_offset > known.map_or(0, |known| known.end_offset)
+    }
+}
+
 /// The contents of the manifest.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(in crate::log) struct Listing {
@@ -48,6 +69,8 @@ pub(in crate::log) struct Listing {
     /// `offsets` is legal.
     pub wanted: Vec<ListedSegment>,
     pub lost: Vec<Range<i64>>,
+    pub history: Option<History>,
+    pub deleted: Option<DeletedPrefix>,
     pub in_sync: Option<InSync>,
 }
 
@@ -55,8 +78,7 @@ impl Listing {
     /// Parses a manifest, skipping corrupt lines.
     pub fn parse(bytes: &[u8]) -> Listing {
         let mut listing = Listing::default();
-        for line in bytes.split(|byte| *byte == b'\n').filter_map(|line| std::str::from_utf8(line).ok()) {
-            let Some((text, _)) = line.rsplit_once(' ').filter(|(text, crc)| *crc == checksum(text)) else { continue };
+        for text in lines(bytes).flatten() {
             let Some((kind, numbers)) = text.split_once(' ') else { continue };
             let numbers: Vec<i64> = numbers.split(' ').map_while(|n| n.parse().ok().filter(|n| *n >= 0)).collect();
             match (kind, &numbers[..]) {
@@ -64,7 +86,12 @@ impl Listing {
                     let list = if kind == "segment" { &mut listing.segments } else { &mut listing.wanted };
                     list.push(ListedSegment { base_offset, size: size.unsigned_abs(), offsets: start..end });
                 }
+                ("compaction", numbers) => listing.history = History::parse(numbers),
                 ("lost", &[start, end]) => listing.lost.push(start..end),
+                ("deleted", &[end_offset, epoch]) => {
+                    listing.deleted =
+                        epoch.try_into().ok().map(|leader_epoch| DeletedPrefix { end_offset, leader_epoch });
+                }
                 ("in-sync", &[epoch, end_offset]) => {
                     listing.in_sync =
                         epoch.try_into().ok().map(|partition_epoch| InSync { partition_epoch, end_offset });
@@ -75,23 +102,42 @@ impl Listing {
         listing
     }
 
+    /// Whether a manifest is empty or has a corrupt line.
+    pub fn is_corrupt(bytes: &[u8]) -> bool {
+        lines(bytes).any(|line| line.is_none())
+    }
+
     fn encode(&self) -> String {
         let line = |kind: &str, ListedSegment { base_offset, size, offsets }: &ListedSegment| {
             format!("{kind} {} {} {base_offset} {size}", offsets.start, offsets.end)
         };
+        let history = self.history.iter().map(|history| format!("compaction {}", history.encode()));
         let lost = self.lost.iter().map(|lost| format!("lost {} {}", lost.start, lost.end));
         let wanted = self.wanted.iter().map(|segment| line("wanted", segment));
         let mut out = String::new();
+        let deleted = self.deleted.map(|it| format!("deleted {} {}", it.end_offset, it.leader_epoch));
         let in_sync = self.in_sync.map(|it| format!("in-sync {} {}", it.partition_epoch, it.end_offset));
         // The segments come last, so that a roll can append its line.
-        for text in
-            lost.chain(wanted).chain(in_sync).chain(self.segments.iter().map(|segment| line("segment", segment)))
+        for text in history
+            .chain(lost)
+            .chain(wanted)
+            .chain(deleted)
+            .chain(in_sync)
+            .chain(self.segments.iter().map(|segment| line("segment", segment)))
         {
             // Writing to a String cannot fail.
             let _ = writeln!(out, "{text} {}", checksum(&text));
         }
         out
     }
+}
+
+/// Returns the text of each line, or `None` for a corrupt one.
+fn lines(bytes: &[u8]) -> impl Iterator<Item = Option<&str>> {
+    bytes.strip_suffix(b"\n").unwrap_or(bytes).split(|byte| *byte == b'\n').map(|line| {
+        let (text, crc) = std::str::from_utf8(line).ok()?.rsplit_once(' ')?;
+        (crc == checksum(text)).then_some(text)
+    })
 }
 
 fn checksum(text: &str) -> String {
@@ -105,6 +151,7 @@ pub(in crate::log) struct Manifest {
     pub wanted: Vec<ListedSegment>,
     /// The last new segment of a swap in progress, with the offsets of the gap that it leaves.
     pub replacing: Option<ListedSegment>,
+    pub deleted: Option<DeletedPrefix>,
     pub in_sync: Option<InSync>,
     /// The CRC of the file; 0 if there is none.
     pub written: u32,
@@ -114,12 +161,20 @@ pub(in crate::log) struct Manifest {
     pub end: Option<(u64, i64)>,
 }
 
+/// When a new manifest is synced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::log) enum SyncTime {
+    Now,
+    NextFlush,
+}
+
 /// Brings the manifest file up to date with a log's segments and lost offsets.
 pub(in crate::log) struct ManifestWriter<'a> {
     pub manifest: &'a mut Manifest,
     pub files: &'a LogFiles,
     pub segments: &'a [Arc<Segment>],
     pub lost: &'a LostOffsets,
+    pub history: Option<History>,
     pub unsynced: &'a mut Unsynced,
 }
 
@@ -160,6 +215,11 @@ impl ManifestWriter<'_> {
 
     /// Rewrites the file if its contents have changed.
     pub fn replace(&mut self) -> Result<(), StorageError> {
+        // The manifest may be the only record of a loss, so a power cut must leave the old or the new contents.
+        self.replace_with(if self.lost.is_empty() { SyncTime::NextFlush } else { SyncTime::Now })
+    }
+
+    pub fn replace_with(&mut self, sync: SyncTime) -> Result<(), StorageError> {
         let manifest = &mut *self.manifest;
         manifest.wanted.retain(|segment| self.lost.overlaps(segment.offsets.clone()));
         let closed = self.segments.windows(2).map(|pair| ListedSegment {
@@ -172,6 +232,8 @@ impl ManifestWriter<'_> {
             segments: closed.collect(),
             wanted,
             lost: self.lost.ranges().to_vec(),
+            history: self.history,
+            deleted: manifest.deleted,
             in_sync: manifest.in_sync,
         }
         .encode();
@@ -186,12 +248,10 @@ impl ManifestWriter<'_> {
         }
         let written = if text.is_empty() {
             self.remove()
-        } else if self.lost.is_empty() {
+        } else if sync == SyncTime::NextFlush {
             self.unsynced.replace_file(self.files, MANIFEST, text.as_bytes())
         } else {
-            // The manifest may be the only record of a loss, so a power cut must leave the old or the new contents.
-            let path = self.files.path(MANIFEST);
-            self.files.storage.write_atomically(&path, text.as_bytes()).map_err(|e| StorageError::new(&path, e))
+            self.files.replace_synced(MANIFEST, text.as_bytes()).map_err(|e| self.files.error(MANIFEST, e))
         };
         if written.is_ok() {
             self.manifest.written = crc;
@@ -222,14 +282,21 @@ mod tests {
         let segment = |base_offset| ListedSegment { base_offset, size: 700, offsets: base_offset..base_offset + 10 };
         let segments = vec![segment(0), segment(20)];
         let in_sync = Some(InSync { partition_epoch: 7, end_offset: 30 });
-        let whole = Listing { in_sync, segments, wanted: vec![segment(10)], lost: vec![10..20, 25..26] };
+        let deleted = Some(DeletedPrefix { end_offset: 5, leader_epoch: 2 });
+        let history = Some(History::parse(&[4, 9, 20, 2, 3, 30, 1_000, 500]).unwrap());
+        let whole =
+            Listing { history, deleted, in_sync, segments, wanted: vec![segment(10)], lost: vec![10..20, 25..26] };
         let bytes = whole.encode().into_bytes();
         assert_eq!(Listing::parse(&bytes), whole);
         for at in 0..bytes.len() {
             let mut flipped = bytes.clone();
             flipped[at] ^= 1;
-            for Listing { segments, wanted, lost, in_sync } in [Listing::parse(&flipped), Listing::parse(&bytes[..at])]
+            assert!(Listing::is_corrupt(&flipped) && !Listing::is_corrupt(&bytes), "byte {at}");
+            for Listing { history, segments, wanted, lost, deleted, in_sync } in
+                [Listing::parse(&flipped), Listing::parse(&bytes[..at])]
             {
+                assert!(history.is_none() || history == whole.history, "byte {at}");
+                assert!(deleted.is_none() || deleted == whole.deleted, "byte {at}");
                 assert!(in_sync.is_none() || in_sync == whole.in_sync, "byte {at}");
                 assert!(segments.iter().all(|it| whole.segments.contains(it)), "byte {at}");
                 assert!(wanted.iter().all(|it| whole.wanted.contains(it)), "byte {at}");

@@ -191,7 +191,7 @@ pub(in crate::log) fn copy_aside(
         }
         to.sync()?;
         files.storage.rename(&files.path(unfinished), &files.path(&name))?;
-        files.storage.sync_dir(&files.dir())
+        files.sync_dir()
     };
     copy().map_err(|e| files.error(unfinished, e))?;
     tracing::error!(

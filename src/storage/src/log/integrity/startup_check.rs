@@ -10,6 +10,7 @@
 use super::lost_offsets::LostOffsets;
 use super::manifest::{ListedSegment, Listing, MANIFEST, Manifest};
 use super::segment_check::indexed_beyond;
+use crate::log::compaction_history::StoredHistory;
 use crate::log::epochs::EpochEntry;
 use crate::log::error::{LogError, ReadError, log_error_of_read};
 use crate::log::files::{
@@ -31,6 +32,7 @@ pub(in crate::log) struct Suspicion<'a> {
     context: &'a LoadContext<'a>,
     manifest: Manifest,
     listing: Listing,
+    pub history: StoredHistory,
     /// The offsets of segments in [`Listing::wanted`] that exist again. They are checked, but a gap within them is not
     /// a loss.
     returned: Vec<Range<i64>>,
@@ -45,6 +47,7 @@ impl<'a> Suspicion<'a> {
             context,
             manifest: Manifest::default(),
             listing: Listing::default(),
+            history: StoredHistory::default(),
             returned: Vec::new(),
             offsets: LostOffsets::default(),
             orphans: Vec::new(),
@@ -65,6 +68,7 @@ impl<'a> Suspicion<'a> {
             // Distinguish an empty file from a missing one.
             self.manifest.written = crc32c::crc32c(&bytes) | u32::from(bytes.is_empty());
             self.listing = Listing::parse(&bytes);
+            self.history = StoredHistory::new(&self.listing, Listing::is_corrupt(&bytes));
         }
         Ok(())
     }
@@ -91,8 +95,9 @@ impl<'a> Suspicion<'a> {
     pub fn suspect(&mut self, segments: &[Arc<Segment>], orphans: &[(i64, bool)]) -> Result<(), LogError> {
         let size_at =
             |base: i64| segments.binary_search_by_key(&base, |s| s.base_offset).ok().map(|at| segments[at].size());
-        let Listing { segments: listed, mut wanted, lost, in_sync } = std::mem::take(&mut self.listing);
+        let Listing { segments: listed, mut wanted, lost, deleted, in_sync, .. } = std::mem::take(&mut self.listing);
         self.manifest.in_sync = in_sync;
+        self.manifest.deleted = deleted;
         lost.into_iter().for_each(|lost| self.add(lost));
         let returned = wanted.iter().filter(|it| size_at(it.base_offset) == Some(it.size));
         self.returned = returned.map(|it| it.offsets.clone()).collect();

@@ -7,7 +7,7 @@
 use super::checked_ranges::CorruptRange;
 use super::diagnosis::{discard_unreadable_aborts, examine_skipped_corruption, find_shrunk, write_corrected_indexes};
 use super::lost_offsets::LostOffsets;
-use super::manifest::{InSync, ListedSegment, Manifest, ManifestWriter};
+use super::manifest::{DeletedPrefix, InSync, ListedSegment, Manifest, ManifestWriter, SyncTime};
 use super::scrub::{Scrub, ScrubScope};
 use super::startup_check::Suspicion;
 use crate::log::Log;
@@ -33,6 +33,10 @@ impl Integrity {
     /// Whether the last write of the manifest has failed.
     pub fn is_manifest_stale(&self) -> bool {
         self.manifest.as_ref().is_some_and(|manifest| manifest.is_stale)
+    }
+
+    pub fn in_sync(&self) -> Option<InSync> {
+        self.manifest.as_ref()?.in_sync
     }
 
     /// Sets [`Manifest::replacing`] in memory.
@@ -252,14 +256,32 @@ impl Log {
 
     /// Returns the last partition epoch up to which this log is known to have every committed record.
     pub fn in_sync_epoch(&self) -> Option<i32> {
-        let in_sync = self.integrity.manifest.as_ref()?.in_sync?;
+        let in_sync = self.integrity.in_sync()?;
         (in_sync.end_offset <= self.log_end_offset).then_some(in_sync.partition_epoch)
+    }
+
+    /// Returns what DeleteRecords is known to have removed.
+    #[doc(hidden)]
+    pub fn deleted_prefix(&self) -> Option<DeletedPrefix> {
+        self.integrity.manifest.as_ref()?.deleted
+    }
+
+    /// Writes `prefix` to the manifest, which the log's next flush syncs.
+    pub(in crate::log) fn store_deleted_prefix(&mut self, prefix: DeletedPrefix) {
+        self.integrity.manifest.iter_mut().for_each(|manifest| manifest.deleted = Some(prefix));
+        self.snapshot = None;
+        self.update_manifest();
     }
 
     /// Updates the manifest after a change, or before listed segments are removed. If the write fails, removes the
     /// file, which needs no disk space; a later call writes it.
     pub(in crate::log) fn write_manifest(&mut self) -> Result<(), StorageError> {
         self.manifest_writer().map_or(Ok(()), |mut writer| writer.replace_or_remove())
+    }
+
+    /// Updates and syncs the manifest before a change that the old file would misrepresent.
+    pub(in crate::log) fn write_manifest_durably(&mut self) -> Result<(), StorageError> {
+        self.manifest_writer().map_or(Ok(()), |mut writer| writer.replace_with(SyncTime::Now))
     }
 
     /// Updates the manifest after a change that leaves the old file valid, so that a failed write is harmless.
@@ -302,6 +324,7 @@ impl Log {
             files: &self.files,
             segments: &self.segments,
             lost: &self.integrity.lost,
+            history: self.compaction.is_history_stored.then_some(self.compaction.history),
             unsynced: &mut self.durability.unsynced,
         })
     }

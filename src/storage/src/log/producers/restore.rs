@@ -41,6 +41,19 @@ impl ProducerStateManager {
         Ok(())
     }
 
+    /// Takes the state of another copy of the log, except for what refers to its files. `end` is the base offset and
+    /// the size of this copy's last segment.
+    pub fn take_over(&mut self, other: &mut ProducerStateManager, end: Option<(i64, u64)>) {
+        std::mem::swap(self, other);
+        std::mem::swap(&mut self.snapshots, &mut other.snapshots);
+        self.restored_end = self.restored_end.and(end);
+    }
+
+    /// Takes the pending verifications from the state that the log had before it was reopened.
+    pub fn take_verifications(&mut self, earlier: &mut ProducerStateManager) {
+        self.verifications = std::mem::take(&mut earlier.verifications);
+    }
+
     /// Makes the next [`Self::reload`] discard the current state.
     pub fn invalidate(&mut self) {
         self.last_map_offset = -1;

@@ -69,7 +69,6 @@ impl Log {
             topic_id: None,
             segments: Arc::new(loaded.segments),
             undeleted: Vec::new(),
-            deletion_needs_sync: false,
             active: Active::default(),
             log_start_offset,
             copied_end: 0,
@@ -87,7 +86,7 @@ impl Log {
             generation,
             rng: params.rng.clone(),
             health: Health::default(),
-            compaction: Compaction::new(loaded.log_end_offset),
+            compaction: Compaction::new(),
             is_replica: false,
             label: label.clone(),
             config: config.clone(),
@@ -104,11 +103,13 @@ impl Log {
         }
         // Recovery may have truncated a segment.
         log.segments.iter().for_each(|segment| segment.checked().limit_old_end(segment.size()));
+        log.load_history(&loader.suspicion.history, params.cleaned_offset);
         if context.tracks_losses() {
             log.confirm_losses(loader.suspicion)?;
         } else {
             log.segments.iter().for_each(|segment| *segment.checked() = Checked::new(0));
         }
+        log.restore_deleted_prefix()?;
         log.end_deleted_transactions(is_batch_missing)?;
         if params.clean_shutdown {
             check_newest_aborts(&log.new_snapshot(), &log.producers, &mut log.durability.unsynced)?;
@@ -218,9 +219,13 @@ impl Loader<'_> {
         };
         self.suspicion.keep_epochs_of_corrupt_batches(&before, &mut epochs);
         let start = self.context.params.log_start_offset;
+        // If a leader's log starts inside a batch, its follower has an empty segment below the start offset until it
+        // has copied that batch.
+        let awaits_first_batch =
+            self.context.params.is_replicated && matches!(segments.as_slice(), [only] if only.size() == 0);
         let log_end = log_end.filter(|end| {
             let reaches = *end >= start;
-            if !reaches {
+            if !reaches && !awaits_first_batch {
                 tracing::warn!(
                     "[LogLoader partition={}] Setting all segments aside because logEndOffset ({end}) is smaller than \
                      logStartOffset {start}. This could happen if segment files were deleted from the file system. The \
@@ -271,10 +276,11 @@ impl Loader<'_> {
             )?;
             producers.take_snapshot(&self.context.files).map_err(|e| self.context.io("producer snapshot", e))?;
         }
-        if self.recovery.has_removed_segments {
-            // Otherwise another power cut could bring the removed segments back, after the new end of the log.
-            let dir = self.context.files.dir();
-            self.context.files.storage.sync_dir(&dir).map_err(|e| self.context.io("", e))?;
+        // The last process may have been killed before it synced the deletion of uploaded but unflushed segments.
+        let skips_unflushed = self.context.config.tiering.is_some() && self.context.params.recovery_point < first;
+        if self.recovery.has_removed_segments || skips_unflushed {
+            // Otherwise a power cut could bring the removed segments back, where no recovery expects them.
+            self.context.files.sync_dir().map_err(|e| self.context.io("", e))?;
         }
         Ok(Loaded {
             segments,
@@ -308,8 +314,7 @@ impl Loader<'_> {
         // Swap files at or above a .cleaned file belong to an operation that had not finished.
         let mut valid = Vec::new();
         let mut range = (i64::MAX, i64::MIN);
-        let sync =
-            || self.context.files.storage.sync_dir(&self.context.files.dir()).map_err(|e| self.context.io("", e));
+        let sync = || self.context.files.sync_dir().map_err(|e| self.context.io("", e));
         let mut has_dropped_swap = false;
         for entry in entries.iter().filter(|e| e.name.ends_with(SWAP_SUFFIX)) {
             changed = true;

@@ -205,7 +205,7 @@ impl<'a> Recovery<'a> {
         let file = segment.log_file().map_err(|e| segment.error(e))?;
         copy_aside(&self.context.files, file.as_ref(), 0, segment.size(), base)?;
         segment.with_indexes(|indexes, files| indexes.truncate_to(files, base, base))?;
-        file.set_len(0).and_then(|()| file.sync()).map_err(|e| segment.error(e))?;
+        file.set_len(0).and_then(|()| segment.sync_file(&*file)).map_err(|e| segment.error(e))?;
         segment.set_size(0);
         Ok(())
     }

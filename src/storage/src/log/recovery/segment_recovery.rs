@@ -350,7 +350,7 @@ impl SegmentRecovery<'_> {
         walk.file.set_len(valid).map_err(|e| segment.error(e))?;
         segment.set_size(valid);
         // Sync the truncation before anything is written after it.
-        walk.file.sync().map_err(|e| segment.error(e))
+        segment.sync_file(&*walk.file).map_err(|e| segment.error(e))
     }
 
     /// Keeps the old index entries of transactions that may have begun in remote storage. No local batch shows their
@@ -431,7 +431,7 @@ impl SegmentRecovery<'_> {
         }
         let file = segment.with_indexes(|indexes, files| indexes.txn.file_to_sync(files))?;
         let path = self.context.files.dir();
-        let synced = file.map_or(Ok(()), |file| file.sync()).and_then(|()| self.context.files.storage.sync_dir(&path));
+        let synced = file.map_or(Ok(()), |file| segment.sync_file(&*file)).and_then(|()| self.context.files.sync_dir());
         synced.map_err(|source| StorageError::Io { path, source })
     }
 }

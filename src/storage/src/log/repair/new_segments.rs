@@ -5,6 +5,7 @@ use crate::log::error::StorageError;
 use crate::log::files::{DELETED_SUFFIX, LogFiles, remove_if_exists};
 use ottla_base::storage::{File, OpenMode};
 use ottla_record::batch::BatchHeader;
+use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
@@ -12,6 +13,8 @@ use std::sync::Arc;
 const WRITE_BYTES: usize = 1 << 20;
 /// The largest write buffer that a repair keeps between two responses.
 const IDLE_BYTES_MAX: usize = 4 << 10;
+/// The most segments that a repair keeps open. The kernel has had the most time to write the oldest one back.
+const UNSYNCED_MAX: usize = 3;
 
 /// A temporary file. It is removed on drop, or at the next startup because of its suffix.
 #[derive(Debug)]
@@ -61,6 +64,10 @@ pub(in crate::log) struct NewSegments {
     pub list: Vec<(i64, Scratch)>,
     /// The file of the last segment, and its write buffer.
     open: Option<(Arc<dyn File>, Vec<u8>)>,
+    /// The files of the last segments. They stay open until they are synced, so that no write-back error is missed.
+    unsynced: VecDeque<Arc<dyn File>>,
+    /// The error of a failed sync. A retry would prove nothing, so the segments can only be discarded.
+    sync_error: Option<StorageError>,
     /// The offset after the last appended batch. Initially it is the base offset of the first segment.
     pub next_offset: i64,
     pub is_synced: bool,
@@ -74,6 +81,8 @@ impl NewSegments {
             segment_bytes: segment_bytes.into(),
             list: Vec::new(),
             open: None,
+            unsynced: VecDeque::new(),
+            sync_error: None,
             next_offset: base_offset,
             is_synced: false,
         }
@@ -105,12 +114,18 @@ impl NewSegments {
     pub fn sync(&mut self) -> Result<(), StorageError> {
         self.write_pending()?;
         self.open = None;
-        for (_, scratch) in &self.list {
-            let file = self.files.open(&scratch.name, OpenMode::ReadWrite);
-            file.and_then(|file| file.sync()).map_err(|e| scratch.error(e))?;
-        }
+        self.sync_all_but(0)?;
         self.is_synced = true;
         Ok(())
+    }
+
+    /// Syncs and closes the oldest files, until `kept` are left.
+    fn sync_all_but(&mut self, kept: usize) -> Result<(), StorageError> {
+        while self.sync_error.is_none() && self.unsynced.len() > kept {
+            let (_, scratch) = &self.list[self.list.len() - self.unsynced.len()];
+            self.sync_error = self.unsynced.pop_front().and_then(|file| file.sync().err()).map(|e| scratch.error(e));
+        }
+        self.sync_error.as_ref().map_or(Ok(()), |error| Err(error.duplicate()))
     }
 
     /// Writes what is buffered and frees the buffer, unless it is small. Any number of repairs may be waiting for their
@@ -125,8 +140,10 @@ impl NewSegments {
 
     pub fn begin_segment(&mut self, base_offset: i64) -> Result<(), StorageError> {
         self.write_pending()?;
+        self.sync_all_but(UNSYNCED_MAX - 1)?;
         let (scratch, file) = Scratch::create(&self.files, self.id, &base_offset.to_string())?;
         self.list.push((base_offset, scratch));
+        self.unsynced.push_back(Arc::clone(&file));
         self.open = Some((file, Vec::new()));
         Ok(())
     }

@@ -6,8 +6,7 @@ use super::replacement::Replacement;
 use crate::log::deletion::{DeleteReason, Permit};
 use crate::log::error::{AppendError, LogError, StorageError};
 use crate::log::files::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, LogFiles, SWAP_SUFFIX,
-    file_name, remove_if_exists,
+    CLEANED_SUFFIX, DELETED_SUFFIX, INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, LogFiles, SWAP_SUFFIX, file_name,
 };
 use crate::log::integrity::manifest::ListedSegment;
 use crate::log::producers::decode_snapshot;
@@ -25,6 +24,12 @@ impl Log {
     /// Starts to collect another replica's batches from `first_offset` on. A compacted log needs all of them.
     pub fn begin_patch(&mut self, first_offset: i64) -> Result<Patch, LogError> {
         self.new_patch(first_offset, self.config.compact)
+    }
+
+    /// Starts to collect the batches that will replace the entire log, whatever its cleanup policy is now.
+    #[doc(hidden)]
+    pub fn begin_full_copy(&mut self, first_offset: i64) -> Result<Patch, LogError> {
+        self.new_patch(first_offset, true)
     }
 
     fn new_patch(&mut self, first_offset: i64, is_whole_log: bool) -> Result<Patch, LogError> {
@@ -131,6 +136,7 @@ impl Log {
             // When the log is reopened, offsets of the old segments that lie between two new ones count as lost.
             let offsets = replacement.new.next_offset..replacement.old_end;
             let is_gap = !offsets.is_empty() && !replacement.lost.overlaps(offsets.clone());
+            self.note_repair_begun(replacement.old_end.max(replacement.new.next_offset));
             self.list_replacing(is_gap.then_some(ListedSegment {
                 base_offset: *base_offset,
                 size: last.size,
@@ -143,6 +149,9 @@ impl Log {
             if let Err(error) = self.swap_in(&replacement, &permit, now) {
                 self.health.on_partial_change(error.passes());
                 return Err(error);
+            }
+            if replacement.is_whole_log() {
+                self.note_copied_in_full();
             }
         }
         for range in still_lost.ranges() {
@@ -211,10 +220,6 @@ impl Log {
         self.reopen(self.log_end_offset, now)
     }
 
-    fn remove_file(&self, name: &str) -> Result<(), StorageError> {
-        remove_if_exists(self.files.storage.as_ref(), &self.files.path(name)).map_err(|e| self.files.error(name, e))
-    }
-
     fn reopen(&mut self, log_end_offset: i64, now: Now) -> Result<(), LogError> {
         let params = OpenParams {
             clean_shutdown: true,
@@ -233,6 +238,7 @@ impl Log {
         log.copied_end = self.copied_end;
         log.compaction.is_paused = self.compaction.is_paused;
         log.is_replica = self.is_replica;
+        log.copy_history_of(self);
         // Most files stay the same, so the failure of a flush that is still running concerns the new log too.
         log.generation = log.generation.max(self.generation) + 1;
         log.durability.first_generation = self.durability.first_generation;
@@ -240,6 +246,10 @@ impl Log {
         log.effects.append(&mut self.effects);
         // Sync the rebuilt indexes, because they lie below the recovery point, where no startup would check them.
         log.close_clean(now)?;
+        // A longer log may have a new marker, which would have invalidated a verification.
+        if log.log_end_offset == self.log_end_offset {
+            log.producers.take_verifications(&mut self.producers);
+        }
         self.detach_segments();
         *self = log;
         Ok(())
@@ -268,7 +278,7 @@ impl Log {
 fn commit_swap(replacement: &Replacement, files: &LogFiles, _: &Permit) -> Result<(), StorageError> {
     let Some(((first_base, first), later)) = replacement.new.list.split_first() else { return Ok(()) };
     let rename = |from: &str, to: &str| files.storage.rename(&files.path(from), &files.path(to));
-    let sync = || files.storage.sync_dir(&files.dir());
+    let sync = || files.sync_dir();
     let name = |base: i64, suffix: &str| format!("{}{suffix}", file_name(base, LOG_SUFFIX));
     // Startup drops all `.swap` files at or after a `.cleaned` file, so the last rename commits all of them atomically.
     let commit = || -> io::Result<()> {

@@ -28,6 +28,26 @@ pub(super) fn assert_nothing_is_lost(log: &mut Log) {
     assert!(log.lost().is_empty(), "{}", log.lost());
 }
 
+/// Asserts that opening `log` has found no loss, and has set nothing aside.
+pub(super) fn assert_no_alarm(log: &mut Log) {
+    assert_eq!(scrub(log).losses, 0, "{}", log.lost());
+    assert_eq!(integrity::salvage::aside_bytes(&log.files), 0);
+}
+
+/// Runs a cleaning, and returns whether it completed.
+pub(super) fn compact(log: &mut Log) -> bool {
+    let candidate = Candidate::of(&log.snapshot(), log.config(), None, now(2).wall_ms).unwrap();
+    let Some(mut cleaning) = log.begin_cleaning(candidate, CleanerConfig::default(), 7, now(2)).unwrap() else {
+        return false;
+    };
+    loop {
+        match cleaning.work(&mut |_| true).and_then(|()| cleaning.advance(log, now(2))) {
+            Ok(false) => {}
+            done => return done.is_ok(),
+        }
+    }
+}
+
 fn path(base: i64, suffix: &str) -> PathBuf {
     Path::new(DIR).join(file_name(base, suffix))
 }
@@ -105,19 +125,8 @@ impl World {
         self.log.roll(None, now(1)).unwrap();
     }
 
-    /// Runs a cleaning, and returns whether it completed.
     fn compact(&mut self) -> bool {
-        let candidate = Candidate::of(&self.log.snapshot(), self.log.config(), None, now(2).wall_ms).unwrap();
-        let Some(mut cleaning) = self.log.begin_cleaning(candidate, CleanerConfig::default(), 7, now(2)).unwrap()
-        else {
-            return false;
-        };
-        loop {
-            match cleaning.work(&mut |_| true).and_then(|()| cleaning.advance(&mut self.log, now(2))) {
-                Ok(false) => {}
-                done => return done.is_ok(),
-            }
-        }
+        compact(&mut self.log)
     }
 
     /// Flushes, stops, and starts from a copy of the disk that `harm` has changed.

@@ -3,12 +3,15 @@
 //! Reading order
 //! - `operations` and `overflow`: the public methods, and offsets at the end of their range.
 //! - `crash`, `restart` and `moving`: what survives a kill or a power failure.
+//! - `syncs`: failed syncs, and files that stay open for their sync.
+//! - `false_alarms`: a kill never looks like corruption.
 //! - `corruption` and `loss`: corrupt bytes and missing files.
 //! - `memory` and `scale`: the resources that a log uses.
 //! - `interop`: exchanges directories with Apache Kafka.
 
 pub(super) mod corruption;
 mod crash;
+mod false_alarms;
 mod interop;
 mod loss;
 mod memory;
@@ -17,6 +20,7 @@ mod operations;
 mod overflow;
 mod restart;
 mod scale;
+mod syncs;
 
 use super::{AppendBatch, Log, LogConfig, OpenParams};
 use bytes::Bytes;

@@ -12,7 +12,7 @@ use crate::log_dirs::names::{DirKind, log_dir_name, suffixed_dir_name};
 use crate::log_dirs::scan::{check_duplicate_logs, settle_replaced};
 use crate::log_dirs::{LogDirScan, LogToOpen, scan_log_dir};
 use ottla_base::storage::{SimStorage, Storage};
-use ottla_record::batch::batches;
+use ottla_record::batch::{BatchBuilder, batches};
 use ottla_seed_runner::{Seeds, catch};
 use std::path::Path;
 
@@ -191,6 +191,7 @@ impl World {
         let end = log.log_end_offset();
         assert!(end >= self.flushed_end, "flushed up to {}, there up to {end}", self.flushed_end);
         if !power_cut {
+            super::loss::assert_no_alarm(&mut log);
             // The last batch may not have been acknowledged.
             let acknowledged = self.written.len().saturating_sub(1);
             assert!(self.written.iter().take(acknowledged).all(|(base, _)| *base < end));
@@ -308,6 +309,28 @@ fn what_is_replaced_while_it_is_copied_is_copied_again() {
     while future.copy(&before, now(1)).is_ok_and(|copied| copied > 0) {}
     while future.copy(&current.snapshot(), now(1)).unwrap() > 0 {}
     assert!(content(future.log_mut()).unwrap() == content(&mut current).unwrap());
+}
+
+#[test]
+fn a_move_keeps_the_state_that_no_batch_shows() {
+    let (_world, mut current, mut future) = pair();
+    let write = |log: &mut Log, batch: AppendBatch, txn: TxnCheck| {
+        let request = AppendRequest { batches: &[batch], origin: AppendOrigin::Client, txn };
+        log.append_group(&[request], 1, now(1)).remove(0).unwrap().first_offset
+    };
+    write(&mut current, producer_batch(5, 0, 0, 1), TxnCheck::None);
+    append_up_to(&mut current, 3, 1);
+    current.set_high_watermark(3);
+    current.increment_log_start_offset(2).unwrap();
+    current.note_in_sync(InSync { partition_epoch: 4, end_offset: 3 });
+    let verification = current.start_verification(Producer { id: 6, epoch: 0 }, 0, false, now(1)).unwrap();
+
+    assert!(future.take_over(&mut current, 2, ("t-0", "t-0.2-delete"), now(1)).unwrap());
+    assert_eq!(current.in_sync_epoch(), Some(4));
+    assert_eq!(write(&mut current, producer_batch(5, 0, 0, 1), TxnCheck::None), 0, "a retry of a deleted batch");
+    let mut builder = BatchBuilder::new(0);
+    builder.producer(6, 0, 0).transactional(true).append_kv(now(1).wall_ms, None, None);
+    assert_eq!(write(&mut current, AppendBatch::new(&builder.build().unwrap()).unwrap(), verification), 3);
 }
 
 #[test]

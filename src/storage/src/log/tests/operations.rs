@@ -6,7 +6,7 @@ use bytes::Bytes;
 use ottla_base::ids::random_uuid;
 use ottla_base::rng::Rng;
 use ottla_base::storage::{DiskStorage, SimStorage, SyncMode};
-use ottla_record::batch::{BatchBuilder, BatchHeader, batches};
+use ottla_record::batch::{BatchBuilder, BatchHeader};
 
 fn append(log: &mut Log, batch: AppendBatch) -> AppendInfo {
     log.append_as_leader(&[batch], AppendOrigin::Client, EPOCH, now(1)).unwrap()

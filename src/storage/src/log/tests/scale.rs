@@ -10,8 +10,12 @@ use std::path::Path;
 const CACHED_FILES: u64 = 4;
 
 fn open(disk: &SimStorage, params: OpenParams) -> Log {
+    open_with_cache(disk, params, FileCache::new(CACHED_FILES as usize))
+}
+
+fn open_with_cache(disk: &SimStorage, params: OpenParams, cache: FileCache) -> Log {
     let config = LogConfig { index_interval_bytes: 1, compact: true, retention_ms: 1000, ..LogConfig::default() };
-    let params = OpenParams { file_cache: Arc::new(FileCache::new(CACHED_FILES as usize)), ..params };
+    let params = OpenParams { file_cache: Arc::new(cache), ..params };
     let mut log = Log::open(Arc::new(disk.clone()), Path::new("/logs/topic-0"), config, params, now(0)).unwrap();
     log.set_high_watermark(log.log_end_offset());
     log
@@ -160,7 +164,7 @@ fn a_flush_covers_the_segments_of_dropped_requests_also_after_a_truncation() {
         let disk = SimStorage::new();
         disk.create_dir_all(Path::new("/logs")).unwrap();
         disk.sync_dir(Path::new("/")).unwrap();
-        let mut log = open(&disk, OpenParams::default());
+        let mut log = open_with_cache(&disk, OpenParams::default(), FileCache::default());
         add_segments(&mut log, 5);
         log.truncate_to(4, now(1)).unwrap();
         add_segments(&mut log, 3);
@@ -178,7 +182,7 @@ fn a_flush_covers_the_segments_of_dropped_requests_also_after_a_truncation() {
 fn unflushed_segments_that_were_kept_aside_survive_a_power_cut() {
     for seed in 0..8 {
         let disk = SimStorage::new();
-        let mut log = open(&disk, OpenParams::default());
+        let mut log = open_with_cache(&disk, OpenParams::default(), FileCache::default());
         disk.sync_dir(Path::new("/")).unwrap();
         disk.sync_dir(Path::new("/logs")).unwrap();
         add_segments(&mut log, 3);

@@ -65,6 +65,30 @@ fn a_timed_flush_locks_no_other_partition() {
 }
 
 #[test]
+fn idle_logs_ask_for_their_flush_only_when_the_disk_is_free() {
+    let node = start(&disk(), &["log.retention.ms=-1"]);
+    let resumed = node.lead_named("resumed", 7, 0, 1).unwrap();
+    let idle = node.lead_named("idle", 8, 0, 1).unwrap();
+    let flushed_end = |replica: &Replica| replica.with_partition(|partition, _| partition.log().flushed_end_offset());
+    node.append(&resumed).unwrap();
+    node.append(&idle).unwrap();
+    let permits = node.manager.effects.sync_permits(Some(idle.directory()));
+    let count = permits.available_permits() as u32;
+    let busy = permits.try_acquire_many(count).unwrap();
+    (0..2).for_each(|_| node.manager.check_retention(0));
+    node.append(&resumed).unwrap();
+
+    let mut changes = node.manager.changes();
+    drop(busy);
+    while flushed_end(&idle) == 0 {
+        let changed = node.runtime.block_on(async { crate::time::timeout(TIMEOUT, changes.wait()).await });
+        assert!(changed.is_ok(), "the idle log is not flushed");
+    }
+    let _drained = node.runtime.block_on(permits.acquire_many(count)).unwrap();
+    assert_eq!(flushed_end(&resumed), 0);
+}
+
+#[test]
 fn a_directory_that_hangs_in_a_checkpoint_does_not_delay_another() {
     let disk = disk();
     let node = Arc::new(start(&disk, &[]));

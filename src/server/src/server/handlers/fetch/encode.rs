@@ -3,11 +3,14 @@
 //!
 //! Must equal kafka-protocol's encoding byte for byte; the test compares every version.
 
+use crate::client::deleted_prefixes;
+use crate::client::fetched::COMPACTION_TAG;
 use crate::server::output::{FrameBuilder, Part};
 use bytes::{BufMut, BytesMut};
 use ottla_base::ids::Uuid;
 use ottla_base::wire::{FLEXIBLE, Sink, WireError};
 use ottla_protocol::own_tag;
+use ottla_storage::log::{CompactionReport, DeletedPrefix};
 
 /// The typical encoded size of a topic or partition entry, without records.
 const ENTRY_BYTES: usize = 48;
@@ -31,6 +34,10 @@ pub struct Partition {
     /// The end offset of the tombstones and markers that compaction has removed. It is sent to followers, in Ottla's
     /// own tagged field.
     pub purged_end: Option<i64>,
+    /// Supersedes `purged_end` for the followers that know [`COMPACTION_TAG`].
+    pub compaction: Option<CompactionReport>,
+    /// What DeleteRecords has removed. It is sent to followers, in the [`deleted_prefixes`] field.
+    pub deleted_prefix: Option<DeletedPrefix>,
     /// The (producer id, first offset) of each aborted transaction, or `None` for read_uncommitted.
     pub aborted: Option<Vec<(i64, i64)>>,
     /// The broker that the consumer should read from instead, or −1.
@@ -52,6 +59,8 @@ impl Partition {
             snapshot_id: None,
             current_leader: None,
             purged_end: None,
+            compaction: None,
+            deleted_prefix: None,
             aborted: None,
             preferred_read_replica: -1,
             records: Vec::new(),
@@ -107,6 +116,7 @@ impl Response {
             out.put_i32(self.session_id);
         }
         out.put_len(flexible, Some(self.topics.len()))?;
+        let mut deletions = BytesMut::new();
         for topic in self.topics {
             let out = frame.buf();
             if version >= 13 {
@@ -116,6 +126,9 @@ impl Response {
             }
             out.put_len(flexible, Some(topic.partitions.len()))?;
             for partition in topic.partitions {
+                if let Some(prefix) = partition.deleted_prefix.filter(|_| version >= 13) {
+                    deleted_prefixes::put(&mut deletions, (topic.id, partition.index), prefix);
+                }
                 encode_partition(partition, frame, version)?;
             }
             if flexible {
@@ -124,7 +137,9 @@ impl Response {
         }
         let out = frame.buf();
         if flexible {
-            if version >= 16 && !self.endpoints.is_empty() {
+            let has_endpoints = version >= 16 && !self.endpoints.is_empty();
+            out.put_uvarint(u32::from(has_endpoints) + u32::from(!deletions.is_empty()));
+            if has_endpoints {
                 let mut field = BytesMut::new();
                 field.put_len(FLEXIBLE, Some(self.endpoints.len()))?;
                 for (id, host, port, rack) in &self.endpoints {
@@ -134,12 +149,14 @@ impl Response {
                     field.put_nullable_text(FLEXIBLE, rack.as_deref())?;
                     field.put_uvarint(0);
                 }
-                out.put_uvarint(1);
                 out.put_uvarint(0);
                 out.put_uvarint(u32::try_from(field.len()).unwrap_or(u32::MAX));
                 out.put_slice(&field);
-            } else {
-                out.put_uvarint(0);
+            }
+            if !deletions.is_empty() {
+                out.put_uvarint(deleted_prefixes::TAG);
+                out.put_uvarint(u32::try_from(deletions.len()).unwrap_or(u32::MAX));
+                out.put_slice(&deletions);
             }
         }
         Ok(())
@@ -173,8 +190,13 @@ fn encode_partition(p: Partition, frame: &mut FrameBuilder, version: i16) -> Res
     }
     if flexible {
         let out = frame.buf();
-        let tags =
-            [p.diverging_epoch.is_some(), p.current_leader.is_some(), p.snapshot_id.is_some(), p.purged_end.is_some()];
+        let tags = [
+            p.diverging_epoch.is_some(),
+            p.current_leader.is_some(),
+            p.snapshot_id.is_some(),
+            p.purged_end.is_some(),
+            p.compaction.is_some(),
+        ];
         out.put_uvarint(tags.iter().map(|is_there| u32::from(*is_there)).sum());
         if let Some((epoch, end_offset)) = p.diverging_epoch {
             out.put_uvarint(0);
@@ -202,6 +224,15 @@ fn encode_partition(p: Partition, frame: &mut FrameBuilder, version: i16) -> Res
             out.put_uvarint(8);
             out.put_i64(offset);
         }
+        if let Some(report) = p.compaction {
+            out.put_uvarint(COMPACTION_TAG);
+            out.put_uvarint(29);
+            out.put_i64(report.purged_end);
+            out.put_i64(report.unknown_end);
+            out.put_i64(report.cleaned_end);
+            out.put_i32(report.unclean_epoch);
+            out.put_uvarint(0);
+        }
     }
     Ok(())
 }
@@ -213,6 +244,26 @@ mod tests {
     use kafka_protocol::messages::fetch_response as kp;
     use kafka_protocol::messages::{BrokerId, FetchResponse, ProducerId, TopicName};
     use kafka_protocol::protocol::{Encodable, StrBytes};
+
+    #[test]
+    fn a_follower_reads_the_compaction_report_and_other_decoders_skip_it() {
+        let report = CompactionReport { purged_end: 1, unknown_end: 2, cleaned_end: 3, unclean_epoch: 4 };
+        let compacted = Partition { purged_end: Some(2), compaction: Some(report), ..Partition::error(3, 0) };
+        let id = Uuid::from_u128(7);
+        let topics = vec![Topic { name: String::new(), id, partitions: vec![compacted, Partition::error(4, 0)] }];
+        let mut frame = FrameBuilder::new(BytesMut::from(&[0; 4][..]));
+        Response { topics, ..Response::default() }.encode(&mut frame, 17).unwrap();
+        let mut framed = BytesMut::new();
+        for part in frame.finish().unwrap() {
+            let Part::Bytes(bytes) = part else { panic!("no part should be a file range") };
+            framed.put_slice(&bytes);
+        }
+        let mut body = framed.freeze().slice(4..);
+        let (response, own) = crate::client::fetched::Response::decode_with_own_fields(&body).unwrap();
+        assert_eq!((response.partitions[0].purged_end, own.compaction), (Some(2), vec![((id, 3), report)]));
+        let theirs = <FetchResponse as kafka_protocol::protocol::Decodable>::decode(&mut body, 17).unwrap();
+        assert_eq!(theirs.responses[0].partitions[1].partition_index, 4);
+    }
 
     #[test]
     fn every_version_equals_the_crates_encoding() {

@@ -394,11 +394,14 @@ fn read_one(
         let origin = FetchOrigin { connection: context.connection.number, watch, slot: wanted.slot };
         wanted.presence = replica.on_follower_fetch(fetch, origin);
         let asked_in = view.leader_epoch;
+        // The report must describe the segments that were read, and not the result of a later cleaning.
+        out.compaction = view.compaction_report();
         view = replica.view();
         if view.leader_epoch != asked_in {
             return Err(KafkaError::NotLeaderOrFollower);
         }
         out.high_watermark = view.high_watermark_for(asked.fetch_offset);
+        out.deleted_prefix = view.log.deleted_prefix;
         out.purged_end = view.purged_end();
     }
     out.last_stable_offset = view.log.last_stable_offset;
