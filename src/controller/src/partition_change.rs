@@ -131,10 +131,9 @@ impl<'a> PartitionChange<'a> {
     pub fn doubt_all_logs(&mut self) {
         self.unclean_shutdown_replicas.clone_from(&self.partition.replicas);
         self.target_isr.retain(|replica| !self.elr_enabled && *replica == self.partition.leader);
-        if !self.elr_enabled {
-            self.target_leader_recovery_state = LeaderRecoveryState::Recovering;
-            self.is_isr_in_doubt = true;
-        }
+        // This state in the record also resets the ISR history, so that any controller waits for every replica.
+        self.target_leader_recovery_state = LeaderRecoveryState::Recovering;
+        self.is_isr_in_doubt |= !self.elr_enabled;
     }
 
     /// The replicas that a partition without a leader waits for.

@@ -312,6 +312,7 @@ impl MetadataImage {
                 partition.elr.clear();
                 partition.last_known_elr.clear();
                 partition.partition_epoch = partition.partition_epoch.saturating_add(1);
+                partition.update_out_of_sync();
                 self.put_partition(topic.id, *index, partition)?;
                 changes.partition(topic.id, *index, Some(before));
             }

@@ -44,9 +44,9 @@ impl LeaderRecoveryState {
     }
 }
 
-/// Each replica outside the ISR, with a partition epoch since which it has not been in it. It is derived by replay,
-/// and Ottla's snapshots store it. After a snapshot by Kafka or an earlier release, the epochs start at the snapshot's
-/// partition epoch. Two nodes can therefore disagree on it, so it takes no part in comparisons.
+/// Each replica outside the ISR and the ELR, with a partition epoch since which it has been in neither. It is derived by
+/// replay, and Ottla's snapshots store it. After a snapshot by Kafka or an earlier release, the epochs start at the
+/// snapshot's partition epoch. Two nodes can therefore disagree on it, so it takes no part in comparisons.
 #[derive(Clone, Debug, Default, Eq)]
 pub struct OutOfSync(Box<[(i32, i32)]>);
 
@@ -73,11 +73,6 @@ impl OutOfSync {
                 *since = *epoch;
             }
         }
-    }
-
-    fn after(&self, replicas: &[i32], isr: &[i32], partition_epoch: i32) -> OutOfSync {
-        let outside = replicas.iter().filter(|replica| !isr.contains(replica));
-        OutOfSync(outside.map(|replica| (*replica, self.since(*replica).unwrap_or(partition_epoch))).collect())
     }
 }
 
@@ -112,7 +107,7 @@ impl PartitionRegistration {
     pub fn from_record(record: &PartitionRecord) -> Result<PartitionRegistration, ApplyError> {
         let state = LeaderRecoveryState::of(record.leader_recovery_state)
             .ok_or(ApplyError::UnknownLeaderRecoveryState(record.leader_recovery_state))?;
-        Ok(PartitionRegistration {
+        let mut partition = PartitionRegistration {
             directories: directories(&record.directories, record.replicas.len())?,
             replicas: record.replicas.clone(),
             isr: record.isr.clone(),
@@ -124,8 +119,24 @@ impl PartitionRegistration {
             leader_recovery_state: state,
             leader_epoch: record.leader_epoch,
             partition_epoch: record.partition_epoch,
-            out_of_sync: OutOfSync::default().after(&record.replicas, &record.isr, record.partition_epoch),
-        })
+            out_of_sync: OutOfSync::default(),
+        };
+        partition.update_out_of_sync();
+        Ok(partition)
+    }
+
+    pub(crate) fn update_out_of_sync(&mut self) {
+        let outside = self.replicas.iter().filter(|id| !self.isr.contains(id) && !self.elr.contains(id));
+        let since = |id: &i32| (*id, self.out_of_sync.since(*id).unwrap_or(self.partition_epoch));
+        self.out_of_sync = OutOfSync(outside.map(since).collect());
+    }
+
+    /// Whether `record` removes the leader because a follower has committed records that the leader is missing. Only
+    /// that change sets RECOVERING without naming a successor.
+    fn is_leader_rejected(&self, record: &PartitionChangeRecord) -> bool {
+        record.leader == NO_LEADER
+            && record.leader_recovery_state == LeaderRecoveryState::Recovering.value()
+            && record.isr.iter().flatten().all(|id| *id == self.leader)
     }
 
     /// Carries out a change record (`PartitionRegistration.merge`).
@@ -137,6 +148,10 @@ impl PartitionRegistration {
         let replicas = record.replicas.as_ref().unwrap_or(&self.replicas);
         let directories = directories(record.directories.as_ref().unwrap_or(&self.directories), replicas.len())?;
         self.directories = directories;
+        if self.is_leader_rejected(record) {
+            // The leader was in the ISR with an incomplete log, so replicas that left earlier may have more records.
+            self.out_of_sync = OutOfSync::default();
+        }
         if let Some(replicas) = &record.replicas {
             self.replicas.clone_from(replicas);
         }
@@ -161,7 +176,7 @@ impl PartitionRegistration {
         }
         self.leader_recovery_state = state;
         self.partition_epoch = self.partition_epoch.saturating_add(1);
-        self.out_of_sync = self.out_of_sync.after(&self.replicas, &self.isr, self.partition_epoch);
+        self.update_out_of_sync();
         Ok(())
     }
 

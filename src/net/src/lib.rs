@@ -1,6 +1,8 @@
 //! Networking on tokio that the broker's listeners and the client share: the node's clock ([`time`]), plaintext and TLS
 //! streams ([`transport`]), and boxed futures to spawn ([`task`]). This crate knows nothing of Kafka's protocol.
 
+#[doc(hidden)]
+pub mod shutdown;
 pub mod task;
 pub mod time;
 pub mod transport;

@@ -155,7 +155,7 @@ impl Future for Sleep {
                 this.timer.as_mut().reset(tokio::time::Instant::now() + left);
             }
         }
-        this.timer.poll(cx)
+        crate::shutdown::poll_timer(|| this.timer.poll(cx))
     }
 }
 

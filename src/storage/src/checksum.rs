@@ -49,7 +49,8 @@ fn blanks(content: &str) -> impl Iterator<Item = char> + use<> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log_dirs::checkpoints::parse;
+    use crate::log_dirs::checkpoints::{parse, read};
+    use ottla_base::storage::{SimStorage, Storage};
     use std::path::Path;
 
     const TEXT: &str = "0\n2\na 0 1000\nb 1 5000\n";
@@ -63,6 +64,15 @@ mod tests {
             bytes[bit / 8] ^= 1 << (bit % 8);
             let read = parse(&String::from_utf8_lossy(&bytes), Path::new(""));
             assert!(read.is_err(), "bit {bit}");
+        }
+    }
+
+    #[test]
+    fn a_truncated_file_is_not_taken_for_one_without_a_checksum() {
+        let (disk, dir, written) = (SimStorage::new(), Path::new("/"), with_checksum(TEXT));
+        for length in 0..written.len() - 1 {
+            disk.write_atomically(&dir.join("file"), &written.as_bytes()[..length]).unwrap();
+            assert!(read(&disk, dir, "file").unwrap_or_default().is_empty(), "{length} bytes");
         }
     }
 

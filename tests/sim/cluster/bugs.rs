@@ -205,12 +205,12 @@ impl Bug {
         (Bug::ResentUnchecked, 1748),
         (Bug::StaleFollowerAppends, 155),
         (Bug::DeletionsNotHeld, 523),
-        (Bug::CheckpointsBelieved, 68),
+        (Bug::CheckpointsBelieved, 196),
         (Bug::EpochsBelieved, 490),
         (Bug::TimeIndexBelieved, 1754),
         (Bug::CorruptCommitTruncated, 24),
         (Bug::MovesWithoutRecords, 110),
-        (Bug::InSyncClaimed, 2),
+        (Bug::InSyncClaimed, 366),
         (Bug::ReportedDeletionIgnored, 26),
     ];
 

@@ -65,8 +65,8 @@ const SESSION_MS: u64 = 1_500;
 /// `replica.lag.time.max.ms`.
 const LAG_MS: u64 = 1_000;
 
-/// The event that counts runs which lost records in a case that the guarantees exclude.
-const AT_LIMIT: &str = "lost records by a documented limit";
+/// The event that counts runs with a failure that the manual lists as a limit.
+const AT_LIMIT: &str = "met a documented limit";
 
 /// The client workload. The same seed gives a different run for each workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -214,9 +214,10 @@ fn explore(load: Load, count: u64, kept_file: &str, expected: &[&str]) {
     // The excused runs are counted even if other seeds fail.
     let covered = catch_unwind(AssertUnwindSafe(|| seeds.cover_exactly(expected, run_seed)));
     let (runs, at_limit) = (runs.into_inner(), at_limit.into_inner().unwrap());
-    if load == Load::Damage {
+    if matches!(load, Load::Damage | Load::Healthy) {
         println!("{} of {runs} runs are excused, because they {AT_LIMIT}: seeds {at_limit:?}", at_limit.len());
-        assert!(at_limit.len() <= 2 + runs / 100, "the limits hide too many losses");
+        let percent_max = if load == Load::Damage { 1 } else { 5 };
+        assert!(at_limit.len() <= 2 + runs * percent_max / 100, "the limits hide too many failures");
     }
     covered.unwrap_or_else(|panic| resume_unwind(panic));
 }

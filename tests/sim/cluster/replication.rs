@@ -494,7 +494,7 @@ impl World {
         let Some(truncation) = self.unless_refused(id, key, truncation)? else {
             return self.leave_out(id, asked.leader, key);
         };
-        self.will_truncate(id, key, offset)?;
+        self.will_truncate(id, asked.leader, key, offset)?;
         let keeps_epochs = self.bug == Some(Bug::EpochsKept);
         let cut = self.with(id, key, |partition, now| {
             let epochs = partition.log().epochs().entries().to_vec();

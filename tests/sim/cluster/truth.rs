@@ -727,15 +727,16 @@ impl World {
 
     /// Checks that a follower's truncation to `offset` goes below its high watermark only after an unclean election or
     /// corruption.
-    pub fn will_truncate(&mut self, id: i32, key: Key, offset: i64) -> Run {
+    pub fn will_truncate(&mut self, id: i32, leader: i32, key: Key, offset: i64) -> Run {
         let history = self.history_of(id, key);
         let committed = self.truth.partitions.get(&key).map(|committed| committed.history);
         let is_harmed = self.damage.is_harmed(id, key);
-        self.check_keeps_committed(id, key, offset)?;
+        self.check_keeps_committed(id, leader, key, offset)?;
+        let is_excused = self.excuses_truncation(id, leader, key, offset)?;
         let Some(replica) = self.process(id)?.replicas.get_mut(&key) else { return Ok(()) };
         let mark = replica.partition.log().high_watermark();
         // The history of a deleted topic is forgotten, and with it an unclean election that explains the truncation.
-        let may_differ = committed.is_none() || history != committed;
+        let may_differ = committed.is_none() || history != committed || is_excused;
         ensure!(
             offset >= mark || may_differ || is_harmed,
             "{id} truncates {} to {offset}, its high watermark is {mark}",

@@ -19,13 +19,13 @@ use crate::server::listeners::Listeners;
 use ottla_base::config::keys;
 use ottla_base::storage::lock::DirLock;
 use ottla_metadata::features::KAFKA_VERSION;
+use ottla_net::shutdown::Runtime;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
-use tokio::runtime::Runtime;
 use tracing::{error, info, warn};
 
 /// A node that serves. Dropping it without [`RunningNode::stop`] is like a crash.
@@ -167,12 +167,12 @@ impl RunningNode {
             self.node.remote.iter().for_each(|remote| runtime.block_on(remote.abort_uploads()));
             // One of its threads may be blocked on the remote store. That is safe, because it cannot change a closed
             // log.
-            runtime.shutdown_timeout(Duration::from_secs(1));
+            runtime.shut_down(Duration::from_secs(1));
         }
         self.spare_worker = None;
         // Nothing appends after this: connections are gone with their runtime.
         for runtime in [self.control.take(), self.data.take()].into_iter().flatten() {
-            runtime.shutdown_timeout(Duration::from_secs(5));
+            runtime.shut_down(Duration::from_secs(5));
         }
         self.metadata_source.stop();
         if let Some(publisher) = self.publisher.take() {

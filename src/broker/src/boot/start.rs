@@ -54,6 +54,7 @@ use ottla_base::ids::{CLUSTER_METADATA_TOPIC, random_uuid};
 use ottla_base::rng::Rng;
 use ottla_base::storage::lock::{DirLock, LockError};
 use ottla_base::storage::{DiskStorage, Storage, SyncMode};
+use ottla_net::shutdown::Runtime;
 use ottla_net::task::boxed;
 use ottla_os::socket::SocketOptions;
 use ottla_registry::settings::CompatibilityLevel;
@@ -61,7 +62,7 @@ use ottla_storage::log_dirs::names::log_dir_name;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::{Builder, Handle};
 use tokio::sync::{Notify, oneshot};
 use tracing::{info, warn};
 
@@ -439,7 +440,7 @@ fn control_runtime(options: &Options, process: Process) -> Result<Control, Start
         let woke = Arc::clone(woke);
         builder.on_thread_unpark(move || woke.notify_one());
     }
-    Ok(Control { runtime: builder.enable_all().build().map_err(failed)?, process })
+    Ok(Control { runtime: builder.enable_all().build().map(Runtime::new).map_err(failed)?, process })
 }
 
 /// The runtime for connections and handlers, with a worker for each core and a [`SpareWorker`].
@@ -451,6 +452,7 @@ fn data_runtime(options: &Options, release_rounds: &Arc<ReleaseRounds>) -> Resul
         .on_thread_park(release_rounds.on_park())
         .enable_all()
         .build()
+        .map(Runtime::new)
         .map_err(failed)
 }
 
@@ -458,7 +460,7 @@ fn data_runtime(options: &Options, release_rounds: &Arc<ReleaseRounds>) -> Resul
 fn remote_runtime(options: &Options) -> Result<Runtime, StartError> {
     let mut builder = Builder::new_multi_thread();
     builder.thread_name("remote").on_thread_start(time::thread_start(options.clock.clone()));
-    builder.worker_threads(crate::limits::cores()).enable_all().build().map_err(failed)
+    builder.worker_threads(crate::limits::cores()).enable_all().build().map(Runtime::new).map_err(failed)
 }
 
 fn disk(options: &Options) -> Arc<dyn Storage> {

@@ -173,3 +173,33 @@ fn disabling_elr_raises_the_partition_epoch_also_on_a_node_that_is_missing_the_l
     assert_eq!(other.partition_epoch, before.partition_epoch + 1);
     assert_eq!(other, fixture.partition());
 }
+
+#[test]
+fn an_election_waits_for_a_fenced_replica_that_has_rejected_the_leader() {
+    for (has_elr, fails_over) in [(true, false), (true, true), (false, false), (false, true)] {
+        let mut fixture = Fixture::with_topic(&[1, 2], 1);
+        fixture.set_elr(has_elr.into());
+        fixture.report(1, None);
+        fixture.stop(2);
+        let in_sync_epoch = Some(fixture.partition().partition_epoch);
+        fixture.come_back(2, true);
+        fixture.report(2, Some(LogReport { refuses_truncation: true, ..LogReport::default() }));
+        fixture.stop(2);
+        if fails_over {
+            fixture.fail_over();
+        }
+        let end = LogEnd { in_sync_epoch, offset: 13, epochs: vec![(0, 0)], committed: 13, uncommitted: 13 };
+        fixture.report(1, Some(LogReport { end: Some(end), ..LogReport::default() }));
+        assert_eq!(fixture.partition().leader, NO_LEADER, "ELR: {has_elr}, failover: {fails_over}");
+    }
+}
+
+#[test]
+fn an_election_waits_for_a_replica_that_was_in_the_elr_until_it_crashed() {
+    let mut fixture = Fixture::with_topic(&[1, 2], 2);
+    fixture.stop(2);
+    let in_sync_epoch = Some(fixture.partition().partition_epoch);
+    fixture.stop(1);
+    fixture.register(2, &[0xd2], false);
+    assert_eq!(fixture.leader_after_first_reports(in_sync_epoch), NO_LEADER);
+}

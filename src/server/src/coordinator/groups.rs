@@ -135,7 +135,7 @@ impl GroupCoordinators {
             return make();
         }
         let _turn = self.kind.large_answers.acquire().await;
-        tokio::task::block_in_place(make)
+        ottla_net::shutdown::block_in_place(make)
     }
 
     /// Waits for a turn to compile or match the patterns of a consumer group. `None` when too many wait for that.

@@ -19,7 +19,7 @@ pub fn off_worker<R>(wait: impl FnOnce() -> R) -> R {
         Ok(RuntimeFlavor::MultiThread) => {
             // The thread may stay in the blocking pool, where hundreds of former workers would each keep a context.
             ottla_record::compression::drop_spare_context();
-            tokio::task::block_in_place(wait)
+            ottla_net::shutdown::block_in_place(wait)
         }
         _ => wait(),
     }

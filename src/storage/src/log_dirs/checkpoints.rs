@@ -45,7 +45,7 @@ pub enum CheckpointError {
     Count { path: PathBuf, expected: usize, found: usize },
     #[error(
         "Checkpoint file [{path}] does not match its checksum. If you edit it, remove the white space at the end of its \
-         last line"
+         last line, and keep the final line break"
     )]
     Checksum { path: PathBuf },
 }
@@ -58,7 +58,13 @@ pub fn read(storage: &dyn Storage, dir: &Path, name: &str) -> Result<Offsets, Ch
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Offsets::new()),
         Err(source) => return Err(CheckpointError::Io { path, source }),
     };
-    parse(&String::from_utf8_lossy(&bytes), &path)
+    let text = String::from_utf8_lossy(&bytes);
+    let offsets = parse(&text, &path)?;
+    // Every writer ends the last line, so a truncation has removed the checksum, and perhaps digits too.
+    if !offsets.is_empty() && !text.ends_with('\n') && Checksum::of(&text) == Checksum::Absent {
+        return Err(CheckpointError::Checksum { path });
+    }
+    Ok(offsets)
 }
 
 /// Parses a checkpoint; `path` is for messages.

@@ -42,7 +42,11 @@ impl World {
             // Segments are handled separately, to avoid undetectable corruption of batch headers.
             return keys.into_iter().try_for_each(|key| self.harm_log(id, key, Harm::FlippedBit));
         }
-        let size = disk.read(path)?.len() as u64;
+        let bytes = disk.read(path)?;
+        let size = bytes.len() as u64;
+        // The checksum after a checkpoint's last entry consists of blanks.
+        let is_checkpoint = path.to_string_lossy().ends_with("offset-checkpoint");
+        let entries_end = if is_checkpoint { bytes.trim_ascii_end().len().max(1) as u64 } else { size };
         let what = match self.rng.below(8) {
             kind if kind == 0 || size == 0 => disk.remove_file(path).map(|()| "any file: removed")?,
             1 => {
@@ -51,9 +55,10 @@ impl World {
             }
             _ => {
                 // Prefer the last entry of the file, which matters most, and low bits, so that a digit still parses.
-                let reach = if self.rng.one_in(2) { size.min(12) } else { size };
+                let last_entry = (entries_end, entries_end.min(if is_checkpoint { 2 } else { 12 }));
+                let (end, reach) = if self.rng.one_in(2) { last_entry } else { (size, size) };
                 let bits = if self.rng.one_in(2) { 3 } else { 8 };
-                disk.flip_bit(path, size - 1 - self.rng.below(reach), self.rng.below(bits) as u8)?;
+                disk.flip_bit(path, end - 1 - self.rng.below(reach), self.rng.below(bits) as u8)?;
                 "any file: bit flipped"
             }
         };

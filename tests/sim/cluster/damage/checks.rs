@@ -68,14 +68,14 @@ impl World {
     }
 
     /// Checks that an intact follower removes no committed record by truncating its log to `offset`.
-    pub fn check_keeps_committed(&mut self, id: i32, key: Key, offset: i64) -> Run {
+    pub fn check_keeps_committed(&mut self, id: i32, leader: i32, key: Key, offset: i64) -> Run {
         if self.load != Load::Damage || self.damage.is_harmed(id, key) {
             return Ok(());
         }
         let _unhindered = self.machine(id).unhindered();
         let (committed, disk) = (&self.truth.partitions[&key], &self.machines[id as usize - 1].disk);
-        let leader = self.machines.iter().find(|machine| machine.id == committed.registration.leader);
-        let leaders_log = leader.and_then(|machine| Some((&machine.disk, machine.replica(key)?.partition.log())));
+        let source = &self.machines[leader as usize - 1];
+        let leaders_log = source.replica(key).map(|replica| (&source.disk, replica.partition.log()));
         let end =
             self.machines[id as usize - 1].replica(key).map_or(i64::MAX, |it| it.partition.log().log_end_offset());
         // The follower has no copy of offsets that the leader has lost beyond its end.
@@ -86,6 +86,10 @@ impl World {
         {
             // The truncation is legitimate: a leader that has replicated a compacted log does not know the epochs of
             // which no batch is left.
+            return Ok(());
+        }
+        // The leader may have stopped since it sent its response.
+        if !self.damage.is_harmed(leader, key) && self.is_compacted_away(leader, key, offset..offset + 1)? {
             return Ok(());
         }
         let first = files::batch_at(disk, &committed.topic, offset)?;

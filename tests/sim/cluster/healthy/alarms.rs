@@ -3,9 +3,10 @@
 use super::super::damage::files;
 use super::super::network::Key;
 use super::super::world::World;
-use super::super::{Run, ensure};
+use super::super::{AT_LIMIT, Run, ensure};
 use ottla_storage::log::Log;
 use ottla_storage::log_manager::KnownLog;
+use std::ops::Range;
 
 impl World {
     /// Checks a replica after every change.
@@ -26,9 +27,36 @@ impl World {
         self.check_nothing_aside(id, key)
     }
 
+    /// Recognises the limit in docs/reference/files.md: a follower sets committed records aside that compaction has
+    /// removed from its leader, because it cannot know that a later unclean election has lost nothing.
+    pub fn excuses_truncation(&mut self, id: i32, leader: i32, key: Key, offset: i64) -> Run<bool> {
+        let Some(replica) = self.machines[id as usize - 1].replica(key) else { return Ok(false) };
+        let log = replica.partition.log();
+        let is_excused = offset < log.high_watermark()
+            && log.latest_epoch() < self.health.unclean_epochs.get(&key).copied()
+            && self.is_compacted_away(leader, key, offset..log.high_watermark())?;
+        if is_excused {
+            self.health.excused_asides.insert((id, key));
+            if self.is_healthy(key) {
+                self.saw(AT_LIMIT);
+            }
+        }
+        Ok(is_excused)
+    }
+
+    /// Whether the files of a replica have a compaction gap at `offsets`, followed by a committed batch.
+    pub fn is_compacted_away(&self, id: i32, key: Key, offsets: Range<i64>) -> Run<bool> {
+        let Some(committed) = self.truth.partitions.get(&key).filter(|it| it.is_compacted) else { return Ok(false) };
+        let machine = &self.machines[id as usize - 1];
+        let _unhindered = machine.unhindered();
+        let mut batches = files::segments(&machine.disk, &committed.topic)?.into_iter().flat_map(|it| it.batches);
+        let next = batches.find(|(_, batch)| batch.last >= offsets.start);
+        Ok(next.is_some_and(|(_, batch)| batch.base >= offsets.end && committed.has(&batch)))
+    }
+
     /// Checks a replica's directory after a recovery or a truncation.
     pub fn check_nothing_aside(&self, id: i32, key: Key) -> Run {
-        if !self.is_healthy(key) {
+        if !self.is_healthy(key) || self.health.excused_asides.contains(&(id, key)) {
             return Ok(());
         }
         let machine = &self.machines[id as usize - 1];

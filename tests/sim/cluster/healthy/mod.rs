@@ -16,7 +16,7 @@ use super::world::{HEALING_MS, World};
 use super::{Run, Topic};
 use ottla_metadata::requests::{AlterPartitionReassignments, Request};
 use ottla_replication::partition::Acks;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A `delete.retention.ms` that elapses during most restarts.
 pub const SHORT_RETENTION_MS: i64 = 200;
@@ -57,6 +57,10 @@ pub struct Health {
     owed: BTreeMap<(i32, Key), (i32, Vec<i64>)>,
     /// For an ISR member and a replica outside the ISR, the partition epoch at the member's last such checkpoint.
     outlived: BTreeMap<(i32, i32, Key), i32>,
+    /// The last leader epoch of each partition whose leader came from neither the ISR nor the ELR.
+    unclean_epochs: BTreeMap<Key, i32>,
+    /// The replicas that have set superseded records aside because of such an election.
+    excused_asides: BTreeSet<(i32, Key)>,
     /// Since when each leaderless partition could have had a leader.
     electable_since: BTreeMap<Key, u64>,
 }

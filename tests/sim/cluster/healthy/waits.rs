@@ -16,19 +16,23 @@ impl World {
     /// Records a committed change of a partition.
     pub fn note_isr_change(&mut self, key: Key, before: &PartitionRegistration, after: &PartitionRegistration) {
         let health = &mut self.health;
+        if after.has_leader() && ![&before.isr, &before.elr].iter().any(|it| it.contains(&after.leader)) {
+            health.unclean_epochs.insert(key, after.leader_epoch);
+        }
         health.last_in_sync.extend(before.isr.iter().map(|id| ((*id, key), (before.partition_epoch, self.now))));
         health.last_in_sync.retain(|(id, of), _| *of != key || after.replicas.contains(id));
         health.outlived.retain(|(a, b, of), _| *of != key || after.replicas.contains(a) && after.replicas.contains(b));
     }
 
-    /// Records which replicas were outside the ISR when a member wrote its checkpoints.
+    /// Records which replicas were outside the ISR and the ELR when a member wrote its checkpoints.
     pub fn note_checkpoint(&mut self, id: i32) {
         let machine = &self.machines[id as usize - 1];
         let Some(process) = machine.process.as_ref().filter(|_| !machine.disk.is_stopped()) else { return };
         for key in process.replicas.keys() {
             let applied = process.image.partition(key.0, key.1);
             let Some(applied) = applied.filter(|it| it.has_leader() && it.isr.contains(&id)) else { continue };
-            let outside = applied.replicas.iter().filter(|other| !applied.isr.contains(other));
+            let outside =
+                applied.replicas.iter().filter(|other| !applied.isr.contains(other) && !applied.elr.contains(other));
             self.health.outlived.extend(outside.map(|other| ((id, *other, *key), applied.partition_epoch)));
         }
     }

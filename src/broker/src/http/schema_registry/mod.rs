@@ -5,6 +5,7 @@
 
 pub mod front;
 mod port;
+mod timer;
 
 use self::port::{Peer, Service, refused};
 use super::login::{Logins, User};

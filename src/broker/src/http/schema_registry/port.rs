@@ -2,6 +2,7 @@
 //!
 //! Invariant: connections, their bytes and their time are bounded. No body is read before its sender is identified.
 
+use super::timer::HttpTimer;
 use crate::http::binding::Acceptor;
 use crate::http::guard::{Hosts, Refused};
 use crate::http::{self, Refusal, Response, message};
@@ -10,7 +11,7 @@ use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
 use hyper::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use hyper::{HeaderMap, Request, StatusCode};
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use ottla_base::strict::Strictness;
 use ottla_net::task::boxed;
 use ottla_net::transport::Transport;
@@ -114,7 +115,7 @@ impl<S: Service> Port<S> {
         };
         let service = self.hosts.service(local, |_| true, respond);
         let mut builder = hyper::server::conn::http1::Builder::new();
-        builder.timer(TokioTimer::new()).header_read_timeout(IO_TIMEOUT).max_buf_size(HEAD_BYTES_MAX).half_close(true);
+        builder.timer(HttpTimer).header_read_timeout(IO_TIMEOUT).max_buf_size(HEAD_BYTES_MAX).half_close(true);
         let mut served = pin!(builder.serve_connection(TokioIo::new(transport), service));
         if time::timeout(CONNECTION_TIME_MAX, &mut served).await.is_err() {
             served.as_mut().graceful_shutdown();

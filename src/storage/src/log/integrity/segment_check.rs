@@ -163,6 +163,7 @@ impl SegmentCheck<'_> {
         // A corrupt range extends to the next intact batch that is in sequence.
         let mut corruption: Option<CorruptRange> = None;
         let mut contested_end = i64::MIN;
+        let mut rejected_epoch = None;
         while walk.reader.position() < to || corruption.is_some() {
             let position = walk.reader.position();
             let found = match walk.next()? {
@@ -170,6 +171,9 @@ impl SegmentCheck<'_> {
                 Next::Bad(reason) => Err(reason),
                 Next::Batch(found) => {
                     let fault = self.fault(&mut walk, &found, walked.end.epoch, on_bad)?;
+                    let epoch = fault.is_some().then_some(found.header.partition_leader_epoch);
+                    let before = std::mem::replace(&mut rejected_epoch, epoch);
+                    let fault = fault.or_else(|| self.contested_epoch(&walk, &found.header, before?));
                     fault.or_else(|| overlap(&walk, &found.header, &mut contested_end)).map_or(Ok(found), Err)
                 }
             };
@@ -242,6 +246,17 @@ impl SegmentCheck<'_> {
         let after = if is_last { self.first_batch_after() } else { next };
         let is_wrong = is_epoch_wrong(self.log.epochs, before, stamp(header), after.as_ref().map(stamp));
         Ok(is_wrong.then(|| format!("leader epoch {epoch} at offset {}", header.base_offset)))
+    }
+
+    /// Rejects a batch if its successor or the cache confirms the higher epoch of the batch that was just rejected. In
+    /// the sequence 0, 2, 0, 2, either of the two middle epochs may be the corrupt one.
+    fn contested_epoch(&self, walk: &Walk<'_>, header: &BatchHeader, rejected: i32) -> Option<String> {
+        let epoch = header.partition_leader_epoch;
+        let next = walk.reader.peeked().or_else(|| self.first_batch_after());
+        let is_confirmed = next.is_some_and(|next| next.partition_leader_epoch == rejected)
+            || self.log.epochs.epoch_for_offset(header.base_offset) >= Some(rejected);
+        ((0..rejected).contains(&epoch) && is_confirmed)
+            .then(|| format!("leader epoch {epoch} at offset {}", header.base_offset))
     }
 
     fn last_batch_before(&self) -> Option<BatchHeader> {

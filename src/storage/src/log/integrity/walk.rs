@@ -37,6 +37,8 @@ pub(in crate::log) struct Walk<'a> {
     pub next_offset: i64,
     /// The exclusive upper bound for offsets: the next segment's base offset, or the log end offset at shutdown.
     bound: Option<i64>,
+    /// Whether invalid bytes that end in zeros directly precede the current batch.
+    follows_zeros: bool,
 }
 
 impl<'a> Walk<'a> {
@@ -50,7 +52,7 @@ impl<'a> Walk<'a> {
         bound: Option<i64>,
     ) -> Walk<'a> {
         let reader = BatchReader::from(Arc::clone(&file), size, start);
-        Walk { segment, file, size, reach, reader, next_offset, bound }
+        Walk { segment, file, size, reach, reader, next_offset, bound, follows_zeros: false }
     }
 
     pub fn next(&mut self) -> Result<Next, StorageError> {
@@ -60,6 +62,7 @@ impl<'a> Walk<'a> {
     /// Accepts the current batch as in sequence, and advances.
     pub fn accept(&mut self, header: &BatchHeader) {
         self.next_offset = header.next_offset();
+        self.follows_zeros = false;
         self.reader.accept();
     }
 
@@ -77,6 +80,13 @@ impl<'a> Walk<'a> {
             Some(end) => Some(end),
             None => self.next_intact(self.reader.position())?,
         };
+        let mut before = [u8::MAX; 8];
+        if self.reader.end_of_current().is_none()
+            && let Some(position) = next.and_then(|next| next.checked_sub(before.len() as u64))
+        {
+            self.file.read_exact_at(&mut before, position).map_err(|e| self.segment.error(e))?;
+        }
+        self.follows_zeros = before == [0; 8];
         self.reader.go_to(next.unwrap_or(self.reader.position()));
         Ok(next.is_some())
     }
@@ -97,6 +107,9 @@ impl<'a> Walk<'a> {
         }
         if !self.segment.can_hold(header.last_offset()) {
             return Ok(Some(format!("offset {} is too far from the segment's start", header.last_offset())));
+        }
+        if let Some(reason) = self.zeroed_offset(header, None) {
+            return Ok(Some(reason));
         }
         if header.base_offset == next_offset {
             return Ok(None);
@@ -124,6 +137,18 @@ impl<'a> Walk<'a> {
             is_misplaced |= 2 * against > asked;
         }
         Ok(is_misplaced.then(|| format!("offset {} where {next_offset} was expected", header.base_offset)))
+    }
+
+    /// Rejects a batch after zeros if they may have replaced the leading bytes of its offset. That leaves a
+    /// valid CRC, and a gap after the batch that is too large for the offset's remaining bytes.
+    pub fn zeroed_offset(&self, header: &BatchHeader, log_end: Option<i64>) -> Option<String> {
+        if !self.follows_zeros {
+            return None;
+        }
+        let successor = self.reader.peeked().map(|next| next.base_offset).or(self.bound).or(log_end)?;
+        let remaining_bits = (i64::BITS - header.base_offset.leading_zeros()).next_multiple_of(8);
+        (successor.saturating_sub(header.next_offset()).checked_shr(remaining_bits)? > 0)
+            .then(|| format!("offset {} after zeroed bytes", header.base_offset))
     }
 
     /// Returns the intact batch that starts at `position`, or the next one.

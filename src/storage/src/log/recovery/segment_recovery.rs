@@ -9,7 +9,7 @@ use super::load_context::LoadContext;
 use crate::log::epochs::EpochCache;
 use crate::log::error::{LogError, StorageError, log_error_of_read};
 use crate::log::integrity::lost_offsets::LostOffsets;
-use crate::log::integrity::salvage::{copy_aside, has_unwritten_sector, header_at};
+use crate::log::integrity::salvage::{copy_aside, has_unwritten_sector, header_at, intact_batch_at};
 use crate::log::integrity::walk::Walk;
 use crate::log::producers::{EndTxnMarker, ProducerStateManager};
 use crate::log::reader::{BatchPosition, Next};
@@ -114,6 +114,10 @@ impl SegmentRecovery<'_> {
             Next::Batch(found) if self.is_left_from_truncation(&found.header) => Ok(Some(Stop::Overlap)),
             Next::Batch(found) => match self.reason_to_reject(&found)? {
                 Some(reason) => self.skip_or_stop(reason),
+                None if self.is_unconfirmed_before_torn_write(&found)? => {
+                    self.has_unconfirmed_batch = true;
+                    Ok(Some(Stop::Invalid(format!("offset {} before a torn write", found.header.base_offset))))
+                }
                 None => self.accept(&found),
             },
         }
@@ -160,7 +164,8 @@ impl SegmentRecovery<'_> {
             && !self.follows_corruption
             && self.distrusts_last_batch(header, next_offset)
             && self.walk.next_intact(found.position)?.is_none();
-        if let Some(reason) = self.walk.misplaced(found)? {
+        let zeroed = || self.walk.zeroed_offset(header, Some(self.context.params.recovery_point));
+        if let Some(reason) = self.walk.misplaced(found)?.or_else(zeroed) {
             return Ok(Some(reason));
         }
         if is_unconfirmed {
@@ -184,14 +189,31 @@ impl SegmentRecovery<'_> {
         Ok(is_stale.then(|| format!("leader epoch {epoch} after {last_epoch}")))
     }
 
+    /// Whether this batch follows an unexpected gap, and the log would be truncated directly after it. The batches that
+    /// seem to confirm its offset would be truncated too.
+    fn is_unconfirmed_before_torn_write(&self, found: &BatchPosition) -> Result<bool, StorageError> {
+        let SegmentRecovery { segment, walk, .. } = self;
+        let is_doubtful = self.context.has_no_gaps() && self.distrusts_last_batch(&found.header, walk.next_offset);
+        if self.follows_corruption || !is_doubtful {
+            return Ok(false);
+        }
+        let (end, next_offset) = (found.position + found.header.size_in_bytes() as u64, found.header.next_offset());
+        if end >= segment.size() {
+            return Ok(self.hole(next_offset).is_some());
+        }
+        let next =
+            intact_batch_at(walk.file.as_ref(), end, segment.size(), next_offset).map_err(|e| segment.error(e))?;
+        Ok(next.is_none() && !self.is_committed_corruption(end, next_offset)?)
+    }
+
     /// Skips invalid bytes if they are corruption, and stops the scan if they may be a torn write.
     fn skip_or_stop(&mut self, reason: String) -> Result<Option<Stop>, LogError> {
         let is_flushed = self.is_flushed();
-        if !is_flushed && !self.is_committed_corruption()? {
-            return Ok(Some(Stop::Invalid(reason)));
-        }
         let next_offset = self.walk.next_offset;
         let position = self.walk.reader.position();
+        if !is_flushed && !self.is_committed_corruption(position, next_offset)? {
+            return Ok(Some(Stop::Invalid(reason)));
+        }
         if self.walk.step_over()? {
             self.note_corruption(position);
             tracing::error!(
@@ -401,13 +423,12 @@ impl SegmentRecovery<'_> {
         !self.context.params.clean_shutdown && header.base_offset > next_offset && is_doubtful
     }
 
-    /// Whether the bad batch at the walk's position is corruption amid committed records, and not a torn write. It is
+    /// Whether the bad batch at `position` is corruption amid committed records, and not a torn write. It is
     /// repaired then. Truncating would also drop the records after it, which may be corrupt on the other replicas.
-    fn is_committed_corruption(&self) -> Result<bool, StorageError> {
+    fn is_committed_corruption(&self, position: u64, next_offset: i64) -> Result<bool, StorageError> {
         let SegmentRecovery { segment, walk, .. } = self;
         let is_closed = self.place.next_base.is_some();
-        let position = walk.reader.position();
-        if !self.context.was_committed(walk.next_offset) {
+        if !self.context.was_committed(next_offset) {
             return Ok(false);
         }
         let size = segment.size();
@@ -416,7 +437,7 @@ impl SegmentRecovery<'_> {
         let Some(end) = walk.next_intact(position)?.or(ends_segment.then_some(size)) else { return Ok(false) };
         // Exclude bytes that are zero in an intact batch too: the leading bytes of the base offset, and often the last
         // byte.
-        let nonzero = position + u64::from(walk.next_offset.leading_zeros() / 8)..end.saturating_sub(1);
+        let nonzero = position + u64::from(next_offset.leading_zeros() / 8)..end.saturating_sub(1);
         Ok(!has_unwritten_sector(walk.file.as_ref(), nonzero).map_err(|e| segment.error(e))?)
     }
 

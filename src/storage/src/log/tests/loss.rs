@@ -786,3 +786,86 @@ fn an_aborted_transaction_is_not_believed_to_start_before_an_earlier_marker_of_i
     let aborted = world.log.snapshot().indexed_aborts(0, 5).unwrap();
     assert_eq!(Vec::from_iter(aborted.iter().map(|txn| txn.first_offset)), [3]);
 }
+
+#[test]
+fn zeros_that_end_within_a_base_offset_hide_no_loss() {
+    let mut whole = World::new(plain());
+    (0..300).for_each(|_| _ = whole.put("key"));
+    let size = whole.log.snapshot().size() as usize / 300;
+    for (victim, bytes) in [(290, 7), (290, 8), (299, 7), (299, 8)] {
+        for is_clean in [true, false] {
+            let mut world = whole.restart(is_clean, |disk| {
+                let file = disk.open(&path(0, ".log"), OpenMode::ReadWrite).unwrap();
+                file.write_all_at(&vec![0; victim * size + bytes], 0).unwrap();
+            });
+            let case = format!("{bytes} bytes of batch {victim}, clean shutdown: {is_clean}");
+            assert_eq!(world.log.log_end_offset(), 300, "{case}");
+            assert_eq!(world.consume(0), (vec![], Some(0..victim as i64 + 1)), "{case}");
+        }
+    }
+}
+
+#[test]
+fn an_intact_batch_between_two_corrupt_headers_stays_readable() {
+    let mut whole = World::new(plain());
+    (0..300).for_each(|_| _ = whole.put("key"));
+    let size = whole.log.snapshot().size() / 300;
+    let flip_magic = |disk: &SimStorage, batch: u64| disk.flip_bit(&path(0, ".log"), batch * size + 16, 6).unwrap();
+    let mut world = whole.restart(true, |disk| [10, 12].into_iter().for_each(|batch| flip_magic(disk, batch)));
+    assert_eq!(world.consume(11), (vec![11], Some(12..13)));
+}
+
+fn recover_replica(disk: SimStorage, recovery_point: i64, high_watermark: i64) -> Log {
+    let params = OpenParams {
+        clean_shutdown: false,
+        is_replicated: true,
+        recovery_point,
+        high_watermark,
+        ..OpenParams::default()
+    };
+    Log::open(std::sync::Arc::new(disk), Path::new(DIR), plain(), params, now(4)).unwrap()
+}
+
+#[test]
+fn batches_after_a_torn_write_confirm_no_offset() {
+    let mut whole = World::filled(plain());
+    for (recovery_point, torn) in [(40, 1), (40, 2), (41, 1), (41, 2)] {
+        let (size, disk) = (whole.batch_size(), whole.restart(true, |_| {}).disk);
+        // Offset 40 becomes 41.
+        disk.flip_bit(&path(40, ".log"), 7, 0).unwrap();
+        let file = disk.open(&path(40, ".log"), OpenMode::ReadWrite).unwrap();
+        file.write_all_at(&vec![0; size as usize], torn * size).unwrap();
+        assert_eq!(recover_replica(disk, recovery_point, 40).log_end_offset(), 40, "{recovery_point}, {torn}");
+    }
+}
+
+#[test]
+fn committed_corruption_after_a_gap_truncates_nothing() {
+    let mut whole = World::new(compacted());
+    for offset in [0, 5, 6, 7] {
+        let batch = BatchBuilder::new(offset).append_kv(TIME, Some(b"key"), None).build().unwrap();
+        whole.log.append_as_follower(&batch, 3, now(1)).unwrap();
+        if offset == 6 {
+            whole.roll();
+        }
+    }
+    let (size, disk) = (whole.log.snapshot().size() / 4, whole.restart(true, |_| {}).disk);
+    disk.flip_bit(&path(0, ".log"), 2 * size + 67, 0).unwrap();
+    assert_eq!(recover_replica(disk, 0, 8).log_end_offset(), 8);
+}
+
+#[test]
+fn neither_of_two_contradictory_leader_epochs_is_served() {
+    for epochs in [&[0, 2, 2, 2][..], &[0, 2, 2, 3, 3], &[0, 2, 2]] {
+        let mut whole = World::new(plain());
+        for (offset, epoch) in (0..).zip(epochs) {
+            let mut batch = BatchBuilder::new(offset);
+            batch.partition_leader_epoch(*epoch).append_kv(TIME, None, Some(b"a value"));
+            whole.log.append_as_follower(&batch.build().unwrap(), 3, now(1)).unwrap();
+        }
+        let position = whole.log.snapshot().size() / epochs.len() as u64 * 2;
+        // The third epoch becomes 0.
+        let mut world = whole.restart(true, |disk| disk.flip_bit(&path(0, ".log"), position + 15, 1).unwrap());
+        assert_eq!(world.consume(0), (vec![0], Some(1..3)), "{epochs:?}");
+    }
+}
