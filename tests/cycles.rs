@@ -28,6 +28,7 @@ const FOLDERS: &[(&str, &str)] = &[
     ("controller", "storage_tool"),
     ("coordinator", "share_state"),
     ("coordinator", "transaction"),
+    ("diagnostics", "activity"),
     ("metadata", "acl"),
     ("metadata", "quota"),
     ("server", "client"),

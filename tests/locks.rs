@@ -79,6 +79,10 @@ fn shared_mutexes(partitions: [i32; 2], client_ids: [&'static str; 2]) -> Vec<&'
         client.id = client_ids[at];
         write_and_read(client, partitions[at]);
     }
+    taken_by_both(connections)
+}
+
+fn taken_by_both(connections: [(Client, JoinHandle<LockCounts>); 2]) -> Vec<&'static str> {
     let [first, second] = connections.map(|(client, serving)| {
         drop(client);
         let mut counts = serving.join().unwrap();
@@ -94,6 +98,23 @@ fn shared_mutexes(partitions: [i32; 2], client_ids: [&'static str; 2]) -> Vec<&'
 #[test]
 fn clients_of_different_partitions_share_no_mutex() {
     assert_eq!(shared_mutexes([0, 1], ["a", "b"]), [""; 0]);
+}
+
+#[test]
+fn diagnoses_add_no_shared_mutex() {
+    let dir = tempfile::tempdir().unwrap();
+    let admin_listener = Some(reserved_address().to_string());
+    let broker = Broker::of(Options { admin_listener, diagnoses: true, ..Broker::options(dir.path(), &[]) });
+    let connections = ["a", "b"].map(|topic| {
+        create(&mut broker.connect(), topic, 1, &[]);
+        let (mut client, serving) = counted_connection(broker.node().unwrap().node());
+        for offset in 0..ROUNDS as i64 {
+            produce(&mut client, topic, batch(&["v"]));
+            assert_eq!(read(&mut client, topic, offset).len(), 1);
+        }
+        (client, serving)
+    });
+    assert_eq!(taken_by_both(connections), [""; 0]);
 }
 
 #[test]

@@ -89,6 +89,12 @@ def main():
     chaos.add_argument("--first-seed", type=int, default=1, help="default: 1")
     chaos.add_argument("--only", default="", metavar="REGEX", help="the programs whose names match; default: all")
     chaos.add_argument("--jobs", type=int, default=min(2 * (os.cpu_count() or 1), 16), help="concurrent runs; default: two per core, at most 16")
+    services = suites.add_parser("chaos-clients", help="each client's correct service passes under chaos, and its double count fails")
+    services.add_argument("--seeds", type=int, default=30, help="how many seeds each correct service runs; default: 30")
+    services.add_argument("--first-seed", type=int, default=1, help="default: 1")
+    services.add_argument("--only", default="", metavar="REGEX", help="such as correct/sarama or double-count; default: all")
+    services.add_argument("--jobs", type=int, default=min(4 * (os.cpu_count() or 1), 16), help="concurrent runs; default: four per core, at most 16")
+    suites.add_parser("chaos-client-bugs", help="confirms on Apache Kafka the client bugs because of which chaos leaves out a fault")
     races = suite("races", "measures which errors and outdated responses clients get just after a change")
     races.add_argument("--nodes", type=int, default=1, help="default: 1")
     races.add_argument("--rounds", type=int, default=20, help="samples of each case; default: 20")
@@ -171,6 +177,7 @@ def main():
     kerberos.add_argument("--only", action="append", choices=["clients", "tickets", "tools", "manual", "cluster"], help="a part; default: all")
     examined = suites.add_parser("doctor", help="`ottla doctor`: its findings and exit codes for real faults, once on Apache Kafka")
     examined.add_argument("--only", action="extend", nargs="+", metavar="NAME", help="these cases; default: all")
+    suites.add_parser("activity", help="the report of a failed `ottla run` shows what happened to the records")
     diagnosed = suites.add_parser("diagnoses", help="common mistakes, made with stock clients, get their diagnoses")
     diagnosed.add_argument("--only", action="extend", nargs="+", metavar="NAME", help="these cases; default: all")
     copied = suites.add_parser("copy", help="`ottla copy` from Apache Kafka: stock clients read the same from the source and the seed")
@@ -288,6 +295,12 @@ def main():
     if args.suite == "resets":
         from . import resets
         return resets.main(args.client, args.only)
+    if args.suite == "chaos-clients":
+        from . import chaos_clients
+        return chaos_clients.main(range(args.first_seed, args.first_seed + args.seeds), args.only, args.jobs)
+    if args.suite == "chaos-client-bugs":
+        from . import chaos_client_bugs
+        return chaos_client_bugs.main()
     if args.suite == "chaos":
         from . import chaos
         return chaos.main(range(args.first_seed, args.first_seed + args.seeds), args.only, args.jobs)
@@ -384,6 +397,9 @@ def main():
     if args.suite == "doctor":
         from . import doctor
         return doctor.main(args.only)
+    if args.suite == "activity":
+        from . import activity
+        return activity.main()
     if args.suite == "diagnoses":
         from . import diagnoses
         return diagnoses.main(args.only)

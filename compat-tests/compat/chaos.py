@@ -67,9 +67,10 @@ PROGRAMS: dict[str, Callable[[], Command]] = {
     "streams": lambda: java("StreamsCount"),
     "java": lambda: java("Pipeline"),
     "librdkafka": lambda: python(FOLDER / "pipeline.py"),
-    "franz-go": lambda: go(FOLDER / "pipeline.go"),
+    "franz-go": lambda: go("franz-go", FOLDER / "pipeline.go"),
 }
 FIXED_COUNTER = "fixed-counter"
+FOUR_GROUPS = "four-groups"
 # The number of nodes for each case.
 RACES = {"races-one-node": 1, "races-three-nodes": 3}
 RACED_STEPS = ["create", "grow", "alter", "delete"]
@@ -98,11 +99,15 @@ class Run:
         return None if self.chaos.get("count") else "no fault was injected"
 
 
-def main(seeds: range, only: str, jobs: int) -> int:
+def check_options(seeds: range, jobs: int) -> None:
     if not seeds or seeds.start < 1 or jobs < 1:
         given = f"{seeds.stop - seeds.start}, {seeds.start} and {jobs}"
         raise SystemExit(f"--seeds, --first-seed and --jobs are {given}, but each must be at least 1")
-    known = [*PROGRAMS, *BUGS, *RACES, FIXED_COUNTER]
+
+
+def main(seeds: range, only: str, jobs: int) -> int:
+    check_options(seeds, jobs)
+    known = [*PROGRAMS, *BUGS, *RACES, FIXED_COUNTER, FOUR_GROUPS]
     if not (names := [name for name in known if re.search(only, name)]):
         raise SystemExit(f"--only {only} matches none of: {', '.join(known)}")
     stage = Stage({name: build() for name, build in PROGRAMS.items() if name in names})
@@ -113,6 +118,9 @@ def main(seeds: range, only: str, jobs: int) -> int:
         others += [pool.submit(stage.races, name) for name in names if name in RACES]
         if FIXED_COUNTER in names:
             others.append(pool.submit(stage.fixed_counter))
+        if FOUR_GROUPS in names:
+            # Every third seed from the last. Of the first three, that is the one with three nodes.
+            others += [pool.submit(stage.four_groups, seed) for seed in seeds[::-3]]
         # Alternating the programs keeps the JVMs from all starting at once.
         plain = {(name, each): pool.submit(stage.correct, name, each) for each in variants for name in stage.commands}
         runs = {
@@ -133,8 +141,8 @@ def main(seeds: range, only: str, jobs: int) -> int:
 class Stage:
     """Runs cases from several threads, and reports each failure as soon as it happens."""
 
-    def __init__(self, commands: dict[str, Command]) -> None:
-        self.commands, self.report, self.lock = commands, summary.Report("chaos"), threading.Lock()
+    def __init__(self, commands: dict[str, Command], suite: str = "chaos") -> None:
+        self.commands, self.report, self.lock = commands, summary.Report(suite), threading.Lock()
 
     def correct(self, name: str, variant: Variant, seed: int | None = None) -> Run:
         flags = [f"--nodes={variant.nodes}", f"--chaos={seed}" if seed else "--test-controls"]
@@ -155,6 +163,13 @@ class Stage:
     def fixed_counter(self) -> None:
         run = ottla_run(FIVE_SEEDS, python("-c", fixed_counter_source()))
         self.record(f"{FIXED_COUNTER} passes five seeds", run, run.failure_under_chaos())
+
+    def four_groups(self, seed: int) -> None:
+        protocol, count = Variant.of(seed)
+        flags = [f"--nodes={count}", f"--chaos={seed}", "--topic=earliest:3", "--topic=latest:3"]
+        run = ottla_run(flags, python(FOLDER / "four_groups.py", protocol))
+        failure = run.failure_under_chaos() or run.chaos["spared_text"]
+        self.record(f"{FOUR_GROUPS} are all hit, and skip no record: {protocol} {' '.join(flags)}", run, failure)
 
     def races(self, name: str) -> None:
         flags = ["--strict", "--chaos-only=races", f"--nodes={RACES[name]}", *FIVE_SEEDS]
@@ -218,15 +233,16 @@ def python(*arguments: str | Path) -> Command:
     return [clients.python("librdkafka")[0], "-B", *arguments]
 
 
-def go(source: Path) -> Command:
-    """Builds the program in the Go module of the other suites, which pins franz-go."""
-    module = clients.CLIENTS / "franz-go"
+def go(client: str, *sources: Path) -> Command:
+    """Builds the program in the Go module of the other suites, which pins the client."""
+    module = clients.CLIENTS / client
 
     def build(folder: Path) -> None:
         env = {**os.environ, "CGO_ENABLED": "0", "GOFLAGS": "-mod=readonly", "GOTOOLCHAIN": "local"}
-        cache.command(["go", "build", "-o", folder / "pipeline", source], tries=3, cwd=module, env=env)
+        cache.command(["go", "build", "-o", folder / "program", *sources], tries=3, cwd=module, env=env)
 
-    return [cache.ensure("chaos-franz-go", [module / "go.mod", module / "go.sum", source], build) / "pipeline"]
+    inputs = [module / "go.mod", module / "go.sum", *sources]
+    return [cache.ensure(f"chaos-{client}-{sources[0].stem}", inputs, build) / "program"]
 
 
 def java(main_class: str) -> Command:

@@ -37,7 +37,7 @@ def java():
             "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp", cache.classpath(classes), "Scenarios"]
 
 
-def old_java():
+def old_java_folder():
     """The Java client 2.1.1, with the jars that its own pom.xml names."""
     folder = CLIENTS / "java-2.1"
     sources = [folder / "VersionSpecific.java", *JAVA_SHARED]
@@ -47,7 +47,11 @@ def old_java():
                        f"-DoutputDirectory={path}"], tries=3)
         cache.command(["javac", "-nowarn", "-proc:none", "-cp", f"{path}/*", "-d", path, *sources])
 
-    built = cache.ensure("client-java-2.1", [folder / "pom.xml", *sources], build)
+    return cache.ensure("client-java-2.1", [folder / "pom.xml", *sources], build)
+
+
+def old_java():
+    built = old_java_folder()
     return ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
             "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp", f"{built}:{built}/*", "Scenarios"]
 

@@ -194,7 +194,8 @@ def producer_for_each_record(stage: Stage) -> None:
     app = stage.app()
     for _ in range(20):
         app.write(1)
-    stage.expect("unsafe-producer", r"\b20\b", "shop", topics=TOPIC)
+    # Two producers count as one if the broker notices the first one's close only after the second has written.
+    stage.expect("unsafe-producer", r"\b[2-9]\d connections", "shop", topics=TOPIC, meanwhile=lambda: app.write(1))
 
 
 def record_too_large(stage: Stage) -> None:
@@ -310,8 +311,8 @@ def mixed_partitioners_on_three_nodes(stage: Stage) -> None:
     check_run_fails_on(stage, "mixed-partitioners")
 
 
-def fail_on_its_id(stage: Stage) -> None:
-    stage.start_run(TOPIC, "--fail-on", "idle-member,unsafe-producer")
+def fail_on_its_id(stage: Stage, ids: str = "idle-member,unsafe-producer") -> None:
+    stage.start_run(TOPIC, "--fail-on", ids)
     stage.app().write(1, {"acks": "1"})
     check_run_fails_on(stage, "unsafe-producer")
 
@@ -321,8 +322,8 @@ def check_run_fails_on(stage: Stage, id: str) -> None:
     assert code == DIAGNOSED and f"ottla: diagnoses:\n  {id}: " in errors, (code, errors)
 
 
-def fail_on_another_id(stage: Stage) -> None:
-    stage.start_run(TOPIC, "--fail-on", "idle-member")
+def fail_on_another_id(stage: Stage, ids: str = "idle-member") -> None:
+    stage.start_run(TOPIC, "--fail-on", ids)
     stage.app().write(1, {"acks": "1"})
     code, errors = stage.end_run(0)
     assert code == 0, (code, errors)
@@ -394,6 +395,8 @@ SCENARIOS = [
     Scenario("record-too-large", record_too_large),
     Scenario("--fail-on its id", fail_on_its_id, libraries=ONE),
     Scenario("--fail-on another id", fail_on_another_id, libraries=ONE),
+    Scenario("--fail-on excludes its id", partial(fail_on_another_id, ids="all,-unsafe-producer"), libraries=ONE),
+    Scenario("--fail-on excludes another id", partial(fail_on_its_id, ids="-idle-member"), libraries=ONE),
     Scenario("--fail-on an unknown id", fail_on_an_unknown_id, libraries=ONE),
     Scenario("--fail-on after a failed command", partial(failed_command, options=["--fail-on=all"]), libraries=ONE),
     Scenario("a failed command shows diagnoses", failed_command, libraries=ONE),

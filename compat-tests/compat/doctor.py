@@ -186,6 +186,40 @@ def a_default_cluster_is_healthy_until_it_has_unsafe_topics_and_loses_a_broker(h
         assert text.splitlines()[2] == "PROBLEM offline-partition (5)" and "And 2 more, for topic single" in text, text
 
 
+def leaders_and_coordinators_may_move_during_the_interval(home: Path) -> None:
+    with started(home, "cluster --dir cluster --override offsets.topic.num.partitions=1") as cluster:
+        user = User(cluster.bootstrap)
+        user.fill("orders", "billing", 4)
+        replicas = [1, 2, 3]
+
+        def prefer_next_broker() -> None:
+            replicas.append(replicas.pop(0))
+            moves = [{"topic": it, "partition": 0, "replicas": replicas} for it in ("orders", "__consumer_offsets")]
+            plan = home / "plan.json"
+            plan.write_text(json.dumps({"version": 1, "partitions": moves}))
+            user.tool(f"kafka-reassign-partitions --execute --reassignment-json-file {shlex.quote(str(plan))}")
+
+        def elect() -> None:
+            user.tool("kafka-leader-election --election-type preferred --all-topic-partitions")
+
+        def is_complete_despite_a_move() -> bool:
+            prefer_next_broker()
+            command = user.command("doctor --interval 3 --timeout 30")
+            with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as doctor:
+                assert doctor.stdout
+                is_watching = doctor.stdout.readline().startswith("Watching")
+                elect()
+                is_watching &= doctor.poll() is None
+                report = doctor.stdout.read()
+            return is_watching and doctor.returncode == 0 and "WARNING stuck-group" in report
+
+        prefer_next_broker()
+        elect()
+        with user.consumer("orders", "billing"):
+            user.expect(0, ["stuck-group"])
+            DEADLINE.until("a complete report despite a move", is_complete_despite_a_move)
+
+
 def follow(finding: dict[str, Any]) -> None:
     """Runs the command in a finding's advice."""
     _, *words = shlex.split(finding["advice"].split("`")[1])
@@ -213,9 +247,32 @@ def check_groups_and_transactions(kind: str) -> None:
         follow(result.finding("open-transaction"))
         ended = DEADLINE.eventually(lambda: "open-transaction" not in user.doctor().outcome()[1])
         assert ended, "the advised command has not ended the transaction"
+        clients.close()
+        check_lag(user, cluster.directory)
 
 
-def stuck_groups_idle_members_and_open_transactions_are_found(_: Path) -> None:
+def check_lag(user: User, directory: Path) -> None:
+    user.fill("audit", "overtaken", 2)
+    deletion = directory / "deletion.json"
+    deletion.write_text(json.dumps({"version": 1, "partitions": [{"topic": "audit", "partition": 0, "offset": 8}]}))
+    user.tool(f"kafka-delete-records --offset-json-file {shlex.quote(str(deletion))}")
+    user.fill("orders", "slow", 0)
+    user.tool("kafka-console-consumer --topic orders --group stopped --from-beginning --max-messages 1")
+    expected = {("unread-records-deleted", "overtaken"), ("stopped-group", "stopped"), ("lagging-group", "slow")}
+
+    def found() -> set[tuple[str, str]]:
+        command = user.command("doctor --json --interval 2 --timeout 30")
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as doctor:
+            while doctor.poll() is None:
+                user.tool("kafka-console-producer --topic orders", "record\n" * 100)
+                user.tool("kafka-consumer-groups --group slow --topic orders --reset-offsets --shift-by 1 --execute")
+            findings = json.loads(doctor.communicate()[0])["findings"]
+        return {(it["id"], group) for it in findings for group in it["subject"]["groups"]}
+
+    DEADLINE.until(f"the findings {expected}", lambda: expected <= found(), found)
+
+
+def lag_idle_members_and_open_transactions_are_found(_: Path) -> None:
     check_groups_and_transactions(OTTLA)
 
 
@@ -342,7 +399,8 @@ CASES: dict[str, Callable[[Path], None]] = {
     "address": a_wrong_advertised_address_is_found_through_the_bootstrap_address,
     "other-broker": an_address_that_leads_to_another_broker_is_found,
     "cluster": a_default_cluster_is_healthy_until_it_has_unsafe_topics_and_loses_a_broker,
-    "groups": stuck_groups_idle_members_and_open_transactions_are_found,
+    "moves": leaders_and_coordinators_may_move_during_the_interval,
+    "groups": lag_idle_members_and_open_transactions_are_found,
     "hanging": a_hanging_transaction_is_ended_by_the_advised_command,
     "coordinator": a_coordinator_that_cannot_be_loaded_is_reported_and_no_abort_is_advised,
     "controller": a_cluster_without_its_controller_is_not_healthy,

@@ -1,8 +1,9 @@
 """What a failed test shows under each test runner, with the tests of compat-tests/packages/failing.
 
 In each of those tests, the client `client-NAME` writes a record with acks=1, which is diagnosed, and has its next
-Produce rejected. The broker has the unknown setting `nonsense`. Only the test named `passes` succeeds. The failing
-tests are named after the broker that they use: `own`, `stopped`, `cluster` and `shared`.
+Produce rejected. The broker has the unknown setting `nonsense`. The test named `passes` succeeds. The failing
+tests are named after the broker that they use: `own`, `stopped`, `cluster` and `shared`. An earlier test has used
+the shared broker, as the client `earlier-client`.
 Each client id ends in `-kafkajs`, so that the auto-creation of the topic causes the notice about strict mode.
 """
 
@@ -125,6 +126,10 @@ def check_reports(said: str) -> None:
     assert {name for line in refused for name in re.findall(r"client-(\w+)", line)} == set(FAILING), said
     # A runner may put lines of its own between those of a report.
     assert said.count("Diagnoses:") == said.count(" unsafe-producer: ") == len(FAILING), said
+    activities = re.findall(r"What happened to the records:\n(.*?)Failed requests:", said, re.DOTALL)
+    writers = [name for activity in activities for name in re.findall(r"client-(\w+)\S+ wrote 1 record", activity)]
+    assert sorted(writers) == sorted(FAILING), said
+    assert not any("earlier-client" in activity for activity in activities), said
     assert said.count("Failed requests:") == len(FAILING), said
     assert len(re.findall(r"Warnings and errors:\n.* WARN .*nonsense", said)) == len(FAILING), said
     assert "] node 1 WARN" in said and "The test controls are on" not in said, said

@@ -169,7 +169,7 @@ def python(project: Project) -> None:
     project.build_foreign()
     fixtures.write_recipes(project.directory)
     shutil.copy(strict_probe.__file__, project.directory)
-    project.follow_page(says="= 60 passed in")
+    project.follow_page(says="= 61 passed in")
     for header, _, platform in FOREIGN.values():
         with project.case(f"pip chooses the wheel for {platform}"):
             project.shell('pip install --no-index --find-links "$DIST" --platform "$1" --only-binary :all: --target "$2" ottla',
@@ -245,8 +245,9 @@ def java(project: Project) -> None:
         with project.case("OTTLA_CHAOS puts a test under chaos, and its failure says how to repeat it"):
             project.shell("OTTLA_CHAOS=7 OTTLA_CHAOS_ONLY=evict mvn -B test -Dtest=Failing", code=1,
                           says=r"(?s)creates failed\n.*ottla: chaos:\n.*OTTLA_CHAOS=7 OTTLA_CHAOS_ONLY=evict\n.*ottla: [^\n]*seed 7")
-        with project.case("a failed test shows warnings, failed requests and the UI, and an aborted one nothing"):
+        with project.case("a failed test shows its records, warnings, failed requests and the UI, and an aborted one nothing"):
             project.shell("OTTLA_UI_ON_FAILURE=1s mvn -B test -Dtest=Failing", code=1, says=r"(?s)\A(?!.*isAborted failed).*creates failed\n"
+                          r"(?!.*earlier-client. wrote).*happened to the records:\n.*own-client. wrote 1 record"
                           r".*warnings:\n[^\n]*num.partitons.*requests:\n[^\n]*INVALID_REPLICATION_FACTOR.*UI is at http://\S+ for 1 s")
     project.keeps_promises("java", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-Djava.io.tmpdir=$TMPDIR",
                            "-cp", f"{project.directory}/target/test-classes:{project.dist}/*", "Holder")

@@ -374,6 +374,25 @@ def a_signal_or_a_diagnosis_stops_repeat(job: Job) -> None:
     assert done.returncode == 124 and "--chaos=7" in done.stderr.splitlines()[-1], done
 
 
+def an_interrupted_run_prints_its_report_even_if_the_command_continues(job: Job) -> None:
+    for number, trap in ((signal.SIGTERM, "-"), (signal.SIGTERM, '""'), (signal.SIGINT, '""')):
+        (job.path / "address").unlink(missing_ok=True)
+        fails = f"{TOPICS} --create --topic u --replication-factor 9"
+        script = f"trap {trap} TERM INT; trap 'exit 9' USR1; echo $$ > pid; {PRODUCES}; {fails}; {WAITS}"
+        keyboard, terminal = pty.openpty()
+        with job.started("run", "--chaos=7", "--topic=t", "--", "sh", "-c", script, terminal=terminal) as process:
+            job.wait_for("address")
+            process.send_signal(number)
+            shown = read_until(keyboard, b"Chaos with seed 7 injected")
+            assert b"CreateTopics failed with" in shown and b"what happened to the records" in shown, shown
+            if trap != "-":
+                assert b"is still running after the signal" in shown, shown
+                os.kill(int((job.path / "pid").read_text()), signal.SIGUSR1)
+            assert process.wait(PATIENCE) == (128 + number if trap == "-" else 9)
+        os.close(keyboard)
+        os.close(terminal)
+
+
 def the_chaos_report_needs_only_one_running_node(job: Job) -> None:
     done = job.shell("ottla run --chaos --nodes 3 -- ottla cluster kill 1")
     assert done.returncode == 0 and "missing from this report" in done.stderr, done
@@ -385,6 +404,25 @@ def a_signal_ends_the_wait_for_the_report_of_paused_nodes(job: Job) -> None:
     script = "ottla cluster pause 1 && ottla cluster pause 2 && kill $PPID"
     done = job.shell(f"ottla run --repeat 2 --nodes 2 -- sh -c '{script}'")
     assert done.returncode == 128 + signal.SIGTERM and "interrupted before a node responded" in done.stderr, done
+
+
+def an_interrupted_run_says_that_a_paused_node_leaves_its_report_incomplete(job: Job) -> None:
+    keyboard, terminal = pty.openpty()
+    script = "trap '' TERM; ottla cluster pause 1 && kill $PPID; read line; ottla cluster resume 1"
+    with job.started("run", "--chaos", "--nodes=2", "--", "sh", "-c", script, terminal=terminal) as process:
+        assert b"is still running after the signal" in read_until(keyboard, b"the report is incomplete")
+        os.write(keyboard, b"\n")
+        process.wait(PATIENCE)
+    os.close(keyboard)
+    os.close(terminal)
+
+
+def read_until(keyboard: int, text: bytes) -> bytes:
+    shown = b""
+    while text not in shown:
+        assert select.select([keyboard], [], [], PATIENCE)[0], shown
+        shown += os.read(keyboard, 4096)
+    return shown
 
 
 def all_nodes_share_a_random_seed_also_after_a_restart(job: Job) -> None:
@@ -464,8 +502,10 @@ def main() -> int:
         repeat_stops_at_the_first_failure_and_prints_a_command_that_repeats_it,
         repeat_counts_faults_and_wraps_around_after_the_highest_seed,
         a_signal_or_a_diagnosis_stops_repeat,
+        an_interrupted_run_prints_its_report_even_if_the_command_continues,
         the_chaos_report_needs_only_one_running_node,
         a_signal_ends_the_wait_for_the_report_of_paused_nodes,
+        an_interrupted_run_says_that_a_paused_node_leaves_its_report_incomplete,
         all_nodes_share_a_random_seed_also_after_a_restart,
         invalid_chaos_options_are_explained,
         strict_mode_is_suggested_once_and_only_to_a_client_that_fails_on_kafka,

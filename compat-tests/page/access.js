@@ -104,7 +104,7 @@ module.exports = {
       const response = await fetch(`${broker.url}/${path}`, { method: 'POST', headers, body: JSON.stringify(body) })
       return { status: response.status, text: await response.text() }
     }
-    const lists = [['api/node'], ['api/health'], ['api/diagnoses'], ['api/rebalances', { group: 'ours' }], ['api/brokers'], ['api/topics', { internal: true }], ['api/groups'], ['api/group', { group: 'ours' }], ['api/transactions']]
+    const lists = [['api/node'], ['api/health'], ['api/diagnoses'], ['api/activity'], ['api/rebalances', { group: 'ours' }], ['api/brokers'], ['api/topics', { internal: true }], ['api/groups'], ['api/group', { group: 'ours' }], ['api/transactions']]
     const forbidden = [
       ['api/topic', { topic: 'secret-topic' }], ['api/group', { group: 'secret-group' }], ['api/requests'],
       ['api/rebalances', { group: 'secret-group' }], ['api/clients'], ['api/acls'], ['api/disks'], ['api/settings', { broker: 1 }],

@@ -78,13 +78,15 @@ module.exports = {
     const subject = { topics: [text], groups: ['billing', text], transactional_ids: [text] }
     const responses = {
       diagnoses: { diagnoses: [{ id: text, subject, count: 1, time_ms: 0, evidence: text, advice: text, text }], more: 0, unreached: [] },
+      activity: { notes: [text], more: 0, topics: [{ topic: text, state: 'missing', written: 0, unread: 0, aborted: 0, notes: [text],
+        writers: [{ text }], readers: [{ text }], groups: [{ text }] }] },
       clients: { clients: [{ node: 1, listener: text, address: text, client_id: text, software: text, user: text, connected_ms: 0 }], more: 0, unreached: [] },
       rebalances: { rebalances: [{ time_ms: 0, member: text, client_id: text, cause: text }], unreached: [] },
       requests: { total: 1, requests: [{ seq: 1, time: 0, duration_ms: 0, api: 'Produce', version: 7, client_id: text, address: '127.0.0.1:1',
         user: null, errors: ['INVALID_RECORD'], fault: null, closed: null, cause: text, subject }] },
     }
     for (const [query, json] of Object.entries(responses)) await page.route(`**/api/${query}`, route => route.fulfill({ json }))
-    const views = [['diagnoses', '.diagnoses'], ['clients', 'table'], ['requests', 'table'], ['groups/billing', '.diagnoses', '.blocker', '[aria-label="Rebalances"]']]
+    const views = [['diagnoses', '.diagnoses'], ['activity', 'table'], ['clients', 'table'], ['requests', 'table'], ['groups/billing', '.diagnoses', '.blocker', '[aria-label="Rebalances"]']]
     for (const [route, ...parts] of views) {
       await tab.visit(broker.url, route)
       for (const part of parts) await page.locator(part, { hasText: 'onerror' }).waitFor()

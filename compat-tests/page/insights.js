@@ -38,6 +38,53 @@ module.exports = {
     await tab.fits('requests')
   },
 
+  async 'a dismissed diagnosis stays hidden after a reload, until it is restored'({ start, tab, page }) {
+    const broker = await start()
+    const { send } = await broker.topic('orders', [], { configEntries: [{ name: 'max.message.bytes', value: '100' }] })
+    await assert.rejects(send([{ value: 'x'.repeat(200) }]), { type: 'MESSAGE_TOO_LARGE' })
+    await (await broker.client('producer')).send({ topic: 'orders', messages: [{ value: 'x' }], acks: 1 })
+    const card = page.locator('.diagnoses li', { hasText: 'unsafe-producer' })
+    await tab.visit(broker.url, 'topics/orders')
+    await card.getByRole('button', { name: 'Dismiss' }).click()
+    await card.waitFor({ state: 'detached' })
+    await page.reload()
+    await tab.sees('record-too-large')
+    assert.equal(await card.count(), 0)
+    await tab.click('link', '1 diagnosis, 1 diagnosis dismissed')
+    await tab.fits('diagnoses-dismissed')
+    await card.getByRole('button', { name: 'Restore' }).click()
+    await tab.sees('2 diagnoses')
+  },
+
+  async 'a repeated mistake is one card, which names the topic whose page it is on'({ start, tab, page }) {
+    const broker = await start()
+    const producer = await broker.client('producer')
+    for (const topic of ['zones', 'a', 'b', 'c', 'd', 'e']) {
+      await broker.topic(topic)
+      await producer.send({ topic, messages: [{ value: 'x' }], acks: 1 })
+    }
+    await tab.visit(broker.url, 'topics/zones')
+    await tab.sees('5 more cases')
+    assert.deepEqual(await page.locator('.diagnoses .names > span').allInnerTexts(), ['zones', 'a', 'b', 'c', 'd', 'and more'])
+    await tab.fits('diagnoses-repeated')
+  },
+
+  async 'the activity shows who wrote and read each topic, and unread topics first'({ start, tab }) {
+    const broker = await start()
+    await broker.topic('dev.orders', [{ value: 'x' }, { value: 'y' }])
+    await broker.topic('audit', [{ value: 'x' }])
+    const { records } = await broker.member('billing', 'audit', { clientId: 'invoices' })
+    await eventually(() => assert.equal(records.length, 1))
+    await tab.visit(broker.url, 'activity')
+    await tab.shows('Activity', ['Topic', 'Written', 'Unread'], [['dev.orders', 2, 2], ['audit', 1, 0]])
+    await tab.fits('activity')
+    await tab.field('Search activity').fill('billing')
+    await tab.shows('Activity', 'Topic', ['audit'])
+    await tab.visit(broker.url, 'topics/dev.orders?tab=activity')
+    await tab.shows('Activity', 'Topic', ['dev.orders'])
+    await tab.sees('"shop" wrote 2 records')
+  },
+
   async 'lists that a limit has truncated say so'({ start, tab, page }) {
     const broker = await start()
     await broker.topic('orders')

@@ -72,6 +72,18 @@ fn an_eviction_fails_the_commit_and_the_report_names_the_redelivered_offsets() {
 }
 
 #[test]
+fn an_evicted_member_cannot_avoid_redelivery_by_committing_without_its_id() {
+    let (node, mut client) = start("evict");
+    produce(&mut client, "t", batch(&["a", "b", "c"]));
+    let (member, generation) = stable(&mut client, "g");
+    assert_eq!(read_from(&mut client, EARLIEST), 3);
+    assert_eq!(commit_as(&mut client, &member, generation, 3), UNKNOWN_MEMBER_ID);
+    assert_eq!(commit_as(&mut node.broker.connect(), "", -1, 1), 0);
+    assert_eq!(commit_as(&mut client, "", -1, 3), UNKNOWN_MEMBER_ID);
+    assert_eq!(fetch_offsets(&mut client, "g", "t", Some(&[0]))[0].1, 1);
+}
+
+#[test]
 fn a_heartbeat_evicts_only_a_member_with_uncommitted_records() {
     let (node, mut client) = start("evict");
     let (member, generation) = stable(&mut client, "g");
@@ -84,16 +96,62 @@ fn a_heartbeat_evicts_only_a_member_with_uncommitted_records() {
 }
 
 #[test]
-fn a_group_that_starts_at_the_end_is_spared_until_it_has_committed() {
+fn a_streams_group_is_named_but_not_evicted_before_its_first_commit() {
     let (node, mut client) = start("evict");
+    produce(&mut client, "t", batch(&["a"]));
+    find_coordinator(&mut client, "g");
+    let heartbeat = super::groups::join_streams_group(&mut client);
+    assert_eq!(read_from(&mut client, EARLIEST), 1);
+    assert_eq!(report(&node)["spared"], json!([{ "group": "g", "reason": "no-opportunity" }]));
+    assert_eq!(client.call(&heartbeat, 0).error_code, 0);
+}
+
+#[test]
+fn a_group_that_starts_at_the_end_resumes_there_after_an_eviction_or_a_failed_commit() {
+    for (kind, reason) in [("evict", "not-read-again"), ("error", "kind-not-chosen")] {
+        let (node, mut client) = start(kind);
+        produce(&mut client, "t", batch(&["old"]));
+        let (member, generation) = stable(&mut client, "g");
+        assert_eq!(read_from(&mut client, LATEST), 0);
+        produce(&mut client, "t", batch(&["a", "b"]));
+        assert_eq!(read(&mut client, "t", 1).len(), 2);
+        assert_eq!(heartbeat(&mut client, "g", &member, generation) == UNKNOWN_MEMBER_ID, kind == "evict");
+        assert_ne!(commit_as(&mut client, &member, generation, 3), 0);
+        assert_eq!(fetch_offsets(&mut client, "g", "t", Some(&[0]))[0].1, 1);
+        assert_effect(&node, "start-committed", "at which group \"g\" began");
+        assert_eq!(report(&node)["spared"], json!([{ "group": "g", "reason": reason }]));
+    }
+}
+
+#[test]
+fn a_group_whose_start_is_unknown_is_spared_and_named_until_it_has_committed() {
+    let (node, mut client) = start("evict");
+    produce(&mut client, "t", batch(&["a", "b", "c"]));
     let (member, generation) = stable(&mut client, "g");
-    assert_eq!(read_from(&mut client, LATEST), 0);
-    produce(&mut client, "t", batch(&["a", "b"]));
-    assert_eq!(read(&mut client, "t", 0).len(), 2);
+    assert_eq!(fetch_offsets(&mut client, "g", "t", Some(&[0]))[0].1, -1);
+    assert!(!read(&mut client, "t", 1).is_empty());
     assert_eq!(heartbeat(&mut client, "g", &member, generation), 0);
-    assert_eq!(commit_as(&mut client, &member, generation, 1), 0);
-    assert_eq!(report(&node)["count"], 0);
-    assert_eq!(commit_as(&mut client, &member, generation, 2), UNKNOWN_MEMBER_ID);
+    assert_eq!(commit_as(&mut client, &member, generation, 2), 0);
+    assert_eq!(report(&node)["spared"], json!([{ "group": "g", "reason": "unknown-start" }]));
+    assert_eq!(commit_as(&mut client, &member, generation, 3), UNKNOWN_MEMBER_ID);
+}
+
+#[test]
+fn two_groups_with_one_client_id_are_both_evicted() {
+    let (node, mut client) = start("evict");
+    produce(&mut client, "t", batch(&["a"]));
+    let members = ["g", "h"].map(|group| (group, stable(&mut client, group)));
+    for (group, _) in &members {
+        assert_eq!(fetch_offsets(&mut client, group, "t", Some(&[0]))[0].1, -1);
+    }
+    for mut consumer in [node.broker.connect(), node.broker.connect()] {
+        assert_eq!([EARLIEST, LATEST].map(|time| list_offsets(&mut consumer, "t", &[(0, time)])[0].offset), [0, 1]);
+        assert_eq!(read(&mut consumer, "t", 0).len(), 1);
+    }
+    for (group, (member, generation)) in &members {
+        assert_eq!(heartbeat(&mut client, group, member, *generation), UNKNOWN_MEMBER_ID);
+    }
+    assert_eq!(report(&node)["effects"], json!([]), "no offset needs to be committed for these groups");
 }
 
 #[test]

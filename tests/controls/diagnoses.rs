@@ -112,6 +112,8 @@ fn a_reader_gets_only_the_diagnoses_whose_resources_it_may_describe() {
 
     node.allow_alice(Operation::Describe, ResourceType::Topic, "mine");
     node.log_in("alice", "alice");
+    let shown = diagnoses(&node).to_string();
+    assert!(!shown.contains("secret") && !shown.contains("more case"), "{shown}");
     assert_eq!(each(&each(&diagnoses(&node), "subject"), "topics"), json!([["mine"]]));
     node.allow_alice(Operation::Describe, ResourceType::Cluster, "kafka-cluster");
     wait_for("the stranger", || each(&diagnoses(&node), "id") == json!(["wrong-protocol", "unsafe-producer"]));

@@ -124,9 +124,8 @@ fn the_topics_of_a_regular_expression_are_awaited() {
     assert_missing(&node, caught_up(), "t-0 ends at offset 1, and the group has committed no offset");
 }
 
-#[test]
-fn a_streams_member_is_awaited_and_evicted() {
-    let (node, mut client) = start();
+/// Joins the streams group "g" as the member "m", and returns that member's next heartbeat.
+pub(super) fn join_streams_group(client: &mut Client) -> StreamsGroupHeartbeatRequest {
     let part = Subtopology { subtopology_id: s("0"), source_topics: vec![s("t")], ..Default::default() };
     let mut request = StreamsGroupHeartbeatRequest {
         group_id: s("g"),
@@ -139,6 +138,13 @@ fn a_streams_member_is_awaited_and_evicted() {
         ..Default::default()
     };
     (request.member_epoch, request.topology) = (client.call(&request, 0).member_epoch, None);
+    request
+}
+
+#[test]
+fn a_streams_member_is_awaited_and_evicted() {
+    let (node, mut client) = start();
+    let request = join_streams_group(&mut client);
     assert_eq!(reached(&node, json!({ "members": 1, "caught_up": true }))["state"], "Stable");
     assert_eq!(evict(&node, Some("m")), json!(["m"]));
     assert_eq!(client.call(&request, 0).error_code, UNKNOWN_MEMBER_ID);

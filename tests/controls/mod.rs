@@ -1,5 +1,6 @@
 //! The test controls and the web UI's data, with raw requests. Stock clients and clusters are in the suite `controls`.
 
+mod activity;
 mod changes;
 mod chaos;
 mod clock;

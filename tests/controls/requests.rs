@@ -12,6 +12,20 @@ fn failed(node: &Controlled) -> Value {
 }
 
 #[test]
+fn the_report_of_a_test_has_only_the_records_since_its_mark() {
+    let node = Controlled::with(&[]);
+    let mut client = node.broker.connect();
+    create(&mut client, "t", 1, &[]);
+    produce(&mut client, "t", batch(&["a", "b"]));
+    let mark = node.control("mark", json!({}))["mark"].take();
+    produce(&mut client, "t", batch(&["c"]));
+    let written = |path: &str| each(&node.call("GET", path, json!({}))["activity"]["topics"], "written");
+    assert_eq!(written("/control/requests"), json!([3]));
+    assert_eq!(written(&format!("/control/requests/{mark}")), json!([1]));
+    assert_eq!(node.send("GET", "/control/requests/soon", "{}").0, 400);
+}
+
+#[test]
 fn a_failed_request_is_listed_once_with_the_topic_that_failed_until_a_reset() {
     let node = Controlled::of(&[], |options| options.ui = false);
     let mut client = node.broker.connect();

@@ -150,3 +150,15 @@ fn at_start_finds_the_records_of_the_nodes_own_declarations() {
     runtime.block_on(Box::pin(ottla_broker::seed::at_start(node, declared, true))).unwrap();
     assert_eq!(read(&mut broker.connect(), "t", 0), [(0, "a".to_owned())]);
 }
+
+#[test]
+fn chaos_groups_still_guess_the_reset_policy() {
+    let mut groups = ottla_chaos::Groups::default();
+    let partition = serde_json::from_str(r#"{"topic": "t", "index": 0}"#).unwrap();
+    groups.on_offset_fetched("g", "c", &partition, None);
+    groups.on_offset_listed("c", "t", true);
+    groups.on_fetched("c", "t", true);
+    assert!(groups.may_evict("g") && groups.awaits_eviction("g", "c"));
+    groups.on_evicted("g");
+    assert!(!groups.awaits_eviction("g", "c"));
+}

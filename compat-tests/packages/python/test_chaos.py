@@ -54,6 +54,13 @@ def test_a_test_can_opt_out_and_an_invalid_variable_is_rejected(monkeypatch):
         ottla.Broker()
 
 
+def test_a_kind_can_be_excluded():
+    with pytest.warns(ottla.NoFaultWarning), ottla.Broker(chaos_only=["default", "-evict"]) as broker:
+        kinds = broker._call("GET", "chaos")["kinds"]
+        assert "delay" in kinds and "evict" not in kinds
+        assert broker.report().endswith("OTTLA_CHAOS_ONLY=default,-evict")
+
+
 @pytest.mark.parametrize("ottla_chaos", [True])
 def test_a_random_seed_survives_a_restart(ottla_broker):
     seed = ottla_broker._call("GET", "chaos")["seed"]

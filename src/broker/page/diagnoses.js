@@ -1,16 +1,19 @@
 // The diagnoses of the cluster. Asking for them reaches every broker, so one poll serves all views.
 
 import { ask, Failure } from "./api.js";
-import { h, patch } from "./dom.js";
+import { isDismissed, toggleDismissed } from "./dismissed.js";
+import { h, part, patch } from "./dom.js";
 import { searchBox } from "./list.js";
 import { observationNotice } from "./missing.js";
 import { poll, SLOW_MS } from "./poll.js";
 import { address } from "./route.js";
 import { absent, digits, line, time } from "./text.js";
-import { badge, empty, heading, names, notice, problem } from "./widgets.js";
+import { badge, empty, heading, names, notice, problem, section } from "./widgets.js";
 
 /** More than these beside a topic or group would push its content out of sight. */
 const BESIDE_MAX = 3;
+/** One diagnosis can name hundreds of topics or groups. */
+const NAMES_MAX = 5;
 
 const changes = new EventTarget();
 /** Undefined until the first response. @type {Answers["diagnoses"] | Failure | undefined} */
@@ -58,7 +61,9 @@ function all(search) {
     [text, ...topics, ...groups, ...transactional_ids].some((it) => it.toLowerCase().includes(search.toLowerCase())));
   const none = search ? ["Nothing matches “", line(search), "”."]
     : "There are no diagnoses to show. One appears when a broker sees a likely mistake of a client.";
-  return [observationNotice(latest, "diagnoses"), found.length ? cards(found) : empty(none)];
+  const [active, dismissed] = [found.filter((it) => !isDismissed(it)), found.filter(isDismissed)];
+  return [observationNotice(latest, "diagnoses"), found.length ? active.length > 0 && cards(active) : empty(none),
+    dismissed.length > 0 && section("Dismissed", cards(dismissed))];
 }
 
 /**
@@ -70,7 +75,7 @@ export function diagnosesOf(signal, kind, name) {
   onDiagnoses(signal, () => {
     const found = concerning(kind, name);
     const isLimited = latest && !(latest instanceof Failure) && latest.more > 0;
-    patch(element, found.length > 0 && cards(found.slice(0, BESIDE_MAX)),
+    patch(element, found.length > 0 && cards(found.slice(0, BESIDE_MAX), name),
       (found.length > BESIDE_MAX || isLimited) && notice(
         isLimited ? "Diagnoses may be missing here, because the cluster has more than the limit. "
           : `These are ${BESIDE_MAX} of ${diagnosisCount(found.length)}. `,
@@ -92,15 +97,39 @@ export function diagnosesColumn(kind, rows) {
 
 /** @param {"topics" | "groups"} kind @param {string} name */
 function concerning(kind, name) {
-  return !latest || latest instanceof Failure ? [] : latest.diagnoses.filter((it) => it.subject[kind].includes(name));
+  if (!latest || latest instanceof Failure) return [];
+  return latest.diagnoses.filter((it) => !isDismissed(it) && it.subject[kind].includes(name));
 }
 
-/** @param {Diagnosis[]} diagnoses */
-function cards(diagnoses) {
+/** @param {Diagnosis[]} diagnoses @param {string} [viewed] The topic or group whose page this is. */
+function cards(diagnoses, viewed) {
   return h("ul", { class: "diagnoses", "aria-label": "Diagnoses" }, diagnoses.map((it) =>
-    h("li", { class: "card", "data-key": JSON.stringify([it.id, it.subject]) },
-      h("div", { class: "about" }, h("code", {}, line(it.id)), names(it.subject),
-        h("span", { class: "absent" }, "last seen ", time(it.time_ms))),
+    h("li", { class: isDismissed(it) ? "card dismissed" : "card" },
+      h("div", { class: "about" }, h("code", {}, line(it.id)), names(shortened(it.subject, viewed)),
+        h("span", { class: "absent seen" }, "last seen ", time(it.time_ms)), dismissButton(it)),
       h("div", {}, line(it.evidence, 5000)),
       h("div", { class: "advice" }, line(it.advice, 5000)))));
+}
+
+/**
+ * Keeps the viewed name, because the text of a repeated mistake may mention only others.
+ * @param {Subject} subject @param {string} [viewed] @returns {Subject}
+ */
+function shortened(subject, viewed) {
+  const lists = [subject.topics, subject.groups, subject.transactional_ids];
+  const [topics, groups, transactional_ids] = lists.map((all) =>
+    [...all.filter((it) => it === viewed), ...all.filter((it) => it !== viewed)].slice(0, NAMES_MAX));
+  return { topics, groups, transactional_ids, more: lists.some((it) => it.length > NAMES_MAX) };
+}
+
+/** @param {Diagnosis} diagnosis */
+function dismissButton(diagnosis) {
+  const onclick = () => {
+    toggleDismissed(diagnosis.id);
+    changes.dispatchEvent(new Event("change"));
+    // The button is gone, and a keyboard user would otherwise lose the focus.
+    part("main").focus({ preventScroll: true });
+  };
+  const verb = isDismissed(diagnosis) ? "Restore" : "Dismiss";
+  return h("button", { type: "button", title: `${verb} all diagnoses with this id in this browser`, onclick }, verb);
 }

@@ -3,6 +3,7 @@
 import { ask, Failure } from "./api.js";
 import { CONDITION_IDS, CONDITIONS } from "./conditions.js";
 import { diagnosisCount, latestDiagnoses, onDiagnoses } from "./diagnoses.js";
+import { isDismissed } from "./dismissed.js";
 import { h, part, patch } from "./dom.js";
 import { brokerNames } from "./missing.js";
 import { poll } from "./poll.js";
@@ -76,8 +77,10 @@ function diagnoses() {
   const href = address("diagnoses");
   if (!list || latest === null) return null;
   if (list instanceof Failure) return item("diagnoses", "busy", "Diagnoses unknown", href);
-  const count = list.diagnoses.length + list.more;
+  const dismissed = list.diagnoses.filter(isDismissed).length;
+  const count = list.diagnoses.length - dismissed + list.more;
   const without = list.unreached.length ? ` (without ${brokerNames(list.unreached)})` : "";
-  return count ? item("diagnoses", "busy", `${diagnosisCount(count)}${without}`, href)
-    : item("diagnoses", "absent", `No diagnoses${without}`, href);
+  const counts = [count && diagnosisCount(count), dismissed && `${diagnosisCount(dismissed)} dismissed`];
+  const text = counts.filter(Boolean).join(", ") || "No diagnoses";
+  return item("diagnoses", count ? "busy" : "absent", `${text}${without}`, href);
 }

@@ -1,6 +1,7 @@
 // The frame of the page: which view is shown, who is logged in, and whether the node answers.
 
 import { aclsView } from "./acls.js";
+import { activityView } from "./activity.js";
 import { ask, Failure, logIn, logOut } from "./api.js";
 import { brokersView, brokerView } from "./brokers.js";
 import { noteNode } from "./changes.js";
@@ -31,6 +32,7 @@ const SECTIONS = [
   { id: "brokers", title: "Brokers", all: brokersView, one: brokerView },
   { id: "clients", title: "Clients", all: clientsView },
   { id: "acls", title: "ACLs", all: aclsView },
+  { id: "activity", title: "Activity", all: activityView },
   { id: "requests", title: "Requests", all: requestsView },
   { id: "diagnoses", title: "Diagnoses", all: diagnosesView },
   { id: "controls", title: "Controls", all: controlsView },

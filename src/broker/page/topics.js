@@ -1,5 +1,6 @@
-// The list of topics, and one topic with its records, partitions, consumers and configuration.
+// The list of topics, and one topic with its records, partitions, consumers, activity and configuration.
 
+import { activityOf } from "./activity.js";
 import { ask } from "./api.js";
 import { CONDITION_IDS, conditionBadge, conditionBadges, CONDITIONS } from "./conditions.js";
 import { configuration } from "./configuration.js";
@@ -16,7 +17,8 @@ import { absent, bytes, counted, duration, number, ranges, size, sum } from "./t
 import { welcome } from "./welcome.js";
 import { badge, empty, facts, heading, link, notice, problem, table, trail } from "./widgets.js";
 
-const TABS = [["partitions", "Partitions"], ["consumers", "Consumers"], ["configuration", "Configuration"]];
+const TABS = [["partitions", "Partitions"], ["consumers", "Consumers"], ["activity", "Activity"],
+  ["configuration", "Configuration"]];
 
 /** @param {Scope} scope */
 export function topicsView(scope) {
@@ -87,7 +89,8 @@ export function topicView(scope, name) {
     ];
   });
   return [heading(trail("topics", "Topics", name), topicActions(scope, name, refresh)),
-    diagnosesOf(scope.signal, "topics", name), element, records?.element];
+    diagnosesOf(scope.signal, "topics", name), element, records?.element,
+    tab === "activity" && activityOf(scope.signal, name)];
 }
 
 /** Names the partitions that are in a bad condition, or whose figures are missing. @param {Partition[]} all */

@@ -48,6 +48,10 @@ interface Subject { topics: string[]; groups: string[]; transactional_ids: strin
 interface Diagnosis {
   id: string; subject: Subject; count: number; time_ms: number; evidence: string; advice: string; text: string;
 }
+interface TopicActivity {
+  topic: string; state: "exists" | "deleted" | "missing"; written: number; unread: number; aborted: number;
+  notes: string[]; writers: { text: string }[]; readers: { text: string }[]; groups: { text: string }[];
+}
 interface Connection {
   node: number; listener: string; address: string; client_id: string | null; software: string | null;
   user: string | null; connected_ms: number;
@@ -159,6 +163,7 @@ interface Answers {
   disks: { brokers: { id: number; error: string | null; directories: Directory[] }[] };
   settings: { configs: Setting[] };
   diagnoses: { diagnoses: Diagnosis[]; more: number; unreached: number[] };
+  activity: { notes: string[]; topics: TopicActivity[]; more: number };
   clients: { clients: Connection[]; more: number; unreached: number[] };
   acls: { has_authorizer: boolean; total: number; acls: Acl[] };
   topics: { total: number; topics: TopicRow[]; unread: number };

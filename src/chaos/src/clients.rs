@@ -1,11 +1,18 @@
 //! Faults that Kafka may cause, but that a client library mishandles. They are left out, because they would fail or stall a
-//! test whatever the application does.
+//! test whatever the application does. `scripts/compat chaos-client-bugs` confirms those of aiokafka and KafkaJS on Kafka.
 
 use crate::trigger::{Action, Trigger};
+use ottla_base::errors::KafkaError;
 
 /// Parts of the `client.software.name` of librdkafka and its bindings.
 const LIBRDKAFKA: [&str; 4] = ["rdkafka", "confluent-kafka", "karafka", "waterdrop"];
 const FRANZ_GO: &str = "kgo";
+/// aiokafka and KafkaJS send no software name, and applications choose their client ids. They are recognised by the highest
+/// versions that they support. Other clients without a name that use these versions lose the same faults.
+const AIOKAFKA_OFFSET_COMMIT_VERSION: i16 = 3;
+const AIOKAFKA_PRODUCE_VERSION: i16 = 7;
+const KAFKAJS_OFFSET_COMMIT_VERSION: i16 = 5;
+const KAFKAJS_END_TXN_VERSION: i16 = 1;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Sender<'a> {
@@ -14,8 +21,31 @@ pub struct Sender<'a> {
 }
 
 impl Sender<'_> {
+    /// Like [`Sender::recovers_from`], but also knows the clients that only their request's version identifies.
+    #[doc(hidden)]
+    pub fn recovers_at_version(self, api_version: i16, trigger: Trigger, action: Action) -> bool {
+        match (self.software, trigger, api_version) {
+            // Once `stop()` has begun, aiokafka no longer looks for its coordinator, and retries the last commit forever.
+            // Any commit may be the last one.
+            ("", Trigger::Commit, AIOKAFKA_OFFSET_COMMIT_VERSION) => {
+                !closes(action)
+                    && !matches!(action, Action::MoveCoordinator | Action::Error(KafkaError::NotCoordinator))
+            }
+            // Its transactional producer fails permanently if a FindCoordinator request is waiting on that connection.
+            ("", Trigger::TransactionalProduce, AIOKAFKA_PRODUCE_VERSION) => !closes(action),
+            // KafkaJS repeats such an automatic commit only after the next record, so its group may never catch up.
+            ("", Trigger::Commit, KAFKAJS_OFFSET_COMMIT_VERSION) => {
+                !matches!(action, Action::Disconnect | Action::Error(KafkaError::CoordinatorLoadInProgress))
+            }
+            // After a failed EndTxn, KafkaJS can neither repeat it, nor abort, nor begin another transaction. Fencing is
+            // fatal for every client, and happens only on request.
+            ("", Trigger::EndTransaction, KAFKAJS_END_TXN_VERSION) => matches!(action, Action::Delay | Action::Fence),
+            _ => self.recovers_from(trigger, action),
+        }
+    }
+
     pub fn recovers_from(self, trigger: Trigger, action: Action) -> bool {
-        let closes = matches!(action, Action::LoseResponse | Action::Disconnect | Action::EvictAfterCommit);
+        let closes = closes(action);
         if self.software == FRANZ_GO {
             // It takes a connection that closes at its first request for a missing SASL configuration, and numbers each
             // connection's requests from ApiVersions on. After a rejected batch it waits five seconds for metadata.
@@ -34,9 +64,33 @@ impl Sender<'_> {
     }
 }
 
+fn closes(action: Action) -> bool {
+    matches!(action, Action::LoseResponse | Action::Disconnect | Action::EvictAfterCommit)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn clients_without_a_name_are_recognised_by_their_versions() {
+        let left_out = |software, version, trigger: Trigger| {
+            let sender = Sender { software, correlation_id: 9 };
+            let mut actions = trigger.choices().concat();
+            actions.retain(|action| !sender.recovers_at_version(version, trigger, *action));
+            actions
+        };
+        let aiokafka = left_out("", 3, Trigger::Commit);
+        assert!(aiokafka.contains(&Action::EvictAfterCommit) && aiokafka.contains(&Action::MoveCoordinator));
+        assert!(!aiokafka.contains(&Action::Evict));
+        assert!(left_out("", 7, Trigger::TransactionalProduce).contains(&Action::Disconnect));
+        let kafkajs = left_out("", 1, Trigger::EndTransaction);
+        assert!(kafkajs.contains(&Action::LoseResponse) && !kafkajs.contains(&Action::Fence));
+        assert!(left_out("", 5, Trigger::Commit).contains(&Action::Disconnect));
+        assert!(left_out("", 6, Trigger::Commit).is_empty());
+        assert!(left_out("", 7, Trigger::IdempotentProduce).is_empty());
+        assert!(left_out("librdkafka", 1, Trigger::EndTransaction).is_empty());
+    }
 
     #[test]
     fn only_the_mishandled_cases_are_left_out() {

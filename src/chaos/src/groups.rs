@@ -1,8 +1,6 @@
-//! Tracks where groups would resume, to decide whether a member may be evicted.
+//! Tracks the committed offsets of groups, so that only commits that make progress get faults.
 //!
-//! A consumer with `auto.offset.reset=latest`, which is the default, skips records if it is evicted before its group has
-//! committed an offset. No application code could prevent that. So a member is evicted only if each of the group's
-//! partitions has a committed offset, or the consumer was seen to start at the earliest offset.
+//! The deprecated methods guess a group's reset policy from the requests at one node. The broker uses `evictions` instead.
 
 use crate::{ENTRIES_MAX, Table};
 use ottla_diagnostics::TopicPartition;
@@ -59,6 +57,7 @@ impl Groups {
     }
 
     /// Notes one partition of a ListOffsets request.
+    #[deprecated(note = "the broker decides on evictions from the `History` of all nodes")]
     pub fn on_offset_listed(&mut self, client_id: &str, topic: &str, is_earliest: bool) {
         if let Some(reset) = self.resetting.get_mut(&(client_id.into(), topic.into())) {
             reset.earliest_surplus += if is_earliest { 1 } else { -1 };
@@ -66,6 +65,7 @@ impl Groups {
         }
     }
 
+    #[deprecated(note = "the broker decides on evictions from the `History` of all nodes")]
     pub fn on_fetched(&mut self, client_id: &str, topic: &str, has_records: bool) {
         let key = (client_id.to_owned(), topic.to_owned());
         if self.resetting.get(&key).is_some_and(|reset| reset.earliest_surplus != 0)
@@ -88,6 +88,7 @@ impl Groups {
         self.store(group, partition, Some(offset));
     }
 
+    #[deprecated(note = "the broker decides on evictions from the `History` of all nodes")]
     pub fn on_evicted(&mut self, group: &str) {
         self.groups.get_mut(group).into_iter().for_each(|group| group.was_evicted = true);
     }
@@ -99,6 +100,7 @@ impl Groups {
     }
 
     /// Whether the group would skip no record after an eviction.
+    #[deprecated(note = "the broker decides on evictions from the `History` of all nodes")]
     pub fn may_evict(&self, group: &str) -> bool {
         let is_safe =
             |topic: &Topic| topic.starts_at_earliest == Some(true) || topic.committed.values().all(Option::is_some);
@@ -106,6 +108,7 @@ impl Groups {
     }
 
     /// Whether the client has records that the group has not committed, and no member has been evicted yet.
+    #[deprecated(note = "the broker decides on evictions from the `History` of all nodes")]
     pub fn awaits_eviction(&self, group: &str, client_id: &str) -> bool {
         self.groups.get(group).filter(|group| !group.was_evicted).is_some_and(|group| {
             let delivered = |topic: &String| self.delivered.get(&(client_id.into(), topic.clone()));
@@ -126,6 +129,7 @@ impl Groups {
 }
 
 #[cfg(test)]
+#[allow(deprecated)]
 mod tests {
     use super::*;
 

@@ -91,6 +91,24 @@ impl Kinds {
     const ALL: Kinds = Kinds((1 << NAMES.len()) - 1);
     const RACES: Kinds = Kinds(((1 << RACE_NAMES.len()) - 1) << NAMES.len());
 
+    /// Parses a list in which `-NAME` excludes a kind, wherever it stands. A list that has only exclusions starts from
+    /// `implied`.
+    #[doc(hidden)]
+    pub fn parse_list(list: &str, implied: Kinds) -> Result<Kinds, UnknownKind> {
+        let (mut included, mut excluded) = (0, 0);
+        for word in list.split(',').map(str::trim) {
+            let (bits, name) = word.strip_prefix('-').map_or((&mut included, word), |name| (&mut excluded, name));
+            *bits |= bits_of(name).ok_or_else(|| UnknownKind(word.to_owned()))?;
+        }
+        let chosen = if included == 0 { implied } else { Kinds(included) };
+        Ok(chosen.without(Kinds(excluded)))
+    }
+
+    #[doc(hidden)]
+    pub fn without(self, other: Kinds) -> Kinds {
+        Kinds(self.0 & !other.0)
+    }
+
     pub fn contains(self, kind: Kind) -> bool {
         self.0 & kind.bit() != 0
     }
@@ -118,7 +136,8 @@ impl Kinds {
         self.0 & race.bit() != 0
     }
 
-    pub(crate) fn names(self) -> Vec<&'static str> {
+    #[doc(hidden)]
+    pub fn names(self) -> Vec<&'static str> {
         self.iter().map(Kind::name).chain(self.races().map(Race::name)).collect()
     }
 }
@@ -147,16 +166,15 @@ impl FromStr for Kinds {
     type Err = UnknownKind;
 
     fn from_str(list: &str) -> Result<Kinds, UnknownKind> {
-        list.split(',').map(str::trim).try_fold(Kinds(0), |kinds, word| {
-            let sets = [(Kinds::default().0, "default"), (Kinds::RACES.0, "races")];
-            let faults = NAMES.map(|(kind, name)| (kind.bit(), name));
-            let races = RACE_NAMES.map(|(race, name)| (race.bit(), name));
-            match sets.iter().chain(&faults).chain(&races).find(|(_, name)| name.eq_ignore_ascii_case(word)) {
-                Some((bits, _)) => Ok(Kinds(kinds.0 | bits)),
-                None => Err(UnknownKind(word.to_owned())),
-            }
-        })
+        Kinds::parse_list(list, Kinds::default())
     }
+}
+
+fn bits_of(word: &str) -> Option<u32> {
+    let sets = [(Kinds::default().0, "default"), (Kinds::RACES.0, "races")];
+    let faults = NAMES.map(|(kind, name)| (kind.bit(), name));
+    let races = RACE_NAMES.map(|(race, name)| (race.bit(), name));
+    sets.into_iter().chain(faults).chain(races).find(|(_, name)| name.eq_ignore_ascii_case(word)).map(|(bits, _)| bits)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Decides which faults `--chaos` injects, and works out what they did to the clients.
 //!
 //! In reading order: [`Kinds`] (what the user allows), [`Trigger`] (the requests that can get a fault, and the
-//! [`Action`]s that Kafka could take on each), [`Planner`] (when, and which one), [`Groups`] (whether an eviction is
+//! [`Action`]s that Kafka could take on each), [`Planner`] (when, and which one), `evictions` (whether one is
 //! useful and harmless), [`Sender`] (what a client library cannot handle), [`Recorder`] and [`History`] (what one node
 //! has seen), and [`Report`] (all nodes together). `races` decides on Kafka's races in strict mode.
 //!
@@ -10,9 +10,13 @@
 //! Invariants
 //! - Every action is something that a healthy Kafka cluster or its network may do. None changes, copies or reorders
 //!   records, and only [`Action::Fence`] gives a client an error from which it cannot recover.
+//! - No action makes a group skip records. For that, the broker may commit the offsets at which a group began.
 //! - Every table is bounded. A full one forgets entries, which can cost a fault or a line of the report.
 
 mod clients;
+mod deliveries;
+#[doc(hidden)]
+pub mod evictions;
 mod groups;
 mod history;
 mod kinds;
@@ -25,9 +29,9 @@ mod trigger;
 
 pub use clients::Sender;
 pub use groups::Groups;
-#[doc(hidden)]
-pub use history::LostRace;
 pub use history::{History, Injected, Name, Stamp};
+#[doc(hidden)]
+pub use history::{LostRace, Origin, Spared};
 #[doc(hidden)]
 pub use kinds::Race;
 pub use kinds::{Kind, Kinds, Settings, UnknownKind};

@@ -27,8 +27,8 @@ pub struct Planner {
     resources: BTreeMap<Trigger, u64>,
     /// The client ids whose last request of a trigger got a fault. Their next one is probably the retry.
     retrying: Table<(Trigger, String), ()>,
-    /// The topics that a producer without idempotence has written to. A full set stands for all topics.
-    plain_topics: BTreeSet<String>,
+    /// The topics whose leaders must not move. A full set stands for all topics.
+    fixed_topics: BTreeSet<String>,
     faults: u64,
     last_fault_ms: u64,
 }
@@ -52,8 +52,8 @@ pub struct Planned {
 
 impl Planner {
     pub fn new(settings: Settings) -> Planner {
-        let (schedules, resources, retrying, plain_topics) = Default::default();
-        Planner { settings, schedules, resources, retrying, plain_topics, faults: 0, last_fault_ms: 0 }
+        let (schedules, resources, retrying, fixed_topics) = Default::default();
+        Planner { settings, schedules, resources, retrying, fixed_topics, faults: 0, last_fault_ms: 0 }
     }
 
     /// Counts a request, and returns its fault if one is due.
@@ -74,7 +74,7 @@ impl Planner {
             return None;
         }
         let (mut planned, gap) = draw(self.settings, trigger, schedule);
-        if self.plain_topics.len() >= ENTRIES_MAX || self.plain_topics.contains(resource) {
+        if self.fixed_topics.len() >= ENTRIES_MAX || self.fixed_topics.contains(resource) {
             planned.actions.retain(|action| *action != Action::MoveLeader);
         }
         schedule.faults += 1;
@@ -85,8 +85,13 @@ impl Planner {
     /// Notes a batch without a producer id. The topic's leaders then stay, because a move could reorder such batches, and
     /// lose those with `acks` 0 or 1.
     pub fn on_plain_batch(&mut self, topic: &str) {
-        if self.plain_topics.len() < ENTRIES_MAX {
-            self.plain_topics.insert(topic.to_owned());
+        self.keep_leaders(topic);
+    }
+
+    #[doc(hidden)]
+    pub fn keep_leaders(&mut self, topic: &str) {
+        if self.fixed_topics.len() < ENTRIES_MAX {
+            self.fixed_topics.insert(topic.to_owned());
         }
     }
 

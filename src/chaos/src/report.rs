@@ -1,24 +1,32 @@
 //! The faults of all nodes and their effects. A coordinator sees an eviction, and a leader sees the records go out again,
 //! so effects are found here and not on one node.
 
-use crate::history::{Eviction, History, Name, Reading, Stamp};
+mod spared;
+mod text;
+
+use crate::deliveries::Deliveries;
+use crate::history::{Eviction, History, Name, Spared, Stamp};
 use crate::kinds::{Race, Settings};
 use ottla_base::words::counted;
-use ottla_diagnostics::TopicPartition;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use std::ops::Range;
 
 const EFFECTS_MAX: usize = 200;
-const CAVEATS: &str = "\
-A seed repeats the broker's choices, but not the application's timing, so a failure may need several runs to recur.
-The broker sees which records it delivered, but not which ones the application processed.";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Period {
     SinceStartup,
     SinceReset,
+}
+
+impl Period {
+    fn start(self, history: &History) -> Stamp {
+        match self {
+            Period::SinceStartup => 0,
+            Period::SinceReset => history.last_reset,
+        }
+    }
 }
 
 /// The JSON of `GET /control/chaos`.
@@ -27,8 +35,11 @@ pub struct Report {
     seed: u32,
     kinds: Vec<&'static str>,
     count: u64,
+    counts: BTreeMap<String, u64>,
     faults: Vec<Fault>,
     effects: Vec<Effect>,
+    spared: Vec<SparedGroup>,
+    spared_text: String,
     text: String,
 }
 
@@ -42,10 +53,19 @@ struct Fault {
     text: String,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 struct Effect {
     effect: &'static str,
+    /// The group, topic or transactional id.
+    #[serde(skip)]
+    subject: Option<String>,
     text: String,
+}
+
+#[derive(Debug, Serialize)]
+struct SparedGroup {
+    group: String,
+    reason: Spared,
 }
 
 impl Report {
@@ -57,15 +77,14 @@ impl Report {
         may_describe: &dyn Fn(&Name) -> bool,
         format_time: &dyn Fn(i64) -> String,
     ) -> Report {
-        let (mut count, mut faults, mut effects) = (0, Vec::new(), Vec::new());
+        let (mut counts, mut faults, mut effects) = (BTreeMap::<String, u64>::new(), Vec::new(), Vec::new());
         let mut races = BTreeSet::new();
-        let readings = readings_by_client(nodes);
+        let deliveries = Deliveries::new(nodes.iter().map(|(_, history)| history));
+        let mut spared = spared::reasons(&deliveries, kinds, period);
         for (node, history) in nodes {
-            let (since, injected) = match period {
-                Period::SinceStartup => (Stamp::MIN, history.count),
-                Period::SinceReset => (history.last_reset, history.count_since_reset),
-            };
-            count += injected;
+            let since = period.start(history);
+            let injected = if period == Period::SinceReset { &history.counts_since_reset } else { &history.counts };
+            injected.iter().for_each(|(kind, count)| *counts.entry(kind.clone()).or_default() += count);
             let mut list = |at: Stamp, kind, api: &str, client_id: &str, it: &dyn Display| {
                 let (time_ms, api, client_id) = (at / 1000, api.to_owned(), client_id.to_owned());
                 let place = if nodes.len() > 1 { format!(" node {node}:") } else { String::new() };
@@ -82,11 +101,12 @@ impl Report {
             }
             let mut add = |at: Stamp, effect, names: &[Name], text| {
                 if at > since && names.iter().all(may_describe) {
-                    effects.push((at, Effect { effect, text }));
+                    effects.push((at, Effect { effect, subject: names.first().map(Name::to_string), text }));
                 }
             };
-            for eviction @ Eviction { at, group, .. } in &history.evictions {
-                for (partition, offsets) in redelivered(eviction, nodes, &readings) {
+            for eviction @ Eviction { at, group, .. } in history.evictions.iter().filter(|it| it.at > since) {
+                for (partition, offsets) in deliveries.redelivered(eviction) {
+                    spared.remove(group.as_str());
                     let what = match (offsets.start, offsets.end - 1) {
                         (first, last) if first == last => format!("Offset {first} of {partition} was"),
                         (first, last) => format!("Offsets {first} to {last} of {partition} were"),
@@ -94,6 +114,11 @@ impl Report {
                     let names = [Name::Group(group.clone()), Name::Topic(partition.topic.clone())];
                     add(*at, "redelivered", &names, format!("{what} delivered again to group {group:?}."));
                 }
+            }
+            for (group, state) in history.groups.iter().filter(|(_, state)| state.start_committed_at > since) {
+                let text =
+                    format!("Chaos committed the offsets at which group {group:?} began, so that it skips no record.");
+                add(state.start_committed_at, "start-committed", &[Name::Group(group.clone())], text);
             }
             for it in &history.duplicates {
                 let (client, records, topic) = (&it.client_id, counted(it.records, "record"), &it.topic);
@@ -108,32 +133,25 @@ impl Report {
             }
         }
         let hints = races.into_iter().map(|race| format!("{}: {}", race.name(), hint(race)));
-        effects.extend(hints.map(|text| (Stamp::MAX, Effect { effect: "race", text })));
+        effects.extend(hints.map(|text| (Stamp::MAX, Effect { effect: "race", subject: None, text })));
         faults.sort_by_key(|it| it.time_ms);
         effects.sort_by_key(|(at, _)| *at);
-        let omitted = effects.len().saturating_sub(EFFECTS_MAX);
-        let effects = effects.into_iter().skip(omitted).map(|(_, effect)| effect).collect();
-        let report = Report { seed, kinds: kinds.names(), count, faults, effects, text: String::new() };
-        Report { text: report.render(omitted), ..report }
-    }
-
-    fn render(&self, omitted_effects: usize) -> String {
-        let Report { seed, count, faults, effects, .. } = self;
-        if *count == 0 {
-            return format!(
-                "Chaos with seed {seed} injected no fault, so no failure handling was tested. Faults are triggered when \
-                 clients produce, fetch or commit. Check that they use this broker, and that the chosen kinds apply to them."
-            );
-        }
-        let omitted = |count: u64| (count > 0).then(|| format!("  ({count} not shown)"));
-        let mut lines = vec![format!("Chaos with seed {seed} injected {}:", counted(*count, "fault"))];
-        lines.extend(omitted(count.saturating_sub(faults.len() as u64)));
-        lines.extend(faults.iter().map(|it| format!("  {}", it.text)));
-        lines.extend((!effects.is_empty()).then(|| "Effects that the broker saw:".to_owned()));
-        lines.extend(omitted(omitted_effects as u64));
-        lines.extend(effects.iter().map(|it| format!("  {}", it.text)));
-        lines.push(CAVEATS.to_owned());
-        lines.join("\n")
+        let effects = Vec::from_iter(effects.into_iter().map(|(_, effect)| effect));
+        spared.retain(|group, _| may_describe(&Name::Group((*group).to_owned())));
+        let spared =
+            Vec::from_iter(spared.into_iter().map(|(group, reason)| SparedGroup { group: group.into(), reason }));
+        let report = Report {
+            seed,
+            kinds: kinds.names(),
+            count: counts.values().sum(),
+            counts,
+            faults,
+            effects: effects[effects.len().saturating_sub(EFFECTS_MAX)..].to_vec(),
+            spared_text: text::of_spared(&spared),
+            spared,
+            text: String::new(),
+        };
+        Report { text: text::of_report(&report, &effects), ..report }
     }
 }
 
@@ -151,66 +169,24 @@ fn hint(race: Race) -> &'static str {
     }
 }
 
-/// The readings of all nodes by partition and client id, oldest first.
-type Readings<'a> = BTreeMap<(&'a TopicPartition, &'a str), Vec<&'a Reading>>;
-
-fn readings_by_client(nodes: &[(i32, History)]) -> Readings<'_> {
-    let mut all = Readings::new();
-    for reading in nodes.iter().flat_map(|(_, history)| &history.readings) {
-        all.entry((&reading.partition, &reading.client_id)).or_default().push(reading);
-    }
-    all.values_mut().for_each(|readings| readings.sort_by_key(|it| it.at));
-    all
-}
-
-/// Returns the offsets from where the group resumed after the eviction, up to where the member had been.
-///
-/// A Fetch names no group. It is attributed to the group whose offsets its client has just read.
-fn redelivered<'a>(
-    eviction: &'a Eviction,
-    nodes: &'a [(i32, History)],
-    readings: &Readings<'a>,
-) -> BTreeMap<&'a TopicPartition, Range<i64>> {
-    let period = eviction.at..eviction.until;
-    let resumptions = nodes.iter().flat_map(|(_, history)| &history.resumptions);
-    let mut resumptions = Vec::from_iter(resumptions.filter(|it| period.contains(&it.at)));
-    resumptions.sort_by_key(|it| it.at);
-    // Going backwards, this holds the time of each client's next resumption, which may be for another group.
-    let mut superseded = BTreeMap::new();
-    let mut found = BTreeMap::new();
-    for resumption in resumptions.into_iter().rev() {
-        let partition = &resumption.partition;
-        let until = superseded.insert((partition, &resumption.client_id), resumption.at).unwrap_or(eviction.until);
-        let before_and_after = |client_id: &'a str| {
-            let all = readings.get(&(partition, client_id)).map_or(&[][..], Vec::as_slice);
-            all.split_at(all.partition_point(|it| it.at < resumption.at))
-        };
-        let committing = || eviction.offsets.iter().find(|(it, _)| it == partition).map(|(_, offset)| *offset);
-        let fetched = || before_and_after(&eviction.client_id).0.last().map(|it| it.next_offset);
-        if resumption.group == eviction.group
-            && let Some(resumed) = before_and_after(&resumption.client_id).1.first().filter(|it| it.at < until)
-        {
-            found.insert(partition, resumed.first_offset..committing().or_else(fetched).unwrap_or(0));
-        }
-    }
-    found.retain(|_, offsets| !offsets.is_empty());
-    found
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Kinds, Recorder};
+    use crate::{Injected, Kind, Kinds, Recorder};
+    use ottla_diagnostics::TopicPartition;
 
     fn orders() -> TopicPartition {
         TopicPartition::new("orders", 0)
     }
 
-    fn effects(nodes: &[&Recorder], period: Period, may_describe: &dyn Fn(&Name) -> bool) -> Vec<String> {
+    fn report(nodes: &[&Recorder], period: Period, may_describe: &dyn Fn(&Name) -> bool) -> Report {
         let nodes = Vec::from_iter((1..).zip(nodes.iter().map(|it| it.history().clone())));
         let settings = Settings { seed: 1, kinds: Kinds::default() };
-        let report = Report::new(settings, &nodes, period, may_describe, &|ms| ms.to_string());
-        report.effects.into_iter().map(|it| it.text).collect()
+        Report::new(settings, &nodes, period, may_describe, &|ms| ms.to_string())
+    }
+
+    fn effects(nodes: &[&Recorder], period: Period, may_describe: &dyn Fn(&Name) -> bool) -> Vec<String> {
+        report(nodes, period, may_describe).effects.into_iter().map(|it| it.text).collect()
     }
 
     fn all_effects(nodes: &[&Recorder]) -> Vec<String> {
@@ -241,6 +217,17 @@ mod tests {
     }
 
     #[test]
+    fn redelivery_is_reported_after_two_evictions_in_a_row() {
+        let (mut leader, mut coordinator) = evicted(&[]);
+        coordinator.on_joining("g", 0, 5);
+        coordinator.on_evicted("g", "a", &[], 6);
+        coordinator.on_offset_fetched("g", "a", orders(), 7);
+        leader.on_fetched((2, "a"), orders(), 0, true, 8);
+        let expected = "Offsets 0 to 29 of orders-0 were delivered again to group \"g\".";
+        assert_eq!(all_effects(&[&leader, &coordinator]), [expected]);
+    }
+
+    #[test]
     fn reading_in_another_group_or_after_a_reset_is_no_redelivery() {
         let others: [fn(&mut Recorder); 2] = [|it| it.on_offset_fetched("h", "b", orders(), 5), |it| it.reset(5)];
         for other in others {
@@ -249,6 +236,68 @@ mod tests {
             leader.on_fetched((2, "b"), orders(), 0, true, 6);
             assert!(all_effects(&[&leader, &coordinator]).is_empty());
         }
+    }
+
+    #[test]
+    fn a_group_is_listed_with_its_reason_until_it_receives_a_record_twice() {
+        let reason = |node: &Recorder| report(&[node], Period::SinceReset, &|_| true).spared.pop().map(|it| it.reason);
+        let mut node = Recorder::default();
+        node.on_joining("g", 0, 1);
+        assert_eq!(reason(&node), Some(Spared::OwnOffsets));
+        node.on_offset_fetched("g", "a", orders(), 2);
+        assert_eq!(reason(&node), Some(Spared::NoRecords));
+        node.on_fetched((1, "a"), orders(), 0, true, 3);
+        assert_eq!(reason(&node), Some(Spared::NoOpportunity));
+        node.on_spared("g", Spared::SharedClientId, 4);
+        assert_eq!(reason(&node), Some(Spared::SharedClientId));
+        node.on_evicted("g", "a", &[], 5);
+        assert_eq!(reason(&node), Some(Spared::NotReadAgain));
+        assert!(report(&[&node], Period::SinceReset, &|_| false).spared.is_empty());
+        node.on_offset_fetched("g", "a", orders(), 6);
+        node.on_fetched((1, "a"), orders(), 0, true, 7);
+        assert_eq!(reason(&node), None);
+        node.reset(8);
+        assert_eq!(reason(&node), None);
+        node.on_group_request("g", 9);
+        assert_eq!(reason(&node), Some(Spared::NoRecords));
+    }
+
+    #[test]
+    fn the_text_of_a_large_suite_is_short_and_begins_with_the_effects() {
+        let mut node = Recorder::default();
+        for number in 0..300 {
+            let name = &format!("test-{number}");
+            node.on_evicted(name, name, &[(orders(), 5)], 1);
+            node.on_offset_fetched(name, name, orders(), 1);
+            node.on_fetched((number, name), orders(), 0, number < 250, 1);
+            for kind in [Kind::Evict, Kind::Delay] {
+                let (api, client_id, outcome) = Default::default();
+                node.on_injected(Injected { kind, api, client_id, resource: Name::Group(name.clone()), outcome }, 1);
+            }
+        }
+        let Report { text, spared, .. } = report(&[&node], Period::SinceStartup, &|_| true);
+        assert!(text.starts_with("Chaos with seed 1 injected 600 faults: 300 delay, 300 evict.\nEffects"), "{text}");
+        assert!(text.lines().count() <= 20 && !text.contains("delay: "), "{text}");
+        assert!(text.contains("(246 more like these)") && text.contains("and 40 more."), "{text}");
+        assert_eq!(spared.len(), 50);
+    }
+
+    #[test]
+    fn duplicates_and_their_remedy_precede_the_harmless_effects() {
+        let mut node = Recorder::default();
+        let (api, client_id, outcome) = Default::default();
+        let resource = Name::Topic("t".into());
+        node.on_injected(Injected { kind: Kind::LostResponse, api, client_id, resource, outcome }, 1);
+        ["f", "g", "h"].into_iter().for_each(|group| node.on_start_committed(group, 1));
+        node.on_produce_response_lost(1, 2);
+        (1..=2).for_each(|connection| node.on_produced((connection, "p"), "t", &[7]));
+        let text = report(&[&node], Period::SinceStartup, &|_| true).text;
+        let expected = ["wrote 1 record twice", "Enable idempotence", "Chaos committed", "(2 more like these)"];
+        assert_eq!(
+            expected.map(|part| text.lines().position(|it| it.contains(part))),
+            [2, 3, 4, 5].map(Some),
+            "{text}"
+        );
     }
 
     #[test]

@@ -26,8 +26,8 @@ pub struct ChaosArguments {
     /// Separate them with commas: evict, lost-response, disconnect, error, delay, small-fetch, share-lock, leader,
     /// coordinator, fence, or default (all of these except fence). With --strict, there are also late-topic,
     /// late-partition, late-config, late-acl, late-deletion, loading-coordinator, late-markers, or races (all seven).
-    /// Implies --chaos. Variable: OTTLA_CHAOS_ONLY.
-    #[arg(long, value_name = "KINDS", help_heading = help::TESTING)]
+    /// A minus excludes a kind, as in default,-evict. Implies --chaos. Variable: OTTLA_CHAOS_ONLY.
+    #[arg(long, value_name = "KINDS", allow_hyphen_values = true, help_heading = help::TESTING)]
     chaos_only: Option<String>,
 }
 
@@ -45,6 +45,8 @@ pub enum Error {
         "--chaos-only (OTTLA_CHAOS_ONLY) is {0:?}, but races need strict mode: add --strict, or set OTTLA_STRICT=1"
     )]
     NotStrict(String),
+    #[error("--chaos-only (OTTLA_CHAOS_ONLY) is {0:?}, which leaves no kind of fault: remove an exclusion")]
+    NoKinds(String),
 }
 
 impl ChaosArguments {
@@ -81,7 +83,8 @@ fn implied_kinds(strict: bool) -> Kinds {
 }
 
 fn parse_kinds(text: String, strict: bool) -> Result<Kinds, Error> {
-    match text.parse::<Kinds>() {
+    match Kinds::parse_list(&text, implied_kinds(strict)) {
+        Ok(kinds) if kinds.names().is_empty() => Err(Error::NoKinds(text)),
         Ok(kinds) if !strict && kinds.races().next().is_some() => Err(Error::NotStrict(text)),
         parsed => parsed.map_err(|error| Error::Kinds(text, error)),
     }
@@ -107,7 +110,13 @@ pub fn arguments(Settings { seed, kinds }: Settings, strict: bool) -> Vec<String
 
 pub fn variables(Settings { seed, kinds }: Settings) -> [(&'static str, String); 2] {
     // Implied races are not named, because a test's own broker that turns strict mode off would reject them.
-    let kinds = if kinds == implied_kinds(true) { String::new() } else { kinds.to_string() };
+    let excluded = implied_kinds(true).without(kinds).names();
+    let is_mostly_implied =
+        kinds.without(implied_kinds(true)).names().is_empty() && excluded.len() < kinds.names().len();
+    let kinds = match is_mostly_implied && kinds.races().next().is_some() {
+        true => Vec::from_iter(excluded.iter().map(|name| format!("-{name}"))).join(","),
+        false => kinds.to_string(),
+    };
     [(SEED_VARIABLE, seed.to_string()), (KINDS_VARIABLE, kinds)]
 }
 
@@ -161,6 +170,19 @@ mod tests {
         let without_races = settings(true, Some("default")).unwrap();
         assert_eq!(arguments(without_races, true)[1], format!("--chaos-only={}", Kinds::default()));
         assert!(settings(false, Some("delay,late-acl")).unwrap_err().to_string().contains("add --strict"));
+    }
+
+    #[test]
+    fn exclusions_apply_to_the_named_kinds_or_else_to_the_implied_ones() {
+        let parse = |list: &str, strict| parse_kinds(list.to_owned(), strict).map_err(|error| error.to_string());
+        assert_eq!(parse("-evict, delay,evict", false).unwrap().to_string(), "delay");
+        assert_eq!(parse("-evict,-late-acl", false).unwrap(), parse("default,-evict", true).unwrap());
+        assert_eq!(parse("-evict", true).unwrap(), parse("default,races,-evict", true).unwrap());
+        assert!(parse("-default", false).unwrap_err().contains("leaves no kind"));
+        assert!(parse("default,-evcit", false).unwrap_err().contains("\"-evcit\" is not a kind"));
+        for list in ["-evict,-late-acl", "delay,late-acl"] {
+            assert_eq!(variables(Settings { seed: 1, kinds: parse(list, true).unwrap() })[1].1, list);
+        }
     }
 
     #[test]

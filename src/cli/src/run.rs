@@ -5,6 +5,7 @@
 
 mod chaos_report;
 mod diagnoses;
+mod interim;
 mod replay;
 mod report;
 mod seeds;
@@ -44,6 +45,7 @@ use tokio::io::AsyncReadExt;
 use tokio::process::{Child, Command};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 const ADMIN_URL_VARIABLE: &str = "OTTLA_ADMIN_URL";
 /// These are the exit codes of `env` and `timeout`, which other commands rarely use.
@@ -124,8 +126,10 @@ pub struct RunArguments {
 
     /// Fail the run on these diagnoses.
     ///
-    /// This applies even if the command succeeds. Give comma-separated ids, such as unsafe-producer, or `all`.
+    /// This applies even if the command succeeds. Give comma-separated ids, such as unsafe-producer, or `all`. A minus
+    /// excludes an id, as in all,-unsafe-producer.
     #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = FailOn::parse, help_heading = help::FAILURES)]
+    #[arg(allow_hyphen_values = true)]
     fail_on: Vec<FailOn>,
 
     /// Run with N consecutive chaos seeds.
@@ -226,7 +230,10 @@ async fn with_broker(arguments: &RunArguments, seeds: Option<&mut Seeds>, signal
     let has_failed = broker.has_failed;
     let is_enforced = !arguments.fail_on.is_empty() && matches!(code, Ok(0));
     match broker.stop(has_failed || is_enforced).await {
-        Some(collected) if has_failed => _ = io::stderr().write_all(diagnoses::report(&collected.diagnoses).as_bytes()),
+        Some(collected) if has_failed => {
+            let text = diagnoses::report(&collected.diagnoses) + &diagnoses::activity_report(&collected.activity);
+            let _ = io::stderr().write_all(text.as_bytes());
+        }
         collected if is_enforced => return enforce(arguments, collected),
         _ => {}
     }
@@ -235,7 +242,7 @@ async fn with_broker(arguments: &RunArguments, seeds: Option<&mut Seeds>, signal
 
 /// Returns the exit code of `--fail-on` after a command that has succeeded.
 fn enforce(arguments: &RunArguments, collected: Option<Collected>) -> io::Result<i32> {
-    let Some(Collected { mut diagnoses, nodes }) = collected.filter(|collected| collected.nodes > 0) else {
+    let Some(Collected { mut diagnoses, nodes, .. }) = collected.filter(|collected| collected.nodes > 0) else {
         return Err(io::Error::other("--fail-on cannot be checked, because no broker has saved its observations"));
     };
     let mut out = io::stderr();
@@ -243,7 +250,7 @@ fn enforce(arguments: &RunArguments, collected: Option<Collected>) -> io::Result
         let _ =
             writeln!(out, "ottla: --fail-on checked only the {nodes} of {} nodes that were running", arguments.nodes);
     }
-    diagnoses.retain(|diagnosis| arguments.fail_on.iter().any(|it| it.covers(diagnosis)));
+    diagnoses.retain(|diagnosis| FailOn::selects(&arguments.fail_on, diagnosis.id));
     if diagnoses.is_empty() {
         return Ok(0);
     }
@@ -299,6 +306,7 @@ async fn run_command(
     };
     let mut broker_runs = true;
     let mut is_interrupted = false;
+    let mut interim_report_at = None;
     let code = loop {
         tokio::select! {
             biased;
@@ -309,7 +317,18 @@ async fn run_command(
                 }
             }
             status = child.wait() => break exit_code(status?),
+            () = tokio::time::sleep_until(interim_report_at.unwrap_or_else(Instant::now)), if interim_report_at.is_some() => {
+                interim_report_at = None;
+                let heading = interim::heading(child.id().unwrap_or_default());
+                let _ = write!(io::stderr(), "{heading}{}", broker.findings(&report::now(), seeds.is_some()));
+                let fetched = interim::fetch(&admin).await;
+                let _ = io::stderr().write_all(fetched.as_bytes());
+            }
             Some(signal) = signals.recv() => {
+                // SIGHUP often means "reload", and SIGQUIT makes a JVM print its threads.
+                if [Signal::INT, Signal::TERM].contains(&signal) {
+                    interim_report_at.get_or_insert_with(|| Instant::now() + interim::DELAY);
+                }
                 is_interrupted = true;
                 // The terminal has already sent this signal to the command, and a second Ctrl-C often skips its
                 // cleanup.
@@ -550,17 +569,20 @@ impl Broker {
     /// Prints the findings up to the command's failure, unless they were already printed.
     fn report_failure(&mut self) {
         let Some(until) = self.failed_at.take() else { return };
+        let _ = io::stderr().write_all(self.findings(&until, self.has_chaos_report).as_bytes());
+    }
+
+    /// Returns the warnings and failed requests up to this time.
+    fn findings(&mut self, until: &str, has_chaos_report: bool) -> String {
         let of_node = |(id, file): (&u16, &mut File)| {
             let mut findings = Findings::of_node(*id);
-            findings.until = Some(until.clone());
+            findings.until = Some(until.to_owned());
             let _ = file.rewind();
             report::read_lines(file, |line| findings.note(line));
             findings
         };
         let of_nodes: Vec<_> = self.node_logs.iter_mut().map(of_node).collect();
-        let text =
-            report::report(&Vec::from_iter(of_nodes.iter().chain([&*lock(&self.output)])), self.has_chaos_report);
-        let _ = io::stderr().write_all(text.as_bytes());
+        report::report(&Vec::from_iter(of_nodes.iter().chain([&*lock(&self.output)])), has_chaos_report)
     }
 
     /// Prints the first notice that suggests `--strict`, once for all seeds of `--repeat`.

@@ -2,6 +2,7 @@
 //!
 //! In reading order: [`Cause`] and [`Repeats`] (rejections, and the limit on their log lines); [`Event`] (what a node
 //! sees), [`Watch`] (one connection), [`Observations`] and `groups` (one node's tables); [`diagnose`] (the rules).
+//! `activity` is separate: it reports what happened to the records, without rules.
 //!
 //! Pure: the caller passes the time, and owns each value. A leader and a coordinator each see half of what a consumer
 //! does, so the rules run on request, over the observations of all nodes.
@@ -12,6 +13,8 @@
 //!   advice is worse than none.
 //! - A [`Watch`] passes on only changes, so steady traffic touches no state that connections share.
 
+#[doc(hidden)]
+pub mod activity;
 mod cause;
 mod diagnosis;
 mod event;
@@ -30,6 +33,8 @@ pub use event::{Client, Event, Join, MemberEvent, Partitioner, Placement, TopicP
 pub use groups::Rebalance;
 pub use observations::Observations;
 pub use repeats::{Repeats, Summary};
+#[doc(hidden)]
+pub use rules::Cases;
 pub use rules::{Coverage, diagnose, rebalances};
 #[doc(hidden)]
 pub use table::Table;

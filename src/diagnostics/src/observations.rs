@@ -44,6 +44,9 @@ pub struct Observations {
     /// When each client began to write, keyed by topic and client.
     pub(crate) unsafe_producers: Table<(String, Risk, Client), i64, 500>,
     pub(crate) short_lived: Table<(String, IpAddr), ShortLived, 500>,
+    /// The clients whose next closed connection counts in `short_lived`, by topic, and whether each is idempotent.
+    #[serde(skip)]
+    new_writers: Table<(String, Client), bool, 500>,
     /// The sampled record keys, keyed by topic id and connection.
     pub(crate) keys: Table<(String, u64), Keys, 500>,
     /// The rejected requests, keyed by diagnosis id, subject and client address.
@@ -223,6 +226,7 @@ impl Observations {
             }
             Event::BeganWriting { topic, acks, is_idempotent } => {
                 self.topic(topic, now_ms).written_by = Some(client.clone());
+                self.new_writers.insert((topic.to_owned(), client.clone()), is_idempotent);
                 if let Some(risk) = risk_of(client, acks, is_idempotent) {
                     self.unsafe_producers.insert((topic.to_owned(), risk, client.clone()), now_ms);
                 }
@@ -231,14 +235,7 @@ impl Observations {
                 self.transactional_ids.insert(producer_id, transactional_id.to_owned());
             }
             Event::Placed(placement) => self.on_placed(client, connection, placement, now_ms),
-            Event::WroteOneRecord(topic) => {
-                let new = || ShortLived { client: client.clone(), count: 0, first_ms: now_ms, time_ms: now_ms };
-                let it = self.short_lived.entry((topic.to_owned(), client.address), new);
-                if it.count < SHORT_LIVED_MIN && now_ms - it.first_ms > SHORT_LIVED_WINDOW_MS {
-                    *it = new();
-                }
-                (it.count, it.time_ms) = (it.count + 1, now_ms);
-            }
+            Event::WroteOneRecord(topic) => self.on_wrote_one_record(client, topic, now_ms),
             Event::Member { group, member_id, event } => {
                 self.groups.record(group, member_id, event, Sender { client, connection, now_ms });
             }
@@ -320,6 +317,22 @@ impl Observations {
         } else if let Some(uncommitted) = self.uncommitted.get_mut(&of_client) {
             uncommitted.ended_ms.get_or_insert(now_ms);
         }
+    }
+
+    /// Connections that close without a new one in between count once, because they may be the pool of one producer, as
+    /// in kafka-go. An idempotent producer writes to a broker on one connection, so each of those counts.
+    fn on_wrote_one_record(&mut self, client: &Client, topic: &str, now_ms: i64) {
+        let writer = (topic.to_owned(), client.clone());
+        let Some(&is_idempotent) = self.new_writers.get(&writer) else { return };
+        if !is_idempotent {
+            self.new_writers.remove(&writer);
+        }
+        let new = || ShortLived { client: client.clone(), count: 0, first_ms: now_ms, time_ms: now_ms };
+        let it = self.short_lived.entry((topic.to_owned(), client.address), new);
+        if it.count < SHORT_LIVED_MIN && now_ms - it.first_ms > SHORT_LIVED_WINDOW_MS {
+            *it = new();
+        }
+        (it.count, it.time_ms) = (it.count + 1, now_ms);
     }
 
     fn on_placed(&mut self, client: &Client, connection: u64, placement: Placement, now_ms: i64) {

@@ -434,12 +434,12 @@ fn a_producer_is_unsafe_by_its_acks_or_by_giving_up_its_librarys_idempotence() {
 
 #[test]
 fn a_producer_for_each_record_is_reported_only_if_they_come_quickly() {
-    for pause_ms in [100, 5_000] {
+    for (pause_ms, producer_id) in [(100, 5), (100, -1), (5_000, 5)] {
         let mut cluster = Cluster::new();
         for _ in 0..20 {
             cluster.has_none();
             let mut writer = cluster.connect(LEADER, "app");
-            cluster.produce(&mut writer, -1, 5, None);
+            cluster.produce(&mut writer, -1, producer_id, None);
             writer.watch.on_closed(|event| cluster.see(&writer, event));
             cluster.now_ms += pause_ms;
         }
@@ -448,6 +448,110 @@ fn a_producer_for_each_record_is_reported_only_if_they_come_quickly() {
             _ => cluster.has_none(),
         }
     }
+}
+
+#[test]
+fn simultaneous_connections_are_one_pool_unless_they_are_idempotent() {
+    for is_idempotent in [false, true] {
+        let mut cluster = Cluster::new();
+        let mut pool = Vec::from_iter((0..30).map(|_| cluster.connect(LEADER, "app")));
+        for (writer, number) in pool.iter_mut().zip(0..) {
+            cluster.produce(writer, -1, if is_idempotent { number } else { -1 }, None);
+        }
+        for writer in &pool {
+            writer.watch.on_closed(|event| cluster.see(writer, event));
+        }
+        match is_idempotent {
+            true => cluster.has("unsafe-producer", &["30 connections"]),
+            false => cluster.has_none(),
+        }
+    }
+}
+
+fn begin_writing(cluster: &mut Cluster, client_id: &str, topic: &str, acks: i16) {
+    let writer = cluster.connect(LEADER, client_id);
+    cluster.now_ms += 1;
+    cluster.see(&writer, Event::BeganWriting { topic, acks, is_idempotent: false });
+}
+
+#[test]
+fn one_client_and_cause_give_one_diagnosis_that_describes_the_newest_case() {
+    let mut cluster = Cluster::new();
+    for number in 0..30 {
+        begin_writing(&mut cluster, &format!("shop-{number}"), &format!("t{number}"), 1);
+    }
+    let others = r#"29 more cases (topics "t28", "t27", "t26" and 26 more; clients "shop-28", "#;
+    cluster.has("unsafe-producer", &[r#""shop-29" writes to topic "t29""#, others]);
+    begin_writing(&mut cluster, "shop-3", "t3", 1);
+    cluster.has("unsafe-producer", &[r#""shop-3" writes to topic "t3""#]);
+    let merged = diagnose(&cluster.snapshots(), Coverage::AllBrokers).remove(0);
+    assert_eq!((merged.count, merged.subject.topics.len(), merged.time_ms), (30, 30, cluster.now_ms));
+
+    for (client_id, acks, diagnoses) in
+        [("shop-0b9f3c1e-abcd-4e0f-9a77-52c1d0e6b3aa", 1, 1), ("shop7", 1, 1), ("shop", 0, 2), ("billing", 1, 3)]
+    {
+        begin_writing(&mut cluster, client_id, "t0", acks);
+        assert_eq!(cluster.texts().len(), diagnoses, "{client_id}");
+    }
+}
+
+#[test]
+fn only_generated_parts_of_client_ids_are_ignored() {
+    for (a, b, diagnoses) in [
+        ("producer-1", "producer-22", 1),
+        ("shop-7d9f8c6b5-x7k2p", "shop-7d9f8c6b5-9qzrt", 1),
+        ("test-3fa9", "test-deadbeef", 1),
+        ("producer-billing", "producer-shipping", 2),
+        ("consumer-billing", "consumer-shipping", 2),
+        ("b2b-orders", "b2c-orders", 2),
+        ("order-feed", "order-facade", 2),
+    ] {
+        let mut cluster = Cluster::new();
+        begin_writing(&mut cluster, a, "t", 1);
+        begin_writing(&mut cluster, b, "t", 1);
+        assert_eq!(cluster.texts().len(), diagnoses, "{a} and {b}");
+    }
+}
+
+#[test]
+fn many_clients_with_one_mistake_share_a_short_diagnosis() {
+    let mut cluster = Cluster::new();
+    for (name, diagnoses) in [("join", 1), ("view", 2), ("loop", 3), ("mark", 1)] {
+        let topic = format!("{name}-0b9f3c1e-abcd-4e0f-9a77-52c1d0e6b3aa");
+        begin_writing(&mut cluster, &format!("emitter-{topic}"), &topic, 1);
+        assert_eq!(cluster.texts().len(), diagnoses, "{name}");
+    }
+    cluster.has("unsafe-producer", &["3 more cases", r#"" and 2 more; clients "emitter-loop-"#]);
+}
+
+#[test]
+fn a_hidden_case_leaves_no_trace_in_a_merged_diagnosis() {
+    let mut cluster = Cluster::new();
+    begin_writing(&mut cluster, "shop-1", "mine", 1);
+    let alone = diagnose(&cluster.snapshots(), Coverage::AllBrokers);
+    begin_writing(&mut cluster, "shop-2", "secret", 1);
+    cluster.has("unsafe-producer", &["mine", "secret"]);
+    let is_visible = |it: &Diagnosis| !it.subject.topics.contains("secret");
+    assert_eq!(Cases::find(&cluster.snapshots(), Coverage::AllBrokers).merge_visible(is_visible), alone);
+}
+
+#[test]
+fn tests_with_their_own_topics_and_groups_share_their_diagnoses() {
+    let mut cluster = Cluster::new();
+    for name in ["refunds", "invoices"] {
+        let (app, partition) = (cluster.connect(LEADER, &format!("consumer-{name}-1")), TopicPartition::new(name, 0));
+        cluster.now_ms += 1;
+        cluster.see(&app, Event::GotCommittedOffsets { group: name, offsets: vec![(partition.clone(), None)] });
+        cluster.see(&app, Event::GotEndOffset { partition: partition.clone(), offset: 10, records: 10 });
+        cluster.see(&app, Event::BeganReading { partition, offset: 10 });
+        let writer = cluster.connect(LEADER, "app");
+        let cause = Cause::BatchTooLarge { topic: name.into(), bytes: 2_000, limit: 1_000 };
+        cluster.see(&writer, Event::Rejected { cause: &cause, subject: Subject::default().topic(name) });
+    }
+    let texts = cluster.texts();
+    assert_eq!(texts.len(), 2, "{texts:#?}");
+    assert!(texts[0].contains(r#"1 more case (topic "refunds")"#), "{texts:#?}");
+    assert!(texts[1].contains(r#"1 more case (topic "refunds"; group "refunds"; client"#), "{texts:#?}");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Turns the fetches and produces of one connection into events. Steady traffic gives none.
 
+use crate::activity::Tracker;
 use crate::event::{Event, TopicPartition};
 use std::collections::BTreeMap;
 
@@ -17,6 +18,7 @@ pub struct Watch {
     writers: BTreeMap<u128, Writer>,
     is_full: bool,
     transactional_producer_id: Option<i64>,
+    tracker: Option<Tracker>,
 }
 
 #[derive(Debug, Default)]
@@ -66,6 +68,18 @@ pub struct Produced<'a> {
 }
 
 impl Watch {
+    /// The connection's part in the record activity, once it has one.
+    #[doc(hidden)]
+    pub fn tracker(&mut self) -> &mut Option<Tracker> {
+        &mut self.tracker
+    }
+
+    /// Forgets which events it has emitted.
+    #[doc(hidden)]
+    pub fn restart(&mut self) {
+        *self = Watch { tracker: self.tracker.take(), ..Watch::default() };
+    }
+
     /// Emits the events for one fetched partition. `producer_at` finds the producer whose open transaction begins at an
     /// offset.
     pub fn on_fetched(

@@ -40,7 +40,7 @@ func (o Options) StartCluster(t testing.TB, nodes int, settings Settings) *Clust
 		t.Fatal(err)
 	}
 	t.Cleanup(cluster.Stop)
-	cluster.ReportOnFailure(t)
+	cluster.reportOnFailureSince(t, noMark)
 	return cluster
 }
 

@@ -19,6 +19,8 @@ const (
 	holdDefault = 10 * time.Minute
 	// A wait for the user ends this long before go test's -timeout, whose panic would hide the failure.
 	deadlineMargin = 10 * time.Second
+	// Without a mark, a report covers the time since startup or the last reset.
+	noMark = 0
 )
 
 var (
@@ -39,20 +41,29 @@ type reporter struct {
 	skipsFaultCount atomic.Bool
 }
 
-// requests is the response of /control/requests. An older binary makes no diagnoses.
+// requests is the response of /control/requests. An older binary reports neither diagnoses nor activity.
 type requests struct {
 	Diagnoses, Failed []entry
-	Chaos             entry
+	Activity, Chaos   entry
 }
 
 type entry struct{ Text string }
 
-// Report returns the diagnoses, last warnings and failed requests, as a failed test shows them. Call it before Stop.
+// Report returns the diagnoses, last warnings and failed requests. Call it before Stop.
 func (r *reporter) Report() string {
+	response := *r.askRequests(noMark)
+	// Tests compare this text to check that nothing went wrong, so it omits the activity, which is never empty.
+	response.Activity = entry{}
+	return r.render(&response)
+}
+
+func (r *reporter) render(response *requests) string {
 	var parts []string
-	response := r.askRequests()
 	if len(response.Diagnoses) > 0 {
 		parts = append(parts, section("Diagnoses:", response.Diagnoses))
+	}
+	if text := strings.TrimSpace(response.Activity.Text); text != "" {
+		parts = append(parts, "What happened to the records:\n  "+strings.ReplaceAll(text, "\n", "\n  "))
 	}
 	if len(response.Failed) > 0 {
 		parts = append(parts, section("Failed requests:", response.Failed))
@@ -76,15 +87,31 @@ func section(title string, entries []entry) string {
 }
 
 // ReportOnFailure logs the report at the end of a test that has failed, and with $OTTLA_UI_ON_FAILURE waits while the
-// user looks at the web UI. Start and StartCluster do it for their test; call it in tests that share a broker.
+// user looks at the web UI. Start and StartCluster do it for their test; call it at the start of each test that shares
+// a broker. The report shows what happened to the records after this call.
 func (r *reporter) ReportOnFailure(t testing.TB) {
+	t.Helper()
+	r.reportOnFailureSince(t, r.mark())
+}
+
+// mark returns the broker's mark for this moment. An older binary has no marks.
+func (r *reporter) mark() int64 {
+	var response struct{ Mark int64 }
+	// A paused node would delay every test by seconds.
+	if !r.controls.allRun() || r.controls.call("POST", "mark", struct{}{}, &response) != nil {
+		return noMark
+	}
+	return response.Mark
+}
+
+func (r *reporter) reportOnFailureSince(t testing.TB, mark int64) {
 	t.Helper()
 	r.watchers.Add(1)
 	t.Cleanup(func() {
 		t.Helper()
 		defer r.watchers.Add(-1)
 		if t.Failed() {
-			t.Logf("ottla at %s\n%s", r.address, r.Report())
+			t.Logf("ottla at %s\n%s", r.address, r.render(r.askRequests(mark)))
 			r.hold(t)
 		}
 	})
@@ -94,7 +121,7 @@ func (r *reporter) ReportOnFailure(t testing.TB) {
 func (r *reporter) beforeStop() {
 	// A paused node would delay the response by seconds, also for a test that passes.
 	if r.watchers.Load() > 0 && r.controls.allRun() {
-		r.requestsAtStop.Store(r.askRequests())
+		r.requestsAtStop.Store(r.askRequests(noMark))
 	}
 	r.warnIfNoFault()
 }
@@ -112,12 +139,16 @@ func (r *reporter) warnIfNoFault() {
 	}
 }
 
-func (r *reporter) askRequests() *requests {
+func (r *reporter) askRequests(mark int64) *requests {
 	if kept := r.requestsAtStop.Load(); kept != nil {
 		return kept
 	}
+	path := "requests"
+	if mark != noMark {
+		path = fmt.Sprintf("requests/%d", mark)
+	}
 	var response requests
-	if err := r.controls.call("GET", "requests", nil, &response); err != nil {
+	if err := r.controls.call("GET", path, nil, &response); err != nil {
 		return &requests{Failed: []entry{{"unknown: " + err.Error()}}}
 	}
 	return &response

@@ -105,7 +105,7 @@ func (o Options) Start(t testing.TB, settings Settings) *Broker {
 		t.Fatal(err)
 	}
 	t.Cleanup(broker.Stop)
-	broker.ReportOnFailure(t)
+	broker.reportOnFailureSince(t, noMark)
 	return broker
 }
 

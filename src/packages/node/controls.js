@@ -97,19 +97,24 @@ function connect(urls, runs) {
     moveLeader: async (topic, partition, to) => (await call("POST", "leader", { topic, partition, to })).to,
     moveCoordinator: async (of, to) => (await call("POST", "coordinator", { ...of, to })).to,
   };
-  async function requests() {
-    // An older binary makes no diagnoses.
-    /** @type {{diagnoses?: {text: string}[], failed: {text: string}[], chaos?: {text: string}}} */
-    const { diagnoses = [], failed, chaos } = await call("GET", "requests");
+  /** @type {() => Promise<number>} */
+  const mark = async () => (await call("POST", "mark", {})).mark;
+  /** @param {number} [since] A result of `mark`. */
+  async function requests(since) {
+    // An older binary reports neither diagnoses nor activity.
+    /** @typedef {{text: string}} Entry */
+    /** @type {{diagnoses?: Entry[], activity?: Entry, failed: Entry[], chaos?: Entry}} */
+    const { diagnoses = [], activity, failed, chaos } = await call("GET", since ? `requests/${since}` : "requests");
     return {
       diagnoses: diagnoses.map((each) => each.text),
+      activity: activity?.text.trimEnd().split("\n"),
       failed: failed.map((each) => each.text),
       chaos: chaos?.text.trimEnd().split("\n"),
     };
   }
   /** @type {() => Promise<{count: number, text: string}>} */
   const chaosSinceStartup = () => call("GET", "chaos");
-  return { controls, moves, runningUrl, allRun, requests, chaosSinceStartup };
+  return { controls, moves, runningUrl, allRun, mark, requests, chaosSinceStartup };
 }
 
 /** @type {(url: string, options: {timeout: number}, body?: string) => Promise<{status: number, answer: any}>} */

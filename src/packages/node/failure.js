@@ -11,12 +11,15 @@ const WARNING = /^\[[^\]\n]*\] (?:WARN|ERROR) (?!The test controls are on).*/gm;
 const HOLD_SECONDS = 600;
 // What the hook may take besides the time for the web UI.
 const REPORT_MS = 180_000;
+// Stands for the current test under Jest, which passes no context to its hooks.
+const JEST_TEST = {};
 
 /**
  * @typedef {object} Server
  * @property {string} address
  * @property {() => string | undefined} runningUrl
- * @property {() => Promise<string>} report
+ * @property {(test: object) => Promise<void>} markStartOf
+ * @property {(test: object) => Promise<string>} reportOf
  * @property {boolean} isNew Whether it was started since the last test ended.
  * @property {boolean} isStopped
  */
@@ -35,18 +38,41 @@ let hasHook = false;
  * @param {() => string[]} warnings
  * @param {string} [howToRepeat] The last line of the chaos report, or undefined without chaos.
  */
-function watch(address, { runningUrl, allRun, requests, chaosSinceStartup }, warnings, howToRepeat) {
-  /** @typedef {{diagnoses: string[], failed: string[], chaos?: string[]}} Requests */
-  /** @type {() => Promise<Requests>} */
-  const askRequests = () => requests().catch((error) => ({ diagnoses: [], failed: [`unknown: ${error.message}`] }));
+function watch(address, { runningUrl, allRun, mark, requests, chaosSinceStartup }, warnings, howToRepeat) {
+  /** @typedef {{diagnoses: string[], activity?: string[], failed: string[], chaos?: string[]}} Requests */
+  /** @type {(since?: number) => Promise<Requests>} */
+  const askRequests = (since) =>
+    requests(since).catch((error) => ({ diagnoses: [], failed: [`unknown: ${error.message}`] }));
   let isFaultCountComplete = true;
   /** @type {Requests | undefined} */
   let requestsAtStop;
+  /**
+   * Tests can be concurrent or nested, so each has its own mark.
+   * @type {WeakMap<object, number | undefined>}
+   */
+  const marks = new WeakMap();
 
+  /** @param {object} test */
+  async function markStartOf(test) {
+    // A paused node would delay every test by seconds, and an older binary has no marks.
+    marks.set(test, allRun() ? await mark().catch(() => undefined) : undefined);
+  }
+
+  /** @param {object} test */
+  async function reportOf(test) {
+    return render(requestsAtStop ?? (await askRequests(marks.get(test))));
+  }
+
+  /** Tests compare this text to check that nothing went wrong, so it omits the activity, which is never empty. */
   async function report() {
-    const { diagnoses, failed, chaos = [] } = requestsAtStop ?? (await askRequests());
+    return render({ ...(requestsAtStop ?? (await askRequests())), activity: [] });
+  }
+
+  /** @param {Requests} response */
+  function render({ diagnoses, activity = [], failed, chaos = [] }) {
     const parts = {
       "Diagnoses:": diagnoses,
+      "What happened to the records:": activity,
       "Failed requests:": failed,
       "Warnings and errors:": warnings().slice(-WARNINGS_MAX),
       "Chaos:": howToRepeat ? [...chaos, howToRepeat] : [],
@@ -77,15 +103,19 @@ function watch(address, { runningUrl, allRun, requests, chaosSinceStartup }, war
     isFaultCountComplete = false;
   }
 
-  const server = { address, runningUrl, report, isNew: true, isStopped: false };
+  const server = { address, runningUrl, markStartOf, reportOf, isNew: true, isStopped: false };
   servers.add(server);
   return { report, beforeStop, forgetFaultCount };
 }
 
 /** @type {typeof import("./index").reportFailures} */
-function reportFailures(afterEach) {
+function reportFailures(afterEach, beforeEach) {
   hasHook = true;
-  // It declares no parameter: Jest would wait for it to be called, and Vitest would look for fixtures in it.
+  // The hooks declare no parameter: Jest would wait for it to be called, and Vitest would look for fixtures in it.
+  async function markStart() {
+    const test = arguments[0] ?? JEST_TEST;
+    await Promise.all([...servers].map((server) => server.markStartOf(test)));
+  }
   async function hook() {
     const context = arguments[0];
     const current = [...servers];
@@ -96,7 +126,7 @@ function reportFailures(afterEach) {
     const failure = failureOf(context);
     if (failure === undefined) return;
     for (const server of current) {
-      const text = `ottla at ${server.address}\n${await server.report()}`;
+      const text = `ottla at ${server.address}\n${await server.reportOf(context ?? JEST_TEST)}`;
       if (typeof context?.diagnostic === "function") text.split("\n").forEach((line) => context.diagnostic(line));
       else console.error(text);
     }
@@ -104,6 +134,7 @@ function reportFailures(afterEach) {
   }
   // Jest and Vitest take a timeout here. node:test has none, and ignores a number.
   afterEach(hook, holdSeconds() * 1000 + REPORT_MS);
+  beforeEach?.(markStart, REPORT_MS);
 }
 
 /**

@@ -112,7 +112,7 @@ export interface Broker extends Controls, AsyncDisposable {
   readonly schemaRegistryUrl: string;
   /** What the broker has logged so far, also before restarts. */
   log(): string;
-  /** The diagnoses, last warnings and failed requests, as a failed test shows them. Call it before `stop`. */
+  /** The diagnoses, last warnings and failed requests. Call it before `stop`. */
   report(): Promise<string>;
   /** Ends the broker as a crash does. Its data stay for `restart`. */
   kill(): Promise<void>;
@@ -135,7 +135,7 @@ export interface Cluster extends Controls, AsyncDisposable {
   readonly schemaRegistryUrl: string;
   /** What a node has logged so far. `stop` removes it. */
   log(node: number): string;
-  /** The diagnoses, last warnings and failed requests of all nodes, as after a failed test. Call it before `stop`. */
+  /** The diagnoses, last warnings and failed requests of all nodes. Call it before `stop`. */
   report(): Promise<string>;
   /** Ends a node as a crash does. */
   kill(node: number): Promise<void>;
@@ -165,8 +165,12 @@ export function startCluster(nodes?: number, settings?: Settings, options?: Opti
 /**
  * Makes each failed test show the reports of its brokers and, with $OTTLA_UI_ON_FAILURE, keep their web UI open.
  * Call it at the top of a test file or in a setup file, with the `afterEach` of node:test, Jest or Vitest.
+ * With `beforeEach`, the report of a shared broker leaves out the records of earlier tests.
  */
-export function reportFailures(afterEach: (hook: () => Promise<void>, timeout?: any) => unknown): void;
+export function reportFailures(
+  afterEach: (hook: () => Promise<void>, timeout?: any) => unknown,
+  beforeEach?: (hook: () => Promise<void>, timeout?: any) => unknown,
+): void;
 
 /** $OTTLA_BIN, or the binary of this package. */
 export function binary(): string;

@@ -44,6 +44,17 @@ func TestShared(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer broker.Stop()
+	t.Run("earlier", func(t *testing.T) {
+		client, err := kgo.NewClient(kgo.SeedBrokers(broker.BootstrapServers), kgo.ClientID("earlier-client"),
+			kgo.AllowAutoTopicCreation())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	})
 	t.Run("shared", func(t *testing.T) {
 		broker.ReportOnFailure(t)
 		beRefused(t, broker.Controls, broker.BootstrapServers, "shared")

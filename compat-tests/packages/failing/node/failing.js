@@ -22,8 +22,8 @@ async function beRefused(server, name) {
   await producer.disconnect();
 }
 
-module.exports = ({ afterAll, afterEach, beforeAll, describe, test }) => {
-  reportFailures(afterEach);
+module.exports = ({ afterAll, afterEach, beforeAll, beforeEach, describe, test }) => {
+  reportFailures(afterEach, beforeEach);
 
   for (const [name, begin] of Object.entries({ passes: start, own: start, cluster: (it) => startCluster(1, it) })) {
     describe(`with a new broker: ${name}`, () => {
@@ -50,6 +50,14 @@ module.exports = ({ afterAll, afterEach, beforeAll, describe, test }) => {
     beforeAll(async () => void (broker = await start(SETTINGS)), TIMEOUT_MS);
     afterAll(() => broker.stop(), TIMEOUT_MS);
     test("a reset", () => broker.reset(), TIMEOUT_MS);
+    test("earlier", async () => {
+      const brokers = [broker.bootstrapServers];
+      const producer = new Kafka({ brokers, clientId: "earlier-client", logLevel: logLevel.NOTHING }).producer();
+      await producer.connect();
+      const [sent] = await producer.send({ topic: "orders", messages: [{ value: "old" }] });
+      await producer.disconnect();
+      assert.equal(sent.baseOffset, "0");
+    }, TIMEOUT_MS);
     test("shared", async () => {
       await beRefused(broker, "shared");
       throw new Error("on purpose");

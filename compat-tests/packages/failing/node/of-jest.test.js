@@ -1,1 +1,1 @@
-require("./failing")({ afterAll, afterEach, beforeAll, describe, test });
+require("./failing")({ afterAll, afterEach, beforeAll, beforeEach, describe, test });

@@ -1,3 +1,4 @@
-const { after, afterEach, before, describe, test } = require("node:test");
+const { after, afterEach, before, beforeEach, describe, test } = require("node:test");
 
-require("./failing")({ afterAll: after, afterEach, beforeAll: before, describe, test: (name, body) => test(name, body) });
+const hooks = { afterAll: after, afterEach, beforeAll: before, beforeEach };
+require("./failing")({ ...hooks, describe, test: (name, body) => test(name, body) });

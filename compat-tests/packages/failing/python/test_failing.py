@@ -56,6 +56,12 @@ def test_cluster():
         pytest.fail("on purpose")
 
 
+def test_earlier(shared):
+    producer = Producer({"bootstrap.servers": shared.bootstrap_servers, "client.id": "earlier-client"})
+    producer.produce("orders", b"old")
+    assert producer.flush(120) == 0
+
+
 def test_shared(shared):
     be_refused(shared, "shared")
     pytest.fail("on purpose")

@@ -239,6 +239,7 @@ impl Wiring<'_> {
         let observes =
             config.roles.broker && (options.diagnoses || options.ui || options.test_controls || dir.is_some());
         let observer = observes.then(|| Observer::new(id, self.clock.now().wall_ms, dir));
+        observer.iter().for_each(|observer| transactions.report_markers_to(observer.activity()));
         Ok(Node {
             id,
             remote: remote.transpose()?,

@@ -9,7 +9,7 @@
 use super::binding::Acceptor;
 use super::guard::{Hosts, Refused};
 use super::login::{self, Endpoint};
-use super::{controls, diagnoses, metrics, probes, ui};
+use super::{activity, controls, diagnoses, metrics, probes, ui};
 use crate::http::{self, Answer, BindError, Bound, Refusal, Response};
 use crate::node::Node;
 use crate::time;
@@ -35,6 +35,7 @@ pub const DEFAULT_PORT: &str = "9404";
 
 const LOGGER: &str = "kafka.server.KafkaRaftServer";
 const DIAGNOSES_PATH: &str = "/diagnoses";
+const ACTIVITY_PATH: &str = "/activity";
 const CONNECTIONS_MAX: usize = 64;
 const HEAD_BYTES_MAX: usize = 16 << 10;
 /// Bounds reading a request and writing its response. The time that a control runs does not count.
@@ -150,7 +151,7 @@ impl Admin {
         let file = self.ui.as_ref().and_then(|_| ui::file(path));
         let is_call = self.controls.is_some() && (path == "/control" || path.starts_with("/control/"))
             || self.ui.is_some() && path.starts_with("/api/")
-            || self.node.observer.is_some() && path == DIAGNOSES_PATH;
+            || self.node.observer.is_some() && [DIAGNOSES_PATH, ACTIVITY_PATH].contains(&path);
         if is_call {
             return self.call(request, connection).await.unwrap_or_else(Refusal::response);
         }
@@ -170,6 +171,7 @@ impl Admin {
                 let hint = match path {
                     "/" => "the web UI needs --ui; ",
                     DIAGNOSES_PATH => "the diagnoses need --diagnoses on a broker; ",
+                    ACTIVITY_PATH => "the record activity needs --diagnoses on a broker; ",
                     _ if path.starts_with("/control/") => "the test controls need --test-controls; ",
                     _ => "",
                 };
@@ -181,7 +183,7 @@ impl Admin {
         }
     }
 
-    /// Handles a control, a request for the diagnoses, or a query of the UI.
+    /// Handles a control, a request for the diagnoses or the record activity, or a query of the UI.
     async fn call(&self, request: Request<Incoming>, connection: &Connection) -> Answer<Response> {
         let node = &self.node;
         if !node.config.roles.broker {
@@ -206,13 +208,16 @@ impl Admin {
             connection.runs_control.store(false, Ordering::Relaxed);
             return Ok(http::json(StatusCode::OK, format!("{}\n", done.map_err(stops)??).into()));
         }
-        if path == DIAGNOSES_PATH {
+        if path == DIAGNOSES_PATH || path == ACTIVITY_PATH {
             if head.method != Method::GET {
                 return Err(Refusal::method("GET"));
             }
             let (node, slot) = (Arc::clone(node), Arc::clone(&self.queries).acquire_owned().await.ok());
             let answering = async move {
-                let answer = diagnoses::list(&node, &user).await?;
+                let answer = match path.as_str() {
+                    ACTIVITY_PATH => activity::get(&node, &user, head.uri.query().unwrap_or_default()).await?,
+                    _ => diagnoses::list(&node, &user).await?,
+                };
                 Ok(http::json(StatusCode::OK, http::with_slot(format!("{answer}\n"), slot)))
             };
             return self.data.spawn(boxed(answering)).await.map_err(stops)?;

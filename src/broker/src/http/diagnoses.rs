@@ -7,7 +7,7 @@ use crate::node::Node;
 use crate::node::observer::ClientConnections;
 use crate::server::handlers::observations::{self, Part};
 use crate::time;
-use ottla_diagnostics::{Coverage, Diagnosis, Id, Observations, Subject, diagnose};
+use ottla_diagnostics::{Cases, Coverage, Diagnosis, Id, Observations, Subject};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_net::task::boxed;
 use ottla_protocol::api::PEER;
@@ -25,10 +25,10 @@ const RESPONSE_BYTES_MAX: usize = 64 << 20;
 pub async fn list(node: &Arc<Node>, user: &User) -> Answer {
     let (nodes, unreached) = gather::<Observations>(node, Part::Observations).await?;
     let coverage = if unreached.is_empty() { Coverage::AllBrokers } else { Coverage::SomeBrokers };
-    let mut all =
-        tokio::task::spawn_blocking(move || diagnose(&nodes, coverage)).await.map_err(|_| Refusal::stopping())?;
     let since_ms = node.clock.now().wall_ms - AGE_MS_MAX;
-    all.retain(|it| it.time_ms >= since_ms && may_read(user, it));
+    let cases =
+        tokio::task::spawn_blocking(move || Cases::find(&nodes, coverage)).await.map_err(|_| Refusal::stopping())?;
+    let all = cases.merge_visible(|it| it.time_ms >= since_ms && may_read(user, it));
     let describe = |it: &Diagnosis| {
         let mut value = json!(it);
         value["text"] = json!(it.to_string());
@@ -63,6 +63,14 @@ fn may_read(user: &User, diagnosis: &Diagnosis) -> bool {
 
 /// Returns the requested data of each broker that responded, and the ids of the other brokers.
 async fn gather<T: DeserializeOwned + Send + 'static>(node: &Arc<Node>, part: Part) -> Answer<(Vec<T>, Vec<i32>)> {
+    gather_part(node, part as u8).await
+}
+
+/// As [`gather`], for the part with this number.
+pub async fn gather_part<T: DeserializeOwned + Send + 'static>(
+    node: &Arc<Node>,
+    part: u8,
+) -> Answer<(Vec<T>, Vec<i32>)> {
     if node.observer.is_none() {
         return Err(Refusal::missing("the diagnoses are off. Start the node with --diagnoses"));
     }
@@ -78,11 +86,11 @@ async fn gather<T: DeserializeOwned + Send + 'static>(node: &Arc<Node>, part: Pa
     Ok((parts.into_iter().map(|(_, part)| part).collect(), unreached))
 }
 
-async fn ask<T: DeserializeOwned + Send + 'static>(node: Arc<Node>, id: i32, part: Part) -> Option<(i32, T)> {
+async fn ask<T: DeserializeOwned + Send + 'static>(node: Arc<Node>, id: i32, part: u8) -> Option<(i32, T)> {
     let json = if id == node.id {
-        observations::read(&node, part).await?.into()
+        observations::read_part(&node, part).await?.into()
     } else {
-        let request = [observations::TAG, part as u8];
+        let request = [observations::TAG, part];
         let asking = Box::pin(node.admin_brokers.call(id, PEER, &request, RESPONSE_BYTES_MAX));
         time::timeout(node.config.waits.admin_request, asking).await.ok()?.ok()?
     };

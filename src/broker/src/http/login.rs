@@ -33,7 +33,7 @@ impl Default for Logins {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct User {
     node: Arc<Node>,
     caller: Caller,

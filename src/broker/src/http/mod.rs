@@ -18,6 +18,7 @@
 //!
 //! Invariant: every request passes the guard before it reaches a route.
 
+mod activity;
 pub mod admin;
 pub mod agent;
 mod binding;

@@ -13,12 +13,14 @@ const RESPONSE_BYTES_MAX: usize = 16 << 20;
 /// A node needs about ten seconds to give up on a paused peer.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// An interrupted run still gets the report of running nodes, but does not wait for paused ones.
-const TIMEOUT_AFTER_SIGNAL: Duration = Duration::from_secs(3);
+pub const TIMEOUT_AFTER_SIGNAL: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub struct ChaosReport {
     /// The number of injected faults.
     pub count: u64,
+    /// The part of the text that names the groups which received no record twice. It is empty if there are none.
+    pub spared: String,
     text: String,
     is_partial: bool,
 }
@@ -51,8 +53,7 @@ impl ChaosReport {
 
     /// Tries the comma-separated URLs in turn, because the command may have killed or paused nodes.
     async fn fetch_from_any(admin_urls: &str) -> Result<ChaosReport, Unavailable> {
-        let client =
-            http::Client::new(Keys::new(BTreeMap::new(), JavaOptions::of_tool(|_| None)), Proxies::new(|_| None));
+        let client = client();
         let mut urls = admin_urls.trim().split(',');
         let mut report = fetch_from(&client, urls.next().unwrap_or_default()).await;
         while report.is_err()
@@ -74,6 +75,21 @@ impl ChaosReport {
     }
 }
 
+fn client() -> http::Client {
+    http::Client::new(Keys::new(BTreeMap::new(), JavaOptions::of_tool(|_| None)), Proxies::new(|_| None))
+}
+
+/// Returns the response of the first node that is running.
+pub async fn get_json(admin_urls: &str, path: &str) -> Option<Value> {
+    for url in admin_urls.trim().split_terminator(',') {
+        let request = http::request(Method::GET, Url::parse(&format!("{url}{path}")).ok()?).ok()?;
+        if let Ok(response) = client().call(request, RESPONSE_BYTES_MAX, TIMEOUT).await {
+            return serde_json::from_slice(&response.body).ok();
+        }
+    }
+    None
+}
+
 async fn fetch_from(client: &http::Client, admin_url: &str) -> Result<ChaosReport, Unavailable> {
     let unreachable = |failure: http::Failure| Unavailable::Unreachable(failure.why);
     let url = Url::parse(&format!("{admin_url}{REPORT_PATH}")).map_err(|e| Unavailable::Unreachable(e.to_string()))?;
@@ -86,5 +102,6 @@ async fn fetch_from(client: &http::Client, admin_url: &str) -> Result<ChaosRepor
     let (count, text) =
         json["count"].as_u64().zip(json["text"].as_str()).ok_or(Unavailable::Unexpected(response.status.as_u16()))?;
     let is_partial = json["unreached"].as_array().is_some_and(|nodes| !nodes.is_empty());
-    Ok(ChaosReport { count, text: text.to_owned(), is_partial })
+    let spared = json["spared_text"].as_str().unwrap_or_default().to_owned();
+    Ok(ChaosReport { count, spared, text: text.to_owned(), is_partial })
 }

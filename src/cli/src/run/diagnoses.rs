@@ -1,32 +1,40 @@
-//! The diagnoses of `ottla run`. The nodes write their observations when they stop, and the rules run here.
+//! The diagnoses and the record activity of `ottla run`. The nodes write their observations when they stop, and they
+//! are evaluated here.
 //!
 //! This needs neither an admin listener nor authentication. The directory is created just before shutdown, and only if
 //! diagnoses are requested, so killing `ottla run` leaves nothing behind.
 
 use ottla_broker::boot::ephemeral;
+use ottla_broker::node::observer::ACTIVITY_EXTENSION;
+use ottla_diagnostics::activity::{Facts, Scope, summarize};
 use ottla_diagnostics::{Coverage, Diagnosis, Id, Observations, UnknownId, diagnose};
 use std::io;
 use std::path::PathBuf;
 
-const SHOWN_MAX: usize = 20;
+pub const SHOWN_MAX: usize = 20;
 
 /// One value of `--fail-on`.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailOn {
     All,
     Only(Id),
+    Except(Id),
 }
 
 impl FailOn {
     pub fn parse(text: &str) -> Result<FailOn, UnknownId> {
-        if text == "all" { Ok(FailOn::All) } else { text.parse().map(FailOn::Only) }
+        match text.strip_prefix('-') {
+            Some(id) => id.parse().map(FailOn::Except).map_err(|_| UnknownId(text.to_owned())),
+            None if text == "all" => Ok(FailOn::All),
+            None => text.parse().map(FailOn::Only),
+        }
     }
 
-    pub fn covers(self, diagnosis: &Diagnosis) -> bool {
-        match self {
-            FailOn::All => true,
-            FailOn::Only(id) => id == diagnosis.id,
-        }
+    /// Whether `list` selects `id`. An exclusion applies wherever it stands, and exclusions alone imply `all`.
+    pub fn selects(list: &[FailOn], id: Id) -> bool {
+        let has_only_exclusions = !list.is_empty() && list.iter().all(|it| matches!(it, FailOn::Except(_)));
+        let is_included = has_only_exclusions || list.contains(&FailOn::All) || list.contains(&FailOn::Only(id));
+        is_included && !list.contains(&FailOn::Except(id))
     }
 }
 
@@ -39,6 +47,8 @@ pub struct Collector {
 #[derive(Debug)]
 pub struct Collected {
     pub diagnoses: Vec<Diagnosis>,
+    /// What happened to the records. It is empty if no node has reported.
+    pub activity: String,
     /// The number of nodes that have written their observations.
     pub nodes: usize,
 }
@@ -56,13 +66,29 @@ impl Collector {
 
     /// Reads and removes the observations that the stopped nodes have written, and derives the diagnoses.
     pub fn collect(&self) -> Collected {
-        let files = std::fs::read_dir(&self.dir).into_iter().flatten().flatten();
-        let nodes: Vec<Observations> =
-            files.filter_map(|file| serde_json::from_slice(&std::fs::read(file.path()).ok()?).ok()).collect();
+        let nodes: Vec<Observations> = self.files("json").filter_map(|it| serde_json::from_slice(&it).ok()).collect();
+        let facts: Vec<Facts> =
+            self.files(ACTIVITY_EXTENSION).filter_map(|it| serde_json::from_slice(&it).ok()).collect();
         let _ = std::fs::remove_dir_all(&self.dir);
-        let coverage = if nodes.len() == self.nodes { Coverage::AllBrokers } else { Coverage::SomeBrokers };
-        Collected { diagnoses: diagnose(&nodes, coverage), nodes: nodes.len() }
+        let coverage = |count| if count == self.nodes { Coverage::AllBrokers } else { Coverage::SomeBrokers };
+        let scope = Scope { since: 0, coverage: coverage(facts.len()) };
+        let activity = if facts.is_empty() { String::new() } else { summarize(&facts, scope, &|_| true).text };
+        Collected { diagnoses: diagnose(&nodes, coverage(nodes.len())), activity, nodes: nodes.len() }
     }
+
+    /// Returns the contents of the files with this extension.
+    fn files(&self, extension: &str) -> impl Iterator<Item = Vec<u8>> {
+        let paths = std::fs::read_dir(&self.dir).into_iter().flatten().flatten().map(|file| file.path());
+        paths
+            .filter(move |path| path.extension().is_some_and(|it| it == extension))
+            .filter_map(|path| std::fs::read(path).ok())
+    }
+}
+
+/// Returns the lines to print for the text of the record activity.
+pub fn activity_report(text: &str) -> String {
+    let head = (!text.is_empty()).then(|| "ottla: what happened to the records:\n".to_owned());
+    head.into_iter().chain(text.lines().map(|line| format!("  {line}\n"))).collect()
 }
 
 /// Returns the lines to print. There are none without diagnoses.

@@ -12,7 +12,7 @@ pub fn command_line(settings: Settings, strict: bool, command_words: usize) -> S
     Vec::from_iter(line.iter().map(|word| quoted(word))).join(" ")
 }
 
-/// No value can be mistaken for an option here, because a separate value must not begin with a dash.
+/// No value can be mistaken for an option here, because a separate value never begins with two dashes.
 fn without_chaos(own: &[String]) -> Vec<String> {
     let mut kept = Vec::new();
     let mut words = own.iter();

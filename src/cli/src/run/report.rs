@@ -10,6 +10,8 @@ use std::io::{BufRead, BufReader, Read, Write};
 
 pub const LOG_VARIABLE: &str = "OTTLA_LOG";
 const WARNINGS_MAX: usize = 20;
+/// The most lines for one API and error. A suite that deletes each test's topic repeats a failure under many names.
+const ALIKE_MAX: usize = 3;
 /// Every node with `--test-controls` logs this warning, so it says nothing about the failure.
 const STANDING_WARNING: &str = "The test controls are on";
 /// Ends the kind of a failure that chaos has injected.
@@ -126,10 +128,18 @@ pub fn report(logs: &[&Findings], has_chaos_report: bool) -> String {
     if !failed.all().is_empty() {
         out.push_str("ottla: the last failed requests:\n");
     }
-    for entry in failed.all() {
+    for (at, entry) in failed.all().iter().enumerate() {
+        let [earlier, later] = [&failed.all()[..at], &failed.all()[at + 1..]]
+            .map(|others| others.iter().filter(|it| it.kind == entry.kind).count());
+        if later >= ALIKE_MAX {
+            continue;
+        }
         let (head, cause) = &entry.what;
         let cause = cause.as_ref().map(|cause| format!("{CAUSE_START}{}", cause.0)).unwrap_or_default();
         let _ = writeln!(out, "  [{}] {head}{cause}{}", entry.last, entry.times());
+        if later == ALIKE_MAX - 1 && earlier > 0 {
+            let _ = writeln!(out, "    and at least {earlier} earlier with the same request type and error");
+        }
     }
     out
 }
@@ -159,6 +169,23 @@ mod tests {
         ];
         assert_eq!(Vec::from_iter(report(&logs.each_ref(), false).lines()), wanted);
         assert_eq!(report(&[&Findings::default()], false), "");
+    }
+
+    #[test]
+    fn a_common_failure_does_not_bury_a_rare_one() {
+        let mut findings = Findings::default();
+        for (time, error) in ["RARE"].into_iter().chain(["COMMON"; 9]).enumerate() {
+            findings.note(format!("[{time}] DEBUG Fetch failed with {error}: topic t{time} ({LOGGER})").as_bytes());
+        }
+        let wanted = [
+            "ottla: the last failed requests:",
+            "  [0] Fetch failed with RARE: topic t0",
+            "  [7] Fetch failed with COMMON: topic t7",
+            "    and at least 6 earlier with the same request type and error",
+            "  [8] Fetch failed with COMMON: topic t8",
+            "  [9] Fetch failed with COMMON: topic t9",
+        ];
+        assert_eq!(Vec::from_iter(report(&[&findings], false).lines()), wanted);
     }
 
     #[test]

@@ -77,6 +77,11 @@ impl Seeds {
             Some(count) => say(&format!("seed {seed} passed with {}", counted(count, "fault"))),
             None => self.show_report(),
         }
+        if let Some(Ok(report)) = &self.report
+            && !report.spared.is_empty()
+        {
+            say(&format!("warning: {}", report.spared));
+        }
         self.passed += 1;
         self.passed_without_fault += u32::from(count == Some(0));
         self.faults = self.faults.zip(count).map(|(sum, count)| sum.saturating_add(count));

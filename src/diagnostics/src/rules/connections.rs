@@ -1,5 +1,6 @@
 //! `unreachable-address`, and the diagnoses that rejections give.
 
+use super::merge::Case;
 use super::words::counted;
 use crate::diagnosis::{Diagnosis, Id, Subject};
 use crate::observations::{AddressLookups, Observations};
@@ -10,10 +11,10 @@ use std::net::{IpAddr, Ipv4Addr};
 /// sooner.
 const RETRYING_MS_MIN: i64 = 1_000;
 
-pub fn rejections(nodes: &[Observations]) -> Vec<Diagnosis> {
-    let mut found = BTreeMap::<_, Diagnosis>::new();
+pub fn rejections(nodes: &[Observations]) -> Vec<Case> {
+    let mut found = BTreeMap::<_, Case>::new();
     for (key @ (id, subject, _), it) in nodes.iter().flat_map(|node| node.rejections.iter()) {
-        let count = found.get(key).map_or(0, |earlier| earlier.count) + it.count;
+        let count = found.get(key).map_or(0, |earlier| earlier.diagnosis.count) + it.count;
         let who = match it.client.id.is_empty() {
             true => "a client".to_owned(),
             false => it.client.to_string(),
@@ -23,13 +24,20 @@ pub fn rejections(nodes: &[Observations]) -> Vec<Diagnosis> {
             None => format!("at {}", it.client.address),
         };
         let evidence = format!("The broker rejected {} of {who} {place}: {}.", counted(count, "request"), it.fact);
+        let cause = match id {
+            _ if subject.topics.is_empty() => place,
+            // Each full directory needs attention.
+            Id::DiskFull => it.fact.clone(),
+            _ => String::new(),
+        };
         let (subject, advice) = (subject.clone(), it.advice.clone());
-        found.insert(key, Diagnosis { id: *id, subject, count, time_ms: it.time_ms, evidence, advice });
+        let diagnosis = Diagnosis { id: *id, subject, count, time_ms: it.time_ms, evidence, advice };
+        found.insert(key, Case::new(&it.client, diagnosis).with_cause(cause));
     }
     found.into_values().collect()
 }
 
-pub fn unreachable_addresses(nodes: &[Observations]) -> Vec<Diagnosis> {
+pub fn unreachable_addresses(nodes: &[Observations]) -> Vec<Case> {
     if nodes.iter().any(|node| node.address_users.is_partial) {
         return Vec::new();
     }
@@ -64,7 +72,8 @@ pub fn unreachable_addresses(nodes: &[Observations]) -> Vec<Diagnosis> {
                  advertised.listeners to a host and port that it can reach."
             );
             let (id, subject) = (Id::UnreachableAddress, Subject::default());
-            found.insert(user, Diagnosis { id, subject, count: it.count, time_ms: it.last_ms, evidence, advice });
+            let diagnosis = Diagnosis { id, subject, count: it.count, time_ms: it.last_ms, evidence, advice };
+            found.insert(user, Case::new(client, diagnosis).with_cause(format!("{listener} {}", client.address)));
         }
     }
     found.into_values().collect()

@@ -1,5 +1,6 @@
 //! `started-at-end`, `stuck-at-offset` and `open-transaction`.
 
+use super::merge::{Case, stem};
 use super::words::{capitalized, counted, seconds};
 use crate::diagnosis::{Diagnosis, Id, Subject};
 use crate::event::{Client, TopicPartition};
@@ -12,7 +13,7 @@ const RESET_MS_MAX: i64 = 15_000;
 const SKEW_MS: i64 = 1_000;
 const DELIVERIES_MIN: u64 = 5;
 
-pub fn starts_at_end(nodes: &[Observations]) -> Vec<Diagnosis> {
+pub fn starts_at_end(nodes: &[Observations]) -> Vec<Case> {
     let mut found = BTreeMap::<_, Vec<_>>::new();
     for ((partition, client), start) in nodes.iter().flat_map(|node| node.starts_at_end.iter()) {
         let groups = groups_without_offset(nodes, partition, client, start);
@@ -24,7 +25,7 @@ pub fn starts_at_end(nodes: &[Observations]) -> Vec<Diagnosis> {
         let (_, client, last) = starts.iter().max_by_key(|(.., start)| start.time_ms)?;
         let skipped = BTreeMap::from_iter(starts.iter().map(|(index, _, start)| (index, start.records)));
         let names = Vec::from_iter(groups.iter().map(|group| format!("{group:?}")));
-        Some(Diagnosis {
+        let diagnosis = Diagnosis {
             id: Id::StartedAtEnd,
             count: skipped.len() as u64,
             time_ms: last.time_ms,
@@ -37,7 +38,8 @@ pub fn starts_at_end(nodes: &[Observations]) -> Vec<Diagnosis> {
             advice: "To read them, set auto.offset.reset=earliest in the consumer (fromBeginning in KafkaJS)."
                 .to_owned(),
             subject: Subject { groups, ..Subject::default() }.topic(topic),
-        })
+        };
+        Some(Case::new(client, diagnosis))
     };
     found.into_iter().filter_map(diagnose).collect()
 }
@@ -64,7 +66,7 @@ fn groups_without_offset(
     before.into_iter().filter(|(_, ms)| *ms >= latest_ms - SKEW_MS).map(|(group, _)| group.clone()).collect()
 }
 
-pub fn stuck_at_offset(nodes: &[Observations]) -> Vec<Diagnosis> {
+pub fn stuck_at_offset(nodes: &[Observations]) -> Vec<Case> {
     let mut found = BTreeMap::new();
     let deliveries = nodes.iter().flat_map(|node| node.deliveries.iter());
     for ((partition, offset), it) in deliveries.filter(|(_, it)| it.count >= DELIVERIES_MIN) {
@@ -89,14 +91,14 @@ pub fn stuck_at_offset(nodes: &[Observations]) -> Vec<Diagnosis> {
                     .to_owned();
             let subject = Subject::default().topic(&partition.topic).group(group);
             let diagnosis = Diagnosis { id: Id::StuckAtOffset, subject, count, time_ms: it.time_ms, evidence, advice };
-            found.entry((partition, group)).or_insert(diagnosis);
+            found.entry((partition, group)).or_insert_with(|| Case::new(&it.client, diagnosis).with_cause(how));
         }
     }
     found.into_values().collect()
 }
 
-pub fn open_transactions(nodes: &[Observations]) -> Vec<Diagnosis> {
-    let mut found = BTreeMap::<_, Diagnosis>::new();
+pub fn open_transactions(nodes: &[Observations]) -> Vec<Case> {
+    let mut found = BTreeMap::<_, Case>::new();
     for (partition, it) in nodes.iter().flat_map(|node| node.blocked.iter()) {
         let (which, command) = match &it.transactional_id {
             Some(id) => (
@@ -127,7 +129,9 @@ pub fn open_transactions(nodes: &[Observations]) -> Vec<Diagnosis> {
         let mut subject = Subject { transactional_ids, ..Subject::default() }.topic(&partition.topic);
         subject.groups.extend(positions_of(nodes, partition, &it.client).into_iter().map(|(group, _)| group.clone()));
         let diagnosis = Diagnosis { id: Id::OpenTransaction, subject, count: 0, time_ms: it.time_ms, evidence, advice };
-        found.entry((&partition.topic, &it.transactional_id)).or_insert(diagnosis).count += 1;
+        let cause = format!("{} {}", stem(&which), it.has_ended);
+        let case = Case::new(&it.client, diagnosis).with_cause(cause);
+        found.entry((&partition.topic, &it.transactional_id)).or_insert(case).diagnosis.count += 1;
     }
     found.into_values().collect()
 }

@@ -1,5 +1,6 @@
 //! `ghost-member`, `idle-member` and `rebalance-loop`.
 
+use super::merge::Case;
 use super::words::{capitalized, counted, seconds};
 use crate::diagnosis::{Diagnosis, Id, Subject};
 use crate::groups::History;
@@ -12,7 +13,7 @@ fn histories(nodes: &[Observations]) -> impl Iterator<Item = (&String, &History)
     nodes.iter().flat_map(|node| node.groups.histories.iter())
 }
 
-pub fn ghost_members(nodes: &[Observations]) -> impl Iterator<Item = Diagnosis> {
+pub fn ghost_members(nodes: &[Observations]) -> impl Iterator<Item = Case> {
     histories(nodes).filter_map(|(group, history)| {
         let ghost = history.ghost.as_ref()?;
         let rest = match ghost.remaining_ms {
@@ -30,7 +31,7 @@ pub fn ghost_members(nodes: &[Observations]) -> impl Iterator<Item = Diagnosis> 
             }
             false => "Close each consumer before its process ends",
         };
-        Some(Diagnosis {
+        let diagnosis = Diagnosis {
             id: Id::GhostMember,
             subject: Subject::default().group(group),
             count: 1,
@@ -46,14 +47,15 @@ pub fn ghost_members(nodes: &[Observations]) -> impl Iterator<Item = Diagnosis> 
                 "{remedy}, or give each test its own group. A lower {setting} (now {}) shortens the wait.",
                 ghost.session_timeout_ms
             ),
-        })
+        };
+        Some(Case::new(&ghost.client, diagnosis).with_cause(format!("{remedy} {setting}")))
     })
 }
 
-pub fn idle_members(nodes: &[Observations]) -> impl Iterator<Item = Diagnosis> {
+pub fn idle_members(nodes: &[Observations]) -> impl Iterator<Item = Case> {
     histories(nodes).filter_map(|(group, history)| {
         let idle = history.idle.as_ref()?;
-        Some(Diagnosis {
+        let diagnosis = Diagnosis {
             id: Id::IdleMember,
             subject: Subject::default().group(group),
             count: idle.idle_members as u64,
@@ -68,31 +70,36 @@ pub fn idle_members(nodes: &[Observations]) -> impl Iterator<Item = Diagnosis> {
             advice: "An idle member gets no records. Unless it is a standby, add partitions (kafka-topics --alter \
                      --partitions N), or give it its own group.id if it needs every record."
                 .to_owned(),
-        })
+        };
+        Some(Case::new(&idle.client, diagnosis))
     })
 }
 
-pub fn rebalance_loops(nodes: &[Observations]) -> Vec<Diagnosis> {
+pub fn rebalance_loops(nodes: &[Observations]) -> Vec<Case> {
     let mut all = Vec::from_iter(nodes.iter().flat_map(|node| node.groups.dropouts.iter()));
     all.sort_by_key(|(_, it)| it.count);
     let worst = BTreeMap::from_iter(all.into_iter().map(|((group, _), it)| (group, it)));
     let looping = worst.into_iter().filter(|(_, it)| it.count >= DROPOUTS_MIN);
-    let diagnoses = looping.map(|(group, it)| Diagnosis {
-        id: Id::RebalanceLoop,
-        subject: Subject::default().group(group),
-        count: it.count,
-        time_ms: it.time_ms,
-        evidence: format!(
-            "{} dropped out of group {group:?} and joined again {} times, with a rebalance each time. The last time it {}.",
-            capitalized(&it.client),
-            it.count,
-            it.last_cause
-        ),
-        advice: format!(
-            "Unless it unsubscribes on purpose, it takes too long between two polls or misses its heartbeats. Raise \
-             max.poll.interval.ms (now {}) or its session timeout, or process fewer records at a time.",
-            it.rebalance_timeout_ms
-        ),
+    let cases = looping.map(|(group, it)| {
+        let diagnosis = Diagnosis {
+            id: Id::RebalanceLoop,
+            subject: Subject::default().group(group),
+            count: it.count,
+            time_ms: it.time_ms,
+            evidence: format!(
+                "{} dropped out of group {group:?} and joined again {} times, with a rebalance each time. The last \
+                 time it {}.",
+                capitalized(&it.client),
+                it.count,
+                it.last_cause
+            ),
+            advice: format!(
+                "Unless it unsubscribes on purpose, it takes too long between two polls or misses its heartbeats. Raise \
+                 max.poll.interval.ms (now {}) or its session timeout, or process fewer records at a time.",
+                it.rebalance_timeout_ms
+            ),
+        };
+        Case::new(&it.client, diagnosis)
     });
-    diagnoses.collect()
+    cases.collect()
 }

@@ -3,6 +3,7 @@
 mod connections;
 mod consumers;
 mod groups;
+mod merge;
 mod producers;
 mod topics;
 mod words;
@@ -18,27 +19,46 @@ pub enum Coverage {
     SomeBrokers,
 }
 
-/// Runs all rules on the nodes' snapshots. The diagnoses are sorted by severity, and newest first within each kind.
+/// Runs all rules on the nodes' snapshots, and returns one diagnosis for each client and cause. They are sorted by
+/// severity, and newest first within each kind.
 pub fn diagnose(nodes: &[Observations], coverage: Coverage) -> Vec<Diagnosis> {
-    let mut all = Vec::new();
-    all.extend(connections::rejections(nodes));
-    all.extend(consumers::open_transactions(nodes));
-    all.extend(consumers::starts_at_end(nodes));
-    all.extend(consumers::stuck_at_offset(nodes));
-    all.extend(groups::ghost_members(nodes));
-    all.extend(groups::idle_members(nodes));
-    all.extend(groups::rebalance_loops(nodes));
-    all.extend(producers::mixed_partitioners(nodes));
-    all.extend(producers::unsafe_settings(nodes));
-    all.extend(producers::short_lived(nodes));
-    if coverage == Coverage::AllBrokers {
-        // A restarted node has lost its observations, so ignore findings from before the latest restart.
-        let since_ms = nodes.iter().map(|node| node.since_ms).max().unwrap_or(0);
-        let by_absence = connections::unreachable_addresses(nodes).into_iter().chain(topics::mistyped(nodes));
-        all.extend(by_absence.filter(|it| it.time_ms >= since_ms));
+    Cases::find(nodes, coverage).merge_visible(|_| true)
+}
+
+/// What the rules have found in each topic and group.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Cases(Vec<merge::Case>);
+
+impl Cases {
+    pub fn find(nodes: &[Observations], coverage: Coverage) -> Cases {
+        let mut all = Vec::new();
+        all.extend(connections::rejections(nodes));
+        all.extend(consumers::open_transactions(nodes));
+        all.extend(consumers::starts_at_end(nodes));
+        all.extend(consumers::stuck_at_offset(nodes));
+        all.extend(groups::ghost_members(nodes));
+        all.extend(groups::idle_members(nodes));
+        all.extend(groups::rebalance_loops(nodes));
+        all.extend(producers::mixed_partitioners(nodes));
+        all.extend(producers::unsafe_settings(nodes));
+        all.extend(producers::short_lived(nodes));
+        if coverage == Coverage::AllBrokers {
+            // A restarted node has lost its observations, so ignore findings from before the latest restart.
+            let since_ms = nodes.iter().map(|node| node.since_ms).max().unwrap_or(0);
+            let by_absence = connections::unreachable_addresses(nodes).into_iter().chain(topics::mistyped(nodes));
+            all.extend(by_absence.filter(|it| it.diagnosis.time_ms >= since_ms));
+        }
+        Cases(all)
     }
-    all.sort_by_key(|it| (it.id, std::cmp::Reverse(it.time_ms)));
-    all
+
+    /// Returns what [`diagnose`] does. A case that `is_visible` rejects leaves no name, count or time in the result.
+    pub fn merge_visible(mut self, is_visible: impl Fn(&Diagnosis) -> bool) -> Vec<Diagnosis> {
+        self.0.retain(|it| is_visible(&it.diagnosis));
+        let mut merged = merge::merge(self.0);
+        merged.sort_by_key(|it| (it.id, std::cmp::Reverse(it.time_ms)));
+        merged
+    }
 }
 
 /// Returns the last rebalances of a group, the newest first.

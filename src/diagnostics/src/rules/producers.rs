@@ -1,5 +1,6 @@
 //! `mixed-partitioners` and `unsafe-producer`.
 
+use super::merge::{Case, stem};
 use super::words::{capitalized, counted, seconds};
 use crate::diagnosis::{Diagnosis, Id, Subject};
 use crate::event::Partitioner;
@@ -11,7 +12,7 @@ const CERTAIN_BITS: f64 = 16.0;
 /// The most connections with the same partitioners that are compared. Those with the most keys are taken.
 const COMPARED_MAX: usize = 4;
 
-pub fn mixed_partitioners(nodes: &[Observations]) -> Vec<Diagnosis> {
+pub fn mixed_partitioners(nodes: &[Observations]) -> Vec<Case> {
     let mut topics = BTreeMap::<_, BTreeMap<_, Vec<&Keys>>>::new();
     for ((topic_id, _), keys) in nodes.iter().flat_map(|node| node.keys.iter()) {
         if !keys.partitioners.is_empty() {
@@ -29,12 +30,12 @@ pub fn mixed_partitioners(nodes: &[Observations]) -> Vec<Diagnosis> {
             alike.into_iter().take(COMPARED_MAX)
         }));
         let pairs = writers.iter().enumerate().flat_map(|(at, a)| writers[at + 1..].iter().map(move |b| (*a, *b)));
-        pairs.filter_map(|(a, b)| compare(a, b)).max_by_key(|diagnosis| diagnosis.count)
+        pairs.filter_map(|(a, b)| compare(a, b)).max_by_key(|case| case.diagnosis.count)
     };
     topics.into_values().filter_map(diagnose).collect()
 }
 
-fn compare(a: &Keys, b: &Keys) -> Option<Diagnosis> {
+fn compare(a: &Keys, b: &Keys) -> Option<Case> {
     if a.partitioners.iter().any(|it| b.partitioners.contains(it)) {
         return None;
     }
@@ -52,7 +53,7 @@ fn compare(a: &Keys, b: &Keys) -> Option<Diagnosis> {
         _ => return None,
     };
     let of = |keys: &Keys| format!("{} match {}", keys.client, keys.partitioners.first().map_or("", name_of));
-    Some(Diagnosis {
+    let diagnosis = Diagnosis {
         id: Id::MixedPartitioners,
         subject: Subject::default().topic(&a.topic),
         count: split.max(1) as u64,
@@ -62,7 +63,8 @@ fn compare(a: &Keys, b: &Keys) -> Option<Diagnosis> {
             "The records of one key lose their order, and compaction and joins miss them. Use one partitioner in all \
                  producers: partitioner=murmur2_random makes librdkafka agree with Java."
                 .to_owned(),
-    })
+    };
+    Some(Case::new(&a.client, diagnosis).with_cause(stem(&of(b))))
 }
 
 fn name_of(partitioner: &Partitioner) -> &'static str {
@@ -73,8 +75,8 @@ fn name_of(partitioner: &Partitioner) -> &'static str {
     }
 }
 
-pub fn unsafe_settings(nodes: &[Observations]) -> Vec<Diagnosis> {
-    let mut found = BTreeMap::<_, Diagnosis>::new();
+pub fn unsafe_settings(nodes: &[Observations]) -> Vec<Case> {
+    let mut found = BTreeMap::<_, Case>::new();
     for ((topic, risk, client), time_ms) in nodes.iter().flat_map(|node| node.unsafe_producers.iter()) {
         let (how, advice) = match risk {
             Risk::NoAcks => ("with acks=0", "It never learns that a record was rejected or lost. Set acks=all."),
@@ -84,36 +86,40 @@ pub fn unsafe_settings(nodes: &[Observations]) -> Vec<Diagnosis> {
                 "A retry can write a record twice, or out of order. Set enable.idempotence=true.",
             ),
         };
-        let diagnosis = found.entry((topic, risk)).or_insert_with(|| Diagnosis {
+        let diagnosis = Diagnosis {
             id: Id::UnsafeProducer,
             subject: Subject::default().topic(topic),
             count: 0,
             time_ms: *time_ms,
             evidence: format!("{} writes to topic {topic:?} {how}.", capitalized(client)),
             advice: advice.to_owned(),
-        });
+        };
+        let case = Case::new(client, diagnosis).with_cause(how);
+        let diagnosis = &mut found.entry((topic, risk, &client.id)).or_insert(case).diagnosis;
         (diagnosis.count, diagnosis.time_ms) = (diagnosis.count + 1, diagnosis.time_ms.max(*time_ms));
     }
     found.into_values().collect()
 }
 
-pub fn short_lived(nodes: &[Observations]) -> Vec<Diagnosis> {
+pub fn short_lived(nodes: &[Observations]) -> Vec<Case> {
     let all = nodes.iter().flat_map(|node| node.short_lived.iter()).filter(|(_, it)| it.count >= SHORT_LIVED_MIN);
-    let diagnoses = BTreeMap::from_iter(all).into_iter().map(|((topic, _), it)| Diagnosis {
-        id: Id::UnsafeProducer,
-        subject: Subject::default().topic(topic),
-        count: it.count,
-        time_ms: it.time_ms,
-        evidence: format!(
-            "Within {}, {} connections each wrote one record to topic {topic:?} and closed, first that of {}.",
-            seconds((it.time_ms - it.first_ms).max(1_000)),
-            it.count,
-            it.client
-        ),
-        advice:
-            "A new producer for each record cannot batch, and the broker keeps the state of each idempotent one for a \
-                 day. Create one producer, and reuse it."
+    let cases = BTreeMap::from_iter(all).into_iter().map(|((topic, _), it)| {
+        let diagnosis = Diagnosis {
+            id: Id::UnsafeProducer,
+            subject: Subject::default().topic(topic),
+            count: it.count,
+            time_ms: it.time_ms,
+            evidence: format!(
+                "Within {}, {} connections each wrote one record to topic {topic:?} and closed, first that of {}.",
+                seconds((it.time_ms - it.first_ms).max(1_000)),
+                it.count,
+                it.client
+            ),
+            advice: "A new producer for each record cannot batch, and the broker keeps the state of each idempotent \
+                     one for a day. Create one producer, and reuse it."
                 .to_owned(),
+        };
+        Case::new(&it.client, diagnosis)
     });
-    diagnoses.collect()
+    cases.collect()
 }

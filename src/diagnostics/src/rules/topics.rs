@@ -1,6 +1,7 @@
 //! `topic-nobody-writes` and `topic-nobody-reads`: a mistyped name leaves a producer and its consumer on different
 //! topics.
 
+use super::merge::{Case, stem};
 use super::words::capitalized;
 use crate::diagnosis::{Diagnosis, Id, Subject};
 use crate::observations::{Observations, TopicUse};
@@ -35,7 +36,7 @@ impl Topic {
     }
 }
 
-pub fn mistyped(nodes: &[Observations]) -> Vec<Diagnosis> {
+pub fn mistyped(nodes: &[Observations]) -> Vec<Case> {
     if nodes.iter().any(|node| node.topics.is_partial || node.logs.is_partial) {
         return Vec::new();
     }
@@ -68,20 +69,15 @@ fn merged(nodes: &[Observations]) -> BTreeMap<&str, Topic> {
     topics
 }
 
-fn explain((name, suspect): (&str, &Topic), (other, similar): (&str, &Topic)) -> Option<Diagnosis> {
+fn explain((name, suspect): (&str, &Topic), (other, similar): (&str, &Topic)) -> Option<Case> {
     let used = &suspect.used;
     let is_starved = similar.has_records == Some(false) && similar.used.read_by.is_some();
-    let fact = match suspect.has_records {
-        None => format!("{} asked for topic {name:?}, which does not exist", capitalized(used.missed_by.as_ref()?)),
-        Some(false) => format!(
-            "{} reads topic {name:?}, which was created automatically and has no records",
-            capitalized(used.read_by.as_ref()?)
-        ),
-        Some(true) => format!(
-            "{} writes to topic {name:?}, which was created automatically and which nobody reads",
-            capitalized(used.written_by.as_ref()?)
-        ),
+    let (client, action, remark) = match suspect.has_records {
+        None => (used.missed_by.as_ref()?, "asked for", "does not exist"),
+        Some(false) => (used.read_by.as_ref()?, "reads", "was created automatically and has no records"),
+        Some(true) => (used.written_by.as_ref()?, "writes to", "was created automatically and which nobody reads"),
     };
+    let fact = format!("{} {action} topic {name:?}, which {remark}", capitalized(client));
     let is_unwritten = similar.used.created_by.is_none() && similar.used.written_by.is_none();
     let (id, state) = match suspect.has_records {
         None | Some(false) if similar.is_unread() => (Id::TopicNobodyWrites, "has records that nobody reads"),
@@ -93,14 +89,16 @@ fn explain((name, suspect): (&str, &Topic), (other, similar): (&str, &Topic)) ->
         Some(_) => " With auto.create.topics.enable=false on the broker, a mistyped name is an error.",
         None => "",
     };
-    Some(Diagnosis {
+    let diagnosis = Diagnosis {
         id,
         subject: Subject::default().topic(name).topic(other),
         count: 1,
         time_ms: used.time_ms.max(similar.used.time_ms),
         evidence: format!("{fact}. Topic {other:?} {state}."),
         advice: format!("One of the two names is probably mistyped.{prevention}"),
-    })
+    };
+    // Each mistyped name is a mistake of its own.
+    Some(Case::new(client, diagnosis).with_cause(stem(name)))
 }
 
 /// Whether two names differ only in case and separators, or in one letter. Names that are numbered or lettered differ on purpose.

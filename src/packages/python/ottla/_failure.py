@@ -19,6 +19,7 @@ from ._system import system
 _WARNINGS_MAX = 20
 _WARNING = re.compile(r"^\[[^\]\n]*\] (?:WARN|ERROR) (?!The test controls are on).*", re.MULTILINE)
 _HOLD_SECONDS = 600
+_ACTIVITY = "What happened to the records:"
 
 
 @dataclass
@@ -52,11 +53,28 @@ class Server(Controls):
         self._no_fault_warning = ""
         self._is_stopped = False
         self._sections_at_stop: dict[str, list[str]] | None = None
+        # The broker's mark for the start of the current test, if the broker is older than the test.
+        self._mark: int | None = None
         WATCH.servers.append(self)
 
     def report(self) -> str:
         """Returns the diagnoses, warnings, failed requests and chaos report as text. Call this before `stop`."""
-        parts = {**self._request_sections(), "Warnings and errors:": self._warnings()[-_WARNINGS_MAX:]}
+        # Tests compare this text to check that nothing went wrong, so it omits the activity, which is never empty.
+        return self._render({**self._request_sections(), _ACTIVITY: []})
+
+    def _failure_report(self) -> str:
+        return self._render(self._request_sections(self._mark))
+
+    def _mark_test_start(self) -> None:
+        self._mark = None
+        # A paused node would delay every test by seconds.
+        if not self._silent_nodes:
+            # An older binary has no marks, and sockets may be mocked. The report then includes earlier tests.
+            with suppress(Exception):
+                self._mark = self._post("mark")["mark"]
+
+    def _render(self, sections: dict[str, list[str]]) -> str:
+        parts = {**sections, "Warnings and errors:": self._warnings()[-_WARNINGS_MAX:]}
         if self._chaos:
             parts["Chaos:"] = [*parts.pop("Chaos:", []), self._chaos.how_to_repeat()]
         text = "\n".join("\n  ".join([title, *lines]) for title, lines in parts.items() if lines)
@@ -68,14 +86,15 @@ class Server(Controls):
     def _find_notice(self) -> None:
         raise NotImplementedError
 
-    def _request_sections(self) -> dict[str, list[str]]:
+    def _request_sections(self, mark: int | None = None) -> dict[str, list[str]]:
         if self._sections_at_stop is not None:
             return self._sections_at_stop
         try:
-            response = self._call("GET", "requests")
+            response = self._call("GET", "requests" if mark is None else f"requests/{mark}")
             return {
-                # An older binary makes no diagnoses.
+                # An older binary reports neither diagnoses nor activity.
                 "Diagnoses:": [diagnosis["text"] for diagnosis in response.get("diagnoses", [])],
+                _ACTIVITY: response.get("activity", {}).get("text", "").splitlines(),
                 "Failed requests:": [request["text"] for request in response["failed"]],
                 "Chaos:": response.get("chaos", {}).get("text", "").splitlines(),
             }
@@ -87,7 +106,7 @@ class Server(Controls):
             return
         # Skip the report if a node is down or paused, because waiting for it would delay even a passing test.
         if WATCH.is_in_test and not self._silent_nodes and self._sections_at_stop is None:
-            self._sections_at_stop = self._request_sections()
+            self._sections_at_stop = self._request_sections(self._mark)
         if self._chaos and self._is_fault_count_complete:
             # The broker must stop even if it requires a login, or if the test has mocked sockets.
             with suppress(Exception):
@@ -108,9 +127,9 @@ class Server(Controls):
         # pytest.fail raises something that is not an Exception. So do a skip and Ctrl-C, but those are not failures.
         if self._is_stopped or not (isinstance(error, Exception) or type(error).__name__ == "Failed"):
             return
-        self._sections_at_stop = self._request_sections()
+        self._sections_at_stop = self._request_sections(self._mark)
         if not WATCH.is_under_pytest:
-            print(f"ottla at {self.bootstrap_servers}\n{self.report()}", file=sys.stderr)
+            print(f"ottla at {self.bootstrap_servers}\n{self._failure_report()}", file=sys.stderr)
         hold([self], f"{type(error).__name__}: {error}")
 
 

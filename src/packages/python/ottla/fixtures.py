@@ -105,6 +105,8 @@ def pytest_configure() -> None:
 def pytest_runtest_setup() -> None:
     WATCH.servers[:] = [server for server in WATCH.servers if not server._is_stopped]
     WATCH.is_in_test = True
+    for server in list(WATCH.servers):
+        server._mark_test_start()
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -119,7 +121,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: Any) -> Generator[None, A
     report = (yield).get_result()
     if report.failed:
         servers = list(WATCH.servers)
-        report.sections += [(f"ottla at {server.bootstrap_servers}", server.report()) for server in servers]
+        report.sections += [(f"ottla at {server.bootstrap_servers}", server._failure_report()) for server in servers]
         hold(servers, f"{item.nodeid} failed" + (f": {call.excinfo.exconly()}" if call.excinfo else ""))
     if WATCH.is_interrupted:
         item.session.shouldstop = "Ctrl-C"

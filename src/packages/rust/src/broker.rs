@@ -104,14 +104,20 @@ impl Broker {
         *state = State::Stopped;
     }
 
-    /// The broker's diagnoses, last warnings and failed requests. They are printed if a panic drops the broker.
+    /// The broker's diagnoses, record activity, last warnings and failed requests, as a panic prints them.
     pub fn failure_report(&self) -> String {
-        failure::report(&self.controls, self.bootstrap_servers(), &self.log())
+        self.report_since(None)
+    }
+
+    fn report_since(&self, mark: Option<u64>) -> String {
+        failure::report(&self.controls, self.bootstrap_servers(), &self.log(), mark)
     }
 
     /// For a broker that no test drops, such as one in a `static`: prints the report if a panic drops the result.
+    /// The report shows what happened to the records after this call.
     pub fn report_on_panic(&self) -> ReportOnPanic<'_> {
-        ReportOnPanic::new(&self.controls, self.ui_on_failure, || self.failure_report())
+        let mark = self.controls.mark();
+        ReportOnPanic::new(&self.controls, self.ui_on_failure, move || self.report_since(mark))
     }
 
     fn kill_in(&self, state: &mut State) -> Result {
@@ -139,7 +145,7 @@ impl Deref for Broker {
 
 impl Drop for Broker {
     fn drop(&mut self) {
-        drop(self.report_on_panic());
+        drop(ReportOnPanic::new(&self.controls, self.ui_on_failure, || self.failure_report()));
         self.stop();
     }
 }

@@ -109,20 +109,26 @@ impl Cluster {
         *lock(&self.process) = None;
     }
 
-    /// The nodes' diagnoses, last warnings and failed requests. They are printed if a panic drops the cluster.
+    /// The nodes' diagnoses, record activity, last warnings and failed requests, as a panic prints them.
     pub fn failure_report(&self) -> String {
+        self.report_since(None)
+    }
+
+    fn report_since(&self, mark: Option<u64>) -> String {
         let mut lines = Vec::new();
         for node in 1..=self.nodes {
             lines.extend(self.log(node).unwrap_or_default().lines().map(|line| format!("{line} (node {node})")));
         }
         // Each line begins with its time.
         lines.sort();
-        failure::report(&self.controls, self.bootstrap_servers(), &lines.join("\n"))
+        failure::report(&self.controls, self.bootstrap_servers(), &lines.join("\n"), mark)
     }
 
     /// For a cluster that no test drops, such as one in a `static`: prints the report if a panic drops the result.
+    /// The report shows what happened to the records after this call.
     pub fn report_on_panic(&self) -> ReportOnPanic<'_> {
-        ReportOnPanic::new(&self.controls, self.ui_on_failure, || self.failure_report())
+        let mark = self.controls.mark();
+        ReportOnPanic::new(&self.controls, self.ui_on_failure, move || self.report_since(mark))
     }
 
     fn ask(&self, action: &str, node: u16) -> Result {
@@ -155,7 +161,7 @@ impl Deref for Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        drop(self.report_on_panic());
+        drop(ReportOnPanic::new(&self.controls, self.ui_on_failure, || self.failure_report()));
         self.stop();
     }
 }

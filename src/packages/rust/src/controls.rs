@@ -111,6 +111,16 @@ impl Controls {
         self.post("reset", json!({"snapshot": name, "keep_topics": true}))
     }
 
+    /// Returns the broker's mark for this moment, with which a later report leaves out earlier records.
+    pub(crate) fn mark(&self) -> Option<u64> {
+        // A paused node would delay every test by seconds.
+        if !lock(&self.silent).is_empty() {
+            return None;
+        }
+        // An older binary has no marks.
+        self.call("POST", "mark", Some(json!({}))).ok()?["mark"].as_u64()
+    }
+
     /// The broker's warning, if chaos is on and is known to have injected no fault since startup.
     pub(crate) fn no_fault_warning(&self) -> Option<String> {
         if self.chaos.is_none() || !self.is_fault_count_complete.load(Ordering::Relaxed) {

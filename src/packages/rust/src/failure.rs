@@ -1,4 +1,4 @@
-//! What a failed test shows: diagnoses, warnings, failed requests and, if a variable asks for it, the web UI.
+//! What a failed test shows: diagnoses, record activity, warnings, failed requests and, on request, the web UI.
 
 use crate::{Controls, Error, Options, Result, lock, system};
 use serde_json::Value;
@@ -50,10 +50,11 @@ impl fmt::Debug for ReportOnPanic<'_> {
     }
 }
 
-pub(crate) fn report(controls: &Controls, bootstrap_servers: &str, log: &str) -> String {
+pub(crate) fn report(controls: &Controls, bootstrap_servers: &str, log: &str, mark: Option<u64>) -> String {
     let warnings = Vec::from_iter(log.lines().filter(|line| is_warning(line)));
     let warnings = section("warnings", bootstrap_servers, &warnings[warnings.len().saturating_sub(WARNINGS_MAX)..]);
-    let response = controls.call("GET", "requests", None);
+    let route = mark.map_or_else(|| "requests".to_owned(), |mark| format!("requests/{mark}"));
+    let response = controls.call("GET", &route, None);
     let chaos = controls.chaos.as_ref().map_or_else(String::new, |chaos| {
         let text = response.as_ref().ok().and_then(|response| response["chaos"]["text"].as_str());
         let how_to_repeat = chaos.how_to_repeat();
@@ -66,8 +67,12 @@ pub(crate) fn report(controls: &Controls, bootstrap_servers: &str, log: &str) ->
                 [] => String::new(),
                 lines => format!("ottla: diagnoses of {bootstrap_servers}:\n  {}\n", lines.join("\n  ")),
             };
+            let activity = response["activity"]["text"].as_str().map_or_else(String::new, |text| {
+                let text = text.trim_end().replace('\n', "\n  ");
+                format!("ottla: what happened to the records of {bootstrap_servers}:\n  {text}\n")
+            });
             let failed = section("failed requests", bootstrap_servers, &texts(&response["failed"]));
-            format!("{diagnoses}{warnings}{failed}{chaos}")
+            format!("{diagnoses}{activity}{warnings}{failed}{chaos}")
         }
         Err(error) => {
             format!("{warnings}ottla: the failed requests of {bootstrap_servers} are not known: {error}\n{chaos}")

@@ -12,6 +12,7 @@ use ottla_coordinator::entries::Marker;
 use ottla_coordinator::group::{GroupRequest, GroupResponse};
 use ottla_coordinator::runtime::TransactionResult;
 use ottla_coordinator::transaction::api::MarkerCall;
+use ottla_diagnostics::activity::{Place, Recorder};
 use ottla_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
@@ -28,6 +29,12 @@ enum Writing {
 }
 
 impl Transactions {
+    /// Reports the markers that this node writes to its record activity.
+    #[doc(hidden)]
+    pub fn report_markers_to(&self, recorder: &Arc<Recorder>) {
+        self.activity.get_or_init(|| Arc::clone(recorder));
+    }
+
     /// Sends the markers of `call` to their broker, and returns an error code for each partition.
     pub(super) async fn send_markers(&self, call: &MarkerCall) -> Vec<KafkaError> {
         let MarkerCall { broker, marker, partitions, .. } = call;
@@ -64,11 +71,12 @@ impl Transactions {
         }
         let deadline = Instant::now() + self.leaders.timeout;
         let mut errors = Vec::with_capacity(markers.len());
-        for writing in writing {
+        for (writing, (marker, ..)) in writing.into_iter().zip(markers) {
             errors.push(match writing {
                 Err(error) => error,
                 Ok(Writing::Log(replica, size, appended)) => match time::timeout_at(deadline, appended).await {
-                    Ok(Ok(Ok(_))) => {
+                    Ok(Ok(Ok(info))) => {
+                        self.report(marker, Some((&replica, info.first_offset)));
                         replica.meters.appended(size);
                         KafkaError::None
                     }
@@ -76,12 +84,29 @@ impl Transactions {
                     Ok(Err(_)) | Err(_) => KafkaError::RequestTimedOut,
                 },
                 Ok(Writing::Offsets(submitted)) => match submitted.answer().await {
+                    Ok(GroupResponse::CompleteTransaction(KafkaError::None)) => {
+                        self.report(marker, None);
+                        KafkaError::None
+                    }
                     Ok(GroupResponse::CompleteTransaction(error)) if error != KafkaError::NotCoordinator => error,
                     _ => KafkaError::NotLeaderOrFollower,
                 },
             });
         }
         errors
+    }
+
+    /// `written` is the partition and the offset of the marker, or `None` if a group coordinator has written it.
+    fn report(&self, marker: &Marker, written: Option<(&Replica, i64)>) {
+        let Some(recorder) = self.activity.get() else { return };
+        let (is_commit, now_ms) = (marker.result == TransactionResult::Commit, self.shards.host.clock.now().wall_ms);
+        match written {
+            Some((replica, offset)) => {
+                let place = Place { topic: &replica.topic, topic_id: replica.topic_id.as_u128(), index: replica.index };
+                recorder.on_marker(place, offset, marker.producer.id, is_commit, now_ms);
+            }
+            None => recorder.on_offsets_marker(marker.producer.id, is_commit, now_ms),
+        }
     }
 
     async fn begin_to_write(&self, marker: Marker, topic: &str, index: i32) -> Result<Writing, KafkaError> {

@@ -25,13 +25,14 @@ use ottla_client::{Request, StrBytes, text};
 use ottla_coordinator::runtime::STEPS_LARGE;
 use ottla_coordinator::transaction::api::{Call, Operation, TopicPartition, TransactionRequest, TransactionResponse};
 use ottla_coordinator::transaction::{Transaction, TransactionConfig, TransactionCoordinator, TransactionState};
+use ottla_diagnostics::activity::Recorder;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::notes::Note;
 use ottla_protocol::messages::WriteTxnMarkersRequest;
 use ottla_record::compression::Compression;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 #[derive(Debug)]
@@ -49,6 +50,8 @@ pub struct Transactions {
     pub(super) verifies: AtomicBool,
     /// `add.partitions.to.txn.retry.backoff.ms` and `….max.ms`.
     pub(super) add_backoff: (Duration, Duration),
+    /// Gets the markers that this node writes, if diagnoses are enabled.
+    pub(super) activity: OnceLock<Arc<Recorder>>,
     controller: Arc<ControllerHandle>,
     producer_ids: ProducerIds,
     api_support: Arc<ApiSupport>,
@@ -120,6 +123,7 @@ impl Transactions {
             groups,
             leaders: Brokers::new(config, &host, format!("broker-{node_id}-txn-marker-sender")),
             coordinators: Brokers::new(config, &host, VERIFIER_CLIENT_ID.to_owned()),
+            activity: OnceLock::new(),
             verifies: AtomicBool::new(config.values.of(keys::TRANSACTION_PARTITION_VERIFICATION_ENABLE)),
             add_backoff: (Duration::from_millis(backoff_ms), Duration::from_millis(markers_wait_ms)),
             controller,

@@ -36,6 +36,8 @@ pub struct Controls {
     pub first_image: OnceLock<Arc<MetadataImage>>,
     pub consumers: Consumers,
     pub chaos: Option<Chaos>,
+    /// A group's commits share one of these locks. Chaos holds it exclusively for its own commit, to replace no offset.
+    pub(crate) chaos_commits: [tokio::sync::RwLock<()>; 32],
     /// Set at the end of startup, with `--strict --chaos`.
     pub(crate) races: OnceLock<Mutex<Races<Arc<Before>>>>,
     /// Client requests wait until this time.

@@ -7,6 +7,7 @@ use super::Node;
 use super::strict_notice::{self, StrictNotice};
 use ottla_base::ids::is_internal_topic;
 use ottla_base::sync::Mutex;
+use ottla_diagnostics::activity::{Facts, Recorder};
 use ottla_diagnostics::{Client, Event, Observations, TopicPartition, Watch};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +19,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Names a directory. If it exists when the node stops, the node writes its observations there, for `ottla run`.
 pub const DIR_VARIABLE: &str = "OTTLA_OBSERVATIONS_DIR";
+/// The extension of the file in that directory that has a node's record activity.
+#[doc(hidden)]
+pub const ACTIVITY_EXTENSION: &str = "activity";
 /// A connection is examined again after this time, so that a mistake that lasts stays among the recent diagnoses.
 const WATCH_MS: u64 = 30 * 60_000;
 /// The most connections that a node lists.
@@ -27,6 +31,7 @@ const LISTED_MAX: usize = 2_000;
 pub struct Observer {
     node_id: i32,
     observations: Mutex<Observations>,
+    activity: Arc<Recorder>,
     resets: AtomicU64,
     /// The open connections of clients, by their numbers.
     connections: Mutex<BTreeMap<usize, ClientConnection>>,
@@ -70,12 +75,18 @@ impl Observer {
         Arc::new(Observer {
             node_id,
             observations: Mutex::new(Observations::new(node_id, now_ms)),
+            activity: Recorder::new(now_ms),
             resets: AtomicU64::new(0),
             connections: Mutex::default(),
             looked_up: Mutex::default(),
             dir,
             strict_notice: Mutex::default(),
         })
+    }
+
+    #[doc(hidden)]
+    pub fn activity(&self) -> &Arc<Recorder> {
+        &self.activity
     }
 
     pub fn record(&self, client: &Client, connection: usize, event: Event<'_>, now_ms: i64) {
@@ -99,6 +110,7 @@ impl Observer {
     /// Forgets all observations, at a reset of the test controls.
     pub fn reset(&self, now_ms: i64) {
         *self.observations.lock() = Observations::new(self.node_id, now_ms);
+        self.activity.forget();
         self.looked_up.lock().clear();
         self.resets.fetch_add(1, Ordering::Relaxed);
     }
@@ -153,13 +165,22 @@ impl Node {
         Some(snapshot)
     }
 
+    /// Returns a snapshot of the record activity, or `None` if diagnoses are disabled.
+    pub(crate) fn activity(&self) -> Option<Facts> {
+        let image = self.metadata.latest();
+        let find = |name: &str| image.topic(name).map(|topic| (topic.id.as_u128(), topic.partition_count()));
+        Some(self.observer.as_ref()?.activity.snapshot(find, self.clock.now().wall_ms))
+    }
+
     /// Writes the observations to the directory of [`DIR_VARIABLE`], if that exists. The node is stopping, so this also
     /// logs a deferred notice about `--strict`.
     pub fn save_observations(&self) -> io::Result<()> {
         strict_notice::log(self.observer.as_ref().and_then(|observer| observer.strict_notice.lock().on_stopping()));
         let dir = self.observer.as_ref().and_then(|observer| observer.dir.as_ref()).filter(|dir| dir.is_dir());
         let Some((dir, observations)) = dir.and_then(|dir| Some((dir, self.observations()?))) else { return Ok(()) };
-        ottla_os::file::create_private(&dir.join(format!("node-{}.json", self.id)))?
-            .write_all(&serde_json::to_vec(&observations)?)
+        let create =
+            |extension: &str| ottla_os::file::create_private(&dir.join(format!("node-{}.{extension}", self.id)));
+        create("json")?.write_all(&serde_json::to_vec(&observations)?)?;
+        create(ACTIVITY_EXTENSION)?.write_all(&serde_json::to_vec(&self.activity())?)
     }
 }

@@ -20,7 +20,7 @@ use tracing::{debug, info, trace};
 
 const LOGGER: &str = "kafka.authorizer.logger";
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Caller {
     pub principal: Principal,
     /// The client's address in canonical form: an IPv4-mapped IPv6 address is stored as IPv4.

@@ -32,7 +32,7 @@ use crate::server::login::{Login, Taken};
 use crate::server::output::{Output, Part};
 use crate::server::reply::{HandlerFuture, Reply};
 use crate::server::request_time::{Counted, Timed};
-use crate::server::{routing, tap};
+use crate::server::{observe, routing, tap};
 use crate::telemetry::request_log::shortened;
 use crate::time::{self, Instant, Sleep};
 use kafka_protocol::protocol::StrBytes;
@@ -623,6 +623,7 @@ impl Connection<'_> {
             Poll::Ready(Ok(0)) => {
                 // The connection may be half-closed, so complete and in-flight requests still get responses.
                 self.end(Closed::Peer);
+                observe::peer_left(&self.info);
                 true
             }
             Poll::Ready(Ok(n)) => {

@@ -566,6 +566,12 @@ impl LogSnapshot {
         indexed.unwrap_or(end)
     }
 
+    /// Returns the offset after the last complete batch of `plan`, if that batch is recent enough to need no disk read.
+    #[doc(hidden)]
+    pub fn recent_end_of(&self, plan: &FetchPlan) -> Option<i64> {
+        self.tail.offset_before(plan.segment_base_offset, plan.position + plan.size)
+    }
+
     /// Returns where `epoch` ends; see [`EpochCache::end_offset_for`].
     pub fn end_offset_for_epoch(&self, epoch: i32) -> Option<OffsetAndEpoch> {
         self.epochs.end_offset_for(epoch, self.log_end_offset)

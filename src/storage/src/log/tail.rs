@@ -183,6 +183,13 @@ impl Tail {
         ring.batches.get(ring.first_reaching(offset)?).map(|b| (b.segment, b.position))
     }
 
+    /// Returns the offset after the last batch that ends at or before byte `end` of this segment.
+    pub(super) fn offset_before(&self, segment: i64, end: u64) -> Option<i64> {
+        let ring = lock(&self.ring);
+        let count = ring.batches.partition_point(|b| (b.segment, b.position + u64::from(b.size)) <= (segment, end));
+        ring.batches.get(count.checked_sub(1)?).filter(|b| b.segment == segment).map(|b| b.last_offset + 1)
+    }
+
     /// Returns the memory that the cached batches take.
     pub fn cached_bytes(&self) -> usize {
         lock(&self.ring).cached.iter().map(|cached| cached.charge).sum()

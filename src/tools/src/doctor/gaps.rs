@@ -11,7 +11,7 @@ pub enum Cause {
     /// The user is missing this permission.
     Permission(&'static str),
     Failed(String),
-    /// The broker is too old to support the named request.
+    /// The broker is too old for the named request, or is a managed service that does not offer it.
     Unsupported(String),
     /// The command deliberately does not check this.
     NotExamined(&'static str),
@@ -26,8 +26,14 @@ impl Cause {
             | codes::TOPIC_AUTHORIZATION_FAILED
             | codes::GROUP_AUTHORIZATION_FAILED
             | codes::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => Err(Cause::Permission(permission)),
+            // All requests are valid and read-only, so this is how a managed service declines one.
+            codes::UNSUPPORTED_VERSION | codes::INVALID_REQUEST | codes::POLICY_VIOLATION => Err(Cause::declined(code)),
             _ => Err(Cause::Failed(format!("the broker returned {}", name_of(code)))),
         }
+    }
+
+    pub fn declined(code: i16) -> Cause {
+        Cause::Unsupported(format!("the request, and returned {}", name_of(code)))
     }
 
     /// Whether the check should have been possible. The other causes also occur on a healthy cluster.

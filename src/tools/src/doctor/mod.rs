@@ -59,7 +59,8 @@ async fn main(options: &Options) -> Result<u8> {
     let snapshot = observe(&config, options, &gaps).await?;
     let mut findings = rules::check(&snapshot);
     for group in rules::undecided_groups(&snapshot) {
-        let why = "Kafka Streams and Kafka Connect commit only every 30 or 60 s. Use --interval 70";
+        let why = "Kafka Streams, Kafka Connect and consumers that assign their own partitions may commit only once a \
+                   minute. Use --interval 70";
         gaps.add("progress", Cause::NotExamined(why), format!("group {group}"));
     }
     if let Some(url) = &options.admin_url {

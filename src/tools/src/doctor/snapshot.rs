@@ -26,6 +26,8 @@ pub struct Snapshot {
     pub group_count: usize,
     /// For each group with members, its successive descriptions from the first sample to the second.
     pub groups: BTreeMap<String, Vec<GroupView>>,
+    /// The groups that only store offsets, and that no member has ever joined.
+    pub simple_groups: BTreeSet<String>,
     pub first: Sample,
     /// The second sample. It is taken `interval` after the first, and only if the first shows a suspicious group or
     /// transaction.
@@ -130,6 +132,8 @@ pub struct Topic {
     pub partitions: Vec<Partition>,
     pub min_isr: Option<usize>,
     pub allows_unclean_election: bool,
+    /// Whether `cleanup.policy` is known to be `compact`, without `delete`.
+    pub is_only_compacted: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -172,7 +176,8 @@ pub struct Member {
 /// for hanging transactions depends on that order.
 #[derive(Clone, Debug, Default)]
 pub struct Sample {
-    /// The offsets of each partition. The second sample includes only the partitions that were blocked in the first.
+    /// The offsets of each partition. The second sample includes only the partitions that were blocked or had a
+    /// committed offset in the first.
     pub offsets: BTreeMap<TopicPartition, Offsets>,
     /// The open transactions of each blocked partition.
     pub open_writes: BTreeMap<TopicPartition, Vec<OpenWrite>>,
@@ -181,6 +186,8 @@ pub struct Sample {
     /// Whether every transaction coordinator has responded.
     pub has_all_coordinators: bool,
     pub committed: BTreeMap<String, BTreeMap<TopicPartition, i64>>,
+    /// The groups that were listed as having no members.
+    pub empty_groups: BTreeSet<String>,
     /// When the sample was taken, by the local clock.
     pub time_ms: i64,
 }

@@ -35,6 +35,7 @@ fn own_cluster() {
 #[ignore = "fails on purpose; another test runs it as a child"]
 fn shared_broker() {
     static KAFKA: LazyLock<Broker> = LazyLock::new(|| options().start().unwrap());
+    send_with(config(KAFKA.bootstrap_servers()).set("client.id", "earlier-client"), "orders");
     let _report = KAFKA.report_on_panic();
     fail_after_a_failed_request(&KAFKA, KAFKA.bootstrap_servers());
 }
@@ -73,6 +74,8 @@ fn a_panic_shows_diagnoses_warnings_and_failed_requests() {
         let (diagnoses, rest) = shown.split_once("the last warnings").expect(&shown);
         let (warnings, requests) = rest.split_once("the last failed requests").expect(&shown);
         assert!(diagnoses.contains("ottla: diagnoses of ") && diagnoses.contains("  unsafe-producer: "), "{shown}");
+        let (_, activity) = diagnoses.split_once("what happened to the records").expect(&shown);
+        assert!(activity.contains("wrote 1 record") && !activity.contains("earlier-client"), "{shown}");
         assert!(warnings.contains("did you mean num.partitions?"), "{shown}");
         assert!(requests.contains("NOT_ENOUGH_REPLICAS"), "{shown}");
         assert!(!shown.contains(" INFO ") && !shown.contains("test controls are on"), "{shown}");

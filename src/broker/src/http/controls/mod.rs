@@ -17,6 +17,7 @@ mod faults;
 mod first_start;
 mod groups;
 mod leaders;
+mod mark;
 mod nodes;
 mod requests;
 mod reset;
@@ -55,10 +56,11 @@ const CALLS_MAX: usize = 48;
 const HOLD_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The controls and their methods, for error messages.
-const ROUTES: [(&str, &str); 13] = [
+const ROUTES: [(&str, &str); 14] = [
     ("faults", "GET, POST, DELETE"),
     ("requests", "GET"),
     ("chaos", "GET"),
+    ("mark", "POST"),
     ("rebalance", "POST"),
     ("evict", "POST"),
     ("wait", "POST"),
@@ -110,7 +112,7 @@ impl TestControls {
         if method == Method::POST && route == nodes::STEP_ROUTE {
             return self.run(Step::decode(&self.node, body)?).await;
         }
-        let is_read_only = method == Method::GET || name == "wait";
+        let is_read_only = method == Method::GET || name == "wait" || name == "mark";
         let _lock = if is_read_only { None } else { Some(self.mutation_lock.lock().await) };
         let nodes = &mut Nodes::new(&self.node, Arc::<Self>::clone(&self), &self.peers, user);
         // Reject all fields, because an ignored selector would let a DELETE remove more than was intended.
@@ -119,8 +121,9 @@ impl TestControls {
             ("POST", "faults", None) => faults::add(nodes, body).await,
             ("GET", "faults", None) => faults::list(nodes).await,
             ("DELETE", "faults", id) => faults::remove(nodes, id).await,
-            ("GET", "requests", None) => requests::list(&self.node, nodes, user).await,
+            ("GET", "requests", mark) => requests::list(&self.node, nodes, user, mark).await,
             ("GET", "chaos", None) => chaos::report(nodes, user, Period::SinceStartup).await,
+            ("POST", "mark", None) => mark::set(nodes, body).await,
             ("POST", "rebalance", None) => clients::rebalance(nodes, body).await,
             ("POST", "evict", None) => evict::evict(nodes, user, body).await,
             ("POST", "wait", None) => wait::wait(nodes, user, &self.waits, body).await,
@@ -152,6 +155,7 @@ impl TestControls {
             Step::Faults => return Ok(faults::list_locally(state)),
             Step::FailedRequests => return Ok(requests::list_locally(state)),
             Step::ChaosHistory => return chaos::history_locally(node).await,
+            Step::Mark { mark } => node.observer.iter().for_each(|observer| observer.activity().set_mark(mark)),
             Step::AddFault { id, asked } => faults::add_locally(node.id, state, id, asked)?,
             Step::RemoveFaults { id } => return Ok(faults::remove_locally(state, id)),
             Step::Rebalance { group } => clients::rebalance_locally(node, group).await?,

@@ -39,6 +39,7 @@ pub enum Step {
     Faults,
     FailedRequests,
     ChaosHistory,
+    Mark { mark: i64 },
     AddFault { id: u64, asked: Value },
     RemoveFaults { id: Option<u64> },
     Rebalance { group: String },

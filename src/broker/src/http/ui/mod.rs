@@ -34,7 +34,7 @@ mod sizes;
 mod topics;
 mod transactions;
 
-use super::{Answer, Refusal, User, diagnoses};
+use super::{Answer, Fields, Refusal, User, activity, diagnoses};
 use crate::node::Node;
 use ottla_base::sync::Mutex;
 use ottla_net::task::boxed;
@@ -70,6 +70,7 @@ impl Ui {
             "node" => Ok(cluster::describe_node(node, user)),
             "health" => Ok(health::describe(node, user).await),
             "diagnoses" => diagnoses::list(node, user).await,
+            "activity" => activity::list(node, user, None, Fields::parse(body, &["topic"])?.name("topic")?).await,
             "brokers" => Ok(cluster::brokers(node, user)),
             "settings" => cluster::settings(node, user, body).await,
             "disks" => disks::list(node, user, body).await,

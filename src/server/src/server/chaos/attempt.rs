@@ -40,13 +40,24 @@ impl<'a> UnderChaos<'a> {
 
     /// Counts the request, and returns its fault if one is due.
     pub(super) fn attempt(self, trigger: Trigger, resource: &str) -> Option<Attempt<'a>> {
-        if resource.len() > RESOURCE_BYTES_MAX || self.context.may_be_hit() || !self.tap.claim_for_chaos() {
+        if !self.claim(resource) {
             return None;
         }
         let now_ms = self.context.node().clock.now().mono_ms;
         let Planned { actions, delay_ms } =
             self.chaos.planner.lock().on_request(trigger, resource, &self.client_id(), now_ms)?;
-        Some(Attempt { request: self, trigger, resource: resource.to_owned(), actions: actions.into_iter(), delay_ms })
+        let (resource, actions) = (resource.to_owned(), actions.into_iter());
+        Some(Attempt { request: self, trigger, resource, actions, delay_ms, is_planned: true })
+    }
+
+    /// Returns a fault that every seed injects. The planner does not count it.
+    pub(super) fn unplanned(self, trigger: Trigger, resource: &str, action: Action) -> Option<Attempt<'a>> {
+        let (resource, actions) = (self.claim(resource).then(|| resource.to_owned())?, vec![action].into_iter());
+        Some(Attempt { request: self, trigger, resource, actions, delay_ms: 0, is_planned: false })
+    }
+
+    fn claim(self, resource: &str) -> bool {
+        resource.len() <= RESOURCE_BYTES_MAX && !self.context.may_be_hit() && self.tap.claim_for_chaos()
     }
 }
 
@@ -57,6 +68,7 @@ pub struct Attempt<'a> {
     resource: String,
     actions: std::vec::IntoIter<Action>,
     delay_ms: u64,
+    is_planned: bool,
 }
 
 impl Attempt<'_> {
@@ -65,8 +77,8 @@ impl Attempt<'_> {
         let context = self.request.context;
         let software = context.connection.software.get().map_or("", |(name, _)| name);
         let sender = Sender { software, correlation_id: context.header.correlation_id };
-        let next = self.actions.find(|action| sender.recovers_from(self.trigger, *action));
-        if next.is_none() {
+        let next = self.actions.find(|action| sender.recovers_at_version(context.version(), self.trigger, *action));
+        if next.is_none() && self.is_planned {
             self.request.chaos.planner.lock().postpone(self.trigger, &self.resource);
         }
         next
@@ -115,7 +127,9 @@ impl Attempt<'_> {
         };
         tracing::info!("Chaos injected {fault}");
         let now = context.node().clock.now();
-        chaos.planner.lock().on_injected(self.trigger, &fault.client_id, now.mono_ms);
+        if self.is_planned {
+            chaos.planner.lock().on_injected(self.trigger, &fault.client_id, now.mono_ms);
+        }
         chaos.recorder.lock().on_injected(fault, now.wall_ms);
     }
 }

@@ -1,14 +1,14 @@
 //! Chaos for fetches, offset commits, heartbeats and the acknowledgements of share consumers.
 
 use super::attempt::{Attempt, UnderChaos};
+use super::members::{Member, commit_lock, is_stored};
 use crate::server::context::RequestContext;
-use crate::server::eviction::evict;
 use crate::server::faults::FaultTarget;
 use crate::share::partitions;
 use crate::telemetry::request_log::RESOURCE_BYTES_MAX;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
-use ottla_chaos::{Action, Trigger};
+use ottla_chaos::{Action, Kind, Origin, Spared, Trigger};
 use ottla_coordinator::group::api::{GroupRequest, GroupResponse, OffsetCommitRequest, OffsetFetchResponse};
 use ottla_diagnostics::TopicPartition;
 use ottla_protocol::messages::ApiKey;
@@ -31,6 +31,19 @@ pub fn fetch_wait_ms(context: &RequestContext, max_wait_ms: i32, min_bytes: i32)
 }
 
 impl<'a> UnderChaos<'a> {
+    /// KafkaJS rejoins its group after a failed fetch, and would skip records if it began at the end and has not committed.
+    /// It sends no software name, so no such client's fetches fail once it has begun at the end.
+    pub(crate) fn on_fetching(self, topic: &str, index: i32, offset: i64) {
+        if self.context.connection.software.get().is_some_and(|(name, _)| !name.is_empty()) {
+            return;
+        }
+        let (client_id, partition) = (self.client_id(), TopicPartition::new(topic, index));
+        let reader = (self.context.connection.number, &*client_id);
+        if self.chaos.recorder.lock().on_fetching(reader, partition, offset) {
+            self.chaos.planner.lock().keep_leaders(topic);
+        }
+    }
+
     /// Runs when a fetch has found records in this partition, and returns the action that was taken. `shrink` cuts the
     /// response down to one batch, and returns whether it had more.
     pub async fn before_fetch_response(
@@ -40,10 +53,12 @@ impl<'a> UnderChaos<'a> {
         mut shrink: impl FnMut() -> bool,
     ) -> Option<Action> {
         let mut attempt = self.attempt(Trigger::Fetch, topic)?;
+        let must_succeed = self.chaos.recorder.lock().has_begun_at_end(&self.client_id());
         loop {
             let action = attempt.next_action()?;
             let outcome = match action {
                 Action::ShrinkFetch => shrink().then(|| "it returned only one batch".to_owned()),
+                _ if must_succeed && action != Action::Delay => None,
                 Action::MoveLeader => attempt.move_leader(topic, index).await,
                 _ => attempt.affect_request(action),
             };
@@ -56,7 +71,6 @@ impl<'a> UnderChaos<'a> {
 
     pub fn on_fetched(self, topic: &str, index: i32, offset: i64, has_records: bool) {
         let (client_id, partition) = (self.client_id(), TopicPartition::new(topic, index));
-        self.chaos.groups.lock().on_fetched(&client_id, topic, has_records);
         let reader = (self.context.connection.number, &*client_id);
         self.chaos.recorder.lock().on_fetched(reader, partition, offset, has_records, self.now_ms());
     }
@@ -68,15 +82,14 @@ impl<'a> UnderChaos<'a> {
                 let partition = TopicPartition::new(&topic.name, it.partition);
                 let offset = (it.offset >= 0).then_some(it.offset);
                 self.chaos.groups.lock().on_offset_fetched(group, &client_id, &partition, offset);
-                self.chaos.recorder.lock().on_offset_fetched(group, &client_id, partition, now_ms);
+                self.chaos.recorder.lock().on_resuming(group, &client_id, (partition, offset), now_ms);
             }
         }
     }
 
-    pub fn on_offset_listed(self, topic: &str, is_earliest: bool) {
-        if topic.len() <= RESOURCE_BYTES_MAX {
-            self.chaos.groups.lock().on_offset_listed(&self.client_id(), topic, is_earliest);
-        }
+    pub(crate) fn on_offset_found(self, topic: &str, index: i32, offset: i64, origin: Origin) {
+        let partition = TopicPartition::new(topic, index);
+        self.chaos.recorder.lock().on_offset_listed(&self.client_id(), partition, offset, origin);
     }
 
     /// Runs an OffsetCommit or TxnOffsetCommit. `store` sends it to the coordinator.
@@ -85,28 +98,36 @@ impl<'a> UnderChaos<'a> {
         request: OffsetCommitRequest,
         store: impl FnOnce(OffsetCommitRequest) -> F,
     ) -> Result<GroupResponse, KafkaError> {
+        let controls = self.context.node().controls.as_ref().filter(|_| request.group_id.len() <= RESOURCE_BYTES_MAX);
+        let Some(controls) = controls else {
+            self.context.injected(FaultTarget::Request)?;
+            return store(request).await;
+        };
         let (group, member_id) = (request.group_id.clone(), request.member_id.clone());
         let offsets = Vec::from_iter(request.topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|it| (TopicPartition::new(&topic.name, it.partition), it.offset))
         }));
         let is_transactional = self.context.header.api_key == ApiKey::TxnOffsetCommit as i16;
         let trigger = if is_transactional { Trigger::TransactionalCommit } else { Trigger::Commit };
-        let unfinished = self.before_commit(trigger, &group, &member_id, &offsets).await;
+        let member = Member { group: &group, id: &member_id, generation: request.generation_id, offsets: &offsets };
+        let advances = offsets.iter().any(|(it, offset)| self.chaos.groups.lock().advances(&group, it, *offset));
+        let unfinished = if advances { self.before_commit(trigger, member).await } else { None };
         self.context.injected(FaultTarget::Request)?;
-        let response = store(request).await;
-        let is_stored = matches!(&response, Ok(GroupResponse::OffsetCommit(done))
-            if done.topics.iter().flat_map(|topic| &topic.partitions).all(|(_, error)| error.is_none()));
-        if is_stored && group.len() <= RESOURCE_BYTES_MAX {
-            let mut groups = self.chaos.groups.lock();
-            // A transaction may abort, so its offsets must not be what makes an eviction safe.
-            if !is_transactional || groups.may_evict(&group) {
-                offsets.iter().for_each(|(partition, offset)| groups.on_committed(&group, partition, *offset));
+        let response = {
+            let _shared = commit_lock(controls, &group).read().await;
+            store(request).await
+        };
+        let is_stored = response.as_ref().is_ok_and(is_stored);
+        if is_stored {
+            offsets.iter().for_each(|(it, offset)| self.chaos.groups.lock().on_committed(&group, it, *offset));
+            if advances {
+                self.chaos.recorder.lock().on_committed(&group, self.now_ms());
             }
         }
         if let Some(attempt) = unfinished
             && let Some(outcome) = attempt.affect_request(Action::LoseResponse)
         {
-            if is_stored && self.evict(&group, &member_id, &offsets).await {
+            if is_stored && self.evict(member).await.is_some() {
                 let outcome = "the offsets were stored, but the response was lost and the member was evicted";
                 attempt.record(Action::EvictAfterCommit, outcome.to_owned());
             } else {
@@ -117,23 +138,24 @@ impl<'a> UnderChaos<'a> {
     }
 
     /// Returns the attempt if its action is [`Action::EvictAfterCommit`], which the caller must complete.
-    async fn before_commit(
-        self,
-        trigger: Trigger,
-        group: &str,
-        member_id: &str,
-        offsets: &[(TopicPartition, i64)],
-    ) -> Option<Attempt<'a>> {
-        offsets.iter().find(|(partition, offset)| self.chaos.groups.lock().advances(group, partition, *offset))?;
+    async fn before_commit(self, trigger: Trigger, member: Member<'_>) -> Option<Attempt<'a>> {
+        let group = member.group;
+        self.ensure_redelivery(trigger, member).await;
         let mut attempt = self.attempt(trigger, group)?;
+        let is_recovering = self.chaos.recorder.lock().is_recovering(group);
         loop {
             let action = attempt.next_action()?;
+            if action == Action::Evict && is_recovering {
+                continue;
+            }
+            // Some clients rejoin after any failed commit, not only after an eviction.
+            if action != Action::Delay && !member.id.is_empty() && self.prepare_rejoin(member).await.is_none() {
+                self.chaos.planner.lock().postpone(trigger, group);
+                return None;
+            }
             let outcome = match action {
                 Action::EvictAfterCommit => return Some(attempt),
-                Action::Evict => {
-                    let is_evicted = self.evict(group, member_id, offsets).await;
-                    is_evicted.then(|| "the member was evicted, so the commit failed".to_owned())
-                }
+                Action::Evict => self.evict(member).await,
                 Action::MoveCoordinator => {
                     let index = self.context.node().groups.partition_for(group);
                     attempt.move_coordinator(CONSUMER_OFFSETS_TOPIC, index).await
@@ -148,41 +170,43 @@ impl<'a> UnderChaos<'a> {
     }
 
     /// Runs before a member's request reaches its coordinator. A consumer with automatic commits may not commit before
-    /// the test ends, so it is evicted at a heartbeat.
+    /// the test ends, so it is evicted at a heartbeat. A member of a streams group is not, because its thread would die
+    /// if it read the offsets of a restored task just then.
     pub async fn before_member_request(self, group: &str, request: &GroupRequest) {
-        let member_id = match request {
-            GroupRequest::Heartbeat(heartbeat) => &heartbeat.member_id,
-            GroupRequest::ConsumerHeartbeat(_, heartbeat) if heartbeat.member_epoch > 0 => &heartbeat.member_id,
+        let (id, generation) = match request {
+            _ if group.len() > RESOURCE_BYTES_MAX => return,
+            GroupRequest::JoinGroup(_, it) if it.protocol_type == "consumer" => return self.before_join(group).await,
+            GroupRequest::ConsumerHeartbeat(_, it) if it.member_epoch == 0 => return self.before_join(group).await,
+            GroupRequest::ConsumerHeartbeat(_, it) if it.member_epoch > 0 => (&it.member_id, it.member_epoch),
+            GroupRequest::StreamsHeartbeat(_, it) if it.member_epoch == 0 => return self.before_join(group).await,
+            GroupRequest::Heartbeat(it) => (&it.member_id, it.generation_id),
             _ => return,
         };
-        if !self.chaos.groups.lock().awaits_eviction(group, &self.client_id()) {
-            return;
-        }
-        let Some(mut attempt) = self.attempt(Trigger::Heartbeat, group) else { return };
-        while let Some(action) = attempt.next_action() {
-            if self.evict(group, member_id, &[]).await {
-                return attempt.record(action, "the member was evicted with uncommitted records".to_owned());
-            }
-        }
-    }
-
-    /// Returns whether the member was evicted. `offsets` are those that it is committing.
-    async fn evict(self, group: &str, member_id: &str, offsets: &[(TopicPartition, i64)]) -> bool {
-        let may_evict = self.chaos.groups.lock().may_evict(group);
-        let is_evicted = may_evict && evict(self.context.node(), group, member_id).await == Ok(true);
-        if is_evicted {
-            self.chaos.groups.lock().on_evicted(group);
-            self.chaos.recorder.lock().on_evicted(group, &self.client_id(), offsets, self.now_ms());
-        }
-        is_evicted
+        self.ensure_redelivery(Trigger::Heartbeat, Member { group, id, generation, offsets: &[] }).await;
     }
 
     pub fn before_acknowledge(self, member: &MemberKey, id: PartitionId, batches: &[Acknowledgement]) {
         let Some((first, last)) = batches.first().zip(batches.last()) else { return };
-        let Some(mut attempt) = self.attempt(Trigger::Acknowledge, &member.group_id) else { return };
+        let group = &*member.group_id;
+        if group.len() > RESOURCE_BYTES_MAX {
+            return;
+        }
+        let is_settled = self.chaos.recorder.lock().on_group_request(group, self.now_ms());
+        self.chaos.recorder.lock().on_spared(group, Spared::LocksKept, self.now_ms());
+        let attempt = if is_settled || !self.chaos.settings.kinds.contains(Kind::ShareLock) {
+            self.attempt(Trigger::Acknowledge, group)
+        } else {
+            self.unplanned(Trigger::Acknowledge, group, Action::ExpireLocks).inspect(|_| {
+                // Use up the first planned fault, because each expiry counts towards the records' delivery limit.
+                let now_ms = self.context.node().clock.now().mono_ms;
+                self.chaos.planner.lock().on_request(Trigger::Acknowledge, group, &self.client_id(), now_ms);
+            })
+        };
+        let Some(mut attempt) = attempt else { return };
         while let Some(action) = attempt.next_action() {
             let outcome = match action {
                 Action::ExpireLocks => partitions::release(self.context.node(), member, id).then(|| {
+                    self.chaos.recorder.lock().on_locks_expired(group, self.now_ms());
                     let (first, last, index) = (first.offsets.first, last.offsets.last, id.1);
                     format!("the locks expired, so offsets {first} to {last} of partition {index} are delivered again")
                 }),

@@ -1,5 +1,6 @@
 //! Carries out the faults that `ottla-chaos` plans. Handlers call it with requests that they have authorized.
-//! `producers` and `consumers` have the triggers, and `attempt` has the actions that they share.
+//! `producers` and `consumers` have the triggers, and `attempt` has the actions that they share. `members` evicts,
+//! based on the `histories` of all brokers.
 //!
 //! Errors, delays and closed connections become the request's fault in its tap, like those that a test sets.
 //! Evictions and moves really happen, and the request then gets whatever response follows from them.
@@ -10,6 +11,8 @@
 
 mod attempt;
 mod consumers;
+pub(crate) mod histories;
+mod members;
 mod producers;
 
 pub use attempt::UnderChaos;

@@ -170,6 +170,7 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     }
     while !reads.respond_now && !reads.awaits_store && reads.bytes < params.min_bytes && time::Instant::now() < deadline
     {
+        respond::observe_wait(&context, &params, &fetch, &reads);
         let waited = wait(node, &params, &mut fetch, &mut reads, deadline).await;
         if waited != Waited::Skipped {
             reads.read_from_log(&context, &params, &mut fetch);

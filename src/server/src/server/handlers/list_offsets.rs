@@ -18,6 +18,7 @@ use crate::server::observe::Observing;
 use crate::time::Instant;
 use ottla_base::errors::KafkaError;
 use ottla_base::strict::Leniency;
+use ottla_chaos::Origin;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
 use ottla_protocol::messages::list_offsets_response::{
@@ -56,9 +57,6 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
     let is_isolation_known = (0..=1).contains(&request.isolation_level);
     for topic in request.topics.iter().filter(|t| !t.partitions.is_empty()) {
         let allowed = context.authorize(Operation::Describe, Resource::Topic(&topic.name));
-        if let Some(chaos) = UnderChaos::of(&context).filter(|_| allowed.is_ok()) {
-            topic.partitions.iter().for_each(|p| chaos.on_offset_listed(&topic.name, p.timestamp == EARLIEST));
-        }
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for p in &topic.partitions {
             let partition = (&*topic.name, p.partition_index);
@@ -87,12 +85,26 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
             *place = answer(place.partition_index, search.found_by(deadline).await.and_then(|found| shown.of(found)));
         }
     }
+    if let Some(chaos) = UnderChaos::of(&context) {
+        show_to_chaos(chaos, &request, &response);
+    }
     if context.version() < 4 {
         for partition in response.topics.iter_mut().flat_map(|t| &mut t.partitions) {
             partition.leader_epoch = -1;
         }
     }
     response
+}
+
+fn show_to_chaos(chaos: UnderChaos<'_>, request: &ListOffsetsRequest, response: &ListOffsetsResponse) {
+    for (asked, topic) in request.topics.iter().filter(|t| !t.partitions.is_empty()).zip(&response.topics) {
+        let earliest = asked.partitions.iter().filter(|p| p.timestamp == EARLIEST);
+        let earliest = BTreeSet::from_iter(earliest.map(|p| p.partition_index));
+        for p in topic.partitions.iter().filter(|p| p.error_code == 0 && p.offset >= 0) {
+            let origin = if earliest.contains(&p.partition_index) { Origin::LogStart } else { Origin::Moving };
+            chaos.on_offset_found(&topic.name, p.partition_index, p.offset, origin);
+        }
+    }
 }
 
 fn answer(index: i32, found: Result<Option<TimestampAndOffset>, KafkaError>) -> ListOffsetsPartitionResponse {

@@ -1,7 +1,8 @@
 //! A broker asks another one for what it has observed of its clients (Ottla's own API; never advertised).
 //!
 //! Behaviour
-//! - The request is [`TAG`] and a [`Part`]. The response is JSON, and empty if the diagnoses are off or the part is unknown.
+//! - The request is [`TAG`] and the number of a part. The response is JSON, and empty if the diagnoses are off or the
+//!   part is unknown.
 //! - The caller needs CLUSTER_ACTION, and gets an empty response without it.
 
 use crate::node::Node;
@@ -23,22 +24,34 @@ pub enum Part {
     Connections = 1,
 }
 
+/// The number of the record activity, which follows those of [`Part`].
+#[doc(hidden)]
+pub const ACTIVITY_PART: u8 = 2;
+
 /// Returns this node's part as JSON.
 pub async fn read(node: &Arc<Node>, part: Part) -> Option<Vec<u8>> {
+    read_part(node, part as u8).await
+}
+
+/// Returns the part with this number as JSON.
+#[doc(hidden)]
+pub async fn read_part(node: &Arc<Node>, part: u8) -> Option<Vec<u8>> {
     let _turn = TURNS.acquire().await.ok()?;
     let node = Arc::clone(node);
     let encode = move || match part {
-        Part::Observations => serde_json::to_vec(&node.observations()?).ok(),
-        Part::Connections => serde_json::to_vec(&node.observer.as_ref()?.connections()).ok(),
+        _ if part == Part::Observations as u8 => serde_json::to_vec(&node.observations()?).ok(),
+        _ if part == Part::Connections as u8 => serde_json::to_vec(&node.observer.as_ref()?.connections()).ok(),
+        ACTIVITY_PART => serde_json::to_vec(&node.activity()?).ok(),
+        _ => None,
     };
     tokio::task::spawn_blocking(encode).await.ok()?
 }
 
 /// Handles the request. `body` is what follows the tag.
 pub(super) async fn handle(context: RequestContext, body: Bytes) -> Reply {
-    let part = [Part::Observations, Part::Connections].into_iter().find(|part| body.first() == Some(&(*part as u8)));
+    let part = body.first().copied();
     let json = match part.filter(|_| context.authorize(Operation::ClusterAction, Resource::Cluster).is_ok()) {
-        Some(part) => read(context.node(), part).await,
+        Some(part) => read_part(context.node(), part).await,
         None => None,
     };
     context.reply_with(|out, _| {

@@ -24,7 +24,11 @@ async fn handle(context: RequestContext, request: OffsetCommitRequest) -> Offset
     let ask = async |asked: api::OffsetCommitRequest| {
         let group_id = asked.group_id.clone();
         check_group_coordinator(&context)?;
-        context.node().groups.request(&group_id, GroupRequest::OffsetCommit(context.group_context(), asked)).await
+        let observed = Observing::of(&context).and_then(|it| it.begin_commit(&asked));
+        let request = GroupRequest::OffsetCommit(context.group_context(), asked);
+        let response = context.node().groups.request(&group_id, request).await;
+        observed.into_iter().for_each(|commit| commit.finish(&response, None));
+        response
     };
     commit(&context, request, context.version() >= 10, Ok(()), ask).await
 }

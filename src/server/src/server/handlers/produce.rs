@@ -100,6 +100,8 @@ enum Outcome {
         index: i32,
         replica: Arc<Replica>,
         size: BatchSize,
+        /// The producer id, if the batch is transactional.
+        transaction: Option<i64>,
         result: oneshot::Receiver<AppendResult>,
     },
 }
@@ -267,9 +269,12 @@ async fn respond(context: RequestContext, acks: i16, timeout_ms: i32, topics: Ve
                     cause.get_or_insert(*why);
                     response
                 }
-                Outcome::Appending { index, replica, size, result } => {
+                Outcome::Appending { index, replica, size, transaction, result } => {
                     let appended = appended(acks, result, timeout, &mut deadline).await;
                     cause = cause.or_else(|| causes::of_append(appended.as_ref(), timeout_ms));
+                    if let Some(Ok(info)) = &appended {
+                        Observing::appended(&context, &replica, info, transaction);
+                    }
                     finish_append(&context, index, &replica, size, appended)
                 }
             };
@@ -539,12 +544,13 @@ async fn append(
     if let Some(chaos) = UnderChaos::of(context) {
         chaos.on_appending(&topic.name, &validated);
     }
+    let transaction = validated.header.is_transactional().then_some(validated.header.producer_id);
     let (append, size, result) = entering(validated, txn, acks, frame_bytes);
     let work = QueuedAppend { append, memory: shared.memory.clone() };
     if let Some(work) = context.connection.cork.hold(&replica, work) {
         replica.append(work).await;
     }
-    Outcome::Appending { index, replica, size, result }
+    Outcome::Appending { index, replica, size, transaction, result }
 }
 
 /// Counts a rejected batch of `bytes`, and names as many of its records as still fit into the response.

@@ -5,9 +5,10 @@
 //!   that passes a call on has authorized its user.
 //! - A call from a broker is not forwarded again. A call from `ottla schema-registry` is forwarded to the leader.
 //! - A body that begins with the tag of `delegated`, `lost_offsets`, `observations` or `seeded_batches` is no such call,
-//!   and is handled there.
+//!   and is handled there. So is one with the tag of `chaos::histories`.
 
 use super::{delegated, lost_offsets, observations, permissions, seeded_batches};
+use crate::server::chaos::histories;
 use crate::server::context::{Api, Forwarding, RequestContext};
 use crate::server::reply::{HandlerFuture, Reply};
 use crate::server::schema_registry::calls;
@@ -39,6 +40,9 @@ fn handle(context: RequestContext, body: Bytes) -> HandlerFuture {
     }
     if body.first() == Some(&observations::TAG) {
         return Box::pin(observations::handle(context, body.slice(1..)));
+    }
+    if body.first() == Some(&histories::TAG) {
+        return Box::pin(histories::handle(context, body.slice(1..)));
     }
     if body.first() == Some(&seeded_batches::TAG) {
         return Box::pin(seeded_batches::handle(context, body.slice(1..)));

@@ -8,6 +8,7 @@
 
 use super::{RequestContext, text, typed_api, with_default_message};
 use crate::server::chaos::UnderChaos;
+use crate::server::observe::Observing;
 use crate::share::partitions::{self, Acknowledged};
 use indexmap::IndexMap;
 use kafka_protocol::protocol::StrBytes;
@@ -122,6 +123,11 @@ pub(super) fn begin(
                     .unwrap_or_else(|| refused(with_default_message(KafkaError::UnknownTopicOrPartition)))
             }
         };
+        if let Some(observing) =
+            Observing::of(context).filter(|_| !matches!(acknowledged, Acknowledged::Decided(Err(_))))
+        {
+            observing.acknowledged(&member.group_id, id, &batches);
+        }
         all.push((id, acknowledged));
     }
     // Kafka lists partitions without acknowledgements only if another partition has some.

@@ -77,6 +77,9 @@ async fn ask(context: &RequestContext, heartbeat: Heartbeat) -> Result<Box<Heart
         node.api_support.require(API.key, "group.protocol=streams").await?;
     }
     let request = GroupRequest::StreamsHeartbeat(context.group_context(), Box::new(heartbeat));
+    if let Some(chaos) = chaos::UnderChaos::of(context) {
+        Box::pin(chaos.before_member_request(&group_id, &request)).await;
+    }
     match node.groups.request(&group_id, request).await.map_err(ApiError::bare)? {
         GroupResponse::StreamsHeartbeat(answer) => {
             context.on_member_answered(&group_id, &member_id);

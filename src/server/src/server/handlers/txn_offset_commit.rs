@@ -8,6 +8,7 @@
 use super::offset_commit::commit;
 use super::{RequestContext, typed_api};
 use crate::coordinator::ClientProtocol;
+use crate::server::observe::Observing;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_coordinator::group::api::{self, DEFAULT_RETENTION_TIME_MS, GroupRequest, GroupResponse};
@@ -68,7 +69,11 @@ async fn ask(
     let protocol = ClientProtocol::of(context.version(), 4);
     let check = node.transactions.verify(id, producer, protocol, &[(replica, NO_SEQUENCE)]).await.pop();
     let check = check.ok_or(KafkaError::UnknownServerError)?.map_err(operation_error)?;
-    node.groups.request(&group_id, GroupRequest::TxnOffsetCommit(context.group_context(), asked, producer, check)).await
+    let observed = Observing::of(context).and_then(|it| it.begin_commit(&asked));
+    let request = GroupRequest::TxnOffsetCommit(context.group_context(), asked, producer, check);
+    let response = node.groups.request(&group_id, request).await;
+    observed.into_iter().for_each(|commit| commit.finish(&response, Some(producer.id)));
+    response
 }
 
 fn plain(request: TxnOffsetCommitRequest) -> OffsetCommitRequest {

@@ -87,7 +87,7 @@ impl Observing<'_> {
                 let is_consumer = it.protocol_type.as_deref() == Some("consumer");
                 MemberEvent::Accepted {
                     epoch,
-                    partitions: is_consumer.then(|| count_partitions(&it.assignment)).flatten(),
+                    partitions: is_consumer.then(|| self.classic_assignment(group, &it.assignment)).flatten(),
                 }
             }
             Ok(GroupResponse::SyncGroup(it)) => of_error(it.error),
@@ -106,6 +106,12 @@ impl Observing<'_> {
                     };
                     self.member(group, &it.member_id, MemberEvent::Joining(join));
                 }
+                let image = self.connection.node.metadata.latest();
+                for (id, indexes) in it.assignment.iter().flatten() {
+                    if let Some(topic) = image.topic_name(*id) {
+                        self.assigned(group, indexes.iter().map(|index| (&**topic, *index)));
+                    }
+                }
                 let partitions = it.assignment.as_ref().map(|all| all.iter().map(|(_, indexes)| indexes.len()).sum());
                 return self.member(group, &it.member_id, MemberEvent::Accepted { epoch: it.member_epoch, partitions });
             }
@@ -117,6 +123,7 @@ impl Observing<'_> {
     /// Records the committed offsets that the client has fetched.
     pub fn got_committed_offsets(&self, fetched: &OffsetFetchResponse) {
         let Some(group) = bounded(Some(&fetched.group_id)) else { return };
+        self.looked_up(group, fetched);
         let image = self.connection.node.metadata.image();
         let topics = fetched.topics.iter().filter(|topic| image.topic(&topic.name).is_some());
         let partitions = topics.flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
@@ -134,6 +141,16 @@ impl Observing<'_> {
             topic.partitions.iter().map(|it| (TopicPartition::new(&topic.name, it.partition), it.offset))
         });
         self.observer.note_commits(group, offsets.take(PARTITIONS_MAX));
+    }
+
+    /// Notes the partitions of a classic member, and returns their number.
+    fn classic_assignment(&self, group: &str, assignment: &[u8]) -> Option<usize> {
+        if assignment.is_empty() {
+            return Some(0);
+        }
+        let topics = ConsumerProtocolAssignment::decode_versioned(assignment).ok()?.assigned_partitions;
+        self.assigned(group, topics.iter().flat_map(|it| it.partitions.iter().map(|index| (&*it.topic, *index))));
+        Some(topics.iter().map(|topic| topic.partitions.len()).sum())
     }
 
     fn member(&self, group: &str, member_id: &str, event: MemberEvent<'_>) {
@@ -154,12 +171,4 @@ impl Observing<'_> {
 
 fn bounded(name: Option<&str>) -> Option<&str> {
     name.filter(|name| name.len() <= RESOURCE_BYTES_MAX)
-}
-
-fn count_partitions(assignment: &[u8]) -> Option<usize> {
-    if assignment.is_empty() {
-        return Some(0);
-    }
-    let decoded = ConsumerProtocolAssignment::decode_versioned(assignment).ok()?;
-    Some(decoded.assigned_partitions.iter().map(|topic| topic.partitions.len()).sum())
 }

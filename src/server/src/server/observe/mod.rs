@@ -1,9 +1,11 @@
 //! Shows the requests of clients to the diagnoses, as events of `ottla-diagnostics`. Handlers call it with what they have
-//! decoded and authorized. `groups` translates the requests of members, and `keys` samples batches.
+//! decoded and authorized. `groups` translates the requests of members, `keys` samples batches, and `activity` counts
+//! records.
 //!
-//! Without diagnoses [`Observing::of`] returns `None`, and nothing else runs. With them, a Produce or Fetch takes one lock
-//! that only its connection uses.
+//! Without diagnoses [`Observing::of`] returns `None`, and nothing else runs. With them, steady Produce and Fetch
+//! requests still take no lock of the whole node.
 
+mod activity;
 mod groups;
 mod keys;
 
@@ -17,7 +19,7 @@ use ottla_base::clock::Now;
 use ottla_base::ids::is_internal_topic;
 use ottla_base::sync::MutexGuard;
 use ottla_controller::topics::validate_topic_name;
-use ottla_diagnostics::{Cause, Client, Event, Fetched, Id, Produced, Subject, TopicPartition, Watch};
+use ottla_diagnostics::{Cause, Client, Event, Fetched, Id, Produced, Subject, TopicPartition};
 use ottla_metadata::image::TopicImage;
 use ottla_protocol::messages::ApiKey;
 use ottla_record::batch::ValidatedBatch;
@@ -57,17 +59,17 @@ impl<'a> Observing<'a> {
         if matches!(event, Event::BeganWriting { .. }) {
             self.observer.strict_notice.lock().on_produced(connection.number);
         }
-        let client = Client {
-            address: connection.peer.ip().to_canonical(),
-            id: connection.client_id.get().cloned().unwrap_or_default(),
-            software: software_of(connection),
-        };
+        let client = self.client();
+        if let Event::TopicMissing(topic) = event {
+            self.observer.activity().on_topic_missing(topic, &client.id, self.now.wall_ms);
+        }
         self.observer.record(&client, connection.number, event, self.now.wall_ms);
     }
 
     /// Records a finished request for the resources in `names`.
     pub fn request(&self, api_key: i16, names: &Names) {
         use ApiKey::*;
+        self.sent(ApiKey::try_from(api_key).ok());
         match ApiKey::try_from(api_key) {
             // The client's software and user are not known yet.
             Ok(ApiVersions | SaslHandshake | SaslAuthenticate) => {}
@@ -164,6 +166,7 @@ impl<'a> Observing<'a> {
     }
 
     pub fn rejected(&self, cause: &Cause, names: &Names) {
+        self.sent(None);
         let Some(id) = cause.id() else { return };
         let topic = match cause {
             Cause::BatchTooLarge { topic, .. } => Some(topic),
@@ -175,13 +178,22 @@ impl<'a> Observing<'a> {
         });
     }
 
+    fn client(&self) -> Client {
+        Client {
+            address: self.connection.peer.ip().to_canonical(),
+            id: self.connection.client_id.get().cloned().unwrap_or_default(),
+            software: software_of(self.connection),
+        }
+    }
+
     fn state(&self) -> MutexGuard<'a, Observed> {
         let connection = self.connection;
         let mut state = connection.observed.lock();
         let period = self.observer.period(self.now.mono_ms);
         // A request that has waited may have arrived in an earlier period.
         if state.period < period {
-            (state.period, state.watch, state.has_used_address) = (period, Watch::default(), false);
+            (state.period, state.has_used_address) = (period, false);
+            state.watch.restart();
         }
         if !std::mem::replace(&mut state.is_listed, true) {
             let listed = ClientConnection {
@@ -218,11 +230,19 @@ fn is_of_client(connection: &ConnectionInfo) -> bool {
     !connection.is_own && !connection.is_of_node()
 }
 
+/// Notes that the peer has closed the connection, although a Fetch may still be waiting on it.
+pub fn peer_left(connection: &ConnectionInfo) {
+    if let Some(tracker) = connection.observed.lock().watch.tracker() {
+        tracker.on_closed(connection.node.clock.now().wall_ms);
+    }
+}
+
 pub fn closed(connection: &ConnectionInfo) {
     let Some(observer) = &connection.node.observer else { return };
     // Do this for nodes too, because a Kafka follower is listed as a client until its first fetch.
     observer.remove_connection(connection.number);
     if let Some(observing) = Observing::of_connection(connection) {
+        peer_left(connection);
         let state = connection.observed.lock();
         state.watch.on_closed(|event| observing.record(event));
         if state.is_of_member {

@@ -7,6 +7,7 @@ use super::topics::{describe_configs, metadata, setting};
 use crate::doctor::gaps::{Cause, Gaps};
 use crate::doctor::snapshot::{AddressFault, Broker, BrokerSettings, Disk, Volume};
 use ottla_client::admin::configs::Kind;
+use ottla_client::messages::describe_configs_response::DescribeConfigsResult;
 use ottla_client::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use ottla_client::messages::{DescribeClusterRequest, DescribeLogDirsRequest};
 use ottla_client::{Config, Node, codes};
@@ -105,19 +106,26 @@ impl Search<'_> {
 /// broker describes only its own settings, and states its id when it rejects a request for another broker's.
 async fn identify(link: &mut Link, id: i32) -> Identity {
     let keys = [AUTHORIZER, OFFSETS_FACTOR, TRANSACTIONS_FACTOR, TRANSACTION_TIMEOUT_MAX];
-    let result = match describe_configs(link, Kind::Broker, &[id.to_string()], &keys).await.map(|mut it| it.pop()) {
-        Ok(Some(result)) => result,
-        Ok(None) => return Identity::Unknown(Cause::Failed("the response to DescribeConfigs is empty".into())),
-        Err(cause) => return Identity::Unknown(cause),
-    };
+    match describe_configs(link, Kind::Broker, &[id.to_string()], &keys).await.map(|mut it| it.pop()) {
+        Ok(Some(result)) => identity_in(&result),
+        Ok(None) => Identity::Unknown(Cause::Unsupported("DescribeConfigs for brokers".into())),
+        Err(cause) => Identity::Unknown(cause),
+    }
+}
+
+fn identity_in(result: &DescribeConfigsResult) -> Identity {
+    // Azure Event Hubs returns this error, although the request names no topic.
+    if result.error_code == codes::UNKNOWN_TOPIC_OR_PARTITION {
+        return Identity::Unknown(Cause::declined(result.error_code));
+    }
     if let Err(cause) = Cause::check(result.error_code, "DescribeConfigs on the cluster") {
         return result.error_message.as_deref().and_then(own_id_in).map_or(Identity::Unknown(cause), Identity::Other);
     }
     Identity::Expected(BrokerSettings {
-        has_no_authorizer: setting::<String>(&result, AUTHORIZER).is_some_and(|class| class.is_empty()),
-        offsets_replication_factor: setting(&result, OFFSETS_FACTOR),
-        transactions_replication_factor: setting(&result, TRANSACTIONS_FACTOR),
-        transaction_timeout_ms_max: setting(&result, TRANSACTION_TIMEOUT_MAX),
+        has_no_authorizer: setting::<String>(result, AUTHORIZER).is_some_and(|class| class.is_empty()),
+        offsets_replication_factor: setting(result, OFFSETS_FACTOR),
+        transactions_replication_factor: setting(result, TRANSACTIONS_FACTOR),
+        transaction_timeout_ms_max: setting(result, TRANSACTION_TIMEOUT_MAX),
     })
 }
 
@@ -138,10 +146,14 @@ pub async fn fenced(link: &mut Link, gaps: &Gaps) -> BTreeSet<i32> {
 }
 
 pub async fn disks(link: &mut Link, id: i32, gaps: &Gaps) -> Vec<Disk> {
+    // Before version 3, an empty list is the only sign of a denial.
+    let why_empty = match link.version::<DescribeLogDirsRequest>(3..=i16::MAX) {
+        Ok(_) => Cause::Unsupported("DescribeLogDirs".into()),
+        Err(_) => Cause::Permission(DESCRIBE_CLUSTER),
+    };
     let response = link.send(&DescribeLogDirsRequest { topics: None }, ANY_VERSION).await.and_then(|response| {
         Cause::check(response.error_code, DESCRIBE_CLUSTER)?;
-        // Before version 3, an empty list is the only sign of a denial.
-        if response.results.is_empty() { Err(Cause::Permission(DESCRIBE_CLUSTER)) } else { Ok(response.results) }
+        if response.results.is_empty() { Err(why_empty) } else { Ok(response.results) }
     });
     if let Err(cause @ Cause::Permission(_)) = &response {
         // Without this permission, ListGroups silently leaves out the groups that the user may not describe.
@@ -186,6 +198,24 @@ fn disk(dir: &DescribeLogDirsResult) -> Disk {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_service_that_does_not_describe_its_brokers_has_not_failed() {
+        let result = |code| DescribeConfigsResult::default().with_error_code(code);
+        for (code, expected) in [
+            (codes::INVALID_REQUEST, "unsupported"),
+            (codes::UNKNOWN_TOPIC_OR_PARTITION, "unsupported"),
+            (codes::UNSUPPORTED_VERSION, "unsupported"),
+            (codes::POLICY_VIOLATION, "unsupported"),
+            (codes::CLUSTER_AUTHORIZATION_FAILED, "permission"),
+            (codes::REQUEST_TIMED_OUT, "failed"),
+        ] {
+            assert!(matches!(identity_in(&result(code)), Identity::Unknown(cause) if cause.id() == expected), "{code}");
+        }
+        let message = ottla_client::text("Unexpected broker id, expected 2 or empty string, but received 1");
+        let of_another = result(codes::INVALID_REQUEST).with_error_message(Some(message));
+        assert!(matches!(identity_in(&of_another), Identity::Other(2)));
+    }
 
     #[test]
     fn only_kafkas_own_message_names_a_broker() {

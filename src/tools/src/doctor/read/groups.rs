@@ -9,17 +9,19 @@ use ottla_client::messages::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, ListGroupsRequest, OffsetFetchRequest,
 };
 use ottla_client::{StrBytes, TopicPartition, codes};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const GROUPS_PER_REQUEST: usize = 100;
 const PERMISSION: &str = "Describe on the group and its topics";
 
 #[derive(Debug)]
 pub struct Listed {
-    id: StrBytes,
+    pub id: StrBytes,
     protocol: Protocol,
     /// Whether the group has no members. It is false if the broker is too old to report the group's state.
-    is_empty: bool,
+    pub is_empty: bool,
+    /// Whether no member has ever joined the group.
+    pub is_simple: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,15 +54,21 @@ pub async fn list(link: &mut Link, broker: i32, gaps: &Gaps) -> Vec<Listed> {
             let cause = Cause::NotExamined("share groups and streams groups are not examined");
             gaps.add("members and progress", cause, format!("group {id}"));
         }
-        listed.push(Listed { id, protocol, is_empty });
+        listed.push(Listed { id, protocol, is_empty, is_simple: group.protocol_type.is_empty() });
     }
     listed
 }
 
-/// Describes the groups that had members when they were listed.
-pub async fn describe(link: &mut Link, groups: &[Listed], gaps: &Gaps) -> Vec<(String, GroupView)> {
+/// Describes those of a broker's `groups` that are `wanted`.
+pub async fn describe(
+    link: &mut Link,
+    groups: &[Listed],
+    wanted: &BTreeSet<String>,
+    gaps: &Gaps,
+) -> Vec<(String, GroupView)> {
     let ids = |protocol| {
-        Vec::from_iter(groups.iter().filter(|it| it.protocol == protocol && !it.is_empty).map(|it| it.id.clone()))
+        let found = groups.iter().filter(|it| it.protocol == protocol && wanted.contains(it.id.as_str()));
+        Vec::from_iter(found.map(|it| it.id.clone()))
     };
     let mut views = Vec::new();
     for chunk in ids(Protocol::Classic).chunks(GROUPS_PER_REQUEST) {

@@ -22,7 +22,7 @@ use groups::Listed;
 use link::{Link, address_of, concurrently};
 use ottla_client::{Config, Node, TopicPartition};
 use ottla_net::time;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -107,26 +107,48 @@ impl<'a> Reader<'a> {
                 gaps.add(check, Cause::Failed("no leader can be reached".into()), partition.to_string());
             }
         }
-        let checks = reader.peers.iter_mut().map(|it| coordinators::check_groups(&mut it.link, it.id, &snapshot, gaps));
-        concurrently(checks).await;
-        reader.view_groups(&mut snapshot).await;
-        snapshot.first = reader.sample(&snapshot, |_| true).await;
+        reader.check_group_coordinators(&snapshot).await;
+        let active = reader.group_ids(|it| !it.is_empty);
+        reader.view_groups(&mut snapshot, &active, gaps).await;
+        snapshot.first = reader.sample(&snapshot, |_| true, |_| true).await;
         Ok((reader, snapshot))
     }
 
     /// Follows the groups for `interval`, and then takes the second sample.
     pub async fn watch(&mut self, snapshot: &mut Snapshot, interval: Duration) {
         let start = time::Instant::now();
+        let watched = BTreeSet::from_iter(snapshot.groups.keys().cloned());
+        let ignored = Gaps::default();
         for number in 1..=VIEW_COUNT {
             time::sleep_until(start + interval * number / VIEW_COUNT).await;
-            // Send a keep-alive request, because brokers and load balancers close idle connections. If it fails, the
-            // link reports the failure at its next use.
-            concurrently(self.peers.iter_mut().map(|peer| topics::metadata(&mut peer.link, Some(&[])))).await;
-            self.view_groups(snapshot).await;
+            // Requests fail briefly while a coordinator moves. A lasting failure also occurs in the last round.
+            let gaps = if number == VIEW_COUNT { self.gaps } else { &ignored };
+            // Listing finds the groups that have moved or got members. It also keeps idle connections open.
+            let lists = self.peers.iter_mut().map(async |it| it.groups = groups::list(&mut it.link, it.id, gaps).await);
+            concurrently(lists).await;
+            self.view_groups(snapshot, &watched, gaps).await;
         }
+        self.follow_leaders(snapshot).await;
+        self.check_group_coordinators(snapshot).await;
         let was_blocked = |it: &TopicPartition| snapshot.first.offsets.get(it).is_some_and(|it| it.is_blocked());
-        let second = self.sample(snapshot, was_blocked).await;
+        let consumed = BTreeSet::from_iter(snapshot.first.committed.values().flat_map(BTreeMap::keys));
+        let second = self.sample(snapshot, |it| was_blocked(it) || consumed.contains(it), was_blocked).await;
         (snapshot.second, snapshot.interval) = (Some(second), interval);
+    }
+
+    /// Notes the leaders that have moved. If no broker responds, the next requests report that.
+    async fn follow_leaders(&mut self, snapshot: &mut Snapshot) {
+        for peer in &mut self.peers {
+            if let Ok(response) = topics::metadata(&mut peer.link, None).await {
+                return topics::update_leaders(snapshot, &response);
+            }
+        }
+    }
+
+    async fn check_group_coordinators(&mut self, snapshot: &Snapshot) {
+        let gaps = self.gaps;
+        let checks = self.peers.iter_mut().map(|it| coordinators::check_groups(&mut it.link, it.id, snapshot, gaps));
+        concurrently(checks).await;
     }
 
     async fn read_disks_and_list_groups(&mut self, snapshot: &mut Snapshot) {
@@ -139,29 +161,40 @@ impl<'a> Reader<'a> {
             snapshot.group_count += group_count;
             snapshot.brokers.entry(id).or_default().disks = disks;
         }
+        snapshot.simple_groups = self.group_ids(|it| it.is_simple);
     }
 
-    async fn view_groups(&mut self, snapshot: &mut Snapshot) {
-        let reads = self.peers.iter_mut().map(|peer| groups::describe(&mut peer.link, &peer.groups, self.gaps));
+    fn group_ids(&self, matches: impl Fn(&Listed) -> bool) -> BTreeSet<String> {
+        self.peers.iter().flat_map(|peer| &peer.groups).filter(|it| matches(it)).map(|it| it.id.to_string()).collect()
+    }
+
+    async fn view_groups(&mut self, snapshot: &mut Snapshot, ids: &BTreeSet<String>, gaps: &Gaps) {
+        let reads = self.peers.iter_mut().map(|peer| groups::describe(&mut peer.link, &peer.groups, ids, gaps));
         for (group, view) in concurrently(reads).await.into_iter().flatten() {
             snapshot.groups.entry(group).or_default().push(view);
         }
     }
 
-    async fn sample(&mut self, snapshot: &Snapshot, is_wanted: impl Fn(&TopicPartition) -> bool) -> Sample {
+    async fn sample(
+        &mut self,
+        snapshot: &Snapshot,
+        needs_offsets: impl Fn(&TopicPartition) -> bool,
+        needs_open_writes: impl Fn(&TopicPartition) -> bool,
+    ) -> Sample {
         let (mut sample, gaps) = (Sample::default(), self.gaps);
         let mut led: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
         for (name, _, it) in snapshot.partitions() {
             let partition = TopicPartition::new(name, it.index);
             if let Leader::Broker(id) = it.leader
-                && is_wanted(&partition)
+                && needs_offsets(&partition)
             {
                 led.entry(id).or_default().push(partition);
             }
         }
         let reads = self.peers.iter_mut().map(async |peer| {
             let offsets = offsets::list(&mut peer.link, led.get(&peer.id).map_or(&[], Vec::as_slice), gaps).await;
-            let blocked = Vec::from_iter(offsets.iter().filter(|(_, it)| it.is_blocked()).map(|(it, _)| it.clone()));
+            let blocked = offsets.iter().filter(|(partition, it)| it.is_blocked() && needs_open_writes(partition));
+            let blocked = Vec::from_iter(blocked.map(|(it, _)| it.clone()));
             (offsets, transactions::open_writes(&mut peer.link, &blocked, gaps).await)
         });
         for (offsets, open_writes) in concurrently(reads).await {
@@ -183,6 +216,7 @@ impl<'a> Reader<'a> {
             sample.transactions.extend(transactions.into_iter().flatten());
             sample.committed.extend(committed);
         }
+        sample.empty_groups = self.group_ids(|it| it.is_empty);
         sample.time_ms = chrono::Utc::now().timestamp_millis();
         sample
     }

@@ -1,4 +1,4 @@
-//! Reads the topics: their replicas, their running reassignments and their replication settings.
+//! Reads the topics: their replicas, their running reassignments and their settings.
 
 use super::link::{ANY_VERSION, Link};
 use crate::doctor::gaps::{Cause, Gaps};
@@ -18,6 +18,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 const TOPICS_PER_REQUEST: usize = 1000;
+const CLEANUP_POLICY: &str = "cleanup.policy";
 const MIN_ISR: &str = "min.insync.replicas";
 const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 
@@ -71,6 +72,21 @@ pub async fn metadata(link: &mut Link, topics: Option<&[&str]>) -> Result<Metada
     Cause::check(response.error_code, "Describe on the cluster").map(|()| response)
 }
 
+/// Applies the moves of leaders between known brokers. After any other change the former leader is still asked, and its
+/// error becomes a gap.
+pub fn update_leaders(snapshot: &mut Snapshot, response: &MetadataResponse) {
+    for topic in &response.topics {
+        let Some(known) = topic.name.as_ref().and_then(|name| snapshot.topics.get_mut(name.as_str())) else { continue };
+        for now in topic.partitions.iter().filter(|it| snapshot.brokers.contains_key(&it.leader_id.0)) {
+            if let Ok(at) = known.partitions.binary_search_by_key(&now.partition_index, |it| it.index)
+                && let Leader::Broker(id) = &mut known.partitions[at].leader
+            {
+                *id = now.leader_id.0;
+            }
+        }
+    }
+}
+
 fn nodes(response: &MetadataResponse) -> Vec<Node> {
     response.brokers.iter().map(|it| Node::new(it.node_id.0, &it.host, it.port, None)).collect()
 }
@@ -116,13 +132,14 @@ async fn list_reassignments(
 pub async fn read_settings(link: &mut Link, topics: &mut BTreeMap<String, Topic>, gaps: &Gaps) {
     let names = Vec::from_iter(topics.keys().cloned());
     for chunk in names.chunks(TOPICS_PER_REQUEST) {
-        let results = match describe_configs(link, Kind::Topic, chunk, &[MIN_ISR, UNCLEAN_ELECTION]).await {
-            Ok(results) => results,
-            Err(cause) => {
-                chunk.iter().for_each(|name| gaps.add("settings", cause.clone(), format!("topic {name}")));
-                continue;
-            }
-        };
+        let results =
+            match describe_configs(link, Kind::Topic, chunk, &[MIN_ISR, UNCLEAN_ELECTION, CLEANUP_POLICY]).await {
+                Ok(results) => results,
+                Err(cause) => {
+                    chunk.iter().for_each(|name| gaps.add("settings", cause.clone(), format!("topic {name}")));
+                    continue;
+                }
+            };
         for result in results.iter().filter(|it| it.error_code != codes::UNKNOWN_TOPIC_OR_PARTITION) {
             let (name, described) =
                 (result.resource_name.as_str(), Cause::check(result.error_code, "DescribeConfigs on the topic"));
@@ -131,6 +148,7 @@ pub async fn read_settings(link: &mut Link, topics: &mut BTreeMap<String, Topic>
             {
                 topic.min_isr = setting(result, MIN_ISR);
                 topic.allows_unclean_election = setting(result, UNCLEAN_ELECTION).unwrap_or(false);
+                topic.is_only_compacted = setting::<String>(result, CLEANUP_POLICY).is_some_and(|it| it == "compact");
             }
         }
     }

@@ -14,7 +14,7 @@ pub const MARKER_LAG: i64 = 1;
 const BATCH_TIME_MAX: Duration = Duration::from_secs(300);
 /// How long a Kafka Streams or Kafka Connect group must be watched before it can count as stuck. This exceeds their
 /// default commit intervals.
-const FRAMEWORK_COMMIT_TIME: Duration = Duration::from_secs(65);
+pub const FRAMEWORK_COMMIT_TIME: Duration = Duration::from_secs(65);
 /// The lowest number of rebalances that is reported. A single rebalance is normal, because every consumer restart
 /// causes one.
 const REBALANCES_MIN: usize = 2;
@@ -157,7 +157,7 @@ fn idle(group: &str, views: &[GroupView]) -> Option<Finding> {
 }
 
 /// Returns how many offsets a consumer at `committed` could still read, whatever its isolation level is.
-fn lag(committed: i64, offsets: &Offsets) -> i64 {
+pub fn lag(committed: i64, offsets: &Offsets) -> i64 {
     // A consumer that is past the last stable offset reads uncommitted records.
     let end = if committed > offsets.last_stable { offsets.high_watermark } else { offsets.last_stable };
     end.saturating_sub(committed.max(offsets.log_start))
@@ -167,7 +167,7 @@ fn severity(snapshot: &Snapshot) -> Severity {
     if snapshot.interval >= BATCH_TIME_MAX { Severity::Problem } else { Severity::Warning }
 }
 
-fn may_commit_later(snapshot: &Snapshot, views: &[GroupView]) -> bool {
+pub fn may_commit_later(snapshot: &Snapshot, views: &[GroupView]) -> bool {
     let is_kafka_connect =
         |view: &GroupView| view.members.iter().any(|it| it.client_id.starts_with("connector-consumer-"));
     snapshot.interval < FRAMEWORK_COMMIT_TIME
@@ -187,7 +187,7 @@ fn is_rebalancing(view: &GroupView) -> bool {
 }
 
 /// Whether the group is stable in both views, and no rebalance shows between them.
-fn is_unchanged(a: &GroupView, b: &GroupView) -> bool {
+pub fn is_unchanged(a: &GroupView, b: &GroupView) -> bool {
     is_stable(a) && is_stable(b) && a.epoch == b.epoch && member_ids(a) == member_ids(b)
 }
 
@@ -195,10 +195,10 @@ fn member_ids(view: &GroupView) -> BTreeSet<&str> {
     view.members.iter().map(|it| it.id.as_str()).collect()
 }
 
-fn assignment(member: &Member) -> &[TopicPartition] {
+pub fn assignment(member: &Member) -> &[TopicPartition] {
     member.assignment.as_deref().unwrap_or_default()
 }
 
-fn describe(member: &Member) -> String {
+pub fn describe(member: &Member) -> String {
     format!("client {} at {}", member.client_id, member.host.trim_start_matches('/'))
 }

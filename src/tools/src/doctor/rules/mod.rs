@@ -6,23 +6,35 @@
 mod brokers;
 mod disks;
 mod groups;
+mod lag;
 mod partitions;
 mod settings;
 #[cfg(test)]
 mod tests;
 mod transactions;
 
-pub use groups::undecided_groups;
-
 use super::finding::Finding;
 use super::snapshot::Snapshot;
 
 pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
-    let rules = [brokers::check, disks::check, partitions::check, settings::check, transactions::check, groups::check];
+    let rules = [
+        brokers::check,
+        disks::check,
+        partitions::check,
+        settings::check,
+        transactions::check,
+        groups::check,
+        lag::check,
+    ];
     rules.iter().flat_map(|rule| rule(snapshot)).collect()
 }
 
 /// Whether the first sample has a transaction or group whose health can be judged only over time.
 pub fn needs_second_sample(snapshot: &Snapshot) -> bool {
-    transactions::has_candidates(snapshot) || groups::has_candidates(snapshot)
+    transactions::has_candidates(snapshot) || groups::has_candidates(snapshot) || lag::has_candidates(snapshot)
+}
+
+/// Returns the groups that committed too little, but were watched for less than their commit interval may be.
+pub fn undecided_groups(snapshot: &Snapshot) -> Vec<&str> {
+    groups::undecided_groups(snapshot).into_iter().chain(lag::undecided_groups(snapshot)).collect()
 }

@@ -136,6 +136,22 @@ impl Snapshot {
         self
     }
 
+    /// Appends records between the samples.
+    fn write(&mut self, count: i64) -> &mut Self {
+        let log = self.later().offsets.get_mut(&t0()).unwrap();
+        (log.last_stable, log.high_watermark) = (100 + count, 100 + count);
+        self
+    }
+
+    fn start_log_at(&mut self, offset: i64) -> &mut Self {
+        self.both(|it| it.offsets.get_mut(&t0()).unwrap().log_start = offset)
+    }
+
+    fn stop_group(&mut self) -> &mut Self {
+        self.groups.clear();
+        self.both(|it| it.empty_groups = ["g".into()].into())
+    }
+
     fn views(&mut self) -> &mut Vec<GroupView> {
         self.groups.get_mut("g").unwrap()
     }
@@ -470,7 +486,7 @@ fn groups_without_progress() {
         (
             "retention has deleted the rest",
             |it| it.commit(40, 40).first.offsets.get_mut(&t0()).unwrap().log_start = 100,
-            &[],
+            &["warning unread-records-deleted"],
         ),
         ("no members", |it| it.commit(40, 40).groups.clear(), &[]),
         ("the group never commits", |it| _ = it.both(|it| it.committed.get_mut("g").unwrap().clear()), &[]),
@@ -485,9 +501,95 @@ fn groups_without_progress() {
 }
 
 #[test]
+fn groups_that_fall_behind() {
+    run(&[
+        ("slow", |it| _ = it.commit(10, 17).write(700), &["warning lagging-group: 700. Its lag there is 783"]),
+        ("with a manual assignment", |it| _ = it.commit(10, 17).write(700).stop_group(), &["warning lagging-group"]),
+        ("stuck", |it| _ = it.commit(10, 10).write(700), &["warning stuck-group"]),
+        ("a burst after the last commit", |it| _ = it.commit(90, 100).write(700), &[]),
+        ("a few records", |it| _ = it.commit(10, 11).write(5), &[]),
+        ("a rewind", |it| _ = it.commit(90, 10).write(700), &[]),
+        ("a restart", |it| _ = it.commit(10, 17).write(700).see(&[("Stable", "a"), ("Stable", "b")]), &[]),
+        (
+            "the rest is in an open transaction",
+            |it| {
+                it.transaction("Ongoing", 10).commit(45, 50).later().offsets.get_mut(&t0()).unwrap().high_watermark =
+                    800
+            },
+            &[],
+        ),
+    ]);
+}
+
+#[test]
+fn a_consumer_that_keeps_pace_is_not_reported_whenever_it_commits() {
+    const RATE: i64 = 1_000;
+    for (interval_s, delay_s) in (5..40).flat_map(|interval_s| [(interval_s, 0), (interval_s, 600)]) {
+        for start_s in 1_000..1_005 {
+            let committed = |time_s: i64| (time_s - time_s % 5 - delay_s) * RATE;
+            let log = |time_s: i64| Offsets { log_start: 0, last_stable: time_s * RATE, high_watermark: time_s * RATE };
+            let (mut snapshot, end_s) = (healthy(), start_s + interval_s);
+            snapshot.commit(committed(start_s), committed(end_s)).interval = Duration::from_secs(interval_s as u64);
+            snapshot.first.offsets.insert(t0(), log(start_s));
+            snapshot.later().offsets.insert(t0(), log(end_s));
+            assert_eq!(check(&snapshot), [], "from {start_s} to {end_s} s, {delay_s} s behind");
+        }
+    }
+}
+
+#[test]
+fn groups_that_have_stopped() {
+    run(&[
+        ("the topic grows", |it| _ = it.commit(40, 40).write(5).stop_group(), &["warning stopped-group: is 65."]),
+        ("an old broker", |it| _ = it.commit(40, 40).write(5).see(&[("Empty", "")]), &["warning stopped-group"]),
+        ("the topic is idle", |it| _ = it.commit(40, 40).stop_group(), &[]),
+        ("it had read everything", |it| _ = it.commit(99, 99).write(5).stop_group(), &[]),
+        ("a manual assignment", |it| _ = it.commit(40, 100).write(5).stop_group(), &[]),
+        ("a member has joined", |it| it.commit(40, 40).write(5).stop_group().later().empty_groups.clear(), &[]),
+        ("the members are unknown", |it| it.commit(40, 40).write(5).groups.clear(), &[]),
+    ]);
+    let mut snapshot = healthy();
+    snapshot.commit(40, 40).write(5).stop_group().simple_groups.insert("g".into());
+    assert_eq!((check(&snapshot).len(), undecided_groups(&snapshot)), (0, vec!["g"]));
+    snapshot.interval = Duration::from_secs(70);
+    assert_eq!((check(&snapshot).len(), undecided_groups(&snapshot)), (1, vec![]));
+}
+
+#[test]
+fn committed_offsets_outside_the_log() {
+    fn unsubscribed(it: &mut Snapshot) {
+        let views = it.commit(40, 40).start_log_at(70).views();
+        views.iter_mut().for_each(|view| view.members[0].assignment = Some(vec![TopicPartition::new("other", 0)]));
+    }
+    run(&[
+        (
+            "deleted",
+            |it| _ = it.commit(40, 40).start_log_at(70).stop_group(),
+            &["warning unread-records-deleted: 30 offsets in total: t-0 (committed 40, log starts at 70)"],
+        ),
+        ("only a marker is deleted", |it| _ = it.commit(99, 99).start_log_at(100), &[]),
+        ("read, and committed later", |it| _ = it.commit(40, 100).start_log_at(70), &[]),
+        ("compacted", |it| it.commit(40, 40).start_log_at(70).stop_group().topic().is_only_compacted = true, &[]),
+        ("a topic that the group has left", unsubscribed, &[]),
+        ("past the end", |it| _ = it.commit(200, 200), &["warning offset-past-end: committed 200, log ends at 100"]),
+        ("commits that are newer than the end offsets", |it| _ = it.commit(105, 205).write(100), &[]),
+    ]);
+}
+
+#[test]
 fn kafka_streams_is_stuck_only_after_its_commit_interval() {
     let mut snapshot = healthy();
     snapshot.commit(40, 40).views().iter_mut().for_each(|view| view.assignor = "stream".into());
+    assert_eq!((check(&snapshot).len(), undecided_groups(&snapshot)), (0, vec!["g"]));
+    snapshot.interval = Duration::from_secs(70);
+    assert_eq!((check(&snapshot).len(), undecided_groups(&snapshot)), (1, vec![]));
+}
+
+#[test]
+fn a_connector_falls_behind_only_after_its_commit_interval() {
+    let mut snapshot = healthy();
+    let views = snapshot.commit(10, 17).write(700).views();
+    views.iter_mut().for_each(|view| view.members[0].client_id = "connector-consumer-s3-0".into());
     assert_eq!((check(&snapshot).len(), undecided_groups(&snapshot)), (0, vec!["g"]));
     snapshot.interval = Duration::from_secs(70);
     assert_eq!((check(&snapshot).len(), undecided_groups(&snapshot)), (1, vec![]));
@@ -542,10 +644,12 @@ fn idle_members() {
 
 #[test]
 fn only_candidates_cost_a_second_sample() {
-    let cases: [(fn(&mut Snapshot), bool); 6] = [
+    let cases: [(fn(&mut Snapshot), bool); 8] = [
         (|_| {}, false),
         (|it| _ = it.commit(99, 99), false),
-        (|it| it.commit(40, 40).groups.clear(), false),
+        (|it| it.commit(40, 40).groups.clear(), true),
+        (|it| _ = it.commit(40, 40).start_log_at(100), true),
+        (|it| _ = it.commit(200, 200), true),
         (|it| _ = it.commit(40, 40), true),
         (|it| _ = it.open_write(1), true),
         (|it| _ = it.see(&[("Reconciling", "a")]), true),

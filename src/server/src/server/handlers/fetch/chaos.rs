@@ -14,6 +14,11 @@ pub(super) async fn apply(
     fetch: &mut FetchPartitions,
     reads: &mut Reads,
 ) {
+    for (at, read) in reads.iter() {
+        if let Some(replica) = &read.replica {
+            chaos.on_fetching(&replica.topic, replica.index, fetch.partitions[at].request.fetch_offset);
+        }
+    }
     let first = reads.iter().find(|(_, read)| read.response.size() > 0).and_then(|(_, read)| read.replica.clone());
     if let Some(replica) = first.filter(|replica| !is_internal_topic(&replica.topic)) {
         let shrink = || {

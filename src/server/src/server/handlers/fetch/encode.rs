@@ -44,6 +44,8 @@ pub struct Partition {
     pub preferred_read_replica: i32,
     /// The record batches. The field is encoded as empty rather than null, because clients fail on null.
     pub records: Vec<Part>,
+    /// An offset that all `records` lie below. It is not sent, and is set only for the record activity.
+    pub records_end: i64,
 }
 
 impl Partition {
@@ -63,6 +65,7 @@ impl Partition {
             deleted_prefix: None,
             aborted: None,
             preferred_read_replica: -1,
+            records_end: -1,
             records: Vec::new(),
         }
     }

@@ -324,6 +324,7 @@ fn read_one(
         let is_committed = params.bound == ReadBound::LastStableOffset;
         let min_one = allowance.min_one_message;
         let mut aborted = Vec::new();
+        let mut remote_end = None;
         let plan = match context.node().source(
             replica,
             &view.log,
@@ -364,6 +365,7 @@ fn read_one(
                 let min_one = min_one && (max_bytes > 0 || params.strictness.allows(Leniency::RemoteFirstBatch));
                 let (plan, end) = window.read(asked.fetch_offset, max_bytes, bound, min_one);
                 aborted = window.aborted_in(asked.fetch_offset..end);
+                remote_end = Some(end);
                 found = if plan.size > 0 { Found::Remote } else { Found::Other };
                 plan
             }
@@ -374,6 +376,10 @@ fn read_one(
         };
         if !plan.first_entry_incomplete && plan.size > 0 && !is_throttled {
             out.aborted = is_committed.then(|| aborted.into_iter().map(|t| (t.producer_id, t.first_offset)).collect());
+            if !from_follower && context.node().observer.is_some() {
+                let end = remote_end.or_else(|| view.log.recent_end_of(&plan));
+                out.records_end = end.unwrap_or_else(|| view.log.upper_bound_of(&plan)).min(bound);
+            }
             out.records = served::parts_of(plan, context.node(), replica);
         }
     }

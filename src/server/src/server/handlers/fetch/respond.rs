@@ -10,6 +10,7 @@ use crate::server::output::Part;
 use crate::server::reply::Reply;
 use crate::telemetry::metrics::TopicMeter;
 use ottla_base::errors::KafkaError;
+use ottla_diagnostics::activity::Delivery;
 use ottla_diagnostics::{Cause, Fetched, TopicPartition};
 use ottla_replication::fetch_session::{FetchPartition, PartitionOutcome, SessionReply};
 use ottla_replication::partition::ReadBound;
@@ -46,7 +47,34 @@ pub(super) fn respond(context: &RequestContext, params: &Params, fetch: &FetchPa
     explained(context, assemble(context, params, partitions, &reply), cause)
 }
 
+/// Notes where a consumer waits, because it may close its connection before the response.
+pub(super) fn observe_wait(context: &RequestContext, params: &Params, fetch: &FetchPartitions, reads: &Reads) {
+    if let Some(observing) = Observing::of(context).filter(|_| params.replica_id < 0) {
+        count_records(observing, params, fetch, reads.iter().filter(|(_, read)| read.response.size() == 0));
+    }
+}
+
+fn count_records<'a>(
+    observing: Observing<'_>,
+    params: &Params,
+    fetch: &FetchPartitions,
+    reads: impl Iterator<Item = (usize, &'a Read)>,
+) {
+    observing.delivered(reads.filter_map(|(at, Read { response, replica, .. })| {
+        let from = fetch.partitions[at].request.fetch_offset;
+        // The offset of a consumer that is sent elsewhere has not been checked.
+        let is_served = response.diverging_epoch.is_none() && response.preferred_read_replica < 0;
+        let delivery = Delivery {
+            offsets: from..response.records_end.max(from),
+            is_read_committed: params.bound == ReadBound::LastStableOffset,
+            log: response.log_start_offset..response.high_watermark,
+        };
+        Some((replica.as_deref().filter(|_| is_served)?, delivery))
+    }));
+}
+
 fn observe(observing: Observing<'_>, params: &Params, fetch: &FetchPartitions, reads: &Reads) {
+    count_records(observing, params, fetch, reads.iter());
     observing.fetched(reads.iter().filter_map(|(at, Read { response, replica, .. })| {
         let replica = replica.as_ref()?;
         let fetched = Fetched {

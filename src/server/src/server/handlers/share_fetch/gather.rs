@@ -8,6 +8,7 @@ use crate::replica::waiter::{CancelOnDrop, FetchWaiter};
 use crate::server::context::RequestContext;
 use crate::server::handlers::fetch::served::parts_of;
 use crate::server::handlers::share_acknowledge::readable;
+use crate::server::observe::Observing;
 use crate::share::partitions;
 use crate::share::read::{Reading, Taken};
 use crate::telemetry::metrics::TopicMeter;
@@ -66,6 +67,9 @@ pub(super) async fn gather(
             Ok(source) => sources.extend(source),
             Err(error) => found.push((id, Partition::error(error))),
         }
+    }
+    if let Some(observing) = Observing::of(context) {
+        sources.iter().for_each(|source| observing.acquired(&asked.member.group_id, &source.replica, &[]));
     }
     let mut is_over = sources.is_empty();
     loop {
@@ -185,6 +189,9 @@ fn take(
         let read = reading.take(handle, replica, &seen.view).map(|Taken { acquired, records }| {
             bytes_left = bytes_left.saturating_sub(records.size);
             replica.meters.mark(TopicMeter::BytesOut, records.size as usize);
+            if let Some(observing) = Observing::of(context) {
+                observing.acquired(&asked.member.group_id, replica, &acquired);
+            }
             Partition { acquired, records: parts_of(records, node, replica), ..Partition::default() }
         });
         (*id, read.unwrap_or_else(Partition::error))

@@ -17,8 +17,15 @@ import org.opentest4j.TestAbortedException;
  */
 abstract class BaseExtension implements TestExecutionExceptionHandler, LifecycleMethodExecutionExceptionHandler {
     private static final String SPRING_EXTENSION = "org.springframework.test.context.junit.jupiter.SpringExtension";
+    /** Each test stores its own mark for each broker, because tests can run in parallel. */
+    private static final ExtensionContext.Namespace MARKS = ExtensionContext.Namespace.create(BaseExtension.class);
 
     abstract Optional<? extends Controls> brokerOf(ExtensionContext context);
+
+    /** Makes the report of this test leave out the records of earlier tests. */
+    void markTestStart(ExtensionContext test) {
+        brokerOf(test).ifPresent(broker -> broker.mark().ifPresent(mark -> test.getStore(MARKS).put(broker, mark)));
+    }
 
     /** Whether Spring's extension is declared for the test's class, or for one that encloses it. */
     static boolean isSpringTest(ExtensionContext context) {
@@ -62,7 +69,8 @@ abstract class BaseExtension implements TestExecutionExceptionHandler, Lifecycle
         String method = context.getTestMethod().map(test -> "." + test.getName()).orElse("");
         String test = context.getRequiredTestClass().getSimpleName() + method;
         try {
-            brokerOf(context).ifPresent(broker -> broker.showFailure(test));
+            brokerOf(context).ifPresent(broker ->
+                    broker.showFailure(test, Optional.ofNullable(context.getStore(MARKS).get(broker, String.class))));
         } catch (RuntimeException error) {
             failure.addSuppressed(error);
         }

@@ -11,6 +11,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Base64;
 import java.util.HashMap;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -31,6 +32,7 @@ public abstract class Controls {
     private static final int WAIT_MS_MAX = 600_000;
     private static final Pattern WARNING = Pattern.compile("\\[[^]]*] (WARN|ERROR) (?!The test controls are on)");
     private static final int WARNINGS_SHOWN = 20;
+    private static final String ACTIVITY = "what happened to the records";
 
     /** Nodes that are down are not tried: another test's broker may have their port by now. */
     final Set<Integer> silentNodes = ConcurrentHashMap.newKeySet();
@@ -131,17 +133,26 @@ public abstract class Controls {
 
     /** The diagnoses, the last warnings, errors and failed requests, and the chaos report. Empty if there are none. */
     public String report() {
+        // Tests check that this is empty, so it omits the activity, which never is.
+        Map<String, List<String>> sections = sections(Optional.empty());
+        sections.remove(ACTIVITY);
+        return render(sections);
+    }
+
+    private Map<String, List<String>> sections(Optional<String> mark) {
         List<String> warnings = logLines()
                 .filter(line -> WARNING.matcher(line).lookingAt())
                 .collect(Collectors.toList());
         List<String> last = warnings.subList(Math.max(0, warnings.size() - WARNINGS_SHOWN), warnings.size());
         List<String> diagnoses = new ArrayList<>();
+        List<String> activity = new ArrayList<>();
         List<String> failed = new ArrayList<>();
         List<String> chaosReport = new ArrayList<>();
         if (runningUrl().isPresent()) {
             try {
-                Json response = call("GET", "requests", null);
+                Json response = call("GET", mark.map(since -> "requests/" + since).orElse("requests"), null);
                 response.get("diagnoses").items().forEach(entry -> diagnoses.add(entry.get("text").text()));
+                response.get("activity").get("text").text().lines().forEach(activity::add);
                 response.get("failed").items().forEach(entry -> failed.add(entry.get("text").text()));
                 response.get("chaos").get("text").text().lines().forEach(chaosReport::add);
             } catch (IllegalStateException error) {
@@ -150,18 +161,36 @@ public abstract class Controls {
             }
         }
         chaos().map(Chaos::howToRepeat).ifPresent(chaosReport::add);
-        return section("diagnoses", diagnoses)
-                + section("the broker's last warnings", last)
-                + section("the last failed requests", failed)
-                + section("chaos", chaosReport);
+        Map<String, List<String>> sections = new LinkedHashMap<>();
+        sections.put("diagnoses", diagnoses);
+        sections.put(ACTIVITY, activity);
+        sections.put("the broker's last warnings", last);
+        sections.put("the last failed requests", failed);
+        sections.put("chaos", chaosReport);
+        return sections;
     }
 
     /**
-     * Prints the {@link #report} on standard error, and with OTTLA_UI_ON_FAILURE waits while the user looks at the web
-     * UI. {@link OttlaExtension} and {@link EmbeddedOttla} call this themselves.
+     * Prints the {@link #report} and what happened to the records on standard error, and with OTTLA_UI_ON_FAILURE waits
+     * while the user looks at the web UI. {@link OttlaExtension} and {@link EmbeddedOttla} call this themselves.
      */
     public void showFailure(String test) {
-        String report = report();
+        showFailure(test, Optional.empty());
+    }
+
+    /** Returns the broker's mark for this moment, with which a later report leaves out earlier records. */
+    Optional<String> mark() {
+        try {
+            // A paused node would delay every test by seconds.
+            return silentNodes.isEmpty() ? Optional.of(post("mark", Map.of()).get("mark").text()) : Optional.empty();
+        } catch (IllegalStateException error) {
+            // The test must run even if the binary is too old for marks, or requires a login.
+            return Optional.empty();
+        }
+    }
+
+    void showFailure(String test, Optional<String> mark) {
+        String report = render(sections(mark));
         if (!report.isEmpty()) {
             System.err.print("ottla: " + test + " failed\n" + report);
         }
@@ -188,8 +217,11 @@ public abstract class Controls {
         return post("evict", fields).get("evicted").items().stream().map(Json::text).collect(Collectors.toList());
     }
 
-    private static String section(String title, List<String> lines) {
-        return lines.isEmpty() ? "" : "ottla: " + title + ":\n  " + String.join("\n  ", lines) + "\n";
+    private static String render(Map<String, List<String>> sections) {
+        return sections.entrySet().stream()
+                .filter(section -> !section.getValue().isEmpty())
+                .map(section -> "ottla: " + section.getKey() + ":\n  " + String.join("\n  ", section.getValue()) + "\n")
+                .collect(Collectors.joining());
     }
 
     /** A fault that is not set yet. A request must match all that is selected. Each call returns a new builder. */

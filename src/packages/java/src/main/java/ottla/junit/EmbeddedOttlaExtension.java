@@ -44,6 +44,7 @@ final class EmbeddedOttlaExtension extends BaseExtension
             throw new IllegalStateException("the @ContextCustomizerFactories of " + test.getName()
                     + " hide those of @EmbeddedOttla: move one of the two annotations to a superclass");
         }
+        markTestStart(context);
     }
 
     @Override

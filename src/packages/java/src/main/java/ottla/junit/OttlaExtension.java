@@ -78,6 +78,9 @@ public final class OttlaExtension extends BaseExtension
     @Override
     public void beforeEach(ExtensionContext context) {
         begin(context, Optional.empty());
+        if (isShared) {
+            markTestStart(context);
+        }
         // Spring caches a context beyond its class, and its listeners take 30 s to stop without their broker.
         // A fixed port has to be free for the next class, whose broker then serves the context.
         if (isShared && !settings.containsKey("listeners") && isSpringTest(context)) {

@@ -1,0 +1,49 @@
+//! `/activity`: what happened to the records. Each call gathers the facts of all brokers.
+//!
+//! Invariant: a reader sees only the topics and groups that it may describe.
+
+use super::diagnoses::gather_part;
+use super::{Answer, Refusal, User};
+use crate::node::Node;
+use crate::server::handlers::observations::ACTIVITY_PART;
+use ottla_diagnostics::Coverage;
+use ottla_diagnostics::activity::{Facts, Scope, Visible, summarize};
+use ottla_metadata::acl::{Operation, Resource};
+use serde_json::json;
+use std::sync::Arc;
+
+/// Responds to a GET. Neither a mark nor a topic name has characters that a URL must encode.
+pub async fn get(node: &Arc<Node>, user: &User, query: &str) -> Answer {
+    let (mut since, mut topic) = (None, None);
+    for parameter in query.split('&').filter(|it| !it.is_empty()) {
+        match parameter.split_once('=').unwrap_or((parameter, "")) {
+            ("since", mark) => {
+                let invalid =
+                    |_| Refusal::bad(format!("since is {mark:?}, but must be a mark from POST /control/mark"));
+                since = Some(mark.parse().map_err(invalid)?);
+            }
+            ("topic", name) => topic = Some(name),
+            (name, _) => return Err(Refusal::bad(format!("unknown parameter {name:?}. Use since or topic"))),
+        }
+    }
+    list(node, user, since, topic).await
+}
+
+/// Returns the activity since a mark, or else since startup or the last reset.
+pub async fn list(node: &Arc<Node>, user: &User, since: Option<i64>, topic: Option<&str>) -> Answer {
+    let (nodes, unreached) = gather_part::<Facts>(node, ACTIVITY_PART).await?;
+    let coverage = if unreached.is_empty() { Coverage::AllBrokers } else { Coverage::SomeBrokers };
+    let scope = Scope { since: since.unwrap_or(0).max(0), coverage };
+    let (user, topic) = (user.clone(), topic.map(str::to_owned));
+    let may_see = move |what: Visible<'_>| match what {
+        Visible::Topic(name) => {
+            topic.as_ref().is_none_or(|only| only == name) && user.may(Operation::Describe, Resource::Topic(name))
+        }
+        Visible::Group(name) => user.may(Operation::Describe, Resource::Group(name)),
+        Visible::Clients => topic.is_none() && user.may(Operation::Describe, Resource::Cluster),
+    };
+    let summarizing = tokio::task::spawn_blocking(move || json!(summarize(&nodes, scope, &may_see)));
+    let mut report = summarizing.await.map_err(|_| Refusal::stopping())?;
+    report["unreached"] = json!(unreached);
+    Ok(report)
+}

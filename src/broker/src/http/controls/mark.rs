@@ -1,0 +1,13 @@
+//! `/control/mark`: a point from which `/activity` can count, such as the start of a test.
+
+use super::nodes::{Nodes, Step};
+use crate::http::{Answer, Fields};
+use serde_json::{Value, json};
+
+pub async fn set(nodes: &mut Nodes, body: Value) -> Answer {
+    Fields::parse(body, &[])?;
+    let now_ms = nodes.node.clock.now().wall_ms;
+    let mark = nodes.node.observer.as_ref().map_or(now_ms, |observer| observer.activity().next_mark(now_ms));
+    nodes.all(Step::Mark { mark }).await?;
+    Ok(json!({ "mark": mark }))
+}
