@@ -1,5 +1,6 @@
 //! Networking on tokio that the broker's listeners and the client share: the node's clock ([`time`]), plaintext and TLS
-//! streams ([`transport`]), and boxed futures to spawn ([`task`]). This crate knows nothing of Kafka's protocol.
+//! streams ([`transport`]), boxed futures to spawn ([`task`]), and the safe shutdown of a runtime (`shutdown`). This
+//! crate knows nothing of Kafka's protocol.
 
 #[doc(hidden)]
 pub mod shutdown;

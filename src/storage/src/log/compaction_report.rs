@@ -7,7 +7,7 @@
 pub struct CompactionReport {
     /// One past the last tombstone or marker that was removed.
     pub purged_end: i64,
-    /// It is unknown what the gaps below this offset held, for example because Kafka made them.
+    /// The offset below which the former content of gaps is unknown, for example because Kafka made them.
     pub unknown_end: i64,
     /// The log has no aborted record below this offset, and no record that a tombstone below it deletes. In a new
     /// replica, this offset can lie beyond the log end offset.

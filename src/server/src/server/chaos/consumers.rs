@@ -32,7 +32,7 @@ pub fn fetch_wait_ms(context: &RequestContext, max_wait_ms: i32, min_bytes: i32)
 
 impl<'a> UnderChaos<'a> {
     /// KafkaJS rejoins its group after a failed fetch, and would skip records if it began at the end and has not committed.
-    /// It sends no software name, so no such client's fetches fail once it has begun at the end.
+    /// KafkaJS sends no software name, so chaos fails no fetch of any unnamed client that has begun at the end.
     pub(crate) fn on_fetching(self, topic: &str, index: i32, offset: i64) {
         if self.context.connection.software.get().is_some_and(|(name, _)| !name.is_empty()) {
             return;
