@@ -41,6 +41,7 @@ def load():
 def go_tests(name: str, suite: Suite, *options: str) -> Path:
     """The test binary of a Go package, with the files of compat-tests/foreign/NAME."""
     additions = sorted((cache.COMPAT / "foreign" / name).glob("*.go"))
+    corrections = suite.get("corrections", [])
 
     def build(path: Path) -> None:
         env = {**os.environ, "CGO_ENABLED": "0", "GOTOOLCHAIN": "local", "GOFLAGS": "-mod=mod"}
@@ -52,9 +53,18 @@ def go_tests(name: str, suite: Suite, *options: str) -> Path:
             cache.command(["chmod", "-R", "u+w", source])
             for file in additions:
                 add_go_file(file, source)
+            for correction in corrections:
+                correct(source / correction["file"], correction["after"], correction["insert"])
             cache.command(["go", "test", "-c", "-o", path / "tests", *options], tries=3, cwd=source, env=env)
 
-    return cache.ensure(f"foreign-{name}", [suite["module"], suite["version"], *options, *additions], build) / "tests"
+    return cache.ensure(f"foreign-{name}", [suite["module"], suite["version"], *options, *additions, *map(json.dumps, corrections)], build) / "tests"
+
+
+def correct(file: Path, after: str, insert: str) -> None:
+    text = file.read_text()
+    if text.count(after) != 1:
+        raise ValueError(f"{file.name} has {after!r} {text.count(after)} times instead of once. Update the correction in {TABLE.name}.")
+    file.write_text(text.replace(after, after + insert))
 
 
 def add_go_file(file: Path, package: Path) -> None:
