@@ -3,6 +3,8 @@
 Records are 1,000 random letters, uncompressed, in three partitions. Both readers use PLAINTEXT and a warm page cache.
 They alternate, and the medians are printed. The copy's time includes its startup and syncing its files. Kafka's tool
 discards the records. Its rate is given for the whole process, and for fetching alone.
+
+The last figure copies many small partitions through a proxy that delays each response and counts round trips.
 """
 
 import re
@@ -15,12 +17,18 @@ import time
 from pathlib import Path
 from statistics import median
 
+from confluent_kafka import Producer
+from confluent_kafka.admin import NewTopic
+
 from .. import cache, nodes
 from ..harness import KAFKA, Node, Process, same
 from ..waiting import Timeout
-from .client import Client
+from .client import Client, results
+from .proxy import Proxy
 
 SIZES = {"100 MB": 10**8, "1 GB": 10**9}
+DISTANT = "600 partitions behind 50 ms"
+NAMES = [*SIZES, DISTANT]
 RECORD_BYTES = 1000
 ROUNDS = 3
 TIMEOUT = Timeout(600, 0.01)
@@ -28,15 +36,40 @@ TIMEOUT = Timeout(600, 0.01)
 
 def main(only: str) -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    chosen = [name for name in SIZES if re.search(only, name)]
+    chosen = [name for name in NAMES if re.search(only, name)]
     if not chosen:
-        raise SystemExit(f"--only {only} matches none of: {', '.join(SIZES)}")
+        raise SystemExit(f"--only {only} matches none of: {', '.join(NAMES)}")
     settings = {"num.partitions": 3, "offsets.topic.num.partitions": 1}
     with Node(KAFKA, settings, flags=nodes.START_SCRIPT_FLAGS) as kafka:
         for name in chosen:
             print(name, flush=True)
             with tempfile.TemporaryDirectory(prefix="ottla-copy-") as home:
-                measure(kafka.bootstrap, SIZES[name], Path(home))
+                if name == DISTANT:
+                    measure_distant(Client(kafka.bootstrap), Path(home))
+                else:
+                    measure(kafka.bootstrap, SIZES[name], Path(home))
+
+
+def measure_distant(client: Client, home: Path) -> None:
+    topics, count, value = [f"distant-{number}" for number in range(6)], 300, b"x" * 100
+    results(client.admin.create_topics([NewTopic(name, 100, 1) for name in topics]))
+    TIMEOUT.until("the topics", lambda: set(topics) <= set(client.admin.list_topics(timeout=TIMEOUT.seconds).topics))
+    partitions = client.partitions("distant-.*")
+    producer = Producer(client.settings | {"queue.buffering.max.messages": count * len(partitions)})
+    for topic, index in partitions:
+        for _ in range(count):
+            producer.produce(topic, value, partition=index)
+    same(producer.flush(TIMEOUT.seconds), 0)
+    for option, each in (("", count), ("--last 100", 100)):
+        with Proxy(client.bootstrap, delay=0.05) as proxy:
+            seconds, peak = copy(f"--bootstrap-server {proxy.address} --topic distant-.* {option}", home / "copy")
+        records = sum(path.read_bytes().count(b"\n") for path in home.glob("copy/topics/*.jsonl"))
+        same(records, each * len(partitions))
+        print(
+            f"  {option or 'all records'}: {proxy.round_trips} consecutive round trips, "
+            f"{records * len(value) / 1e6 / seconds:.2f} MB/s ({seconds:.2f} s), peak memory {peak:.0f} MiB",
+            flush=True,
+        )
 
 
 def measure(bootstrap: str, size: int, home: Path) -> None:

@@ -12,7 +12,22 @@ from .. import clients, summary
 from .source import Source, running_source
 from .stage import Stage
 
-MODULES = ["records", "schemas", "masking", "safety"]
+MODULES = [
+    "records",
+    "reading",
+    "slow_sources",
+    "selection",
+    "schemas",
+    "masking",
+    "mask_topics",
+    "mask_connect",
+    "leaks",
+    "safety",
+    "repartition",
+    "truncation",
+    "msk",
+    "registry_login",
+]
 PARALLELISM = 3
 
 

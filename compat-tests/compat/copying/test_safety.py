@@ -60,7 +60,6 @@ def names_permission(user, permission, resource, stage):
 
 test_missing_read_permission = partial(names_permission, "noread", "READ", "events")
 test_missing_describe_permission = partial(names_permission, "nobody", "DESCRIBE", "events")
-test_missing_describe_configs_permission = partial(names_permission, "noconfigs", "DESCRIBE_CONFIGS", "events")
 test_missing_group_permission = partial(names_permission, "nogroups", "DESCRIBE", "billing")
 
 

@@ -46,10 +46,14 @@ fn script(shell: Shell) -> Vec<u8> {
 fn visible_part(command: &'static Command) -> Command {
     // The script for zsh would complete a command only after the optional properties file.
     let arguments = command.get_arguments().filter(|it| !(it.is_positional() && command.has_subcommands()));
+    let arguments = Vec::from_iter(arguments.filter(|it| !it.is_hide_set()));
+    // An option can require a group, and all members of a group must exist.
+    let groups = command.get_groups().filter(|it| it.get_args().all(|id| arguments.iter().any(|it| it.get_id() == id)));
     Command::new(command.get_name())
         .about(command.get_about().cloned().unwrap_or_default())
         .version(command.get_version())
-        .args(arguments.filter(|it| !it.is_hide_set()))
+        .groups(groups)
+        .args(arguments)
         .subcommands(command.get_subcommands().filter(|it| !it.is_hide_set()).map(visible_part))
 }
 

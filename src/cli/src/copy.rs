@@ -1,8 +1,9 @@
 //! The options of `ottla copy`. The command is in [`ottla_tools::copy`].
 
 use crate::help;
-use clap::{Args, value_parser};
-use ottla_tools::copy::{self, Options, Since, Slice, TopicPattern};
+use clap::error::ErrorKind;
+use clap::{ArgGroup, Args, value_parser};
+use ottla_tools::copy::{self, Extras, Options, Since, Slice, TopicPattern};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -23,6 +24,7 @@ Exit codes:
 
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP, override_usage = USAGE)]
+#[command(group(ArgGroup::new("masks").args(["mask", "mask_in"]).multiple(true)))]
 pub struct CopyArguments {
     /// Connect to these brokers.
     ///
@@ -61,6 +63,20 @@ pub struct CopyArguments {
     #[arg(long, value_name = "TIME", help_heading = "Selection")]
     since: Option<Since>,
 
+    /// Copy the records before this time.
+    ///
+    /// Each partition ends before its first record with this timestamp or a later one, and --last counts back from
+    /// there. Compacted topics are copied completely.
+    #[arg(long, value_name = "TIME", help_heading = "Selection")]
+    until: Option<Since>,
+
+    /// Copy only these partitions of each topic.
+    ///
+    /// Separate the numbers with commas, or repeat the option. The other partitions are empty in the copy.
+    #[arg(long, value_name = "N", value_delimiter = ',', value_parser = value_parser!(i32).range(0..))]
+    #[arg(help_heading = "Selection")]
+    partition: Vec<i32>,
+
     /// Copy this group's committed offsets.
     ///
     /// Can be repeated.
@@ -79,11 +95,35 @@ pub struct CopyArguments {
     #[arg(long, value_name = "FIELD", help_heading = "Output")]
     mask: Vec<String>,
 
+    /// Mask a field only in the topics that match.
+    ///
+    /// TOPICS is a pattern as for --topic. An example is --mask-in 'users.*' @key. Can be repeated.
+    #[arg(long, num_args = 2, value_names = ["TOPICS", "FIELD"], help_heading = "Output")]
+    mask_in: Vec<String>,
+
     /// Read the secret for --mask from this file.
     ///
     /// Copies with the same secret can be joined. By default, the secret is random.
-    #[arg(long, value_name = "FILE", requires = "mask", help_heading = "Output")]
+    #[arg(long, value_name = "FILE", requires = "masks", help_heading = "Output")]
     mask_key_file: Option<PathBuf>,
+
+    /// Move masked keys to their new partitions.
+    ///
+    /// Joins need each key where a producer's partitioner puts it. The offsets of these topics change.
+    #[arg(long, requires = "masks", help_heading = "Output")]
+    repartition: bool,
+
+    /// Fail if masked values are still readable.
+    ///
+    /// By default, the search of the finished copy only warns. With this option, a partial search fails too.
+    #[arg(long, requires = "masks", help_heading = "Output")]
+    fail_if_readable: bool,
+
+    /// Accept masked values that are still readable in this field.
+    ///
+    /// FIELD is a path or @all, optionally after TOPIC: as in orders:note. Can be repeated.
+    #[arg(long, value_name = "FIELD", requires = "masks", help_heading = "Output")]
+    allow_readable: Vec<String>,
 
     /// Write the seed to this directory.
     ///
@@ -93,7 +133,16 @@ pub struct CopyArguments {
 }
 
 pub fn run(given: CopyArguments) -> ExitCode {
-    copy::run(&Options {
+    let topic_masks = given.mask_in.as_chunks().0.iter().map(topic_mask).collect::<Result<_, _>>();
+    let extras = Extras {
+        topic_masks: topic_masks.unwrap_or_else(|error| error.exit()),
+        until: given.until,
+        partitions: given.partition,
+        repartition: given.repartition,
+        fail_if_readable: given.fail_if_readable,
+        allow_readable: given.allow_readable,
+    };
+    let options = Options {
         bootstrap_server: given.bootstrap_server,
         command_config: given.command_config,
         schema_registry: given.schema_registry,
@@ -104,7 +153,15 @@ pub fn run(given: CopyArguments) -> ExitCode {
         masks: given.mask,
         mask_key_file: given.mask_key_file,
         to: given.to,
-    })
+    };
+    copy::run_with(&options, &extras)
+}
+
+/// Clap cannot give the two values of one option different types.
+fn topic_mask([topics, field]: &[String; 2]) -> Result<(TopicPattern, String), clap::Error> {
+    let invalid = |why| format!("invalid value '{topics}' for '--mask-in <TOPICS> <FIELD>': {why}\n");
+    let topics = topics.parse().map_err(|why| clap::Error::raw(ErrorKind::ValueValidation, invalid(why)))?;
+    Ok((topics, field.clone()))
 }
 
 fn rate(text: &str) -> Result<u64, &'static str> {

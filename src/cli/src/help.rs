@@ -38,6 +38,26 @@ const COMMON_COMMANDS: &[Group] = &[("Common commands", &["run", "cluster", "doc
 const COMMON_OPTIONS: &[Group] = &[
     ("ottla", &["override", "port", "ephemeral", "topic", "schema-registry", "ui"]),
     (
+        "copy",
+        &[
+            "bootstrap-server",
+            "command-config",
+            "schema-registry",
+            "topic",
+            "last",
+            "since",
+            "until",
+            "partition",
+            "group",
+            "rate",
+            "mask",
+            "mask-key-file",
+            "mask-in",
+            "repartition",
+            "to",
+        ],
+    ),
+    (
         "run",
         &[
             "nodes",

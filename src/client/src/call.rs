@@ -215,7 +215,9 @@ impl Call<'_> {
         let version = session.version(exchange.api_key, &self.versions)?;
         let request = (exchange.write)(version)?;
         let limit = left_until(self.deadline).min(self.request_timeout);
-        let response = session.connection.call(exchange.api_key, version, &request, RESPONSE_BYTES_MAX, limit).await?;
+        let expiry = Instant::now() + limit;
+        let response = session.connection.call(exchange.api_key, version, &request, RESPONSE_BYTES_MAX, limit).await;
+        let response = response.inspect_err(|_| self.client.note_failure(&session.node, expiry))?;
         match (exchange.read)(response, version)? {
             code if RETRY_CODES.contains(&code) => Err(Error::of(code)),
             _ => Ok(()),
@@ -250,7 +252,8 @@ impl Backoff {
         Instant::now() < deadline
     }
 
-    pub(crate) fn pause(&mut self) -> Duration {
+    #[doc(hidden)]
+    pub fn pause(&mut self) -> Duration {
         let pause = self.next.min(self.max);
         self.next = pause.saturating_mul(2);
         pause

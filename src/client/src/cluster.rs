@@ -22,6 +22,9 @@ const CONTROLLERS: i8 = 2;
 /// The key types of FindCoordinator.
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
+const UNRESPONSIVE_MAX: usize = 64;
+/// How long a node that timed out is tried last. It must get its turn again, because the others may be stale.
+const AVOIDANCE: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
@@ -86,6 +89,8 @@ struct ClusterCache {
     /// Selects the node to try first. It advances after each failure or suspect response, because the previous node may
     /// be unresponsive or have stale metadata.
     rotation: usize,
+    /// The nodes whose last request timed out, and when. They are tried last.
+    unresponsive: Vec<(Node, Instant)>,
     /// The cached coordinators, by key type and key.
     coordinators: BTreeMap<(i8, String), Node>,
     idle: Vec<Session>,
@@ -133,7 +138,19 @@ impl Client {
     }
 
     pub(crate) fn return_to_pool(&self, session: Session) {
-        self.cache.lock().idle.push(session);
+        let mut cache = self.cache.lock();
+        cache.unresponsive.retain(|(node, _)| !node.has_same_address(&session.node));
+        cache.idle.push(session);
+    }
+
+    /// Remembers a node that failed by being silent until `expiry`, so that later calls do not wait for it again.
+    pub(crate) fn note_failure(&self, node: &Node, expiry: Instant) {
+        if Instant::now() >= expiry {
+            let unresponsive = &mut self.cache.lock().unresponsive;
+            unresponsive.retain(|(other, _)| !other.has_same_address(node));
+            unresponsive.insert(0, (node.clone(), expiry));
+            unresponsive.truncate(UNRESPONSIVE_MAX);
+        }
     }
 
     /// Invalidates the cached metadata, so that the next call resolves `to` again.
@@ -171,6 +188,10 @@ impl Client {
             rotation => rotation.checked_rem(nodes.len()),
         };
         nodes.rotate_left(first.unwrap_or(0));
+        nodes.sort_by_cached_key(|node| {
+            let failure = cache.unresponsive.iter().find(|(other, _)| other.has_same_address(node));
+            failure.map(|(_, at)| *at).filter(|at| at.elapsed() < AVOIDANCE)
+        });
         nodes
     }
 
@@ -180,11 +201,13 @@ impl Client {
             if let Some(session) = self.take_idle(node) {
                 return Ok(session);
             }
+            let expiry = Instant::now() + self.limit(deadline).min(self.config.connection_setup_timeout);
             match Box::pin(Session::open(node, &self.config, deadline)).await {
                 Ok(session) => return Ok(session),
                 Err(error) if error.is_of_authentication() => return Err(error),
                 Err(error) => failure = error,
             }
+            self.note_failure(node, expiry);
         }
         Err(failure)
     }
@@ -207,6 +230,7 @@ impl Client {
 
     async fn find_nodes(&self, deadline: Instant) -> Result<()> {
         let mut session = self.metadata_session(deadline).await?;
+        let expiry = Instant::now() + self.limit(deadline);
         let (found, expected) = if self.config.to_controllers {
             (
                 self.find_controllers(&mut session, deadline).await,
@@ -217,7 +241,7 @@ impl Client {
         };
         match &found {
             Ok(()) => self.return_to_pool(session),
-            Err(error) if error.is_retriable() => {}
+            Err(error) if error.is_retriable() => self.note_failure(&session.node, expiry),
             Err(error) => {
                 let warn = |text: &str| {
                     self.config.warning("admin.internals.AdminMetadataManager", &format!("{text}\n{error}"))
@@ -265,7 +289,9 @@ impl Client {
         // Stop at version 3, because later versions use a different format that batches several keys.
         let version = session.version(FindCoordinatorRequest::KEY, &(0..=3))?;
         let request = FindCoordinatorRequest::default().with_key_type(key_type).with_key(text(key));
-        let response = session.ask(&request, version, self.limit(deadline)).await?;
+        let expiry = Instant::now() + self.limit(deadline);
+        let response = session.ask(&request, version, left_until(expiry)).await;
+        let response = response.inspect_err(|_| self.note_failure(&session.node, expiry))?;
         self.return_to_pool(session);
         Error::check(response.error_code, response.error_message.as_deref())?;
         let node = Node::new(response.node_id.0, &response.host, response.port, None);

@@ -74,7 +74,7 @@ impl Config {
         let protocol = keys.valid("security.protocol", "PLAINTEXT", Validator::OneOfIgnoreCase(protocols))?;
         let protocol = SecurityProtocol::for_name(protocol).unwrap_or(SecurityProtocol::Plaintext);
         let security_properties = ottla_security::Keys::new(keys.0.clone(), java_options());
-        let credentials = Arc::new(Credentials::new(&security_properties, protocol, "sasl.mechanism")?);
+        let credentials = Arc::new(Credentials::of_tool(&security_properties, protocol, ottla_store::aws_keys)?);
         let client_id = keys.text("client.id").filter(|id| !id.is_empty()).unwrap_or(default_id);
         Ok(Config {
             bootstrap: Vec::new(),

@@ -6,7 +6,8 @@
 //! is cancelled or times out, the connection is unusable and must be dropped.
 
 use super::names;
-use crate::{Error, login};
+use crate::Error;
+use crate::login::{self, Peer};
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_net::time::{self, Instant};
 use ottla_net::transport::Transport;
@@ -139,7 +140,7 @@ impl Connection {
     ) -> io::Result<Connection> {
         let stream = reach(host, port, timeout).await?;
         ottla_os::socket::limit_unacknowledged(&stream, UNACKNOWLEDGED_MAX)?;
-        let securing = Box::pin(Connection::over(stream, host, client_id, credentials));
+        let securing = Box::pin(Connection::over(stream, host, client_id, credentials, Peer::Recent));
         Ok(time::timeout(timeout.max(HANDSHAKE_TIMEOUT_MIN), securing).await??)
     }
 
@@ -150,6 +151,7 @@ impl Connection {
         host: &str,
         client_id: &str,
         credentials: &Credentials,
+        peer: Peer,
     ) -> Result<Connection, Error> {
         stream.set_nodelay(true)?;
         let stream = match &credentials.tls {
@@ -167,7 +169,7 @@ impl Connection {
             traffic: Traffic::default(),
         };
         if let Some(sasl) = &credentials.sasl {
-            connection.log_in(sasl.clone(), host.into()).await?;
+            connection.log_in(sasl.clone(), host.into(), peer).await?;
         }
         Ok(connection)
     }
@@ -183,8 +185,8 @@ impl Connection {
         std::mem::take(&mut self.traffic)
     }
 
-    async fn log_in(&mut self, sasl: sasl::Client, host: Box<str>) -> Result<(), Error> {
-        self.login = Box::pin(login::log_in(self, &sasl, &host)).await?.map(|again| (again, sasl, host));
+    async fn log_in(&mut self, sasl: sasl::Client, host: Box<str>, peer: Peer) -> Result<(), Error> {
+        self.login = Box::pin(login::log_in(self, &sasl, &host, peer)).await?.map(|again| (again, sasl, host));
         Ok(())
     }
 
@@ -234,7 +236,7 @@ impl Connection {
 
     async fn send(&mut self, api_key: i16, version: i16, body: &[u8]) -> io::Result<Sent> {
         if let Some((_, sasl, host)) = self.login.take_if(|(again, ..)| *again <= Instant::now()) {
-            self.log_in(sasl, host).await?;
+            self.log_in(sasl, host, Peer::Authenticated).await?;
         }
         self.write(api_key, version, body).await
     }

@@ -68,6 +68,15 @@ impl<'a> Leaders<'a> {
         Some((self.client.call(self.name, To::Node(leader)).until(self.deadline).once(), partitions))
     }
 
+    /// Like [`Leaders::next`], but returns all leaders of a round, so that they can be called concurrently.
+    pub(crate) async fn next_round(&mut self) -> Option<Vec<(Call<'a>, Vec<TopicPartition>)>> {
+        let mut calls = vec![self.next().await?];
+        while !self.round.is_empty() {
+            calls.extend(self.next().await);
+        }
+        Some(calls)
+    }
+
     /// Records an error. The partition is retried in the next round if the error is retriable.
     pub fn failed(&mut self, partition: TopicPartition, error: Error) {
         let is_final = self.unknown_topics_fail && error.code == codes::UNKNOWN_TOPIC_OR_PARTITION;

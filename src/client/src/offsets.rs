@@ -11,6 +11,7 @@ use crate::messages::{
     ListOffsetsRequest, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse,
 };
 use crate::{Call, Client, Error, Result, StrBytes, To, TopicPartition, by_topic, codes, text};
+use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,9 +67,13 @@ impl Client {
         let mut offsets = BTreeMap::new();
         let mut leaders =
             self.leaders("listOffsets(api=METADATA)", times.keys().cloned().collect()).of_existing_topics();
-        while let Some((call, partitions)) = leaders.next().await {
-            let times = partitions.into_iter().map(|partition| (times[&partition], partition)).collect();
-            for (partition, listed) in self.list_offsets_at(call, times, isolation).await {
+        while let Some(round) = leaders.next_round().await {
+            let mut calls = Vec::new();
+            for (call, partitions) in round {
+                let times = partitions.into_iter().map(|partition| (times[&partition], partition)).collect();
+                calls.push(self.list_offsets_at(call, times, isolation));
+            }
+            for (partition, listed) in join_all(calls).await.into_iter().flatten() {
                 match listed {
                     Ok(_) => drop(offsets.insert(partition, listed)),
                     Err(error) => leaders.failed(partition, error),

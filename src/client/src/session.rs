@@ -3,6 +3,7 @@
 //! One call at a time owns a session. It must be dropped after a connection error.
 
 use crate::connection::{Connection, left_until, reach};
+use crate::login::{self, Peer};
 use crate::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use crate::{Config, Error, Node, Request, Result, codes, text};
 use bytes::{Bytes, BytesMut};
@@ -44,18 +45,23 @@ impl Session {
         let stream = reach(node.host_to_reach(), port, left_until(deadline).min(config.connection_setup_timeout)).await;
         let stream = stream.inspect_err(|_| warn("could not be established. Node may not be available."))?;
         let deadline = deadline.min(Instant::now() + config.request_timeout);
-        Session::secure(stream, node, config, deadline).await.inspect_err(|error| match error.is_of_authentication() {
+        let session = Session::secure(stream, node, config, deadline).await;
+        if let Some(warning) = config.credentials.sasl.as_ref().and_then(ottla_security::sasl::Client::take_warning) {
+            config.warning("NetworkClient", &warning);
+        }
+        session.inspect_err(|error| match error.is_of_authentication() {
             true => {
                 config.failure("NetworkClient", &about(&format!("failed authentication due to: {}", error.message)))
             }
-            false if error.message == crate::login::OUTDATED_TICKET => warn(&format!("failed. {}", error.message)),
+            false if login::is_transient(error) => warn(&format!("failed. {}", error.message)),
             false => warn(&format!("got no valid response. It may not be a {} listener.", config.protocol)),
         })
     }
 
     /// Runs the TLS, SASL and ApiVersions handshakes on a new connection. Nothing is logged or retried.
     pub async fn secure(stream: TcpStream, node: &Node, config: &Config, deadline: Instant) -> Result<Session> {
-        let securing = Connection::over(stream, node.host_to_reach(), &config.client_id, &config.credentials);
+        let securing =
+            Connection::over(stream, node.host_to_reach(), &config.client_id, &config.credentials, Peer::Unknown);
         let connection = time::timeout_at(deadline, securing).await.map_err(io::Error::from)??;
         Session::over(node.clone(), connection, deadline).await
     }

@@ -3,6 +3,7 @@
 //! Each language has a `rewrite` that walks a record and calls a [`Rewriter`]. It is stricter than decoding: bytes that
 //! the schema does not explain are an error, because they could hold a value that should have been replaced.
 
+use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use crate::{DEPTH_MAX, Invalid, Work};
@@ -35,6 +36,20 @@ pub trait Rewriter {
 
     /// Replaces a number such as `-12.50` with one that has as many places and fits the same types.
     fn number(&mut self, value: &str) -> String;
+
+    /// Replaces an integer of a type with fewer than 32 bits. Both it and the result are in `range`.
+    #[doc(hidden)]
+    fn integer(&mut self, value: i64, range: RangeInclusive<i64>) -> i64 {
+        self.number(&value.to_string()).parse().ok().filter(|new| range.contains(new)).unwrap_or(*range.end())
+    }
+
+    /// Shows a selected value as the record spells it, if it is replaced in another form.
+    #[doc(hidden)]
+    fn converted(&mut self, _value: &str) {}
+
+    /// Shows a selected value that stays, because it belongs to an embedded schema.
+    #[doc(hidden)]
+    fn kept(&mut self, _value: &str) {}
 
     /// Replaces nanoseconds since 1970, or since midnight, with seconds since 1970.
     fn time(&mut self, nanos: i128) -> u32;
@@ -88,17 +103,22 @@ pub(crate) fn decimal(
 ) -> Result<Vec<u8>, Unreadable> {
     let Some((&first, rest)) = bytes.split_first() else { return Ok(Vec::new()) };
     let shift_in = |value: i128, &byte| Some(value.checked_mul(256)? | i128::from(byte));
-    let unscaled = rest.iter().try_fold(i128::from(first as i8), shift_in).ok_or(Unreadable::OutOfRange)?;
-    let scale = usize::try_from(scale).ok().filter(|scale| *scale <= SCALE_MAX).unwrap_or(0);
-    let mut text = format!("{unscaled:00$}", scale + 1 + usize::from(unscaled < 0));
-    if scale > 0 {
-        text.insert(text.len() - scale, '.');
-    }
-    let new: i128 = rewriter.number(&text).replace('.', "").parse().map_err(|_| Unreadable::OutOfRange)?;
+    let value = rest.iter().try_fold(i128::from(first as i8), shift_in).ok_or(Unreadable::OutOfRange)?;
+    let new = unscaled(rewriter, value, scale)?;
     let sign_bits = if new < 0 { new.leading_ones() } else { new.leading_zeros() };
     let needed = (129 - sign_bits as usize).div_ceil(8);
     let padding = size.unwrap_or(needed).checked_sub(needed).ok_or(Unreadable::OutOfRange)?;
     let mut out = vec![if new < 0 { 0xff } else { 0 }; padding];
     out.extend(&new.to_be_bytes()[16 - needed..]);
     Ok(out)
+}
+
+/// Replaces the digits of a decimal, of which `scale` follow the point.
+pub(crate) fn unscaled(rewriter: &mut dyn Rewriter, unscaled: i128, scale: i64) -> Result<i128, Unreadable> {
+    let scale = usize::try_from(scale).ok().filter(|scale| *scale <= SCALE_MAX).unwrap_or(0);
+    let mut text = format!("{unscaled:00$}", scale + 1 + usize::from(unscaled < 0));
+    if scale > 0 {
+        text.insert(text.len() - scale, '.');
+    }
+    rewriter.number(&text).replace('.', "").parse().map_err(|_| Unreadable::OutOfRange)
 }

@@ -1,5 +1,6 @@
 //! JAAS: the value of `sasl.jaas.config`, or a section of the file that `java.security.auth.login.config` names.
 
+use crate::sasl::aws;
 use crate::{JavaOptions, Keys, Result};
 use ottla_base::config::ConfigError;
 use std::collections::BTreeMap;
@@ -70,7 +71,8 @@ pub fn modules(keys: &Keys) -> Result<Vec<Module>> {
     };
     let modules = modules.map_err(|why| ConfigError(format!("{place} is not a JAAS configuration: {why}")))?;
     modules.iter().try_for_each(|module| check_allowed(&module.class, &keys.java))?;
-    match modules.iter().find(|module| !MODULES.contains(&module.class.as_str())) {
+    let is_built_in = |class: &str| MODULES.contains(&class) || class == aws::LOGIN_MODULE && keys.listener().is_none();
+    match modules.iter().find(|module| !is_built_in(&module.class)) {
         None => Ok(modules),
         Some(other) => Err(ConfigError(format!(
             "{place} names the login module {}. Ottla cannot load Java classes, and has these built in: {}",

@@ -60,6 +60,15 @@ impl Credentials {
             sasl: protocol.has_sasl().then(|| sasl::Client::new(keys, mechanism_key)).transpose()?,
         })
     }
+
+    /// Like [`Credentials::new`], for a client's properties. `aws_keys` is called if they ask for Amazon MSK's IAM.
+    #[doc(hidden)]
+    pub fn of_tool(keys: &Keys, protocol: SecurityProtocol, aws_keys: sasl::aws::OpenKeySource) -> Result<Credentials> {
+        Ok(Credentials {
+            tls: protocol.has_tls().then(|| tls::Client::new(keys).map(Arc::new)).transpose()?,
+            sasl: protocol.has_sasl().then(|| sasl::Client::of_tool(keys, aws_keys)).transpose()?,
+        })
+    }
 }
 
 /// Reads a regular file of bounded size. The path may come from the network, so devices and pipes are rejected.

@@ -60,6 +60,10 @@ impl Timeouts {
         })
     }
 
+    pub fn of_call(call: Duration) -> Timeouts {
+        Timeouts { call, attempt: None }
+    }
+
     pub fn begin(self, kind: CallKind) -> Call {
         let idle_max = if kind == CallKind::Read { self.call } else { self.call * WRITE_FACTOR };
         Call { kind, idle_max, last_progress: Arc::new(Mutex::new(Instant::now())) }

@@ -10,7 +10,12 @@ use std::process::ExitCode;
 /// Runs `ottla NAME` to completion. An error is printed and gives exit code 1. Precondition: the caller is not inside a
 /// tokio runtime.
 pub fn run(name: &str, main: impl Future<Output = Result<u8>>) -> ExitCode {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    run_on(&mut tokio::runtime::Builder::new_current_thread(), name, main)
+}
+
+/// Like [`run`], with the caller's kind of runtime.
+pub fn run_on(builder: &mut tokio::runtime::Builder, name: &str, main: impl Future<Output = Result<u8>>) -> ExitCode {
+    let runtime = builder.enable_all().build();
     let outcome = runtime.map_err(Error::from).and_then(|runtime| {
         let outcome = runtime.block_on(main);
         // Do not wait for blocking tasks, because a DNS lookup may never return.

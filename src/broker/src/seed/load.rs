@@ -5,6 +5,7 @@ use super::error::{LoadError, SchemaError, TopicError};
 use super::offsets::KeptOffsets;
 use super::records::Records;
 use super::schemas::Schemas;
+use super::truncation::{self, COPY_FILE};
 use super::yaml::{self, Kind, Value};
 use super::{groups, text, topics};
 use crate::node::declared::spool::Spool;
@@ -19,8 +20,6 @@ pub const VARIABLE: &str = "OTTLA_SEED_FILE";
 pub const TOPICS_VARIABLE: &str = "KAFKA_CREATE_TOPICS";
 pub const SEPARATOR_VARIABLE: &str = "KAFKA_CREATE_TOPICS_SEPARATOR";
 const FIELDS: [&str; 4] = ["topics", "schemas", "groups", "schema_registry"];
-/// The name of the seed in a directory that `ottla copy` writes.
-const COPY_FILE: &str = "seed.yaml";
 
 #[derive(Debug)]
 pub struct Sources<'a> {
@@ -150,7 +149,11 @@ struct Loader<'a> {
 impl Loader<'_> {
     fn seed(&mut self, path: &Path, level: CompatibilityLevel) -> Result<(), LoadError> {
         check_path(path)?;
-        let root = yaml::parse(&text::read(path, None)?)?;
+        let root = {
+            let file = text::read(path, None)?;
+            truncation::check(path, &file)?;
+            yaml::parse(&file)?
+        };
         if root.is_null() {
             self.loaded.warnings.push(format!(
                 "The seed {} is empty, so it creates nothing. Add topics or schemas to it.",

@@ -27,6 +27,7 @@ mod restore;
 mod schemas;
 mod text;
 mod topics;
+mod truncation;
 mod write;
 mod yaml;
 

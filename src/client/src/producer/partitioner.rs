@@ -15,6 +15,25 @@ pub fn partition_of_key(key: &[u8], partitions: usize) -> usize {
     (murmur2(key) & 0x7fff_ffff) as usize % partitions
 }
 
+/// The default partitioner of librdkafka.
+#[doc(hidden)]
+pub fn partition_by_crc32(key: &[u8], partitions: usize) -> usize {
+    let mut crc = flate2::Crc::new();
+    crc.update(key);
+    crc.sum() as usize % partitions
+}
+
+/// The default partitioner of Sarama.
+#[doc(hidden)]
+pub fn partition_by_fnv1a(key: &[u8], partitions: usize) -> usize {
+    fnv1a(key).cast_signed().unsigned_abs() as usize % partitions
+}
+
+#[doc(hidden)]
+pub fn fnv1a(bytes: &[u8]) -> u32 {
+    bytes.iter().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
+}
+
 /// MurmurHash2 with Kafka's seed.
 fn murmur2(bytes: &[u8]) -> u32 {
     const M: u32 = 0x5bd1_e995;

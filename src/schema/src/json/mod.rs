@@ -12,6 +12,7 @@
 mod arrays;
 mod compare;
 mod compile;
+mod connect;
 mod keywords;
 mod node;
 mod objects;
@@ -32,6 +33,8 @@ use std::sync::OnceLock;
 use self::compare::Policy;
 use self::node::Graph;
 pub use self::rewrite::rewrite;
+#[doc(hidden)]
+pub use self::rewrite::rewrite_connect;
 use crate::json_text::{self, Dialect, Json, Keys};
 use crate::{DECODED_BYTES_MAX, Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
 

@@ -2,88 +2,183 @@
 
 use std::borrow::Cow;
 
-use crate::rewrite::{self, Rewriter, Unreadable};
-use crate::{Invalid, json_text};
+use super::connect::Type;
+use crate::Invalid;
+use crate::json_text::{self, Dialect};
+use crate::rewrite::{Rewriter, Unreadable};
+
+const SEPARATORS: [char; 6] = [' ', '\t', '\r', '\n', ',', ':'];
 
 /// Replaces the values that `rewriter` selects. The rewriter is not called unless the whole text is valid JSON.
 pub fn rewrite(payload: &[u8], rewriter: &mut dyn Rewriter) -> Result<Vec<u8>, Unreadable> {
+    walk(payload, rewriter, false)
+}
+
+/// Like [`rewrite`], but in Kafka Connect's envelope, at any depth, the schema stays and gives the payload its types.
+#[doc(hidden)]
+pub fn rewrite_connect(payload: &[u8], rewriter: &mut dyn Rewriter) -> Result<Vec<u8>, Unreadable> {
+    walk(payload, rewriter, true)
+}
+
+fn walk(payload: &[u8], rewriter: &mut dyn Rewriter, finds_envelopes: bool) -> Result<Vec<u8>, Unreadable> {
     let text = str::from_utf8(payload).map_err(|_| Unreadable::NotJson(Invalid("it is not JSON in UTF-8".into())))?;
     json_text::check(text, "it").map_err(Unreadable::NotJson)?;
-    let mut walker = Walker { rewriter, rest: text, out: String::with_capacity(text.len()) };
-    walker.value()?;
+    let mut walker = Walker { rewriter, finds_envelopes, rest: text, out: String::with_capacity(text.len()) };
+    walker.value(&Type::Plain)?;
     Ok((walker.out + walker.rest).into_bytes())
 }
 
 /// Walks text whose syntax and depth have been checked.
 struct Walker<'a> {
     rewriter: &'a mut dyn Rewriter,
+    finds_envelopes: bool,
     rest: &'a str,
     out: String,
 }
 
 impl<'a> Walker<'a> {
-    fn value(&mut self) -> Result<(), Unreadable> {
+    fn value(&mut self, kind: &Type) -> Result<(), Unreadable> {
         let token = self.token()?;
         if !matches!(token, "{" | "[") {
-            return self.scalar(token);
+            return self.scalar(token, kind);
         }
         self.out += token;
+        let described = if token == "{" && self.finds_envelopes { self_described(self.rest, kind) } else { None };
+        let kind = described.as_ref().unwrap_or(kind);
+        let mut index = 0;
         while !self.rest.trim_ascii_start().starts_with(['}', ']']) {
             if token == "[" {
-                self.value()?;
-                continue;
+                self.value(kind.item(index))?
+            } else {
+                self.member(kind)?
             }
-            let quoted = self.token()?;
-            let name = unquoted(quoted)?;
-            match self.rewriter.name(&name) {
-                Some(new) => json_text::quote(&new, &mut self.out),
-                None => self.out += quoted,
-            }
-            self.rewriter.enter(&[&name]);
-            self.value()?;
-            self.rewriter.leave();
+            index += 1;
         }
         let end = self.token()?;
         self.out += end;
         Ok(())
     }
 
-    fn scalar(&mut self, token: &str) -> Result<(), Unreadable> {
+    fn member(&mut self, object: &Type) -> Result<(), Unreadable> {
+        let quoted = self.token()?;
+        let name = unquoted(quoted)?;
+        let (new, kind) = match object {
+            Type::Struct(fields) if fields.contains_key(&*name) => (None, &fields[&*name]),
+            Type::Schema | Type::Parameters => (None, object.in_schema(&name)),
+            Type::Map(entry) => (self.rewriter.string(name.as_bytes())?, entry.item(1)),
+            _ => (self.rewriter.name(&name).map(String::into_bytes), &Type::Plain),
+        };
+        self.write_string(quoted, new);
+        // The rewriter must not count a field as selected if it stays as it is.
+        if matches!(kind, Type::Structural | Type::Schema | Type::Parameters) {
+            return self.value(kind);
+        }
+        let kind = match kind {
+            Type::Annotation if self.rewriter.is_selected() => return self.value(kind),
+            Type::Annotation => &Type::Plain,
+            _ => kind,
+        };
+        self.rewriter.enter(&[&name]);
+        self.value(kind)?;
+        self.rewriter.leave();
+        Ok(())
+    }
+
+    fn scalar(&mut self, token: &str, kind: &Type) -> Result<(), Unreadable> {
+        if kind.is_converted() && token != "null" && self.rewriter.is_selected() {
+            self.rewriter.converted(&unquoted(token)?);
+        }
         match token {
-            _ if token.starts_with('"') => match self.rewriter.string(unquoted(token)?.as_bytes())? {
-                Some(new) => json_text::quote(&String::from_utf8_lossy(&new), &mut self.out),
-                None => self.out += token,
-            },
+            _ if matches!(kind, Type::Structural) => self.out += token,
+            _ if matches!(kind, Type::Annotation) => {
+                self.rewriter.kept(&unquoted(token)?);
+                self.out += token;
+            }
+            _ if token.starts_with('"') => {
+                let new = kind.string(self.rewriter, &unquoted(token)?)?;
+                self.write_string(token, new);
+            }
             _ if token == "null" || !self.rewriter.is_selected() => self.out += token,
             "true" | "false" => self.out += "false",
-            _ if token.contains(['e', 'E']) => {
-                let value = token.parse().ok().filter(|value: &f64| value.is_finite()).ok_or(Unreadable::OutOfRange)?;
-                self.out += &format!("{:?}", rewrite::double(self.rewriter, value)?);
-            }
-            _ => self.out += &self.rewriter.number(token),
+            _ => self.out += &kind.number(self.rewriter, token)?,
         }
         Ok(())
     }
 
-    /// Copies white space, commas and colons, and takes the bracket, string or literal after them.
+    fn write_string(&mut self, token: &str, new: Option<Vec<u8>>) {
+        match new {
+            Some(new) => json_text::quote(&String::from_utf8_lossy(&new), &mut self.out),
+            None => self.out += token,
+        }
+    }
+
+    /// Takes a token, and copies the separators before it.
     fn token(&mut self) -> Result<&'a str, Unreadable> {
-        let rest = self.rest.trim_start_matches([' ', '\t', '\r', '\n', ',', ':']);
-        self.out += &self.rest[..self.rest.len() - rest.len()];
-        let length = match rest.as_bytes().first().ok_or(Unreadable::Malformed)? {
-            b'{' | b'}' | b'[' | b']' => 1,
-            b'"' => {
-                let mut end = 1;
-                while let Some(byte) = rest.as_bytes().get(end).filter(|byte| **byte != b'"') {
-                    end += if *byte == b'\\' { 2 } else { 1 };
-                }
-                end + 1
-            }
-            _ => rest.find([' ', '\t', '\r', '\n', ',', '}', ']']).unwrap_or(rest.len()),
-        };
-        let (token, rest) = rest.split_at_checked(length).ok_or(Unreadable::Malformed)?;
-        self.rest = rest;
+        let start = self.rest;
+        let token = take_token(&mut self.rest)?;
+        self.out += &start[..start.len() - self.rest.len() - token.len()];
         Ok(token)
     }
+}
+
+/// Returns the type of an object in which one member describes the other. `members` follows the opening brace.
+fn self_described(members: &str, kind: &Type) -> Option<Type> {
+    match kind {
+        Type::Plain => {
+            let schema = json_text::parse(one_of_two(members, "schema", "payload")?, "it", Dialect::Strict).ok()?;
+            Some(Type::pair([("schema", Type::Schema), ("payload", Type::parse(&schema)?)]))
+        }
+        Type::VariableScaleDecimal => {
+            let scale = one_of_two(members, "scale", "value")?.parse().ok()?;
+            Some(Type::pair([("scale", Type::Structural), ("value", Type::Decimal { scale })]))
+        }
+        _ => None,
+    }
+}
+
+/// Returns the text of the member `wanted`, if the object has exactly that and `other`, in either order.
+fn one_of_two<'a>(mut members: &'a str, wanted: &str, other: &str) -> Option<&'a str> {
+    let mut values = [None; 2];
+    for _ in 0..2 {
+        let name = take_token(&mut members).ok()?.strip_prefix('"')?.strip_suffix('"')?;
+        let index = [wanted, other].iter().position(|it| *it == name)?;
+        values[index] = Some(take_value(&mut members).ok()?.trim_start_matches(SEPARATORS));
+    }
+    values[0].filter(|_| values[1].is_some() && take_token(&mut members) == Ok("}"))
+}
+
+/// Takes an entire value, with the separators before it.
+fn take_value<'a>(text: &mut &'a str) -> Result<&'a str, Unreadable> {
+    let (start, mut depth) = (*text, 0);
+    loop {
+        match take_token(text)? {
+            "{" | "[" => depth += 1,
+            "}" | "]" => depth -= 1,
+            _ => {}
+        }
+        if depth <= 0 {
+            return Ok(&start[..start.len() - text.len()]);
+        }
+    }
+}
+
+/// Skips separators, and takes the bracket, string or literal after them.
+fn take_token<'a>(text: &mut &'a str) -> Result<&'a str, Unreadable> {
+    let rest = text.trim_start_matches(SEPARATORS);
+    let length = match rest.as_bytes().first().ok_or(Unreadable::Malformed)? {
+        b'{' | b'}' | b'[' | b']' => 1,
+        b'"' => {
+            let mut end = 1;
+            while let Some(byte) = rest.as_bytes().get(end).filter(|byte| **byte != b'"') {
+                end += if *byte == b'\\' { 2 } else { 1 };
+            }
+            end + 1
+        }
+        _ => rest.find([' ', '\t', '\r', '\n', ',', '}', ']']).unwrap_or(rest.len()),
+    };
+    let (token, rest) = rest.split_at_checked(length).ok_or(Unreadable::Malformed)?;
+    *text = rest;
+    Ok(token)
 }
 
 fn unquoted(token: &str) -> Result<Cow<'_, str>, Unreadable> {

@@ -105,26 +105,33 @@ impl Client {
         Ok(Answer { status: response.status(), body })
     }
 
-    /// As [`Client::call`], on a thread and a runtime of its own, because the caller may be inside a runtime already.
+    /// As [`Client::call`], but blocks.
     pub(crate) fn call_blocking(
         &self,
         request: Request,
         bytes_max: usize,
         time_max: Duration,
     ) -> Result<Answer, Failure> {
+        let answer = self.block_on(self.call(request, bytes_max, time_max));
+        answer.map_err(|error| Failure { why: error.to_string(), is_final: false })?
+    }
+
+    /// Runs requests of this client on a thread and a runtime of their own, because the caller may be inside a runtime
+    /// already.
+    #[doc(hidden)]
+    pub fn block_on<T: Send>(&self, requests: impl Future<Output = T> + Send) -> io::Result<T> {
         let call = || -> io::Result<_> {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
-            let answer = runtime.block_on(self.call(request, bytes_max, time_max));
+            let answer = runtime.block_on(requests);
             self.forget_connections();
             // Do not wait for a DNS lookup that still hangs.
             runtime.shutdown_background();
             Ok(answer)
         };
-        let answer = std::thread::scope(|scope| {
+        std::thread::scope(|scope| {
             let thread = std::thread::Builder::new().name("provider".into()).spawn_scoped(scope, call)?;
             thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-        });
-        answer.map_err(|error| Failure { why: error.to_string(), is_final: false })?
+        })
     }
 
     /// Sends a request and returns the response once its headers have arrived. The caller has to bound the time and the
@@ -181,6 +188,14 @@ impl From<reqwest::Error> for Failure {
         // The outer errors only name the layers of reqwest and hyper.
         let root = causes(&error).last().map(ToString::to_string).unwrap_or_default();
         Failure { why: if error.is_connect() { format!("cannot connect: {root}") } else { root }, is_final }
+    }
+}
+
+impl Failure {
+    /// Whether the server's certificate was rejected, so that the request was not sent.
+    #[doc(hidden)]
+    pub fn is_of_certificate(&self) -> bool {
+        self.why.contains("invalid peer certificate")
     }
 }
 

@@ -1,6 +1,6 @@
 //! The client side of SASL, which tools and nodes use to authenticate to a node.
 
-use super::{Mechanism, oauthbearer, scram};
+use super::{Mechanism, aws, oauthbearer, scram};
 use crate::kerberos::initiator::{self, Initiator};
 use crate::kerberos::options::Options;
 use crate::{Keys, Result, is_equal};
@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// A SASL client. Its clones share fetched tokens, tickets and password hashes.
 #[derive(Clone)]
 pub struct Client {
-    mechanism: Mechanism,
+    mechanism: &'static str,
     secret: Arc<Secret>,
     /// A hash of the settings that the client was built from.
     fingerprint: Arc<[u8]>,
@@ -22,12 +22,14 @@ enum Secret {
     Password(Password),
     Tokens(oauthbearer::Source),
     Tickets(Arc<Initiator>),
+    Aws(aws::Login),
 }
 
 struct Password {
     user: String,
     password: String,
     is_token: bool,
+    mechanism: Mechanism,
     /// The last salt and iteration count with the salted password, which takes milliseconds to compute.
     salted: Mutex<((Vec<u8>, i32), Vec<u8>)>,
 }
@@ -48,6 +50,8 @@ enum State {
     /// The expected final message of the server.
     Last(String),
     Kerberos(Box<initiator::Attempt>),
+    /// A request to this host has yet to be signed.
+    Unsigned(String),
 }
 
 opaque!(Client, Attempt);
@@ -57,12 +61,21 @@ impl Client {
         Client::after(None, keys, mechanism_key)
     }
 
+    /// Builds the client of a tool, which can also log in to Amazon MSK.
+    pub(crate) fn of_tool(keys: &Keys, aws_keys: aws::OpenKeySource) -> Result<Client> {
+        let Some(login) = aws::Login::new(keys, aws_keys)? else { return Client::new(keys, "sasl.mechanism") };
+        let fingerprint = keys.sasl_fingerprint().into();
+        Ok(Client { mechanism: login.mechanism(), secret: Arc::new(Secret::Aws(login)), fingerprint })
+    }
+
     /// Builds a client. If the mechanism's settings are unchanged, reuses `before` with its token or tickets.
     pub fn after(before: Option<&Client>, keys: &Keys, mechanism_key: &str) -> Result<Client> {
         let mechanism = Mechanism::named(keys.get(mechanism_key).unwrap_or("GSSAPI"), keys, mechanism_key)?;
         let keys = &keys.of_mechanism(mechanism.name());
         let fingerprint: Arc<[u8]> = keys.sasl_fingerprint().into();
-        if let Some(same) = before.filter(|before| before.mechanism == mechanism && before.fingerprint == fingerprint) {
+        if let Some(same) =
+            before.filter(|before| before.mechanism == mechanism.name() && before.fingerprint == fingerprint)
+        {
             return Ok(same.clone());
         }
         let modules = mechanism.login_modules(keys)?;
@@ -88,6 +101,7 @@ impl Client {
                     user: user.into(),
                     password: password.into(),
                     is_token,
+                    mechanism,
                     salted: Mutex::default(),
                 })
             }
@@ -98,32 +112,46 @@ impl Client {
                 )));
             }
         };
-        Ok(Client { mechanism, secret: Arc::new(secret), fingerprint })
+        Ok(Client { mechanism: mechanism.name(), secret: Arc::new(secret), fingerprint })
     }
 
     pub fn mechanism(&self) -> &'static str {
-        self.mechanism.name()
+        self.mechanism
+    }
+
+    /// Whether the client logs in to Amazon MSK with IAM, by either mechanism.
+    #[doc(hidden)]
+    pub fn is_aws(&self) -> bool {
+        matches!(*self.secret, Secret::Aws(_))
+    }
+
+    /// Returns a warning if a renewal of AWS credentials has failed since the last call.
+    #[doc(hidden)]
+    pub fn take_warning(&self) -> Option<String> {
+        let Secret::Aws(login) = &*self.secret else { return None };
+        login.source.take_warning()
     }
 
     /// Whether a login can begin. If not, its token is being fetched: ask again in a moment. It does not block.
     pub fn is_ready(&self, wall_ms: i64) -> bool {
         match &*self.secret {
-            Secret::Password(_) | Secret::Tickets(_) => true,
+            Secret::Password(_) | Secret::Tickets(_) | Secret::Aws(_) => true,
             Secret::Tokens(source) => source.is_ready(wall_ms),
         }
     }
 
     /// Starts a login to `host` without blocking. Returns `None` while a token or ticket is being fetched; retry soon.
     pub fn begin_at(&self, host: &str, wall_ms: i64) -> Option<Attempt> {
-        let Secret::Tickets(initiator) = &*self.secret else {
-            return self.is_ready(wall_ms).then(|| self.begin());
+        let state = match &*self.secret {
+            Secret::Tickets(initiator) => State::Kerberos(Box::new(initiator.begin(host, wall_ms)?)),
+            Secret::Aws(_) => State::Unsigned(host.to_owned()),
+            Secret::Password(_) | Secret::Tokens(_) => self.is_ready(wall_ms).then_some(State::First)?,
         };
-        let state = State::Kerberos(Box::new(initiator.begin(host, wall_ms)?));
         Some(Attempt { client: self.clone(), state })
     }
 
-    /// Starts a login. Precondition: [`Client::is_ready`]. GSSAPI needs [`Client::begin_at`], and fails if started
-    /// here.
+    /// Starts a login. Precondition: [`Client::is_ready`]. GSSAPI and IAM need [`Client::begin_at`], and fail if
+    /// started here.
     pub fn begin(&self) -> Attempt {
         Attempt { client: self.clone(), state: State::First }
     }
@@ -141,30 +169,31 @@ impl Attempt {
     }
 
     /// Processes the server's last message, which is empty at first. Returns the next one to send, or `None` if the
-    /// login has succeeded. It may hash a password.
+    /// login has succeeded. It may hash a password, or wait for the renewal of AWS credentials.
     pub fn step(&mut self, response: &[u8], wall_ms: i64) -> std::result::Result<Option<Vec<u8>>, String> {
         if let State::Kerberos(attempt) = &mut self.state {
             return attempt.step(response, wall_ms).map_err(|error| error.to_string());
         }
         let state = std::mem::replace(&mut self.state, State::Last(String::new()));
-        let message = match (state, &*self.client.secret, self.client.mechanism) {
-            (State::Kerberos(_), ..) | (_, Secret::Tickets(_), _) => {
-                return Err("A login with GSSAPI needs the name of the server's host".into());
+        let message = match (state, &*self.client.secret) {
+            (State::Unsigned(host), Secret::Aws(login)) => login.first(&host, wall_ms)?,
+            (State::Last(_), Secret::Aws(login)) => return login.finish(response),
+            (State::Kerberos(_) | State::Unsigned(_), _) | (_, Secret::Tickets(_) | Secret::Aws(_)) => {
+                return Err(format!("A login with {} needs the name of the server's host", self.client.mechanism));
             }
-            (State::Last(expected), ..) if is_equal(expected.as_bytes(), response) => return Ok(None),
-            // The token was rejected. The server reports the reason after this acknowledgement.
-            (State::Last(_), Secret::Tokens(_), _) => "\x01".to_owned(),
-            (State::Last(_), ..) => return Err("Invalid server signature in server final message".into()),
-            (_, Secret::Tokens(source), _) => source.first(wall_ms)?,
-            (State::First, Secret::Password(own), Mechanism::Scram(hash)) => {
+            (State::Last(expected), _) if is_equal(expected.as_bytes(), response) => return Ok(None),
+            (State::Last(_), Secret::Tokens(_)) => oauthbearer::ACKNOWLEDGEMENT.to_owned(),
+            (State::Last(_), _) => return Err("Invalid server signature in server final message".into()),
+            (_, Secret::Tokens(source)) => source.first(wall_ms)?,
+            (State::First, Secret::Password(own)) if let Mechanism::Scram(hash) = own.mechanism => {
                 let nonce = scram::nonce();
                 let bare = scram::first_bare(&own.user, &nonce, own.is_token);
                 let message = format!("n,,{bare}");
                 self.state = State::Challenge { hash, bare, nonce };
                 message
             }
-            (State::First, Secret::Password(own), _) => format!("\0{}\0{}", own.user, own.password),
-            (State::Challenge { hash, bare, nonce }, Secret::Password(own), _) => {
+            (State::First, Secret::Password(own)) => format!("\0{}\0{}", own.user, own.password),
+            (State::Challenge { hash, bare, nonce }, Secret::Password(own)) => {
                 let proven = scram::prove(hash, (&bare, &nonce), &String::from_utf8_lossy(response), |salt, count| {
                     own.salted(hash, salt, count)
                 });

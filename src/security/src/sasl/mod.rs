@@ -2,9 +2,13 @@
 //!
 //! `server` and `client` are the two sides. `scram` and `oauthbearer` have the messages of both. `jwt` validates tokens
 //! with the keys from `jwks`, and `tokens` refreshes a client's own token. `strimzi` implements Strimzi's OAuth
-//! classes, and `gssapi` is Kerberos on a listener. `syntax` has the additional checks of strict mode.
+//! classes, and `gssapi` is Kerberos on a listener. `syntax` has the additional checks of strict mode. `grant`
+//! configures how tokens are fetched, and `aws` is a tool's login to Amazon MSK.
 
+#[doc(hidden)]
+pub mod aws;
 mod client;
+mod grant;
 mod gssapi;
 mod jwks;
 mod jwt;
@@ -19,10 +23,14 @@ mod tests;
 mod tokens;
 
 pub use client::{Attempt, Client};
+#[doc(hidden)]
+pub use grant::Grant;
 pub use gssapi::{BEFORE_CONTENTS, Replays};
 pub use scram::Credential;
 pub use server::{Accounts, Exchange, Identity, Refusal, Server, Step, Token};
 pub use strimzi::{Inquiry, PRINCIPAL_BUILDER as STRIMZI_PRINCIPAL_BUILDER};
+#[doc(hidden)]
+pub use tokens::Tokens;
 
 use crate::{Keys, Result};
 use ottla_base::scram::ScramMechanism;

@@ -1,15 +1,22 @@
 //! The message of OAUTHBEARER (RFC 7628), and where a client gets its token.
 
-use super::provider::{Form, Url};
+use super::grant::Grant;
 use super::strimzi;
 use super::tokens::Tokens;
 use crate::jaas::Module;
 use crate::{Keys, Result};
 use base64::Engine;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Map, Value, json};
 
 const SEPARATOR: char = '\x01';
+/// The client's reply to a rejection of its token. The server then reports the reason.
+pub const ACKNOWLEDGEMENT: &str = "\x01";
+
+/// Builds the client's first message. Each of the `extensions` begins with the separator.
+pub fn first(token: &str, extensions: &str) -> String {
+    format!("n,,{SEPARATOR}auth=Bearer {token}{extensions}{SEPARATOR}{SEPARATOR}")
+}
 
 /// Parses the client's first message into the authorization id, which may be empty, and the token. Extensions are
 /// ignored.
@@ -74,7 +81,7 @@ impl Source {
             }
             Kind::Provider(tokens) => tokens.current(wall_ms)?,
         };
-        Ok(format!("n,,{SEPARATOR}auth=Bearer {token}{}{SEPARATOR}{SEPARATOR}", self.extensions))
+        Ok(first(&token, &self.extensions))
     }
 }
 
@@ -108,30 +115,12 @@ fn unsecured(keys: &Keys, module: &Module) -> Result<Kind> {
     Ok(Kind::Unsecured(claims, number(module.get("unsecuredLoginLifetimeSeconds").unwrap_or("3600"))?))
 }
 
-/// Configures the client credentials grant (RFC 6749, 4.4), or a token file.
 fn provider(keys: &Keys, module: &Module) -> Result<Kind> {
-    const ID: &str = "sasl.oauthbearer.client.credentials.client.id";
     keys.class(
         "sasl.oauthbearer.jwt.retriever.class",
         &["DefaultJwtRetriever", "ClientCredentialsJwtRetriever", "FileJwtRetriever"],
     )?;
-    let url = Url::of(keys, "sasl.oauthbearer.token.endpoint.url", module)?;
-    let is_encoded = keys.flag("sasl.oauthbearer.header.urlencode")?;
-    let part = |key, option| {
-        keys.get(key).or(module.get(option)).map(|text| if is_encoded { encoded(text) } else { text.to_owned() })
-    };
-    let basic = match (
-        part(ID, "clientId"),
-        part("sasl.oauthbearer.client.credentials.client.secret", "clientSecret"),
-        &url,
-    ) {
-        (Some(id), Some(secret), _) => STANDARD.encode(format!("{id}:{secret}")),
-        (.., Url::File(_)) => String::new(),
-        _ => return Err(keys.invalid(ID, "tokens are fetched with an id and a secret; assertions are not supported")),
-    };
-    let scope = part("sasl.oauthbearer.scope", "scope").map(|scope| format!("&scope={}", scope.trim()));
-    let fields = format!("grant_type=client_credentials{}", scope.unwrap_or_default());
-    Ok(Kind::Provider(Tokens::new(url, Form { authorization: format!("Basic {basic}"), fields })))
+    Grant::KAFKA.tokens(keys, module).map(Kind::Provider)
 }
 
 /// Percent-encodes a form value.

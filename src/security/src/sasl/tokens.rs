@@ -22,11 +22,14 @@ const BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// The least time between two fetches while there is a token.
 const PAUSE: Duration = Duration::from_secs(1);
 
+#[doc(hidden)]
 pub struct Tokens {
     shared: Arc<Shared>,
     /// Wakes the thread, which ends when this is dropped. `None` until the first login.
     wake: Mutex<Option<SyncSender<()>>>,
 }
+
+opaque!(Tokens);
 
 struct Shared {
     fetch: Box<dyn Fn() -> Result<Fetched, Failure> + Send + Sync>,
@@ -50,12 +53,12 @@ struct State {
 }
 
 impl Tokens {
-    pub fn new(url: Url, form: Form) -> Tokens {
+    pub(super) fn new(url: Url, form: Form) -> Tokens {
         Tokens::of(move || Ok(Fetched { token: fetch(&url, &form)?, life_s: None }))
     }
 
     /// Creates a token source. `fetch` runs on a background thread, and may block.
-    pub fn of(fetch: impl Fn() -> Result<Fetched, Failure> + Send + Sync + 'static) -> Tokens {
+    pub(super) fn of(fetch: impl Fn() -> Result<Fetched, Failure> + Send + Sync + 'static) -> Tokens {
         Tokens { shared: Arc::new(Shared { fetch: Box::new(fetch), state: Mutex::default() }), wake: Mutex::default() }
     }
 

@@ -44,7 +44,7 @@ impl RecreatedLogs {
     pub fn open(storage: &dyn Storage, dir: impl Into<PathBuf>) -> Result<RecreatedLogs, StorageError> {
         let dir = dir.into();
         let names = match checkpoints::read(storage, &dir, FILE_NAME) {
-            Ok(names) => names,
+            Ok(names) => names.into_keys().collect(),
             Err(CheckpointError::Io { path, source }) => return Err(StorageError::new(path, source)),
             Err(damaged) => {
                 tracing::error!(
@@ -52,12 +52,13 @@ impl RecreatedLogs {
                      a log as complete, and electing it would lose records. Check the disk, and keep the other brokers \
                      running until this one is in sync."
                 );
-                Offsets::new()
+                let path = dir.join(FILE_NAME);
+                readable_names(&storage.read(&path).map_err(|error| StorageError::new(path, error))?)
             }
         };
         Ok(RecreatedLogs {
             dir,
-            names: names.into_keys().collect(),
+            names,
             cut_short: Vec::new(),
             unreported: BTreeSet::new(),
             unopened: BTreeSet::new(),
@@ -181,6 +182,16 @@ impl RecreatedLogs {
     }
 }
 
+/// Returns the entries that are left in a corrupt list. A wrong entry only makes this broker catch up before it leads,
+/// whereas a missing one can lose records.
+fn readable_names(list: &[u8]) -> BTreeSet<(String, i32)> {
+    let name = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
+        [topic, partition, _, ..] => Some((topic.to_owned(), partition.parse().ok()?)),
+        _ => None,
+    };
+    String::from_utf8_lossy(list).lines().filter_map(name).collect()
+}
+
 fn offsets<'a>(partitions: impl IntoIterator<Item = &'a (String, i32)>) -> Offsets {
     partitions.into_iter().map(|partition| (partition.clone(), 0)).collect()
 }
@@ -216,6 +227,25 @@ mod tests {
             let known = RecreatedLogs::open(&disk, DIR).unwrap();
             assert!(!known.contains(&a) && !known.contains(&b));
         }
+    }
+
+    #[test]
+    fn a_corrupt_list_keeps_its_readable_entries() {
+        let disk = SimStorage::new();
+        disk.create_dir_all(Path::new(DIR)).unwrap();
+        let names = [("a".to_owned(), 0), ("b".to_owned(), 12)];
+        RecreatedLogs::open(&disk, DIR).unwrap().add(&disk, names.clone()).unwrap();
+        let path = Path::new(DIR).join(FILE_NAME);
+        let list = disk.read(&path).unwrap().to_vec();
+        let read = |bytes: &[u8]| {
+            disk.write_atomically(&path, bytes).unwrap();
+            Vec::from_iter(RecreatedLogs::open(&disk, DIR).unwrap().names)
+        };
+        for length in 0..list.len() {
+            let entries = ["0\n2\na 0 0", "0\n2\na 0 0\nb 12 0"].iter().filter(|text| text.len() <= length).count();
+            assert_eq!(read(&list[..length]), names[..entries], "{length} bytes");
+        }
+        assert_eq!(read(&[b"7", &list[1..]].concat()), names);
     }
 
     #[test]

@@ -36,6 +36,10 @@ pub(super) enum CredentialError {
     NoAccessKey,
     #[error("neither the config file nor the credentials file has it")]
     NoProfile,
+    #[error("it has no keys")]
+    NoProfileKeys,
+    #[error("it needs both aws_access_key_id and aws_secret_access_key")]
+    IncompleteProfileKeys,
     #[error("it has no keys any more")]
     ProfileKeysRemoved,
 

@@ -1,6 +1,7 @@
 //! Configures `object_store` for S3, GCS, Azure or a directory, without sending a request. The settings of Aiven's
 //! plugin take precedence over the variables of each cloud (`AWS_*`, `GOOGLE_*`, `AZURE_*`).
 
+pub(crate) mod aws_keys;
 mod azure;
 mod error;
 mod federation;
@@ -53,12 +54,8 @@ impl Backend {
         let name = format!("{scheme}://{place}");
         let mut keys = settings.below("storage.");
         let java = JavaOptions::of(|name| variable(environment, name).map(str::to_owned));
-        if let Some(bundle) = variable(environment, "AWS_CA_BUNDLE").filter(|_| scheme == "s3")
-            && !keys.keys().any(|key| key.starts_with("ssl.truststore."))
-            && java.get("javax.net.ssl.trustStore").is_none()
-        {
-            keys.insert("ssl.truststore.location".to_owned(), bundle.to_owned());
-            keys.insert("ssl.truststore.type".to_owned(), "PEM".to_owned());
+        if scheme == "s3" {
+            s3::trust_ca_bundle(&mut keys, &java, environment);
         }
         let has_stores = scheme != "file" && keys.keys().any(|key| key.starts_with("ssl."));
         let client = Arc::new(Client::new(Keys::new(keys, java), proxies(settings, environment)?));

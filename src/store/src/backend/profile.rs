@@ -43,19 +43,23 @@ impl Profile {
         }
     }
 
+    /// Selects another profile of the same files, if there is a `name`.
+    pub fn named(self, name: Option<&str>) -> Profile {
+        match name {
+            Some(name) => Profile { name: name.to_owned(), is_named: true, ..self },
+            None => self,
+        }
+    }
+
+    /// Returns the region, even if the profile has no usable credentials.
+    pub fn region(&self) -> Option<String> {
+        self.values().ok()?.remove("region")
+    }
+
     /// Returns the credentials and the region, or `None` if the profile has no credentials or is a missing default
     /// profile.
     pub fn read(&self) -> Result<Option<(ProfileCredentials, Option<String>)>, CredentialError> {
-        let mut values = BTreeMap::new();
-        for path in [&self.config_file, &self.credentials_file].into_iter().flatten() {
-            match ottla_security::read_file(path) {
-                Ok(bytes) => values.extend(section(&String::from_utf8_lossy(&bytes), &self.name)),
-                // Ignore unreadable files for the default profile, because a service often runs with the HOME of
-                // another user.
-                Err(error) if error.kind() == ErrorKind::NotFound || !self.is_named => {}
-                Err(error) => return Err(CredentialError::ProfileFile { path: path.clone(), error }),
-            }
-        }
+        let values = self.values()?;
         if values.is_empty() && self.is_named {
             return Err(CredentialError::NoProfile);
         }
@@ -66,10 +70,28 @@ impl Profile {
             return Err(CredentialError::UnsupportedProfileSetting(key));
         } else if let (Some(key_id), Some(secret_key)) = (get("aws_access_key_id"), get("aws_secret_access_key")) {
             ProfileCredentials::Keys(AwsCredential { key_id, secret_key, token: get("aws_session_token") })
+        } else if values.contains_key("login_session") {
+            return Err(CredentialError::UnsupportedProfileSetting("login_session"));
+        } else if values.contains_key("aws_access_key_id") || values.contains_key("aws_secret_access_key") {
+            return Err(CredentialError::IncompleteProfileKeys);
         } else {
             return Ok(None);
         };
         Ok(Some((login, get("region"))))
+    }
+
+    fn values(&self) -> Result<BTreeMap<String, String>, CredentialError> {
+        let mut values = BTreeMap::new();
+        for path in [&self.config_file, &self.credentials_file].into_iter().flatten() {
+            match ottla_security::read_file(path) {
+                Ok(bytes) => values.extend(section(&String::from_utf8_lossy(&bytes), &self.name)),
+                // Ignore unreadable files for the default profile, because a service often runs with the HOME of
+                // another user.
+                Err(error) if error.kind() == ErrorKind::NotFound || !self.is_named => {}
+                Err(error) => return Err(CredentialError::ProfileFile { path: path.clone(), error }),
+            }
+        }
+        Ok(values)
     }
 }
 

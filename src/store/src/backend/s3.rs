@@ -12,7 +12,9 @@ use async_trait::async_trait;
 use object_store::CredentialProvider;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, Checksum};
 use ottla_base::config::{ConfigError, properties};
+use ottla_security::JavaOptions;
 use ottla_security::http::Url;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(super) fn build(
@@ -62,11 +64,7 @@ pub(super) fn build(
         // A bucket with Object Lock demands a checksum. SHA-256 is computed for the signature anyway.
         builder = builder.with_checksum_algorithm(Checksum::SHA256);
     }
-    if let Some(url) = variable(&environment, "AWS_EC2_METADATA_SERVICE_ENDPOINT")
-        && builder.get_config_value(&AmazonS3ConfigKey::MetadataEndpoint).is_none()
-    {
-        builder = builder.with_metadata_endpoint(url.trim_end_matches('/'));
-    }
+    builder = with_metadata_endpoint(builder, &environment);
     if let Some(endpoint) = endpoint {
         let Some((scheme @ ("http" | "https"), host)) = endpoint.split_once("://") else {
             return Err(ConfigError(format!(
@@ -88,6 +86,27 @@ pub(super) fn build(
     // Not every S3-compatible store supports bulk deletion.
     let builder = builder.with_disable_bulk_delete(true).with_retry(retries(&http)).with_http_connector(http);
     Ok(builder.build().map(|store| Arc::new(store) as _))
+}
+
+/// Makes `AWS_CA_BUNDLE` the trust store in `keys`, unless another one is configured.
+pub(super) fn trust_ca_bundle(keys: &mut BTreeMap<String, String>, java: &JavaOptions, environment: Environment<'_>) {
+    if let Some(bundle) = variable(environment, "AWS_CA_BUNDLE")
+        && !keys.keys().any(|key| key.starts_with("ssl.truststore."))
+        && java.get("javax.net.ssl.trustStore").is_none()
+    {
+        keys.insert("ssl.truststore.location".to_owned(), bundle.to_owned());
+        keys.insert("ssl.truststore.type".to_owned(), "PEM".to_owned());
+    }
+}
+
+/// Applies the SDKs' variable for the instance metadata service, for which `object_store` has another name.
+pub(super) fn with_metadata_endpoint(builder: AmazonS3Builder, environment: Environment<'_>) -> AmazonS3Builder {
+    match variable(environment, "AWS_EC2_METADATA_SERVICE_ENDPOINT") {
+        Some(url) if builder.get_config_value(&AmazonS3ConfigKey::MetadataEndpoint).is_none() => {
+            builder.with_metadata_endpoint(url.trim_end_matches('/'))
+        }
+        _ => builder,
+    }
 }
 
 /// Returns whether the endpoint is AWS's own. Other S3 stores may not know its checksums.
@@ -120,6 +139,10 @@ fn with_profile(mut builder: AmazonS3Builder, profile: Profile) -> AmazonS3Build
     if let Some(region) = region.filter(|_| builder.get_config_value(&AmazonS3ConfigKey::Region).is_none()) {
         builder = builder.with_region(region);
     }
+    with_login(builder, profile, login)
+}
+
+pub(super) fn with_login(builder: AmazonS3Builder, profile: Profile, login: ProfileCredentials) -> AmazonS3Builder {
     match login {
         ProfileCredentials::Keys(_) => builder.with_credentials(Arc::new(profile)),
         ProfileCredentials::WebIdentity { role, token_file } => builder

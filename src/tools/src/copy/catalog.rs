@@ -1,8 +1,10 @@
 //! Collects the schema versions that a copy needs from the source's registry, with their references. It only reads.
 
 use super::error::{CopyError, Result};
+use super::lookups::{CONCURRENT_REQUESTS, Lookup, Lookups};
 use super::progress::note;
 use crate::console::schemas::registry::{Registry, in_context_of};
+use futures_util::{StreamExt, TryStreamExt, stream};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,52 +33,66 @@ struct Subject {
 }
 
 pub struct Catalog {
-    registry: Registry,
+    pub lookups: Lookups,
     subjects: BTreeMap<String, Subject>,
     pub versions: BTreeMap<VersionKey, Version>,
     /// The ids of the default context that a topic uses, although its own subject does not have them.
     borrowed_ids: BTreeSet<i64>,
+    /// The subjects that are incomplete or missing for lack of a permission.
+    pub denied: BTreeSet<String>,
     text_bytes: usize,
 }
 
 impl Catalog {
     pub fn new(registry: Registry) -> Catalog {
         Catalog {
-            registry,
+            lookups: Lookups::new(registry),
             subjects: BTreeMap::new(),
             versions: BTreeMap::new(),
             borrowed_ids: BTreeSet::new(),
+            denied: BTreeSet::new(),
             text_bytes: 0,
         }
     }
 
-    pub fn registry(&self) -> &Registry {
-        &self.registry
+    /// Adds all versions of these subjects, as far as they exist and the user may read them.
+    pub async fn add_subjects(&mut self, subjects: &[String]) -> Result<()> {
+        let lookups = &self.lookups;
+        let requests = stream::iter(subjects)
+            .map(|it| async move { if_allowed(lookups.get(&["subjects", it, "versions"], &[DELETED]).await) });
+        let lists: Vec<_> = requests.buffered(CONCURRENT_REQUESTS).try_collect().await?;
+        let mut keys = Vec::new();
+        for (subject, versions) in subjects.iter().zip(lists) {
+            self.denied.extend(versions.is_none().then(|| subject.clone()));
+            keys.extend(versions.iter().flat_map(items).filter_map(|it| Some((subject.clone(), it.as_i64()?))));
+        }
+        keys.retain(|key| !self.versions.contains_key(key));
+        let foreseen = keys.chunk_by(|a, b| a.0 == b.0).flat_map(|versions| {
+            let name = versions[0].0.as_str();
+            let versions = versions
+                .iter()
+                .map(move |it| Lookup::new(&["subjects", name, "versions", &it.1.to_string()], &[DELETED]));
+            [Lookup::new(&["subjects", name, "versions"], &[]), Lookup::new(&["config", name], &[])]
+                .into_iter()
+                .chain(versions)
+        });
+        self.lookups.prefetch(foreseen).await;
+        for key in keys {
+            self.add_if_allowed(key).await?;
+        }
+        Ok(())
     }
 
-    /// Returns the response to a GET, or null if the registry has no such item.
-    pub async fn get(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Value> {
-        let failure = match self.registry.get(path, query).await {
-            Ok(response) => return Ok(response),
-            Err(failure) => failure,
-        };
-        let why = failure.thrown.message;
-        let advice = match why.rsplit_once("error code: ").map_or("", |(_, code)| code) {
-            "40490" => ". Append /contexts/NAME to the URL",
-            // Binary data can look like a GUID, and a registry without GUIDs may reject the path in plain text.
-            "404" if path.starts_with(&["schemas", "guids"]) => return Ok(Value::Null),
-            _ if failure.is_schema_error => return Ok(Value::Null),
-            code if code.starts_with("401") => ". Check basic.auth.user.info or bearer.auth.token in --command-config",
-            code if code.starts_with("403") => ". The registry's user needs the permission to read it",
-            _ => "",
-        };
-        Err(CopyError::Registry { what: format!("/{}", path.join("/")), why: why + advice })
-    }
-
-    /// Adds all versions of a subject, if it exists.
-    pub async fn add_subject(&mut self, subject: &str) -> Result<()> {
-        let versions = self.get(&["subjects", subject, "versions"], &[DELETED]).await?;
-        self.add(items(&versions).filter_map(|it| Some((subject.to_owned(), it.as_i64()?))).collect()).await
+    /// Prepares for [`Catalog::add_id`] with these scopes and ids.
+    pub async fn prefetch_ids(&self, ids: impl Iterator<Item = (String, i64)>) {
+        let foreseen = ids.flat_map(|(scope, id)| {
+            let (id, scope) = (id.to_string(), ("subject", scope.as_str()));
+            [
+                Lookup::new(&["schemas", "ids", &id], &[scope]),
+                Lookup::new(&["schemas", "ids", &id, "versions"], &[scope, DELETED]),
+            ]
+        });
+        self.lookups.prefetch(foreseen).await;
     }
 
     /// Adds the schema with this id, and returns it if it exists. `scope` is the subject or context in which the id is
@@ -84,35 +100,40 @@ impl Catalog {
     pub async fn add_id(&mut self, id: i64, scope: Option<&str>, own: &str) -> Result<Option<Value>> {
         let number = id.to_string();
         let mut query = Vec::from_iter(scope.map(|scope| ("subject", scope)));
-        let mut entry = self.get(&["schemas", "ids", &number], &query).await?;
+        let mut entry = self.lookups.get(&["schemas", "ids", &number], &query).await?;
         if entry.is_null() && query.pop().is_some() {
-            entry = self.get(&["schemas", "ids", &number], &query).await?;
+            entry = self.lookups.get(&["schemas", "ids", &number], &query).await?;
         }
         if !entry.is_object() {
             return Ok(None);
         }
         query.push(DELETED);
-        let places = self.get(&["schemas", "ids", &number, "versions"], &query).await?;
+        let places =
+            if_allowed(self.lookups.get(&["schemas", "ids", &number, "versions"], &query).await)?.unwrap_or_default();
         let places = BTreeSet::from_iter(items(&places).filter_map(key_of));
         if let Some((subject, _)) = places.first() {
             entry["subject"] = subject.as_str().into();
         }
         if let Some(key) = places.iter().find(|(subject, _)| *subject == in_context_of(subject, own)) {
             if !self.versions.contains_key(key) {
-                self.add_subject(&key.0).await?;
-                self.add(vec![key.clone()]).await?;
+                self.add_subjects(std::slice::from_ref(&key.0)).await?;
+                self.add_if_allowed(key.clone()).await?;
             }
         } else if let Some((subject, _)) = places.first() {
             if in_context_of(subject, "").is_empty() {
                 self.borrowed_ids.insert(id);
             }
-            self.add(places.into_iter().take(SUBJECTS_PER_ID_MAX).collect()).await?;
-        } else if !self.versions.values().any(|it| it.id == id && it.entry["schema"] == entry["schema"]) {
+            for key in places.iter().take(SUBJECTS_PER_ID_MAX) {
+                self.add_if_allowed(key.clone()).await?;
+            }
+        }
+        let is_unplaced = places.iter().take(SUBJECTS_PER_ID_MAX).all(|(subject, _)| self.denied.contains(subject));
+        if is_unplaced && !self.versions.values().any(|it| it.id == id && it.entry["schema"] == entry["schema"]) {
             let subject = in_context_of(entry["subject"].as_str().unwrap_or_default(), &format!("ottla-copy-{id}"));
-            note(&format!("The registry names no subject for schema {id}, so it is copied as {subject}."));
+            note(&format!("The registry names no readable subject for schema {id}, so it is copied as {subject}."));
             self.subjects.insert(subject.clone(), Subject { live_versions: vec![1], compatibility: None });
             let references = self.insert((subject, 1), id, entry.clone()).await?;
-            self.add(references).await?;
+            self.add(references, &mut BTreeSet::new()).await?;
         }
         Ok(Some(entry))
     }
@@ -123,18 +144,30 @@ impl Catalog {
         for (context, id) in gaps(&self.versions, &self.borrowed_ids) {
             let path = ["schemas", "ids", &id.to_string(), "versions"];
             // No record needs this schema, so the user may have no permission to read it.
-            let places = self.get(&path, &[("subject", context.as_str()), DELETED]).await.unwrap_or_default();
-            let first = items(&places).filter_map(key_of).min();
-            self.add(Vec::from_iter(first)).await?;
+            let places = self.lookups.get(&path, &[("subject", context.as_str()), DELETED]).await.unwrap_or_default();
+            if let Some(first) = items(&places).filter_map(key_of).min() {
+                self.add_if_allowed(first).await?;
+            }
         }
         Ok(())
     }
 
-    async fn add(&mut self, mut wanted: Vec<VersionKey>) -> Result<()> {
+    /// Adds a version with all its references, or nothing if the user may not read one of them.
+    async fn add_if_allowed(&mut self, key: VersionKey) -> Result<()> {
+        let mut added = BTreeSet::new();
+        if if_allowed(self.add(vec![key.clone()], &mut added).await)?.is_none() {
+            self.versions.retain(|key, _| !added.contains(key));
+            self.denied.insert(key.0);
+        }
+        Ok(())
+    }
+
+    async fn add(&mut self, mut wanted: Vec<VersionKey>, added: &mut BTreeSet<VersionKey>) -> Result<()> {
         let mut seen = BTreeSet::new();
         while let Some(key) = wanted.pop() {
             if !self.versions.contains_key(&key) && seen.insert(key.clone()) {
                 let (key, id, entry) = self.read_version(&key).await?;
+                added.extend((!self.versions.contains_key(&key)).then(|| key.clone()));
                 wanted.extend(self.insert(key, id, entry).await?);
             }
         }
@@ -144,7 +177,7 @@ impl Catalog {
     /// Returns a version with its id and its actual key. The URL may add a context, and version -1 means the latest.
     async fn read_version(&self, key: &VersionKey) -> Result<(VersionKey, i64, Value)> {
         let query = (key.1 > 0).then_some(DELETED);
-        let entry = self.get(&["subjects", &key.0, "versions", &key.1.to_string()], query.as_slice()).await?;
+        let entry = self.lookups.get(&["subjects", &key.0, "versions", &key.1.to_string()], query.as_slice()).await?;
         let ((subject, version), id) =
             key_of(&entry).zip(entry["id"].as_i64()).ok_or_else(|| unusable(key, "it does not exist"))?;
         Ok(((in_context_of(&key.0, &subject), version), id, entry))
@@ -172,8 +205,13 @@ impl Catalog {
             }
             references.push((name.to_owned(), target));
         }
-        if !self.subjects.contains_key(&key.0) {
-            self.subjects.insert(key.0.clone(), self.read_subject(&key.0).await?);
+        match self.subjects.get_mut(&key.0) {
+            None => drop(self.subjects.insert(key.0.clone(), self.read_subject(&key.0).await?)),
+            // The version may have been registered during the copy.
+            Some(subject) if subject.live_versions.iter().all(|it| *it < key.1) => {
+                subject.live_versions = live_versions(&self.lookups, &key.0).await?;
+            }
+            Some(_) => {}
         }
         let subject = &self.subjects[&key.0];
         let (is_deleted, compatibility) = (!subject.live_versions.contains(&key.1), subject.compatibility.clone());
@@ -183,15 +221,26 @@ impl Catalog {
     }
 
     async fn read_subject(&self, name: &str) -> Result<Subject> {
-        // Only newer registries flag a soft-deleted version, but all omit it from this list.
-        let live_versions =
-            items(&self.get(&["subjects", name, "versions"], &[]).await?).filter_map(Value::as_i64).collect();
+        let live_versions = live_versions(&self.lookups, name).await?;
         // Reading the level needs a permission of its own, and records can be read without it.
-        let config = self.get(&["config", name], &[]).await.unwrap_or_else(|why| {
+        let config = self.lookups.get(&["config", name], &[]).await.unwrap_or_else(|why| {
             note(&format!("{why}. The subject gets the default compatibility level."));
             Value::Null
         });
         Ok(Subject { live_versions, compatibility: config["compatibilityLevel"].as_str().map(str::to_owned) })
+    }
+}
+
+/// Only newer registries flag a soft-deleted version, but all omit it from this list.
+async fn live_versions(lookups: &Lookups, subject: &str) -> Result<Vec<i64>> {
+    Ok(items(&lookups.get(&["subjects", subject, "versions"], &[]).await?).filter_map(Value::as_i64).collect())
+}
+
+/// Turns a missing permission into `None`, for something that the records do not need.
+pub fn if_allowed<T>(outcome: Result<T>) -> Result<Option<T>> {
+    match outcome {
+        Err(CopyError::RegistryDenied { .. }) => Ok(None),
+        outcome => outcome.map(Some),
     }
 }
 

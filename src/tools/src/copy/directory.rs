@@ -8,25 +8,22 @@ use super::error::{CopyError, Result};
 use super::progress::note;
 use ottla_os::file::{create_private, create_private_dir, open_file_or_dir, remove, rename, sync_all};
 use ottla_os::path::is_device_name;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::fs::{self, File};
-use std::io::{self, BufWriter, ErrorKind, Write};
+use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
+use std::thread::{self, JoinHandle};
 
 const STEM_CHARS_MAX: usize = 100;
-const BUFFER_BYTES: usize = 256 << 10;
+/// How many files are synced at once, each by a thread.
+const SYNCS_MAX: usize = 8;
 
 pub struct Directory {
     root: PathBuf,
     created_dirs: Vec<PathBuf>,
-    created_files: Vec<PathBuf>,
+    created_files: BTreeSet<PathBuf>,
+    syncs: VecDeque<(PathBuf, JoinHandle<io::Result<()>>)>,
     stems: Stems,
-}
-
-pub struct OpenFile {
-    path: PathBuf,
-    writer: BufWriter<File>,
-    pub bytes: usize,
 }
 
 impl Directory {
@@ -34,7 +31,8 @@ impl Directory {
         let mut dir = Directory {
             root: root.to_owned(),
             created_dirs: Vec::new(),
-            created_files: Vec::new(),
+            created_files: BTreeSet::new(),
+            syncs: VecDeque::new(),
             stems: Stems::default(),
         };
         dir.create_dirs(root)?;
@@ -42,6 +40,10 @@ impl Directory {
             return Err(CopyError::NotEmpty { dir: root.to_owned() });
         }
         Ok(dir)
+    }
+
+    pub fn root(&self) -> &Path {
+        &self.root
     }
 
     fn create_dirs(&mut self, path: &Path) -> Result<()> {
@@ -59,18 +61,61 @@ impl Directory {
         self.stems.reserve(folder, name)
     }
 
-    pub fn open(&mut self, relative: &str) -> Result<OpenFile> {
-        let path = self.root.join(relative);
-        path.parent().map_or(Ok(()), |parent| self.create_dirs(parent))?;
-        let file = create_private(&path).map_err(failure(&path))?;
-        self.created_files.push(path.clone());
-        Ok(OpenFile { path, writer: BufWriter::with_capacity(BUFFER_BYTES, file), bytes: 0 })
+    pub fn write(&mut self, relative: &str, text: &str) -> Result<()> {
+        self.append(relative, &[text.as_bytes()])?;
+        self.start_sync(relative)
     }
 
-    pub fn write(&mut self, relative: &str, text: &str) -> Result<()> {
-        let mut file = self.open(relative)?;
-        file.append(text.as_bytes())?;
-        file.close()
+    /// Appends to a file, which the first call creates. A file that stays in the copy needs `start_sync` afterwards.
+    pub fn append(&mut self, relative: &str, pieces: &[&[u8]]) -> Result<()> {
+        let path = self.root.join(relative);
+        let mut file = self.open(&path)?;
+        pieces.iter().try_for_each(|bytes| file.write_all(bytes)).map_err(failure(&path))
+    }
+
+    fn open(&mut self, path: &Path) -> Result<File> {
+        if self.created_files.contains(path) {
+            return File::options().append(true).open(path).map_err(failure(path));
+        }
+        path.parent().map_or(Ok(()), |parent| self.create_dirs(parent))?;
+        let file = create_private(path).map_err(failure(path))?;
+        self.created_files.insert(path.to_owned());
+        Ok(file)
+    }
+
+    pub fn rename(&mut self, from: &str, to: &str) -> Result<()> {
+        let (from, to) = (self.root.join(from), self.root.join(to));
+        // Creating the target first ensures that no file of another copy is replaced.
+        self.open(&to)?;
+        rename(&from, &to).map_err(failure(&to))?;
+        self.created_files.remove(&from);
+        Ok(())
+    }
+
+    pub fn remove(&mut self, relative: &str) -> Result<()> {
+        let path = self.root.join(relative);
+        remove(&path).map_err(failure(&path))?;
+        self.created_files.remove(&path);
+        Ok(())
+    }
+
+    /// Syncs a file in the background. A later call or `finish` reports a failure.
+    pub fn start_sync(&mut self, relative: &str) -> Result<()> {
+        self.await_syncs(SYNCS_MAX - 1)?;
+        let path = self.root.join(relative);
+        let file = File::options().write(true).open(&path).map_err(failure(&path))?;
+        let thread = thread::Builder::new().spawn(move || sync_all(&file)).map_err(failure(&path))?;
+        self.syncs.push_back((path, thread));
+        Ok(())
+    }
+
+    fn await_syncs(&mut self, left: usize) -> Result<()> {
+        let mut outcome = Ok(());
+        for (path, thread) in self.syncs.drain(..self.syncs.len().saturating_sub(left)) {
+            let synced = thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+            outcome = outcome.and(synced.map_err(failure(&path)));
+        }
+        outcome
     }
 
     /// Completes the copy, and returns the path of its seed.
@@ -78,6 +123,7 @@ impl Directory {
         const PARTIAL: &str = "seed.yaml.partial";
         let sync = |dir: &PathBuf| open_file_or_dir(dir).and_then(|it| sync_all(&it)).map_err(failure(dir));
         self.write(PARTIAL, seed)?;
+        self.await_syncs(0)?;
         self.created_dirs.iter().chain([&self.root]).try_for_each(sync)?;
         let path = self.root.join("seed.yaml");
         // Another copy may have finished here meanwhile. None can do so now, because this one owns the partial file.
@@ -85,7 +131,7 @@ impl Directory {
             return Err(CopyError::NotEmpty { dir: self.root.clone() });
         }
         rename(&self.root.join(PARTIAL), &path).map_err(failure(&path))?;
-        self.created_files.push(path.clone());
+        self.created_files.insert(path.clone());
         sync(&self.root)?;
         self.created_files.clear();
         self.created_dirs.clear();
@@ -95,6 +141,8 @@ impl Directory {
 
 impl Drop for Directory {
     fn drop(&mut self) {
+        // Windows cannot remove a directory while one of its files is open.
+        let _ = self.await_syncs(0);
         let files = self.created_files.iter().rev().map(|path| (path, remove(path)));
         for (path, removed) in files.chain(self.created_dirs.iter().rev().map(|path| (path, fs::remove_dir(path)))) {
             if let Some(cause) = removed.err().filter(|cause| cause.kind() != ErrorKind::NotFound) {
@@ -104,18 +152,7 @@ impl Drop for Directory {
     }
 }
 
-impl OpenFile {
-    pub fn append(&mut self, bytes: &[u8]) -> Result<()> {
-        self.bytes += bytes.len();
-        self.writer.write_all(bytes).map_err(failure(&self.path))
-    }
-
-    pub fn close(mut self) -> Result<()> {
-        self.writer.flush().and_then(|()| sync_all(self.writer.get_ref())).map_err(failure(&self.path))
-    }
-}
-
-fn failure(path: &Path) -> impl FnOnce(io::Error) -> CopyError {
+pub fn failure(path: &Path) -> impl FnOnce(io::Error) -> CopyError {
     move |cause| CopyError::Write { path: path.to_owned(), cause }
 }
 

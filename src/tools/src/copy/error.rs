@@ -9,7 +9,7 @@ use std::{fmt, io};
 
 pub type Result<T> = std::result::Result<T, CopyError>;
 
-pub const COPY_LESS: &str = "Select fewer topics, or fewer records with --last or --since";
+pub const COPY_LESS: &str = "Select fewer topics, or fewer records with --last, --since, --until or --partition";
 
 #[derive(Debug)]
 pub enum CopyError {
@@ -18,17 +18,21 @@ pub enum CopyError {
     NoMatch { pattern: String },
     OnlyInternal { pattern: String },
     TooManyPartitions { topic: String, count: usize },
+    NoPartition { number: i32 },
     TopicGone { topic: String },
+    CleanerAhead { partition: TopicPartition },
     Overtaken { partition: TopicPartition, offset: i64, log_start: i64 },
     Truncated { partition: TopicPartition, offset: i64 },
     SourceTooLarge { stored_bytes: u64 },
     SeedFull { topic: String },
     RecordTooLarge { partition: TopicPartition, offset: i64 },
     Registry { what: String, why: String },
+    RegistryDenied { what: String, why: String },
     Mask(MaskError),
     MaskKey { path: PathBuf, cause: io::Error },
-    MaskRecord { partition: TopicPartition, offset: i64, cause: Box<MaskError> },
-    UnknownKeySchema { partition: TopicPartition, offset: i64 },
+    MaskRecord { partition: TopicPartition, offset: i64, cause: Box<MaskError>, advice: String },
+    Readable(super::leaks::Problem),
+    Check { path: PathBuf, cause: io::Error },
     NotEmpty { dir: PathBuf },
     Write { path: PathBuf, cause: io::Error },
 }
@@ -80,6 +84,14 @@ impl fmt::Display for CopyError {
             Self::TooManyPartitions { topic, count } => {
                 write!(f, "Topic {topic} has {count} partitions, but a seed allows at most {PARTITIONS_MAX}")
             }
+            Self::NoPartition { number } => {
+                write!(f, "No selected topic has --partition {number}. Partitions are numbered from 0")
+            }
+            Self::CleanerAhead { partition } => write!(
+                f,
+                "{partition} is written and compacted faster than it is copied, so keys would be missing. Try a \
+                 higher --rate, or copy fewer topics"
+            ),
             Self::TopicGone { topic } => write!(f, "Topic {topic} was deleted or recreated during the copy"),
             Self::Overtaken { partition, offset, log_start } => write!(
                 f,
@@ -101,15 +113,18 @@ impl fmt::Display for CopyError {
             Self::RecordTooLarge { partition, offset } => {
                 write!(f, "The record at offset {offset} of {partition} is too large for a seed's file")
             }
+            Self::RegistryDenied { what, why } => write!(
+                f,
+                "Cannot read {what} from the schema registry: {why}. The registry's user needs the permission to read it"
+            ),
             Self::Registry { what, why } => write!(f, "Cannot read {what} from the schema registry: {why}"),
             Self::Mask(cause) => write!(f, "{cause}"),
             Self::MaskKey { path, cause } => write!(f, "Cannot read --mask-key-file {}: {cause}", path.display()),
-            Self::MaskRecord { partition, offset, cause } => write!(f, "At offset {offset} of {partition}, {cause}"),
-            Self::UnknownKeySchema { partition, offset } => write!(
-                f,
-                "At offset {offset} of {partition}, the key cannot be decoded for --mask: it seems to have a schema \
-                 id, which is not known. Use --schema-registry, or add --mask @key"
-            ),
+            Self::MaskRecord { partition, offset, cause, advice } => {
+                write!(f, "At offset {offset} of {partition}, {cause}. {advice}")
+            }
+            Self::Readable(problem) => write!(f, "{problem}, and --fail-if-readable is set"),
+            Self::Check { path, cause } => write!(f, "Cannot search {} for masked values: {cause}", path.display()),
             Self::NotEmpty { dir } => {
                 write!(f, "{} is not empty. --to must name a new or empty directory", dir.display())
             }

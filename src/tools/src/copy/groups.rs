@@ -4,21 +4,27 @@ use super::error::{CopyError, Result};
 use super::plan::Topic;
 use super::progress::note;
 use crate::words::some_of;
+use futures_util::{StreamExt, stream};
 use ottla_client::{Client, Committed, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
+
+const CONCURRENT_REQUESTS: usize = 8;
 
 pub type Groups = BTreeMap<String, BTreeMap<TopicPartition, Committed>>;
 
 pub async fn read(client: &Client, names: &[String], topics: &[Topic]) -> Result<Groups> {
-    let copied = BTreeSet::from_iter(topics.iter().flat_map(|topic| &topic.partitions).map(|it| &it.name));
+    let selected = topics.iter().flat_map(|topic| &topic.partitions).filter(|it| it.is_selected);
+    let copied = BTreeSet::from_iter(selected.map(|it| &it.name));
     let mut groups = Groups::new();
-    for name in BTreeSet::from_iter(names) {
-        let offsets = client.committed_offsets(name, None).await;
+    let mut responses = stream::iter(BTreeSet::from_iter(names))
+        .map(|name| async move { (name, client.committed_offsets(name, None).await) })
+        .buffered(CONCURRENT_REQUESTS);
+    while let Some((name, offsets)) = responses.next().await {
         let mut offsets = offsets.map_err(|cause| CopyError::of_request(cause, "DESCRIBE", format!("group {name}")))?;
         offsets.retain(|partition, _| copied.contains(partition));
         if offsets.is_empty() {
             note(&format!(
-                "Group {name} has no committed offsets in these topics, so it is not copied. Check its name."
+                "Group {name} has no committed offsets in these partitions, so it is not copied. Check its name."
             ));
         } else {
             groups.insert(name.clone(), offsets);

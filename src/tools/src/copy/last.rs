@@ -1,88 +1,114 @@
-//! Finds where the last N committed records of a partition start.
+//! Finds where the last N committed records of each partition start.
 //!
-//! Markers and aborted records have offsets too, so the records are counted, backwards in windows of doubling size.
+//! Markers and aborted records have offsets too, so the records are counted, backwards in windows of growing size. Each
+//! round reads one window of every partition.
 
-use super::error::{CopyError, Result};
-use super::fetch::Fetcher;
-use super::plan::Partition;
-use ottla_base::ids::Uuid;
+use super::cursor::{Cursor, Purpose};
+use super::error::Result;
+use super::plan::{Partition, Topic};
+use super::reader::{Reader, Source};
 use std::ops::Range;
 
 /// The smallest window. A few more records cost less than another round trip.
 const WINDOW_MIN: i64 = 64;
 
-/// The number of records in a range, and the offset of the one with the requested index.
-type Counted = (i64, Option<i64>);
-
-pub async fn start(fetcher: &Fetcher<'_>, topic_id: Uuid, partition: &mut Partition, count: i64) -> Result<i64> {
-    loop {
-        let log = partition.log.start..partition.slice.end;
-        match search(log, count, async |range, index| scan(fetcher, topic_id, partition, range, index).await).await {
-            Err(CopyError::Overtaken { log_start, .. }) => partition.log.start = log_start.min(partition.slice.end),
-            outcome => return outcome,
-        }
-    }
-}
-
-async fn search(
-    log: Range<i64>,
-    count: i64,
-    mut scan: impl AsyncFnMut(Range<i64>, i64) -> Result<Counted>,
-) -> Result<i64> {
-    let (mut end, mut missing, mut width) = (log.end, count, count);
-    while missing > 0 {
-        if end - log.start <= missing {
-            return Ok(log.start);
-        }
-        let start = end.saturating_sub(width).max(log.start);
-        let (found, first) = scan(start..end, 0).await?;
-        if found >= missing {
-            let offset = if found == missing { first } else { scan(start..end, found - missing).await?.1 };
-            return Ok(offset.unwrap_or(start));
-        }
-        missing -= found;
-        width = if end == log.end { missing } else { width }.saturating_mul(2).max(WINDOW_MIN);
-        end = start;
-    }
-    Ok(end)
-}
-
-async fn scan(
-    fetcher: &Fetcher<'_>,
-    topic_id: Uuid,
-    partition: &mut Partition,
-    mut range: Range<i64>,
-    index: i64,
-) -> Result<Counted> {
-    let (mut count, mut offset) = (0, None);
-    while !range.is_empty() {
-        let chunk = fetcher.fetch(topic_id, partition, range.clone()).await?;
-        chunk.for_each(|record| {
-            if count == index {
-                offset = Some(record.offset);
+pub async fn find_starts(source: Source<'_>, topics: &mut [Topic], count: i64) -> Result<()> {
+    let sliced = topics.iter_mut().filter(|topic| !topic.settings.is_compacted());
+    let mut partitions = Vec::from_iter(sliced.flat_map(|topic| &mut topic.partitions));
+    let begin = |it: &Partition| Search::new(it.log.start..it.slice.end, count);
+    let mut searches = Vec::from_iter(partitions.iter().map(|it| begin(it)));
+    while searches.iter().any(|it| !it.window.is_empty()) {
+        let cursors = partitions.iter_mut().zip(&searches);
+        let cursors = cursors.map(|(partition, search)| Cursor::new(search.window.clone(), partition, Purpose::Search));
+        let mut reader = Reader::new(source, cursors.collect());
+        while let Some(chunks) = reader.next().await? {
+            for (index, chunk) in chunks {
+                chunk.for_each(|record| {
+                    searches[index].count(record.offset);
+                    Ok(())
+                })?;
             }
-            count += 1;
-            Ok(())
-        })?;
-        range.start = chunk.offsets.end;
+        }
+        for (partition, search) in partitions.iter().zip(&mut searches) {
+            if partition.log.start != search.log.start {
+                *search = begin(partition);
+            } else if !search.window.is_empty() {
+                search.end_round();
+            }
+        }
     }
-    Ok((count, offset))
+    for (partition, search) in partitions.into_iter().zip(searches) {
+        partition.slice.start = search.window.start;
+    }
+    Ok(())
+}
+
+#[derive(Default)]
+struct Search {
+    log: Range<i64>,
+    /// The offsets to read next. An empty window lies at the result.
+    window: Range<i64>,
+    /// The number of records that are needed before the window's end.
+    missing: i64,
+    /// The number of the window's records that precede the result, once an earlier round has counted them.
+    surplus: i64,
+    found: i64,
+    /// The offset of the first record after the surplus.
+    candidate: Option<i64>,
+}
+
+impl Search {
+    fn new(log: Range<i64>, count: i64) -> Search {
+        let mut search = Search { log, missing: count, ..Search::default() };
+        search.move_window(search.log.end, count);
+        search
+    }
+
+    fn count(&mut self, offset: i64) {
+        if self.found == self.surplus {
+            self.candidate = Some(offset);
+        }
+        self.found += 1;
+    }
+
+    fn end_round(&mut self) {
+        let (found, candidate) = (std::mem::take(&mut self.found), self.candidate.take());
+        let Range { start, end } = self.window;
+        if found == self.missing || self.surplus > 0 {
+            let result = candidate.unwrap_or(start);
+            self.window = result..result;
+        } else if found > self.missing {
+            self.surplus = found - self.missing;
+        } else {
+            self.missing -= found;
+            let width = if end == self.log.end { self.missing } else { end - start };
+            self.move_window(start, width.saturating_mul(4).max(WINDOW_MIN));
+        }
+    }
+
+    fn move_window(&mut self, end: i64, width: i64) {
+        let first = self.log.start;
+        self.window =
+            if end - first <= self.missing { first..first } else { end.saturating_sub(width).max(first)..end };
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[tokio::test]
-    async fn last_counts_records_and_not_offsets() {
+    #[test]
+    fn last_counts_records_and_not_offsets() {
         let records = Vec::from_iter((10..40).chain((5000..5200).step_by(2)));
         for end in [5199, 5200, 1_000_000] {
             for count in 0..140 {
-                let scan = async |range: Range<i64>, index: i64| {
-                    let found = Vec::from_iter(records.iter().copied().filter(|it| range.contains(it)));
-                    Ok((found.len() as i64, found.get(index as usize).copied()))
-                };
-                let start = search(7..end, count, scan).await.unwrap();
+                let mut search = Search::new(7..end, count);
+                while !search.window.is_empty() {
+                    let window = search.window.clone();
+                    records.iter().filter(|it| window.contains(*it)).for_each(|it| search.count(*it));
+                    search.end_round();
+                }
+                let start = search.window.start;
                 assert_eq!(records.iter().filter(|it| **it >= start).count() as i64, count.min(130), "{end}");
             }
         }

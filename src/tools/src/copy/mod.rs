@@ -1,34 +1,46 @@
 //! `ottla copy`: writes a slice of a running cluster as a seed. It uses Kafka's public APIs, so it works on Kafka too.
 //!
-//! `plan`, `groups`, `estimate` and `last` decide what is copied. Then `fetch` reads one partition at a time, `schemas`
-//! and `catalog` collect the schemas of its records, and `writer` passes them through `mask` and `line` into the
-//! `directory`. `seed` describes the result. Everything runs in one task.
+//! `plan`, `offsets`, `groups`, `estimate` and `last` decide what is copied. `reader` fetches from all brokers at once,
+//! with a `cursor` for each partition. `transfer` hands the records to `schemas` and `catalog`, which collect their
+//! schemas, and to `writer`, which passes them through `mask` and `line` into the `directory`. `seed` describes the
+//! result. One task owns all state, and a second thread receives the responses.
 //!
 //! Invariants
 //! - The source is only read: no group is joined, no offset is committed, and no topic is created.
-//! - One fetch response is in memory at a time.
+//! - The memory for responses does not grow with the number of brokers.
 //! - `seed.yaml` exists only if the copy is complete.
 
 mod catalog;
+mod cursor;
 mod directory;
 mod error;
 mod estimate;
 mod fetch;
+mod files;
 mod groups;
 mod last;
+mod leaks;
 pub mod limits;
 mod line;
+mod lookups;
 mod mask;
 mod masking;
+mod offsets;
 mod options;
+mod placement;
 mod plan;
 mod progress;
+mod reader;
+mod repartition;
 mod schemas;
 mod seed;
 mod settings;
+mod spool;
+mod times;
+mod transfer;
 mod writer;
 
-pub use options::{Options, Since, Slice, TopicPattern};
+pub use options::{Extras, Options, Since, Slice, TopicPattern};
 
 use crate::console::schemas::registry::Registry;
 use crate::doctor::text::{option, printable};
@@ -36,27 +48,35 @@ use crate::own_command;
 use crate::words::{bytes, counted};
 use catalog::Catalog;
 use directory::Directory;
-use error::{CopyError, Result};
-use fetch::Fetcher;
+use error::Result;
 use masking::Masking;
-use ottla_base::ids::Uuid;
 use ottla_client::{Client, Error};
 use ottla_net::time::Instant;
 use ottla_os::signal::Signal;
-use plan::{Partition, Topic};
+use plan::Topic;
 use progress::{Progress, note};
+use reader::Source;
 use schemas::Schemas;
 use std::process::ExitCode;
-use writer::{Output, TopicWriter};
+use writer::{Output, Written};
 
 const NAME: &str = "copy";
 
 /// Runs the command to its end. Precondition: the caller is not inside a tokio runtime.
 pub fn run(options: &Options) -> ExitCode {
-    own_command::run(NAME, main(options))
+    run_with(options, &Extras::default())
 }
 
-async fn main(options: &Options) -> ottla_client::Result<u8> {
+#[doc(hidden)]
+pub fn run_with(options: &Options, extras: &Extras) -> ExitCode {
+    if matches!((options.slice, extras.until), (Slice::Since(since), Some(until)) if until.0 <= since.0) {
+        errln!("ottla {NAME}: --until must be later than --since. An age counts back from now: --since 3h --until 2h.");
+        return ExitCode::from(2);
+    }
+    own_command::run_on(tokio::runtime::Builder::new_multi_thread().worker_threads(1), NAME, main(options, extras))
+}
+
+async fn main(options: &Options, extras: &Extras) -> ottla_client::Result<u8> {
     let (mut interrupt, mut terminate) = (Signal::INT.listen()?, Signal::TERM.listen()?);
     // A listener would undo `nohup`, which ignores the signal.
     let hang_up = if Signal::HUP.is_ignored() { None } else { Some(Signal::HUP.listen()?) };
@@ -69,7 +89,7 @@ async fn main(options: &Options) -> ottla_client::Result<u8> {
     let progress = Progress::default();
     // Cancelling the copy drops its directory, which removes the files.
     let (code, why) = tokio::select! {
-        outcome = Box::pin(copy(options, &progress)) => match outcome {
+        outcome = Box::pin(copy(options, extras, &progress)) => match outcome {
             Ok(()) => return Ok(0),
             Err(error) => (1, error.to_string()),
         },
@@ -82,31 +102,48 @@ async fn main(options: &Options) -> ottla_client::Result<u8> {
     Ok(code)
 }
 
-async fn copy(options: &Options, progress: &Progress) -> Result<()> {
+async fn copy(options: &Options, extras: &Extras, progress: &Progress) -> Result<()> {
     let started = Instant::now();
-    let mut output =
-        Output { masking: Masking::of(options)?, dir: Directory::create(&options.to)?, records: 0, seed_bytes: 0 };
+    let mut output = Output::new(Masking::of(options, extras)?, Directory::create(&options.to)?, extras.repartition);
     let (client, mut schemas) = connect(options).await?;
-    let fetcher = Fetcher { client: &client, rate: options.rate, progress };
+    let source = Source { client: &client, rate: options.rate, progress };
     let mut topics = plan::topics(&client, &options.topics).await?;
+    output.masking.as_mut().map_or(Ok(()), |it| it.plan(topics.iter().map(|topic| topic.name.as_str())))?;
+    plan::select_partitions(&mut topics, &extras.partitions)?;
+    if let Some(schemas) = &mut schemas {
+        schemas.add_topics(&topics).await?;
+    }
     // Groups are read first, so that an active group is not already past the end offsets.
     let mut groups = groups::read(&client, &options.groups, &topics).await?;
-    find_slices(&fetcher, &mut topics, options.slice).await?;
-
-    let mut topic_entries = String::new();
-    for topic in &mut topics {
-        topic_entries += &copy_topic(&fetcher, topic, schemas.as_mut(), &mut output).await?;
+    if extras.until.is_some() && !groups.is_empty() {
+        note("Groups get their current offsets, not those at --until. To replay the records, reset them in the copy.");
     }
-    output.masking.as_ref().map_or(Ok(()), Masking::finish)?;
+    offsets::fix(source, &mut topics, options.slice, extras.until).await?;
+    estimate::check(source, &mut topics).await?;
+    if let Slice::Last(count) = options.slice {
+        last::find_starts(source, &mut topics, count).await?;
+    }
+
+    let writers = transfer::run(source, &mut topics, schemas.as_mut(), &mut output).await?;
     groups::clamp(&mut groups, &topics);
+    let (mut topic_entries, mut files) = (String::new(), Vec::new());
+    for (topic, writer) in topics.iter_mut().zip(writers) {
+        let written = writer.finish(&mut output, topic, &mut groups).await?;
+        topic_entries += &describe_topic(topic, &written, schemas.as_ref());
+        files.push((topic.name.clone(), written.files));
+    }
+    output.masking.as_ref().map_or(Ok(()), |it| it.finish(&mut output.dir))?;
     if let Some(schemas) = &mut schemas {
-        schemas.catalog.fill_gaps().await?;
+        schemas.finish().await?;
     }
     let versions = schemas.as_ref().map_or(Ok(Vec::new()), |it| catalog::in_load_order(&it.catalog.versions))?;
+    let mut problem = None;
+    if let Some(masking) = &output.masking {
+        let copied = leaks::Contents { root: output.dir.root(), topics: &files, groups: &groups, versions: &versions };
+        problem = leaks::check(masking.originals(), copied, extras).await?;
+    }
     let schema_entries = seed::schemas(&versions, &mut output.dir)?;
-    let path = output
-        .dir
-        .finish(&[seed::HEADER, &schema_entries, "topics:\n", &topic_entries, &seed::groups(&groups)].concat())?;
+    let path = output.dir.finish(&seed::text(&schema_entries, &topic_entries, &groups))?;
 
     progress::clear_line();
     outln!(
@@ -123,6 +160,9 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
         "Start a broker with this copy:\n  ottla --ephemeral {}",
         printable(&option("--seed", &path.to_string_lossy()))
     );
+    if let Some(problem) = problem {
+        note(&format!("Warning: {problem}. Check the copy before you share it."));
+    }
     Ok(())
 }
 
@@ -141,42 +181,12 @@ async fn connect(options: &Options) -> Result<(Client, Option<Schemas>)> {
     Ok((client, Some(Schemas::connect(Catalog::new(registry)).await?)))
 }
 
-async fn find_slices(fetcher: &Fetcher<'_>, topics: &mut [Topic], slice: Slice) -> Result<()> {
-    plan::fix_offsets(fetcher.client, topics, slice).await?;
-    estimate::check(fetcher.client, topics).await?;
-    if let Slice::Last(count) = slice {
-        for topic in topics.iter_mut().filter(|topic| !topic.settings.is_compacted()) {
-            for partition in &mut topic.partitions {
-                partition.slice.start = last::start(fetcher, topic.id, partition, count).await?;
-            }
-        }
-    }
-    let lengths = topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.slice.end.abs_diff(it.slice.start));
-    fetcher.progress.offsets_total.set(lengths.fold(0, u64::saturating_add));
-    Ok(())
-}
-
-/// Writes a topic's files, and returns its entry in `seed.yaml`.
-async fn copy_topic(
-    fetcher: &Fetcher<'_>,
-    topic: &mut Topic,
-    mut schemas: Option<&mut Schemas>,
-    output: &mut Output,
-) -> Result<String> {
-    if let Some(schemas) = &mut schemas {
-        schemas.begin_topic(&topic.name).await?;
-    }
-    let mut writer = TopicWriter::new(output, &topic.name);
-    for partition in &mut topic.partitions {
-        copy_partition(fetcher, topic.id, partition, schemas.as_deref_mut(), &mut writer).await?;
-    }
+/// Warns about what a topic's copy is missing, and returns its entry in `seed.yaml`.
+fn describe_topic(topic: &Topic, written: &Written, schemas: Option<&Schemas>) -> String {
     let name = &topic.name;
-    // Fetches identify the topic by name, so they would also succeed on a recreated one.
-    fetcher.check_topic(name, topic.id).await?;
-    let written = writer.finish(name)?;
     if written.without_schema > 0 {
         let advice = match schemas {
-            Some(_) => "The registry does not have those ids, so only the bytes are copied",
+            Some(_) => "The registry does not return those ids, so only the bytes are copied",
             None => "Add --schema-registry URL to copy the schemas, which deserializers need",
         };
         note(&format!(
@@ -184,47 +194,17 @@ async fn copy_topic(
             counted(written.without_schema, "record")
         ));
     }
+    if written.long_keys > 0 {
+        let advice =
+            if schemas.is_some() { "their schemas are missing from the registry" } else { "add --schema-registry URL" };
+        note(&format!(
+            "Topic {name} has 8-byte keys that begin like a schema id, as large numbers do. If they are not numbers, \
+             {advice}."
+        ));
+    }
     let settings = topic.settings.for_copy(written.record_bytes_max);
     if !settings.dropped.is_empty() {
         note(&format!("Dropped settings of topic {name}: {}.", settings.dropped.join(", ")));
     }
-    Ok(seed::topic(topic, &settings, &written.files, written.records))
-}
-
-async fn copy_partition(
-    fetcher: &Fetcher<'_>,
-    topic_id: Uuid,
-    partition: &mut Partition,
-    mut schemas: Option<&mut Schemas>,
-    writer: &mut TopicWriter<'_>,
-) -> Result<()> {
-    let mut left = partition.slice.clone();
-    while !left.is_empty() {
-        let next = match fetcher.fetch(topic_id, partition, left.clone()).await {
-            // Before the first record, a later start leaves no hole. A busy topic could not be copied otherwise.
-            Err(CopyError::Overtaken { partition: name, offset, log_start })
-                if left == partition.slice && log_start < left.end =>
-            {
-                note(&format!(
-                    "The oldest records of {name} have just been deleted, so its copy starts at offset {log_start} \
-                     instead of {offset}."
-                ));
-                partition.slice.start = log_start;
-                log_start
-            }
-            Err(error) => return Err(error),
-            Ok(chunk) => {
-                if let Some(schemas) = &mut schemas {
-                    schemas.resolve(&partition.name.topic, &chunk).await?;
-                }
-                let resolved = schemas.as_ref().map(|it| &it.resolved);
-                chunk.for_each(|record| writer.write(record, resolved))?;
-                chunk.offsets.end
-            }
-        };
-        fetcher.progress.offsets_done.update(|done| done.saturating_add(next.abs_diff(left.start)));
-        fetcher.progress.records.set(writer.output.records);
-        left.start = next;
-    }
-    Ok(())
+    seed::topic(topic, &settings, &written.files, written.records)
 }

@@ -20,6 +20,20 @@ pub struct Options {
     pub to: PathBuf,
 }
 
+/// The options that are not part of the released [`Options`].
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct Extras {
+    pub until: Option<Since>,
+    /// The partitions to read in each topic. If this is empty, all are read.
+    pub partitions: Vec<i32>,
+    /// The masks that apply only to some topics.
+    pub topic_masks: Vec<(TopicPattern, String)>,
+    pub repartition: bool,
+    pub fail_if_readable: bool,
+    pub allow_readable: Vec<String>,
+}
+
 /// Which records of a partition are copied, unless its topic is compacted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Slice {

@@ -1,8 +1,9 @@
-//! Selects the topics and fixes their offsets, before any record is read.
+//! Selects the topics and partitions, and finds their settings and leaders.
 
+use super::cursor::Observed;
 use super::error::{CopyError, Result};
 use super::limits::PARTITIONS_MAX;
-use super::options::{Since, Slice, TopicPattern};
+use super::options::TopicPattern;
 use super::progress::note;
 use super::settings::SourceSettings;
 use crate::words::some_of;
@@ -10,17 +11,17 @@ use ottla_base::ids::{CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, Uuid, i
 use ottla_client::admin::configs::{Kind, Resource};
 use ottla_client::admin::topics::TopicListing;
 use ottla_client::messages::MetadataRequest;
-use ottla_client::{Client, Error, Isolation, Request, To, TopicPartition, codes};
-use std::collections::{BTreeMap, BTreeSet};
+use ottla_client::{Backoff, Client, Error, Request, To, TopicPartition, codes};
+use ottla_net::time::Instant;
+use std::collections::BTreeSet;
 use std::ops::Range;
+use std::time::Duration;
 
-/// The special timestamps of ListOffsets.
-pub const EARLIEST: i64 = -2;
-const LATEST: i64 = -1;
+/// How long a topic must be missing to count as deleted. A broker that has just started may not know it yet.
+const MISSING_MIN: Duration = Duration::from_secs(3);
 
 pub struct Topic {
     pub name: String,
-    pub id: Uuid,
     pub settings: SourceSettings,
     pub partitions: Vec<Partition>,
 }
@@ -28,14 +29,34 @@ pub struct Topic {
 pub struct Partition {
     pub name: TopicPartition,
     pub leader: Option<i32>,
-    pub is_compacted: bool,
+    topic_id: Uuid,
+    /// Whether `--partition` includes it. Otherwise its log and slice are `0..0`.
+    pub is_selected: bool,
+    /// Whether the slice grows if compaction removes some of its records.
+    pub needs_every_key: bool,
+    pub observed: Observed,
     /// From the log start offset to the high watermark.
     pub log: Range<i64>,
     /// The offsets to copy.
     pub slice: Range<i64>,
 }
 
-/// Returns the matching topics, sorted by name. [`fix_offsets`] fills in their offsets.
+impl Partition {
+    pub fn new(name: TopicPartition, topic_id: Uuid, leader: Option<i32>) -> Partition {
+        Partition {
+            name,
+            leader,
+            topic_id,
+            is_selected: true,
+            needs_every_key: false,
+            observed: Observed::default(),
+            log: 0..0,
+            slice: 0..0,
+        }
+    }
+}
+
+/// Returns the matching topics, sorted by name, without their offsets.
 pub async fn topics(client: &Client, patterns: &[TopicPattern]) -> Result<Vec<Topic>> {
     // Before version 4, a Metadata request may create the topics that it names.
     let supported = client.call("listTopics", To::Any).versions(4..=i16::MAX).version_of(MetadataRequest::KEY).await;
@@ -51,33 +72,78 @@ pub async fn topics(client: &Client, patterns: &[TopicPattern]) -> Result<Vec<To
         if described.partitions.len() > PARTITIONS_MAX {
             return Err(CopyError::TooManyPartitions { topic: name, count: described.partitions.len() });
         }
-        let partitions = Vec::from_iter(described.partitions.iter().map(|it| Partition {
-            name: TopicPartition::new(&name, it.partition),
-            leader: it.leader,
-            is_compacted: false,
-            log: 0..0,
-            slice: 0..0,
-        }));
-        match entries {
-            Ok(entries) => topics.push(Topic {
-                name,
-                id: described.id,
-                settings: SourceSettings::of(resource, entries),
-                partitions,
-            }),
-            Err(cause) if cause.code == codes::TOPIC_AUTHORIZATION_FAILED => denied.push(name),
+        let partitions = described.partitions.iter();
+        let partitions = partitions
+            .map(|it| Partition::new(TopicPartition::new(&name, it.partition), described.id, it.leader))
+            .collect();
+        let settings = match entries {
+            Ok(entries) => SourceSettings::of(resource, entries),
+            Err(cause) if cause.code == codes::TOPIC_AUTHORIZATION_FAILED => {
+                denied.push(name.clone());
+                SourceSettings::assumed()
+            }
             Err(cause) => {
                 return Err(Error::kafka(format!("Cannot read the settings of topic {name}")).caused_by(cause).into());
             }
-        }
+        };
+        topics.push(Topic { name, settings, partitions });
     }
     if !denied.is_empty() {
-        return Err(CopyError::Denied {
-            operation: "DESCRIBE_CONFIGS",
-            resource: format!("topic {}", some_of(&denied)),
-        });
+        note(&format!(
+            "Cannot read the settings of topic {} without the permission DESCRIBE_CONFIGS. The copy assumes \
+             cleanup.policy=delete, the message.timestamp.type of the records, and defaults for the rest. You can \
+             change them in seed.yaml.",
+            some_of(&denied)
+        ));
     }
     Ok(topics)
+}
+
+/// Applies `--partition`.
+pub fn select_partitions(topics: &mut [Topic], numbers: &[i32]) -> Result<()> {
+    let numbers = BTreeSet::from_iter(numbers.iter().copied());
+    let Some(&highest) = numbers.last() else { return Ok(()) };
+    let smaller = Vec::from_iter(topics.iter().filter(|it| it.partitions.len() <= highest as usize).map(|it| &it.name));
+    if smaller.len() == topics.len() {
+        return Err(CopyError::NoPartition { number: highest });
+    }
+    if !smaller.is_empty() {
+        note(&format!("Partition {highest} does not exist in topic {}.", some_of(&smaller)));
+    }
+    note(
+        "The partitions outside --partition are empty in the copy, even in compacted topics, and have no group offsets.",
+    );
+    for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+        partition.is_selected = numbers.contains(&partition.name.partition);
+    }
+    Ok(())
+}
+
+/// Updates the leaders, and fails if a topic was deleted or has a new id. Brokers before Kafka 2.8 have no ids.
+pub async fn refresh(client: &Client, partitions: impl Iterator<Item = &mut Partition>) -> Result<()> {
+    let partitions = Vec::from_iter(partitions);
+    let names = BTreeSet::from_iter(partitions.iter().map(|it| &it.name.topic));
+    let names = Vec::from_iter(names.into_iter().cloned());
+    let (mut backoff, mut deadline) = (Backoff::new(client.config()), None);
+    let described = loop {
+        let described = client.describe_topics(&names).await;
+        let described = described.map_err(|cause| Error::kafka("Cannot read the topics' metadata").caused_by(cause))?;
+        let deadline = *deadline.get_or_insert(Instant::now() + MISSING_MIN);
+        if described.values().all(|it| it.is_ok()) || !backoff.wait(deadline).await {
+            break described;
+        }
+        client.doubt(To::Any);
+    };
+    for Partition { name: TopicPartition { topic, partition }, topic_id, leader, .. } in partitions {
+        *leader = match described.get(topic) {
+            Some(Ok(it)) if it.id == *topic_id => it.partitions.get(*partition as usize).and_then(|it| it.leader),
+            Some(Err(cause)) if cause.code != codes::UNKNOWN_TOPIC_OR_PARTITION => {
+                return Err(CopyError::of_request(cause.clone(), "DESCRIBE", format!("topic {topic}")));
+            }
+            _ => return Err(CopyError::TopicGone { topic: topic.clone() }),
+        };
+    }
+    Ok(())
 }
 
 fn select(all: &[TopicListing], patterns: &[TopicPattern]) -> Result<Vec<String>> {
@@ -111,71 +177,6 @@ fn is_internal(TopicListing { name, internal, .. }: &TopicListing) -> bool {
     *internal
         || is_internal_topic(name)
         || [CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, "_schemas"].contains(&name.as_str())
-}
-
-/// Ends each slice at the last stable offset. For `--last`, the start assumes that every offset has a record.
-pub async fn fix_offsets(client: &Client, topics: &mut [Topic], slice: Slice) -> Result<()> {
-    let names = Vec::from_iter(topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.name.clone()));
-    // In this order, a last stable offset below the high watermark proves that a transaction is open.
-    let high_watermarks = offsets(client, &names, LATEST, Isolation::ReadUncommitted).await?;
-    let ends = offsets(client, &names, LATEST, Isolation::ReadCommitted).await?;
-    let log_starts = offsets(client, &names, EARLIEST, Isolation::ReadUncommitted).await?;
-    let by_time = match slice {
-        Slice::Since(Since(ms)) => offsets(client, &names, ms, Isolation::ReadCommitted).await?,
-        Slice::All | Slice::Last(_) => BTreeMap::new(),
-    };
-    let mut held_back = Vec::new();
-    for topic in topics {
-        let is_compacted = topic.settings.is_compacted();
-        if is_compacted && slice != Slice::All {
-            note(&format!("Topic {} is compacted, so it is copied completely.", topic.name));
-        }
-        for partition in &mut topic.partitions {
-            let name = &partition.name;
-            let of = |offsets: &BTreeMap<TopicPartition, i64>| {
-                offsets
-                    .get(name)
-                    .copied()
-                    .ok_or_else(|| Error::kafka(format!("The leader of {name} returned no offset")))
-            };
-            let (end, high_watermark) = (of(&ends)?, of(&high_watermarks)?);
-            let log_start = of(&log_starts)?.min(end);
-            let start = match slice {
-                Slice::Last(count) if !is_compacted => end.saturating_sub(count),
-                Slice::Since(_) if !is_compacted => of(&by_time).unwrap_or(end),
-                _ => log_start,
-            };
-            if end < high_watermark {
-                held_back.push(format!("{name} (at offset {end} of {high_watermark})"));
-            }
-            partition.is_compacted = is_compacted;
-            partition.log = log_start..high_watermark.max(end);
-            partition.slice = start.clamp(log_start, end)..end;
-        }
-    }
-    if !held_back.is_empty() {
-        note(&format!(
-            "An open transaction ends the copy early in {}. Later records can be copied once it has ended.",
-            some_of(&held_back)
-        ));
-    }
-    Ok(())
-}
-
-/// Looks up the offsets for a timestamp. Partitions that have no such offset are omitted.
-pub async fn offsets(
-    client: &Client,
-    partitions: &[TopicPartition],
-    time: i64,
-    isolation: Isolation,
-) -> Result<BTreeMap<TopicPartition, i64>> {
-    let times = partitions.iter().map(|it| (it.clone(), time)).collect();
-    let mut offsets = BTreeMap::new();
-    for (name, listed) in client.list_offsets(&times, isolation).await {
-        let listed = listed.map_err(|cause| CopyError::of_request(cause, "DESCRIBE", format!("partition {name}")))?;
-        offsets.extend((listed.offset >= 0).then_some((name, listed.offset)));
-    }
-    Ok(offsets)
 }
 
 #[cfg(test)]

@@ -3,11 +3,15 @@
 //! Binary data can look like a schema id by chance. After a few unknown ids, the registry's ids are therefore listed,
 //! and only those are looked up.
 
-use super::catalog::{Catalog, DELETED, items};
+use super::catalog::{Catalog, DELETED, if_allowed, items};
 use super::error::{CopyError, Result};
 use super::fetch::Chunk;
+use super::lookups::CONCURRENT_REQUESTS;
+use super::plan::Topic;
 use super::progress::note;
 use crate::console::schemas::{Schema, SchemaType};
+use crate::words::some_of;
+use futures_util::{StreamExt, stream};
 use ottla_base::ids::Uuid;
 use ottla_client::consumer::RecordView;
 use serde_json::Value;
@@ -90,47 +94,84 @@ enum Listing {
     Ids(BTreeSet<SchemaId>),
 }
 
+#[derive(Default)]
+pub struct TopicSchemas {
+    pub resolved: Resolved,
+    /// The number of unknown ids in the keys, and in the values.
+    misses: [usize; 2],
+}
+
 pub struct Schemas {
     pub catalog: Catalog,
-    pub resolved: Resolved,
-    /// The number of unknown ids in the current topic's keys and values.
-    misses: [usize; 2],
     listing: Listing,
 }
 
 impl Schemas {
     /// Checks the URL and the credentials. With a wrong URL, every id would seem to be unknown.
     pub async fn connect(catalog: Catalog) -> Result<Schemas> {
-        if !catalog.get(&["subjects"], &[("limit", "1")]).await?.is_array() {
+        if if_allowed(catalog.lookups.get(&["subjects"], &[("limit", "1")]).await)?.is_some_and(|it| !it.is_array()) {
             let why = "the server returned no list. Check the URL in --schema-registry".to_owned();
             return Err(CopyError::Registry { what: "the subjects".to_owned(), why });
         }
-        Ok(Schemas { catalog, resolved: Resolved::new(), misses: [0; 2], listing: Listing::NotRequested })
+        Ok(Schemas { catalog, listing: Listing::NotRequested })
     }
 
-    pub async fn begin_topic(&mut self, topic: &str) -> Result<()> {
-        (self.resolved, self.misses) = Default::default();
-        for side in Side::BOTH {
-            self.catalog.add_subject(&side.subject(topic)).await?;
+    pub async fn add_topics(&mut self, topics: &[Topic]) -> Result<()> {
+        let subjects = topics.iter().flat_map(|topic| Side::BOTH.map(|side| side.subject(&topic.name)));
+        self.catalog.add_subjects(&Vec::from_iter(subjects)).await
+    }
+
+    pub async fn finish(&mut self) -> Result<()> {
+        self.catalog.fill_gaps().await?;
+        if !self.catalog.denied.is_empty() {
+            note(&format!(
+                "The registry denies access to subject {}, or to its references. If it exists, the copy is missing \
+                 versions of it, which only new records would need.",
+                some_of(&Vec::from_iter(&self.catalog.denied))
+            ));
         }
         Ok(())
     }
 
-    /// Looks up the new ids in a chunk of the current topic.
-    pub async fn resolve(&mut self, topic: &str, chunk: &Chunk) -> Result<()> {
-        let mut found = BTreeSet::new();
-        chunk.for_each(|record| {
-            found.extend(Side::BOTH.into_iter().filter_map(|side| Some((side, side.framing(&record.fields)?.id))));
-            Ok(())
-        })?;
-        for (side, id) in found {
-            if self.resolved.contains_key(&(side, id)) || !self.may_exist(side, id).await {
+    /// Looks up the new ids in chunks. Each chunk comes with the index of its topic in `topics`.
+    pub async fn resolve(&mut self, topics: &mut [TopicSchemas], chunks: &[(usize, Chunk)]) -> Result<()> {
+        let mut found = BTreeMap::new();
+        for (index, chunk) in chunks {
+            chunk.for_each(|record| {
+                for side in Side::BOTH {
+                    let Some(framing) = side.framing(&record.fields) else { continue };
+                    // A key of LongSerializer can start like a small id.
+                    let may_be_long = side == Side::Key && record.fields.key.is_some_and(|it| it.len() == 8);
+                    let (_, is_needed) =
+                        found.entry((*index, side, framing.id)).or_insert((&chunk.partition.topic, false));
+                    *is_needed |= framing.is_plausible() && !may_be_long;
+                }
+                Ok(())
+            })?;
+        }
+        found.retain(|&(index, side, id), _| !topics[index].resolved.contains_key(&(side, id)));
+        // Only one id of each subject is requested ahead, because binary data can look like thousands.
+        let mut foreseen = BTreeMap::new();
+        for (&(index, side, id), (topic, _)) in &found {
+            if let (SchemaId::Number(id), 0) = (id, topics[index].misses[side as usize]) {
+                foreseen.entry(side.subject(topic)).or_insert(id);
+            }
+        }
+        self.catalog.prefetch_ids(foreseen.into_iter()).await;
+        let mut entries = Vec::new();
+        for ((index, side, id), (topic, is_needed)) in found {
+            let known = &mut topics[index];
+            if !self.may_exist(known.misses[side as usize], id).await {
                 continue;
             }
-            let schema = self.look_up(id, &side.subject(topic)).await?;
-            if schema.is_none() {
-                self.misses[side as usize] += 1;
-                if self.misses[side as usize] == MISSES_MAX && matches!(self.listing, Listing::Unavailable) {
+            let entry = self.look_up(id, &side.subject(topic)).await;
+            let entry = if is_needed { entry? } else { if_allowed(entry)?.flatten() };
+            if let Some(entry) = entry {
+                entries.push((index, (side, id), entry));
+            } else {
+                known.resolved.insert((side, id), None);
+                known.misses[side as usize] += 1;
+                if known.misses[side as usize] == MISSES_MAX && matches!(self.listing, Listing::Unavailable) {
                     note(&format!(
                         "The registry has none of {MISSES_MAX} ids for {}, and does not list its schemas. \
                          Further ids are treated as binary data, so their schemas may be missing.",
@@ -138,13 +179,19 @@ impl Schemas {
                     ));
                 }
             }
-            self.resolved.insert((side, id), schema);
+        }
+        // Parsing fetches the references.
+        let this = &*self;
+        let mut parsed = stream::iter(entries)
+            .map(|(index, key, (id, entry))| async move { (index, key, this.parse(id, &entry).await) })
+            .buffered(CONCURRENT_REQUESTS);
+        while let Some((index, key, schema)) = parsed.next().await {
+            topics[index].resolved.insert(key, Some(schema?));
         }
         Ok(())
     }
 
-    async fn may_exist(&mut self, side: Side, id: SchemaId) -> bool {
-        let misses = self.misses[side as usize];
+    async fn may_exist(&mut self, misses: usize, id: SchemaId) -> bool {
         if misses < MISSES_BEFORE_LISTING {
             return true;
         }
@@ -164,7 +211,7 @@ impl Schemas {
             let (mut offset, mut previous) = (0, Value::Null);
             loop {
                 let query = [DELETED, ("subjectPrefix", prefix), ("limit", PAGE_SIZE), ("offset", &offset.to_string())];
-                let page = self.catalog.get(&["schemas"], &query).await.ok().filter(|_| offset < LISTED_MAX)?;
+                let page = self.catalog.lookups.get(&["schemas"], &query).await.ok().filter(|_| offset < LISTED_MAX)?;
                 // A registry without paging repeats its response.
                 if page.as_array()?.is_empty() || page == previous {
                     break;
@@ -183,21 +230,25 @@ impl Schemas {
         Some(ids)
     }
 
-    async fn look_up(&mut self, id: SchemaId, subject: &str) -> Result<Option<Schema>> {
+    /// Adds a schema to the catalog, and returns its numeric id and the registry's response.
+    async fn look_up(&mut self, id: SchemaId, subject: &str) -> Result<Option<(i64, Value)>> {
         let (id, scope) = match id {
             SchemaId::Number(id) => (id, Some(subject.to_owned())),
             SchemaId::Guid(guid) => {
-                let ids = self.catalog.get(&["schemas", "guids", &guid.to_string(), "ids"], &[]).await?;
+                let ids = self.catalog.lookups.get(&["schemas", "guids", &guid.to_string(), "ids"], &[]).await?;
                 let first = items(&ids).filter_map(|it| Some((it["context"].as_str()?, it["id"].as_i64()?))).min();
                 let Some((context, id)) = first else { return Ok(None) };
                 (id, (context != ".").then(|| format!(":{context}:")))
             }
         };
-        let Some(entry) = self.catalog.add_id(id, scope.as_deref(), subject).await? else { return Ok(None) };
+        Ok(self.catalog.add_id(id, scope.as_deref(), subject).await?.map(|entry| (id, entry)))
+    }
+
+    async fn parse(&self, id: i64, entry: &Value) -> Result<Schema> {
         let schema_type = SchemaType::ALL.into_iter().find(|it| entry["schemaType"] == it.name());
         // The loader uses the same parser, so a copy with a schema that fails here could not be loaded.
-        let parsed = self.catalog.registry().parse(schema_type.unwrap_or(SchemaType::Avro), &entry, "").await;
-        parsed.map(Some).map_err(|it| CopyError::Registry { what: format!("schema {id}"), why: it.thrown.message })
+        let parsed = self.catalog.lookups.registry.parse(schema_type.unwrap_or(SchemaType::Avro), entry, "").await;
+        parsed.map_err(|it| CopyError::Registry { what: format!("schema {id}"), why: it.thrown.message })
     }
 }
 

@@ -10,7 +10,15 @@ use crate::doctor::text::{printable, printable_json};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-pub const HEADER: &str = "# Written by `ottla copy`. Start a broker with it: ottla --ephemeral --seed seed.yaml\n";
+/// The broker detects a truncated file by these exact lines, in `seed/truncation.rs`.
+const FIRST_LINE: &str = "# A copy by `ottla copy`. It is complete only with its last line.";
+const LAST_LINE: &str = "# End of the copy.";
+const SIZE_PREFIX: &str = "# Visible ASCII characters in ";
+
+pub fn text(schema_entries: &str, topic_entries: &str, all_groups: &Groups) -> String {
+    let usage = "# Start a broker with it: ottla --ephemeral --seed seed.yaml";
+    format!("{FIRST_LINE}\n{usage}\n{schema_entries}topics:\n{topic_entries}{}{LAST_LINE}\n", groups(all_groups))
+}
 
 pub fn schemas(versions: &[(&VersionKey, &Version)], dir: &mut Directory) -> Result<String> {
     let mut out = String::from(if versions.is_empty() { "" } else { "schema_registry: true\nschemas:\n" });
@@ -27,6 +35,10 @@ pub fn schemas(versions: &[(&VersionKey, &Version)], dir: &mut Directory) -> Res
             };
             *file = format!("{}.{extension}", dir.stem("schemas", &id.to_string()));
             dir.write(file, text)?;
+            // Unlike JSON, a truncated Protobuf file can be valid.
+            if schema_type == "PROTOBUF" {
+                out += &format!("  {SIZE_PREFIX}{file}: {}\n", text.bytes().filter(u8::is_ascii_graphic).count());
+            }
         }
         out += &format!("  - subject: {}\n    id: {id}\n    version: {number}\n", quoted(subject));
         let fields = [
@@ -54,6 +66,9 @@ pub fn schemas(versions: &[(&VersionKey, &Version)], dir: &mut Directory) -> Res
 pub fn topic(topic: &Topic, settings: &Settings, files: &[String], records: usize) -> String {
     let mut out = format!("  - name: {}\n    partitions: {}\n", quoted(&topic.name), topic.partitions.len());
     out.extend(settings.dropped.iter().map(|it| format!("    # Dropped from the source: {}\n", printable(it))));
+    if topic.settings.is_assumed {
+        out += "    # These settings are assumed, because those of the source could not be read.\n";
+    }
     out += "    config:\n";
     out.extend(settings.config.iter().map(|(key, value)| format!("      {key}: {}\n", quoted(value))));
     out += "    raw: true\n    keep_offsets: true\n";
@@ -67,7 +82,7 @@ pub fn topic(topic: &Topic, settings: &Settings, files: &[String], records: usiz
     out + &list("records_file", files.iter().map(|it| quoted(it)))
 }
 
-pub fn groups(groups: &Groups) -> String {
+fn groups(groups: &Groups) -> String {
     let mut out = String::from(if groups.is_empty() { "" } else { "groups:\n" });
     for (name, offsets) in groups {
         out += &format!("  - name: {}\n", quoted(name));

@@ -7,10 +7,11 @@ use ottla_client::Properties;
 use ottla_client::admin::configs::{Entry, Resource};
 
 const POLICY: &str = "cleanup.policy";
+const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 const UNLIMITED: &str = "9223372036854775807";
 
 /// Settings that change what a topic means, with Kafka's defaults. They are copied even if the broker supplies them.
-const INHERITED: [(&str, &str); 2] = [(POLICY, "delete"), ("message.timestamp.type", "CreateTime")];
+const INHERITED: [(&str, &str); 2] = [(POLICY, "delete"), (TIMESTAMP_TYPE, "CreateTime")];
 
 /// The prefixes of the settings that are kept. The others concern replicas, disks, tiering, expiry or a vendor.
 const KEPT: [&str; 10] = [
@@ -20,14 +21,18 @@ const KEPT: [&str; 10] = [
     "errors.",
     "index.interval.bytes",
     "max.message.bytes",
-    "message.timestamp.type",
+    TIMESTAMP_TYPE,
     "min.cleanable.dirty.ratio",
     "min.compaction.lag.ms",
     "segment.",
 ];
 
 /// A topic's settings in the source cluster.
-pub struct SourceSettings(Properties);
+pub struct SourceSettings {
+    own: Properties,
+    /// Whether the user may not read them. The policy is then `delete`, which also accepts records without a key.
+    pub is_assumed: bool,
+}
 
 pub struct Settings {
     pub config: Properties,
@@ -43,17 +48,25 @@ impl SourceSettings {
                 .any(|(key, default)| it.name == *key && it.value.as_deref().is_some_and(|it| it != *default))
         };
         let own = entries.into_iter().filter(|it| it.source == resource.dynamic_source() || is_inherited(it));
-        SourceSettings(own.map(|it| (it.name, it.value.unwrap_or_default())).collect())
+        SourceSettings { own: own.map(|it| (it.name, it.value.unwrap_or_default())).collect(), is_assumed: false }
+    }
+
+    pub fn assumed() -> SourceSettings {
+        SourceSettings { own: Properties::from([(POLICY.to_owned(), "delete".to_owned())]), is_assumed: true }
+    }
+
+    pub fn assume_append_time(&mut self) {
+        self.own.insert(TIMESTAMP_TYPE.to_owned(), "LogAppendTime".to_owned());
     }
 
     pub fn is_compacted(&self) -> bool {
-        self.0.get(POLICY).is_some_and(|policy| policy.split(',').any(|it| it.trim().eq_ignore_ascii_case("compact")))
+        self.own.get(POLICY).is_some_and(|policy| policy.split(',').any(|it| it.trim().eq_ignore_ascii_case("compact")))
     }
 
     /// Returns the settings for a copy whose largest record takes `record_bytes_max` without compression.
     pub fn for_copy(&self, record_bytes_max: usize) -> Settings {
         let is_known = |key: &str| table::find(Scope::Topic, key).is_some();
-        let mut config = self.0.clone();
+        let mut config = self.own.clone();
         config.retain(|key, value| {
             KEPT.iter().any(|it| key.starts_with(it)) && is_known(key) && topic::parse_one(key, value).is_ok()
         });
@@ -73,7 +86,7 @@ impl SourceSettings {
                 config.insert(key.to_owned(), needed.to_string());
             }
         }
-        let dropped = self.0.iter().filter(|(key, value)| config.get(*key) != Some(value));
+        let dropped = self.own.iter().filter(|(key, value)| config.get(*key) != Some(value));
         // The value of an unknown setting might be a secret.
         let dropped = dropped.map(|(key, value)| if is_known(key) { format!("{key}={value}") } else { key.clone() });
         Settings { dropped: dropped.collect(), config }
@@ -85,7 +98,7 @@ mod tests {
     use super::*;
 
     fn copied(pairs: &[&str], record_bytes_max: usize) -> Settings {
-        SourceSettings(crate::properties::of_pairs(pairs)).for_copy(record_bytes_max)
+        SourceSettings { own: crate::properties::of_pairs(pairs), is_assumed: false }.for_copy(record_bytes_max)
     }
 
     #[test]

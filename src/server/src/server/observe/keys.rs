@@ -1,6 +1,6 @@
 //! Finds the partitioners that explain where the first keys of a batch were sent.
 
-use ottla_client::producer::partitioner::partition_of_key;
+use ottla_client::producer::partitioner::{fnv1a, partition_by_crc32, partition_by_fnv1a, partition_of_key};
 use ottla_diagnostics::{Partitioner, Placement, TopicPartition};
 use ottla_metadata::image::TopicImage;
 use ottla_record::batch::{RecordStream, ValidatedBatch};
@@ -34,17 +34,9 @@ pub fn sample(topic: &TopicImage, index: i32, batch: &ValidatedBatch) -> Option<
 fn partition_by(partitioner: Partitioner, key: &[u8], partition_count: usize) -> usize {
     match partitioner {
         Partitioner::Murmur2 => partition_of_key(key, partition_count),
-        Partitioner::Crc32 => {
-            let mut crc = flate2::Crc::new();
-            crc.update(key);
-            crc.sum() as usize % partition_count
-        }
-        Partitioner::Fnv1a => fnv1a(key).cast_signed().unsigned_abs() as usize % partition_count,
+        Partitioner::Crc32 => partition_by_crc32(key, partition_count),
+        Partitioner::Fnv1a => partition_by_fnv1a(key, partition_count),
     }
-}
-
-fn fnv1a(bytes: &[u8]) -> u32 {
-    bytes.iter().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //!
 //! Invariant: a record is encoded with the schema whose id it carries.
 
+mod credentials;
 pub(super) mod formatter;
 pub(crate) mod registry;
 pub(super) mod serializer;

@@ -3,18 +3,18 @@
 //! Invariant: no error message contains credentials or a token.
 
 use std::collections::HashSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use ottla_client::Properties;
 use ottla_net::time;
 use ottla_schema::{Invalid, Referenced};
-use ottla_security::http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
-use ottla_security::http::{self, Answer, Client, Method, Proxies, Url};
+use ottla_security::http::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
+use ottla_security::http::{self, Answer, Client, Method, Proxies, Request, Url};
 use ottla_security::{JavaOptions, Keys};
 use serde_json::Value;
 
+use super::credentials::Credentials;
 use super::settings::{Settings, is_for_serializers};
 use super::{Schema, SchemaType, config_error, serialization_error};
 use crate::failure::Exception;
@@ -26,9 +26,13 @@ const REFERENCES_MAX: usize = 1000;
 
 pub(crate) struct Registry {
     client: Client,
+    /// A client that trusts the system's CAs, if `client` has only inherited the trust store of the brokers.
+    public_client: Option<Client>,
+    /// Whether the last response came through `public_client`, which is then tried first.
+    is_public: AtomicBool,
     /// The URLs are tried in this order.
     urls: Vec<Url>,
-    headers: HeaderMap,
+    credentials: Credentials,
     timeout: Duration,
     retries: u32,
     retry_wait: Duration,
@@ -54,7 +58,8 @@ impl RegistryError {
 }
 
 impl Registry {
-    /// Creates a client for `url` that also receives the newer fields of schemas, such as their GUIDs.
+    /// Creates a client for `url` that also receives the newer fields of schemas, such as their GUIDs. `properties`
+    /// also configure the connections to Kafka.
     pub fn at(url: &str, mut properties: Properties) -> Result<Registry, Exception> {
         // Such a character ends the host, so the password would be sent to a host that is named like the user.
         let is_unescaped = |url: &str| {
@@ -69,15 +74,12 @@ impl Registry {
         properties.retain(|key, _| !is_for_serializers(key));
         properties.insert(URL.to_owned(), url.to_owned());
         properties.insert("request.header.Confluent-Accept-Unknown-Properties".to_owned(), "true".to_owned());
-        Registry::new(Settings(&properties))
+        Ok(Registry { public_client: public_client(&properties), ..Registry::new(Settings(&properties))? })
     }
 
     pub(super) fn new(settings: Settings<'_>) -> Result<Registry, Exception> {
-        // A client property with this prefix overrides the one without it.
-        let mut properties = settings.0.clone();
-        let prefixed =
-            settings.0.iter().filter_map(|(key, value)| Some((key.strip_prefix("schema.registry.")?, value)));
-        properties.extend(prefixed.map(|(key, value)| (key.to_owned(), value.clone())));
+        let properties = with_overrides(settings.0);
+        let keys = keys(properties.clone());
         let settings = Settings::new(&properties)?;
 
         let of_process = std::env::var("SCHEMA_REGISTRY_URL").ok().filter(|urls| !urls.trim().is_empty());
@@ -88,14 +90,16 @@ impl Registry {
         let millis = |key, default| settings.number(key).map(|it| Duration::from_millis(it.unwrap_or(default)));
         Ok(Registry {
             urls: urls.ok_or_else(|| config_error(malformed()))?,
-            headers: headers(settings)?,
+            credentials: Credentials::new(settings, &keys)?,
             timeout: match millis("http.read.timeout.ms", 60_000)? {
                 Duration::ZERO => Duration::from_secs(u32::MAX.into()),
                 timeout => timeout,
             },
             retries: settings.number("max.retries")?.unwrap_or(3),
             retry_wait: millis("retries.wait.ms", 1000)?,
-            client: client(properties.clone()),
+            client: Client::new(keys, Proxies::of_process()),
+            public_client: None,
+            is_public: AtomicBool::new(false),
         })
     }
 
@@ -171,9 +175,14 @@ impl Registry {
                         (rejection(code, &response.unwrap_or_default()), !matches!(code, 408 | 429 | 500..))
                     }
                 },
-                Err(http::Failure { why, is_final }) => {
-                    let message = format!("The schema registry at {}: {why}", base.origin().ascii_serialization());
-                    (Exception::new("java.io.IOException", message), is_final)
+                Err(failure) => {
+                    let mut message =
+                        format!("The schema registry at {}: {failure}", base.origin().ascii_serialization());
+                    if failure.is_of_certificate() {
+                        message +=
+                            ". Check the URL's host name, and that schema.registry.ssl.truststore.location has its CA";
+                    }
+                    (Exception::new("java.io.IOException", message), failure.is_final)
                 }
             };
             if is_final {
@@ -198,55 +207,61 @@ impl Registry {
             url.query_pairs_mut().extend_pairs(query);
         }
         let mut request = http::request(if body.is_some() { Method::POST } else { Method::GET }, url)?;
-        request.headers_mut().extend(self.headers.clone());
+        request.headers_mut().insert(ACCEPT, HeaderValue::from_static(MEDIA_TYPE));
+        request.headers_mut().extend(self.credentials.headers().await?);
         if let Some(body) = body {
             request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
             *request.body_mut() = Some(body.to_string().into());
         }
-        self.client.call(request, RESPONSE_BYTES_MAX, self.timeout).await
+        self.execute(request).await
+    }
+
+    /// Sends a request with whichever client trusts the registry's certificate.
+    async fn execute(&self, request: Request) -> Result<Answer, http::Failure> {
+        let (Some(public), Some(copy)) = (&self.public_client, request.try_clone()) else {
+            return self.client.call(request, RESPONSE_BYTES_MAX, self.timeout).await;
+        };
+        let was_public = self.is_public.load(Ordering::Relaxed);
+        let (first, second) = if was_public { (public, &self.client) } else { (&self.client, public) };
+        let rejection = match first.call(request, RESPONSE_BYTES_MAX, self.timeout).await {
+            Err(failure) if failure.is_of_certificate() => failure,
+            result => return result,
+        };
+        match second.call(copy, RESPONSE_BYTES_MAX, self.timeout).await {
+            // The first client may have known the CA, and found a more specific fault.
+            Err(failure) if failure.why.ends_with("UnknownIssuer") => Err(rejection),
+            result => result.inspect(|_| self.is_public.store(!was_public, Ordering::Relaxed)),
+        }
     }
 }
 
-/// Creates the HTTP client. Like Confluent's scripts, it reads JVM options such as the trust store from
-/// `SCHEMA_REGISTRY_OPTS`.
-fn client(properties: Properties) -> Client {
+/// Lets each property with the prefix `schema.registry.` override the one without it.
+fn with_overrides(properties: &Properties) -> Properties {
+    let prefixed = properties.iter().filter_map(|(key, value)| Some((key.strip_prefix("schema.registry.")?, value)));
+    let mut merged = properties.clone();
+    merged.extend(prefixed.map(|(key, value)| (key.to_owned(), value.clone())));
+    merged
+}
+
+/// Creates a client without the brokers' trust store, unless there is none or the registry has its own.
+fn public_client(properties: &Properties) -> Option<Client> {
+    let has = |prefix: &str| properties.keys().any(|key| key.starts_with(prefix));
+    if !has("ssl.truststore.") || has("schema.registry.ssl.truststore.") {
+        return None;
+    }
+    let mut properties = with_overrides(properties);
+    // Anyone can get a certificate from a public CA, so this client always checks the host name.
+    properties.retain(|key, _| !key.starts_with("ssl.truststore.") && key != "ssl.endpoint.identification.algorithm");
+    Some(Client::new(keys(properties), Proxies::of_process()))
+}
+
+/// Adds JVM options such as the trust store. Like Confluent's scripts, it reads them from `SCHEMA_REGISTRY_OPTS`.
+fn keys(properties: Properties) -> Keys {
     let variable = |name: &str| {
         let own = std::env::var("SCHEMA_REGISTRY_OPTS").ok().filter(|_| name == "KAFKA_OPTS");
         own.or_else(|| std::env::var(name).ok())
     };
-    Client::new(Keys::new(properties, JavaOptions::of_tool(variable)), Proxies::of_process())
-}
-
-fn headers(settings: Settings<'_>) -> Result<HeaderMap, Exception> {
-    const SOURCE: &str = "basic.auth.credentials.source";
-    if settings.get(SOURCE).is_some_and(|source| !matches!(source, "URL" | "USER_INFO")) {
-        return Err(settings.invalid(SOURCE, "it must be URL or USER_INFO"));
-    }
-    settings.only("bearer.auth.credentials.source", "STATIC_TOKEN")?;
-    let value = |key: &str, value: &str| {
-        let malformed =
-            |_| config_error(format!("Invalid value for configuration {key}: it is not a valid HTTP header"));
-        HeaderValue::from_str(value).map_err(malformed)
-    };
-    let mut headers = HeaderMap::new();
-    headers.insert(ACCEPT, HeaderValue::from_static(MEDIA_TYPE));
-    if let Some(login) = settings.get("basic.auth.user.info").filter(|_| settings.get(SOURCE) != Some("URL")) {
-        headers.insert(AUTHORIZATION, value("basic.auth.user.info", &format!("Basic {}", STANDARD.encode(login)))?);
-    }
-    if let Some(token) = settings.get("bearer.auth.token") {
-        headers.insert(AUTHORIZATION, value("bearer.auth.token", &format!("Bearer {token}"))?);
-    }
-    for (key, text) in settings.0 {
-        let name = match key.as_str() {
-            "bearer.auth.logical.cluster" => "target-sr-cluster",
-            "bearer.auth.identity.pool.id" => "Confluent-Identity-Pool-Id",
-            _ if let Some(name) = key.strip_prefix("request.header.") => name,
-            _ => continue,
-        };
-        let name = HeaderName::try_from(name).map_err(|_| config_error(format!("{key} names no header")))?;
-        headers.insert(name, value(key, text)?);
-    }
-    Ok(headers)
+    Keys::new(properties, JavaOptions::of_tool(variable))
 }
 
 fn rejection(status: u16, response: &Value) -> Exception {

@@ -4,6 +4,8 @@ use std::fmt;
 
 use ottla_schema::rewrite::Unreadable;
 
+use crate::doctor::text::quoted;
+
 /// A part of a record.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Place {
@@ -16,19 +18,50 @@ pub(crate) enum Place {
 pub(crate) enum MaskError {
     InvalidOption(String),
     SchemaIdHeader(String),
-    ShortSecret { bytes: usize, min: usize },
-    Unreadable { place: Place, why: Unreadable, has_schema: bool },
-    BreaksSchema { place: Place, options: Vec<String> },
+    ShortSecret {
+        bytes: usize,
+        min: usize,
+    },
+    Unreadable {
+        place: Place,
+        why: Unreadable,
+        has_schema: bool,
+    },
+    BreaksSchema {
+        place: Place,
+        options: Vec<String>,
+    },
     Revealed(Place),
-    Unmatched(Vec<String>),
+    UnknownKeySchema,
+    /// Holds the option as it was given.
+    NoTopic(String),
+    /// Holds the options as they were given.
+    Unmatched {
+        options: Vec<String>,
+        has_wildcards: bool,
+    },
 }
 
-impl Place {
-    fn advise(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl MaskError {
+    /// Says what to do about an error in a record of `topic`.
+    pub(crate) fn advice(&self, topic: &str, has_registry: bool) -> String {
+        let skip = format!("To copy {topic} without this mask, name only the other topics with --mask-in TOPICS FIELD");
+        let add = |mask: &str| format!("Add --mask-in {topic} {}", quoted(mask));
+        let registry = if has_registry { "" } else { "Use --schema-registry if it has a schema. " };
         match self {
-            Place::Key => f.write_str("Add --mask @key, or mask the field that holds it"),
-            Place::Value => f.write_str("Mask the field that holds it, or leave the topic out"),
-            Place::Header(name) => write!(f, "Add --mask @header.{}", name.escape_debug()),
+            MaskError::Revealed(place) | MaskError::Unreadable { place, why: Unreadable::EmbeddedJson, .. } => {
+                match place {
+                    Place::Key => format!("{}, or mask the field that holds it", add(super::KEY)),
+                    Place::Value => format!("Mask the field that holds it. {skip}"),
+                    Place::Header(name) => add(&format!("{}{name}", super::HEADER)),
+                }
+            }
+            MaskError::UnknownKeySchema => format!("{registry}{} to mask it as a whole. {skip}", add(super::KEY)),
+            MaskError::Unreadable { why: Unreadable::NotJson(_), has_schema: false, .. } => format!("{registry}{skip}"),
+            MaskError::BreaksSchema { .. } => {
+                format!("Check the field for a constraint such as enum, pattern, maxLength or maximum. {skip}")
+            }
+            _ => format!("If only old records are like this, copy later ones. {skip}"),
         }
     }
 }
@@ -48,7 +81,7 @@ impl fmt::Display for MaskError {
         match self {
             MaskError::InvalidOption(option) => write!(
                 f,
-                "--mask is '{option}'; it must be a field name, a path such as customer.email, @key or @header.NAME"
+                "a mask is '{option}'; it must be a field name, a path such as customer.email, @key or @header.NAME"
             ),
             MaskError::SchemaIdHeader(name) => {
                 write!(f, "--mask @header.{name} is not allowed: deserializers need this header to find the schema")
@@ -56,41 +89,35 @@ impl fmt::Display for MaskError {
             MaskError::ShortSecret { bytes, min } => {
                 write!(f, "the secret in --mask-key-file has {bytes} bytes; it must have at least {min}")
             }
-            MaskError::Unreadable { place, why: Unreadable::NotJson(why), has_schema: false } => write!(
-                f,
-                "{place} cannot be decoded for --mask: it has no known schema, and {why}. \
-                 Use --schema-registry if it has a schema, or leave the topic out"
-            ),
-            MaskError::Unreadable { place, why: why @ Unreadable::EmbeddedJson, .. } => {
-                write!(f, "{place} cannot be decoded for --mask: {why}, and could reveal a masked field. ")?;
-                place.advise(f)
+            MaskError::Unreadable { place, why: Unreadable::NotJson(why), has_schema: false } => {
+                write!(f, "{place} cannot be decoded for --mask: it has no known schema, and {why}")
             }
-            MaskError::Unreadable { place, why, .. } => {
-                write!(f, "{place} cannot be decoded for --mask: {why}. Leave the topic out, or copy later records")
+            MaskError::Unreadable { place, why: why @ Unreadable::EmbeddedJson, .. } => {
+                write!(f, "{place} cannot be decoded for --mask: {why}, and could reveal a masked field")
+            }
+            MaskError::Unreadable { place, why, .. } => write!(f, "{place} cannot be decoded for --mask: {why}"),
+            MaskError::UnknownKeySchema => {
+                f.write_str("the key cannot be decoded for --mask: it seems to have a schema id, which is not known")
             }
             MaskError::BreaksSchema { place, options } => write!(
                 f,
-                "after --mask {}, {place} no longer satisfies its JSON Schema, so deserializers could reject it. \
-                 Check the field for a constraint such as enum, pattern, maxLength or maximum, or leave the topic out",
-                options.join(", --mask ")
+                "after masking {}, {place} no longer satisfies its JSON Schema, so deserializers could reject it",
+                options.join(", ")
             ),
-            MaskError::Revealed(place) => {
-                write!(f, "{place} would reveal a value that is masked in the same record. ")?;
-                place.advise(f)
-            }
-            MaskError::Unmatched(options) if options.iter().any(|option| option.contains([',', '$', '*', '['])) => {
-                write!(
-                    f,
-                    "--mask {} matched nothing in the copied records. Repeat --mask for each field, and write a path as \
-                 customer.email, without wildcards or array indexes",
-                    options.join(", --mask ")
-                )
-            }
-            MaskError::Unmatched(options) => write!(
+            MaskError::Revealed(place) => write!(f, "{place} would reveal a value that is masked in the same record"),
+            MaskError::NoTopic(option) => write!(
                 f,
-                "--mask {} matched nothing in the copied records. Check the spelling: names are case-sensitive",
-                options.join(", --mask ")
+                "{option} matches none of the copied topics. The pattern comes first, and must match the entire name"
             ),
+            MaskError::Unmatched { options, has_wildcards } => {
+                write!(f, "{} matched nothing in the copied records. ", options.join(", "))?;
+                f.write_str(if *has_wildcards {
+                    "Repeat the option for each field, and write a path as customer.email, without wildcards or array \
+                     indexes"
+                } else {
+                    "Check the spelling: names are case-sensitive"
+                })
+            }
         }
     }
 }

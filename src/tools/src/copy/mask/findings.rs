@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use super::Replaced;
 use super::error::Place;
 
 /// Shorter values occur inside keys and headers by chance.
@@ -13,6 +14,9 @@ const COMPARED_BYTES_MAX: usize = 256;
 #[derive(Default)]
 pub(super) struct Findings {
     pub originals: BTreeSet<Vec<u8>>,
+    pub replaced: Vec<Replaced>,
+    /// The masks that have matched.
+    pub matched: BTreeSet<String>,
     clear: Vec<(Place, Vec<Vec<u8>>)>,
 }
 

@@ -12,6 +12,7 @@
 //! - JSON inside a string or bytes field is searched too, up to 4 such levels.
 //! - In a selected record, array or map, every value is masked. So are the keys of an Avro or Protobuf map, and those
 //!   names in a JSON object or a `Struct` that look like data.
+//! - In Kafka Connect's JSON, the embedded schema keeps its structure, and each value stays within its declared type.
 //! - `@key` selects the whole key, and `@header.NAME` a header. With only these, values are not decoded.
 //!
 //! # Pseudonyms
@@ -23,7 +24,7 @@
 //! | Integer, decimal or float, also as text | Another number with the same sign and as many digits |
 //! | UUID, IP address | Another one |
 //! | Email address, URL | One at `example.com` |
-//! | Date, time or timestamp, also as ISO 8601 text | One between 1970 and 2038, in whole seconds |
+//! | Date, time or timestamp, also as text | One between 1970 and 2038, in whole seconds and the same layout |
 //! | Other text, also in a bytes field | 24 hexadecimal digits |
 //! | Fixed, and bytes that are not text | As many bytes; 4 or 8 count as a big-endian integer, and 16 as a UUID |
 //! | Boolean, Avro or Protobuf enum | `false`, the first symbol |
@@ -39,25 +40,25 @@
 //! - A key, header or string has a piece of JSON with a selected name, but cannot be parsed.
 //! - A pseudonym breaks a JSON Schema that the original record satisfies.
 //! - A key or header equals a value that is masked in the same record, or contains one of 8 bytes or more.
-//! - A field or header occurs nowhere in the copy.
 //!
 //! # Limits
 //!
 //! - Pseudonyms show which values are equal, and the magnitude of numbers.
 //! - Free text, base64, XML, binary keys without a schema, and the schemas themselves are not searched.
 //! - A binary integer key whose bytes all happen to be printable is masked as text.
-//! - A record with a masked key stays in its partition, although a producer may choose another one for that key.
 
 mod error;
 mod findings;
 mod numbers;
 mod pseudonyms;
+mod report;
 mod selection;
 #[cfg(test)]
 mod tests;
+mod times;
+#[cfg(test)]
+mod typed_tests;
 mod visitor;
-
-use std::collections::{BTreeMap, HashSet};
 
 use ottla_schema::rewrite::{Rewriter, Unreadable};
 use ottla_schema::{avro, json, protobuf};
@@ -66,11 +67,14 @@ pub(crate) use self::error::MaskError;
 use self::error::Place;
 use self::findings::Findings;
 use self::pseudonyms::Pseudonyms;
-use self::selection::Field;
+pub(crate) use self::report::{Report, Tally};
+use self::selection::{Field, equals_ignoring_case};
 use self::visitor::Visitor;
 
 /// A shorter secret could be guessed from one known value and its pseudonym.
 const SECRET_BYTES_MIN: usize = 16;
+pub(crate) const KEY: &str = "@key";
+const HEADER: &str = "@header.";
 
 /// The schema that a key or value was written with.
 #[derive(Clone, Copy)]
@@ -106,17 +110,27 @@ pub(crate) struct Masked {
     pub value: Option<Vec<u8>>,
     /// The values of the headers, in their original order.
     pub headers: Vec<Option<Vec<u8>>>,
+    pub replaced: Vec<Replaced>,
 }
 
-/// Masks the records of one copy: call [`Masker::record`] for each, and then [`Masker::finish`].
+/// A value that was masked, other than a boolean, an enum or a binary time. Numbers and UUIDs are given as text.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Replaced {
+    pub mask: String,
+    /// The name of the innermost field. It is empty in a key or header without fields.
+    pub field: String,
+    pub original: Vec<u8>,
+    pub replacement: Vec<u8>,
+}
+
+/// Masks the records of one topic.
 pub(crate) struct Masker {
     pseudonyms: Pseudonyms,
     fields: Vec<Field>,
-    /// The positions in `fields` of those that have occurred.
-    matched: HashSet<usize>,
     masks_key: bool,
-    /// The selected headers, and whether each has occurred.
-    headers: BTreeMap<String, bool>,
+    /// The names of the selected headers.
+    headers: Vec<String>,
+    pub tally: Tally,
 }
 
 impl Masker {
@@ -126,19 +140,26 @@ impl Masker {
             return Err(MaskError::ShortSecret { bytes: secret.len(), min: SECRET_BYTES_MIN });
         }
         let mut fields = Vec::new();
-        let mut headers = BTreeMap::new();
+        let mut headers = Vec::new();
+        let mut tally = Tally::default();
         let mut masks_key = false;
         for option in options.iter().map(AsRef::as_ref) {
-            match option.strip_prefix("@header.") {
+            tally.matches.insert(option.to_owned(), 0);
+            match option.strip_prefix(HEADER) {
                 Some(name @ ("__key_schema_id" | "__value_schema_id")) => {
                     return Err(MaskError::SchemaIdHeader(name.to_owned()));
                 }
-                Some(name) if !name.is_empty() => _ = headers.insert(name.to_owned(), false),
-                _ if option == "@key" => masks_key = true,
+                Some(name) if !name.is_empty() => headers.push(name.to_owned()),
+                _ if option == KEY => masks_key = true,
                 _ => fields.push(Field::parse(option).ok_or_else(|| MaskError::InvalidOption(option.to_owned()))?),
             }
         }
-        Ok(Masker { pseudonyms: Pseudonyms::new(secret), fields, matched: HashSet::new(), masks_key, headers })
+        Ok(Masker { pseudonyms: Pseudonyms::new(secret), fields, masks_key, headers, tally })
+    }
+
+    /// Whether a key may have fields to mask, and is not masked as a whole.
+    pub(crate) fn searches_keys(&self) -> bool {
+        !self.masks_key && !self.fields.is_empty()
     }
 
     /// Masks one record. `headers` are names and values. The caller adds the topic, partition and offset to an error.
@@ -151,72 +172,89 @@ impl Masker {
         let mut findings = Findings::default();
         let value = match value {
             Some(part) if self.fields.is_empty() => Some(part.bytes.to_vec()),
-            _ => value.map(|part| self.part(part, Place::Value, false, &mut findings)).transpose()?,
+            _ => value.map(|part| self.part(part, Place::Value, None, &mut findings)).transpose()?,
         };
         let key = key.map(|part| self.key(part, &mut findings)).transpose()?;
-        let mut masked = Masked { key, value, headers: Vec::with_capacity(headers.len()) };
-        for (name, bytes) in headers {
-            let name = String::from_utf8_lossy(name).into_owned();
-            let is_selected = self.headers.get_mut(&name).map(|has_occurred| *has_occurred = true).is_some();
-            let part = bytes.map(|bytes| Part { bytes, encoding: None });
-            let header = part.map(|part| self.part(part, Place::Header(name), is_selected, &mut findings));
-            masked.headers.push(header.transpose()?);
+        let headers = headers.iter().map(|(name, bytes)| self.header(name, *bytes, &mut findings));
+        let headers = headers.collect::<Result<_, _>>()?;
+        if let Some(place) = findings.revealing() {
+            return Err(MaskError::Revealed(place.clone()));
         }
-        match findings.revealing() {
-            Some(place) => Err(MaskError::Revealed(place.clone())),
-            None => Ok(masked),
+        for mask in findings.matched {
+            *self.tally.matches.entry(mask).or_default() += 1;
         }
-    }
-
-    /// Fails if a field or header has occurred in no record, which suggests a typo.
-    pub(crate) fn finish(&self) -> Result<(), MaskError> {
-        let fields = self.fields.iter().enumerate().filter(|(index, _)| !self.matched.contains(index));
-        let headers = self.headers.iter().filter(|(_, has_occurred)| !**has_occurred);
-        let mut unmatched = Vec::from_iter(fields.map(|(_, field)| field.option()));
-        unmatched.extend(headers.map(|(name, _)| format!("@header.{name}")));
-        if unmatched.is_empty() { Ok(()) } else { Err(MaskError::Unmatched(unmatched)) }
+        Ok(Masked { key, value, headers, replaced: findings.replaced })
     }
 
     fn key(&mut self, part: Part<'_>, findings: &mut Findings) -> Result<Vec<u8>, MaskError> {
-        // From 2^24 on, the bytes of `LongSerializer` begin like a schema id, which the registry may happen to have.
-        let may_be_long = part.bytes.len() == 8 && part.encoding.is_some_and(|encoding| encoding.prefix_bytes > 0);
-        match self.part(part, Place::Key, self.masks_key, findings) {
-            Err(MaskError::Unreadable { .. }) if may_be_long => self.key(Part { encoding: None, ..part }, findings),
-            masked => masked,
+        let may_be_long = part.encoding.is_some_and(|encoding| may_be_long(part.bytes, encoding.prefix_bytes));
+        match self.part(part, Place::Key, self.masks_key.then_some(KEY), findings) {
+            Err(MaskError::Unreadable { .. }) if may_be_long => {
+                self.tally.numeric_keys += 1;
+                self.key(Part { encoding: None, ..part }, findings)
+            }
+            masked => masked.inspect(|key| self.tally.decoded_keys += u64::from(may_be_long && key != part.bytes)),
         }
     }
 
+    fn header(
+        &mut self,
+        name: &[u8],
+        bytes: Option<&[u8]>,
+        findings: &mut Findings,
+    ) -> Result<Option<Vec<u8>>, MaskError> {
+        let name = String::from_utf8_lossy(name).into_owned();
+        let mask = self.headers.contains(&name).then(|| format!("{HEADER}{name}"));
+        for similar in self.headers.iter().filter(|it| mask.is_none() && equals_ignoring_case(it, &name)) {
+            self.tally.add_spelling(&format!("{HEADER}{similar}"), format!("{HEADER}{name}"));
+        }
+        findings.matched.extend(mask.clone());
+        let part = bytes.map(|bytes| Part { bytes, encoding: None });
+        part.map(|part| self.part(part, Place::Header(name), mask.as_deref(), findings)).transpose()
+    }
+
+    /// `whole` is the mask that selects the entire part, if there is one.
     fn part(
         &mut self,
         part: Part<'_>,
         place: Place,
-        is_selected: bool,
+        whole: Option<&str>,
         findings: &mut Findings,
     ) -> Result<Vec<u8>, MaskError> {
         let unreadable = |why| MaskError::Unreadable { place: place.clone(), why, has_schema: part.encoding.is_some() };
-        let mut visitor = Visitor::new(&self.pseudonyms, &self.fields, is_selected);
+        let mut visitor = Visitor::new(&self.pseudonyms, &self.fields, whole);
         let masked = rewrite(part, &place, &mut visitor).map_err(unreadable)?;
         if breaks_json_schema(part, &masked) {
-            let fields = visitor.selection.matched.iter().map(|index| self.fields[*index].option());
-            let options = fields.chain(is_selected.then(|| "@key".to_owned())).collect();
+            let options = visitor.selection.matched.into_iter().map(str::to_owned).collect();
             return Err(MaskError::BreaksSchema { place, options });
         }
-        if place != Place::Value && !is_selected {
+        self.tally.has_time_keys |= place == Place::Key && visitor.has_replaced_time();
+        if place != Place::Value && whole.is_none() {
             // A trial run yields the values in the form in which they are compared, whatever their encoding.
             let mut trial = Visitor::recording();
             rewrite(part, &place, &mut trial).map_err(unreadable)?;
             findings.add_clear(place, trial.originals, &visitor.originals, visitor.has_fields);
         }
         findings.originals.extend(visitor.originals);
-        self.matched.extend(visitor.selection.matched);
+        findings.replaced.extend(visitor.replaced);
+        findings.matched.extend(visitor.selection.matched.into_iter().map(str::to_owned));
+        for (mask, path) in visitor.selection.spellings {
+            self.tally.add_spelling(mask, path);
+        }
+        self.tally.narrowed += visitor.narrowed;
         Ok(masked)
     }
+}
+
+/// From 2^24 on, the bytes of `LongSerializer` begin like a schema id, which the registry may even have.
+pub(crate) fn may_be_long(key: &[u8], prefix_bytes: usize) -> bool {
+    key.len() == 8 && prefix_bytes > 0
 }
 
 fn rewrite(part: Part<'_>, place: &Place, visitor: &mut Visitor<'_>) -> Result<Vec<u8>, Unreadable> {
     let Some(Encoding { schema, prefix_bytes, header_indexes }) = part.encoding else {
         if *place == Place::Value && !part.bytes.is_empty() {
-            return json::rewrite(part.bytes, visitor);
+            return json::rewrite_connect(part.bytes, visitor);
         }
         return Ok(visitor.bytes(part.bytes)?.unwrap_or_else(|| part.bytes.to_vec()));
     };
@@ -224,7 +262,7 @@ fn rewrite(part: Part<'_>, place: &Place, visitor: &mut Visitor<'_>) -> Result<V
     let payload = match schema {
         Schema::Avro(schema) => schema.rewrite(payload, visitor)?,
         Schema::Protobuf(schema) => schema.rewrite(header_indexes, payload, visitor)?,
-        Schema::Json(_) => json::rewrite(payload, visitor)?,
+        Schema::Json(_) => json::rewrite_connect(payload, visitor)?,
     };
     Ok([prefix, &payload].concat())
 }

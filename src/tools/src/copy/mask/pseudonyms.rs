@@ -2,11 +2,11 @@
 //! every format. Changing a derivation breaks joins with copies that were made earlier with the same secret.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::ops::RangeInclusive;
 
-use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, SecondsFormat, TimeDelta, Utc};
 use ottla_base::scram::ScramMechanism;
 
-use super::numbers;
+use super::{numbers, times};
 
 const SECONDS_PER_DAY: u32 = 86_400;
 const NANOS_PER_DAY: u128 = SECONDS_PER_DAY as u128 * 1_000_000_000;
@@ -46,11 +46,23 @@ impl Pseudonyms {
         }
     }
 
+    pub fn integer(&self, value: i128) -> i128 {
+        numbers::magnitude(&|parts| self.hash(parts), value.unsigned_abs(), value < 0) as i128 * value.signum()
+    }
+
+    /// Replaces a pseudonym until it is in `range`, which keeps different values different. Precondition: the original
+    /// is in `range`. The permutation returns to it, so this ends.
+    pub fn narrowed(&self, mut pseudonym: i64, range: &RangeInclusive<i64>) -> i64 {
+        while !range.contains(&pseudonym) {
+            pseudonym = self.integer(pseudonym.into()) as i64;
+        }
+        pseudonym
+    }
+
     /// Returns as many bytes as `value` has.
     pub fn binary(&self, value: &[u8]) -> Vec<u8> {
         if let Some(integer) = big_endian(value) {
-            let magnitude = numbers::magnitude(&|parts| self.hash(parts), integer.unsigned_abs(), integer < 0);
-            return (magnitude as i128 * integer.signum()).to_be_bytes()[16 - value.len()..].to_vec();
+            return self.integer(integer).to_be_bytes()[16 - value.len()..].to_vec();
         }
         if let Ok(uuid) = value.try_into() {
             return self.uuid(u128::from_be_bytes(uuid)).to_be_bytes().to_vec();
@@ -79,24 +91,10 @@ impl Pseudonyms {
     }
 
     fn time_text(&self, text: &str) -> Option<String> {
-        let masked = |time: DateTime<Utc>| {
-            let nanos = i128::from(time.timestamp()) * 1_000_000_000 + i128::from(time.timestamp_subsec_nanos());
-            DateTime::UNIX_EPOCH + TimeDelta::seconds(self.time(nanos).into())
-        };
-        // The parser also accepts short forms such as 1-2-3 and 12:34, which are more likely ids.
-        match text.as_bytes() {
-            [_, _, _, _, b'-', _, _, b'-', _, _] => Some(
-                masked(text.parse::<NaiveDate>().ok()?.and_time(NaiveTime::MIN).and_utc()).date_naive().to_string(),
-            ),
-            [_, _, _, _, b'-', _, _, b'-', ..] => Some(match DateTime::parse_from_rfc3339(text) {
-                Ok(time) => masked(time.to_utc()).to_rfc3339_opts(SecondsFormat::Secs, true),
-                Err(_) => format!("{:?}", masked(text.parse::<NaiveDateTime>().ok()?.and_utc()).naive_utc()),
-            }),
-            [_, _, b':', _, _, b':', ..] => {
-                Some(self.time_text(&format!("1970-01-01T{text}"))?.split_once('T')?.1.to_owned())
-            }
-            _ => None,
-        }
+        let Some(minute) = times::minute_of_day(text) else { return times::masked(text, |nanos| self.time(nanos)) };
+        // Such a text may also be an id, so different ones must stay different.
+        let minute = self.permute(minute.into(), 24 * 60);
+        Some(format!("{:02}:{:02}", minute / 60, minute % 60))
     }
 
     /// Returns a UUID with the version and variant bits of a random one.

@@ -2,63 +2,90 @@
 
 use std::collections::BTreeSet;
 
-/// The names that a selected path ends with. There is at least one.
-pub(super) struct Field(Vec<String>);
+/// A field's name is copied for each of its masked values, so a longer one is left out.
+const NAME_BYTES_MAX: usize = 64;
+
+pub(super) struct Field {
+    pub option: String,
+    /// The names that a selected path ends with. There is at least one.
+    names: Vec<String>,
+}
 
 impl Field {
     pub fn parse(option: &str) -> Option<Field> {
-        option.split('.').map(|name| (!name.is_empty()).then(|| name.to_owned())).collect::<Option<_>>().map(Field)
-    }
-
-    pub fn option(&self) -> String {
-        self.0.join(".")
+        let names = option.split('.').map(|name| (!name.is_empty()).then(|| name.to_owned())).collect::<Option<_>>()?;
+        Some(Field { option: option.to_owned(), names })
     }
 }
 
 #[derive(Default)]
-struct Level {
-    is_selected: bool,
-    /// The fields that match in part: the position of each, and how many of its names have matched.
-    partial: Vec<(usize, usize)>,
+struct Level<'a> {
+    /// The innermost mask that selects this level.
+    mask: Option<&'a str>,
+    /// The name of the level, if it is selected.
+    name: String,
+    /// The fields that match in part if case is ignored: the position of each, how many of its names have matched, and
+    /// how the record spells those.
+    partial: Vec<(usize, usize, String)>,
 }
 
 pub(super) struct Selection<'a> {
     fields: &'a [Field],
-    current: Level,
-    outer: Vec<Level>,
-    /// The positions of the fields that have occurred.
-    pub matched: BTreeSet<usize>,
+    current: Level<'a>,
+    outer: Vec<Level<'a>>,
+    /// The masks that have matched.
+    pub matched: BTreeSet<&'a str>,
+    /// Masks, each with a path that is not selected and differs from it only in case.
+    pub spellings: BTreeSet<(&'a str, String)>,
 }
 
 impl<'a> Selection<'a> {
-    pub fn new(fields: &'a [Field], selects_all: bool) -> Selection<'a> {
-        let current = Level { is_selected: selects_all, partial: Vec::new() };
-        Selection { fields, current, outer: Vec::new(), matched: BTreeSet::new() }
+    /// `whole` is the mask that selects everything, if there is one.
+    pub fn new(fields: &'a [Field], whole: Option<&'a str>) -> Selection<'a> {
+        let current = Level { mask: whole, ..Level::default() };
+        Selection {
+            fields,
+            current,
+            outer: Vec::new(),
+            matched: BTreeSet::from_iter(whole),
+            spellings: BTreeSet::new(),
+        }
     }
 
-    pub fn is_selected(&self) -> bool {
-        self.current.is_selected
+    /// Returns the mask that selects the current position, and the name of the innermost field.
+    pub fn selected(&self) -> Option<(&'a str, &str)> {
+        Some((self.current.mask?, &self.current.name))
     }
 
     /// Descends into a field that is known by each of `names`.
     pub fn enter(&mut self, names: &[&str]) {
-        let mut level = Level { is_selected: self.is_selected(), partial: Vec::new() };
+        let mut level = Level { mask: self.current.mask, ..Level::default() };
+        let mut spellings = Vec::new();
         for name in names {
             let mut partial = self.current.partial.clone();
             for step in name.split('.') {
-                let fresh = (0..self.fields.len()).map(|index| (index, 0));
-                for (index, count) in std::mem::take(&mut partial).into_iter().chain(fresh) {
-                    match &self.fields[index].0[count..] {
-                        [last] if last == step => {
-                            level.is_selected = true;
-                            self.matched.insert(index);
-                        }
-                        [next, ..] if next == step => partial.push((index, count + 1)),
-                        _ => {}
+                let fresh = (0..self.fields.len()).map(|index| (index, 0, String::new()));
+                for (index, count, path) in std::mem::take(&mut partial).into_iter().chain(fresh) {
+                    let field = &self.fields[index];
+                    if !equals_ignoring_case(&field.names[count], step) {
+                        continue;
+                    }
+                    let path = path + step;
+                    if count + 1 < field.names.len() {
+                        partial.push((index, count + 1, path + "."));
+                    } else if path == field.option {
+                        level.mask = Some(&field.option);
+                        self.matched.insert(&field.option);
+                    } else {
+                        spellings.push((field.option.as_str(), path));
                     }
                 }
             }
             level.partial.extend(partial);
+        }
+        match level.mask {
+            Some(_) => level.name.extend(names.last().copied().filter(|name| name.len() <= NAME_BYTES_MAX)),
+            None => self.spellings.extend(spellings),
         }
         level.partial.sort_unstable();
         level.partial.dedup();
@@ -73,11 +100,15 @@ impl<'a> Selection<'a> {
     pub fn is_named_in(&self, text: &[u8]) -> bool {
         let Some(start) = text.iter().position(|byte| *byte == b'{') else { return false };
         let text = String::from_utf8_lossy(&text[start..]);
-        self.fields.iter().filter_map(|field| field.0.last()).any(|name| {
+        self.fields.iter().filter_map(|field| field.names.last()).any(|name| {
             text.match_indices(name.as_str()).any(|(at, _)| {
                 let after = || text[at + name.len()..].trim_start_matches('\\').strip_prefix('"');
                 text[..at].ends_with(['"', '.']) && after().is_some_and(|rest| rest.trim_start().starts_with(':'))
             })
         })
     }
+}
+
+pub(super) fn equals_ignoring_case(mask: &str, name: &str) -> bool {
+    if mask.is_ascii() { mask.eq_ignore_ascii_case(name) } else { mask.to_lowercase() == name.to_lowercase() }
 }

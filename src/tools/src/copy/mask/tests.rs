@@ -1,3 +1,5 @@
+use std::collections::HashSet;
+
 use ottla_schema::Language;
 use serde_json::{Value, json};
 
@@ -8,19 +10,19 @@ const PREFIX: &[u8] = &[0, 0, 0, 0, 7];
 const EMAIL: &str = "ann@corp.test";
 const UUID: &str = "123e4567-e89b-12d3-a456-426614174000";
 
-fn masker(options: &[&str]) -> Masker {
+pub(super) fn masker(options: &[&str]) -> Masker {
     Masker::new(options, SECRET).unwrap()
 }
 
-fn pseudonym(text: &str) -> String {
+pub(super) fn pseudonym(text: &str) -> String {
     Pseudonyms::new(SECRET).text(text.as_bytes())
 }
 
-fn plain(bytes: &[u8]) -> Option<Part<'_>> {
+pub(super) fn plain(bytes: &[u8]) -> Option<Part<'_>> {
     Some(Part { bytes, encoding: None })
 }
 
-fn mask_json(options: &[&str], text: &str) -> Result<String, MaskError> {
+pub(super) fn mask_json(options: &[&str], text: &str) -> Result<String, MaskError> {
     Ok(String::from_utf8(masker(options).record(None, plain(text.as_bytes()), &[])?.value.unwrap()).unwrap())
 }
 
@@ -103,7 +105,7 @@ fn avro_gets_the_same_pseudonyms_as_json() {
         (json!({"type": "array", "items": "long"}), json!([1, 22])),
         (json!({"type": "int", "logicalType": "date"}), json!("1960-02-03")),
         (json!({"type": "int", "logicalType": "time-millis"}), json!("04:05:06")),
-        (json!({"type": "long", "logicalType": "timestamp-micros"}), json!("2001-02-03T04:05:06.789Z")),
+        (json!({"type": "long", "logicalType": "timestamp-micros"}), json!("2001-02-03T04:05:06Z")),
         (json!({"type": "bytes", "logicalType": "decimal", "precision": 5, "scale": 2}), json!("-123.40")),
         (json!({"type": "fixed", "name": "U", "size": 16, "logicalType": "uuid"}), json!(UUID)),
     ] {
@@ -191,9 +193,26 @@ fn mistaken_options_are_errors() {
         assert!(Masker::new(&[option], SECRET).is_err(), "{option}");
     }
     assert!(Masker::new(&["a"], b"short").is_err());
-    let mut masker = masker(&["email", "emial", "@header.to"]);
-    masker.record(None, plain(br#"{"email":null}"#), &[]).unwrap();
-    assert_eq!(masker.finish(), Err(MaskError::Unmatched(vec!["emial".into(), "@header.to".into()])));
+}
+
+#[test]
+fn records_are_counted_once_for_each_mask() {
+    let mut masker = masker(&["email", "email", "emial", "@key", "@header.to"]);
+    masker.record(None, plain(br#"{"email":null}"#), &[(b"to", None)]).unwrap();
+    let masked = masker.record(plain(br#"{"id":0}"#), plain(br#"[{"email":{"a":"X"}},{"email":""}]"#), &[]).unwrap();
+    let counts = Vec::from_iter(masker.tally.matches.iter().map(|(mask, count)| (mask.as_str(), *count)));
+    assert_eq!(counts, [("@header.to", 1), ("@key", 1), ("email", 2), ("emial", 0)]);
+    let (original, replacement) = ("X".into(), pseudonym("X").into());
+    assert_eq!(masked.replaced, [Replaced { mask: "email".into(), field: "a".into(), original, replacement }]);
+}
+
+#[test]
+fn unmasked_names_that_differ_only_in_case_are_reported() {
+    let mut masker = masker(&["user.email", "jméno", "id", "ID", "@header.to"]);
+    let value = r#"{"User":{"email":1},"EMAIL":1,"JMÉNO":1,"ID":{"Id":0}}"#;
+    let masked = masker.record(None, plain(value.as_bytes()), &[(b"To", None)]).unwrap();
+    assert_eq!(masked.value.unwrap(), value.as_bytes());
+    assert_eq!(Vec::from_iter(masker.tally.spellings.iter().map(|it| &it.1)), ["@header.To", "JMÉNO", "User.email"]);
 }
 
 #[test]
@@ -294,4 +313,19 @@ fn an_avro_duration_keeps_its_magnitude() {
     let parts = [0u32, 14, 5000];
     let expected = parts.map(|part| pseudonym(&part.to_string()).parse::<u32>().unwrap().to_le_bytes());
     assert_eq!(mask(&["a"], Schema::Avro(&schema), &parts.map(u32::to_le_bytes).concat()).unwrap(), expected.concat());
+}
+
+#[test]
+fn a_masked_time_in_a_key_gives_a_warning() {
+    let warnings = |key: &str| {
+        let mut masker = masker(&["@key", "at"]);
+        masker.record(plain(key.as_bytes()), plain(br#"{"at":"2026-03-02T08:00:00Z"}"#), &[]).unwrap();
+        Report(vec![("readings", &masker.tally)]).warnings().concat()
+    };
+    let typed =
+        r#"{"schema":{"type":"int64","name":"org.apache.kafka.connect.data.Timestamp"},"payload":1772366400123}"#;
+    for key in ["2026-03-01 12:00:00", typed] {
+        assert!(warnings(key).starts_with("In topic readings, times in keys were masked."), "{key}");
+    }
+    assert_eq!([EMAIL, "20260301"].map(warnings), ["", ""]);
 }

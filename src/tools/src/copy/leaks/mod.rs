@@ -1,0 +1,88 @@
+//! Checks that the values which `--mask` replaced are not readable elsewhere in the copy.
+//!
+//! `originals` remembers them during the copy, by their `kind`. A value may be readable before it is first masked, so
+//! the finished files are read again: `scan` walks their fields, `search` finds the values, `evidence` rules out chance,
+//! and `report` words the result.
+//!
+//! Invariants
+//! - Only hashes of the values are kept, and only in memory.
+//! - No message contains a masked value, not even one that is used as a name.
+//! - A check that is partial says so.
+
+mod evidence;
+mod kind;
+mod originals;
+mod report;
+mod scan;
+mod search;
+#[cfg(test)]
+mod tests;
+
+pub use originals::{Masked, Originals};
+pub use report::Problem;
+
+use super::catalog::{Version, VersionKey};
+use super::error::{CopyError, Result};
+use super::groups::Groups;
+use super::options::Extras;
+use super::progress::note;
+use report::{Leak, Report};
+use scan::{Scan, is_certain};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
+use std::path::Path;
+
+/// Signals are handled after this many bytes.
+const STEP_BYTES: usize = 256 << 10;
+
+/// A copy that is complete except for `seed.yaml`.
+pub struct Contents<'a> {
+    pub root: &'a Path,
+    /// Each topic's name and files.
+    pub topics: &'a [(String, Vec<String>)],
+    pub groups: &'a Groups,
+    pub versions: &'a [(&'a VersionKey, &'a Version)],
+}
+
+/// Prints the result, and returns what the last line must warn about. With `--fail-if-readable`, that is an error.
+pub async fn check(originals: &Originals, contents: Contents<'_>, extras: &Extras) -> Result<Option<Problem>> {
+    let mut report = Report::new(&extras.allow_readable);
+    if !originals.is_empty() {
+        note("Searching the copy for the masked values.");
+        for (topic, files) in contents.topics {
+            let mut scan = Scan::new(originals);
+            for path in files.iter().map(|file| contents.root.join(file)) {
+                read(&path, &mut scan).await.map_err(|cause| CopyError::Check { path, cause })?;
+            }
+            report.unparsed += scan.unparsed;
+            scan.finish().for_each(|(field, records)| report.add(Leak::in_records(topic, &field, records)));
+        }
+        let reveals = |text: &str| is_certain(originals, |search| search.value(text));
+        let groups = contents.groups.iter();
+        let groups = groups.filter(|(name, offsets)| reveals(name) || offsets.values().any(|it| reveals(&it.metadata)));
+        let schemas = contents.versions.iter().filter(|(_, it)| reveals(&it.entry.to_string())).map(|(_, it)| it.id);
+        let leaks = [Leak::in_groups(groups.count()), Leak::in_schemas(&Vec::from_iter(schemas))];
+        leaks.into_iter().flatten().for_each(|leak| report.add(leak));
+    }
+    let problem = report.problem(originals);
+    report.lines(originals).iter().for_each(|line| note(line));
+    match problem {
+        Some(problem) if extras.fail_if_readable => Err(CopyError::Readable(problem)),
+        _ => Ok(problem),
+    }
+}
+
+async fn read(path: &Path, scan: &mut Scan<'_>) -> io::Result<()> {
+    let mut reader = BufReader::with_capacity(STEP_BYTES, File::open(path)?);
+    let (mut line, mut bytes) = (String::new(), STEP_BYTES);
+    while reader.read_line(&mut line)? > 0 {
+        scan.line(&line);
+        bytes += line.len();
+        line.clear();
+        if bytes >= STEP_BYTES {
+            bytes = 0;
+            tokio::task::yield_now().await;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,153 @@
+//! Words the result of the check, and applies `--allow-readable`. Pure.
+
+use super::originals::Originals;
+use super::scan::{Field, HIDDEN, Part};
+use crate::doctor::text::{option, quoted};
+use crate::words::{counted, some_of};
+use std::fmt;
+
+/// This applies separately to the allowed leaks and the others.
+const LISTED_MAX: usize = 50;
+
+/// Why a copy may not be safe to share.
+#[derive(Debug, PartialEq)]
+pub enum Problem {
+    Readable { places: usize },
+    Partial,
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Problem::Readable { places } => {
+                write!(f, "Masked values are still readable in {}, as listed above", counted(places, "place"))
+            }
+            Problem::Partial => f.write_str("The search for masked values was partial"),
+        }
+    }
+}
+
+pub struct Leak {
+    /// The name for `--allow-readable`: `TOPIC:FIELD`, `@groups` or `@schemas`.
+    name: String,
+    place: String,
+    advice: String,
+}
+
+impl Leak {
+    pub fn in_records(topic: &str, Field { part, path }: &Field, records: u64) -> Leak {
+        let dotted = path.join(".");
+        let (name, place) = match (part, path.is_empty()) {
+            (Part::Key, true) => ("@key".to_owned(), "the key".to_owned()),
+            (Part::Value, true) => ("@value".to_owned(), "the value".to_owned()),
+            (Part::Header, true) => ("@header".to_owned(), "the headers".to_owned()),
+            (Part::Key, false) => (format!("@key.{dotted}"), format!("the key's field {dotted}")),
+            (Part::Value, false) => (dotted.clone(), format!("field {dotted}")),
+            (Part::Header, false) => (format!("@header.{dotted}"), format!("header {dotted}")),
+        };
+        // A mask matches the end of a path and everything below, so any run of visible names will do.
+        let visible = path.rsplit(|name| name == HIDDEN).find(|names| !names.is_empty()).map(|names| names.join("."));
+        let mask = match part {
+            Part::Key => visible.or(Some("@key".to_owned())),
+            Part::Value => visible,
+            Part::Header => path.first().filter(|name| *name != HIDDEN).map(|name| format!("@header.{name}")),
+        };
+        Leak {
+            name: format!("{topic}:{name}"),
+            place: format!("topic {topic}, in {place} of {}", counted(records, "record")),
+            advice: match mask {
+                Some(mask) => format!("Add --mask-in {} {}", quoted(topic), quoted(&mask)),
+                None => "Leave the topic out".to_owned(),
+            },
+        }
+    }
+
+    pub fn in_groups(count: usize) -> Option<Leak> {
+        (count > 0).then(|| Leak {
+            name: "@groups".to_owned(),
+            place: format!("the name or offset metadata of {}", counted(count, "group")),
+            advice: "Omit --group".to_owned(),
+        })
+    }
+
+    pub fn in_schemas(ids: &[i64]) -> Option<Leak> {
+        (!ids.is_empty()).then(|| Leak {
+            name: "@schemas".to_owned(),
+            place: format!("{} (id {})", counted(ids.len(), "schema version"), some_of(ids)),
+            advice: "Leave their topics out".to_owned(),
+        })
+    }
+
+    fn is_allowed_by(&self, given: &str) -> bool {
+        let in_topic = |(topic, field)| given == field || given.strip_suffix(":@all") == Some(topic);
+        given == "@all" || given == self.name || self.name.split_once(':').is_some_and(in_topic)
+    }
+}
+
+pub struct Report<'a> {
+    allowed: &'a [String],
+    lines: Vec<String>,
+    accepted: usize,
+    rejected: usize,
+    pub unparsed: u64,
+}
+
+impl<'a> Report<'a> {
+    pub fn new(allowed: &'a [String]) -> Report<'a> {
+        Report { allowed, lines: Vec::new(), accepted: 0, rejected: 0, unparsed: 0 }
+    }
+
+    pub fn add(&mut self, leak: Leak) {
+        let (count, ending) = if self.allowed.iter().any(|it| leak.is_allowed_by(it)) {
+            (&mut self.accepted, "--allow-readable accepts this".to_owned())
+        } else {
+            (
+                &mut self.rejected,
+                format!("{}, or accept it with {}", leak.advice, option("--allow-readable", &leak.name)),
+            )
+        };
+        *count += 1;
+        if *count <= LISTED_MAX {
+            self.lines.push(format!("Masked values are still readable in {}. {ending}", leak.place));
+        }
+    }
+
+    pub fn problem(&self, originals: &Originals) -> Option<Problem> {
+        match self.rejected {
+            0 => (originals.one_in() > 1 || self.unparsed > 0).then_some(Problem::Partial),
+            places => Some(Problem::Readable { places }),
+        }
+    }
+
+    pub fn lines(self, originals: &Originals) -> Vec<String> {
+        let Report { mut lines, accepted, rejected, unparsed, .. } = self;
+        let unlisted = accepted + rejected - lines.len();
+        if unlisted > 0 {
+            lines.push(format!("They are also readable in {}.", counted(unlisted, "more place")));
+        }
+        if originals.one_in() > 1 {
+            lines.push(format!(
+                "The search was partial: only 1 in {} of the masked values fit into its memory, so it can miss a leak \
+                 of a few values, and its counts are too low. Copy fewer records for a complete search.",
+                originals.one_in()
+            ));
+        }
+        if unparsed > 0 {
+            let records = counted(unparsed, "record");
+            lines.push(format!("The search was partial: it skipped the binary data of {records} with unusual JSON."));
+        }
+        let unchecked = Vec::from_iter(originals.unchecked().iter().map(|(mask, it)| format!("{it}% of {mask}")));
+        if !unchecked.is_empty() {
+            lines.push(format!(
+                "Values that are short, common, consecutive or binary cannot be searched for: {}. Check yourself \
+                 whether other fields repeat them.",
+                unchecked.join(", ")
+            ));
+        }
+        if accepted + rejected == 0 && !originals.is_empty() {
+            let which = if lines.is_empty() { "masked" } else { "other masked" };
+            lines.push(format!("The search found none of the {which} values in the copy."));
+        }
+        lines
+    }
+}

@@ -1,0 +1,144 @@
+//! Infers a topic's partitioner from its original keys, and counts the masked keys that it would put elsewhere. Pure.
+
+use crate::words::counted;
+use ottla_client::producer::partitioner::{partition_by_crc32, partition_by_fnv1a, partition_of_key};
+use std::collections::BTreeMap;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Partitioner {
+    Murmur2,
+    Crc32,
+    Fnv1a,
+}
+
+/// The partition of a record under each partitioner.
+pub type Targets = [i32; Partitioner::ALL.len()];
+
+impl Partitioner {
+    const ALL: [Partitioner; 3] = [Self::Murmur2, Self::Crc32, Self::Fnv1a];
+
+    fn partition(self, key: &[u8], partitions: usize) -> i32 {
+        let partition = match self {
+            Self::Murmur2 => partition_of_key(key, partitions),
+            Self::Crc32 => partition_by_crc32(key, partitions),
+            Self::Fnv1a => partition_by_fnv1a(key, partitions),
+        };
+        partition as i32
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Murmur2 => "Java's partitioner (murmur2)",
+            Self::Crc32 => "librdkafka's partitioner (CRC32)",
+            Self::Fnv1a => "Sarama's partitioner (FNV-1a)",
+        }
+    }
+}
+
+/// The counts cover only records whose key was changed by a mask.
+#[derive(Default)]
+pub struct Placement {
+    partitions: usize,
+    records: usize,
+    /// For each partitioner, the records whose original key it would put elsewhere.
+    unexplained: [usize; Partitioner::ALL.len()],
+    /// For each partitioner, the records whose masked key it would put elsewhere.
+    misplaced: [usize; Partitioner::ALL.len()],
+    /// The sum of `unexplained` over all topics with as many partitions, which may be joined with this one.
+    unexplained_in_peers: [usize; Partitioner::ALL.len()],
+    /// Whether one of those topics gets another partitioner.
+    differs_from_peer: bool,
+}
+
+/// Compares the topics with equal partition counts, after all records are added.
+pub fn compare<'a>(placements: impl Iterator<Item = &'a mut Placement>) {
+    let mut by_count = BTreeMap::<usize, Vec<_>>::new();
+    for placement in placements.filter(|it| it.records > 0) {
+        by_count.entry(placement.partitions).or_default().push(placement);
+    }
+    for mut peers in by_count.into_values() {
+        let sums = std::array::from_fn(|index| peers.iter().map(|it| it.unexplained[index]).sum());
+        for peer in &mut peers {
+            peer.unexplained_in_peers = sums;
+        }
+        let differs = peers.iter().any(|it| it.best() != peers[0].best());
+        for peer in peers {
+            peer.differs_from_peer = differs;
+        }
+    }
+}
+
+impl Placement {
+    pub fn new(partitions: usize) -> Placement {
+        Placement { partitions, ..Placement::default() }
+    }
+
+    pub fn add(&mut self, partition: i32, original: Option<&[u8]>, masked: Option<&[u8]>) -> Targets {
+        let Some((original, masked)) = original.zip(masked).filter(|_| original != masked) else {
+            return Partitioner::ALL.map(|_| partition);
+        };
+        self.records += 1;
+        Partitioner::ALL.map(|it| {
+            let target = it.partition(masked, self.partitions);
+            self.unexplained[it as usize] += usize::from(it.partition(original, self.partitions) != partition);
+            self.misplaced[it as usize] += usize::from(target != partition);
+            target
+        })
+    }
+
+    /// Returns the partitioner to apply, or `None` if it would move no record.
+    pub fn partitioner(&self) -> Option<Partitioner> {
+        Some(self.best()).filter(|it| self.misplaced[*it as usize] > 0)
+    }
+
+    fn best(&self) -> Partitioner {
+        Partitioner::ALL.into_iter().min_by_key(|it| self.misfit(*it)).unwrap_or(Partitioner::Murmur2)
+    }
+
+    /// A few keys can fit several partitioners. The peers then decide, so that the topics stay co-partitioned.
+    fn misfit(&self, partitioner: Partitioner) -> [usize; 2] {
+        // Each one explains some keys by chance, so another must be clearly better than that of Kafka Streams.
+        let weight = if partitioner == Partitioner::Murmur2 { 1 } else { 2 };
+        [self.unexplained, self.unexplained_in_peers].map(|counts| counts[partitioner as usize] * weight)
+    }
+
+    pub fn warning(&self, topic: &str, partitioner: Partitioner) -> String {
+        format!(
+            "Topic {topic} has {} whose masked key belongs in a different partition under {}. A join with newly \
+             produced or repartitioned records will miss them. Add --repartition to move them, which changes offsets.{}",
+            counted(self.misplaced[partitioner as usize], "record"),
+            partitioner.name(),
+            self.doubt(partitioner)
+        )
+    }
+
+    pub fn report(&self, topic: &str, partitioner: Partitioner) -> String {
+        let mut text = format!(
+            "Topic {topic}: moved {} with a masked key according to {}. The topic's offsets now start at 0, and differ \
+             from the source's.{}",
+            counted(self.misplaced[partitioner as usize], "record"),
+            partitioner.name(),
+            self.doubt(partitioner)
+        );
+        let fits_too = |it: &Partitioner| *it != partitioner && self.misfit(*it) == [0, 0];
+        if let Some(other) = Partitioner::ALL.into_iter().find(fits_too) {
+            text += &format!(" Its few keys also fit {}. If your producers use that, copy more keys.", other.name());
+        }
+        if self.differs_from_peer {
+            text +=
+                " Another topic with as many partitions has a different partitioner, so a join with it misses records.";
+        }
+        text
+    }
+
+    fn doubt(&self, partitioner: Partitioner) -> String {
+        match self.unexplained[partitioner as usize] {
+            0 => String::new(),
+            count => format!(
+                " In the source, {count} of {} did not follow this partitioner either. If the topic has a custom \
+                 partitioner that your application relies on, do not use --repartition.",
+                counted(self.records, "record")
+            ),
+        }
+    }
+}

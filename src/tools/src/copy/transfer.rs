@@ -1,0 +1,95 @@
+//! Passes the planned slices from the reader to the writers, and reports what reading them has shown.
+
+use super::cursor::{Cursor, Purpose};
+use super::error::{COPY_LESS, Result};
+use super::limits::SEED_BYTES_MAX;
+use super::lookups::CONCURRENT_REQUESTS;
+use super::placement;
+use super::plan::{self, Topic};
+use super::progress::note;
+use super::reader::{Reader, Source};
+use super::schemas::{Schemas, TopicSchemas};
+use super::writer::{Output, TopicWriter};
+use crate::words::{bytes, some_of};
+
+/// Returns the writer of each topic. The slices are final afterwards.
+pub async fn run(
+    source: Source<'_>,
+    topics: &mut [Topic],
+    mut schemas: Option<&mut Schemas>,
+    output: &mut Output,
+) -> Result<Vec<TopicWriter>> {
+    let mut writers = Vec::from_iter(topics.iter().map(|topic| TopicWriter::new(output, topic)));
+    let mut known = Vec::from_iter(topics.iter().map(|_| TopicSchemas::default()));
+    let (mut cursors, mut topic_of, mut unfinished) = (Vec::new(), Vec::new(), vec![0_usize; topics.len()]);
+    for (index, topic) in topics.iter_mut().enumerate() {
+        for partition in topic.partitions.iter_mut().filter(|it| !it.slice.is_empty()) {
+            cursors.push(Cursor::new(partition.slice.clone(), partition, Purpose::Copy));
+            topic_of.push(index);
+            unfinished[index] += 1;
+        }
+    }
+    let (mut reader, progress, mut has_warned) = (Reader::new(source, cursors), source.progress, false);
+    progress.offsets_total.set(reader.offsets_left());
+    while let Some(chunks) = reader.next().await? {
+        let chunks = Vec::from_iter(chunks.into_iter().map(|(cursor, chunk)| (topic_of[cursor], chunk)));
+        for group in chunks.chunks(CONCURRENT_REQUESTS) {
+            if let Some(schemas) = &mut schemas {
+                schemas.resolve(&mut known, group).await?;
+            }
+            for &(topic, ref chunk) in group {
+                let (writer, resolved) = (&mut writers[topic], schemas.is_some().then_some(&known[topic].resolved));
+                chunk.for_each(|record| writer.write(output, record, resolved))?;
+                unfinished[topic] -= usize::from(chunk.is_last);
+                if unfinished[topic] == 0 {
+                    // Parsed schemas are large, and there may be thousands of topics.
+                    known[topic] = TopicSchemas::default();
+                }
+                progress
+                    .offsets_done
+                    .update(|done| done.saturating_add(chunk.offsets.end.abs_diff(chunk.offsets.start)));
+            }
+        }
+        let done = progress.offsets_done.get();
+        progress.offsets_total.set(done.saturating_add(reader.offsets_left()));
+        progress.records.set(output.records);
+        // The first records, on which the estimate rests, may not have been typical.
+        let projected = (output.seed_bytes as f64 / done as f64 * progress.offsets_total.get() as f64) as u64;
+        if !has_warned && output.seed_bytes > SEED_BYTES_MAX / 16 && projected > SEED_BYTES_MAX {
+            has_warned = true;
+            note(&format!(
+                "If the remaining records are similar, the copy needs {} and fails. {COPY_LESS}.",
+                bytes(projected)
+            ));
+        }
+    }
+    // Fetches identify a topic by name, so they would also succeed on a recreated one.
+    plan::refresh(source.client, topics.iter_mut().flat_map(|topic| &mut topic.partitions)).await?;
+    apply_observations(topics);
+    placement::compare(writers.iter_mut().map(|it| &mut it.placement));
+    Ok(writers)
+}
+
+fn apply_observations(topics: &mut [Topic]) {
+    let extended = topics.iter().flat_map(|topic| &topic.partitions).filter(|it| it.observed.extensions > 0);
+    let extended = Vec::from_iter(extended.map(|it| &it.name));
+    if !extended.is_empty() {
+        note(&format!(
+            "The copy of {} includes records that were written after the command started, because compaction may \
+             have removed the older ones with their keys.",
+            some_of(&extended)
+        ));
+    }
+    for Topic { name, settings, partitions } in topics.iter_mut().filter(|it| it.settings.is_assumed) {
+        if partitions.iter().any(|it| it.observed.has_append_time) {
+            settings.assume_append_time();
+        }
+        if let Some(partition) = partitions.iter().find(|it| it.observed.has_gaps) {
+            let keys = if partition.needs_every_key { "has every key, but" } else { "may miss keys, and" };
+            note(&format!(
+                "Topic {name} has gaps in its offsets, so it is probably compacted. Its copy {keys} has \
+                 cleanup.policy=delete in seed.yaml."
+            ));
+        }
+    }
+}
