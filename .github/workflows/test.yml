@@ -121,7 +121,7 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/languages
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
-      - run: cargo test --locked -p ottla-os
+      - run: cargo test --locked -p ottla-os --features=tokio
       - run: cargo install --locked --path src/cli --root target/installed
       - run: python scripts/smoke-windows target/installed/bin/ottla.exe
 

@@ -204,7 +204,7 @@ def main():
     packages = suites.add_parser("packages", help="the packages, installed and used as docs/tests.md says")
     packages.add_argument("--only", action="append", help="python, node, java, go, debian, run, binaries or cargo; default: all but cargo")
     spring = suites.add_parser("spring", help="Spring Boot and Quarkus, as docs/spring.md says")
-    spring.add_argument("--only", action="append", default=[], help="boot, boot-3, embedded-kafka, times or quarkus; default: all")
+    spring.add_argument("--only", action="append", default=[], help="boot, boot-3, embedded-kafka, times, quarkus or other-embedded; default: all")
     spring.add_argument("--rounds", type=int, default=1, help="how often `times` runs the class with each annotation")
     bench = suites.add_parser("bench", help="rates, latency and CPU beside Apache Kafka's, into docs/performance.md")
     bench_flags.add(bench)

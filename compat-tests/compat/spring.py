@@ -6,6 +6,8 @@ The projects are in compat-tests/spring, and the Java blocks of that page are ad
 Both annotations run on Spring Boot 4, and @EmbeddedOttla on 3.2 and later. On 3.0 it must report the minimum version.
 Listeners of both group protocols must get each record once across 50 resets and restores. `--only times --rounds 5`
 times the page's test class five times with each annotation.
+
+`--only other-embedded` runs the Java and Scala blocks of docs/embedded.md.
 """
 
 import fcntl
@@ -167,6 +169,18 @@ def quarkus(suite: Suite) -> None:
         passes(project, f"{suite.page['run'].strip()} {QUICK}", 1)
 
 
+def other_embedded(suite: Suite) -> None:
+    project = suite.project("docs/embedded.md")
+    shutil.copytree(PROJECTS / "embedded", project.directory, dirs_exist_ok=True)
+    replace(project.directory / "pom.xml", "</dependencies>", suite.java["dependency"] + "</dependencies>")
+    for name, code in blocks_of((packages.DOCS / "embedded.md").read_text()).items():
+        (project.directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (project.directory / name).write_text(code)
+    with project.case("its Java and Scala tests pass"):
+        both = r"(?s)Tests run: 1, Failures: 0, Errors: 0, Skipped: 0.*Tests: succeeded 1, failed 0"
+        project.shell(f"mvn -B test {QUICK}", says=both, seconds=SECONDS_MAX)
+
+
 def passes(project: packages.Project, command: str, tests: int) -> None:
     project.shell(command, says=rf"(?m)Tests run: {tests}, Failures: 0, Errors: 0, Skipped: 0\S*$", seconds=SECONDS_MAX)
 
@@ -186,4 +200,5 @@ CASES: dict[str, Callable[[Suite], None]] = {
     "embedded-kafka": embedded_kafka,
     "times": times,
     "quarkus": quarkus,
+    "other-embedded": other_embedded,
 }

@@ -24,5 +24,5 @@ services:
   client:
     image: ottla
     depends_on: {kafka: {condition: service_healthy}}
-    command: kafka-topics --bootstrap-server kafka:9092 --create --topic events
+    command: kafka-topics --bootstrap-server kafka:9092 --create --if-not-exists --topic events
 volumes: {data: {}, log: {}, secrets: {}}

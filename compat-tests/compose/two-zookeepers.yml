@@ -22,7 +22,7 @@ services:
       - |
         cub kafka-ready -z zookeeper-east:2181 1 100
         cub kafka-ready -b kafka-west:7092 1 100
-        kafka-topics --zookeeper zookeeper-west:2181 --create --topic west
-        kafka-topics --zookeeper zookeeper-east:2181 --create --topic east
-        test "$$(kafka-topics --bootstrap-server kafka-east:29092 --list)" = east
+        kafka-topics --zookeeper zookeeper-west:2181 --create --if-not-exists --topic west
+        kafka-topics --zookeeper zookeeper-east:2181 --create --if-not-exists --topic east
+        test "$$(kafka-topics --bootstrap-server kafka-east:29092 --list --topic 'east|west')" = east
         test "$$(OTTLA_BOOTSTRAP_SERVER=kafka-west:7092 kafka-topics --zookeeper any --list)" = west

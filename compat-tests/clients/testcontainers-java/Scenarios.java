@@ -1,5 +1,7 @@
 package example;
 
+import io.strimzi.test.container.StrimziKafkaCluster;
+import io.strimzi.test.container.StrimziKafkaCluster.StrimziKafkaClusterBuilder;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.net.URI;
@@ -16,6 +18,7 @@ import org.testcontainers.containers.Network;
 import org.testcontainers.kafka.ConfluentKafkaContainer;
 import org.testcontainers.kafka.KafkaContainer;
 import org.testcontainers.lifecycle.Startable;
+import org.testcontainers.redpanda.RedpandaContainer;
 import org.testcontainers.utility.DockerImageName;
 
 /** Testcontainers' module starts the image that $IMAGE names; a group reads the $VALUE that was written. */
@@ -42,8 +45,31 @@ public class Scenarios {
                     return started.getBootstrapServers();
                 });
             }
+            case "redpanda" -> useRedpanda(new RedpandaContainer(image));
+            case "redpanda-substitute" -> {
+                try (var network = Network.newNetwork()) {
+                    var redpanda = new RedpandaContainer(image.asCompatibleSubstituteFor("redpandadata/redpanda"));
+                    useRedpanda(redpanda.withNetwork(network).withListener("my-redpanda:19092"));
+                }
+            }
+            case "strimzi" -> {
+                System.setProperty("strimzi.test-container.kafka.custom.image", image.toString());
+                use(new StrimziKafkaClusterBuilder().withNumberOfBrokers(1).build(), StrimziKafkaCluster::getBootstrapServers);
+            }
+            case "strimzi-cluster" -> {
+                var cluster = new StrimziKafkaClusterBuilder().withImage(image.toString())
+                    .withNumberOfBrokers(2).withDedicatedRoles().withNumberOfControllers(1);
+                use(cluster.build(), StrimziKafkaCluster::getBootstrapServers);
+            }
             default -> throw new IllegalArgumentException("no such mode");
         }
+    }
+
+    private static void useRedpanda(RedpandaContainer redpanda) throws Exception {
+        use(redpanda, started -> {
+            printSubjects(started.getSchemaRegistryAddress());
+            return started.getBootstrapServers();
+        });
     }
 
     private static void printSubjects(String registry) {

@@ -1,19 +1,26 @@
 // Testcontainers' module starts the image that $IMAGE names; a group reads the $VALUE that was written.
 const { KafkaContainer } = require("@testcontainers/kafka");
+const { RedpandaContainer } = require("@testcontainers/redpanda");
 const { Kafka, logLevel } = require("kafkajs");
 
-async function main() {
-  const { MODE: mode, IMAGE: image = "", VALUE: value = "" } = process.env;
+function define(mode = "", image = "") {
+  if (mode === "redpanda") return new RedpandaContainer(image);
   // Podman 4.3 reports the port that an image exposes as one to be published, and the module waits for that.
   const definition = new KafkaContainer(image).withExposedPorts(9092).withStartupTimeout(60_000);
   if (mode === "registry") definition.withEnvironment({ OTTLA_SCHEMA_REGISTRY: "8081" }).withExposedPorts(8081);
-  const container = await (mode === "kraft" ? definition.withKraft() : definition).start();
+  return mode === "kraft" ? definition.withKraft() : definition;
+}
+
+async function main() {
+  const { MODE: mode, IMAGE: image, VALUE: value = "" } = process.env;
+  const container = await define(mode, image).start();
   console.log("started");
-  if (mode === "registry") {
+  if (mode === "registry" || mode === "redpanda") {
     const answer = await fetch(`http://${container.getHost()}:${container.getMappedPort(8081)}/subjects`);
     console.log("subjects", (await answer.text()).trim());
   }
-  const kafka = new Kafka({ brokers: [`${container.getHost()}:${container.getMappedPort(9093)}`], logLevel: logLevel.ERROR });
+  const port = container.getMappedPort(mode === "redpanda" ? 9092 : 9093);
+  const kafka = new Kafka({ brokers: [`${container.getHost()}:${port}`], logLevel: logLevel.ERROR });
 
   const producer = kafka.producer();
   await producer.connect();

@@ -4,16 +4,16 @@ import os
 from http.client import HTTPConnection
 
 from confluent_kafka import Consumer, Producer
-from testcontainers.community.kafka import KafkaContainer
+from testcontainers.community.kafka import KafkaContainer, RedpandaContainer
 
 
 def main(mode: str, image: str, value: str) -> None:
-    container = KafkaContainer(image)
+    container = RedpandaContainer(image) if mode == "redpanda" else KafkaContainer(image)
     if mode == "registry":
         container.with_env("OTTLA_SCHEMA_REGISTRY", "8081").with_exposed_ports(8081)
     with container.with_kraft() if mode == "kraft" else container as kafka:
         print("started", flush=True)
-        if mode == "registry":
+        if mode in ("registry", "redpanda"):
             registry = HTTPConnection(kafka.get_container_host_ip(), int(kafka.get_exposed_port(8081)))
             registry.request("GET", "/subjects")
             print("subjects", registry.getresponse().read().decode().strip())

@@ -7,7 +7,7 @@ import traceback
 from collections.abc import Callable
 
 from .. import summary
-from . import bitnami, compose, contract, declared, engine, harnesses, older_files, redpanda, schema_registry, startup, strict, system
+from . import bitnami, compose, contract, declared, engine, harnesses, modules, older_files, redpanda, schema_registry, startup, strict, system
 
 
 def run_cases(only: str) -> int:
@@ -19,6 +19,7 @@ def run_cases(only: str) -> int:
         **{f"older-files {case.__name__}": case for case in older_files.CASES},
         **{f"bitnami {case.__name__}": case for case in bitnami.CASES},
         **{f"redpanda {case.__name__}": case for case in redpanda.CASES},
+        **{f"modules {case.__name__}": case for case in modules.CASES},
         **{f"strict {case.__name__}": case for case in strict.CASES},
         **{f"schema-registry {case.__name__}": case for case in schema_registry.CASES},
         **{use.name: None if use.is_left_out() else use.check for use in harnesses.USES},

@@ -1,4 +1,4 @@
-"""The Kafka services of well-known projects (compat-tests/compose), and the files of the manual: up, used, down.
+"""The Kafka services of well-known projects (compat-tests/compose), and the files of the manual: each is started and used twice.
 
 Services of other images, ZooKeeper among them, are left out: nothing can be pulled. A service `client` has to end with success.
 """
@@ -21,6 +21,20 @@ class Project:
     brokers: int = 1
 
     def check(self) -> None:
+        nodes = self.start_services()
+        place = None if self.address.startswith("localhost:") else nodes[0]
+        topic, value = usage.write_and_read(self.address, place, self.brokers)
+        self.compose("stop")
+        first_starts = {service: service.inspect(".State.StartedAt") for service in engine.containers("--all")}
+        self.start_services()
+        for service, first in first_starts.items():
+            assert service.inspect(".State.StartedAt") != first, f"{service.name} did not run again"
+        usage.read_again(self.address, place, topic, value)
+        self.compose("down", "--volumes")
+        assert not engine.containers("--all"), "containers are left"
+
+    def start_services(self) -> list[engine.Container]:
+        """Returns the nodes, once they are healthy and the clients have succeeded."""
         self.up()
         services = engine.containers("--all")
         nodes = [service for service in services if "client" not in service.name]
@@ -29,9 +43,7 @@ class Project:
                 service.wait_for("its health", service.is_healthy)
             else:
                 assert engine.podman("wait", service.name) == "0", f"{service.name} failed"
-        usage.write_and_read(self.address, None if self.address.startswith("localhost:") else nodes[0], self.brokers)
-        self.compose("down", "--volumes")
-        assert not engine.containers("--all"), "containers are left"
+        return nodes
 
     def up(self) -> None:
         """Compose may wait for health checks, which nobody else runs here."""
@@ -139,6 +151,7 @@ PROJECTS = [
     Project("redpanda-cluster", "bus-0:9092", brokers=2),
     Project("sentry", "kafka:9092"),
     Project("two-zookeepers", "kafka-east:29092"),
+    Project("wurstmeister", "localhost:19092"),
     Manual("manual", "localhost:9092"),
     Example("single", "localhost:9092", inside="kafka:19092"),
     Example("cluster", "localhost:9092,localhost:9094,localhost:9096", brokers=3, inside="kafka-1:19092,kafka-2:19092,kafka-3:19092"),

@@ -201,7 +201,8 @@ def the_quick_starts_of_kafka_3_and_4_work_through_a_shell() -> None:
         node = start("/__cacert_entrypoint.sh", "sh", "-ec", f"""cd /opt/kafka
             bash bin/kafka-storage.sh format {option} -t "$(sh bin/kafka-storage.sh random-uuid)" -c config/{file}.properties
             exec bash bin/kafka-server-start.sh config/{file}.properties""")
-        node.shell("kafka-server-stop.sh || true")
+        # The container ends with the node, which may kill the script. Only the node's exit code counts.
+        engine.attempt("podman", "exec", node.name, "sh", "-c", "kafka-server-stop.sh")
         assert podman("wait", node.name) == "0"
 
 

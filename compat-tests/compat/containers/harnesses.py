@@ -1,8 +1,8 @@
-"""The Kafka modules of testcontainers, unchanged, start the image under the names that they expect, and under its own.
+"""Testcontainers' modules for Kafka and Redpanda, and Strimzi's, start the image under the names that they expect, and under its own.
 
 Each is used by a program in compat-tests/clients/testcontainers-*. It is given $MODE, $IMAGE and $VALUE, prints `started` when the module
 has handed the broker over, writes the value, and prints `read VALUE` when it has got it back.
-In the mode `registry`, which replaces the Redpanda module, it first prints the schema registry's `subjects []`.
+In the modes `registry` and `redpanda*`, it first prints the schema registry's `subjects []`.
 """
 
 import os
@@ -19,6 +19,7 @@ Command = list[str | Path]
 # The modules copy a script into a container whose shell runs it as soon as it exists, which may be before the engine has filled it and
 # set its mode. That fails with any image, so a start is tried again. What comes after it is not.
 STARTS_MAX = 3
+REDPANDA = "docker.redpanda.com/redpandadata/redpanda"
 # Less than the engine waits for a command, so that the output of a program that hangs is shown.
 SECONDS_MAX = 2 * engine.PATIENCE_SECONDS - 10
 
@@ -77,7 +78,7 @@ class Use:
         return BUILDERS[self.harness](f"testcontainers-{self.harness}")
 
     def check(self) -> None:
-        engine.podman("tag", engine.IMAGE, f"docker.io/{self.image}")
+        engine.podman("tag", engine.IMAGE, self.image if self.image.startswith(REDPANDA) else f"docker.io/{self.image}")
         value = uuid.uuid4()
         variables = [f"MODE={self.mode}", f"IMAGE={self.image}", f"VALUE={value}"]
         if self.harness == "rust":
@@ -89,7 +90,7 @@ class Use:
             print(f"  {self.name} did not start:\n{done.stdout[-1500:]}{engine.last_lines()}", flush=True)
             engine.remove_containers()
         assert done.returncode == 0 and f"read {value}" in done.stdout.splitlines(), done.stdout[-4000:]
-        assert self.mode != "registry" or "subjects []" in done.stdout.splitlines(), done.stdout[-4000:]
+        assert not self.mode.startswith(("registry", "redpanda")) or "subjects []" in done.stdout.splitlines(), done.stdout[-4000:]
 
 
 USES = [
@@ -109,6 +110,14 @@ USES = [
     Use("node", "registry", "ottla:8.0.0"),
     Use("go", "kraft", "confluentinc/confluent-local:7.5.0"),
     Use("go", "kraft", "ottla:latest"),
+    Use("java", "redpanda", f"{REDPANDA}:v25.2.4"),
+    Use("java", "redpanda-substitute", "ottla:latest"),
+    Use("python", "redpanda", "ottla:latest"),
+    Use("node", "redpanda", "ottla:latest"),
+    Use("go", "redpanda", f"{REDPANDA}:v25.2.4"),
+    Use("go", "redpanda-ui", "ottla:latest"),
+    Use("java", "strimzi", "ottla:latest"),
+    Use("java", "strimzi-cluster", "ottla:latest"),
     Use("rust", "apache", "apache/kafka-native:3.8.0"),
     Use("rust", "confluent", "confluentinc/cp-kafka:6.1.1"),
     Use("spring", "service-connection", "apache/kafka-native:latest"),

@@ -56,6 +56,7 @@ def the_example_keeps_its_schemas_in_the_broker() -> None:
     assert "Server started, listening for requests" in registry.log() and "WARNING" not in registry.log()
     example.compose("down")
     example.up()
+    assert podman("wait", "example_client_1") == "0", "the client failed at the second start"
     assert call("/schemas/ids/2")["schema"] == '"long"'
     example.compose("down", "--volumes")
 

@@ -76,7 +76,7 @@ pub fn listen(address: SocketAddr, options: SocketOptions) -> io::Result<TcpList
 }
 
 /// Fails with `AddrInUse` if binding `address` would divide the clients of `localhost` between two programs. Windows
-/// lets one program bind a port on the wildcard address and another on loopback. Elsewhere this checks nothing.
+/// and macOS let one program bind a port on the wildcard address and another on loopback. Linux needs no check.
 pub fn check_overlap(address: SocketAddr) -> io::Result<()> {
     system::check_overlap(address)
 }

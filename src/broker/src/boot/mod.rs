@@ -45,5 +45,7 @@ pub use options::Options;
 pub use ready_file::write_ready_file;
 pub use running::RunningNode;
 pub use signals::Signals;
+#[doc(hidden)]
+pub use start::run_with_ready_hook;
 pub use start::{run_in_pod, run_until_signal, start, start_in_pod, start_on};
 pub use strimzi::Pod;

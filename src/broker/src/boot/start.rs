@@ -69,15 +69,21 @@ use tracing::{info, warn};
 /// Runs a node until SIGTERM, SIGINT or SIGHUP. A second signal ends the wait for other brokers to take over; the node
 /// still stops cleanly. A signal during the start ends the process at once, an ephemeral node within a second.
 pub fn run_until_signal(options: Options) -> Result<(), StartError> {
-    run(options, None)
+    run(options, None, &|| ())
+}
+
+/// As [`run_until_signal`], and calls `on_ready` in the context of the control runtime once the node serves.
+#[doc(hidden)]
+pub fn run_with_ready_hook(options: Options, on_ready: &dyn Fn()) -> Result<(), StartError> {
+    run(options, None, on_ready)
 }
 
 /// As [`run_until_signal`], with the files of Strimzi's operator.
 pub fn run_in_pod(options: Options, pod: &Pod) -> Result<(), StartError> {
-    run(pod.options(options)?, Some(pod))
+    run(pod.options(options)?, Some(pod), &|| ())
 }
 
-fn run(options: Options, pod: Option<&Pod>) -> Result<(), StartError> {
+fn run(options: Options, pod: Option<&Pod>, on_ready: &dyn Fn()) -> Result<(), StartError> {
     let storage = disk(&options);
     let control = control_runtime(&options, Process::Own(Arc::default()))?;
     let signals = control.runtime.block_on(async { Signals::new() }).map_err(failed)?;
@@ -92,7 +98,12 @@ fn run(options: Options, pod: Option<&Pod>) -> Result<(), StartError> {
         Ok(signals) => signals,
         Err(error) => return running.stop().and(Err(failed(error))),
     };
-    let waited = running.announce().and_then(|()| control.block_on(running.wait(&mut signals)));
+    let waited = running.announce().and_then(|()| {
+        control.block_on(async {
+            on_ready();
+            running.wait(&mut signals).await
+        })
+    });
     let stopped = running.stop_with_handover_until(async {
         signals.wait().await;
     });

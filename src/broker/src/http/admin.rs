@@ -9,9 +9,9 @@
 use super::binding::Acceptor;
 use super::guard::{Hosts, Refused};
 use super::login::{self, Endpoint};
-use super::{activity, controls, diagnoses, metrics, probes, ui};
+use super::{activity, controls, diagnoses, metrics, pandaproxy, probes, redpanda_probes, ui};
 use crate::http::{self, Answer, BindError, Bound, Refusal, Response};
-use crate::node::Node;
+use crate::node::{Node, redpanda};
 use crate::time;
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
@@ -125,7 +125,8 @@ async fn accept(mut acceptor: Acceptor, admin: Arc<Admin>) {
 }
 
 async fn serve(stream: TcpStream, connection: Arc<Connection>, admin: Arc<Admin>) {
-    let is_for_programs = |path: &str| path == "/metrics" || probes::PATHS.contains(&path);
+    let is_for_programs =
+        |path: &str| path == "/metrics" || probes::PATHS.contains(&path) || redpanda_probes::PATHS.contains(&path);
     let service = admin.hosts.service(connection.local, is_for_programs, |request| admin.respond(request, &connection));
     let mut builder = hyper::server::conn::http1::Builder::new();
     builder.keep_alive(false).half_close(true).title_case_headers(true).header_read_timeout(None);
@@ -162,6 +163,12 @@ impl Admin {
             _ if probes::PATHS.contains(&path) => {
                 let (status, text) = probes::answer(&self.node, path);
                 http::text(status, text)
+            }
+            _ if file.is_some() && pandaproxy::is_startup_check(&self.node, &request) => {
+                http::text(StatusCode::NOT_FOUND, "open the web UI in a browser\n")
+            }
+            _ if redpanda_probes::PATHS.contains(&path) && redpanda::is_active(&self.node.config) => {
+                redpanda_probes::respond(&self.node, path)
             }
             "/metrics" => match Arc::clone(&self.metrics).scrape().await {
                 Some(page) => http::text(StatusCode::OK, page),

@@ -11,7 +11,6 @@ use super::guard::{Hosts, Refused};
 use super::{Bound, Refusal, Response, json};
 use crate::node::Node;
 use crate::replica::recovery::Remaining;
-use crate::time;
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
@@ -20,18 +19,12 @@ use ottla_net::transport::Transport;
 use ottla_replication::broker_lifecycle::Phase;
 use ottla_security::tls;
 use serde_json::{Value, json};
-use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 use tokio::net::TcpStream;
-use tokio::task::JoinHandle;
 
 const PATH: &str = "/v1/broker-state";
-const CONNECTIONS_MAX: usize = 64;
 const HEAD_BYTES_MAX: usize = 16 << 10;
-const CONNECTION_TIME_MAX: Duration = Duration::from_secs(30);
-const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
 pub struct Agent {
@@ -45,7 +38,8 @@ impl Agent {
     /// Starts serving on the current runtime.
     pub fn open(bound: Bound, tls: Option<tls::Server>, is_broker: bool) -> io::Result<Arc<Agent>> {
         let agent = Arc::new(Agent { hosts: bound.hosts, tls, is_broker, node: OnceLock::new() });
-        tokio::spawn(boxed(accept(Acceptor::new(bound.sockets)?, Arc::clone(&agent))));
+        let shared = Arc::clone(&agent);
+        tokio::spawn(boxed(Acceptor::new(bound.sockets)?.serve_each(move |stream| serve(stream, Arc::clone(&shared)))));
         Ok(agent)
     }
 
@@ -93,27 +87,6 @@ fn state(phase: Phase, remaining: Option<Remaining>) -> Value {
         (Phase::ShuttingDown, _) => 7,
     };
     json!({ "brokerState": number })
-}
-
-async fn accept(mut acceptor: Acceptor, agent: Arc<Agent>) {
-    let mut open: VecDeque<JoinHandle<_>> = VecDeque::new();
-    loop {
-        let Ok((stream, _)) = acceptor.accept().await else {
-            time::sleep(ACCEPT_BACKOFF).await;
-            continue;
-        };
-        open.retain(|task| !task.is_finished());
-        // Evict the oldest connection. If idle peers locked the operator out, it would restart a recovering broker.
-        if open.len() == CONNECTIONS_MAX
-            && let Some(oldest) = open.pop_front()
-        {
-            oldest.abort();
-        }
-        let agent = Arc::clone(&agent);
-        open.push_back(tokio::spawn(boxed(
-            async move { time::timeout(CONNECTION_TIME_MAX, serve(stream, agent)).await },
-        )));
-    }
 }
 
 async fn serve(stream: TcpStream, agent: Arc<Agent>) -> io::Result<()> {

@@ -4,11 +4,16 @@
 
 use super::guard::Hosts;
 use crate::server::listeners::{bind_addresses, bind_host};
+use crate::time;
+use ottla_net::task::boxed;
 use ottla_os::socket::{SocketOptions, connectable, is_port_taken, listen};
+use std::collections::VecDeque;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::task::Poll;
+use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinHandle;
 
 const OPTIONS: SocketOptions = SocketOptions { backlog: 1024, receive_buffer_bytes: None };
 /// The number of retries for port 0. The port that the system picks for the first address may be in use on another.
@@ -97,6 +102,34 @@ impl Acceptor {
     /// Registers the sockets with the current runtime.
     pub fn new(sockets: Vec<std::net::TcpListener>) -> io::Result<Acceptor> {
         sockets.into_iter().map(TcpListener::from_std).collect::<io::Result<_>>().map(Acceptor)
+    }
+
+    /// Runs `serve` in a task for each connection, and limits the number and duration of those tasks.
+    pub(super) async fn serve_each<F>(mut self, serve: impl Fn(TcpStream) -> F)
+    where
+        F: Future<Output = io::Result<()>> + Send + 'static,
+    {
+        const CONNECTIONS_MAX: usize = 64;
+        const CONNECTION_TIME_MAX: Duration = Duration::from_secs(30);
+        const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+
+        let mut open: VecDeque<JoinHandle<_>> = VecDeque::new();
+        loop {
+            let Ok((stream, _)) = self.accept().await else {
+                time::sleep(ACCEPT_BACKOFF).await;
+                continue;
+            };
+            open.retain(|task| !task.is_finished());
+            // Evict the oldest connection. If idle peers locked Strimzi's operator out, it would restart a recovering
+            // broker.
+            if open.len() == CONNECTIONS_MAX
+                && let Some(oldest) = open.pop_front()
+            {
+                oldest.abort();
+            }
+            let serving = serve(stream);
+            open.push_back(tokio::spawn(boxed(async move { time::timeout(CONNECTION_TIME_MAX, serving).await })));
+        }
     }
 
     /// Returns the next connection and its peer. An IPv4 peer of a dual-stack socket gets its IPv4 address.

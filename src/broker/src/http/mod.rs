@@ -3,13 +3,14 @@
 //! | module | what it is |
 //! |---|---|
 //! | [`admin`] | the admin listener, which routes to the next five |
-//! | `probes` | `/health`, `/ready` and `/in-sync` |
+//! | `probes`, `redpanda_probes` | `/health`, `/ready` and `/in-sync`; Redpanda's health reports |
 //! | `metrics` | `/metrics` |
 //! | `diagnoses` | `/diagnoses`, with `--diagnoses` |
 //! | `controls` | `/control/`, with `--test-controls` |
 //! | `ui` | the web UI and its `/api/`, with `--ui` |
 //! | [`schema_registry`] | the registry's REST API, on a port of its own |
 //! | [`agent`] | the broker's state for Strimzi's operator, on a port of its own |
+//! | `pandaproxy` | 501 on the port of Redpanda's HTTP proxy, in the image |
 //! | [`guard`], [`login`] | protection against other web sites; authentication and authorization |
 //! | `origins` | the web sites that the operator trusts, and CORS for them |
 //! | `binding`, `message`, `fields` | sockets; responses and request bodies; the fields of a JSON body |
@@ -32,7 +33,10 @@ mod message;
 mod metrics;
 mod new_record;
 mod origins;
+#[doc(hidden)]
+pub mod pandaproxy;
 mod probes;
+mod redpanda_probes;
 pub mod schema_registry;
 mod serializer;
 mod ui;

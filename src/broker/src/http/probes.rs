@@ -26,7 +26,7 @@ pub fn answer(node: &Node, path: &str) -> (StatusCode, String) {
     }
 }
 
-fn why_not_ready(node: &Node) -> Option<String> {
+pub fn why_not_ready(node: &Node) -> Option<String> {
     let with_cause = |state: &str| match node.controller.why_out_of_reach() {
         Some(cause) => format!("{state}: {cause}"),
         None => state.to_owned(),

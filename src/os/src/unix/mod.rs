@@ -9,6 +9,7 @@ pub mod file;
 pub mod host;
 pub mod limits;
 pub mod output;
+mod overlap;
 pub mod parent;
 pub mod process;
 pub mod resolver;

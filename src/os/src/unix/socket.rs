@@ -26,8 +26,9 @@ pub fn duplicate(number: Number) -> io::Result<TcpStream> {
     unsafe { BorrowedFd::borrow_raw(number) }.try_clone_to_owned().map(TcpStream::from)
 }
 
-pub fn check_overlap(_: SocketAddr) -> io::Result<()> {
-    Ok(())
+pub fn check_overlap(address: SocketAddr) -> io::Result<()> {
+    // On Linux the check would also reject two listeners on different specific addresses.
+    if cfg!(target_os = "linux") { Ok(()) } else { super::overlap::check(address) }
 }
 
 pub fn bind_and_listen(socket: &Socket, address: SocketAddr, backlog: i32) -> io::Result<()> {

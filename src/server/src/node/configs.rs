@@ -55,7 +55,9 @@ pub fn topic_entries(config: &NodeConfig, image: &MetadataImage, overrides: &Map
 
 /// Describes every setting of this broker.
 pub fn broker(config: &NodeConfig, image: &MetadataImage) -> Vec<DescribedConfig> {
-    with_dynamic(config, image, |dynamic| describe::broker(&config.broker, dynamic))
+    let mut entries = with_dynamic(config, image, |dynamic| describe::broker(&config.broker, dynamic));
+    super::redpanda::describe_override(config, image, &mut entries);
+    entries
 }
 
 /// Describes the settings that are configured for all brokers.

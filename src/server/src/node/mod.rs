@@ -5,7 +5,7 @@
 //! consumers), `topics` (automatic creation), `streams_topics` (those that streams groups ask for), [`controls`],
 //! [`consumers`], [`chaos`], `races`, [`leader_move`] and [`as_version`] (for tests), [`schema_verdicts`] (the cache of schema
 //! validation), [`declared`] (what `--topic` and `--seed` ask for), [`observer`] (for diagnoses), `first_use` and
-//! `strict_notice` (with and without `--strict`), `memory` (the use of its budgets).
+//! `strict_notice` (with and without `--strict`), `memory` (the use of its budgets), `redpanda` (for the image).
 
 pub mod as_version;
 pub mod chaos;
@@ -23,6 +23,8 @@ pub mod observer;
 pub mod progress;
 #[doc(hidden)]
 pub mod races;
+#[doc(hidden)]
+pub mod redpanda;
 pub mod schema_verdicts;
 pub mod shares;
 mod streams_topics;

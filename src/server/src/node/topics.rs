@@ -53,6 +53,12 @@ struct Attempt {
 }
 
 impl Node {
+    /// Returns whether a Metadata request may create a missing topic.
+    pub(crate) fn auto_creates_topics(&self) -> bool {
+        super::redpanda::auto_create_override(&self.config, &self.metadata.image())
+            .unwrap_or(self.config.auto_create_topics_enable)
+    }
+
     /// Creates topics on behalf of a client and waits until they are served here. Returns the error code for each; NONE
     /// means that the image has it now.
     pub async fn auto_create_topics(&self, sender: Option<&Sender>, names: &[String]) -> Vec<(String, KafkaError)> {

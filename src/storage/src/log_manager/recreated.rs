@@ -182,8 +182,8 @@ impl RecreatedLogs {
     }
 }
 
-/// Returns the entries that are left in a corrupt list. A wrong entry only makes this broker catch up before it leads,
-/// whereas a missing one can lose records.
+/// Returns the entries that are left in a corrupt list, because a missing one can lose records. A garbled one is the
+/// smaller risk: it matters only if it names another log here, and that log is its partition's last complete one.
 fn readable_names(list: &[u8]) -> BTreeSet<(String, i32)> {
     let name = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
         [topic, partition, _, ..] => Some((topic.to_owned(), partition.parse().ok()?)),

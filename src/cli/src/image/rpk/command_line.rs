@@ -7,7 +7,7 @@ use std::str::FromStr;
 /// Flags that need no value.
 const SWITCHES: &str = "-h --help -v --verbose -w --watch -e --exit-when-healthy -i --internal -d --dry --if-not-exists \
     -b --print-brokers -t --print-topics --tls-enabled --admin-api-tls-enabled --overprovisioned --check --tune \
-    --lock-memory --mbind --thread-affinity --unsafe-bypass-fsync";
+    --lock-memory --mbind --thread-affinity --unsafe-bypass-fsync --no-confirm --version";
 
 #[derive(Debug, Default)]
 pub struct CommandLine<'a> {
@@ -21,13 +21,19 @@ impl<'a> CommandLine<'a> {
         let mut line = CommandLine::default();
         let mut rest = arguments.iter().map(String::as_str).filter(|word| *word != "--").peekable();
         while let Some(word) = rest.next() {
-            if !word.starts_with('-') {
+            if !word.starts_with('-') || word.parse::<i64>().is_ok() {
                 line.words.push(word);
                 continue;
             }
+            if let Some(switches) = line.combined_switches(word) {
+                line.flags.extend(switches.into_iter().map(|name| (name, "true")));
+                continue;
+            }
             let (name, value) = split_inline_value(word).unwrap_or_else(|| {
-                if SWITCHES.split(' ').any(|switch| switch == word) {
-                    (word, rest.next_if(|next| ["true", "false", "0", "1"].contains(next)).unwrap_or("true"))
+                if line.switches().any(|switch| switch == word) {
+                    // In `cluster config set KEY --no-confirm false`, the last word is the setting's value.
+                    let is_value = |next: &&str| word != "--no-confirm" && ["true", "false", "0", "1"].contains(next);
+                    (word, rest.next_if(is_value).unwrap_or("true"))
                 } else {
                     (word, rest.next_if(|next| !next.starts_with("--")).unwrap_or_default())
                 }
@@ -38,6 +44,22 @@ impl<'a> CommandLine<'a> {
             });
         }
         line
+    }
+
+    /// Returns the flags that need no value. Some letters have a different meaning in each command.
+    fn switches(&self) -> impl Iterator<Item = &'static str> {
+        let (added, removed) = match self.words.as_slice() {
+            ["topic", "describe" | "info", ..] => (super::describe::FLAGS, ""),
+            ["topic", "alter-config", ..] => ("", "-d"),
+            _ => ("", ""),
+        };
+        SWITCHES.split(' ').chain(added.split_whitespace()).filter(move |it| *it != removed)
+    }
+
+    /// Splits a word such as `-sp` into its switches.
+    fn combined_switches(&self, word: &str) -> Option<Vec<&'static str>> {
+        let letters = word.strip_prefix('-').filter(|letters| letters.len() > 1)?;
+        letters.chars().map(|letter| self.switches().find(|it| it.len() == 2 && it.ends_with(letter))).collect()
     }
 
     /// Rejects security flags, flags without their value, and flags that are in none of the space-separated lists.
@@ -59,9 +81,9 @@ impl<'a> CommandLine<'a> {
         self.flags.iter().filter(|(name, _)| names.contains(name)).map(|(_, value)| *value).collect()
     }
 
-    /// Joins the values of a repeatable flag with commas.
+    /// Joins the values of a repeatable flag with commas. Redpanda's rpk reads them as CSV, which removes double quotes.
     pub fn list(&self, names: &[&str]) -> Option<String> {
-        Some(self.values(names).join(",")).filter(|list| !list.is_empty())
+        Some(self.values(names).join(",").replace('"', "")).filter(|list| !list.is_empty())
     }
 
     pub fn number<T: FromStr>(&self, names: &[&str]) -> Result<Option<T>, Error> {
@@ -96,5 +118,20 @@ mod tests {
         assert_eq!(line.list(&["brokers", "--brokers"]).unwrap(), "a:1,b:2");
         assert_eq!(line.values(&["-p", "-r", "-c"]), ["3", "-1", "k=v"]);
         assert!(line.is_set(&["--if-not-exists"]));
+    }
+
+    #[test]
+    fn the_command_decides_which_flags_take_a_value() {
+        for (text, words, flag, value) in [
+            ("topic describe -p a", "topic describe a", "-p", "true"),
+            ("topic describe -sp a", "topic describe a", "-p", "true"),
+            ("topic alter-config -d key a", "topic alter-config a", "-d", "key"),
+            ("cluster config set key --no-confirm -1", "cluster config set key -1", "--no-confirm", "true"),
+            (r#"start -s "a:1","b:2""#, "start", "-s", "a:1,b:2"),
+        ] {
+            let arguments: Vec<String> = text.split(' ').map(str::to_owned).collect();
+            let line = CommandLine::parse(&arguments);
+            assert_eq!((line.words.join(" "), line.list(&[flag]).unwrap()), (words.to_owned(), value.to_owned()));
+        }
     }
 }

@@ -2,19 +2,26 @@
 
 pub const SUPPORTED: &str = "\
 Ottla's rpk supports these commands:
-  rpk redpanda start [--kafka-addr LIST] [--advertise-kafka-addr LIST] [--schema-registry-addr LIST] [--set KEY=VALUE]
-  rpk cluster health [--brokers LIST] [--exit-when-healthy] [--watch]
-  rpk cluster info   [--brokers LIST]
-  rpk topic create   [--brokers LIST] [-p PARTITIONS] [-r REPLICAS] [-c KEY=VALUE] [--if-not-exists] NAME...
-  rpk topic list     [--brokers LIST] [--internal]";
+  rpk redpanda start [--kafka-addr LIST] [--advertise-kafka-addr LIST]
+                     [--schema-registry-addr LIST] [--set KEY=VALUE]
+  rpk cluster health [--exit-when-healthy] [--watch]
+  rpk cluster info
+  rpk cluster config get KEY
+  rpk cluster config set KEY VALUE
+  rpk topic create NAME... [-p COUNT] [-r COUNT] [-c KEY=VALUE]
+                           [--if-not-exists]
+  rpk topic describe NAME... [-s] [-c] [-p] [-a]
+  rpk topic alter-config NAME... [--set KEY=VALUE] [--delete KEY]
+  rpk topic add-partitions NAME... --num COUNT
+  rpk topic delete NAME...
+  rpk topic list [NAME...] [--internal]
+  rpk version
+To reach a broker in another container, add --brokers LIST.";
 
 pub fn of(words: &[&str]) -> &'static str {
     match words {
         ["topic", "produce", ..] => "`kafka-console-producer --topic NAME`",
         ["topic", "consume", ..] => "`kafka-console-consumer --topic NAME --from-beginning`",
-        ["topic", "delete", ..] => "`kafka-topics --delete --topic NAME`",
-        ["topic", "add-partitions", ..] => "`kafka-topics --alter --topic NAME --partitions TOTAL`",
-        ["topic", "alter-config", ..] => "`kafka-configs --alter --topic NAME --add-config KEY=VALUE`",
         ["topic", "trim" | "trim-prefix", ..] => "`kafka-delete-records`",
         ["topic", "describe-storage", ..] | ["cluster", "logdirs", ..] => "`kafka-log-dirs --describe`",
         ["topic", ..] => "`kafka-topics --describe --topic NAME`",
@@ -34,7 +41,6 @@ pub fn of(words: &[&str]) -> &'static str {
         ["container", ..] => "`ottla cluster`",
         ["profile", ..] => "--brokers or the variable RPK_BROKERS",
         ["connect" | "transform", ..] => "Kafka Connect or Kafka Streams from another image",
-        ["version", ..] => "`ottla --version`",
         _ => "one of the tools that `ottla tools` lists",
     }
 }

@@ -22,6 +22,28 @@ pub enum Error {
     RedpandaData(String),
     #[error("the request to {servers} failed: {reason}")]
     Request { servers: String, reason: String },
+    #[error(
+        "cannot tell which Kafka port belongs to {0}, so nothing was changed. Add `-X brokers=HOST:PORT` for that host."
+    )]
+    UnknownKafkaPort(String),
+    #[error("the broker rejected the request: {0}")]
+    Rejected(String),
+    #[error("this command expects {0}")]
+    Usage(&'static str),
+    #[error(
+        "the setting {0} does not exist in Ottla. `kafka-configs --describe --all --broker ID` lists the settings."
+    )]
+    NoSuchSetting(String),
+    #[error(
+        "{name} cannot be changed while this broker runs, so nothing was changed. Start the broker with \
+         `redpanda start --set {name}={value}`."
+    )]
+    StartupSetting { name: String, value: String },
+    #[error(
+        "{name} was stored, but the broker still uses {property}={value}. Check for a per-broker override with \
+         `kafka-configs --describe --broker ID`."
+    )]
+    NotInEffect { name: String, property: &'static str, value: String },
 }
 
 impl Error {

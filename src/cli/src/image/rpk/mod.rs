@@ -1,17 +1,23 @@
-//! The part of Redpanda's `rpk` that compose files use: starting a broker, health checks, and creating topics.
+//! The part of Redpanda's `rpk` that compose files use: starting a broker, health checks, and init scripts.
 //!
 //! Invariant: a flag, variable or setting that asks for authentication or TLS fails the command. It is never ignored,
 //! because the broker would then be open to everyone.
 
 mod address;
 mod admin;
+mod cluster_config;
 mod command_line;
+mod connection;
+mod describe;
 mod equivalents;
 mod error;
 mod node;
+mod output;
 mod security;
 mod settings;
 mod start;
+mod target;
+mod topics;
 
 use command_line::CommandLine;
 use error::Error;
@@ -33,6 +39,10 @@ fn dispatch(line: &CommandLine) -> Result<ExitCode, Error> {
         ottla_tools::outln!("{}", equivalents::SUPPORTED);
         return Ok(ExitCode::SUCCESS);
     }
+    if line.is_set(&["--version"]) || line.words == ["version"] {
+        ottla_tools::outln!("Version:     Ottla {}", crate::build_info::VERSION);
+        return Ok(ExitCode::SUCCESS);
+    }
     match line.words.as_slice() {
         ["redpanda", "start", rest @ ..] | ["start", rest @ ..] => match rest.first() {
             Some(word) => Err(Error::invalid("the arguments of `redpanda start`", word, "only flags")),
@@ -40,8 +50,17 @@ fn dispatch(line: &CommandLine) -> Result<ExitCode, Error> {
         },
         ["cluster", "health"] => admin::cluster_health(line),
         ["cluster", "info" | "metadata" | "status"] => admin::cluster_info(line),
-        ["topic", "create", names @ ..] => admin::create_topics(line, names),
-        ["topic", "list" | "ls"] => admin::list_topics(line),
+        ["cluster", "config", "get", name] => cluster_config::get(line, name),
+        ["cluster", "config", "set", words @ ..] => cluster_config::set(line, words),
+        ["topic", "create" | "describe" | "info" | "alter-config" | "add-partitions" | "delete"] => {
+            Err(Error::Usage("at least one topic name"))
+        }
+        ["topic", "create", names @ ..] => topics::create(line, names),
+        ["topic", "describe" | "info", names @ ..] => describe::run(line, names),
+        ["topic", "alter-config", names @ ..] => topics::alter_config(line, names),
+        ["topic", "add-partitions", names @ ..] => topics::add_partitions(line, names),
+        ["topic", "delete", names @ ..] => topics::delete(line, names),
+        ["topic", "list" | "ls", names @ ..] => admin::list_topics(line, names),
         words => Err(Error::UnsupportedCommand { equivalent: equivalents::of(words) }),
     }
 }

@@ -9,7 +9,7 @@ use super::error::Error;
 use super::security;
 use super::settings::Settings;
 
-const CONTROLLER: &str = "RPC_CONTROLLER";
+const CONTROLLER: &str = ottla_broker::node::redpanda::CONTROLLER_LISTENER;
 const FLAGS: &str = "--kafka-addr --advertise-kafka-addr --schema-registry-addr --rpc-addr --advertise-rpc-addr \
     --pandaproxy-addr --node-id --seeds -s --set --config";
 /// These flags mostly tune Redpanda's runtime and its log. They have no effect.
@@ -19,7 +19,7 @@ const IGNORED_FLAGS: &str = "--mode --smp --memory --reserve-memory --overprovis
     --reactor-backend --kernel-page-cache --max-networking-io-control-blocks --blocked-reactor-notify-ms \
     --install-dir --timeout -v --verbose";
 /// Redpanda's settings, each with the Kafka property that has the same meaning.
-const PROPERTIES: [(&str, &str); 17] = [
+pub const PROPERTIES: [(&str, &str); 17] = [
     ("auto_create_topics_enabled", "auto.create.topics.enable"),
     ("default_topic_partitions", "num.partitions"),
     ("default_topic_replications", "default.replication.factor"),
@@ -74,6 +74,7 @@ pub struct Node {
     /// The address at which tools in this container reach the broker.
     pub local_address: String,
     pub schema_registries: Vec<String>,
+    pub http_proxies: Vec<String>,
     pub admin_listener: String,
     pub data_directory: Option<String>,
     pub warnings: Vec<String>,
@@ -95,6 +96,7 @@ impl Node {
         inputs.line.values(&["--set"]).into_iter().try_for_each(|pair| inputs.settings.set(pair))?;
         let mut node = Node {
             schema_registries: inputs.listeners(&REGISTRY)?.iter().map(Address::to_string).collect(),
+            http_proxies: inputs.addresses(&PROXY)?.iter().map(Address::to_string).collect(),
             admin_listener: inputs.listeners(&ADMIN)?[0].to_string(),
             data_directory: inputs.settings.take("data_directory"),
             ..Node::default()
@@ -127,8 +129,9 @@ impl Node {
         node.set("controller.listener.names", CONTROLLER);
         node.set("listeners", listener_list(&listeners));
 
-        if !inputs.addresses(&PROXY)?.is_empty() {
-            node.warnings.push("Ottla has no HTTP proxy (Pandaproxy), so its port stays closed.".to_owned());
+        if !node.http_proxies.is_empty() {
+            node.warnings
+                .push("Ottla has no HTTP proxy (Pandaproxy), so requests to its port fail with 501.".to_owned());
         }
         node.translate_settings(inputs.settings);
         Ok(node)

@@ -13,7 +13,7 @@ pub const DEFAULT_FILE: &str = "/etc/redpanda/redpanda.yaml";
 const FILE_BYTES_MAX: u64 = 1 << 20;
 const NAME_BYTES_MAX: usize = 256;
 /// For these settings, null means no limit. Kafka's default would delete records after a week.
-const RETENTION_LIMITS: [&str; 3] = ["delete_retention_ms", "log_retention_ms", "retention_bytes"];
+pub const RETENTION_LIMITS: [&str; 3] = ["delete_retention_ms", "log_retention_ms", "retention_bytes"];
 
 /// The values by setting name. Names omit the prefix `redpanda.`, which `.bootstrap.yaml` does not use.
 #[derive(Debug, Default)]

@@ -5,15 +5,17 @@ use super::error::Error;
 use super::node::{Inputs, Node};
 use super::settings::{DEFAULT_FILE, Settings};
 use crate::image::{variable, warn};
-use ottla_broker::boot::Options;
-use ottla_broker::http::schema_registry;
+use ottla_broker::boot::{Options, run_with_ready_hook};
+use ottla_broker::http::{pandaproxy, schema_registry};
 use ottla_os::file::is_lasting_mount;
+use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
 
 const DATA_DIRECTORY: &str = "/var/lib/redpanda/data";
 /// The default of the image's scripts. A joining broker must know the id before it formats its directory.
 const DEFAULT_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
+const READY_LINE: &str = "Ottla is ready. For tools that wait for Redpanda's log: Started Kafka API server. Successfully started Redpanda!\n";
 
 pub fn run(line: &CommandLine) -> Result<ExitCode, Error> {
     let mut environment = crate::environment::variables();
@@ -39,12 +41,22 @@ pub fn run(line: &CommandLine) -> Result<ExitCode, Error> {
         extra_schema_registries: registries.collect(),
         ..Options::default()
     };
-    Ok(crate::serve::run(&Default::default(), options))
+    let on_ready = || announce(&node.http_proxies);
+    Ok(crate::serve::run_by(&Default::default(), options, |options| run_with_ready_hook(options, &on_ready)))
+}
+
+/// Opens the port and prints the phrases for which Testcontainers' Redpanda modules wait.
+fn announce(http_proxies: &[String]) {
+    for error in http_proxies.iter().filter_map(|address| pandaproxy::open(address).err()) {
+        warn(&format!("{error}. The node runs without this port. If a tool waits for it, change --pandaproxy-addr."));
+    }
+    // This bypasses the log, so that no log level can hide it. The node does not depend on its output being read.
+    let _ = std::io::stdout().write_all(READY_LINE.as_bytes());
 }
 
 /// Returns whether `host` refers to this container. A service's name usually differs from the container's host name,
 /// but resolves to an address that can be bound.
-fn is_local(host: &str) -> bool {
+pub fn is_local(host: &str) -> bool {
     ottla_os::host::is_local(host) || std::net::UdpSocket::bind((host, 0)).is_ok()
 }
 

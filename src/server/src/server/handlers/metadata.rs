@@ -88,7 +88,7 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
         let named = names.iter().map(String::as_str).chain(by_id).map(Access::Topic);
         racing.image(named.chain(all.then_some(Access::AllTopics)))
     });
-    if !all && ids.is_empty() && request.allow_auto_topic_creation && node.config.auto_create_topics_enable {
+    if !all && ids.is_empty() && request.allow_auto_topic_creation && node.auto_creates_topics() {
         let mut missing: Vec<String> =
             names.iter().filter(|n| node.metadata.image().topic(n).is_none()).cloned().collect();
         // A deleted topic that lingers is not recreated.

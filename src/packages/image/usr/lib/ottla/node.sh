@@ -16,6 +16,31 @@ format_storage() {
     kafka-storage format --ignore-formatted --cluster-id="$id" --config "$@" || exit
 }
 
+# Runs kafka-storage for the lines that users append to `ensure`, which often format with a new random id at every
+# startup. Kafka 3.3 skipped a formatted directory without comparing ids, but Kafka 4 fails.
+storage_tool_with_stored_id() {
+    local word previous='' file='' id='' others=()
+    for word; do
+        case $previous,$word in
+            -t,* | --cluster-id,*) id=$word ;;
+            -c,* | --config,*) file=$word ;;
+            *,-t=* | *,--cluster-id=*) id=${word#*=} ;;
+            *,-c=* | *,--config=*) file=${word#*=} ;;
+            *,-t | *,--cluster-id | *,-c | *,--config) ;;
+            *) others+=("$word") ;;
+        esac
+        previous=$word
+    done
+    if [[ "$* " == format*\ @(-g|--ignore-formatted)\ * && -n $id && -r $file ]] && is_formatted "$file"; then
+        property "$REPLY/meta.properties" cluster.id
+        if [[ -n $REPLY && $REPLY != "$id" ]]; then
+            warn "The data is already formatted with cluster id $REPLY, so $id is ignored. A new id needs an empty volume."
+            set -- "${others[@]}" --cluster-id="$REPLY" --config "$file"
+        fi
+    fi
+    command kafka-storage "$@"
+}
+
 # Further arguments are those of kafka-server-start.
 become_node() {
     refuse_data_of_zookeeper "$1"

@@ -3,6 +3,7 @@
 . /usr/lib/ottla/common.sh
 . /usr/lib/ottla/storage.sh
 . /usr/lib/ottla/confluent-local.sh
+. /usr/lib/ottla/wurstmeister.sh
 
 # Kafka's default for listener.security.protocol.map.
 PROTOCOLS=PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL
@@ -82,6 +83,7 @@ listen_on_advertised_ports() {
         if [[ -n $listener ]]; then derived+=("${listener%%://*}://0.0.0.0:${listener##*:}"); fi
     done
     export KAFKA_LISTENERS="${derived[*]}"
+    listeners_are_derived=1
 }
 
 # *_FILENAME and *_CREDENTIALS name files in /etc/kafka/secrets: a store, and one that holds a password.
@@ -108,7 +110,8 @@ write_properties() {
         [[ -f $mounted && -r $mounted ]] || refuse "$mounted is not a file that user $EUID can read."
         text=$(<"$mounted")$'\n\n'
     fi
-    "${3:-:}"
+    "${3:-add_wurstmeister_settings}"
+    rename_token_key
     if is_zookeeper_mode; then replace_zookeeper; fi
     if [[ -n ${settings[log.dir]-} ]]; then keep_data_of_cp_kafka; fi
     if [[ $text != *[![:space:]]* ]]; then
@@ -143,6 +146,14 @@ add_setting() {
     key=${key//_/.}
     key=${key//.../-}
     settings[${key//../_}]=$2
+}
+
+# Kafka 4 removed the old name. As in Kafka 3, the new name takes precedence.
+rename_token_key() {
+    local in_file=$'(^|[\r\n])[ \t]*delegation\\.token\\.secret\\.key'
+    [[ -n ${settings[delegation.token.master.key]-} && ! $text =~ $in_file ]] || return 0
+    : "${settings[delegation.token.secret.key]:=${settings[delegation.token.master.key]}}"
+    unset 'settings[delegation.token.master.key]'
 }
 
 # Without a file that says where, and without variables that do, the data are in the volume.
@@ -233,11 +244,12 @@ replace_zookeeper() {
     [[ $replicas == 1 ]] || refuse "With KAFKA_ZOOKEEPER_CONNECT a broker is a cluster of its own, so" \
         "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR must be 1, not ${replicas:-3 (the default)}." \
         "For several brokers set KAFKA_PROCESS_ROLES and KAFKA_CONTROLLER_QUORUM_VOTERS instead."
-    echo "KAFKA_ZOOKEEPER_CONNECT is set, but ZooKeeper is not used: this broker is a cluster of its own."
+    warn "KAFKA_ZOOKEEPER_CONNECT is set, but ZooKeeper is not used: this broker is a cluster of its own, and shares" \
+        "no topics with other brokers. For several brokers, set KAFKA_PROCESS_ROLES and KAFKA_CONTROLLER_QUORUM_VOTERS."
     if [[ $id == -1 ]]; then id=1001; fi
     unset 'settings[zookeeper.connect]' 'settings[broker.id]'
     add_own_controller "$id"
-    if [[ ${settings[authorizer.class.name]-} == kafka.security.authorizer.AclAuthorizer ]]; then
+    if [[ ${settings[authorizer.class.name]-} == kafka.security.@(authorizer.|auth.Simple)AclAuthorizer ]]; then
         settings[authorizer.class.name]=org.apache.kafka.metadata.authorizer.StandardAuthorizer
     fi
 }

@@ -44,7 +44,11 @@ first_data_dir() {
 
 # warn_of_data_dir DIRECTORY: before it is formatted.
 warn_of_data_dir() {
-    local other
+    local other existing=$1
+    while [[ ! -e $existing && $existing == /*/* ]]; do existing=${existing%/*}; done
+    if [[ -e $existing && ! -w $existing ]]; then
+        warn "User $EUID cannot write to $existing, so formatting will fail. Make it writable, or use a named volume."
+    fi
     for other in "$VOLUME" "$BITNAMI_DATA" /tmp/kraft-combined-logs; do
         if [[ -e $other/meta.properties ]]; then warn "$other contains a node's data, but this node starts without data in $1."; fi
     done

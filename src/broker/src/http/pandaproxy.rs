@@ -1,0 +1,55 @@
+//! Listens on the port of Redpanda's HTTP proxy for the image's `redpanda start`, and responds to everything with 501.
+//!
+//! Testcontainers' Redpanda module for Go waits until this port is open, and until the admin port returns 404 for `/`.
+//!
+//! Invariant: the number, memory and duration of connections are bounded. No request reaches the node.
+
+use super::binding::Acceptor;
+use super::guard::{Hosts, Refused};
+use super::{Bound, Response, read_body, text};
+use crate::node::{Node, redpanda};
+use hyper::body::Incoming;
+use hyper::header::USER_AGENT;
+use hyper::{Request, StatusCode};
+use hyper_util::rt::TokioIo;
+use ottla_net::task::boxed;
+use std::io;
+use std::sync::Arc;
+use tokio::net::TcpStream;
+
+const HEAD_BYTES_MAX: usize = 16 << 10;
+const BODY_BYTES_MAX: usize = 64 << 10;
+
+/// Starts serving `HOST:PORT` on the current runtime.
+pub fn open(address: &str) -> io::Result<()> {
+    let Bound { sockets, hosts, .. } =
+        super::bind(address, "The HTTP proxy", "--pandaproxy-addr").map_err(io::Error::other)?;
+    let hosts = Arc::new(hosts);
+    tokio::spawn(boxed(Acceptor::new(sockets)?.serve_each(move |stream| serve(stream, Arc::clone(&hosts)))));
+    Ok(())
+}
+
+/// Returns whether a request to the admin listener is the Go module's check, which must not get the web UI.
+pub(super) fn is_startup_check(node: &Node, request: &Request<Incoming>) -> bool {
+    redpanda::is_active(&node.config)
+        && request.uri().path() == "/"
+        && request.headers().get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Go-http-client/"))
+}
+
+async fn serve(stream: TcpStream, hosts: Arc<Hosts>) -> io::Result<()> {
+    let service = hosts.service(stream.local_addr()?, |_| true, respond);
+    let mut builder = hyper::server::conn::http1::Builder::new();
+    builder.keep_alive(false).half_close(true).title_case_headers(true).header_read_timeout(None);
+    builder.max_buf_size(HEAD_BYTES_MAX);
+    builder.serve_connection(TokioIo::new(stream), service).await.map_err(io::Error::other)
+}
+
+async fn respond(request: Result<Request<Incoming>, Refused>) -> Response {
+    let mut body = match request {
+        Ok(request) => request.into_body(),
+        Err(refused) => return refused.refusal.response(),
+    };
+    // Closing a socket with unread data resets the connection, and the client could lose the explanation.
+    let _ = read_body(&mut body, BODY_BYTES_MAX).await;
+    text(StatusCode::NOT_IMPLEMENTED, "Ottla has no HTTP proxy (Pandaproxy). Use a Kafka client instead.\n")
+}

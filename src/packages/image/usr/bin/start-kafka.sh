@@ -1,0 +1,3 @@
+#!/bin/bash
+# The command of wurstmeister/kafka.
+exec /etc/kafka/docker/run
