@@ -26,7 +26,7 @@ pub(crate) enum Peer {
     Unknown,
     /// Ottla, or Kafka 2.2 or later.
     Recent,
-    /// It has given this connection a session that is about to expire.
+    /// The broker has given this connection a session that is about to expire.
     Authenticated,
 }
 
