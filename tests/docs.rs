@@ -40,11 +40,10 @@ fn every_test_that_shows_a_promise_exists() {
         |name: &&str| name.matches('_').count() >= 4 && !name.contains(|c: char| c.is_whitespace() || c.is_uppercase());
     let tests: Vec<&str> = quoted(&page).into_iter().filter(is_test).collect();
     assert!(tests.len() > 8, "{tests:?}");
+    let after_attributes = code.split("#[test]\n").filter_map(|rest| rest.trim_start().strip_prefix("fn "));
+    let defined: BTreeSet<&str> = after_attributes.filter_map(|rest| rest.split('(').next()).collect();
     for name in tests {
-        assert!(
-            code.contains(&format!("#[test]\n    fn {name}()")) || code.contains(&format!("#[test]\nfn {name}()")),
-            "{name}"
-        );
+        assert!(defined.contains(name), "{name}");
     }
 }
 

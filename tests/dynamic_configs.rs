@@ -556,12 +556,17 @@ fn large_alterations_are_decided_quickly() {
     let broker = Broker::with(&[]);
     let mut client = broker.connect();
     create(&mut client, "t", 1, &[]);
-    // With quadratic complexity these requests would exceed the client's timeout of two minutes.
+    // With quadratic complexity these requests would time out. The controller has only 30 seconds, so each
+    // resource has a change that it rejects before the slow validation of all settings.
     let mut request = IncrementalAlterConfigsRequest::default();
     for i in 0..20_000 {
-        request.resources.extend(alter_request(TOPIC, &format!("absent{i}"), &[]).resources);
+        request.resources.extend(alter_request(TOPIC, &format!("t{i}"), &[("key", APPEND, Some("x"))]).resources);
     }
-    assert!(client.call(&request, 1).responses.iter().all(|r| r.error_code == 3));
+    let responses = client.call(&request, 1).responses;
+    assert_eq!(responses.len(), request.resources.len());
+    for response in responses {
+        assert_eq!(response.error_code, 40, "{:?}", response.error_message);
+    }
     let keys: Vec<String> = (0..20_000).map(|i| format!("key{i}")).collect();
     let changes: Vec<Change<'_>> = keys.iter().map(|key| (key.as_str(), DELETE, None)).collect();
     assert_eq!(alter(&mut client, TOPIC, "t", &changes).0, 0);

@@ -1,6 +1,7 @@
 //! In-process integration tests: a node driven by raw requests.
 
 mod admin_listener;
+mod api_table;
 mod assignors;
 mod churn;
 mod client;

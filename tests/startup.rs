@@ -7,7 +7,7 @@ use kafka_protocol::messages::*;
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
 use ottla_base::storage::{DiskStorage, SyncMode};
-use ottla_broker::boot::{Options, run_until_signal, start};
+use ottla_broker::boot::{Options, configuration, run_until_signal, start};
 use ottla_controller::activation::bootstrap_records;
 use ottla_controller::raft::format::write_bootstrap;
 use ottla_metadata::VersionedRecord;
@@ -445,4 +445,65 @@ fn a_signal_ends_a_node_that_is_still_starting() {
         // handlers.
         assert_eq!(process.wait().unwrap().code(), Some(code));
     }
+}
+
+fn options_with_port(dir: &Path, port: u16) -> Options {
+    Options {
+        overrides: vec![
+            format!("log.dirs={}", dir.join("logs").display()),
+            format!("listeners=PLAINTEXT://127.0.0.1:{port}"),
+        ],
+        ready_file: Some(dir.join("node.ready")),
+        ..Options::default()
+    }
+}
+
+#[test]
+fn the_ready_file_is_there_when_and_only_when_the_node_serves() {
+    let dir = tempfile::tempdir().unwrap();
+    let ready = dir.path().join("node.ready");
+    let other = dir.path().join("node.tmp");
+    std::fs::write(&other, "of another node").unwrap();
+    std::fs::write(&ready, "of a process that was killed").unwrap();
+    // This startup fails, because the port is in use.
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = taken.local_addr().unwrap().port();
+    assert!(start(options_with_port(dir.path(), port)).is_err());
+    assert!(!ready.exists());
+    let node = start(options_with_port(dir.path(), 0)).unwrap();
+    assert_eq!(std::fs::read_to_string(&ready).unwrap(), format!("{}\n", node.bootstrap()));
+    assert_eq!(std::fs::read_to_string(&other).unwrap(), "of another node");
+    node.stop().unwrap();
+    assert!(!ready.exists());
+}
+
+#[test]
+fn a_node_starts_once_its_first_file_has_the_suggested_settings() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("server.properties");
+    let options = || Options { properties: Some(path.clone()), ephemeral: true, ..Options::default() };
+    let file = "broker.id=0\nzookeeper.connect=localhost:2181\nlisteners=PLAINTEXT://127.0.0.1:0\n";
+    std::fs::write(&path, file).unwrap();
+    let of_script = configuration(&Options { ignores_variables: true, ..options() }).unwrap_err().message;
+    assert!(of_script.ends_with("which has no default value."), "{of_script}");
+    let message = start(options()).unwrap_err().message;
+    assert!(message.starts_with(&of_script), "{message}");
+    let lines: Vec<&str> = message.lines().filter(|line| line.starts_with("  ")).collect();
+    // Replace the suggested port, because tests must not use fixed ports.
+    std::fs::write(&path, format!("{file}{}", lines.join("\n").replace("localhost:9093", "127.0.0.1:0"))).unwrap();
+    start(options()).unwrap().stop().unwrap();
+}
+
+#[test]
+fn a_failed_startup_leaves_a_clean_directory_clean() {
+    let dir = tempfile::tempdir().unwrap();
+    let marker = dir.path().join("logs").join(".kafka_cleanshutdown");
+    start(options_with_port(dir.path(), 0)).unwrap().stop().unwrap();
+    assert!(marker.exists());
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    assert!(start(options_with_port(dir.path(), taken.local_addr().unwrap().port())).is_err());
+    assert!(marker.exists());
+    let node = start(options_with_port(dir.path(), 0)).unwrap();
+    assert!(!marker.exists());
+    node.stop().unwrap();
 }

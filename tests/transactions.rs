@@ -12,6 +12,9 @@ use ottla_protocol::generated::TxnOffsetCommitRequest;
 use ottla_protocol::generated::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
+use ottla_record::generated::transaction::{
+    CoordinatorRecordKey, CoordinatorRecordValue, TransactionLogKey, TransactionLogValue,
+};
 use std::time::Duration;
 
 /// Lets a produce wait longer for the previous transaction's markers. The binaries of earlier releases need this
@@ -182,11 +185,38 @@ fn a_transaction_times_out_and_its_id_expires() {
     });
 }
 
+/// Stores `epoch` as the producer's epoch. The coordinator loads it at the next startup.
+fn store_epoch(broker: &Broker, producer_id: i64, epoch: i16) {
+    let key = CoordinatorRecordKey::from(TransactionLogKey { transactional_id: id().0.to_string() }).encode().unwrap();
+    let value = TransactionLogValue {
+        producer_id,
+        producer_epoch: epoch,
+        transaction_timeout_ms: 600_000,
+        transaction_last_update_timestamp_ms: now_ms(),
+        ..Default::default()
+    };
+    let value = CoordinatorRecordValue::from(value).encode(1).unwrap();
+    let records = build(|b| {
+        b.append_kv(now_ms(), Some(&key[..]), Some(&value[..]));
+    });
+    let mut client = broker.connect();
+    client.id = "__admin_client";
+    assert_eq!(produce(&mut client, "__transaction_state", records).error_code, 0);
+}
+
 #[test]
 fn a_producer_whose_epochs_are_used_up_continues_with_a_new_id() {
-    let broker = Broker::start();
-    let mut producer = Producer::first(&broker);
-    for _ in 0..i16::MAX - 1 {
+    let dir = tempfile::tempdir().unwrap();
+    let start = || Broker::on(dir.path(), &["transaction.state.log.num.partitions=1"]);
+    let broker = start();
+    // Each epoch takes a transaction, so the gate skips most of them.
+    let epoch = ottla_seed_runner::size(i16::MAX - 100, 0);
+    store_epoch(&broker, Producer::first(&broker).id, epoch);
+    broker.stop();
+    let broker = start();
+    let mut producer = Producer::next(&broker);
+    assert_eq!(producer.epoch, epoch + 1);
+    for _ in producer.epoch..i16::MAX - 1 {
         assert_eq!(producer.end(ABORT), 0);
     }
     let mut retry = Producer { client: broker.connect(), ..producer };

@@ -42,7 +42,8 @@ import java.util.stream.IntStream;
  * numbers into every partition; a reader follows all partitions, and the members of a group share them and commit. Reads lines:
  * `progress` prints how many records of each writer and partition were acknowledged, `slowest` the longest time in ms that one waited since it was last asked,
  * `cluster` the active controller and each partition's leader and ISR; `stop` ends the load, reads everything back and prints
- * `NAME ok` or `NAME fail REASON` per property.
+ * `NAME ok` or `NAME fail REASON` per property. After `slow N`, a writer slows down in each partition that has acknowledged N more of its
+ * records, until `fast`.
  */
 public final class ClusterLoad {
     static final String TOPIC = "load", GROUP = "members";
@@ -52,6 +53,8 @@ public final class ClusterLoad {
     static final int VALUE_BYTES = 200;
     /** Of a writer, in one partition. */
     static final int UNANSWERED_MAX = 50;
+    /** A slow writer divides its rate by this. */
+    static final int SLOWDOWN = 80;
     /** How long readers have for what is left when the writers have ended. */
     static final long CATCH_UP_MS = 60_000;
     /** A voter that is well has asked the leader since, and was told that there is no more. */
@@ -62,6 +65,8 @@ public final class ClusterLoad {
     static final AtomicLongArray acknowledged = new AtomicLongArray(WRITERS * PARTITIONS);
     static final AtomicLong slowest = new AtomicLong();
     static volatile boolean writing = true, reading = true;
+    /** The values of `acknowledged` from which writers are slow, or null. */
+    static volatile long[] slowFrom;
 
     /** What is at each offset of each partition, as somebody read it: the writer and its number. */
     static final class View {
@@ -106,6 +111,7 @@ public final class ClusterLoad {
                 int partition = (int) (i % PARTITIONS);
                 long due = begin + (i + 1) * 1_000_000_000 / RECORDS_PER_SECOND;
                 while (writing && System.nanoTime() < due) LockSupport.parkNanos(due - System.nanoTime());
+                if (isSlow(id * PARTITIONS + partition) && i / PARTITIONS % SLOWDOWN != 0) continue;
                 // The others go on meanwhile, and nothing piles up that would make later records look slow.
                 if (unanswered.get(partition) >= UNANSWERED_MAX) continue;
                 unanswered.incrementAndGet(partition);
@@ -123,6 +129,11 @@ public final class ClusterLoad {
                 });
             }
         }, "writer " + id);
+    }
+
+    static boolean isSlow(int index) {
+        long[] from = slowFrom;
+        return from != null && acknowledged.get(index) >= from[index];
     }
 
     static KafkaConsumer<byte[], byte[]> consumer(String bootstrap, Object... more) {
@@ -248,12 +259,15 @@ public final class ClusterLoad {
         Scanner lines = new Scanner(System.in);
         for (String line = ""; !line.equals("stop") && lines.hasNextLine(); ) {
             line = lines.nextLine();
-            switch (line) {
+            String[] words = line.split(" ");
+            switch (words[0]) {
                 case "progress" -> System.out.println("acknowledged " + IntStream.range(0, acknowledged.length())
                     .mapToObj(i -> "" + acknowledged.get(i)).collect(Collectors.joining(" ")));
                 case "slowest" -> System.out.println("slowest " + slowest.getAndSet(0) / 1_000_000);
                 case "cluster" -> System.out.println(cluster(admin));
                 case "elect" -> System.out.println("elected " + elect(admin));
+                case "slow" -> slowFrom = IntStream.range(0, acknowledged.length()).mapToLong(i -> acknowledged.get(i) + Long.parseLong(words[1])).toArray();
+                case "fast" -> slowFrom = null;
                 default -> { }
             }
         }

@@ -5,7 +5,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from . import cache, summary
+from . import cache, jdk, summary
 
 TEST = "security::oracle::our_authorizer_decides_as_kafkas"
 
@@ -13,8 +13,7 @@ TEST = "security::oracle::our_authorizer_decides_as_kafkas"
 def generate(file: Path, cases: int, seed: int) -> dict[tuple[str, str], int]:
     """Writes the cases; how often each kind of question had each answer."""
     classes = cache.java_classes("acl-oracle", [cache.COMPAT / "rights" / "AclOracle.java"])
-    counts = cache.command(["java", "-Xmx256m", "-XX:+UseSerialGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off",
-                            "-cp", cache.classpath(classes), "AclOracle", file, cases, seed])
+    counts = cache.command([*jdk.with_kafka(classes), "AclOracle", file, cases, seed])
     return {(kind, answer): int(count) for kind, answer, count in (line.split("\t") for line in counts.splitlines())}
 
 

@@ -15,7 +15,7 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from . import as_version_strict, cache, clients, nodes, older_kafka, process, summary
+from . import as_version_strict, cache, clients, jdk, nodes, older_kafka, process, summary
 from .harness import temporary_process
 from .older_kafka import Answer, span
 from .waiting import eventually
@@ -138,7 +138,7 @@ def newer_groups(report: summary.Report, release: str, address: str) -> None:
 def newer_program(client: str) -> list[str | Path]:
     if client == "java":
         classes = cache.java_classes("client-java-newer", [clients.CLIENTS / "java" / "Newer.java"])
-        return ["java", *nodes.TEST_HEAP, "-cp", cache.classpath(classes), "Newer"]
+        return [*jdk.with_kafka(classes, log_level="info"), "Newer"]
     if client == "librdkafka":
         return [clients.python(client)[0], clients.CLIENTS / client / "newer.py"]
     return list(clients.go(client, "newer"))

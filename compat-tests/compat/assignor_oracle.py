@@ -5,7 +5,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from . import cache, summary
+from . import cache, jdk, summary
 
 # Java class: (Rust test, kinds of cases that have to come up).
 ORACLES = {
@@ -22,8 +22,7 @@ SHARE_CASES_MAX = 10_000
 def generate(oracle: str, file: Path, cases: int, seed: int) -> dict[str, int]:
     """Writes the cases; how many there are of each kind."""
     classes = cache.java_classes("assignor-oracle", sorted((cache.COMPAT / "assignors").glob("*.java")))
-    counts = cache.command(["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off",
-                            "-cp", cache.classpath(classes), oracle, file, cases, seed, min(cases, SHARE_CASES_MAX)])
+    counts = cache.command([*jdk.with_kafka(classes), oracle, file, cases, seed, min(cases, SHARE_CASES_MAX)])
     return {kind: int(count) for kind, count in (line.split("\t") for line in counts.splitlines())}
 
 

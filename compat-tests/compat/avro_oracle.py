@@ -74,7 +74,7 @@ def classpath() -> str:
     sources = sorted(SOURCES.glob("*.java"))
 
     def compile_to(folder: Path) -> None:
-        cache.command(["javac", "-nowarn", "-proc:none", "-cp", jars, "-d", folder, *sources])
+        cache.command([*cache.JAVAC, "-cp", jars, "-d", folder, *sources])
 
     return f"{cache.ensure('avro-oracle', [SOURCES / 'pom.xml', *sources], compile_to)}:{jars}"
 

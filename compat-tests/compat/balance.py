@@ -19,8 +19,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from . import cache, clients, nodes, summary
-from .harness import KAFKA, OTTLA, Case, CheckedCluster, Node, Settings, chosen, run_case
+from .harness import IS_GATE, KAFKA, OTTLA, TIMEOUT_SECONDS, Case, CheckedCluster, Node, Settings, chosen, run_case
 from .transactions import programs
+from .waiting import Timeout, until
 
 INCOMPLETE, TAKEN_OVER = 3, 4
 # A machine stall must not fence a broker, because that would change the plan.
@@ -59,17 +60,16 @@ class Run:
         self.process.wait()
 
 
-class Stage(CheckedCluster):
+class BalanceCluster(CheckedCluster):
+    # Most polls start a tool, so long waits poll rarely.
+    timeout = Timeout(TIMEOUT_SECONDS, 2)
+
     def __init__(self, case: Case, count: int, settings: Settings, controllers: int = 0) -> None:
-        super().__init__([case.target] * count, [case.target] * controllers, {**nodes.CLUSTER_SETTINGS, **settings})
-        self.case = case
+        super().__init__(
+            case, [case.target] * count, [case.target] * controllers, {**nodes.CLUSTER_SETTINGS, **settings}
+        )
         self.runs: list[Run] = []
         self.marks = itertools.count(1_000_000)
-
-    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        for run in self.runs:
-            run.kill()
-        super().__exit__(kind)
 
     def command(self, name: str, words: Iterable[str]) -> list[str]:
         addresses = ",".join(str(node.bootstrap) for node in self.running())
@@ -95,6 +95,7 @@ class Stage(CheckedCluster):
 
     def begin(self, *words: str) -> Run:
         self.runs.append(Run(self.command("balance", words), self.directory / f"balance-{len(self.runs)}.out"))
+        self.stack.callback(self.runs[-1].kill)
         return self.runs[-1]
 
     def expect_exit(self, what: str, run: Run, code: int, *said: str) -> None:
@@ -167,7 +168,12 @@ class Stage(CheckedCluster):
         mark = f"max.connections.per.ip={next(self.marks)}"
         self.configure("brokers --entity-default", mark)
         lines = [f"kafka-configs --describe --all --entity-type brokers --entity-name {it.id}" for it in self.running()]
-        self.wait(f"all brokers show {mark}", lambda: all(mark in self.tool(line) for line in lines))
+
+        def all_show_it() -> bool:
+            lines[:] = itertools.dropwhile(lambda line: mark in self.tool(line), lines)
+            return not lines
+
+        self.wait(f"all brokers show {mark}", all_show_it)
 
 
 def on_three(count: int, first: int = 0) -> list[list[int]]:
@@ -177,7 +183,7 @@ def on_three(count: int, first: int = 0) -> list[list[int]]:
 
 def copies(case: Case) -> None:
     """Checks that balancing moves 60 of 240 replicas to a fourth broker, and that draining it moves them back."""
-    with Stage(case, 4, NO_FENCING) as stage:
+    with BalanceCluster(case, 4, NO_FENCING) as stage:
         for number in range(4):
             stage.place(f"topic-{number}", on_three(20, number))
         stage.configure("brokers --entity-default", "leader.replication.throttled.rate=987654321")
@@ -214,9 +220,9 @@ def copies(case: Case) -> None:
         stage.expect_equal("the file drains the broker", stage.replicas, [80, 80, 80, 0])
 
 
-def in_two_racks(case: Case, settings: Settings) -> Stage:
+def in_two_racks(case: Case, settings: Settings) -> BalanceCluster:
     """Brokers 1 and 2 share one rack, and brokers 3 and 4 the other."""
-    stage = Stage(case, 4, settings)
+    stage = BalanceCluster(case, 4, settings)
     for node, rack in zip(stage.brokers, "aabb", strict=True):
         node.settings = {**node.settings, "broker.rack": rack}
     return stage
@@ -281,7 +287,7 @@ def lost_target(case: Case) -> None:
 
 def faults(case: Case) -> None:
     """Under load, the command is interrupted, superseded and killed, and brokers are killed."""
-    with Stage(case, 4, QUICK_FENCING | SMALL_FETCHES) as stage, contextlib.ExitStack() as stack:
+    with BalanceCluster(case, 4, QUICK_FENCING | SMALL_FETCHES) as stage, contextlib.ExitStack() as stack:
         for topic, count, options in [
             ("bulk", 6, ""),
             ("doomed", 4, ""),
@@ -305,19 +311,21 @@ def faults(case: Case) -> None:
         stage.expect_equal("the user's throttles are set", stage.throttles, users)
         counter = stack.enter_context(counting(stage))
 
-        interrupt(stage, users, signal.SIGINT)
-        interrupt(stage, users, signal.SIGTERM)
-        supersede_and_kill(stage)
+        interrupt(stage, counter, users, signal.SIGINT)
+        interrupt(stage, counter, users, signal.SIGTERM)
+        supersede_and_kill(stage, counter)
         # With this setting, the killed run's rate would throttle the copies even though they are no longer listed.
         stage.configure("topics --entity-name bulk", "leader.replication.throttled.replicas=*")
         users.add(("topic bulk", "leader", "*"))
         stage.catch_up()
-        stage.balance("a run after kill -9 finishes", "--execute --no-throttle", 0, "Taking over", "Done.")
+        with full_load(stage, counter):
+            stage.balance("a run after kill -9 finishes", "--execute --no-throttle", 0, "Taking over", "Done.")
         stage.expect_equal("it leaves only the user's throttles", stage.throttles, users)
         stage.expect_equal("replicas and leaders are even", lambda: is_even_or_balanced_again(stage), True)
 
         stage.wait_until_in_sync()
-        stage.node(4).kill()
+        with full_load(stage, counter):
+            stage.node(4).kill()
         stage.balance("a killed broker is drained", "--drain 4 --execute", 0, "Broker 4 has 0 replicas.")
         stage.expect_equal("the killed broker has no replicas", lambda: stage.replicas()[3], 0)
         stage.start(stage.node(4))
@@ -329,21 +337,37 @@ def faults(case: Case) -> None:
 
 
 @contextlib.contextmanager
-def counting(stage: Stage) -> Iterator[programs.Client]:
+def counting(stage: BalanceCluster) -> Iterator[programs.Client]:
     """Writes numbers to `plain` and `compacted`, with acks=all."""
     python = clients.python("librdkafka")[0]
     command = [python, cache.COMPAT / "live-move" / "counter.py", json.dumps({"bootstrap.servers": stage.bootstrap})]
     with open(stage.directory / "clients.log", "a", buffering=1) as log:
         counter = programs.Client("counter", command, log)
         try:
-            stage.wait("records are acknowledged", lambda: min(map(int, counter.ask("progress"))) > 20)
+            with full_load(stage, counter):
+                stage.wait("records are acknowledged", lambda: min(map(int, counter.ask("progress"))) > 20)
             stage.wait("the topic of offsets", lambda: ("__consumer_offsets", "0") in stage.partitions())
             yield counter
         finally:
             counter.kill()
 
 
-def begin_slowly(stage: Stage, rate: int = 1024) -> Run:
+@contextlib.contextmanager
+def full_load(stage: BalanceCluster, counter: programs.Client) -> Iterator[None]:
+    """Writes at the full rate during the block. Afterwards the gate writes slowly, to save CPU time."""
+
+    def acknowledged() -> int:
+        return sum(map(int, counter.ask("progress")))
+
+    counter.ask("pause")
+    before = acknowledged()
+    stage.wait("the load speeds up", lambda: acknowledged() > before + 30)
+    yield
+    if IS_GATE:
+        counter.ask("pause", 0.4)
+
+
+def begin_slowly(stage: BalanceCluster, rate: int = 1024) -> Run:
     """Returns once the run has taken over the reassignment and a partition of `bulk` is being copied."""
     stage.catch_up()
     run = stage.begin(*SLOWLY, "--throttle", str(rate))
@@ -357,7 +381,9 @@ def begin_slowly(stage: Stage, rate: int = 1024) -> Run:
     return run
 
 
-def interrupt(stage: Stage, users: set[tuple[str, str, str]], sent: signal.Signals) -> None:
+def interrupt(
+    stage: BalanceCluster, counter: programs.Client, users: set[tuple[str, str, str]], sent: signal.Signals
+) -> None:
     def bulk() -> dict[str, set[str]]:
         return {index: set(it.replicas) for (topic, index), it in stage.partitions().items() if topic == "bulk"}
 
@@ -367,18 +393,19 @@ def interrupt(stage: Stage, users: set[tuple[str, str, str]], sent: signal.Signa
     lists = [value for owner, side, value in stage.throttles() if (owner, side) == ("topic bulk", "follower")]
     is_new_only = lists and re.fullmatch(r"0:1,0:4(,00\d:004)+", lists[0])
     stage.case.check("only new replicas are added to the user's list", is_new_only, lists)
-    run.process.send_signal(sent)
-    if sent == signal.SIGTERM:
-        # Send the signal a second time, as the `timeout` command does.
-        stage.wait("the signal arrives", lambda: "Stopping" in run.text(), run.text)
+    with full_load(stage, counter):
         run.process.send_signal(sent)
-    stage.expect_exit(f"{sent.name} ends it", run, 128 + sent, "moves cancelled", "Interrupted.")
+        if sent == signal.SIGTERM:
+            # Send the signal a second time, as the `timeout` command does.
+            until("the signal arrives", lambda: "Stopping" in run.text(), run.text)
+            run.process.send_signal(sent)
+        stage.expect_exit(f"{sent.name} ends it", run, 128 + sent, "moves cancelled", "Interrupted.")
     stage.catch_up()
     stage.expect_equal("the interrupted run's moves are cancelled", lambda: (stage.moving(), bulk()), ([], before))
     stage.expect_equal("its throttles are gone", stage.throttles, users)
 
 
-def supersede_and_kill(stage: Stage) -> None:
+def supersede_and_kill(stage: BalanceCluster, counter: programs.Client) -> None:
     first = begin_slowly(stage)
     second = begin_slowly(stage, 2048)
     stage.expect_exit("the earlier of two runs gives way", first, TAKEN_OVER, "has taken over")
@@ -391,13 +418,15 @@ def supersede_and_kill(stage: Stage) -> None:
 
     stage.wait("more partitions", has_grown)
     target = stage.node(4)
-    target.kill()
+    with full_load(stage, counter):
+        target.kill()
     stage.wait(
         "the reason for a wait", lambda: "broker 4, which is to get a copy, is down" in second.text(), second.text
     )
     stage.start(target)
     controller = active_controller(stage)
-    controller.kill()
+    with full_load(stage, counter):
+        controller.kill()
     stage.wait("another controller", lambda: active_controller(stage) is not controller)
     stage.start(controller)
     stage.case.check("the run survives node kills and a topic deletion", second.process.poll() is None, second.text())
@@ -407,14 +436,14 @@ def supersede_and_kill(stage: Stage) -> None:
     )
 
 
-def active_controller(stage: Stage) -> Node:
+def active_controller(stage: BalanceCluster) -> Node:
     def leader() -> re.Match[str] | None:
         return re.search(r"LeaderId:\s+(\d+)", stage.tool("kafka-metadata-quorum describe --status"))
 
     return stage.node(int(stage.wait("an active controller", leader)[1]))
 
 
-def is_even_or_balanced_again(stage: Stage) -> bool:
+def is_even_or_balanced_again(stage: BalanceCluster) -> bool:
     """Whether the cluster is balanced. If not, balances again, because a stall may have fenced a broker last time."""
     if all(max(counts) - min(counts) <= 1 for counts in (stage.replicas(), stage.leaders())):
         return True
@@ -430,7 +459,7 @@ def permissions(case: Case) -> None:
         "min.insync.replicas": "1",
     }
     # Without a super user, a quorum of several Kafka controllers could not elect a leader.
-    with Stage(case, 2, NO_FENCING | settings, controllers=int(case.target == KAFKA)) as stage:
+    with BalanceCluster(case, 2, NO_FENCING | settings, controllers=int(case.target == KAFKA)) as stage:
         # This topic has more partitions than the command describes in one request.
         stage.place("large", [[2]] * 6 + [[1]] * 198 + [[2]] * 6)
         stage.place("secret", [[2]])

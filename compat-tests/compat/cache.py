@@ -7,6 +7,10 @@ from tooling.cache import *
 COMPAT = ROOT / "compat-tests"
 # The release before the reference. Directories go to it and back, too.
 FORMER_KAFKA = "4.3.1"
+JAVAC = ["javac", *(f"-J{flag}" for flag in SHORT_LIVED_JVM), "-nowarn", "-proc:none"]
+# Go builds share compiled packages only if their flags are equal. Inlining and debug information take 40 % of the compiler's time.
+GO_VARIABLES = {"CGO_ENABLED": "0", "GOTOOLCHAIN": "local", "GOGC": "400",
+                "GOFLAGS": "-buildvcs=false '-gcflags=all=-l -dwarf=false' -ldflags=-s -vet=off"}
 
 
 def kafka_jars(version: str | None = None) -> list[Path]:
@@ -24,6 +28,6 @@ def classpath(*first: Path, version: str | None = None) -> str:
 def java_classes(name: str, sources: list[Path]) -> Path:
     """Compiles Java sources against Kafka's jars."""
     def compile_to(folder):
-        command(["javac", "-nowarn", "-proc:none", "-cp", classpath(), "-d", folder, *sources])
+        command([*JAVAC, "-cp", classpath(), "-d", folder, *sources])
 
     return ensure(name, [COMPAT / "kafka" / "pom.xml", *sources], compile_to)

@@ -27,8 +27,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from . import cache, clients, frameworks, harness, nodes, summary
+from . import cache, clients, frameworks, jdk, nodes, summary
 from .first_use import Command
+from .harness import IS_GATE
 
 FOLDER = cache.COMPAT / "chaos"
 PAGE = cache.ROOT / "docs" / "chaos.md"
@@ -69,6 +70,10 @@ PROGRAMS: dict[str, Callable[[], Command]] = {
     "librdkafka": lambda: python(FOLDER / "pipeline.py"),
     "franz-go": lambda: go("franz-go", FOLDER / "pipeline.go"),
 }
+# The gate runs each program with both group protocols, and two of them on three nodes.
+GATE_SEEDS = {"streams": [1, 2], "java": [2, 3], "librdkafka": [1, 2], "franz-go": [2, 3]}
+# The gate's only run without chaos.
+GATE_BASELINE = ("franz-go", Variant.of(2))
 FIXED_COUNTER = "fixed-counter"
 FOUR_GROUPS = "four-groups"
 # The number of nodes for each case.
@@ -110,8 +115,10 @@ def main(seeds: range, only: str, jobs: int) -> int:
     known = [*PROGRAMS, *BUGS, *RACES, FIXED_COUNTER, FOUR_GROUPS]
     if not (names := [name for name in known if re.search(only, name)]):
         raise SystemExit(f"--only {only} matches none of: {', '.join(known)}")
-    stage = Stage({name: build() for name, build in PROGRAMS.items() if name in names})
-    variants = sorted(set(map(Variant.of, seeds)))
+    stage = ChaosRunner({name: build() for name, build in PROGRAMS.items() if name in names})
+    # Alternating the programs keeps the JVMs from all starting at once.
+    cases = [(name, seed) for seed in seeds for name in stage.commands if not IS_GATE or seed in GATE_SEEDS[name]]
+    variants = dict.fromkeys((name, Variant.of(seed)) for name, seed in cases)
     pool = ThreadPoolExecutor(jobs)
     try:
         others = [pool.submit(stage.planted_bug, name) for name in names if name in BUGS]
@@ -121,24 +128,21 @@ def main(seeds: range, only: str, jobs: int) -> int:
         if FOUR_GROUPS in names:
             # Every third seed from the last. Of the first three, that is the one with three nodes.
             others += [pool.submit(stage.four_groups, seed) for seed in seeds[::-3]]
-        # Alternating the programs keeps the JVMs from all starting at once.
-        plain = {(name, each): pool.submit(stage.correct, name, each) for each in variants for name in stage.commands}
-        runs = {
-            (name, seed): pool.submit(stage.correct, name, Variant.of(seed), seed)
-            for seed in seeds
-            for name in stage.commands
-        }
+        plain = {each: pool.submit(stage.correct, *each) for each in variants if not IS_GATE or each == GATE_BASELINE}
+        runs = {(name, seed): pool.submit(stage.correct, name, Variant.of(seed), seed) for name, seed in cases}
         for other in others:
             other.result()
         for name in stage.commands:
-            baselines = {variant: plain[name, variant].result() for variant in variants}
-            print_figures(name, {seed: runs[name, seed].result() for seed in seeds}, baselines)
+            baselines = {variant: run.result() for (program, variant), run in plain.items() if program == name}
+            print_figures(
+                name, {seed: run.result() for (program, seed), run in runs.items() if program == name}, baselines
+            )
     finally:
         pool.shutdown(cancel_futures=True)
     return stage.report.close()
 
 
-class Stage:
+class ChaosRunner:
     """Runs cases from several threads, and reports each failure as soon as it happens."""
 
     def __init__(self, commands: dict[str, Command], suite: str = "chaos") -> None:
@@ -209,7 +213,7 @@ def ottla_run(flags: list[str], command: Command) -> Run:
 def print_figures(name: str, runs: dict[int, Run], baselines: dict[Variant, Run]) -> None:
     kinds = Counter(fault["kind"] for run in runs.values() for fault in run.chaos.get("faults", []))
     print(f"  {name}: {kinds.total()} faults: {', '.join(f'{count} {kind}' for kind, count in kinds.most_common())}")
-    pairs = {seed: (run, baselines[Variant.of(seed)]) for seed, run in runs.items()}
+    pairs = {seed: (run, baselines[Variant.of(seed)]) for seed, run in runs.items() if Variant.of(seed) in baselines}
     ratios = {seed: run.seconds / plain.seconds for seed, (run, plain) in pairs.items() if run.code == plain.code == 0}
     if ratios:
         slowest = max(ratios, key=ratios.__getitem__)
@@ -238,7 +242,7 @@ def go(client: str, *sources: Path) -> Command:
     module = clients.CLIENTS / client
 
     def build(folder: Path) -> None:
-        env = {**os.environ, "CGO_ENABLED": "0", "GOFLAGS": "-mod=readonly", "GOTOOLCHAIN": "local"}
+        env = os.environ | cache.GO_VARIABLES
         cache.command(["go", "build", "-o", folder / "program", *sources], tries=3, cwd=module, env=env)
 
     inputs = [module / "go.mod", module / "go.sum", *sources]
@@ -246,22 +250,6 @@ def go(client: str, *sources: Path) -> Command:
 
 
 def java(main_class: str) -> Command:
-    """Loading classes is most of a short JVM's CPU time, so a first run saves them in a class data sharing archive."""
-    libraries, sources = frameworks.jars(), sorted(FOLDER.glob("*.java"))
-
-    def compile_to(folder: Path) -> None:
-        cache.command(["javac", "-nowarn", "-proc:none", "-cp", f"{libraries}/*", "-d", folder / "classes", *sources])
-        # The JVM archives only classes that come from a jar.
-        shutil.make_archive(str(folder / "programs"), "zip", folder / "classes")
-
-    built = cache.ensure("chaos-classes", [libraries.name, *sources], compile_to)
-    classpath = ":".join(map(str, [built / "programs.zip", *sorted(libraries.glob("*.jar"))]))
-    words = [*harness.JVM_FLAGS, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classpath, main_class]
-
-    def archive_to(folder: Path) -> None:
-        # A failure is left for the cases to report. The JVM ignores an archive that is missing or outdated.
-        dump = f"-XX:ArchiveClassesAtExit={folder / 'classes.jsa'}"
-        shutil.rmtree(ottla_run(["--test-controls"], ["java", dump, *words, "consumer"]).home)
-
-    archive = cache.ensure(f"chaos-{main_class}", [built.name], archive_to) / "classes.jsa"
-    return ["java", f"-XX:SharedArchiveFile={archive}", *words]
+    libraries = frameworks.jars()
+    classes = frameworks.compiled("chaos-java", libraries, sorted(FOLDER.glob("*.java")))
+    return [*jdk.with_kafka(classes, libraries / "*", log_level="warn"), main_class]

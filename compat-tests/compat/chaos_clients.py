@@ -11,7 +11,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-from . import cache, chaos, clients, harness
+from . import cache, chaos, clients, jdk
 from .first_use import Command
 
 FOLDER = chaos.FOLDER / "orders"
@@ -19,7 +19,7 @@ DOUBLE_COUNT = chaos.Bug(chaos.FOLDER / "count_orders.py", r"Counted \d+ orders,
 TOPICS = ["--topic=orders:3", "--topic=results:3"]
 # Creating the default 50 partitions of each internal topic would take much of a run's CPU time.
 TOPICS += ["--override=offsets.topic.num.partitions=3", "--override=transaction.state.log.num.partitions=3"]
-JVM_FLAGS = [*harness.JVM_FLAGS, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
+JVM_FLAGS = [*jdk.FLAGS, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
 
 
 class Client(NamedTuple):
@@ -55,7 +55,7 @@ def main(seeds: range, only: str, jobs: int) -> int:
     known += [f"double-count/{name}" for name in ([SAMPLED_DOUBLE_COUNT] if is_sample else CLIENTS)]
     if not (cases := [case for case in known if re.search(only, case)]):
         raise SystemExit(f"--only {only} matches none of: {', '.join(known)}")
-    stage = Stage({}, "chaos-clients")
+    stage = ServiceRunner({}, "chaos-clients")
     for name in dict.fromkeys(case.split("/")[1] for case in cases):
         try:
             stage.commands[name] = CLIENTS[name].build()
@@ -82,7 +82,7 @@ def main(seeds: range, only: str, jobs: int) -> int:
     return stage.report.close()
 
 
-class Stage(chaos.Stage):
+class ServiceRunner(chaos.ChaosRunner):
     def correct_service(self, name: str, seed: int) -> bool:
         flags = [f"--nodes={chaos.Variant.of(seed).nodes}", f"--chaos={seed}"]
         run = self.run(name, "correct", flags, *CLIENTS[name].steps)
@@ -121,7 +121,7 @@ def go(client: str) -> Command:
 def java(client: str, jars: list[Path]) -> Command:
     program = FOLDER / "WithJava.java"
     classpath = ":".join(str(jar) for jar in jars if jar.name.startswith(("kafka-clients-", "slf4j-")))
-    javac = ["javac", "-nowarn", "-proc:none", "-cp", classpath, program, "-d"]
+    javac = [*cache.JAVAC, "-cp", classpath, program, "-d"]
     classes = cache.ensure(f"chaos-{client}", [classpath, program], lambda folder: cache.command([*javac, folder]))
     return ["java", *JVM_FLAGS, "-cp", f"{classes}:{classpath}", "WithJava"]
 

@@ -8,6 +8,7 @@ import contextlib
 import os
 import shutil
 import subprocess
+import sys
 import tempfile
 import time
 import tomllib
@@ -15,7 +16,7 @@ from pathlib import Path
 
 import tooling.programs
 
-from . import cache, capabilities, frameworks, nodes, summary, tools
+from . import cache, capabilities, class_archive, frameworks, jdk, nodes, summary
 
 TABLE = cache.COMPAT / "scenarios.toml"
 CLIENTS = cache.COMPAT / "clients"
@@ -33,8 +34,7 @@ virtual_environment = cache.virtual_environment
 
 def java():
     classes = cache.java_classes("client-java", [CLIENTS / "java" / "VersionSpecific.java", *JAVA_SHARED])
-    return ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-            "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp", cache.classpath(classes), "Scenarios"]
+    return [*jdk.with_kafka(classes), "Scenarios"]
 
 
 def old_java_folder():
@@ -43,17 +43,15 @@ def old_java_folder():
     sources = [folder / "VersionSpecific.java", *JAVA_SHARED]
 
     def build(path):
-        cache.command(["mvn", "-q", "-B", "-f", folder / "pom.xml", "dependency:copy-dependencies", "-DincludeScope=runtime",
-                       f"-DoutputDirectory={path}"], tries=3)
-        cache.command(["javac", "-nowarn", "-proc:none", "-cp", f"{path}/*", "-d", path, *sources])
+        shutil.copytree(cache.maven_jars("java-2.1", folder / "pom.xml"), path, dirs_exist_ok=True)
+        cache.command([*cache.JAVAC, "-cp", f"{path}/*", "-d", path, *sources])
 
     return cache.ensure("client-java-2.1", [folder / "pom.xml", *sources], build)
 
 
 def old_java():
     built = old_java_folder()
-    return ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-            "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp", f"{built}:{built}/*", "Scenarios"]
+    return ["java", *jdk.FLAGS, "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp", f"{built}:{built}/*", "Scenarios"]
 
 
 def python(name):
@@ -65,7 +63,7 @@ def go(name, package="."):
     folder = CLIENTS / name
 
     def build(path):
-        env = {**os.environ, "CGO_ENABLED": "0", "GOFLAGS": "-mod=readonly", "GOTOOLCHAIN": "local"}
+        env = os.environ | cache.GO_VARIABLES
         cache.command(["go", "build", "-o", path / "scenarios", f"./{package}"], tries=3, cwd=folder, env=env)
 
     sources = [folder / "go.mod", folder / "go.sum", *sorted((folder / package).glob("*.go"))]
@@ -113,7 +111,7 @@ def kcat():
             tooling.programs.install("unpack", ["kcat"], ["kcat"])
     if capabilities.error_of("kcat", "-V"):
         raise Unavailable(NO_KCAT)
-    return ["python3", CLIENTS / "kcat" / "scenarios.py"]
+    return [sys.executable, CLIENTS / "kcat" / "scenarios.py"]
 
 
 COMMANDS = {
@@ -191,11 +189,10 @@ def fetch(languages):
     """What the suites fetch or build in these languages, each thing in its own step; a network that fails shows here."""
     if "java" in languages:
         from . import cluster, crashes  # which use this module
-        cache.kafka_jars()
-        tools.runner_classes()
+        class_archive.ensure()
         for sources in ([crashes.LOAD], cluster.LOAD):
             crashes.classes(sources)
-        frameworks.classpath()
+        frameworks.classes()
         frameworks.connect_jars()
     for client in (client for language in languages for client in LANGUAGES[language]):
         try:

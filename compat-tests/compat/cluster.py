@@ -15,6 +15,7 @@ import signal
 import time
 
 from . import cache, crashes, network, nodes, summary, tools, voters
+from .harness import IS_GATE
 
 LOAD = [crashes.LOAD, cache.COMPAT / "cluster" / "ClusterLoad.java"]
 SESSION_MS = 3000
@@ -22,7 +23,7 @@ SETTINGS = {
     # A node that is silent is missed sooner than by default, so that there is time for more faults.
     "broker.session.timeout.ms": SESSION_MS, "broker.heartbeat.interval.ms": 500, "replica.lag.time.max.ms": SESSION_MS,
     # Recovery, rolled segments and producer snapshots all take part.
-    "log.segment.bytes": 2_000_000,
+    "log.segment.bytes": 2_000_000, "log.roll.ms": 15_000,
 }
 # Of each writer and partition: more than can have been on their way when the fault began (UNANSWERED_MAX).
 RECORDS = 60
@@ -51,13 +52,31 @@ class Run:
             if time.monotonic() > begin + SECONDS_MAX or self.load.process.poll() is not None:
                 tails = "".join(f"\nnode {node.id}:\n{node.tail(5)}" for node in self.cluster.nodes)
                 raise Stuck(f"{what} within {SECONDS_MAX} s: {' '.join(self.load.ask('cluster', 'cluster'))}{tails}")
-            time.sleep(0.02)
+            time.sleep(0.05)
         return time.monotonic() - begin
+
+    @contextlib.contextmanager
+    def slowed(self, after=0):
+        """Saves the gate CPU time while a case waits. Each writer first gets `after` more records into each partition at the full rate."""
+        if IS_GATE:
+            self.load.say(f"slow {after}")
+        try:
+            yield
+        finally:
+            self.load.say("fast")
 
     def goes_on(self):
         """Waits until records of every writer were acknowledged in every partition that were sent since. As they need the whole ISR,
         whoever is out of reach has left it by then."""
+        return self.passes(self.progress())
+
+    def recovers(self):
+        """Like `goes_on`, but the partitions that are done slow down. No fault may follow at once: it would find few records in flight."""
         before = self.progress()
+        with self.slowed(after=RECORDS):
+            return self.passes(before)
+
+    def passes(self, before):
         return self.wait(lambda: all(now >= then + RECORDS for now, then in zip(self.progress(), before)), "the load does not go on")
 
     def is_in_sync(self):
@@ -107,7 +126,8 @@ def killed(choose):
         node = choose(run)
         node.kill()
         yield
-        node.start()
+        with run.slowed():
+            node.start()
     return work
 
 
@@ -143,7 +163,8 @@ def restarted(run):
         code, _ = node.stop()
         if code not in (0, 128 + signal.SIGTERM):  # the latter is what a JVM calls clean
             raise Stuck(f"node {node.id} ended with code {code}")
-        node.start()
+        with run.slowed():
+            node.start()
         run.is_in_sync()
     yield
 
@@ -225,7 +246,8 @@ def under_load(target, report, name, draw, settings=None, hosts=None, afterwards
         try:
             run = Run(cluster, hosts, load, draw)
             try:
-                run.is_in_sync()
+                with run.slowed():
+                    run.is_in_sync()
                 yield run
             except Stuck as stuck:
                 report.check(f"{name}: it goes on", False, stuck)
@@ -246,7 +268,7 @@ def one_at_a_time(target, report, seed, faults, hosts):
             run.slowest()
             with faults[name](run):
                 try:
-                    took, why = run.goes_on(), ""
+                    took, why = run.recovers(), ""
                 except Stuck as stuck:
                     took, why = SECONDS_MAX, stuck
             report.check(f"seed {seed}: {name}: the others go on", not why, why)
@@ -291,8 +313,9 @@ def guest(report, seed):
         # The broker that is asked may not have heard of the election yet.
         run.wait(lambda: run.is_whole() and set(run.leaders) == {1, 2, 3}, "not each of them leads")
         kafka.stop()
-        print(f"  {GUEST}: it left, and the others went on after {run.goes_on():.1f} s", flush=True)
-        kafka.start()
+        print(f"  {GUEST}: it left, and the others went on after {run.recovers():.1f} s", flush=True)
+        with run.slowed():
+            kafka.start()
         print(f"  {GUEST}: all were in sync {run.is_in_sync():.1f} s after its return", flush=True)
 
 
@@ -316,7 +339,7 @@ def throttled(target, report):
         while "is completed" not in run("kafka-reassign-partitions", "--verify", "--reassignment-json-file", plan):
             if time.monotonic() > begin + SECONDS_MAX:
                 break
-            time.sleep(0.1)
+            time.sleep(0.25)
         took, least = time.monotonic() - begin, (records * 1000 - fetch_bytes) / rate
         print(f"  {THROTTLED}: {records / 1000:.0f} MB at {rate / 1e6:.0f} MB/s took {took:.1f} s", flush=True)
         report.check(f"{THROTTLED} takes its time", took >= least, f"{took:.1f} s; at least {least:.1f} s")

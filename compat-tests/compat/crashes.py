@@ -14,7 +14,7 @@ import subprocess
 import threading
 import time
 
-from . import cache, nodes, summary
+from . import cache, jdk, nodes, summary
 
 CODECS = ("none", "lz4", "zstd", "snappy", "gzip")
 ROUND = 20
@@ -32,9 +32,9 @@ class Load:
     def __init__(self, sources, *args, host=(), log=None):
         name = sources[-1].stem
         self.process = subprocess.Popen(
-            [*host, "java", "-Xmx768m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-             f"-Dorg.slf4j.simpleLogger.defaultLogLevel={'warn' if log else 'off'}", "-Dorg.slf4j.simpleLogger.showDateTime=true",
-             "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss,SSS", "-cp", cache.classpath(classes(sources)), name, *map(str, args)],
+            [*host, *jdk.with_kafka(classes(sources), log_level="warn" if log else "off"), "-Xmx768m",
+             "-Dorg.slf4j.simpleLogger.showDateTime=true",
+             "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss,SSS", name, *map(str, args)],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True)
         self.lines = queue.Queue()
         threading.Thread(target=self.read, daemon=True).start()

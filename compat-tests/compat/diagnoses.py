@@ -1,6 +1,7 @@
 """Each common mistake, made with Java, librdkafka, franz-go and KafkaJS, gets its diagnosis and no other.
 
 A correct program gets none. Each case has a broker of its own; diagnoses_stage.py has the brokers and the clients.
+In the gate, the libraries take turns: each scenario runs once per group protocol, unless it is marked `every_library`.
 """
 
 import contextlib
@@ -11,6 +12,7 @@ import subprocess
 import tempfile
 import time
 import traceback
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
@@ -18,8 +20,8 @@ from functools import partial
 from pathlib import Path
 
 from . import nodes, summary
-from .diagnoses_stage import DEADLINE, GROUP, LIBRARIES, TOPIC, App, Drivers, Settings, Stage
-from .harness import same
+from .diagnoses_stage import DEADLINE, GROUP, LIBRARIES, TOPIC, App, DiagnosedBroker, Drivers, Settings
+from .harness import IS_GATE, same
 from .secured import stores
 
 # Cases spend most of their time waiting, so many can run at once.
@@ -32,19 +34,19 @@ NO_COMMITS = {"enable.auto.commit": "false"}
 RETRIES = 3
 
 
-def started_at_end(stage: Stage) -> None:
+def started_at_end(stage: DiagnosedBroker) -> None:
     stage.start()
     start_at_end(stage, stage.app())
 
 
-def start_at_end(stage: Stage, app: App) -> None:
+def start_at_end(stage: DiagnosedBroker, app: App) -> None:
     app.write(7)
     app.consumer("reader", {"auto.offset.reset": "latest"})
     stage.expect("started-at-end", r"\b7\b", topics=TOPIC, groups=GROUP)
     same(app.records("reader"), [])
 
 
-def topic_nobody_writes(stage: Stage) -> None:
+def topic_nobody_writes(stage: DiagnosedBroker) -> None:
     """Java and KafkaJS auto-create the topic. With the other clients it stays missing."""
     stage.start()
     app = stage.app()
@@ -53,13 +55,13 @@ def topic_nobody_writes(stage: Stage) -> None:
     stage.expect("topic-nobody-writes", r"\border\b", r"\borders\b", topics="order")
 
 
-def topic_nobody_reads(stage: Stage) -> None:
+def topic_nobody_reads(stage: DiagnosedBroker) -> None:
     stage.start()
     stage.app().write(3, topic="ordres")
     stage.expect("topic-nobody-reads", r"\bordres\b", r"\borders\b", topics="ordres")
 
 
-def ghost_member(stage: Stage, partitions: int) -> None:
+def ghost_member(stage: DiagnosedBroker, partitions: int) -> None:
     stage.start(partitions)
     first, second = stage.app(), stage.app()
     second.write(1)
@@ -71,7 +73,7 @@ def ghost_member(stage: Stage, partitions: int) -> None:
     same(second.partitions("successor"), 0)
 
 
-def open_transaction(stage: Stage) -> None:
+def open_transaction(stage: DiagnosedBroker) -> None:
     stage.start()
     app = stage.app()
     app.producer("till", {"transactional.id": "payer"})
@@ -83,7 +85,7 @@ def open_transaction(stage: Stage) -> None:
     same(app.records("reader"), [])
 
 
-def unreachable_address(stage: Stage) -> None:
+def unreachable_address(stage: DiagnosedBroker) -> None:
     # Bind the port without listening, so that connections are refused and no other process can take it.
     closed = stage.stack.enter_context(socket.socket())
     closed.bind(("127.0.0.1", 0))
@@ -94,12 +96,12 @@ def unreachable_address(stage: Stage) -> None:
     stage.expect("unreachable-address", re.escape(advertised), meanwhile=lambda: app.failed_send("shop"))
 
 
-def mixed_partitioners(stage: Stage, other: str) -> None:
+def mixed_partitioners(stage: DiagnosedBroker, other: str) -> None:
     stage.start(6)
     mix_partitioners(stage, other)
 
 
-def mix_partitioners(stage: Stage, other: str) -> None:
+def mix_partitioners(stage: DiagnosedBroker, other: str) -> None:
     """Writes the same keys with the `other` partitioner and the default: CRC-32 in librdkafka, otherwise murmur2."""
     stage.app().write(20)
     stage.app("librdkafka").write(20, {"partitioner": other}, name="warehouse")
@@ -108,7 +110,7 @@ def mix_partitioners(stage: Stage, other: str) -> None:
     stage.expect("mixed-partitioners", own, hashes[other], topics=TOPIC)
 
 
-def idle_member(stage: Stage) -> None:
+def idle_member(stage: DiagnosedBroker) -> None:
     stage.start()
     app = stage.app()
     app.consumer("first")
@@ -117,7 +119,7 @@ def idle_member(stage: Stage) -> None:
     DEADLINE.until("one member has the partition", lambda: app.partitions("first") + app.partitions("second") == 1)
 
 
-def rebalance_loop_by_slow_processing(stage: Stage) -> None:
+def rebalance_loop_by_slow_processing(stage: DiagnosedBroker) -> None:
     stage.start(settings={"group.min.session.timeout.ms": "1000"})
     app = stage.app()
     app.write(1)
@@ -127,7 +129,7 @@ def rebalance_loop_by_slow_processing(stage: Stage) -> None:
     stage.expect("rebalance-loop", "slow", groups=GROUP, also=["stuck-at-offset"])
 
 
-def rebalance_loop_by_pauses(stage: Stage) -> None:
+def rebalance_loop_by_pauses(stage: DiagnosedBroker) -> None:
     """The process is paused until its session has expired, as in a long garbage collection."""
     sessions = ["group.min.session", "group.consumer.min.session", "group.consumer.session"]
     stage.start(settings={f"{session}.timeout.ms": "1500" for session in sessions})
@@ -152,7 +154,7 @@ def rebalance_loop_by_pauses(stage: Stage) -> None:
     stage.expect("rebalance-loop", "paused", groups=GROUP)
 
 
-def before_a_poison_record(stage: Stage) -> App:
+def before_a_poison_record(stage: DiagnosedBroker) -> App:
     """Sets up a group that has committed offset 7, with one more record at that offset."""
     stage.start()
     app = stage.app()
@@ -164,14 +166,14 @@ def before_a_poison_record(stage: Stage) -> App:
     return app
 
 
-def stuck_by_seeking_back(stage: Stage) -> None:
+def stuck_by_seeking_back(stage: DiagnosedBroker) -> None:
     app = before_a_poison_record(stage)
     app.consumer("reader", NO_COMMITS | {"on.record": "seek"})
     stage.expect("stuck-at-offset", r"\b7\b", topics=TOPIC, groups=GROUP)
     same(set(app.records("reader")), {"0:7"})
 
 
-def stuck_by_restarting(stage: Stage) -> None:
+def stuck_by_restarting(stage: DiagnosedBroker) -> None:
     app = before_a_poison_record(stage)
     for _ in range(5):
         app.consumer("reader", NO_COMMITS)
@@ -181,7 +183,7 @@ def stuck_by_restarting(stage: Stage) -> None:
     stage.expect("stuck-at-offset", r"\b7\b", topics=TOPIC, groups=GROUP)
 
 
-def unsafe_setting(stage: Stage, settings: Settings, fact: str) -> None:
+def unsafe_setting(stage: DiagnosedBroker, settings: Settings, fact: str) -> None:
     stage.start()
     app = stage.app()
     app.producer("shop", settings)
@@ -189,7 +191,7 @@ def unsafe_setting(stage: Stage, settings: Settings, fact: str) -> None:
     stage.expect("unsafe-producer", fact, "shop", topics=TOPIC)
 
 
-def producer_for_each_record(stage: Stage) -> None:
+def producer_for_each_record(stage: DiagnosedBroker) -> None:
     stage.start()
     app = stage.app()
     for _ in range(20):
@@ -198,7 +200,7 @@ def producer_for_each_record(stage: Stage) -> None:
     stage.expect("unsafe-producer", r"\b[2-9]\d connections", "shop", topics=TOPIC, meanwhile=lambda: app.write(1))
 
 
-def record_too_large(stage: Stage) -> None:
+def record_too_large(stage: DiagnosedBroker) -> None:
     stage.start(settings={"message.max.bytes": "10000"})
     app = stage.app()
     app.producer("shop")
@@ -210,17 +212,17 @@ def record_too_large(stage: Stage) -> None:
     stage.expect_one_log_line(f"{size}.*{limit}|{limit}.*{size}")
 
 
-def tls_to_plaintext(stage: Stage) -> None:
+def tls_to_plaintext(stage: DiagnosedBroker) -> None:
     stage.start()
     wrong_protocol(stage, {"security.protocol": "SSL"}, "TLS.*PLAINTEXT|PLAINTEXT.*TLS")
 
 
-def plaintext_to_tls(stage: Stage) -> None:
+def plaintext_to_tls(stage: DiagnosedBroker) -> None:
     address = start_with_listener(stage, "SSL", stores.usual().of_broker())
     wrong_protocol(stage, {"bootstrap.servers": address}, "SSL|TLS")
 
 
-def plaintext_to_sasl(stage: Stage) -> None:
+def plaintext_to_sasl(stage: DiagnosedBroker) -> None:
     users = 'org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret";'
     settings = {"sasl.enabled.mechanisms": "PLAIN", "listener.name.sasl_plaintext.plain.sasl.jaas.config": users}
     address = start_with_listener(stage, "SASL_PLAINTEXT", settings)
@@ -228,14 +230,14 @@ def plaintext_to_sasl(stage: Stage) -> None:
     wrong_protocol(stage, {"bootstrap.servers": address}, "SASL")
 
 
-def start_with_listener(stage: Stage, protocol: str, settings: Settings) -> str:
+def start_with_listener(stage: DiagnosedBroker, protocol: str, settings: Settings) -> str:
     """Returns the address of a second listener."""
     plain, secured = (f"127.0.0.1:{port}" for port in nodes.free_ports(2))
     stage.start(settings=settings | {"listeners": f"PLAINTEXT://{plain},{protocol}://{secured}"})
     return secured
 
 
-def wrong_protocol(stage: Stage, settings: Settings, cause: str) -> None:
+def wrong_protocol(stage: DiagnosedBroker, settings: Settings, cause: str) -> None:
     app = stage.app()
     # Use a new producer for each attempt, because some libraries wait for seconds before they reconnect.
     for _ in range(RETRIES):
@@ -246,7 +248,7 @@ def wrong_protocol(stage: Stage, settings: Settings, cause: str) -> None:
     stage.expect_one_log_line(cause)
 
 
-def too_few_brokers(stage: Stage) -> None:
+def too_few_brokers(stage: DiagnosedBroker) -> None:
     setting = "offsets.topic.replication.factor"
     stage.start(settings={setting: "3"})
     stage.app().consumer("reader")
@@ -260,7 +262,7 @@ def too_few_brokers(stage: Stage) -> None:
     stage.expect_one_log_line(re.escape(f"{setting} is 3"))
 
 
-def correct_program(stage: Stage) -> None:
+def correct_program(stage: DiagnosedBroker) -> None:
     stage.start_run(f"{TOPIC}:4", "--fail-on", "all")
     app, members, committed = stage.app(), ("first", "second"), {"isolation.level": "read_committed"}
     app.producer("till", {"transactional.id": "payer"})
@@ -286,7 +288,7 @@ def correct_program(stage: Stage) -> None:
     assert code == 0 and "diagnoses" not in errors, (code, errors)
 
 
-def started_at_end_on_three_nodes(stage: Stage) -> None:
+def started_at_end_on_three_nodes(stage: DiagnosedBroker) -> None:
     """The leader and the coordinator each have half of the evidence, and a third node is queried."""
     stage.start_run(f"{TOPIC}:1:3", "--nodes", "3", "--test-controls", "--fail-on", "started-at-end")
     app = stage.app()
@@ -301,42 +303,42 @@ def started_at_end_on_three_nodes(stage: Stage) -> None:
     check_run_fails_on(stage, "started-at-end")
 
 
-def place(stage: Stage, control: str, what: dict[str, object], node: int) -> None:
+def place(stage: DiagnosedBroker, control: str, what: dict[str, object], node: int) -> None:
     assert f'"to":{node}' in stage.http(f"/control/{control}", {**what, "to": node})
 
 
-def mixed_partitioners_on_three_nodes(stage: Stage) -> None:
+def mixed_partitioners_on_three_nodes(stage: DiagnosedBroker) -> None:
     stage.start_run(f"{TOPIC}:6:3", "--nodes", "3", "--diagnoses", "--fail-on", "all")
     mix_partitioners(stage, "murmur2_random")
     check_run_fails_on(stage, "mixed-partitioners")
 
 
-def fail_on_its_id(stage: Stage, ids: str = "idle-member,unsafe-producer") -> None:
+def fail_on_its_id(stage: DiagnosedBroker, ids: str = "idle-member,unsafe-producer") -> None:
     stage.start_run(TOPIC, "--fail-on", ids)
     stage.app().write(1, {"acks": "1"})
     check_run_fails_on(stage, "unsafe-producer")
 
 
-def check_run_fails_on(stage: Stage, id: str) -> None:
+def check_run_fails_on(stage: DiagnosedBroker, id: str) -> None:
     code, errors = stage.end_run(0)
     assert code == DIAGNOSED and f"ottla: diagnoses:\n  {id}: " in errors, (code, errors)
 
 
-def fail_on_another_id(stage: Stage, ids: str = "idle-member") -> None:
+def fail_on_another_id(stage: DiagnosedBroker, ids: str = "idle-member") -> None:
     stage.start_run(TOPIC, "--fail-on", ids)
     stage.app().write(1, {"acks": "1"})
     code, errors = stage.end_run(0)
     assert code == 0, (code, errors)
 
 
-def fail_on_an_unknown_id(stage: Stage) -> None:
+def fail_on_an_unknown_id(stage: DiagnosedBroker) -> None:
     trace = stage.home / "ran"
     command: list[str | Path] = [nodes.ottla_binary(), "run", "--fail-on", "idle-members", "--", "touch", trace]
     done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=DEADLINE.seconds)
     assert done.returncode not in (0, DIAGNOSED) and "idle-members" in done.stderr and not trace.exists(), done
 
 
-def failed_command(stage: Stage, options: Sequence[str] = ()) -> None:
+def failed_command(stage: DiagnosedBroker, options: Sequence[str] = ()) -> None:
     stage.start_run(TOPIC, *options)
     stage.app().write(1, {"acks": "1"})
     code, errors = stage.end_run(7)
@@ -346,11 +348,12 @@ def failed_command(stage: Stage, options: Sequence[str] = ()) -> None:
 @dataclass(frozen=True)
 class Scenario:
     name: str
-    play: Callable[[Stage], None]
+    play: Callable[[DiagnosedBroker], None]
     concerns_groups: bool = False
     libraries: Sequence[str] = tuple(LIBRARIES)
     # The libraries that cannot make the mistake, with the reason.
     impossible: dict[str, str] = field(default_factory=dict)
+    every_library: bool = False
 
 
 ONE = ["librdkafka"]
@@ -366,7 +369,7 @@ SCENARIOS = [
     Scenario("rebalance-loop by pauses", rebalance_loop_by_pauses, concerns_groups=True),
     Scenario("started-at-end on three nodes", started_at_end_on_three_nodes, concerns_groups=True, libraries=ONE),
     Scenario("mixed-partitioners on three nodes", mixed_partitioners_on_three_nodes, libraries=ONE),
-    Scenario("a correct program", correct_program, concerns_groups=True),
+    Scenario("a correct program", correct_program, concerns_groups=True, every_library=True),
     Scenario("unreachable-address", unreachable_address),
     Scenario("open-transaction", open_transaction, concerns_groups=True),
     Scenario("ghost-member with two partitions", partial(ghost_member, partitions=2), concerns_groups=True),
@@ -379,7 +382,7 @@ SCENARIOS = [
     Scenario("wrong-protocol, plaintext to SASL", plaintext_to_sasl),
     Scenario("idle-member", idle_member, concerns_groups=True),
     Scenario("started-at-end", started_at_end, concerns_groups=True),
-    Scenario("topic-nobody-writes", topic_nobody_writes, concerns_groups=True),
+    Scenario("topic-nobody-writes", topic_nobody_writes, concerns_groups=True, every_library=True),
     Scenario("topic-nobody-reads", topic_nobody_reads),
     Scenario("mixed-partitioners, CRC-32", partial(mixed_partitioners, other="consistent_random"), False, WITH_MURMUR2),
     Scenario("mixed-partitioners, murmur2", partial(mixed_partitioners, other="murmur2_random"), libraries=ONE),
@@ -425,7 +428,7 @@ class Case:
         begin, home = time.monotonic(), Path(tempfile.mkdtemp(dir=scratch))
         try:
             with contextlib.ExitStack() as stack:
-                self.scenario.play(Stage(self.library, self.protocol, home, drivers, stack))
+                self.scenario.play(DiagnosedBroker(self.library, self.protocol, home, drivers, stack))
         except Exception:
             log = (home / "log").read_text().splitlines()[-8:] if (home / "log").exists() else []
             return "\n".join([traceback.format_exc(-3, chain=False), *log]), time.monotonic() - begin
@@ -433,9 +436,15 @@ class Case:
 
 
 def all_cases() -> Iterator[Case]:
+    turns = Counter[tuple[str, str]]()
     for scenario in SCENARIOS:
         for protocol in PROTOCOLS if scenario.concerns_groups else PROTOCOLS[:1]:
-            yield from (Case(scenario, library, protocol) for library in scenario.libraries)
+            cases = [Case(scenario, library, protocol) for library in scenario.libraries]
+            if IS_GATE and not scenario.every_library:
+                possible = [case for case in cases if not case.reason_to_skip]
+                cases = [min(possible, key=lambda case: turns[case.library, case.protocol])]
+                turns[cases[0].library, protocol] += 1
+            yield from cases
 
 
 def main(only: list[str] | None) -> int:

@@ -23,7 +23,6 @@ import os
 import queue
 import re
 import subprocess
-import urllib.request
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -55,7 +54,7 @@ def franz_go() -> first_use.Command:
     module, source = clients.CLIENTS / "franz-go", DRIVERS / "driver.go"
 
     def build(folder: Path) -> None:
-        env = {**os.environ, "CGO_ENABLED": "0", "GOFLAGS": "-mod=readonly", "GOTOOLCHAIN": "local"}
+        env = os.environ | cache.GO_VARIABLES
         cache.command(["go", "build", "-o", folder / "driver", source], tries=3, cwd=module, env=env)
 
     return [cache.ensure("diagnoses-franz-go", [module / "go.mod", module / "go.sum", source], build) / "driver"]
@@ -152,7 +151,7 @@ class App:
         self.step("close", name)
 
 
-class Stage:
+class DiagnosedBroker:
     """The broker and the applications of one case. `library` makes the mistake, in the group protocol `protocol`."""
 
     node: harness.Process
@@ -205,11 +204,7 @@ class Stage:
         self.headers["Authorization"] = "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
 
     def http(self, path: str, body: object = None) -> str:
-        data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(self.admin_url + path, data, self.headers)
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with opener.open(request, timeout=DEADLINE.seconds) as response:
-            return str(response.read().decode())
+        return harness.http_text(self.admin_url + path, body, self.headers)
 
     def diagnoses(self) -> list[Diagnosis]:
         response = json.loads(self.http("/diagnoses"))
@@ -261,4 +256,4 @@ class Stage:
 
 
 def declared(topic: str, settings: Settings | None = None) -> list[str]:
-    return [f"--topic={topic}", *(f"--override={key}={value}" for key, value in (SETTINGS | (settings or {})).items())]
+    return [f"--topic={topic}", *harness.overrides(SETTINGS | (settings or {}))]

@@ -25,7 +25,7 @@ LEAST_RUNS = 300
 # Seconds for one run. Above the 60 s after which an admin client gives up by itself: that race would decide what is seen.
 LIMIT = 90
 # How long an `until` is repeated. What it waits for may need a JVM that has yet to start.
-UNTIL_SECONDS = 60
+UNTIL_SECONDS = 180
 # A consumer with --timeout-ms ends when it has got nothing for so long. The files give it less than a busy machine needs to join a group,
 # so it has this time at least. It then must not commit by its timer, which Kafka's did not reach when the answers were recorded.
 CONSUMER_TIMEOUT_MS_MIN = 5000
@@ -214,7 +214,7 @@ def work(target, files, verbose, live, on_done):
     waiting, lock, errors = list(files.items()), threading.Lock(), []
 
     def worker():
-        with tools.ToolJvm() as jvm, tools.ToolJvm() as other:
+        with tools.ToolJvm() as jvm, tools.ToolJvm() if live else contextlib.nullcontext() as other:
             while not errors:
                 with lock:
                     if not waiting:

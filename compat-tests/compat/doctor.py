@@ -14,6 +14,7 @@ import tempfile
 import time
 import traceback
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -26,7 +27,10 @@ from .waiting import Timeout
 QUICK = "--interval 1 --timeout 30"
 SMALL = {"offsets.topic.num.partitions": "2", "transaction.state.log.num.partitions": "2"}
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
-DEADLINE = Timeout(pause_seconds_max=0.3)
+# Each poll starts a tool, so long waits poll rarely.
+DEADLINE = Timeout(pause_seconds_max=3)
+# The cases mostly wait for the doctor's interval.
+CASES_AT_ONCE = 3
 
 
 @dataclass
@@ -263,7 +267,9 @@ def check_lag(user: User, directory: Path) -> None:
     def found() -> set[tuple[str, str]]:
         command = user.command("doctor --json --interval 2 --timeout 30")
         with subprocess.Popen(command, stdout=subprocess.PIPE) as doctor:
-            while doctor.poll() is None:
+            for _ in DEADLINE.attempts():
+                if doctor.poll() is not None:
+                    break
                 user.tool("kafka-console-producer --topic orders", "record\n" * 100)
                 user.tool("kafka-consumer-groups --group slow --topic orders --reset-offsets --shift-by 1 --execute")
             findings = json.loads(doctor.communicate()[0])["findings"]
@@ -413,12 +419,17 @@ CASES: dict[str, Callable[[Path], None]] = {
 
 def main(only: list[str] | None) -> int:
     report = summary.Report("doctor")
-    for name in chosen(only or list(CASES), CASES):
-        with tempfile.TemporaryDirectory(prefix="doctor-") as home:
-            try:
-                CASES[name](Path(home))
-                failure = ""
-            except (AssertionError, RuntimeError, subprocess.TimeoutExpired):
-                failure = traceback.format_exc()
+    names = chosen(only or list(CASES), CASES)
+    with ThreadPoolExecutor(CASES_AT_ONCE) as pool:
+        for name, failure in zip(names, pool.map(failure_of, names), strict=True):
             report.check(f"{name}: {CASES[name].__name__.replace('_', ' ')}", not failure, failure)
     return report.close()
+
+
+def failure_of(name: str) -> str | None:
+    with tempfile.TemporaryDirectory(prefix="doctor-") as home:
+        try:
+            CASES[name](Path(home))
+        except (AssertionError, RuntimeError, subprocess.TimeoutExpired):
+            return traceback.format_exc()
+    return None

@@ -18,7 +18,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from . import cache, frameworks, nodes, summary
+from . import cache, frameworks, jdk, nodes, summary
 
 EXAMPLES = cache.ROOT / "docs" / "examples"
 # These examples are skipped here, because the `chaos`, `containers` and `packages` suites run them.
@@ -114,10 +114,9 @@ def environment_of_a_user(home: Path) -> dict[str, str]:
         **{key: value for key, value in os.environ.items() if not key.startswith(("OTTLA_", "KAFKA_", "PYTHONPATH"))},
         "PATH": f"{home}/bin:{os.environ['PATH']}",
         "TMPDIR": str(home),
-        # Use the same Go settings as clients.py, so that its build cache is reused.
-        "CGO_ENABLED": "0",
-        "GOTOOLCHAIN": "local",
-        "JAVA_TOOL_OPTIONS": "-Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1",
+        **cache.GO_VARIABLES,
+        "JAVA_TOOL_OPTIONS": " ".join(jdk.FLAGS),
+        "PIP_DISABLE_PIP_VERSION_CHECK": "1",
         "npm_config_audit": "false",
         "npm_config_prefer_offline": "true",
     }

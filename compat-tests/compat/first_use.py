@@ -12,9 +12,11 @@ import threading
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from . import cache, clients
+from . import cache, clients, jdk
 
 PATIENCE_SECONDS = 180
+# bench_start.py times the Java client, and `jdk.FLAGS` would delay its warm-up.
+TIMED_JVM = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
 Command = Sequence[str | Path]
 
 
@@ -56,14 +58,12 @@ def running(command: Command, env: dict[str, str] | None = None) -> Iterator[Pro
         process.wait()
 
 
-def java(source: Path) -> Command:
-    # Without performance data, which a killed JVM leaves behind.
-    return ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData",
-            "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp", cache.classpath(cache.java_classes(source.stem, [source])), source.stem]
+def java(source: Path, flags: Sequence[str] = jdk.FLAGS) -> Command:
+    return [*jdk.with_kafka(cache.java_classes(source.stem, [source]), flags=flags), source.stem]
 
 
 COMMANDS = {
-    "java": lambda: java(clients.CLIENTS / "java" / "FirstUse.java"),
+    "java": lambda: java(clients.CLIENTS / "java" / "FirstUse.java", TIMED_JVM),
     "librdkafka": lambda: [clients.python("librdkafka")[0], clients.CLIENTS / "librdkafka" / "first_use.py"],
     "franz-go": lambda: clients.go("franz-go", "first-use"),
 }

@@ -44,7 +44,7 @@ def go_tests(name: str, suite: Suite, *options: str) -> Path:
     corrections = suite.get("corrections", [])
 
     def build(path: Path) -> None:
-        env = {**os.environ, "CGO_ENABLED": "0", "GOTOOLCHAIN": "local", "GOFLAGS": "-mod=mod"}
+        env = os.environ | cache.GO_VARIABLES
         told = cache.command(["go", "mod", "download", "-json", f"{suite['module']}@{suite['version']}"], tries=3, cwd=path, env=env)
         # The cache of modules is read-only, and a build of tests may want to complete go.sum.
         with tempfile.TemporaryDirectory() as scratch:
@@ -55,7 +55,7 @@ def go_tests(name: str, suite: Suite, *options: str) -> Path:
                 add_go_file(file, source)
             for correction in corrections:
                 correct(source / correction["file"], correction["after"], correction["insert"])
-            cache.command(["go", "test", "-c", "-o", path / "tests", *options], tries=3, cwd=source, env=env)
+            cache.command(["go", "test", "-mod=mod", "-c", "-o", path / "tests", *options], tries=3, cwd=source, env=env)
 
     return cache.ensure(f"foreign-{name}", [suite["module"], suite["version"], *options, *additions, *map(json.dumps, corrections)], build) / "tests"
 
@@ -111,7 +111,7 @@ def kafka_python(suite):
 
     def build(path):
         with tempfile.TemporaryDirectory() as scratch:
-            cache.command([python, "-m", "pip", "download", "-q", "--disable-pip-version-check", "--no-deps", "--no-binary",
+            cache.command([*cache.pip(), "download", "-q", "--no-deps", "--no-binary",
                            ":all:", "-d", scratch, f"{suite['package']}=={suite['version']}"], tries=3)
             archive, = Path(scratch).glob("*.tar.gz")
             cache.command(["tar", "xzf", archive, "-C", path, "--strip-components=1"])

@@ -13,9 +13,9 @@ import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 
-from . import cache, nodes, summary
+from . import cache, jdk, nodes, summary
 
-JAVA = ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
+JAVA = ["java", *jdk.FLAGS, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
 FOLDER = cache.COMPAT / "frameworks"
 FULL = os.environ.get("OTTLA_FRAMEWORKS") == "full"
 # A transaction whose producer never comes back is aborted within a second of its time-out, not within ten.
@@ -36,7 +36,7 @@ def connect_jars() -> Path:
 
 def compiled(name: str, libraries: Path, sources: list[Path]) -> Path:
     def compile_to(folder: Path) -> None:
-        cache.command(["javac", "-nowarn", "-proc:none", "-cp", f"{libraries}/*", "-d", folder, *sources])
+        cache.command([*cache.JAVAC, "-cp", f"{libraries}/*", "-d", folder, *sources])
 
     return cache.ensure(f"{name}-classes", [libraries.name, *sources], compile_to)
 
@@ -45,8 +45,9 @@ def classes() -> Path:
     return compiled("frameworks", jars(), [*sorted(FOLDER.glob("*.java")), *sorted(FOLDER.glob("exactly-once/*.java"))])
 
 
-def classpath() -> str:
-    return f"{classes()}:{jars()}/*"
+def streams_jars() -> str:
+    """A class path that begins with Kafka's jars, so that the class archive applies."""
+    return f"{cache.classpath()}:{jars()}/*"
 
 
 def application(name: str) -> str:
@@ -59,7 +60,8 @@ def application(name: str) -> str:
 def java(report, prefix, *args, directory=None, seconds=480, main="Frameworks"):
     """Runs a main class; each of its lines is a case. What it unpacks (RocksDB's library) goes to `directory`."""
     temporary = tempfile.gettempdir() if directory is None else directory
-    done = subprocess.run([*JAVA, f"-Djava.io.tmpdir={temporary}", "-cp", classpath(), main, *map(str, args)], stdin=subprocess.DEVNULL,
+    done = subprocess.run([*jdk.with_kafka(classes(), jars() / "*", log_level="warn"), f"-Djava.io.tmpdir={temporary}",
+                           main, *map(str, args)], stdin=subprocess.DEVNULL,
                           capture_output=True, check=False, text=True, timeout=seconds)
     for line in done.stdout.splitlines():
         name, found, why = line.partition(" fail ")
@@ -174,7 +176,7 @@ def mirror(report, node, other, directory):
         "sync.group.offsets.enabled": "true", "sync.group.offsets.interval.seconds": 1, "emit.checkpoints.interval.seconds": 1,
         "refresh.topics.interval.seconds": 2, "refresh.groups.interval.seconds": 2, "emit.heartbeats.interval.seconds": 1,
         "sync.topic.configs.interval.seconds": 2, "offset.lag.max": 0, "tasks.max": 1, "scheduled.rebalance.max.delay.ms": 0,
-        "plugin.discovery": "service_load",
+        "plugin.discovery": "service_load", "offset.storage.partitions": 2, "status.storage.partitions": 2,
     }
     with Process(directory, "org.apache.kafka.connect.mirror.MirrorMaker", properties) as maker:
         java(report, "mirror, into Apache Kafka: ", "mirrored", other.bootstrap, "a")
@@ -185,14 +187,14 @@ def mirror(report, node, other, directory):
 
 def exactly_once(report: summary.Report, directory: Path, framework: str, libraries: str, source: nodes.Node, sink: nodes.Node) -> None:
     title = framework if source is sink else f"{framework} from {source.name} to {sink.name}"
-    java(report, f"{title}, exactly once: ", framework, f"{classes()}:{libraries}", source.bootstrap, sink.bootstrap, *nodes.free_ports(1),
+    java(report, f"{title}, exactly once: ", framework, f"{libraries}:{classes()}", source.bootstrap, sink.bootstrap, *nodes.free_ports(1),
          directory=tempfile.mkdtemp(dir=directory), seconds=900, main="ExactlyOnce")
 
 
 def parts(report: summary.Report, target: str, node: nodes.Node, directory: Path) -> tuple[Parts, Parts]:
     """Those of the gate, and those that full size adds."""
     def mirror_plainly() -> None:
-        with nodes.Kafka() as other:
+        with nodes.Kafka({"offsets.topic.num.partitions": "1"}) as other:
             mirror(report, node, other, directory)
 
     def mirror_exactly_once() -> None:
@@ -210,14 +212,14 @@ def parts(report: summary.Report, target: str, node: nodes.Node, directory: Path
 
     def streams_group_exactly_once() -> None:
         with nodes.node(target, settings=SETTINGS | STREAMS_GROUPS) as own:
-            exactly_once(report, directory, "streams-group", f"{jars()}/*", own, own)
+            exactly_once(report, directory, "streams-group", streams_jars(), own, own)
 
     return {
         "streams": lambda: java(report, "", "streams", node.bootstrap, directory / "state", directory=directory),
         "streams-group": streams_group,
         "connect": lambda: connect(report, node, directory),
         "mirror": mirror_plainly,
-        "streams-exactly-once": lambda: on_node("streams", f"{jars()}/*"),
+        "streams-exactly-once": lambda: on_node("streams", streams_jars()),
     }, {
         "streams-group-exactly-once": streams_group_exactly_once,
         "connect-exactly-once": lambda: on_node("connect", f"{connect_jars()}/*"),

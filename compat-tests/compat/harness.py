@@ -1,32 +1,35 @@
 """Starts, stops and monitors brokers for the suites.
 
 `Process` runs an `ottla` command line. `Node` runs Kafka or Ottla from a server.properties, and `Cluster` runs several.
-A suite keeps its own steps in a fixture, by convention named `Stage`, which extends or holds one of these.
+A suite keeps its own steps in a fixture, such as `TieredCluster`, which extends or holds one of these.
 This module must not import a suite.
 """
 
 import contextlib
 import http.client
+import json
 import os
 import re
 import subprocess
 import tempfile
 import time
 import traceback
+import urllib.request
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
-from . import cache, nodes, summary
+from . import cache, jdk, nodes, summary
 from .waiting import StepFailed, Timeout
 
 KAFKA, OTTLA = "kafka", "ottla"
-JVM_FLAGS = ["-Xms64m", "-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
 # Nodes do not inherit the caller's credentials, endpoints or proxies.
 NOT_INHERITED = re.compile(r"(?i)(KAFKA|AWS|AZURE|GOOGLE|IDENTITY|MSI)_.*|SERVICE_ACCOUNT|.*_PROXY")
 # How long to wait for a cluster to reach an expected state.
 TIMEOUT_SECONDS = 180
+# The gate runs a fixed sample of checks that are repeated over clients or seeds.
+IS_GATE = os.environ.get("OTTLA_TEST_SIZE") == "gate"
 Settings = dict[str, str]
 T = TypeVar("T")
 
@@ -148,7 +151,7 @@ class Node(nodes.Node):
         static_quorum: bool = False,
         binary: str | Path | None = None,
         has_admin_listener: bool = True,
-        flags: Sequence[str] = JVM_FLAGS,
+        flags: Sequence[str] = jdk.FLAGS,
         version: str | None = None,
     ) -> None:
         self.name = name
@@ -162,8 +165,7 @@ class Node(nodes.Node):
 
     def java(self, *arguments: str | Path) -> list[str]:
         """Returns the command that runs a class from Kafka's jars."""
-        logging, classpath = "-Dorg.slf4j.simpleLogger.defaultLogLevel=info", cache.classpath(version=self.version)
-        return ["java", *self.flags, logging, "-cp", classpath, *map(str, arguments)]
+        return [*jdk.with_kafka(log_level="info", flags=self.flags, version=self.version), *map(str, arguments)]
 
     def ottla(self) -> str:
         return str(self.binary or nodes.ottla_binary())
@@ -327,7 +329,14 @@ class CheckedCluster(Cluster):
 
     # Matches a panic in Ottla, and Kafka's message for a request or a metadata record that it cannot read.
     alarming = r"panicked|Error parsing request header|Encountered .* fault"
-    case: Case
+
+    def __init__(
+        self, case: Case, brokers: Sequence[str], controllers: Sequence[str], settings: Settings, **options: Any
+    ) -> None:
+        super().__init__(brokers, controllers, settings, **options)
+        self.case = case
+        # Holds the case's clients and tools, which must end before the nodes.
+        self.stack = contextlib.ExitStack()
 
     def __enter__(self) -> Self:
         self.failed_before = len(self.case.report.failed)
@@ -335,6 +344,7 @@ class CheckedCluster(Cluster):
         return self
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        self.stack.close()
         for node in self.nodes:
             node.kill()
         alarms = [f"node {node.id}: {line}" for node in self.nodes for line in node.lines(self.alarming)]
@@ -360,6 +370,18 @@ def run_case(case: Case, run: Callable[[Case], None]) -> None:
         traceback.print_tb(why.__traceback__)
         case.check("it comes to its end", False, f"{type(why).__name__}: {why}")
     print(f"  {time.monotonic() - begin:.0f} s", flush=True)
+
+
+def overrides(settings: Mapping[str, object]) -> list[str]:
+    return [f"--override={key}={value}" for key, value in settings.items()]
+
+
+def http_text(url: str, body: object = None, headers: Settings | None = None) -> str:
+    """Sends a GET, or a POST with `body` as JSON, without the user's proxy. An error status raises `HTTPError`."""
+    data = None if body is None else json.dumps(body).encode()
+    request = urllib.request.Request(url, data, {"Content-Type": "application/json", **(headers or {})})
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=TIMEOUT_SECONDS) as reply:
+        return str(reply.read().decode())
 
 
 def same(found: object, wanted: object) -> None:

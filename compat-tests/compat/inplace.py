@@ -16,7 +16,7 @@ import subprocess
 import threading
 import time
 
-from . import cache, cases, nodes, oracles, replies, summary, tools
+from . import cache, cases, jdk, nodes, oracles, replies, summary, tools
 
 FULL = os.environ.get("OTTLA_INPLACE") == "full"
 # In two rounds each of the two is stopped once and killed once.
@@ -43,8 +43,7 @@ class Client:
     def __enter__(self):
         classes = cache.java_classes("in-place", [cache.COMPAT / "inplace" / "InPlace.java"])
         self.process = subprocess.Popen(
-            ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off",
-             "-cp", cache.classpath(classes), "InPlace"],
+            [*jdk.with_kafka(classes), "InPlace"],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, encoding="utf-8")
         self.lines = queue.Queue()
         threading.Thread(target=self.read, daemon=True).start()
@@ -91,8 +90,7 @@ def compare(report, case, before, look, how):
         if how == "killed":
             # Where a log begins is checkpointed once a minute: who is killed before may show again what was deleted from its front.
             lines, found = ([line for line in side or [] if not line.startswith("cut-0 ")] for side in (lines, found))
-        missing = [line for line in lines if line not in set(found or [])]
-        added = [line for line in found or [] if line not in set(lines)]
+        missing, added = sorted(set(lines) - set(found or [])), sorted(set(found or []) - set(lines))
         report.check(f"{case}: {what}", not missing and not added, f"{len(missing)} lost {missing[:4]}, {len(added)} new {added[:4]}")
 
 

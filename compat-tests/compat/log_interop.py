@@ -5,7 +5,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from . import cache, nodes, oracles, summary, tools, workspace
+from . import cache, oracles, summary, tools, workspace
 from .harness import KAFKA, Node
 
 RECORDS = 100
@@ -31,7 +31,7 @@ def kafka_reads_ours(report: summary.Report, jvm: tools.ToolJvm) -> None:
 
 
 def ours_opens_kafkas(report: summary.Report, jvm: tools.ToolJvm) -> None:
-    with Node(KAFKA, flags=nodes.TEST_HEAP) as kafka:
+    with Node(KAFKA) as kafka:
         topic = ["--bootstrap-server", kafka.bootstrap, "--topic", "theirs"]
         ran = jvm.run("kafka-console-producer", topic, "record\n" * RECORDS)
         report.check("Kafka takes the records", ran.exit == 0, ran.err)

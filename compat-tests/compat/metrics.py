@@ -12,7 +12,7 @@ import urllib.request
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from . import cache, nodes, summary, tools
+from . import cache, jdk, nodes, summary, tools
 
 FOLDER = cache.COMPAT / "metrics"
 RECORDED = FOLDER / "kafka.txt"
@@ -104,7 +104,7 @@ def record(rules: str) -> int:
 
     (agent,) = cache.ensure("jmx-exporter", [EXPORTER], fetch).glob("*.jar")
     address = f"127.0.0.1:{nodes.free_ports(1)[0]}"
-    kafka = nodes.Kafka(SETTINGS, flags=[*nodes.TEST_HEAP, f"-javaagent:{agent}={address}:{Path(rules).absolute()}"])
+    kafka = nodes.Kafka(SETTINGS, flags=[*jdk.FLAGS, f"-javaagent:{agent}={address}:{Path(rules).absolute()}"])
     with tools.ToolJvm() as jvm:
         ours, theirs = of_ottla(jvm), after_use(jvm, kafka, address)
     names = set(map(name_of, ours))

@@ -6,6 +6,7 @@ prints, and the runs that differ.
 
 import contextlib
 import os
+import queue
 import tempfile
 import time
 import tomllib
@@ -13,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from . import differential, native_tools, nodes, recorded, runs, summary
+from . import differential, native_tools, nodes, recorded, runs, summary, tools
 from .normal import Answer, Normalisers, normal_form, self_test
 
 # Most of the time goes by in runs that wait for a time-out.
@@ -42,16 +43,22 @@ class Suite:
         self.common, self.own = Normalisers.load(), Normalisers(data["normaliser"])
         self.declared = {line: entry for entry in data.get("difference", []) for line in entry["runs"]}
         self.gate_on_kafka: list[str] = data["gate_on_kafka"]
+        self.jvms: queue.LifoQueue[tools.ToolJvm] = queue.LifoQueue()
 
     def replay_all(self, jobs: list[Job], files: dict[str, list[runs.Step]]) -> dict[Job, list[Row]]:
         # One Kafka is enough for a machine.
         pools = {"ottla": ThreadPoolExecutor(WORKERS), "kafka": ThreadPoolExecutor(1)}
+        jvms = [tools.ToolJvm() for _ in range(WORKERS + 1)]
+        for jvm in jvms:
+            self.jvms.put(jvm)
         try:
             begun = {(broker, name): pools[broker].submit(self.replay, broker, name, files[name]) for broker, name in jobs}
             return {job: future.result() for job, future in begun.items()}
         finally:
             for pool in pools.values():
                 pool.shutdown(wait=False, cancel_futures=True)
+            for jvm in jvms:
+                jvm.close()
 
     def replay(self, target: str, name: str, steps: list[runs.Step]) -> list[Row]:
         """A file on a new node, or cluster."""
@@ -61,7 +68,7 @@ class Suite:
         rows = []
         with tempfile.TemporaryDirectory(prefix=f"ottla-native-{name}-") as directory, \
                 differential.members(target, machine) as members, \
-                contextlib.closing(native_tools.NativeTools(self.program, self.native)) as runner:
+                contextlib.closing(native_tools.NativeTools(self.program, self.native, self.jvms)) as runner:
             lane = differential.Lane(members, runner, Path(directory))
             for step, answer in zip(steps, answers):
                 if answer is None or not self.compares(step):

@@ -1,6 +1,7 @@
 """Ottla's own console tools as processes, behind the face of `tools.ToolJvm`. Kafka's run in place of those that Ottla has not."""
 
 import os
+import queue
 import re
 import subprocess
 import tempfile
@@ -59,17 +60,24 @@ class Run:
 
 
 class NativeTools:
-    def __init__(self, program: Path, native: frozenset[str]) -> None:
-        self.program, self.native = program, native
-        self.jvm = tools.ToolJvm()
+    """`jvms` has the idle JVMs. One is borrowed at the first use of Kafka's tools, until `close`."""
+
+    def __init__(self, program: Path, native: frozenset[str], jvms: queue.LifoQueue[tools.ToolJvm]) -> None:
+        self.program, self.native, self.jvms = program, native, jvms
+        self.jvm: tools.ToolJvm | None = None
         self.started: list[Run] = []
 
     def close(self) -> None:
         for run in self.started:
             run.process.kill()
-        self.jvm.close()
+        if self.jvm:
+            # A tool that is still running must not outlive its file.
+            if self.jvm.pending:
+                self.jvm.close()
+            self.jvms.put(self.jvm)
 
     def official(self) -> tools.ToolJvm:
+        self.jvm = self.jvm or self.jvms.get()
         if not self.jvm.process:
             self.jvm.launch()
         return self.jvm
@@ -84,7 +92,7 @@ class NativeTools:
         if isinstance(run, Run):
             run.stop(until)
         else:
-            self.jvm.stop(run, until)
+            self.official().stop(run, until)
 
     def run(self, tool: str, args: list[str], stdin: str = "", seconds: float = 120) -> tools.Outcome:
         if tool not in self.native:

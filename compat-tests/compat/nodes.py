@@ -23,7 +23,7 @@ import threading
 import time
 from pathlib import Path
 
-from . import cache, workspace
+from . import cache, jdk, workspace
 
 # What differs from Kafka's defaults, for both brokers: a single node cannot hold three replicas, and tests do not
 # wait three seconds for a second group member that never comes.
@@ -50,7 +50,6 @@ CLUSTER_SETTINGS = {
 CLUSTER_ID = "b3R0bGEtY29tcGF0LXRlcw"
 # Kafka's JVM may start beside the loads of several suites.
 START_SECONDS = 180
-TEST_HEAP = ["-Xms128m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
 # bin/kafka-server-start.sh and bin/kafka-run-class.sh of Kafka's distribution.
 START_SCRIPT_FLAGS = ["-Xmx1G", "-Xms1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
                       "-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent",
@@ -243,7 +242,7 @@ class Kafka(Node):
 
     def __init__(self, settings=None, directory=None, flags=None, static_quorum=False, id=1, version: str | None = None):
         super().__init__(settings, directory, static_quorum, id)
-        self.flags = flags or TEST_HEAP
+        self.flags = flags or jdk.FLAGS
         self.version = version
 
     def adopt(self, node):
@@ -252,7 +251,7 @@ class Kafka(Node):
         self.properties = self.write_properties(self.bootstrap, self.controller)
 
     def java(self, *args):
-        return ["java", *self.flags, "-Dorg.slf4j.simpleLogger.defaultLogLevel=info", "-cp", cache.classpath(version=self.version), *args]
+        return [*jdk.with_kafka(log_level="info", flags=self.flags, version=self.version), *args]
 
     def prepare(self):
         # Ports are drawn once: a restart must find the voter where the quorum says it is.

@@ -98,9 +98,10 @@ def mutations(text, spans, at_most=40):
     hidden = [False] * len(text)
     for begin, end, *_ in spans:
         hidden[begin:end] = [True] * (end - begin)
-    for index, char in enumerate(text):
-        if hidden[index] or index % every:
+    for index in range(0, len(text), every):
+        if hidden[index]:
             continue
+        char = text[index]
         if char.isdigit():
             other = str((int(char) + 1) % 10)
         elif char.isalpha():
@@ -126,7 +127,7 @@ def self_test(normalisers, outputs, report, least):
             report.check(name, alone.apply(a, tool) != alone.apply(b, tool), f"hides {a!r} / {b!r}")
     changed = blind = 0
     example = ""
-    for tool, text in outputs:
+    for tool, text in dict.fromkeys(outputs):
         whole = normalisers.apply(text, tool)
         for index, mutant in mutations(text, normalisers.spans(text, tool)):
             changed += 1

@@ -16,7 +16,7 @@ import subprocess
 from pathlib import Path
 from typing import TypedDict
 
-from . import cache, nodes, process, summary, topic_rules
+from . import cache, jdk, nodes, process, summary, topic_rules
 from .harness import KAFKA, Node
 
 FOLDER = cache.COMPAT / "releases"
@@ -92,7 +92,7 @@ def jars_of(patch: str) -> Path:
 def settings_table() -> str:
     """Extracts the topic settings from the jars of all releases, and returns them as Rust source."""
     releases = [f"{patch.rpartition('.')[0]}={jars_of(patch)}" for patch in PATCHES]
-    command = ["java", *nodes.TEST_HEAP, str(FOLDER / "TopicSettings.java"), *releases]
+    command = ["java", *jdk.FLAGS, str(FOLDER / "TopicSettings.java"), *releases]
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
@@ -114,7 +114,7 @@ class OlderKafka(Node):
     """One newly formatted node. No setting of the tests changes its APIs or features."""
 
     def __init__(self, patch: str, settings: dict[str, str] | None = None) -> None:
-        super().__init__(KAFKA, settings, static_quorum=True, flags=nodes.TEST_HEAP)
+        super().__init__(KAFKA, settings, static_quorum=True)
         self.jars = jars_of(patch)
         self.has_kraft = tuple(map(int, patch.split("."))) >= FIRST_WITH_KRAFT
 

@@ -17,7 +17,8 @@ import time
 import tomllib
 from dataclasses import dataclass
 
-from . import cache, cases, nodes, summary
+from . import cache, cases, jdk, nodes, summary
+from .harness import IS_GATE
 
 DATA = cache.COMPAT / "replies"
 RECORDED = DATA / "recorded"
@@ -55,8 +56,7 @@ class WireJvm:
     def __enter__(self):
         classes = cache.java_classes("replies-wire", [DATA / "Wire.java"])
         self.process = subprocess.Popen(
-            ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off",
-             "-cp", cache.classpath(classes), "Wire"],
+            [*jdk.with_kafka(classes), "Wire"],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, encoding="utf-8")
         self.apis = self.ask({"op": "apis"})
         return self
@@ -187,11 +187,14 @@ class Runner:
             if step.kind != "receive":
                 if step.kind != "post":
                     self.pending.setdefault(conn, []).append((step.api, version))
-                self.jvm.ask({"op": "send", "conn": conn, "api": step.api, "version": version, "body": self.text(step.body, words),
-                              "post": step.kind == "post"}, step.where)
+                request = {"api": step.api, "version": version, "body": self.text(step.body, words)}
             if step.kind in ("send", "post"):
+                self.jvm.ask({"op": "send", "conn": conn, "post": step.kind == "post", **request}, step.where)
                 return None
-            answer = self.jvm.ask({"op": "receive", "conn": conn}, step.where)
+            if step.kind == "receive":
+                answer = self.jvm.ask({"op": "receive", "conn": conn}, step.where)
+            else:
+                answer, = self.jvm.ask({"op": "each", "conns": [conn], **request}, step.where)["answers"]
             api, sent = self.pending[conn].pop(0)
             value = answer.get("reply", "closed" if "closed" in answer else "silent")
             if step.until is None or self.holds(step.until, value, words):
@@ -233,18 +236,23 @@ class Rules:
     def matching(self, api, path):
         return [entry for entry in self.entries if fnmatch.fnmatchcase(api, entry["api"]) and entry["at"].match(path)]
 
-    def normal(self, reply, node):
-        """The reply with what differs by nature replaced by a word in angle brackets."""
+    def normal(self, reply, node, known=None):
+        """The reply with what differs by nature replaced by a word in angle brackets.
+
+        `known` keeps each part's result, for later calls with a reply that shares most of its parts with this one."""
         strings = sorted(((name, value) for name, value in reply.variables.items() if isinstance(value, str) and len(value) > 15),
                          key=lambda item: -len(item[1]))
         numbers = {value: name for name, value in reply.variables.items() if isinstance(value, int)}
-        return self.walk(reply.value, reply.api, "", node, strings, numbers)
+        return self.walk(reply.value, reply.api, "", node, strings, numbers, {} if known is None else known)
 
-    def walk(self, value, api, path, node, strings, numbers):
+    def walk(self, value, api, path, node, strings, numbers, known):
+        if path in known and known[path][0] is value:
+            return known[path][1]
+        original = value
         if isinstance(value, dict):
-            value = {key: self.walk(item, api, f"{path}/{key}", node, strings, numbers) for key, item in value.items()}
+            value = {key: self.walk(item, api, f"{path}/{key}", node, strings, numbers, known) for key, item in value.items()}
         elif isinstance(value, list):
-            value = [self.walk(item, api, f"{path}/{index}", node, strings, numbers) for index, item in enumerate(value)]
+            value = [self.walk(item, api, f"{path}/{index}", node, strings, numbers, known) for index, item in enumerate(value)]
         elif isinstance(value, str):
             for name, text in strings:
                 value = value.replace(text, f"<${name}>")
@@ -253,6 +261,7 @@ class Rules:
             if changed is not value:
                 entry["used"] += 1
                 value = changed
+        known.setdefault(path, (original, value))
         return value
 
     @staticmethod
@@ -289,6 +298,8 @@ class Rules:
 
 def differing(kafka, ours, path=""):
     """[(path, kafka's, ours)] of every place where two replies differ."""
+    if kafka is ours:
+        return []
     if isinstance(kafka, dict) and isinstance(ours, dict):
         return [found for key in {**kafka, **ours} for found in differing(kafka.get(key, "<absent>"), ours.get(key, "<absent>"), f"{path}/{key}")]
     if isinstance(kafka, list) and isinstance(ours, list) and len(kafka) == len(ours):
@@ -393,24 +404,34 @@ def mutants(value, rules):
             yield None
 
 
+def with_part(value, path, part):
+    """A copy with another part at the path. It shares everything else with the original."""
+    if not path:
+        return part
+    changed = value.copy()
+    changed[path[0]] = with_part(value[path[0]], path[1:], part)
+    return changed
+
+
 def self_test(samples, rules, report):
-    """Each field of a reply is changed in turn: the change must be seen."""
+    """Each field of a reply is changed in turn: the change must be seen. The gate tries a field that no rule names in one reply only."""
     tried = blind = 0
-    example = ""
-    for reply, normal, node in samples:
+    example, fields = "", set()
+    for reply, node in samples:
         if not isinstance(reply.value, dict):
             continue
-        places = list(leaves(reply.value))
+        places, known = list(leaves(reply.value)), {}
+        normal, changed = rules.normal(reply, node, known), copy.copy(reply)
         for path, value in places[::len(places) // 40 + 1]:
             name = "".join(f"/{word}" for word in path)
+            field = reply.api, name, type(value)
+            if IS_GATE and field in fields and not rules.of(reply.api, name):
+                continue
+            fields.add(field)
             for mutant in mutants(value, rules.of(reply.api, name)):
-                changed = copy.deepcopy(reply)
-                place = changed.value
-                for word in path[:-1]:
-                    place = place[word]
-                place[path[-1]] = mutant
+                changed.value = with_part(reply.value, path, mutant)
                 tried += 1
-                if not differing(normal, rules.normal(changed, node)):
+                if not differing(normal, rules.normal(changed, node, known)):
                     blind += 1
                     example = example or f"{reply.name}: {name} = {mutant!r} instead of {value!r}"
     report.check("every field counts", tried > 0 and blind == 0, f"{blind} of {tried} changes were not seen, e.g. {example}")
@@ -431,6 +452,7 @@ def advertised(listener):
     return {api: (int(found[1]), int(found[2])) for api, found in ranges.items()}
 
 
+@functools.cache
 def compatibility():
     """The rows of docs/reference/apis.md: key, API, the listeners that have it in Kafka, what Ottla serves, on which listeners."""
     page = (cache.ROOT / "docs" / "reference" / "apis.md").read_text()
@@ -490,7 +512,7 @@ def main(target, only, to_record, verbose, strict=None):
                 key = (reply.api, json.dumps(normal))
                 if key not in seen:
                     seen.add(key)
-                    samples.append((reply, normal, node))
+                    samples.append((reply, node))
         if not only and target != "kafka":
             for listener, whose in (("B", "a broker"), ("C", "a controller")):
                 missing = [f"{api} v{v}" for api, (low, high) in advertised(listener).items() for v in range(low, high + 1)

@@ -176,11 +176,14 @@ def ask(jvm: replies.WireJvm, target: str, rules: replies.Rules, only: str) -> A
 def faults(expected: dict[str, Any], asked: Round, differences: replies.Differences | None) -> str:
     """Where the replies are not the expected ones, once for all principals to whom the same happened."""
     by_name = {name: value for names, value in expected.items() for name in names.split()}
-    groups = defaultdict(list)
+    groups, compared = defaultdict(list), {}
     for principal, value in asked.normal.items():
-        found = [place for place in replies.differing(by_name.get(principal, by_name.get(OTHERS)), value)
-                 if not (differences and differences.declared("rights", asked.request, place))]
-        if found:
+        wanted = by_name.get(principal, by_name.get(OTHERS))
+        # Principals with equal replies share one object.
+        if (pair := (id(wanted), id(value))) not in compared:
+            compared[pair] = [place for place in replies.differing(wanted, value)
+                              if not (differences and differences.declared("rights", asked.request, place))]
+        if found := compared[pair]:
             groups["".join(f"\n      {path}: kafka {a!r}, other {b!r}" for path, a, b in found)].append(principal)
     return "".join(f"\n    as {' '.join(names)}:{text}" for text, names in groups.items())
 
@@ -230,5 +233,5 @@ def main(target: str, only: str, to_record: bool, strict: bool = False) -> int:
         # The rules of the suite `replies` are tried there.
         latest = {asked.request.api: asked for asked in asker.rounds if any(entry["api"] == asked.request.api for entry in own)}
         samples = {json.dumps(value): replace(asked.request, value=value) for asked in latest.values() for value in asked.raw.values()}
-        replies.self_test([(reply, rules.normal(reply, asker.node), asker.node) for reply in samples.values()], rules, report)
+        replies.self_test([(reply, asker.node) for reply in samples.values()], rules, report)
     return report.close()

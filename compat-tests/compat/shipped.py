@@ -12,7 +12,7 @@ import zipfile
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-from . import cache, nodes, tools
+from . import cache, jdk, nodes, tools
 
 NOTICES = "THIRD-PARTY-NOTICES"
 # Maps the name pattern of each package that contains a binary to the path of the notices inside it.
@@ -84,8 +84,7 @@ def pass_file_of_records(bootstrap: str) -> None:
 
 
 def java_tool(name: str, arguments: list[str], stdin: bytes = b"") -> bytes:
-    options = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
-    command = ["java", *options, "-cp", cache.classpath(), tools.CLASSES[name], *arguments]
+    command = [*jdk.with_kafka(log_level="info"), tools.CLASSES[name], *arguments]
     done = subprocess.run(command, input=stdin, capture_output=True, timeout=TOOL_SECONDS, check=False)
     assert done.returncode == 0, f"{name}: {(done.stdout + done.stderr)[-2000:].decode(errors='replace')}"
     return done.stdout

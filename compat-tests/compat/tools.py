@@ -14,7 +14,7 @@ from concurrent.futures import TimeoutError as RunTimeout
 from dataclasses import dataclass
 from pathlib import Path
 
-from . import cache
+from . import cache, jdk
 
 CLASSES = {
     "kafka-acls": "org.apache.kafka.tools.AclCommand",
@@ -100,7 +100,8 @@ class ToolJvm:
     # The tools for which Ottla's run instead.
     native: frozenset[str] = frozenset()
 
-    def __init__(self):
+    def __init__(self, *flags):
+        self.flags = flags
         self.lock = threading.Lock()
         self.process = None
 
@@ -116,10 +117,9 @@ class ToolJvm:
         self.pending, self.last_id = {}, 0
         self.process = subprocess.Popen(
             # Constant identity hashes: tools print sets of enums and of options, whose order would be random.
-            ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:+UnlockExperimentalVMOptions",
-             "-XX:hashCode=2", "-Djava.security.manager=allow",
-             "--add-opens", "java.base/java.lang=ALL-UNNAMED",
-             "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", cache.classpath(classes), "ToolRunner"],
+            [*jdk.with_kafka(classes, log_level="warn"), *self.flags, "-XX:+UnlockExperimentalVMOptions",
+             "-XX:hashCode=2", "-Djava.security.manager=allow", "-XX:+DisplayVMOutputToStderr",
+             "--add-opens", "java.base/java.lang=ALL-UNNAMED", "ToolRunner"],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True, encoding="utf-8")
         threading.Thread(target=self.read, args=(self.process, self.pending), daemon=True).start()
 

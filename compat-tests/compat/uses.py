@@ -6,7 +6,7 @@ The cases are in compat-tests/uses. They run in one JVM, one after another, on o
 import subprocess
 import tempfile
 
-from . import cache, nodes, summary
+from . import cache, jdk, nodes, summary
 
 SOURCES = cache.COMPAT / "uses"
 SUBJECTS = "Monitoring,Provisioning,Cleanup,Groups,Connections,Maintenance"
@@ -28,7 +28,7 @@ SETTINGS = {
 
 def broker(target: str) -> nodes.Node:
     if target == "kafka":
-        return nodes.Kafka(SETTINGS, flags=[*nodes.TEST_HEAP, f"-Dlog4j2.configurationFile={SOURCES / 'log4j2.properties'}"])
+        return nodes.Kafka(SETTINGS, flags=[*jdk.FLAGS, f"-Dlog4j2.configurationFile={SOURCES / 'log4j2.properties'}"])
     return nodes.Ottla(SETTINGS)
 
 
@@ -47,7 +47,7 @@ def follow(jvm: subprocess.Popen[str], members: list[nodes.Node], report: summar
 def run(members: list[nodes.Node], subjects: str, only: list[str], report: summary.Report) -> None:
     """The cases of these classes, which have commas between them."""
     classes = cache.java_classes("uses", sorted(SOURCES.glob("*.java")))
-    java = ["java", *nodes.TEST_HEAP, "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", cache.classpath(classes)]
+    java = jdk.with_kafka(classes, log_level="error")
     command = [*java, f"-Dbroker.log={members[0].log}", f"-Dbroker.data={members[0].data}",
                f"-Dbroker.is.kafka={isinstance(members[0], nodes.Kafka)}", "uses.Uses",
                ",".join(member.bootstrap for member in members), subjects, *only]

@@ -4,6 +4,7 @@ import hashlib
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import tarfile
@@ -18,6 +19,7 @@ from typing import Any
 from tooling import dist, helm
 
 from . import cache, nodes, runner, strict_probe, summary
+from .harness import IS_GATE
 from .runner import Job, read_yaml
 from .waiting import eventually
 
@@ -41,7 +43,7 @@ def main() -> int:
     report = summary.Report("workflows")
     with tempfile.TemporaryDirectory(prefix="ottla-workflows-") as directory:
         release = Path(directory, "release")
-        publish(release)
+        publish(release, program_in(Path(directory)))
         with runner.github("v1.2.3", release) as server:
             for number, check in enumerate(CASES):
                 home = Path(directory, f"case {number}")
@@ -54,18 +56,28 @@ def main() -> int:
     return int(report.close())
 
 
-def publish(release: Path) -> None:
+def program_in(directory: Path) -> Path:
+    """Returns the program to install. In the gate it is a launcher, because unpacking a debug build takes seconds."""
+    binary, launcher = nodes.ottla_binary().resolve(), directory / "launcher"
+    if not IS_GATE:
+        return binary
+    launcher.write_text(f'#!/bin/sh\nexec {shlex.quote(str(binary))} "$@"\n')
+    launcher.chmod(0o755)
+    return launcher
+
+
+def publish(release: Path, program: Path) -> None:
     """Publishes archives for this machine and Windows, one with a wrong checksum, and one missing from SHA256SUMS."""
     release.mkdir()
     with tarfile.open(release / ARCHIVE, "w:gz", compresslevel=0) as archive:
-        archive.add(nodes.ottla_binary().resolve(), "ottla")
+        archive.add(program, "ottla")
     damaged, unlisted = (f"ottla-1.2.3-{processor}-apple-darwin.tar.gz" for processor in ("aarch64", "x86_64"))
     for name in (damaged, unlisted):
         os.link(release / ARCHIVE, release / name)
     digest = hashlib.sha256((release / ARCHIVE).read_bytes()).hexdigest()
     windows = release / "ottla-1.2.3-x86_64-pc-windows-gnu.zip"
     with zipfile.ZipFile(windows, "w") as zipped:
-        zipped.write(nodes.ottla_binary(), "ottla.exe")
+        zipped.write(program, "ottla.exe")
     sums = {damaged: digest[::-1], ARCHIVE: digest, windows.name: hashlib.sha256(windows.read_bytes()).hexdigest()}
     (release / "SHA256SUMS").write_text("".join(f"{value}  {name}\n" for name, value in sums.items()))
 
@@ -256,7 +268,7 @@ def the_action_builds_another_ref_once_for_each_state_of_its_sources(home: Path,
     stubs = {
         "PATH": f"{tools}{os.pathsep}{os.environ['PATH']}",
         "CALLS": str(calls),
-        "READY": str(nodes.ottla_binary()),
+        "READY": str(program_in(home)),
     }
     unpacked = home / "_actions" / runner.REPOSITORY / "main"
     a_build = [

@@ -6,6 +6,7 @@ Each line of standard input is a command, whose response is `ok` followed by:
     progress    how many records of each partition were acknowledged
     gap         the longest wait for an acknowledgement since the last `gap`, in ms
     positions   how far the group has read each partition of the plain topic
+    pause S     nothing. From now on, the writer pauses S seconds between records, or its default without S
     judge       after the load has ended: each rule with what breaks it, as JSON
 """
 
@@ -43,6 +44,7 @@ class Counter:
         self.gap_seconds = 0.0
         self.faults: dict[str, list[str]] = {rule: [] for rule in (ACKNOWLEDGED, KEPT, FOLLOWED, CLEANED)}
         self.is_writing = True
+        self.pause_seconds = PAUSE_SECONDS
         self.writer = threading.Thread(target=self.write, daemon=True)
         self.writer.start()
         threading.Thread(target=self.follow, daemon=True).start()
@@ -58,7 +60,7 @@ class Counter:
                     delivered = partial(self.delivered, at, number, time.monotonic())
                     producer.produce(at[0], str(number), str(number % KEYS), at[1], on_delivery=delivered)
                     self.sent[at] += 1
-            time.sleep(PAUSE_SECONDS)
+            time.sleep(self.pause_seconds)
             producer.poll(0)
         if left := producer.flush(TIMEOUT_SECONDS):
             self.faults[ACKNOWLEDGED].append(f"{left} records are not acknowledged")
@@ -93,6 +95,10 @@ class Counter:
     def gap(self) -> str:
         seconds, self.gap_seconds = self.gap_seconds, 0.0
         return f"{seconds * 1000:.0f}"
+
+    def pause(self, seconds: str = "") -> str:
+        self.pause_seconds = float(seconds or PAUSE_SECONDS)
+        return ""
 
     def judge(self) -> str:
         self.is_writing = False
@@ -140,8 +146,8 @@ def eventually(good: Callable[[], bool]) -> bool:
 
 def main() -> None:
     counter = Counter()
-    for verb in sys.stdin:
-        print("ok", getattr(counter, verb.strip())(), flush=True)
+    for verb, *words in map(str.split, sys.stdin):
+        print("ok", getattr(counter, verb)(*words), flush=True)
 
 
 main()

@@ -271,8 +271,17 @@ public final class ToolRunner {
             reply(run);
             BY_ID.remove(run.id);
             RUNS.remove(group, run);
-            group.interrupt();
+            interruptLeftovers(group);
         }, "main").start();
+    }
+
+    /** Spares the network thread of a client that the tool did not close: once interrupted, it would spin forever. */
+    private static void interruptLeftovers(ThreadGroup group) {
+        Thread[] threads = new Thread[group.activeCount() + 16];
+        int count = group.enumerate(threads);
+        for (int i = 0; i < count; i++) {
+            if (!threads[i].getName().startsWith("kafka-")) threads[i].interrupt();
+        }
     }
 
     public static void main(String[] argv) throws IOException {

@@ -16,6 +16,20 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
+# These flags halve the CPU time of a JVM that runs for seconds. Benchmarks must not use them.
+SHORT_LIVED_JVM = [
+    # Some flags are unavailable on some systems, and a warning would become part of a tool's output.
+    "-XX:+IgnoreUnrecognizedVMOptions",
+    "-XX:-PrintWarnings",
+    "-Xlog:disable",
+    "-XX:+UseSerialGC",
+    "-XX:+UseTransparentHugePages",
+    "-XX:-UsePerfData",
+    "-XX:TieredStopAtLevel=1",
+    "-XX:CompileThresholdScaling=5",
+    "-XX:+UnlockDiagnosticVMOptions",
+    "-XX:-BytecodeVerificationRemote",
+]
 
 
 def directory() -> Path:
@@ -33,10 +47,14 @@ def digest(*inputs: Path | str) -> str:
     return sha.hexdigest()[:12]
 
 
+def location(name: str, inputs: Iterable[Path | str]) -> Path:
+    return directory() / f"{name}-{digest(*inputs)}"
+
+
 def ensure(name: str, inputs: Iterable[Path | str], build: Callable[[Path], object]) -> Path:
     """The folder `name-<hash of inputs>`; calls `build(folder)` to make it if it does not exist yet."""
     cache = directory()
-    final = cache / f"{name}-{digest(*inputs)}"
+    final = location(name, inputs)
     if final.is_dir():
         return final
     with open(cache / f"{name}.lock", "w") as lock:
@@ -102,9 +120,25 @@ def maven_jars(name: str, pom: Path, *options: str) -> Path:
 
     def fetch(folder: Path) -> None:
         goal = ["dependency:copy-dependencies", "-DincludeScope=runtime", f"-DoutputDirectory={folder}"]
-        command(["mvn", "-q", "-B", "-f", pom, *goal, *options], tries=3)
+        env = os.environ | {"MAVEN_OPTS": " ".join([*SHORT_LIVED_JVM, os.environ.get("MAVEN_OPTS", "")])}
+        command(["mvn", "-q", "-B", "-f", pom, *goal, *options], tries=3, env=env)
 
     return ensure(name, [pom, *options], fetch)
+
+
+def pip() -> list[str | Path]:
+    """Returns the pip that all virtual environments share, because installing one takes seconds."""
+
+    def install(folder: Path) -> None:
+        if subprocess.run(["python3", "-c", "import ensurepip"], capture_output=True).returncode == 0:
+            command(["python3", "-m", "venv", folder])
+        else:
+            # Debian and Ubuntu ship ensurepip in a separate package, which only root can install.
+            command(["python3", "-m", "venv", "--without-pip", folder])
+            command(["pip3", "--python", folder / "bin" / "python", "install", "--ignore-installed", "pip"], tries=3)
+
+    # Unlike the script bin/pip, the module still works after its folder is renamed.
+    return [ensure("pip", [sys.version], install) / "bin" / "python", "-m", "pip", "--disable-pip-version-check"]
 
 
 def virtual_environment(name: str, requirements: Path) -> Path:
@@ -113,14 +147,9 @@ def virtual_environment(name: str, requirements: Path) -> Path:
     def build(path: Path) -> None:
         # A virtual environment cannot be moved, so it is created at its final path. `partial` only marks completion.
         target = path.parent / f"{path.name.removesuffix('.partial')}-{digest(requirements)}.venv"
-        if subprocess.run(["python3", "-c", "import ensurepip"], capture_output=True).returncode == 0:
-            command(["python3", "-m", "venv", "--clear", target])
-        else:
-            # Debian and Ubuntu ship ensurepip in a separate package, which only root can install.
-            command(["python3", "-m", "venv", "--clear", "--without-pip", target])
-            command(["pip3", "--python", target / "bin" / "python", "install", "--ignore-installed", "pip"], tries=3)
-        options = ["-q", "--disable-pip-version-check", "--only-binary", ":all:"]
-        command([target / "bin" / "pip", "install", *options, "-r", requirements], tries=3)
+        command(["python3", "-m", "venv", "--clear", "--without-pip", target])
+        options = ["-q", "--only-binary", ":all:", "-r", requirements]
+        command([*pip(), "--python", target / "bin" / "python", "install", *options], tries=3)
 
     mark = ensure(f"venv-{name}", [requirements], build)
     return mark.parent / f"{mark.name}.venv" / "bin" / "python"

@@ -397,6 +397,26 @@ fn xxh32(bytes: &[u8]) -> u32 {
     h ^ h >> 16
 }
 
+/// A gzip stream of `start` and `mebibytes` of zeros. It repeats one compressed mebibyte, which saves seconds.
+fn gzip_bomb(start: &[u8], mebibytes: usize) -> Vec<u8> {
+    const HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
+    const EMPTY_LAST_BLOCK: [u8; 2] = [3, 0];
+    let deflate = |bytes: &[u8]| {
+        let mut encoder = flate2::write::DeflateEncoder::new(Vec::new(), flate2::Compression::best());
+        std::io::Write::write_all(&mut encoder, bytes).unwrap();
+        let mut crc = flate2::Crc::new();
+        crc.update(bytes);
+        (encoder.flush_finish().unwrap(), crc)
+    };
+    let (start, mut crc) = deflate(start);
+    let (zeros, crc_of_zeros) = deflate(&vec![0; 1 << 20]);
+    (0..mebibytes).for_each(|_| crc.combine(&crc_of_zeros));
+    let mut stream = [&HEADER[..], &start, &zeros.repeat(mebibytes), &EMPTY_LAST_BLOCK].concat();
+    stream.put_u32_le(crc.sum());
+    stream.put_u32_le(crc.amount());
+    stream
+}
+
 #[test]
 fn bombs_are_rejected_in_little_memory_and_time() {
     let mut node = Node::start(&["message.max.bytes=8000000"]);
@@ -411,13 +431,6 @@ fn bombs_are_rejected_in_little_memory_and_time() {
     for n in [0, 0, -1, i64::from(i32::MAX) - 100] {
         varint(n, &mut start);
     }
-    // This gzip stream expands to 600 MiB of zeros.
-    let mut zeros = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::best());
-    std::io::Write::write_all(&mut zeros, &start).unwrap();
-    for _ in 0..600 {
-        std::io::Write::write_all(&mut zeros, &[0; 1 << 20]).unwrap();
-    }
-    let gzip = zeros.finish().unwrap();
     // Snappy announces 4 GiB in its first bytes, raw and in Xerial's frame.
     let raw_snappy = [&[0xff, 0xff, 0xff, 0xff, 0x0f][..], &[0xfe, 1, 0].repeat(300_000)].concat();
     let xerial = |block: &[u8]| {
@@ -427,7 +440,7 @@ fn bombs_are_rejected_in_little_memory_and_time() {
         out
     };
     let attacks: Vec<(&str, i16, Vec<u8>, &[i16])> = vec![
-        ("gzip, 600 MiB", 1, gzip, &[10]),
+        ("gzip, 600 MiB", 1, gzip_bomb(&start, 600), &[10]),
         ("zstd, 32 GiB", 4, zstd_bomb(23, &start, 262_144), &[10]),
         ("zstd with a window of 2 GiB", 4, zstd_bomb(31, &start, 262_144), &[10, -1]),
         ("zstd with a window of 2 TiB", 4, zstd_bomb(41, &start, 10), &[-1]),

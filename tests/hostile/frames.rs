@@ -261,12 +261,15 @@ fn millions_of_empty_elements_are_answered_or_closed_within_memory() {
                 let most = (size(1 << 20, MAX_FRAME as usize) - head.len() - tail.len() - 100) / element.len();
                 let (none, each) = (bound(0).unwrap(), (bound(1000).unwrap() - bound(0).unwrap()) / 1000);
                 let decoded = (MAX_FRAME as usize / 4 - none) / each.max(1);
-                for count in [most, decoded.min(most)] {
-                    let body = with(count);
-                    if audit_request(api.key, version, &body).is_err() {
+                // One limit rejects all such requests. So the gate sends the most elements only to the first four APIs, and
+                // just exceeds the limit for the others.
+                let most = if api.key < 4 { most } else { size(most.min(decoded + decoded / 8), most) };
+                for count in [most].into_iter().chain((decoded < most).then_some(decoded)) {
+                    if bound(count.min(1 << 15)).is_err() {
                         // This field is a string, which cannot be that long.
                         continue;
                     }
+                    let body = with(count);
                     let started = Instant::now();
                     match attacker.ask(api.key, version, &body) {
                         Outcome::Closed => closed += 1,
@@ -280,7 +283,7 @@ fn millions_of_empty_elements_are_answered_or_closed_within_memory() {
         }
     }
     println!("{answered} answered, {closed} closed");
-    assert!(answered > 40, "{answered} answered, {closed} closed");
+    assert!(answered > 40 && closed > 40, "{answered} answered, {closed} closed");
     node.stop();
 }
 
@@ -299,7 +302,7 @@ fn a_hundred_thousand_partitions_in_one_request() {
     // The default budget of these tests would reject such requests, so it is raised.
     let mut node = Node::start(&["auto.create.topics.enable=false", "queued.max.request.bytes=268435456"]);
     // Fetch sessions may use as much memory as the request budget, in addition to it.
-    node.peak_max_kib = size(292, 372) as u64 * 1024;
+    node.peak_max_kib = size(292, 372) * 1024;
     let mut attacker = Attacker::new(node.address);
     let mut client = crate::client::Client::connect(node.address);
     create(&mut client, "t", 1, &[]);
@@ -325,11 +328,13 @@ fn a_hundred_thousand_partitions_in_one_request() {
     assert_eq!((partitions[0].error_code, partitions[1].error_code), (87, 3), "no batch; unknown partition");
 
     for (what, version, session_epoch) in [("sessionless Fetch", 12, -1), ("Fetch with a session", 12, 0)] {
-        for _ in 0..size(3, 20) {
-            let partitions = (0..MANY).map(|i| FetchPartition::default().with_partition(i)).collect();
-            let topic = FetchTopic::default().with_topic(name("t")).with_partitions(partitions);
-            let fetch = FetchRequest::default().with_session_epoch(session_epoch).with_topics(vec![topic]);
-            let outcome = ask(&mut node, what, 1, version, &encoded(&fetch, version));
+        let partitions = (0..MANY).map(|i| FetchPartition::default().with_partition(i)).collect();
+        let topic = FetchTopic::default().with_topic(name("t")).with_partitions(partitions);
+        let fetch = FetchRequest::default().with_session_epoch(session_epoch).with_topics(vec![topic]);
+        let body = encoded(&fetch, version);
+        // Only sessions accumulate.
+        for _ in 0..size(if session_epoch == 0 { 3 } else { 1 }, 20) {
+            let outcome = ask(&mut node, what, 1, version, &body);
             assert!(matches!(outcome, Outcome::Answered(_)), "{what}");
         }
     }

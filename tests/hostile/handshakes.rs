@@ -8,11 +8,14 @@ use ottla_security::{JavaOptions, Keys, tls};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::time::{Duration, Instant};
 
 const CONNECTIONS: usize = 10_000;
 /// The memory for unauthenticated connections on two listeners, their sockets, and the node itself. Without a bound it
 /// would be a gigabyte.
 const PEAK_MAX_KIB: u64 = 228 * 1024;
+/// The time after which the node closes a connection that has not authenticated.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 #[cfg_attr(target_vendor = "apple", ignore = "macOS has no loopback address but 127.0.0.1")]
@@ -66,10 +69,17 @@ fn ten_thousand_unfinished_handshakes_take_bounded_memory_and_keep_nobody_out() 
     handshake(&mut client, "PLAIN", 1);
     assert_eq!(authenticate(&mut client, "\0alice\0alice").error_code, 0);
     assert_eq!(client.call(&MetadataRequest::default(), 12).brokers.len(), 1);
-    let mut stream = rustls::StreamOwned::new(session(), TcpStream::connect(secured).unwrap());
-    stream.write_all(&crate::client::frame(18, 0, 7, &[])).unwrap();
     let mut head = [0; 10];
-    stream.read_exact(&mut head).unwrap();
+    let mut ask = || {
+        let mut stream = rustls::StreamOwned::new(session(), TcpStream::connect(secured).unwrap());
+        stream.write_all(&crate::client::frame(18, 0, 7, &[])).and_then(|()| stream.read_exact(&mut head))
+    };
+    let started = Instant::now();
+    if let Err(error) = ask() {
+        // On a busy machine, the handshakes that are queued before this one can outlast its timeout.
+        assert!(started.elapsed() >= HANDSHAKE_TIMEOUT, "the node closed the connection early: {error}");
+        ask().unwrap();
+    }
     assert_eq!(head[4..], [0, 0, 0, 7, 0, 0]);
     node.check("unfinished handshakes");
     node.stop();

@@ -1,4 +1,4 @@
-//! Every length of every version of every advertised API, with every hostile value.
+//! Every length of every version of every advertised API, with hostile values.
 //!
 //! The request audit (`audit_request`), whose own tests compare it with the decoders, says which bodies cannot be
 //! decoded: those must close the connection without a response. The others must get a response, or be rejected like a
@@ -8,9 +8,11 @@ use super::child::Node;
 use super::samples::sample;
 use super::{Attacker, Outcome, size};
 use crate::fixture::Broker;
+use ottla_base::rng::Rng;
 use ottla_broker::server::registry::{APIS, Api};
 use ottla_protocol::api::Listener;
 use ottla_protocol::audit::{LengthField, LengthKind, audit_request, length_fields};
+use ottla_seed_runner::is_full_size;
 
 /// Encodings of hostile values for a field; `remaining` bytes follow it.
 fn lies(field: &LengthField, remaining: usize) -> Vec<Vec<u8>> {
@@ -58,12 +60,20 @@ struct Outcomes {
 }
 
 /// Sends each hostile value of each length of some bodies of an API.
+///
+/// The gate does that for the first body of the newest version. Each other length gets one of the values.
 fn lie_about(attacker: &mut Attacker, api: &Api, version: i16, seeds: usize, outcomes: &mut Outcomes) {
+    let mut rng = Rng::from_seed((api.key as u64) << 16 | version as u64);
     for seed in 0..seeds as u64 {
+        let gets_all = is_full_size() || (version, seed) == (api.max, 0);
         let body = sample(api.key, version, seed);
         for field in length_fields(api.key, version, &body).unwrap() {
             let end = field.offset + field.width;
-            for lie in lies(&field, body.len() - end) {
+            let mut lies = lies(&field, body.len() - end);
+            if !gets_all {
+                lies = vec![lies.swap_remove(rng.below(lies.len() as u64) as usize)];
+            }
+            for lie in lies {
                 let bad = [&body[..field.offset], &lie, &body[end..]].concat();
                 let outcome = attacker.ask(api.key, version, &bad);
                 let what = || format!("{api:?} v{version}: {field:?} says {lie:02x?} in {body:02x?}: {outcome:?}");
@@ -93,7 +103,7 @@ fn every_length_that_lies_is_refused_or_answered_and_the_node_serves_on() {
         }
     }
     println!("{outcomes:?}");
-    assert!(outcomes.closed > 40_000 && outcomes.answered > 5_000, "{outcomes:?}");
+    assert!(outcomes.closed > size(8_000, 40_000) && outcomes.answered > size(1_000, 5_000), "{outcomes:?}");
     node.stop();
 }
 
@@ -118,7 +128,7 @@ fn a_truncated_body_closes_the_connection_and_trailing_bytes_are_ignored() {
     for api in APIS.iter().filter(|api| api.is_served_on(Listener::Broker)) {
         for version in api.min..=api.max {
             let body = sample(api.key, version, 7);
-            let step = if size(0, 1) == 1 { 1 } else { body.len().div_ceil(6).max(1) };
+            let step = if is_full_size() { 1 } else { body.len().div_ceil(6).max(1) };
             for end in (0..body.len()).step_by(step) {
                 let outcome = attacker.ask(api.key, version, &body[..end]);
                 assert_eq!(outcome, Outcome::Closed, "{} v{version} cut at {end}: {body:02x?}", api.name);

@@ -21,14 +21,10 @@ pub mod samples;
 
 use crate::client::frame;
 use bytes::Bytes;
+use ottla_seed_runner::size;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
-
-/// Returns `full` with `OTTLA_TEST_SIZE=full`, and otherwise `gate`.
-fn size(gate: usize, full: usize) -> usize {
-    if ottla_seed_runner::is_full_size() { full } else { gate }
-}
 
 /// What became of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -51,6 +51,17 @@ class Lint(unittest.TestCase):
                 advisories(report)
             self.assertEqual((len(report.failed), len(report.skipped)), failed_and_skipped)
 
+    def test_only_a_pass_with_the_same_input_is_reused(self):
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.enterContext(mock.patch.dict(os.environ, OTTLA_CACHE=str(folder)))
+        source, runs, report = folder / "source", folder / "runs", self.lint["summary"].Report("lint", io.StringIO())
+        command = ["sh", "-c", 'tee -a "$1" < "$0" | grep good', source, runs]
+        for text in ("good", "good", "bad", "bad"):
+            source.write_text(f"{text}\n")
+            self.lint["check_if_changed"](report, "tool", [source], *command)
+        self.assertEqual(runs.read_text().split(), ["good", "bad", "bad"])
+        self.assertEqual((len(report.passed), len(report.failed)), (2, 2))
+
     def test_a_script_without_a_suffix_is_known_by_its_first_line(self):
         lines = {"#!/usr/bin/env python3": "python", "#!/bin/sh": "shell", "#!/usr/bin/env bash": "shell", "sh": None}
         with tempfile.TemporaryDirectory() as folder:

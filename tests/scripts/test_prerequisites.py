@@ -22,7 +22,7 @@ class WithStubs(Checkout):
         path.chmod(0o755)
 
     def python(self, code, **variables):
-        self.assertEqual(self.start(sys.executable, "-Bc", code, **COMPAT, **variables), 0, self.said)
+        self.assertEqual(self.start(sys.executable, "-SBc", code, **COMPAT, **variables), 0, self.said)
         return self.said.strip()
 
     def skips(self):
@@ -49,7 +49,7 @@ class Skips(WithStubs):
     def test_a_skipped_case_is_listed_and_fails_only_in_ci(self):
         plain = "echo 'cannot run nails: long -- Buy a hammer.'"
         tools = self.table
-        for command in (shlex.join([sys.executable, "-Bc", REPORTING_SUITE]), plain):
+        for command in (shlex.join([sys.executable, "-SBc", REPORTING_SUITE]), plain):
             self.table = tools
             self.suite("walls", command, optional_toolchains=["hammer"])
             for args, ci, code in (([], "", 0), ([], "true", 1), (["--partial"], "true", 0)):

@@ -1,5 +1,6 @@
 """Tests scripts/test in a temporary checkout with stub suites and tools, and validates tests/suites.toml."""
 
+import functools
 import json
 import os
 import re
@@ -54,7 +55,7 @@ class Checkout(unittest.TestCase):
         return done.returncode
 
     def run_as(self, user, *args, **variables):
-        return self.start(sys.executable, "-c", AS_USER, str(user), self.script, *args, **variables)
+        return self.start(sys.executable, "-Sc", AS_USER, str(user), self.script, *args, **variables)
 
     def lines(self, name):
         """Returns the lines that the stubs wrote to a file, and deletes the file."""
@@ -300,6 +301,7 @@ class Affected(Checkout):
             self.assertRegex(self.said, rf"\A--affected: .*{sentence}.*\n\Z")
 
 
+@functools.cache
 def files(*paths):
     """Returns the files under these paths, including untracked ones, so that the tests can pass before a commit."""
     command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "--", *paths]
@@ -344,7 +346,9 @@ class Table(unittest.TestCase):
 
     def test_every_path_matches_a_file(self):
         paths = {path for suite in self.suites.values() for path in suite.get("paths", [])}
-        self.assertEqual([path for path in sorted(paths) if not files(path)], [])
+        command = ["git", "ls-files", "--cached", "--others", "--exclude-standard", "--error-unmatch", "--", *paths]
+        done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+        self.assertEqual(done.returncode, 0, done.stderr)
 
     def assert_have_reasons(self, kind, names):
         explained = {name for name, reason in self.table["without_suite"][kind].items() if reason}

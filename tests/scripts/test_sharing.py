@@ -6,6 +6,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 RELEASE_SCRIPTS = ["release", "image", "packages", "notices", "gather-release", "push-release"]
+OLDER_HELPERS = {"nodes.Cluster", "nodes.Kafka", "nodes.Ottla", "nodes.node", "process.Process"}
 
 
 def syntax(path, *kinds):
@@ -25,18 +26,20 @@ class Sharing(unittest.TestCase):
         exempt = (ROOT / "scripts" / "lint-exempt.txt").read_text().splitlines()
         package = ROOT / "compat-tests" / "compat"
         for path in set(package.rglob("*.py")) - {ROOT / name for name in exempt}:
-            if path != package / "waiting.py":
+            # Parsing is slow, so it is skipped unless the text has one of the names.
+            text = path.read_text()
+            if path != package / "waiting.py" and ("sleep" in text or "def until" in text):
                 loops = [loop.lineno for loop in syntax(path, ast.While) if "time.sleep(" in ast.unparse(loop)]
                 self.assertEqual(loops, [], f"{path} polls in these lines: use compat/waiting.py")
                 functions = [function.name for function in syntax(path, ast.FunctionDef)]
                 self.assertNotIn("until", functions, f"{path} must use `until` from compat/waiting.py")
-            if path != package / "harness.py":
+            if path != package / "harness.py" and any(name in text for name in OLDER_HELPERS):
                 used = {ast.unparse(node) for node in syntax(path, ast.Attribute)}
-                older = used & {"nodes.Cluster", "nodes.Kafka", "nodes.Ottla", "nodes.node", "process.Process"}
+                older = used & OLDER_HELPERS
                 self.assertEqual(older, set(), f"{path} must use Process, Node or Cluster from compat/harness.py")
 
     def test_the_harness_imports_no_suite(self):
         for name in ("harness.py", "waiting.py"):
             imports = [node for node in syntax(ROOT / "compat-tests" / "compat" / name, ast.ImportFrom) if node.level]
             modules = {node.module or alias.name for node in imports for alias in node.names}
-            self.assertLessEqual(modules, {"cache", "nodes", "summary", "waiting"}, name)
+            self.assertLessEqual(modules, {"cache", "jdk", "nodes", "summary", "waiting"}, name)

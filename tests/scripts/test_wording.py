@@ -23,7 +23,11 @@ RELEASED = (
     "ottla-made-anew",  # the name of a stored file
 )
 # Comments and character literals are matched only so that a quote in them does not start a string.
-TOKEN = re.compile(r"""//[^\n]*|'\\?.'|\bb?r(#*)"(?P<raw>.*?)"\1|"(?P<text>(?:[^"\\]|\\.)*)[\"]""", re.DOTALL)
+# Each alternative begins with a plain character, which makes the search several times faster.
+TOKEN = re.compile(
+    r"""//[^\n]*|'\\?.'|r(?:(?<=\br)|(?<=\bbr))(#*)"(?P<raw>.*?)"\1|"(?P<text>(?:[^"\\]++|\\.)*)[\"]""", re.DOTALL
+)
+ANY_PHRASE = re.compile("|".join(PHRASES), re.IGNORECASE)
 TEST_MODULE = re.compile(r"^#\[cfg\((?:all\()?test\b[^\n]*\n[^\n]*mod \w+ \{$.*?^\}", re.DOTALL | re.MULTILINE)
 NOT_PRODUCT = re.compile(r"[/_](tests|generated)\b")
 
@@ -32,8 +36,10 @@ def problems(source: str) -> list[str]:
     """Returns advice for each discouraged phrase in the string literals of a Rust file, outside its tests."""
     found = []
     for token in TOKEN.finditer(TEST_MODULE.sub("", source)):
-        text = re.sub(r"\\\n\s*", "", token["raw"] or token["text"] or "")
-        if not text or any(released in text for released in RELEASED):
+        if not (text := token["raw"] or token["text"]):
+            continue
+        text = re.sub(r"\\\n\s*", "", text)
+        if not ANY_PHRASE.search(text) or any(released in text for released in RELEASED):
             continue
         for pattern, better in PHRASES.items():
             if phrase := re.search(pattern, text, re.IGNORECASE):

@@ -9,14 +9,17 @@
 //! |---|---|---|
 //! | `OTTLA_SEEDS` | `OTTLA_SIM_SEEDS` | the number of seeds |
 //! | `OTTLA_LOG_SEEDS` | | the number of additional seeds for the log's crash and restart tests |
+//! | `OTTLA_FAULT_STEP` | | the longest tests that crash at each operation or corrupt each byte try only every n-th (1) |
 //! | `OTTLA_PLAN_REPLICAS` | | the number of replicas in the timed plans of `ottla balance` (1,200) |
 //! | | `OTTLA_SIM_FROM` | the first seed |
 //! | `OTTLA_SEED` | `OTTLA_SIM_SEED` | the only seed to run |
 //! | `OTTLA_BUG` | `OTTLA_SIM_BUG` | the bug to plant; among unit tests, in `raft::tests::simulation` |
 //! | `OTTLA_SIM_FAILURES` | `OTTLA_SIM_FAILURES` | the number of failed seeds after which a test stops (5) |
 //!
-//! Some unit tests never run fewer seeds than their default, and share groups and the registry always run 200. With a
-//! single seed and `--nocapture`, the quorum, consumer group and tiered storage tests print their events.
+//! The slower unit tests run a sample of their seeds, unless `OTTLA_SEEDS` or `OTTLA_TEST_SIZE=full` is set. Some then
+//! have a minimum number of seeds, and share groups and the registry always run 200.
+//!
+//! With a single seed and `--nocapture`, the quorum, consumer group and tiered storage tests print their events.
 //!
 //! For example: `OTTLA_SEEDS=5000 cargo test -p ottla-controller raft::tests::simulation`.
 
@@ -30,11 +33,16 @@ use std::str::FromStr;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+/// The number of further seeds in which the simulator looks for an event that its sample has missed.
+const SPARE_SEEDS: u64 = 100;
+
 /// The seeds of one test.
 #[derive(Debug)]
 pub struct Seeds {
     range: Range<u64>,
     kept: Vec<u64>,
+    /// Seeds that run only while an expected event is missing. Many changes to the product alter what a seed generates.
+    spare: Range<u64>,
     /// The seed that the environment asks for in place of all others.
     only: Option<u64>,
     /// The name of the bug that the environment asks for.
@@ -69,13 +77,24 @@ impl Seeds {
     /// Selects `OTTLA_SIM_SEEDS` seeds, or `count` by default, starting at `OTTLA_SIM_FROM`.
     pub fn of_simulator(count: u64) -> Seeds {
         let first: u64 = variable("OTTLA_SIM_FROM").unwrap_or(0);
-        Seeds::new("OTTLA_SIM", first..first + variable("OTTLA_SIM_SEEDS").unwrap_or(count), count)
+        let end = first + variable("OTTLA_SIM_SEEDS").unwrap_or(count);
+        Seeds { spare: end..end + SPARE_SEEDS, ..Seeds::new("OTTLA_SIM", first..end, count) }
     }
 
     fn new(prefix: &'static str, range: Range<u64>, usual_count: u64) -> Seeds {
         let only = variable(&format!("{prefix}_SEED"));
         let bug = variable(&format!("{prefix}_BUG"));
-        Seeds { range, kept: Vec::new(), only, bug, usual_count, prefix }
+        Seeds { range, kept: Vec::new(), spare: 0..0, only, bug, usual_count, prefix }
+    }
+
+    /// Runs only the first `count` seeds, except at full size or with `OTTLA_SEEDS`. [`Seeds::cover`] continues with
+    /// the others while an expected event is missing.
+    pub fn sampled(self, count: u64) -> Seeds {
+        if is_full_size() || variable::<u64>("OTTLA_SEEDS").is_some() {
+            return self;
+        }
+        let Range { start, end } = self.range;
+        Seeds { range: start..start + count, spare: start + count..end, usual_count: count, ..self }
     }
 
     /// Adds seeds that once found a bug. They run first.
@@ -100,8 +119,12 @@ impl Seeds {
             Some(seed) => vec![seed],
             None => self.kept.iter().copied().chain(self.range.clone()).collect(),
         };
+        self.run_each(&seeds, &run)
+    }
+
+    fn run_each<T: Send>(&self, seeds: &[u64], run: &(impl Fn(u64) -> Result<T, String> + Sync)) -> Vec<T> {
         let failures_max = variable("OTTLA_SIM_FAILURES").unwrap_or(5);
-        let (results, failures) = on_every_core(&seeds, failures_max, |&seed| catch(|| run(seed)));
+        let (results, failures) = on_every_core(seeds, failures_max, |&seed| catch(|| run(seed)));
         let failures = failures.iter().map(|(seed, why)| format!("seed {seed}: {why}\n{}", self.replay(**seed)));
         let failures: Vec<String> = failures.collect();
         assert!(failures.is_empty(), "{}", failures.join("\n"));
@@ -110,7 +133,14 @@ impl Seeds {
 
     /// Runs the seeds, and checks that each of `expected` has happened in some run. Returns all that has happened.
     pub fn cover<E: Events>(&self, expected: &[&str], run: impl Fn(u64) -> Result<E, String> + Sync) -> Counts {
-        let runs = self.run(run);
+        let run = |seed| run(seed).map(|events| events.counts());
+        let mut runs = self.run(run);
+        for seed in self.spare.clone() {
+            if !self.is_complete() || expected.iter().all(|event| runs.iter().any(|seen| seen.contains_key(*event))) {
+                break;
+            }
+            runs.extend(self.run_each(&[seed], &run));
+        }
         let mut seen = Counts::new();
         for (event, count) in runs.iter().flat_map(Events::counts) {
             *seen.entry(event).or_default() += count;
@@ -158,7 +188,7 @@ impl Events for BTreeSet<&'static str> {
     }
 }
 
-/// A bug that has to be found. Made from a bug alone, from `(bug, check)` or from `(bug, first_seed)`.
+/// A bug that has to be found. Made from a bug alone, or from a tuple that adds `check`, `first_seed` or both.
 #[derive(Debug)]
 pub struct Planted<B> {
     bug: B,
@@ -186,6 +216,12 @@ impl<B> From<(B, u64)> for Planted<B> {
     }
 }
 
+impl<B> From<(B, &'static str, u64)> for Planted<B> {
+    fn from((bug, check, seed): (B, &'static str, u64)) -> Planted<B> {
+        Planted { bug, check, first_seed: Some(seed) }
+    }
+}
+
 /// Checks that each bug makes one of the first `seed_count` seeds fail, and that this seed passes without it.
 pub fn find_bugs<B: Copy + Debug + Sync, T>(
     bugs: impl IntoIterator<Item = impl Into<Planted<B>>>,
@@ -206,6 +242,11 @@ pub fn find_bugs<B: Copy + Debug + Sync, T>(
     });
     println!("{}", found.join("\n"));
     assert!(missed.is_empty(), "{missed:#?}");
+}
+
+/// The operations or bytes at which a test injects a fault: all, unless `OTTLA_FAULT_STEP` asks for a sample.
+pub fn fault_points<T>(all: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
+    all.step_by(variable("OTTLA_FAULT_STEP").unwrap_or(1))
 }
 
 /// Turns a panic into an error with its message.
@@ -260,6 +301,11 @@ pub fn is_full_size() -> bool {
     std::env::var("OTTLA_TEST_SIZE").is_ok_and(|size| size == "full")
 }
 
+/// Returns `full` with `OTTLA_TEST_SIZE=full`, and otherwise `gate`.
+pub fn size<T>(gate: T, full: T) -> T {
+    if is_full_size() { full } else { gate }
+}
+
 /// The value of an environment variable, if it is set and can be parsed.
 pub fn variable<T: FromStr>(name: &str) -> Option<T> {
     std::env::var(name).ok()?.parse().ok()
@@ -294,6 +340,15 @@ mod tests {
         let run = |_: u64| Ok(BTreeSet::from(["a"]));
         assert_eq!(failure_of(|| four_seeds().cover_exactly(&["a", "b"], run)), r#"never happened: ["b"]"#);
         assert!(failure_of(|| four_seeds().cover_exactly(&[], run)).ends_with(r#"["a"]"#));
+    }
+
+    #[test]
+    fn spare_seeds_run_until_every_event_has_happened() {
+        let seeds = Seeds { spare: 4..9, ..four_seeds() };
+        let run = |seed: u64| Ok(BTreeSet::from([if seed == 6 { "rare" } else { "common" }]));
+        assert_eq!(seeds.cover(&["common"], run), Counts::from([("common", 4)]));
+        assert_eq!(seeds.cover(&["rare"], run), Counts::from([("common", 6), ("rare", 1)]));
+        assert_eq!(failure_of(|| _ = seeds.cover(&["absent"], run)), r#"never happened: ["absent"]"#);
     }
 
     #[test]

@@ -49,27 +49,27 @@ pub enum Bug {
 }
 
 impl Bug {
-    /// Every planted bug.
-    pub const ALL: [Bug; 20] = [
-        Bug::AckBeforeWrite,
-        Bug::FlushForgotten,
-        Bug::TornTailKept,
-        Bug::ProducerStateLost,
-        Bug::DuplicatesUnchecked,
-        Bug::HighWatermarkTooHigh,
-        Bug::HighWatermarkGoesBack,
-        Bug::TombstoneDropped,
-        Bug::LoadedTooEarly,
-        Bug::CommitBeforeHighWatermark,
-        Bug::StaleIndex,
-        Bug::RecoveryPointTooHigh,
-        Bug::DirectoryNotSynced,
-        Bug::CleanShutdownKept,
-        Bug::CheckpointsKept,
-        Bug::MetadataNotSynced,
-        Bug::MetadataAnsweredEarly,
-        Bug::OldFormatsCut,
-        Bug::OpenedAsAfterCrash,
-        Bug::AsideForgotten,
+    /// Every planted bug, with a seed that is known to find it, which is tried first.
+    pub const ALL: [(Bug, u64); 20] = [
+        (Bug::AckBeforeWrite, 0),
+        (Bug::FlushForgotten, 0),
+        (Bug::TornTailKept, 0),
+        (Bug::ProducerStateLost, 0),
+        (Bug::DuplicatesUnchecked, 0),
+        (Bug::HighWatermarkTooHigh, 0),
+        (Bug::HighWatermarkGoesBack, 0),
+        (Bug::TombstoneDropped, 0),
+        (Bug::LoadedTooEarly, 7),
+        (Bug::CommitBeforeHighWatermark, 2),
+        (Bug::StaleIndex, 19),
+        (Bug::RecoveryPointTooHigh, 2),
+        (Bug::DirectoryNotSynced, 1),
+        (Bug::CleanShutdownKept, 0),
+        (Bug::CheckpointsKept, 130),
+        (Bug::MetadataNotSynced, 0),
+        (Bug::MetadataAnsweredEarly, 0),
+        (Bug::OldFormatsCut, 0),
+        (Bug::OpenedAsAfterCrash, 0),
+        (Bug::AsideForgotten, 1),
     ];
 }

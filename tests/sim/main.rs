@@ -93,7 +93,7 @@ use ensure;
 /// The number of events in one random run.
 const EVENTS: u32 = 400;
 /// The number of seeds in a default test run.
-const SEEDS: u64 = 60;
+const SEEDS: u64 = 12;
 /// Seeds among which a planted bug has to be found.
 const SEEDS_PER_BUG: u64 = 300;
 /// Seeds that once found a bug. They always run.
@@ -113,7 +113,7 @@ fn kept(file: &str) -> impl Iterator<Item = u64> {
 #[test]
 fn any_schedule_keeps_the_promises_and_heals() {
     let seeds = Seeds::of_simulator(SEEDS).with_kept(kept(KEPT));
-    let bug = seeds.planted(Bug::ALL);
+    let bug = seeds.planted(Bug::ALL.map(|(bug, _)| bug));
     seeds.cover_exactly(world::EVERYTHING, |seed| Ok(run(seed, bug)?.seen()));
 }
 

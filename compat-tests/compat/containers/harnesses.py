@@ -12,7 +12,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from .. import cache, clients, nodes
+from .. import cache, clients, jdk
 from . import engine, relay
 
 Command = list[str | Path]
@@ -29,7 +29,7 @@ def java(name: str) -> Command:
     jars = f"{cache.maven_jars(f'{name}-jars', pom)}/*"
     javac = ["javac", "-Xlint:all,-classfile,-path", "-Werror", "-proc:none", "-cp", jars, source, "-d"]
     classes = cache.ensure(name, [pom, source], lambda folder: cache.command([*javac, folder]))
-    return ["java", *nodes.TEST_HEAP, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", f"{classes}:{jars}", "example.Scenarios"]
+    return ["java", *jdk.FLAGS, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", f"{classes}:{jars}", "example.Scenarios"]
 
 
 def node_js(name: str) -> Command:
@@ -52,7 +52,7 @@ def quarkus(name: str) -> Command:
         shutil.rmtree(path / "target")
 
     project = cache.ensure(name, sorted(folder.rglob("*.*")), fetch)
-    return ["env", f"JAVA_TOOL_OPTIONS={' '.join(nodes.TEST_HEAP)}", "mvn", "-q", "-B", "--offline", "-f", project, "test"]
+    return ["env", f"JAVA_TOOL_OPTIONS={' '.join(jdk.FLAGS)}", "mvn", "-q", "-B", "--offline", "-f", project, "test"]
 
 
 BUILDERS: dict[str, Callable[[str], Command]] = {"java": java, "python": clients.python, "node": node_js, "go": clients.go,

@@ -4,10 +4,11 @@ A case is written once, and runs with each library on a broker of its own. It ca
 that are guaranteed when a control returns are checked once, without polling.
 
 The clients are Java, librdkafka and franz-go, on one node and on three. `--client` and `--only` select cases. The suite
-prints the median duration of a reset.
+prints the median duration of a reset. In the gate, the libraries take turns, except in cases marked `every_library`.
 """
 
 import contextlib
+import itertools
 import re
 import statistics
 import subprocess
@@ -16,18 +17,18 @@ import traceback
 from concurrent.futures import ThreadPoolExecutor
 
 from .. import nodes, summary
+from ..harness import IS_GATE
 from . import clock, cluster, faults, groups, programs, reset, stage
 
 __all__ = ["clock", "cluster", "faults", "groups", "main", "reset"]
 
 # How many cases run in parallel, by node count. They mostly wait for heartbeats and polls.
 PARALLELISM = {1: 6, 3: 3}
-RESETS = 9
+RESETS = 3 if IS_GATE else 9
 
 
 def main(libraries: list[str] | None, only: str) -> int:
     report = summary.Report("controls")
-    cases = [case for case in stage.CASES if re.search(only, case.name)]
     with contextlib.ExitStack() as stack:
         started = [stack.enter_context(programs.running(name)) for name in libraries or programs.COMMANDS]
         pools = {count: ThreadPoolExecutor(threads) for count, threads in PARALLELISM.items()}
@@ -35,8 +36,9 @@ def main(libraries: list[str] | None, only: str) -> int:
             stack.callback(pool.shutdown, cancel_futures=True)
         runs = {
             f"{program.library} {case.name}": pools[case.nodes].submit(run, case, program)
-            for case in cases
-            for program in started
+            for case, sampled in zip(stage.CASES, itertools.cycle(started))
+            if re.search(only, case.name)
+            for program in ([sampled] if IS_GATE and not case.every_library else started)
         }
         for name, future in runs.items():
             error = future.exception()
@@ -48,7 +50,10 @@ def main(libraries: list[str] | None, only: str) -> int:
 
 
 def run(case: stage.Case, program: programs.Program) -> None:
-    with stage.broker(case.nodes, case.settings()) as broker, contextlib.closing(stage.Stage(broker, program)) as own:
+    with (
+        stage.broker(case.nodes, case.settings()) as broker,
+        contextlib.closing(stage.ControlledBroker(broker, program)) as own,
+    ):
         case.run(own)
 
 
@@ -72,7 +77,7 @@ def reset_ms(program: programs.Program) -> float:
     times = []
     with stage.broker(settings={"offsets.topic.num.partitions": 50}) as broker:
         for _ in range(RESETS):
-            with contextlib.closing(stage.Stage(broker, program)) as own:
+            with contextlib.closing(stage.ControlledBroker(broker, program)) as own:
                 for topic in "abc":
                     own.create(topic, partitions=3)
                 own.producer().send(*(programs.record(topic, "first") for topic in "abc"))

@@ -5,11 +5,11 @@ import time
 from ..harness import same
 from .faults import FENCED, PROTOCOLS, a_successor_commits_alone, open_transaction
 from .programs import record
-from .stage import DAY, HOUR, MINUTE, SHARE_LOCK, TIMEOUT, Stage, case
+from .stage import DAY, HOUR, MINUTE, SHARE_LOCK, TIMEOUT, ControlledBroker, case
 
 
 @case()
-def retention_deletes_what_is_due_and_later_records_get_their_own_time(stage: Stage) -> None:
+def retention_deletes_what_is_due_and_later_records_get_their_own_time(stage: ControlledBroker) -> None:
     stage.create("short", retention_ms=2 * HOUR)
     stage.create("long")
     producer = stage.producer()
@@ -30,7 +30,7 @@ def retention_deletes_what_is_due_and_later_records_get_their_own_time(stage: St
 
 
 @case()
-def timestamps_of_both_times_are_accepted(stage: Stage) -> None:
+def timestamps_of_both_times_are_accepted(stage: ControlledBroker) -> None:
     stage.create("strict", message_timestamp_before_max_ms=HOUR, message_timestamp_after_max_ms=HOUR)
     stage.create("stamped", message_timestamp_type="LogAppendTime")
     real, moved = int(time.time() * 1000), stage.broker.advance(DAY)["now_ms"]
@@ -45,7 +45,7 @@ def timestamps_of_both_times_are_accepted(stage: Stage) -> None:
 
 
 @case()
-def compaction_keeps_the_last_values_and_then_drops_tombstones(stage: Stage) -> None:
+def compaction_keeps_the_last_values_and_then_drops_tombstones(stage: ControlledBroker) -> None:
     stage.create(
         "prices", cleanup_policy="compact", segment_ms=HOUR, min_compaction_lag_ms=3 * HOUR, min_cleanable_dirty_ratio=0
     )
@@ -71,13 +71,13 @@ def compaction_keeps_the_last_values_and_then_drops_tombstones(stage: Stage) -> 
     same(kept("newest"), [4, 6])
 
 
-def state(stage: Stage, group: str) -> list[str]:
+def state(stage: ControlledBroker, group: str) -> list[str]:
     """A group's state, and its number of members."""
     return stage.broker.tool(f"kafka-consumer-groups --describe --state --group {group}").split()[-2:]
 
 
 @case(*PROTOCOLS)
-def the_session_of_a_silent_member_ends(stage: Stage, protocol: str) -> None:
+def the_session_of_a_silent_member_ends(stage: ControlledBroker, protocol: str) -> None:
     stage.create("orders")
     stage.producer().write("orders", "first")
     consumer = stage.consumer("orders", "billing", protocol)
@@ -92,7 +92,7 @@ def the_session_of_a_silent_member_ends(stage: Stage, protocol: str) -> None:
 
 
 @case(*PROTOCOLS)
-def a_running_consumer_loses_its_session_and_joins_again(stage: Stage, protocol: str) -> None:
+def a_running_consumer_loses_its_session_and_joins_again(stage: ControlledBroker, protocol: str) -> None:
     stage.create("orders")
     producer = stage.producer()
     producer.write("orders", "before")
@@ -107,7 +107,7 @@ def a_running_consumer_loses_its_session_and_joins_again(stage: Stage, protocol:
 
 
 @case(*PROTOCOLS, "share")
-def a_running_consumer_joins_again_although_its_group_has_expired(stage: Stage, protocol: str) -> None:
+def a_running_consumer_joins_again_although_its_group_has_expired(stage: ControlledBroker, protocol: str) -> None:
     stage.create("orders")
     producer = stage.producer()
     producer.write("orders", "before")
@@ -130,7 +130,7 @@ def a_running_consumer_joins_again_although_its_group_has_expired(stage: Stage, 
 
 
 @case()
-def the_offsets_of_an_empty_group_expire(stage: Stage) -> None:
+def the_offsets_of_an_empty_group_expire(stage: ControlledBroker) -> None:
     stage.create("orders", retention_ms=-1)
     stage.producer().write("orders", "first")
     # The second iteration checks a commit made after the clock was advanced.
@@ -143,7 +143,7 @@ def the_offsets_of_an_empty_group_expire(stage: Stage) -> None:
 
 
 @case(*PROTOCOLS)
-def one_advance_ends_a_session_and_a_week_later_the_offsets(stage: Stage, protocol: str) -> None:
+def one_advance_ends_a_session_and_a_week_later_the_offsets(stage: ControlledBroker, protocol: str) -> None:
     stage.create("orders", retention_ms=-1)
     stage.producer().write("orders", "first")
     consumer = stage.consumer("orders", "billing", protocol)
@@ -156,7 +156,7 @@ def one_advance_ends_a_session_and_a_week_later_the_offsets(stage: Stage, protoc
 
 
 @case()
-def a_transaction_times_out(stage: Stage) -> None:
+def a_transaction_times_out(stage: ControlledBroker) -> None:
     stage.create("orders")
     # A transaction that begins after the clock was advanced gets its full timeout.
     stage.broker.advance(DAY)
@@ -170,7 +170,7 @@ def a_transaction_times_out(stage: Stage) -> None:
 
 
 @case()
-def a_record_whose_share_lock_ends_is_delivered_again(stage: Stage) -> None:
+def a_record_whose_share_lock_ends_is_delivered_again(stage: ControlledBroker) -> None:
     stage.create("jobs")
     producer, consumer = stage.producer(), stage.share_consumer("jobs", "workers")
 

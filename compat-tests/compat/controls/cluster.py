@@ -10,13 +10,13 @@ from .. import process
 from ..harness import same
 from .faults import FENCED, PROTOCOLS, open_transaction
 from .programs import TIMEOUT_SECONDS, Admin, record, until
-from .stage import DAY, HOUR, TIMEOUT, Stage, case
+from .stage import DAY, HOUR, TIMEOUT, ControlledBroker, case
 
 NODES = (1, 2, 3)
 UNKNOWN_TOPIC_OR_PARTITION = 3
 
 
-def leaders(stage: Stage, topic: str) -> list[int]:
+def leaders(stage: ControlledBroker, topic: str) -> list[int]:
     described = stage.broker.tool(f"kafka-topics --describe --topic {topic}")
     return [int(leader) for leader in re.findall(r"Leader: (\d+)", described)]
 
@@ -25,12 +25,12 @@ def to_each(topic: str, value: str) -> list[dict[str, object]]:
     return [record(topic, value, partition) for partition in range(3)]
 
 
-def offsets(stage: Stage, which: str, topic: str) -> list[int]:
+def offsets(stage: ControlledBroker, which: str, topic: str) -> list[int]:
     return [stage.admin.offset(which, topic, partition) for partition in range(3)]
 
 
 @case(nodes=3)
-def clients_follow_a_leader_that_moves(stage: Stage) -> None:
+def clients_follow_a_leader_that_moves(stage: ControlledBroker) -> None:
     stage.create("orders")
     producer = stage.producer()
     same(producer.write("orders", "first"), [0])
@@ -52,7 +52,7 @@ def no_fencing() -> dict[str, object]:
 
 
 @case(nodes=3, settings=no_fencing)
-def a_leader_moves_before_a_paused_node_is_waited_for(stage: Stage) -> None:
+def a_leader_moves_before_a_paused_node_is_waited_for(stage: ControlledBroker) -> None:
     broker = stage.broker
     [active] = map(int, re.findall(r"LeaderId:\s+(\d+)", broker.tool("kafka-metadata-quorum describe --status")))
     to, paused = (node for node in NODES if node != active)
@@ -76,7 +76,7 @@ def a_leader_moves_before_a_paused_node_is_waited_for(stage: Stage) -> None:
 
 
 @case(*PROTOCOLS, nodes=3)
-def a_member_follows_its_coordinator(stage: Stage, protocol: str) -> None:
+def a_member_follows_its_coordinator(stage: ControlledBroker, protocol: str) -> None:
     stage.create("orders")
     producer = stage.producer()
     producer.write("orders", "first")
@@ -98,7 +98,7 @@ def a_member_follows_its_coordinator(stage: Stage, protocol: str) -> None:
 
 
 @case(nodes=3)
-def a_transaction_outlives_a_move_of_its_coordinator_but_not_a_fence(stage: Stage) -> None:
+def a_transaction_outlives_a_move_of_its_coordinator_but_not_a_fence(stage: ControlledBroker) -> None:
     stage.create("orders")
     producer = open_transaction(stage, "orders")
     moved = stage.broker.post("coordinator", transactional_id="tx")
@@ -114,7 +114,7 @@ def a_transaction_outlives_a_move_of_its_coordinator_but_not_a_fence(stage: Stag
 
 
 @case(nodes=3)
-def a_fault_holds_on_every_node_and_spares_replication(stage: Stage) -> None:
+def a_fault_holds_on_every_node_and_spares_replication(stage: ControlledBroker) -> None:
     stage.create("orders", partitions=3, min_insync_replicas=3)
     producer = stage.producer(idempotent=False)
     same(producer.send(*to_each("orders", "first")), [0, 0, 0])
@@ -131,7 +131,7 @@ def a_fault_holds_on_every_node_and_spares_replication(stage: Stage) -> None:
 
 
 @case(nodes=3)
-def the_clock_advances_on_every_node_and_spares_the_cluster(stage: Stage) -> None:
+def the_clock_advances_on_every_node_and_spares_the_cluster(stage: ControlledBroker) -> None:
     stage.create("orders", partitions=3, retention_ms=2 * HOUR)
     stage.create("ledger", retention_ms=-1)
     producer = stage.producer()
@@ -156,7 +156,7 @@ def the_clock_advances_on_every_node_and_spares_the_cluster(stage: Stage) -> Non
 
 
 @case(nodes=3)
-def a_reset_and_a_snapshot_reach_every_replica(stage: Stage) -> None:
+def a_reset_and_a_snapshot_reach_every_replica(stage: ControlledBroker) -> None:
     stage.create("orders", partitions=3)
     producer = stage.producer()
     producer.write("orders", "done")
@@ -185,7 +185,8 @@ def a_reset_and_a_snapshot_reach_every_replica(stage: Stage) -> None:
 
 def quick_heartbeats() -> dict[str, object]:
     """Sessions keep their default length, so a node that stalls for a few seconds is not fenced."""
-    return {"broker.heartbeat.interval.ms": 200}
+    # With a shorter interval, heartbeats time out on a busy machine, and the cluster does not become ready.
+    return {"broker.heartbeat.interval.ms": 750}
 
 
 def quick_fencing() -> dict[str, object]:
@@ -197,7 +198,7 @@ def quick_fencing() -> dict[str, object]:
 
 
 @case(nodes=3, settings=quick_fencing)
-def topics_are_kept_although_their_only_replica_is_down(stage: Stage) -> None:
+def topics_are_kept_although_their_only_replica_is_down(stage: ControlledBroker) -> None:
     broker = stage.broker
     broker.tool("kafka-topics --create --topic orders --replica-assignment 1,2,3")
     broker.wait_for_topic("orders")
@@ -209,7 +210,7 @@ def topics_are_kept_although_their_only_replica_is_down(stage: Stage) -> None:
 
 
 @case(nodes=3, settings=quick_heartbeats)
-def a_killed_node_is_passed_over_and_returns_without_the_old_records(stage: Stage) -> None:
+def a_killed_node_is_passed_over_and_returns_without_the_old_records(stage: ControlledBroker) -> None:
     broker = stage.broker
     stage.create("orders", partitions=3, retention_ms=HOUR)
     stage.create("kept", partitions=3)
@@ -234,7 +235,7 @@ def a_killed_node_is_passed_over_and_returns_without_the_old_records(stage: Stag
 
 
 @case(nodes=3, settings=quick_heartbeats)
-def a_snapshot_survives_a_crash_and_parts_of_two_are_never_mixed(stage: Stage) -> None:
+def a_snapshot_survives_a_crash_and_parts_of_two_are_never_mixed(stage: ControlledBroker) -> None:
     broker = stage.broker
     stage.create("orders", partitions=3)
     stage.producer().send(*to_each("orders", "seed"))
@@ -258,7 +259,7 @@ def a_snapshot_survives_a_crash_and_parts_of_two_are_never_mixed(stage: Stage) -
 
 
 @case(nodes=3)
-def a_fault_hits_only_its_node_and_any_node_lists_the_failure(stage: Stage) -> None:
+def a_fault_hits_only_its_node_and_any_node_lists_the_failure(stage: ControlledBroker) -> None:
     stage.create("orders", partitions=3)
     led_by = leaders(stage, "orders")
     stage.broker.fault("Produce", error="INVALID_RECORD", node=2)
@@ -268,7 +269,7 @@ def a_fault_hits_only_its_node_and_any_node_lists_the_failure(stage: Stage) -> N
     same({each["node"] for each in failed if each["error"] == "INVALID_RECORD"}, {2})
 
 
-def node_3_serves_only_what_is_new(stage: Stage) -> None:
+def node_3_serves_only_what_is_new(stage: ControlledBroker) -> None:
     broker = stage.broker
     move = {"topic": "kept", "partition": 0, "to": 3}
     # The request is rejected until the node is in sync.
@@ -282,7 +283,7 @@ def node_3_serves_only_what_is_new(stage: Stage) -> None:
 
 
 @case(nodes=3, settings=quick_heartbeats)
-def a_paused_node_is_passed_over_and_serves_again(stage: Stage) -> None:
+def a_paused_node_is_passed_over_and_serves_again(stage: ControlledBroker) -> None:
     broker = stage.broker
     stage.create("kept")
     stage.producer().write("kept", "old")

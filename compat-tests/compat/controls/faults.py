@@ -4,7 +4,7 @@ import time
 
 from ..harness import same
 from .programs import Consumer, Producer, record, until
-from .stage import HOUR, Stage, case
+from .stage import HOUR, ControlledBroker, case
 
 PROTOCOLS = ("classic", "consumer")
 # The error of a fenced producer, by library and by the request that detects the fencing.
@@ -12,7 +12,7 @@ FENCED = {"PRODUCER_FENCED", "INVALID_PRODUCER_EPOCH", "_FENCED"}
 
 
 @case()
-def a_retriable_error_is_retried(stage: Stage) -> None:
+def a_retriable_error_is_retried(stage: ControlledBroker) -> None:
     stage.create("orders")
     fault = stage.broker.fault("Produce", topic="orders", error="NOT_ENOUGH_REPLICAS", times=2)
     same(stage.broker.listed(fault), (0, True))
@@ -27,7 +27,7 @@ def a_retriable_error_is_retried(stage: Stage) -> None:
 
 
 @case()
-def without_retries_the_error_is_seen_as_often_as_asked(stage: Stage) -> None:
+def without_retries_the_error_is_seen_as_often_as_asked(stage: ControlledBroker) -> None:
     stage.create("orders")
     stage.broker.fault("Produce", error="NOT_ENOUGH_REPLICAS", times=2)
     producer = stage.producer(retries=False)
@@ -35,7 +35,7 @@ def without_retries_the_error_is_seen_as_often_as_asked(stage: Stage) -> None:
 
 
 @case()
-def a_fatal_error_is_not_retried_and_lasts_until_it_is_deleted(stage: Stage) -> None:
+def a_fatal_error_is_not_retried_and_lasts_until_it_is_deleted(stage: ControlledBroker) -> None:
     stage.create("orders")
     older = stage.broker.fault("Produce", error="INVALID_RECORD")
     newer = stage.broker.fault("Produce", error="POLICY_VIOLATION")
@@ -50,7 +50,7 @@ def a_fatal_error_is_not_retried_and_lasts_until_it_is_deleted(stage: Stage) -> 
 
 
 @case()
-def only_the_selected_topic_partition_or_client_fails(stage: Stage) -> None:
+def only_the_selected_topic_partition_or_client_fails(stage: ControlledBroker) -> None:
     stage.create("orders", partitions=2)
     stage.create("other")
     places = [("orders", 0), ("orders", 1), ("other", 0)]
@@ -70,7 +70,7 @@ def only_the_selected_topic_partition_or_client_fails(stage: Stage) -> None:
 
 
 @case()
-def a_fault_lasts_for_a_period_of_real_time(stage: Stage) -> None:
+def a_fault_lasts_for_a_period_of_real_time(stage: ControlledBroker) -> None:
     stage.create("orders")
     long = stage.broker.fault("Produce", error="INVALID_RECORD", for_ms=HOUR)
     stage.broker.advance(2 * HOUR)
@@ -85,7 +85,7 @@ def a_fault_lasts_for_a_period_of_real_time(stage: Stage) -> None:
 
 
 @case()
-def a_delayed_response_comes_late_and_its_work_is_done_at_once(stage: Stage) -> None:
+def a_delayed_response_comes_late_and_its_work_is_done_at_once(stage: ControlledBroker) -> None:
     stage.create("orders")
     producer = stage.producer()
     same(producer.write("orders", "prompt"), [0])
@@ -101,7 +101,7 @@ def a_delayed_response_comes_late_and_its_work_is_done_at_once(stage: Stage) -> 
 
 
 @case()
-def a_disconnect_leaves_the_work_undone(stage: Stage) -> None:
+def a_disconnect_leaves_the_work_undone(stage: ControlledBroker) -> None:
     stage.create("orders")
     producer = stage.producer(idempotent=False)
     same(producer.write("orders", "first"), [0])
@@ -112,7 +112,7 @@ def a_disconnect_leaves_the_work_undone(stage: Stage) -> None:
 
 
 @case("plain", "idempotent")
-def a_lost_reply_is_a_duplicate_only_without_idempotence(stage: Stage, kind: str) -> None:
+def a_lost_reply_is_a_duplicate_only_without_idempotence(stage: ControlledBroker, kind: str) -> None:
     stage.create("orders")
     producer = stage.producer(idempotent=kind == "idempotent")
     same(producer.write("orders", "first"), [0])
@@ -124,7 +124,7 @@ def a_lost_reply_is_a_duplicate_only_without_idempotence(stage: Stage, kind: str
 
 
 @case()
-def a_commit_whose_reply_is_lost_is_repeated(stage: Stage) -> None:
+def a_commit_whose_reply_is_lost_is_repeated(stage: ControlledBroker) -> None:
     stage.create("orders")
     producer = open_transaction(stage, "orders")
     other = stage.broker.fault("EndTxn", transactional_id="other", error="INVALID_TXN_STATE")
@@ -135,7 +135,7 @@ def a_commit_whose_reply_is_lost_is_repeated(stage: Stage) -> None:
 
 
 @case()
-def a_consumer_reads_the_partition_whose_fetches_do_not_fail(stage: Stage) -> None:
+def a_consumer_reads_the_partition_whose_fetches_do_not_fail(stage: ControlledBroker) -> None:
     stage.create("orders", partitions=2)
     producer = stage.producer()
     producer.send(record("orders", "withheld", 1))
@@ -150,7 +150,7 @@ def a_consumer_reads_the_partition_whose_fetches_do_not_fail(stage: Stage) -> No
 
 
 @case()
-def a_consumer_is_told_of_a_fatal_error(stage: Stage) -> None:
+def a_consumer_is_told_of_a_fatal_error(stage: ControlledBroker) -> None:
     stage.create("orders")
     stage.producer().write("orders", "first")
     stage.broker.fault("Fetch", client_id="consumer", error="TOPIC_AUTHORIZATION_FAILED")
@@ -161,7 +161,7 @@ def a_consumer_is_told_of_a_fatal_error(stage: Stage) -> None:
 
 
 @case(*PROTOCOLS)
-def only_the_selected_group_cannot_commit(stage: Stage, protocol: str) -> None:
+def only_the_selected_group_cannot_commit(stage: ControlledBroker, protocol: str) -> None:
     stage.create("orders")
     stage.producer().write("orders", "first")
     groups = ("billing", "shipping")
@@ -174,7 +174,7 @@ def only_the_selected_group_cannot_commit(stage: Stage, protocol: str) -> None:
 
 
 @case()
-def an_admin_client_gets_an_error(stage: Stage) -> None:
+def an_admin_client_gets_an_error(stage: ControlledBroker) -> None:
     stage.broker.fault("CreateTopics", topic="orders", error="POLICY_VIOLATION")
     same(stage.admin.refusal("create", topic="orders", partitions=1, configs={}), "POLICY_VIOLATION")
     stage.create("other")
@@ -182,7 +182,7 @@ def an_admin_client_gets_an_error(stage: Stage) -> None:
 
 
 @case(*PROTOCOLS)
-def a_forced_rebalance_revokes_and_assigns_every_partition(stage: Stage, protocol: str) -> None:
+def a_forced_rebalance_revokes_and_assigns_every_partition(stage: ControlledBroker, protocol: str) -> None:
     stage.create("orders", partitions=2)
     producer = stage.producer()
     producer.write("orders", "before")
@@ -199,7 +199,7 @@ def a_forced_rebalance_revokes_and_assigns_every_partition(stage: Stage, protoco
 
 
 @case(*PROTOCOLS)
-def a_forced_rebalance_reaches_every_member(stage: Stage, protocol: str) -> None:
+def a_forced_rebalance_reaches_every_member(stage: ControlledBroker, protocol: str) -> None:
     stage.create("orders", partitions=2)
     members = [stage.consumer("orders", "billing", protocol, client_id=name) for name in ("one", "two")]
 
@@ -220,7 +220,7 @@ def a_forced_rebalance_reaches_every_member(stage: Stage, protocol: str) -> None
 
 
 @case()
-def a_fenced_producer_cannot_commit(stage: Stage) -> None:
+def a_fenced_producer_cannot_commit(stage: ControlledBroker) -> None:
     stage.create("orders")
     producer = open_transaction(stage, "orders")
     stage.broker.post("fence", transactional_id="tx")
@@ -229,14 +229,14 @@ def a_fenced_producer_cannot_commit(stage: Stage) -> None:
     a_successor_commits_alone(stage, "orders")
 
 
-def open_transaction(stage: Stage, topic: str) -> Producer:
+def open_transaction(stage: ControlledBroker, topic: str) -> Producer:
     producer = stage.producer(transactional_id="tx")
     producer.ask("begin")
     assert isinstance(outcome := producer.write(topic, "pending")[0], int), outcome
     return producer
 
 
-def a_successor_commits_alone(stage: Stage, topic: str) -> None:
+def a_successor_commits_alone(stage: ControlledBroker, topic: str) -> None:
     successor = stage.producer(transactional_id="tx")
     successor.ask("begin")
     successor.write(topic, "committed")

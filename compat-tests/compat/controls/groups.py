@@ -2,17 +2,17 @@
 
 from ..harness import same
 from .programs import Consumer
-from .stage import Stage, case
+from .stage import ControlledBroker, case
 
 PROTOCOLS = ("classic", "consumer", "share")
 
 
-def poll_until_reached(stage: Stage, consumer: Consumer, node: int, **goal: object) -> None:
+def poll_until_reached(stage: ControlledBroker, consumer: Consumer, node: int, **goal: object) -> None:
     body = {"group": "billing", "timeout_ms": 50, **goal}
     consumer.poll_until(lambda: stage.broker.http("POST", "wait", body, node)[0] == 200)
 
 
-def check_redelivery(stage: Stage, protocol: str, nodes: list[int]) -> None:
+def check_redelivery(stage: ControlledBroker, protocol: str, nodes: list[int]) -> None:
     stage.create("orders")
     producer, consumer = stage.producer(), stage.member("orders", "billing", protocol)
     for node in nodes:
@@ -33,17 +33,17 @@ def check_redelivery(stage: Stage, protocol: str, nodes: list[int]) -> None:
 
 
 @case(*PROTOCOLS)
-def an_eviction_redelivers_uncommitted_records(stage: Stage, protocol: str) -> None:
+def an_eviction_redelivers_uncommitted_records(stage: ControlledBroker, protocol: str) -> None:
     check_redelivery(stage, protocol, [1])
 
 
 @case("classic", nodes=3)
-def every_node_evicts_and_waits(stage: Stage, protocol: str) -> None:
+def every_node_evicts_and_waits(stage: ControlledBroker, protocol: str) -> None:
     check_redelivery(stage, protocol, [1, 2, 3])
 
 
 @case(nodes=3)
-def an_eviction_releases_records_on_another_node(stage: Stage) -> None:
+def an_eviction_releases_records_on_another_node(stage: ControlledBroker) -> None:
     stage.create("jobs")
     stage.broker.post("leader", topic="jobs", partition=0, to=1)
     consumer = stage.share_consumer("jobs", "billing")

@@ -13,13 +13,13 @@ from .. import nodes
 from ..harness import same
 from .faults import PROTOCOLS, a_successor_commits_alone, open_transaction
 from .programs import TIMEOUT_SECONDS, Client, Producer, record, until
-from .stage import DAY, HOUR, Stage, case
+from .stage import DAY, HOUR, ControlledBroker, case
 
 WAYS = ("reset", "deletion")
 
 
 @case()
-def a_reset_leaves_nothing(stage: Stage) -> None:
+def a_reset_leaves_nothing(stage: ControlledBroker) -> None:
     broker = stage.broker
     stage.create("orders", partitions=2, max_message_bytes=500)
     stage.producer().write("orders", "old")
@@ -41,7 +41,7 @@ def a_reset_leaves_nothing(stage: Stage) -> None:
 
 
 @case()
-def time_runs_as_usual_after_the_clock_was_set_back(stage: Stage) -> None:
+def time_runs_as_usual_after_the_clock_was_set_back(stage: ControlledBroker) -> None:
     for _ in range(2):
         stage.create("orders", retention_ms=2 * HOUR)
         producer = open_transaction(stage, "orders")
@@ -53,14 +53,14 @@ def time_runs_as_usual_after_the_clock_was_set_back(stage: Stage) -> None:
         stage.broker.post("reset")
 
 
-def wipe(stage: Stage, way: str) -> None:
+def wipe(stage: ControlledBroker, way: str) -> None:
     if way == "reset":
         stage.broker.post("reset")
     else:
         stage.broker.tool("kafka-topics --delete --topic orders")
 
 
-def purge_deleted_topic(stage: Stage, client: Client, way: str) -> None:
+def purge_deleted_topic(stage: ControlledBroker, client: Client, way: str) -> None:
     """Purges a deleted topic from a franz-go client, which would otherwise reject the recreated topic."""
     if stage.library == "franz-go" and way == "deletion":
         if isinstance(client, Producer):
@@ -73,7 +73,7 @@ def purge_deleted_topic(stage: Stage, client: Client, way: str) -> None:
         client.ask("purge", topic="orders")
 
 
-def a_producer_goes_on(stage: Stage, producer: Producer, way: str) -> None:
+def a_producer_goes_on(stage: ControlledBroker, producer: Producer, way: str) -> None:
     stage.create("orders")
     for turn in range(3):
         values = [f"{turn} first", f"{turn} second"]
@@ -84,13 +84,13 @@ def a_producer_goes_on(stage: Stage, producer: Producer, way: str) -> None:
         purge_deleted_topic(stage, producer, way)
 
 
-@case(*WAYS)
-def a_connected_producer_goes_on(stage: Stage, way: str) -> None:
+@case(*WAYS, every_library=True)
+def a_connected_producer_goes_on(stage: ControlledBroker, way: str) -> None:
     a_producer_goes_on(stage, stage.producer(idempotent=False), way)
 
 
-@case(*WAYS)
-def a_connected_idempotent_producer_goes_on(stage: Stage, way: str) -> None:
+@case(*WAYS, every_library=True)
+def a_connected_idempotent_producer_goes_on(stage: ControlledBroker, way: str) -> None:
     a_producer_goes_on(stage, stage.producer(), way)
 
 
@@ -98,8 +98,8 @@ def creating_topics() -> dict[str, object]:
     return {"auto.create.topics.enable": "true"}
 
 
-@case(*WAYS, settings=creating_topics)
-def a_connected_producer_creates_its_topic_again(stage: Stage, way: str) -> None:
+@case(*WAYS, settings=creating_topics, every_library=True)
+def a_connected_producer_creates_its_topic_again(stage: ControlledBroker, way: str) -> None:
     producer = stage.producer()
     same(producer.write("orders", "old"), [0])
     wipe(stage, way)
@@ -108,7 +108,7 @@ def a_connected_producer_creates_its_topic_again(stage: Stage, way: str) -> None
 
 
 @case()
-def an_open_transaction_cannot_be_committed(stage: Stage) -> None:
+def an_open_transaction_cannot_be_committed(stage: ControlledBroker) -> None:
     stage.create("orders")
     producer = open_transaction(stage, "orders")
     stage.broker.post("reset")
@@ -118,7 +118,7 @@ def an_open_transaction_cannot_be_committed(stage: Stage) -> None:
 
 
 @case()
-def a_transactional_producer_is_told_that_its_id_has_expired(stage: Stage) -> None:
+def a_transactional_producer_is_told_that_its_id_has_expired(stage: ControlledBroker) -> None:
     stage.create("orders", retention_ms=-1)
     producer = open_transaction(stage, "orders")
     producer.ask("commit")
@@ -131,8 +131,8 @@ def a_transactional_producer_is_told_that_its_id_has_expired(stage: Stage) -> No
     a_successor_commits_alone(stage, "other")
 
 
-@case(*WAYS)
-def a_consumer_without_a_group_starts_over_if_its_position_is_beyond_the_end(stage: Stage, way: str) -> None:
+@case(*WAYS, every_library=True)
+def a_consumer_without_a_group_starts_over_if_its_position_is_beyond_the_end(stage: ControlledBroker, way: str) -> None:
     stage.create("orders")
     stage.producer().write("orders", "old", "older")
     consumer = stage.consumer("orders")
@@ -147,8 +147,8 @@ def a_consumer_without_a_group_starts_over_if_its_position_is_beyond_the_end(sta
     same(consumer.values_to("new"), ["new"])
 
 
-@case(*PROTOCOLS)
-def a_connected_member_joins_again_and_reads_from_the_start(stage: Stage, protocol: str) -> None:
+@case(*PROTOCOLS, every_library=True)
+def a_connected_member_joins_again_and_reads_from_the_start(stage: ControlledBroker, protocol: str) -> None:
     stage.create("orders")
     stage.producer().write("orders", "old", "older")
     consumer = stage.consumer("orders", "billing", protocol)
@@ -162,8 +162,8 @@ def a_connected_member_joins_again_and_reads_from_the_start(stage: Stage, protoc
     same(consumer.values_to("c"), ["a", "b", "c"])
 
 
-@case()
-def a_connected_share_consumer_joins_again(stage: Stage) -> None:
+@case(every_library=True)
+def a_connected_share_consumer_joins_again(stage: ControlledBroker) -> None:
     stage.create("orders")
     stage.producer().write("orders", "old")
     consumer = stage.share_consumer("orders", "workers")
@@ -177,7 +177,7 @@ def a_connected_share_consumer_joins_again(stage: Stage) -> None:
 
 
 @case()
-def a_snapshot_has_records_offsets_and_configuration(stage: Stage) -> None:
+def a_snapshot_has_records_offsets_and_configuration(stage: ControlledBroker) -> None:
     broker, producer = stage.broker, stage.producer()
     stage.create("prices", cleanup_policy="compact", segment_ms=HOUR)
     producer.send(*(record("prices", value, key=key) for key, value in ("a1", "b2", "a3", ("b", None), "c4")))
@@ -232,8 +232,8 @@ def a_snapshot_has_records_offsets_and_configuration(stage: Stage) -> None:
 TOO_LARGE = {"java": "MESSAGE_TOO_LARGE", "librdkafka": "MSG_SIZE_TOO_LARGE", "franz-go": "MESSAGE_TOO_LARGE"}
 
 
-@case("plain", "idempotent")
-def a_connected_producer_writes_behind_a_snapshot(stage: Stage, kind: str) -> None:
+@case("plain", "idempotent", every_library=True)
+def a_connected_producer_writes_behind_a_snapshot(stage: ControlledBroker, kind: str) -> None:
     stage.create("orders")
     producer = stage.producer(idempotent=kind == "idempotent")
     producer.write("orders", "seed")
@@ -247,7 +247,7 @@ def a_connected_producer_writes_behind_a_snapshot(stage: Stage, kind: str) -> No
 
 @case(settings=creating_topics)
 @case("of three nodes", nodes=3, settings=creating_topics)
-def resets_amid_writes_restore_the_snapshot(stage: Stage, _: str = "") -> None:
+def resets_amid_writes_restore_the_snapshot(stage: ControlledBroker, _: str = "") -> None:
     """A request that is served halfway through a reset would create the topic empty, with one partition."""
     stage.create("orders", partitions=2)
     producer = stage.producer()
@@ -279,8 +279,8 @@ def resets_amid_writes_restore_the_snapshot(stage: Stage, _: str = "") -> None:
         writing.result()
 
 
-@case(*PROTOCOLS)
-def a_connected_member_returns_to_the_offsets_of_a_snapshot(stage: Stage, protocol: str) -> None:
+@case(*PROTOCOLS, every_library=True)
+def a_connected_member_returns_to_the_offsets_of_a_snapshot(stage: ControlledBroker, protocol: str) -> None:
     stage.create("orders")
     producer, consumer = stage.producer(), stage.consumer("orders", "billing", protocol)
     producer.write("orders", "done")
@@ -298,7 +298,7 @@ def a_connected_member_returns_to_the_offsets_of_a_snapshot(stage: Stage, protoc
 
 
 @case()
-def a_share_group_returns_to_its_start_offset(stage: Stage) -> None:
+def a_share_group_returns_to_its_start_offset(stage: ControlledBroker) -> None:
     stage.create("jobs")
     producer, consumer = stage.producer(), stage.share_consumer("jobs", "workers")
     producer.write("jobs", "done")
@@ -331,7 +331,7 @@ def with_authorizer() -> dict[str, object]:
 
 
 @case(settings=with_authorizer)
-def acls_quotas_users_and_broker_configuration_go_and_come_back(stage: Stage) -> None:
+def acls_quotas_users_and_broker_configuration_go_and_come_back(stage: ControlledBroker) -> None:
     broker = stage.broker
     broker.headers["Authorization"] = f"Basic {base64.b64encode(b'tester:made-up').decode()}"
     entities = {

@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 
 from tooling import probe
 
-from ..harness import Process
+from ..harness import Process, overrides
 from .programs import DEADLINE, TIMEOUT_SECONDS, Admin, Client, Consumer, Producer, Program, Record, until
 
 MINUTE = 60_000
@@ -109,7 +109,7 @@ def broker(count: int = 1, settings: dict[str, object] | None = None) -> Iterato
         else:
             words = ["--admin-listener", "0"] if "listeners" in own else ["--port", "0"]
         words += ["--ephemeral", "--test-controls", "--admin-file", f"{home}/admin"]
-        words += [f"--override={key}={value}" for key, value in (SETTINGS | own).items()]
+        words += overrides(SETTINGS | own)
         started = Broker(home, words)
         try:
             yield started.start()
@@ -124,7 +124,7 @@ def broker(count: int = 1, settings: dict[str, object] | None = None) -> Iterato
                 started.stop()
 
 
-class Stage:
+class ControlledBroker:
     def __init__(self, broker: Broker, program: Program) -> None:
         self.broker, self.program, self.library = broker, program, program.library
         self.clients: list[Client] = []
@@ -215,22 +215,28 @@ class Stage:
 @dataclass(frozen=True)
 class Case:
     name: str
-    run: Callable[[Stage], None]
+    run: Callable[[ControlledBroker], None]
     nodes: int = 1
     settings: Callable[[], dict[str, object]] = field(default=dict)
+    every_library: bool = False
 
 
 CASES: list[Case] = []
 F = TypeVar("F", bound=Callable[..., None])
 
 
-def case(*variants: str, nodes: int = 1, settings: Callable[[], dict[str, object]] = dict) -> Callable[[F], F]:
-    """Registers a case for every library. With variants, it runs once per variant, passed as the second argument."""
+def case(
+    *variants: str, nodes: int = 1, settings: Callable[[], dict[str, object]] = dict, every_library: bool = False
+) -> Callable[[F], F]:
+    """Registers a case. With variants, it runs once per variant, passed as the second argument.
+
+    Set `every_library` if the outcome depends on what a library has cached, so that the gate does not sample the case.
+    """
 
     def register(function: F) -> F:
         def add(*variant: str) -> None:
             name = " ".join([function.__name__, *variant])
-            CASES.append(Case(name, lambda stage: function(stage, *variant), nodes, settings))
+            CASES.append(Case(name, lambda stage: function(stage, *variant), nodes, settings, every_library))
 
         each_variant: list[tuple[str, ...]] = [(each,) for each in variants]
         for variant in each_variant or [()]:

@@ -22,7 +22,7 @@ from urllib.parse import parse_qsl, quote, urlencode, urlsplit
 from .. import nodes
 from ..process import string
 from ..secured import stores
-from .stage import Stage
+from .stage import CopyProcesses
 
 REGION = "eu-central-1"
 HANDSHAKE, API_VERSIONS, DESCRIBE_CONFIGS, AUTHENTICATE = 17, 18, 32, 36
@@ -85,7 +85,7 @@ def read_frame(stream: BufferedIOBase) -> bytes:
     return stream.read(int.from_bytes(stream.read(4)))
 
 
-def serve(stage: Stage, handler: type[socketserver.BaseRequestHandler], host: str, has_tls: bool) -> str:
+def serve(stage: CopyProcesses, handler: type[socketserver.BaseRequestHandler], host: str, has_tls: bool) -> str:
     """Serves until the case ends, and returns the address with `host` as the name of 127.0.0.1."""
     server = stage.stack.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler))
     if has_tls:
@@ -97,7 +97,7 @@ def serve(stage: Stage, handler: type[socketserver.BaseRequestHandler], host: st
     return f"{host}:{server.server_port}"
 
 
-def http_mock(stage: Stage, respond: Callable[[str, Message], tuple[int, bytes]], scheme: str = "http") -> str:
+def http_mock(stage: CopyProcesses, respond: Callable[[str, Message], tuple[int, bytes]], scheme: str = "http") -> str:
     """Returns the URL of a server that maps a request's path and headers to a status and a body."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
@@ -120,7 +120,7 @@ def http_mock(stage: Stage, respond: Callable[[str, Message], tuple[int, bytes]]
 class Gateway:
     """A SASL_SSL endpoint with IAM. It forwards all other requests to a node that has the topic `orders`."""
 
-    def __init__(self, stage: Stage) -> None:
+    def __init__(self, stage: CopyProcesses) -> None:
         self.logins: list[Fields] = []
         self.rejections: list[str] = []
         self.session_ms = 0

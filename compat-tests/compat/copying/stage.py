@@ -63,7 +63,7 @@ class Copy:
         return [name for name, content in contents.items() if any(form in content for form in forms)]
 
 
-class Stage(stage.Stage):
+class CopyProcesses(stage.RegistryNodes):
     def __init__(self, source: Source) -> None:
         super().__init__()
         self.source = source

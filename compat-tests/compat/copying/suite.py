@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from .. import clients, summary
 from .source import Source, running_source
-from .stage import Stage
+from .stage import CopyProcesses
 
 MODULES = [
     "records",
@@ -54,7 +54,7 @@ def main(only: str) -> int:
     return report.close()
 
 
-def cases() -> dict[str, Callable[[Stage], None]]:
+def cases() -> dict[str, Callable[[CopyProcesses], None]]:
     return {
         f"{module}: {name.removeprefix('test_')}": case
         for module in MODULES
@@ -63,8 +63,8 @@ def cases() -> dict[str, Callable[[Stage], None]]:
     }
 
 
-def run(case: Callable[[Stage], None], source: Source) -> None:
-    with Stage(source) as stage:
+def run(case: Callable[[CopyProcesses], None], source: Source) -> None:
+    with CopyProcesses(source) as stage:
         case(stage)
 
 

@@ -6,7 +6,7 @@ import subprocess
 import time
 from functools import partial
 
-from .. import cache, nodes
+from .. import cache, jdk
 from ..harness import same
 from ..secured import stores
 from .client import Client
@@ -78,7 +78,7 @@ def test_signatures_equal_those_of_awss_library(stage):
             logins.append((key, gateway.logins[-1]))
     folder = cache.COMPAT / "msk"
     jars = cache.classpath(cache.maven_jars("msk", folder / "pom.xml") / "*")
-    command = ["java", *nodes.TEST_HEAP, f"-Duser.home={user.home}", "-cp", jars, str(folder / "Sign.java")]
+    command = ["java", *jdk.FLAGS, f"-Duser.home={user.home}", "-cp", jars, str(folder / "Sign.java")]
     command += [" ".join([fields["host"], fields["x-amz-date"], *key]) for key, fields in logins]
     variables = user.variables | {"PATH": os.environ["PATH"]}
     done = subprocess.run(command, env=variables, capture_output=True, timeout=TIMEOUT_SECONDS, check=False)

@@ -13,12 +13,12 @@ from ..harness import same
 from ..schema_registry.stage import Body
 from .client import TIMEOUT, Client, Record, results
 from .source import PAST_MS
-from .stage import Copy, Stage, same_items
+from .stage import Copy, CopyProcesses, same_items
 
 MASKS = "--mask email --mask @key"
 
 
-def start_source(stage: Stage) -> Client:
+def start_source(stage: CopyProcesses) -> Client:
     return Client(stage.plain("--ephemeral").start().bootstrap)
 
 
@@ -40,11 +40,11 @@ def events(count: int, keys: int = 60, first_ms: int = PAST_MS, padding: str = "
     ]
 
 
-def copy_of(stage: Stage, source: Client, line: str) -> Copy:
+def copy_of(stage: CopyProcesses, source: Client, line: str) -> Copy:
     return stage.copy(line, {"security.protocol": "PLAINTEXT"}, source.bootstrap)
 
 
-def fixed_secret(stage: Stage) -> str:
+def fixed_secret(stage: CopyProcesses) -> str:
     (secret := stage.directory() / "secret").write_text("the same secret in each copy")
     return f"--mask-key-file {secret}"
 

@@ -3,10 +3,10 @@
 import re
 
 from .client import TIMEOUT, Client
-from .stage import Copy, Stage
+from .stage import Copy, CopyProcesses
 
 
-def rejection(stage: Stage, copy: Copy) -> str:
+def rejection(stage: CopyProcesses, copy: Copy) -> str:
     broker = stage.plain("--schema-registry=0", "--seed", str(copy.seed)).launch()
     broker.timeout = TIMEOUT
     assert broker.ended() != 0, broker.log()

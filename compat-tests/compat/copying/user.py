@@ -5,13 +5,13 @@ import subprocess
 from .. import nodes
 from ..harness import Settings
 from .gateway import REGION, http_mock
-from .stage import Stage
+from .stage import CopyProcesses
 
 TIMEOUT_SECONDS = 120
 
 
 class User:
-    def __init__(self, stage: Stage, address: str) -> None:
+    def __init__(self, stage: CopyProcesses, address: str) -> None:
         self.address, self.home = address, stage.directory()
         self.metadata_requests: list[str] = []
         self.variables = {

@@ -11,7 +11,7 @@ from .. import nodes
 from . import faults, segments
 from .load import LEDGER, NUMBERS, PRODUCER, STATE, TIMEOUT_SECONDS, send
 from .plan import BROKERS, CONTROLLER, Step, step
-from .stage import OFFSETS, SEGMENT_BYTES, Stage, staged, wait_until_resolved
+from .stage import OFFSETS, SEGMENT_BYTES, DamagedCluster, staged, wait_until_resolved
 
 NUMBERED = [f"{NUMBERS}-{index}" for index in range(3)]
 
@@ -177,7 +177,7 @@ def offsets_that_no_replica_has_are_given_up_by_the_logged_command() -> None:
         stage.play([step("write")])
 
 
-def corrupt_everywhere(stage: Stage, partition: str) -> range:
+def corrupt_everywhere(stage: DamagedCluster, partition: str) -> range:
     """Flips a bit in the second batch of records that all replicas have. Returns its offsets."""
     logs = [log(stage, id, partition) for id in BROKERS]
     data = [batch for batch in logs[0] if batch.count and not batch.attributes & segments.CONTROL]
@@ -193,7 +193,7 @@ def corrupt_everywhere(stage: Stage, partition: str) -> range:
     return range(batch.base_offset, batch.end_offset)
 
 
-def give_up(stage: Stage, topic: str, offsets: range) -> None:
+def give_up(stage: DamagedCluster, topic: str, offsets: range) -> None:
     way_out = f"ottla accept-loss .* --topic {topic} "
     wait_until_resolved(
         lambda: [
@@ -248,7 +248,7 @@ def a_backup_that_has_missed_a_tombstone_does_not_bring_the_key_back() -> None:
         )
 
 
-def check_refusal(stage: Stage, index: int, offsets: range) -> None:
+def check_refusal(stage: DamagedCluster, index: int, offsets: range) -> None:
     def lacks_error() -> str:
         reading = stage.load.read(1, [(NUMBERS, index)])
         count = len(reading.records[NUMBERS, index])
@@ -264,11 +264,11 @@ def check_refusal(stage: Stage, index: int, offsets: range) -> None:
     )
 
 
-def log(stage: Stage, id: int, partition: str) -> list[segments.Batch]:
+def log(stage: DamagedCluster, id: int, partition: str) -> list[segments.Batch]:
     return segments.batches(stage.replica(id, partition))
 
 
-def cut(stage: Stage, id: int, partition: str, kept_segments: int) -> int:
+def cut(stage: DamagedCluster, id: int, partition: str, kept_segments: int) -> int:
     """Truncates a log, and returns its new end offset."""
     removed = segments.files(stage.replica(id, partition))[kept_segments:]
     for segment in removed:
@@ -277,17 +277,17 @@ def cut(stage: Stage, id: int, partition: str, kept_segments: int) -> int:
     return int(removed[0].stem)
 
 
-def has_checkpointed(stage: Stage, id: int) -> bool:
+def has_checkpointed(stage: DamagedCluster, id: int) -> bool:
     checkpoint = stage.replica(id, "replication-offset-checkpoint")
     line = f"{NUMBERS} 0 {len(stage.load.acknowledged[NUMBERS, 0])}"
     return checkpoint.exists() and line in checkpoint.read_text().rstrip().splitlines()
 
 
-def leader(stage: Stage) -> int:
+def leader(stage: DamagedCluster) -> int:
     return int(stage.metadata()[NUMBERS].partitions[0].leader)
 
 
-def readable(stage: Stage) -> int:
+def readable(stage: DamagedCluster) -> int:
     return len(stage.load.read(2, [(NUMBERS, 0)]).records[NUMBERS, 0])
 
 

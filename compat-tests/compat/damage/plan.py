@@ -15,7 +15,7 @@ DISK_FAULTS = ("new disk", "restored disk")
 
 @dataclass(frozen=True)
 class Step:
-    """One step of a round. `action` is the name of a `Stage` method."""
+    """One step of a round. `action` is the name of a `DamagedCluster` method."""
 
     action: str
     arguments: tuple[int | str, ...]

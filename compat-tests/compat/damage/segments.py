@@ -33,16 +33,18 @@ class Batch:
     count: int
     content: bytes
 
-    def records(self) -> Iterator[Record]:
+    @functools.cached_property
+    def records(self) -> list[Record]:
         """Decodes the offset, key and value of each record in an uncompressed batch."""
-        at = HEADER.size
+        records, at = [], HEADER.size
         for _ in range(self.count):
             length, begin = varint(self.content, at)
             _, at = varint(self.content, begin + 1)
             delta, at = varint(self.content, at)
             key, at = sized(self.content, at)
-            yield self.base_offset + delta, key, sized(self.content, at)[0]
+            records.append((self.base_offset + delta, key, sized(self.content, at)[0]))
             at = begin + length
+        return records
 
 
 def varint(content: bytes, at: int) -> tuple[int, int]:
@@ -114,14 +116,14 @@ def outcomes(log: list[Batch]) -> tuple[list[Record], set[int]]:
     for batch in log:
         if batch.attributes & CONTROL:
             records = pending.pop(batch.producer_id, [])
-            if all(key != ABORT for _, key, _ in batch.records()):
+            if all(key != ABORT for _, key, _ in batch.records):
                 committed += records
             elif records:
                 aborts.add(batch.base_offset)
         elif batch.attributes & TRANSACTIONAL:
-            pending.setdefault(batch.producer_id, []).extend(batch.records())
+            pending.setdefault(batch.producer_id, []).extend(batch.records)
         else:
-            committed += batch.records()
+            committed += batch.records
     return sorted(committed), aborts
 
 

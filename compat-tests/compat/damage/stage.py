@@ -69,7 +69,7 @@ def wait_until_resolved(find_problem: Callable[[], object]) -> None:
     Timeout(TIMEOUT_SECONDS, 1).until("unresolved:", is_resolved, lambda: problem)
 
 
-class Stage:
+class DamagedCluster:
     def __init__(self, cluster: Cluster, is_tiered: bool) -> None:
         self.cluster = cluster
         self.brokers = cluster.brokers
@@ -196,7 +196,7 @@ class Stage:
 
     def heal(self) -> None:
         """Waits for unaided recovery, then elects preferred leaders so that clients also read repaired replicas."""
-        wait_until_resolved(lambda: self.replica_problems() or self.out_of_sync() or self.failing_probes())
+        wait_until_resolved(lambda: self.out_of_sync() or self.failing_probes() or self.replica_problems())
         self.prefer()
         self.load.fence()
         wait_until_resolved(self.load.lacks)
@@ -272,7 +272,9 @@ class Stage:
 
 
 @contextlib.contextmanager
-def staged(*, brokers: int = 3, has_controller_apart: bool = False, is_tiered: bool = False) -> Iterator[Stage]:
+def staged(
+    *, brokers: int = 3, has_controller_apart: bool = False, is_tiered: bool = False
+) -> Iterator[DamagedCluster]:
     settings = (
         nodes.CLUSTER_SETTINGS | SETTINGS | ({} if brokers > 1 else {**nodes.SETTINGS, "min.insync.replicas": "1"})
     )
@@ -280,7 +282,7 @@ def staged(*, brokers: int = 3, has_controller_apart: bool = False, is_tiered: b
     if is_tiered:
         for node in cluster.nodes:
             node.settings |= {**TIERED_SETTINGS, "rsm.config.storage.url": (cluster.directory / "store").as_uri()}
-    stage = Stage(cluster, is_tiered)
+    stage = DamagedCluster(cluster, is_tiered)
     with cluster:
         try:
             stage.set_up()

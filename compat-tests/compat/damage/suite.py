@@ -15,7 +15,7 @@ from random import Random
 
 from .. import summary
 from . import cases, plan
-from .stage import ENDING, Stage, staged
+from .stage import ENDING, DamagedCluster, staged
 
 # Rounds share a cluster, so that later ones run on repaired segments, old leader epochs and other leftover state.
 ROUNDS_PER_CLUSTER = 4
@@ -26,7 +26,7 @@ PARALLELISM = 3
 @dataclass(frozen=True)
 class Round:
     name: str
-    steps: Callable[[Random, Stage], list[plan.Step]]
+    steps: Callable[[Random, DamagedCluster], list[plan.Step]]
     replay: str
 
 
@@ -56,7 +56,7 @@ def fixed_round(name: str, command: str) -> Round:
 
 
 def seeded_round(seed: int, first: int, number: int, command: str) -> Round:
-    def steps(draw: Random, stage: Stage) -> list[plan.Step]:
+    def steps(draw: Random, stage: DamagedCluster) -> list[plan.Step]:
         return plan.draw_round(draw, stage.partitions, has_controller_apart=len(stage.cluster.nodes) > 3)
 
     command += f" --only round --seed {seed}"

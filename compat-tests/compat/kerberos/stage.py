@@ -81,7 +81,7 @@ class Realms:
 
 
 @dataclass
-class Stage(BaseStage):
+class KerberosNodes(BaseStage):
     realms: Realms
 
     def expect(self, case: str, found: object, wanted: object) -> None:

@@ -18,7 +18,7 @@ from ..secured.stage import Tools, Unexpected
 from ..waiting import StepFailed
 from . import with_clients, with_cluster, with_manual, with_tickets, with_tools
 from .realm import Realm
-from .stage import OTHER, Realms, Stage
+from .stage import OTHER, KerberosNodes, Realms
 
 ON_A_NODE = {"clients": with_clients.run, "tickets": with_tickets.run, "tools": with_tools.run}
 OF_OTTLA = {"manual": with_manual.run, "cluster": with_cluster.run}
@@ -34,7 +34,7 @@ def main(target: str, only: list[str] | None) -> int:
         with mock.patch.dict(os.environ, JAVA_TOOL_OPTIONS=" ".join(options)):
             jvm = stack.enter_context(tools.ToolJvm())
         official, native = Tools("official", directory, options, jvm), Tools("native", directory, options)
-        stage = Stage(target, report, official, native, realms)
+        stage = KerberosNodes(target, report, official, native, realms)
         if chosen := [part for part in parts if part in ON_A_NODE]:
             for broker in dict.fromkeys([target, "kafka"] if stage.is_full else [target]):
                 timed(report, f"a node of {broker}", partial(on_a_node, replace(stage, target=broker), chosen))
@@ -44,7 +44,7 @@ def main(target: str, only: list[str] | None) -> int:
     return report.close()
 
 
-def on_a_node(stage: Stage, parts: list[str]) -> None:
+def on_a_node(stage: KerberosNodes, parts: list[str]) -> None:
     with stage.node() as single:
         for part in parts:
             timed(stage.report, f"{stage.target}: {part}", partial(ON_A_NODE[part], stage, single))

@@ -10,12 +10,12 @@ from ..secured.stage import PASSWORDS, PATIENCE, Settings, Single, Tools, Unexpe
 from ..waiting import eventually
 from .connection import outcome
 from .realm import AES, NAME
-from .stage import OTHER, Stage, client, with_cache
+from .stage import OTHER, KerberosNodes, client, with_cache
 from .tickets import Ticket, newest_key
 from .with_tickets import ALICE, INVALID
 
 
-def run(stage: Stage, single: Single) -> None:
+def run(stage: KerberosNodes, single: Single) -> None:
     logins(stage, single, stage.official)
     librdkafka(stage, single)
     other_mechanisms(stage, single)
@@ -25,7 +25,7 @@ def run(stage: Stage, single: Single) -> None:
         sarama(stage, single)
 
 
-def logins(stage: Stage, single: Single, using: Tools) -> None:
+def logins(stage: KerberosNodes, single: Single, using: Tools) -> None:
     """Runs the login cases, which are the same for Kafka's tools and Ottla's."""
     realms, name = stage.realms, f"{stage.target}: {using.name} tools"
     alice, cached = realms.login("alice"), with_cache(realms.home.kinit("alice", realms.keytabs["alice"]))
@@ -50,13 +50,15 @@ def logins(stage: Stage, single: Single, using: Tools) -> None:
             raise Unexpected(read)
 
 
-def kcat_sees(stage: Stage, case: str, address: str, ticket_cache: Path, settings: Settings, topic: str) -> None:
+def kcat_sees(
+    stage: KerberosNodes, case: str, address: str, ticket_cache: Path, settings: Settings, topic: str
+) -> None:
     ran = stage.kcat(address, ticket_cache, settings, "-L", "-J")
     found = [each["topic"] for each in json.loads(ran.out)["topics"]] if ran.exit == 0 else said(ran)
     stage.expect(f"librdkafka: {case}", found, [topic])
 
 
-def librdkafka(stage: Stage, single: Single) -> None:
+def librdkafka(stage: KerberosNodes, single: Single) -> None:
     realms, at = stage.realms, single.addresses
     alice = realms.home.kinit("alice", realms.keytabs["alice"])
     for number, kind in AES.items():
@@ -82,7 +84,7 @@ def librdkafka(stage: Stage, single: Single) -> None:
             raise Unexpected(f"{said(written)} {said(read)}")
 
 
-def other_mechanisms(stage: Stage, single: Single) -> None:
+def other_mechanisms(stage: KerberosNodes, single: Single) -> None:
     address, java = single.addresses["TLS"], stage.official
     plain = sasl("PLAIN", username="alice", password=PASSWORDS["alice"])
     stage.sees(f"{stage.target}: PLAIN beside GSSAPI", java.topics(address, plain), "alice")
@@ -95,7 +97,7 @@ def other_mechanisms(stage: Stage, single: Single) -> None:
         java.until(r"\Aalice\n\Z", "kafka-topics", address, by_token, "--list")
 
 
-def java_authenticates_again(stage: Stage, single: Single) -> None:
+def java_authenticates_again(stage: KerberosNodes, single: Single) -> None:
     """Checks re-authentication. The run is retried, because a machine stall makes the client reconnect instead."""
     load = ("--topic", "alice", "--num-records", "20", "--throughput", "10", "--record-size", "1", "--print-metrics")
     with stage.case(f"{stage.target}: Java's producer authenticates again on its connection"):
@@ -103,7 +105,7 @@ def java_authenticates_again(stage: Stage, single: Single) -> None:
         stage.official.until(again, "kafka-producer-perf-test", single.addresses["SHORT"], client(None), *load)
 
 
-def rotation(stage: Stage, single: Single) -> None:
+def rotation(stage: KerberosNodes, single: Single) -> None:
     realms, address, service = stage.realms, single.addresses["ROTATED"], f"{stage.target}-rotated"
     home, principal, settings = realms.home, f"{service}/localhost", {"sasl.kerberos.service.name": service}
     keytab = realms.keytabs[principal]
@@ -121,7 +123,7 @@ def rotation(stage: Stage, single: Single) -> None:
     stage.expect("a key that has left the keytab serves no more", (is_refused, outcome(address, new)), (True, ALICE))
 
 
-def sarama(stage: Stage, single: Single) -> None:
+def sarama(stage: KerberosNodes, single: Single) -> None:
     realms, program = stage.realms, clients.go("sarama", "kerberos")
     for number, kind in AES.items():
         types = dict.fromkeys(("default_tkt_enctypes", "default_tgs_enctypes"), kind)

@@ -8,7 +8,7 @@ from .. import harness, nodes
 from ..harness import KAFKA, OTTLA
 from ..secured.stage import AUTHORIZER, Settings, Unexpected, said
 from .realm import NAME, Realm
-from .stage import Stage, with_keytab
+from .stage import KerberosNodes, with_keytab
 
 TOPIC = "orders"
 # Such a short lifetime is safe on a slow machine: a node replaces an expired ticket, and the allowed clock skew makes
@@ -16,7 +16,7 @@ TOPIC = "orders"
 TICKET_SECONDS = 4
 
 
-def run(stage: Stage) -> None:
+def run(stage: KerberosNodes) -> None:
     through_faults(stage)
     if stage.is_full:
         for controller in (OTTLA, KAFKA):
@@ -26,7 +26,9 @@ def run(stage: Stage) -> None:
 class KerberosCluster(harness.Cluster):
     """A cluster whose nodes authenticate as `service`/localhost. Only that user may replicate and vote."""
 
-    def __init__(self, stage: Stage, service: str, keytab: Path, brokers: list[str], controllers: list[str]) -> None:
+    def __init__(
+        self, stage: KerberosNodes, service: str, keytab: Path, brokers: list[str], controllers: list[str]
+    ) -> None:
         self.stage = stage
         self.values: list[str] = []
         login = with_keytab(f"{service}/localhost@{NAME}", keytab)
@@ -100,7 +102,7 @@ def logins(realm: Realm, principal: str) -> int:
     return len(re.findall(rf"AS_REQ .* ISSUE: .* {principal}@", realm.log.read_text()))
 
 
-def through_faults(stage: Stage) -> None:
+def through_faults(stage: KerberosNodes) -> None:
     realm, principal = stage.realms.home, "brief/localhost"
     keytab = realm.add(principal, "-maxlife", f"{TICKET_SECONDS} seconds", "-maxrenewlife", "0 seconds")
     with KerberosCluster(stage, "brief", keytab, [OTTLA] * 3, []) as cluster:
@@ -132,7 +134,7 @@ def through_faults(stage: Stage) -> None:
         stage.report.check("cluster: no node panics or is denied anything", not alarms, alarms[:5])
 
 
-def mixed(stage: Stage, controller: str) -> None:
+def mixed(stage: KerberosNodes, controller: str) -> None:
     service = f"under-{controller}"
     keytab = stage.realms.home.add(f"{service}/localhost")
     with KerberosCluster(stage, service, keytab, [OTTLA, KAFKA], [controller]) as cluster:

@@ -10,12 +10,12 @@ from pathlib import Path
 from .. import cache, nodes
 from ..secured.stage import PATIENCE, Unexpected
 from .realm import Realm
-from .stage import Stage
+from .stage import KerberosNodes
 
 PAGE = cache.ROOT / "docs" / "kerberos.md"
 
 
-def run(stage: Stage) -> None:
+def run(stage: KerberosNodes) -> None:
     directory = stage.realms.directory / "manual"
     (directory / "bin").mkdir(parents=True)
     (directory / "bin" / "ottla").symlink_to(nodes.ottla_binary())
@@ -35,7 +35,7 @@ def run(stage: Stage) -> None:
     refusals(stage, realm, directory, variables)
 
 
-def refusals(stage: Stage, realm: Realm, directory: Path, variables: dict[str, str]) -> None:
+def refusals(stage: KerberosNodes, realm: Realm, directory: Path, variables: dict[str, str]) -> None:
     """Adds one mistake at a time to the manual's configuration. Startup and `ottla check` must both report it."""
     good = (directory / "server.properties").read_text()
     of_rc4 = realm.add("kafka/old", only="arcfour-hmac")

@@ -11,7 +11,7 @@ from ..secured.stage import Single
 from ..waiting import eventually
 from .connection import CLOSED, NO_LAYER, Connection, outcome
 from .realm import NAME
-from .stage import OTHER, SERVICE, SESSION_MS, Stage
+from .stage import OTHER, SERVICE, SESSION_MS, KerberosNodes
 from .tickets import INVALID_FLAG, RC4, Key, Ticket, newest_key
 
 ALICE = "sees alice"
@@ -19,7 +19,7 @@ INVALID = "error 58: Authentication failed during authentication due to invalid 
 HOUR = 3600
 
 
-def run(stage: Stage, single: Single) -> None:
+def run(stage: KerberosNodes, single: Single) -> None:
     good = Ticket(newest_key(stage.realms.home, stage.realms.keytabs[SERVICE], SERVICE))
     tickets(stage, single, good)
     exchanges(stage, single, good)
@@ -28,7 +28,7 @@ def run(stage: Stage, single: Single) -> None:
     old_types(stage, single, good)
 
 
-def tickets(stage: Stage, single: Single, good: Ticket) -> None:
+def tickets(stage: KerberosNodes, single: Single, good: Ticket) -> None:
     of_http = newest_key(stage.realms.home, stage.realms.keytabs[SERVICE], "HTTP/localhost")
     cases = {
         "a good ticket": (good, ALICE),
@@ -61,7 +61,7 @@ def tickets(stage: Stage, single: Single, good: Ticket) -> None:
         stage.expect(case, outcome(single.addresses["FILE"], ticket), wanted)
 
 
-def exchanges(stage: Stage, single: Single, good: Ticket) -> None:
+def exchanges(stage: KerberosNodes, single: Single, good: Ticket) -> None:
     address, token = single.addresses["FILE"], good.token()
     stage.expect("a token that is replayed", [outcome(address, good, token) for _ in range(2)], [ALICE, INVALID])
     stage.expect(
@@ -77,7 +77,7 @@ def exchanges(stage: Stage, single: Single, good: Ticket) -> None:
     stage.expect("a client that wants a security layer", outcome(address, good, choice=b"\x04\x00\x10\x00"), INVALID)
 
 
-def rules(stage: Stage, single: Single, good: Ticket) -> None:
+def rules(stage: KerberosNodes, single: Single, good: Ticket) -> None:
     cases = [
         ("FILE", f"etl/host.example.test@{NAME}", "sees etl"),
         ("FILE", f"Alice@{NAME}", "sees "),
@@ -99,7 +99,7 @@ def rules(stage: Stage, single: Single, good: Ticket) -> None:
         stage.expect(f"{principal} at the listener {listener}", found, wanted)
 
 
-def sessions(stage: Stage, single: Single, good: Ticket) -> None:
+def sessions(stage: KerberosNodes, single: Single, good: Ticket) -> None:
     with Connection(single.addresses["FILE"]) as connection:
         found = connection.outcome(good), connection.session_lifetime_ms
         stage.expect("a session does not end with its ticket", found, (ALICE, 0))
@@ -116,7 +116,7 @@ def sessions(stage: Stage, single: Single, good: Ticket) -> None:
             )
 
 
-def old_types(stage: Stage, single: Single, good: Ticket) -> None:
+def old_types(stage: KerberosNodes, single: Single, good: Ticket) -> None:
     """Old encryption types are rejected even if the keytab has them, as in Java without `allow_weak_crypto`."""
     home, keytab, address = stage.realms.home, stage.realms.keytabs["old/localhost"], single.addresses["OLD"]
     good = replace(good, key=newest_key(home, keytab, "old/localhost"), service=f"old/localhost@{NAME}")

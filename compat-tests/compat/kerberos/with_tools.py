@@ -5,24 +5,24 @@ import re
 from .. import nodes, tools
 from ..secured.stage import PATIENCE, Settings, Single, refused, said
 from .realm import NAME
-from .stage import MODULE, OTHER, Stage, client, with_cache, with_keytab
+from .stage import MODULE, OTHER, KerberosNodes, client, with_cache, with_keytab
 from .with_clients import logins
 
 
-def run(stage: Stage, single: Single) -> None:
+def run(stage: KerberosNodes, single: Single) -> None:
     logins(stage, single, stage.native)
     environments(stage, single)
     mistakes(stage, single)
 
 
-def topics(stage: Stage, address: str, settings: Settings, variables: Settings) -> tools.Outcome:
+def topics(stage: KerberosNodes, address: str, settings: Settings, variables: Settings) -> tools.Outcome:
     """Lists topics without Java options, so KRB5_CONFIG selects the krb5.conf."""
     variables = {"KRB5_CONFIG": str(stage.realms.home.config), **variables}
     program = ["env", *(f"{name}={value}" for name, value in variables.items()), nodes.ottla_binary(), "kafka-topics"]
     return tools.own([*program, *stage.native.words(address, settings, "--list")], seconds=2 * PATIENCE)
 
 
-def environments(stage: Stage, single: Single) -> None:
+def environments(stage: KerberosNodes, single: Single) -> None:
     realms, name, address = stage.realms, f"{stage.target}: native tools", single.addresses["FILE"]
     home, alice = realms.home, client(realms.login("alice"))
     after_kinit = {"KRB5CCNAME": f"FILE:{home.kinit('alice', realms.keytabs['alice'])}"}
@@ -43,7 +43,7 @@ def environments(stage: Stage, single: Single) -> None:
     )
 
 
-def mistakes(stage: Stage, single: Single) -> None:
+def mistakes(stage: KerberosNodes, single: Single) -> None:
     """Each mistake makes the tool exit with a message that docs/kerberos.md explains."""
     realms, home, prefix = stage.realms, stage.realms.home, f"{stage.target}-"
     outdated, deleted = home.add(f"{prefix}outdated"), home.add(f"{prefix}deleted")

@@ -11,7 +11,7 @@ from .. import cache, cases, replies, rights
 from ..harness import Case, Node
 from ..secured.stage import jaas
 from ..waiting import StepFailed
-from .stage import Stage
+from .stage import MigratingCluster
 
 CASES = cache.COMPAT / "live-move" / "forwarded.cases"
 USERS = ("admin", "topic_create", "nobody")
@@ -25,7 +25,7 @@ CLIENT = {
 def run(case: Case) -> None:
     corpus, rules = cases.parse(CASES), replies.Rules.load()
     settings = {**rights.settings(), **corpus.settings}
-    with replies.WireJvm() as jvm, Stage(case, 2, 1, settings, CLIENT, moved=[1]) as stage:
+    with replies.WireJvm() as jvm, MigratingCluster(case, 2, 1, settings, CLIENT, moved=[1]) as stage:
         stage.place("there", "1:2")
         allow = "--allow-principal User:topic_create --operation Create --topic new- --resource-pattern-type prefixed"
         stage.tool(f"kafka-acls --add {allow}")
@@ -50,7 +50,7 @@ def ask(runner: replies.Runner, node: Node) -> list[replies.Reply]:
     return list(runner.replies)
 
 
-def normal(rules: replies.Rules, reply: replies.Reply, stage: Stage) -> str:
+def normal(rules: replies.Rules, reply: replies.Reply, stage: MigratingCluster) -> str:
     text = json.dumps(rules.normal(reply, stage.node(1)))
     text = re.sub(r'(?<="resourceType": 8, "resourceName": ")\d', "<the broker>", text)
     return rights.REQUEST_OBJECT.sub(f"Request {reply.api} needs ", text)

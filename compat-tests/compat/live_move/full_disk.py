@@ -13,7 +13,7 @@ from pathlib import Path
 from .. import capabilities
 from ..harness import Case, Node
 from . import load, replicas
-from .stage import Stage
+from .stage import MigratingCluster
 
 TOPIC, SINGLE = "kept", "single"
 # This value is too large for the pages already allocated to a log file, so writing it needs free disk space.
@@ -31,7 +31,7 @@ def run(case: Case) -> None:
 
 
 def under_kafka(case: Case) -> None:
-    with Stage(case, 2, 1, moved=[1], disks={1: "48m"}) as stage:
+    with MigratingCluster(case, 2, 1, moved=[1], disks={1: "48m"}) as stage:
         ours, kafka = stage.brokers
         stage.place(TOPIC, "1:2", "--config min.insync.replicas=1")
         stage.write(TOPIC, ["before"])
@@ -54,7 +54,10 @@ def under_kafka(case: Case) -> None:
 
 def under_ottla(case: Case) -> None:
     """The broker with the full disk cannot learn of the new leaders, so its clients must ask other brokers."""
-    with Stage(case, 3, 0, moved=[1, 2, 3], disks={1: "48m"}) as stage, load.running(stage, with_bank=True) as running:
+    with (
+        MigratingCluster(case, 3, 0, moved=[1, 2, 3], disks={1: "48m"}) as stage,
+        load.running(stage, with_bank=True) as running,
+    ):
         full = stage.brokers[0]
         stage.place("many", ",".join(["1:2"] * PARTITIONS))
         stage.place(SINGLE, "1", "--config min.insync.replicas=1")
@@ -79,7 +82,7 @@ def under_ottla(case: Case) -> None:
 
 
 @contextlib.contextmanager
-def reading(stage: Stage, node: Node) -> Iterator[list[Path]]:
+def reading(stage: MigratingCluster, node: Node) -> Iterator[list[Path]]:
     """Runs Kafka's console consumer and Ottla's, and yields their output files.
 
     They commit no offsets, so no commit error prompts them to refresh their metadata.

@@ -13,7 +13,7 @@ from ..transactions.bank import Bank
 from ..transactions.history import COPIES, LEDGER, Producer
 from ..transactions.workers import Copier, Teller, Worker
 from . import replicas
-from .stage import Stage
+from .stage import MigratingCluster
 
 PLAIN, COMPACTED = "plain", "compacted"
 COMPACTION = "--config cleanup.policy=compact --config segment.ms=3000 --config min.cleanable.dirty.ratio=0.01"
@@ -45,7 +45,7 @@ class PatientCopier(Patient, Copier):
 
 
 class Load:
-    def __init__(self, stage: Stage, counter: programs.Client, bank: Bank | None) -> None:
+    def __init__(self, stage: MigratingCluster, counter: programs.Client, bank: Bank | None) -> None:
         self.stage, self.counter, self.bank = stage, counter, bank
 
     def wait_for_progress(self) -> None:
@@ -94,7 +94,7 @@ class Load:
 
 
 @contextlib.contextmanager
-def running(stage: Stage, client: Settings | None = None, with_bank: bool = False) -> Iterator[Load]:
+def running(stage: MigratingCluster, client: Settings | None = None, with_bank: bool = False) -> Iterator[Load]:
     """Creates the topics and runs the load during a `with` block. `client` holds extra librdkafka settings."""
     stage.place(PLAIN, "1:2:3,2:3:1,3:1:2")
     stage.place(COMPACTED, "1:3:2,2:1:3,3:2:1", COMPACTION)
@@ -110,7 +110,7 @@ def running(stage: Stage, client: Settings | None = None, with_bank: bool = Fals
 
 
 @contextlib.contextmanager
-def banking(stage: Stage, log: TextIO) -> Iterator[Bank]:
+def banking(stage: MigratingCluster, log: TextIO) -> Iterator[Bank]:
     # Python runs no copier, because librdkafka can hang in send_offsets_to_transaction when a coordinator leaves, even
     # with Kafka.
     with contextlib.closing(Bank(stage, log, random.Random(1), [JAVA, GO])) as bank:

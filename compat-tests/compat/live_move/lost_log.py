@@ -7,13 +7,13 @@ import shutil
 
 from ..harness import KAFKA, OTTLA, Case
 from . import replicas
-from .stage import Stage
+from .stage import MigratingCluster
 
 TOPIC, LOST = "kept", "lost"
 
 
 def run(case: Case) -> None:
-    with Stage(case, 2, 1, moved=[1]) as stage:
+    with MigratingCluster(case, 2, 1, moved=[1]) as stage:
         ours, kafka = stage.brokers
         written: list[str] = []
         stage.place(TOPIC, "1:2")
@@ -53,7 +53,7 @@ def run(case: Case) -> None:
         replicas.compare(stage, [TOPIC], copies=2)
 
 
-def give_up(stage: Stage) -> None:
+def give_up(stage: MigratingCluster) -> None:
     """Both replicas lose their logs. The partition has no leader until the topic allows an unclean election."""
     stage.place(LOST, "1:2")
     stage.write(LOST, ["old"])

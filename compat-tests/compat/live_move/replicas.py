@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from .stage import Stage
+from .stage import MigratingCluster
 
 # The batch header fields: base offset, length, producer epoch and record count.
 HEADER = struct.Struct(">qi39xh4xi")
@@ -22,7 +22,7 @@ class Record(NamedTuple):
     value: bytes
 
 
-def compare(stage: Stage, topics: Collection[str], copies: int, compacted: Collection[str] = ()) -> None:
+def compare(stage: MigratingCluster, topics: Collection[str], copies: int, compacted: Collection[str] = ()) -> None:
     """Checks that replicas are byte-identical. For compacted topics, only each key's last value must match.
 
     The brokers are killed first, so that no file changes. All that was acknowledged is in their files by then.
@@ -42,7 +42,7 @@ def compare(stage: Stage, topics: Collection[str], copies: int, compacted: Colle
         stage.case.check(f"the replicas of `{topic}` are equal", partitions and not differ, differ)
 
 
-def compare_internal(stage: Stage) -> None:
+def compare_internal(stage: MigratingCluster) -> None:
     """Compares the replicas of internal topics up to their current end, because writes to them never stop.
 
     A metadata log replica may start at a later offset than the others, after a snapshot. The other internal topics are

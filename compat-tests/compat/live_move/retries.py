@@ -18,7 +18,7 @@ from .. import cache, clients, nodes
 from ..harness import Case, Node
 from ..transactions import programs
 from . import replicas
-from .stage import Stage
+from .stage import MigratingCluster
 
 TOPIC = "pipelined"
 PARTITIONS, PRODUCERS = 6, 4
@@ -27,7 +27,7 @@ HELD_SECONDS = 0.5
 
 
 def run(case: Case) -> None:
-    with Stage(case, 2, 1, moved=[1]) as stage:
+    with MigratingCluster(case, 2, 1, moved=[1]) as stage:
         with pipelining(stage, ["1:2"] * PARTITIONS, PRODUCERS):
             for turn in range(ELECTIONS):
                 prefer_others(stage, turn)
@@ -36,7 +36,7 @@ def run(case: Case) -> None:
         replicas.compare(stage, [TOPIC], copies=2)
 
 
-def prefer_others(stage: Stage, turn: int) -> None:
+def prefer_others(stage: MigratingCluster, turn: int) -> None:
     orders = [[1, 2], [2, 1]]
     moved = [{"topic": TOPIC, "partition": at, "replicas": orders[(at + turn) % 2]} for at in range(PARTITIONS)]
     plan = stage.directory / "plan.json"
@@ -53,7 +53,7 @@ def hold(node: Node) -> None:
 
 
 @contextlib.contextmanager
-def pipelining(stage: Stage, placed: list[str], producers: int) -> Iterator[None]:
+def pipelining(stage: MigratingCluster, placed: list[str], producers: int) -> Iterator[None]:
     """Runs producers during the block, then checks their records. `placed` has each partition's replicas."""
     # Roll segments often, so that replicas restore their producer state from snapshots.
     stage.place(TOPIC, ",".join(placed), "--config segment.ms=10000")
@@ -70,7 +70,7 @@ def pipelining(stage: Stage, placed: list[str], producers: int) -> Iterator[None
     judge(stage, len(placed), producers, int(sent))
 
 
-def judge(stage: Stage, partitions: int, producers: int, sent: int) -> None:
+def judge(stage: MigratingCluster, partitions: int, producers: int, sent: int) -> None:
     incomplete, twice, repeated = [], [], 0
     for name in (f"{TOPIC}-{number}" for number in range(partitions)):
         # For each producer, maps each record number to the epoch of its last occurrence, ordered by first occurrence.

@@ -1,7 +1,7 @@
 """A new broker joins a controller of Kafka that has trimmed its log. Then Kafka's broker starts on its snapshots."""
 
 from ..harness import KAFKA, OTTLA, Case, Node
-from .stage import Stage
+from .stage import MigratingCluster
 
 SETTINGS = {
     "metadata.log.max.record.bytes.between.snapshots": "2000",
@@ -11,7 +11,7 @@ SETTINGS = {
 
 
 def run(case: Case) -> None:
-    with Stage(case, 2, 1, SETTINGS, absent=[2]) as stage:
+    with MigratingCluster(case, 2, 1, SETTINGS, absent=[2]) as stage:
         kafka, ours = stage.brokers
         [controller] = stage.controllers
         stage.place("early", "1", "--config retention.ms=123456789")
@@ -44,7 +44,7 @@ def offsets(node: Node, suffix: str) -> list[int]:
     return sorted(int(file.name[:20]) for file in (node.data / "__cluster_metadata-0").glob(f"*.{suffix}")) or [0]
 
 
-def check_broker_state(stage: Stage, how: str) -> None:
+def check_broker_state(stage: MigratingCluster, how: str) -> None:
     stage.shows("kafka-configs --describe --topic early", "retention.ms=123456789")
     found = stage.read("late")
     stage.case.check(f"the broker serves {how}", found == ["one"], found)

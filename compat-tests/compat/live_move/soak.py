@@ -11,11 +11,11 @@ import time
 from ..harness import KAFKA, OTTLA, Case, Node
 from ..transactions.history import COPIES, LEDGER
 from . import load, replicas, retries
-from .stage import Stage
+from .stage import MigratingCluster
 
 
 class Faults:
-    def __init__(self, stage: Stage, running: load.Load, draw: random.Random) -> None:
+    def __init__(self, stage: MigratingCluster, running: load.Load, draw: random.Random) -> None:
         self.stage, self.load, self.draw = stage, running, draw
         self.deleted = 0
 
@@ -94,7 +94,7 @@ def run(case: Case, seconds: float) -> None:
     seed = int(os.environ.get("OTTLA_SEED", "1"))
     print(f"  seed {seed}", flush=True)
     draw = random.Random(seed)
-    with Stage(case, 4, 3, moved=[1, 3]) as stage, load.running(stage, with_bank=True) as running:
+    with MigratingCluster(case, 4, 3, moved=[1, 3]) as stage, load.running(stage, with_bank=True) as running:
         faults, end = Faults(stage, running, draw), time.monotonic() + seconds
         with retries.pipelining(stage, ["1:2:4", "2:3:4", "4:1:3"], producers=1):
             # Each round injects all of FAULTS in random order, and finishes even if the time runs out.

@@ -33,7 +33,7 @@ CAN_MOVE = "this node can move to Ottla"
 READY_FOR_KAFKA = "ready for Apache Kafka"
 
 
-class Stage(CheckedCluster):
+class MigratingCluster(CheckedCluster):
     """A cluster to migrate. Nodes in `moved` start as Ottla, and nodes in `absent` are formatted but not started."""
 
     timeout = Timeout(TIMEOUT_SECONDS, 0.2)
@@ -51,8 +51,7 @@ class Stage(CheckedCluster):
         **options: Any,
     ) -> None:
         settings = {**nodes.CLUSTER_SETTINGS, **SETTINGS, **(TWO_BROKERS if brokers == 2 else {}), **(settings or {})}
-        super().__init__([KAFKA] * brokers, [KAFKA] * controllers, escaped(settings), **options)
-        self.case = case
+        super().__init__(case, [KAFKA] * brokers, [KAFKA] * controllers, escaped(settings), **options)
         self.moved = moved
         self.present = [node for node in self.nodes if node.id not in absent]
         self.client = self.directory / "client.properties"

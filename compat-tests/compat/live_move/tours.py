@@ -6,13 +6,13 @@ import re
 import shlex
 from collections.abc import Iterator
 
-from .. import cache, nodes, older_kafka, tools
-from ..harness import JVM_FLAGS, KAFKA, OTTLA, TIMEOUT_SECONDS, Case
+from .. import cache, jdk, nodes, older_kafka, tools
+from ..harness import KAFKA, OTTLA, TIMEOUT_SECONDS, Case
 from ..secured import stores, with_cluster
 from ..secured.stage import PASSWORDS, Settings, add_scram, jaas, login, place, prefixed, said
 from ..waiting import Timeout
 from . import load
-from .stage import Stage
+from .stage import MigratingCluster
 
 # This release's metadata has neither directory ids nor controller registrations.
 AGED_KAFKA = "3.6.2"
@@ -37,21 +37,21 @@ VIEWS = [
 
 
 def move(case: Case) -> None:
-    with Stage(case, 3, 3) as stage, touring(stage, with_bank=True) as tour:
+    with MigratingCluster(case, 3, 3) as stage, touring(stage, with_bank=True) as tour:
         tour.restart_kafka()
         tour.there_and_back()
         tour.load.check_no_restart()
 
 
 def dynamic(case: Case) -> None:
-    with Stage(case, 3, 3, static_quorum=False) as stage, touring(stage) as tour:
+    with MigratingCluster(case, 3, 3, static_quorum=False) as stage, touring(stage) as tour:
         stage.shows("kafka-features describe", r"kraft\.version.*FinalizedVersionLevel: 1")
         tour.there_and_back()
 
 
 def combined(case: Case) -> None:
     # With controlled shutdown, the last Kafka node could wait for minutes for a quorum that has already stopped.
-    with Stage(case, 3, 0, {"controlled.shutdown.enable": "false"}) as stage, touring(stage) as tour:
+    with MigratingCluster(case, 3, 0, {"controlled.shutdown.enable": "false"}) as stage, touring(stage) as tour:
         for node in stage.nodes:
             stage.check(node)
         for kind in (OTTLA, KAFKA):
@@ -59,15 +59,15 @@ def combined(case: Case) -> None:
 
 
 def former(case: Case) -> None:
-    with Stage(case, 3, 3, version=cache.FORMER_KAFKA) as stage, touring(stage) as tour:
+    with MigratingCluster(case, 3, 3, version=cache.FORMER_KAFKA) as stage, touring(stage) as tour:
         tour.there_and_back()
 
 
 def aged(case: Case) -> None:
     """Starts from an old Kafka's directories. Feature levels survive the upgrade, and are raised in a mixed cluster."""
     jars = cache.maven_jars("kafka-release", older_kafka.FOLDER / "pom.xml", f"-Dkafka.version={AGED_KAFKA}")
-    old = ["java", *JVM_FLAGS, "-cp", f"{jars}/*"]
-    stage = Stage(case, 3, 3, {"metadata.log.max.snapshot.interval.ms": "10000"})
+    old = ["java", *jdk.FLAGS, "-cp", f"{jars}/*"]
+    stage = MigratingCluster(case, 3, 3, {"metadata.log.max.snapshot.interval.ms": "10000"})
     for node in stage.nodes:
         cache.command([*old, "kafka.tools.StorageTool", "format", "-t", nodes.CLUSTER_ID, "-c", node.properties])
     stage.install_kafka([*old, "kafka.Kafka"])
@@ -97,7 +97,7 @@ def secured(case: Case) -> None:
         "sasl.mechanism.inter.broker.protocol": scram,
         "connections.max.reauth.ms": "20000",
     }
-    stage = Stage(case, 3, 3, settings, login("admin"))
+    stage = MigratingCluster(case, 3, 3, settings, login("admin"))
     for node in stage.nodes:
         node.format = add_scram(("admin", "broker"))
         if node in stage.brokers:
@@ -115,7 +115,7 @@ def secured(case: Case) -> None:
         tour.there_and_back()
 
 
-def check_tls_of_controller(stage: Stage) -> None:
+def check_tls_of_controller(stage: MigratingCluster) -> None:
     """`ottla check` must report a trust store that would prevent a quorum, and any startup warnings."""
     stranger = stores.Stores(stage.directory)
     stranger.issue("other", "/CN=Other CA", None, stores.AUTHORITY)
@@ -128,7 +128,7 @@ def check_tls_of_controller(stage: Stage) -> None:
 
 
 @contextlib.contextmanager
-def touring(stage: Stage, client: Settings | None = None, with_bank: bool = False) -> Iterator["Tour"]:
+def touring(stage: MigratingCluster, client: Settings | None = None, with_bank: bool = False) -> Iterator["Tour"]:
     stage.place("still", "1:2:3", "--config retention.ms=-1")
     stage.write("still", ["one", "two", "three"])
     for command in SETUP_COMMANDS:
@@ -139,7 +139,7 @@ def touring(stage: Stage, client: Settings | None = None, with_bank: bool = Fals
 
 
 class Tour:
-    def __init__(self, stage: Stage, running: load.Load, jvm: tools.ToolJvm) -> None:
+    def __init__(self, stage: MigratingCluster, running: load.Load, jvm: tools.ToolJvm) -> None:
         self.stage, self.load, self.jvm = stage, running, jvm
         self.record_baseline()
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from .. import mixed, replies
 from ..harness import KAFKA, OTTLA, Case, Node
 from . import replicas
-from .stage import Stage
+from .stage import MigratingCluster
 
 SETTINGS = {
     **{key: str(value) for key, value in mixed.SETTINGS.items()},
@@ -75,7 +75,7 @@ CHANGES = [
 
 
 def run(case: Case) -> None:
-    with mixed.client() as asking, Stage(case, 2, 1, SETTINGS) as stage:
+    with mixed.client() as asking, MigratingCluster(case, 2, 1, SETTINGS) as stage:
         ours, kafka, controller = stage.nodes
         written: list[str] = []
         for topic, placed in TOPICS.items():
@@ -103,7 +103,7 @@ def run(case: Case) -> None:
         replicas.compare(stage, TOPICS, copies=2)
 
 
-def exchange(stage: Stage, written: list[str], phase: str) -> None:
+def exchange(stage: MigratingCluster, written: list[str], phase: str) -> None:
     """Writes to both topics and reads them back. With min.insync.replicas=2, this also proves replication."""
     values = [f"{phase}-{number}" for number in range(5)]
     written += values
@@ -114,7 +114,7 @@ def exchange(stage: Stage, written: list[str], phase: str) -> None:
         stage.case.check(f"{phase}: `{topic}` has all records", found == written, found)
 
 
-def check_writes_nothing(stage: Stage, node: Node) -> None:
+def check_writes_nothing(stage: MigratingCluster, node: Node) -> None:
     def files() -> dict[Path, tuple[int, int]]:
         return {path: (path.stat().st_size, path.stat().st_mtime_ns) for path in node.directory.rglob("*")}
 
@@ -124,7 +124,7 @@ def check_writes_nothing(stage: Stage, node: Node) -> None:
     stage.case.check("`ottla check` writes nothing", after == before, set(after.items()) ^ set(before.items()))
 
 
-def forward(stage: Stage, asking: mixed.Client) -> None:
+def forward(stage: MigratingCluster, asking: mixed.Client) -> None:
     ours = stage.brokers[0]
     for what, (change, result), shown in CHANGES:
         reply = asking.runner.ask(ours, change)

@@ -6,13 +6,13 @@ import time
 from tooling import probe
 
 from . import records
-from .stage import IS_FULL, RegistryProcess, Stage, avro, has
+from .stage import IS_FULL, RegistryNodes, RegistryProcess, avro, has
 
-STARTS, SCHEMAS = (21, 10_000) if IS_FULL else (3, 500)
+STARTS, SCHEMAS = (21, 10_000) if IS_FULL else (1, 500)
 OPTION = ["--schema-registry", "0", "--schema-registry-file", "registry"]
 
 
-def show(stage: Stage) -> None:
+def show(stage: RegistryNodes) -> None:
     starts: dict[str, list[tuple[float, float]]] = {"without": [], "with": []}
     # Alternate the runs, so that the machine's load affects both equally.
     for name, words in [("without", []), ("with", OPTION)] * STARTS:

@@ -17,7 +17,7 @@ from typing import Any
 
 from .. import cache, summary
 from . import CLIENTS, console, python
-from .stage import TIMEOUT_SECONDS, Body, Registry, RegistryProcess, Stage, reference
+from .stage import TIMEOUT_SECONDS, Body, Registry, RegistryNodes, RegistryProcess, reference
 
 NAMES = ["confluent-python", "confluent-go", "confluent-node", "kafkajs", "franz-go", "console"]
 # The suffix of each type's files, and the name by which an order refers to the customer.
@@ -62,7 +62,7 @@ class Job:
 
 def main(names: list[str] | None) -> int:
     report = summary.Report("schema-clients")
-    with Stage() as stage:
+    with RegistryNodes() as stage:
         exchange(stage.node("--ephemeral"), names or NAMES, report)
     return report.close()
 

@@ -120,7 +120,7 @@ class RegistryProcess(harness.Process):
         Registry(self.file("admin").split(",")[0]).call(f"POST /control/{name}", body)
 
 
-class Stage:
+class RegistryNodes:
     def __init__(self) -> None:
         self.stack = contextlib.ExitStack()
         self.processes: list[RegistryProcess] = []
@@ -149,8 +149,7 @@ class Stage:
         """Creates a node without `--schema-registry`, and does not start it."""
         own = settings or {}
         port = [] if "listeners" in own else ["--port", str(nodes.free_ports(1)[0])]
-        overrides = [f"--override={key}={value}" for key, value in (SETTINGS | own).items()]
-        return self.process(*port, *overrides, *words, **variables)
+        return self.process(*port, *harness.overrides(SETTINGS | own), *words, **variables)
 
     def node(self, *words: str, settings: Body | None = None, **variables: str) -> RegistryProcess:
         option = ["--schema-registry", "0", "--schema-registry-file", "registry"]

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 
 from .. import summary
 from . import figures
-from .stage import Stage
+from .stage import RegistryNodes
 
 # The slowest modules come first, so that none runs alone at the end.
 MODULES = [
@@ -55,7 +55,7 @@ def main(only: str) -> int:
     return report.close()
 
 
-def cases() -> dict[str, Callable[[Stage], None]]:
+def cases() -> dict[str, Callable[[RegistryNodes], None]]:
     return {
         f"{module}: {name.removeprefix('test_')}": case
         for module in MODULES
@@ -64,8 +64,8 @@ def cases() -> dict[str, Callable[[Stage], None]]:
     }
 
 
-def run(case: Callable[[Stage], None]) -> None:
-    with Stage() as stage:
+def run(case: Callable[[RegistryNodes], None]) -> None:
+    with RegistryNodes() as stage:
         case(stage)
 
 

@@ -3,7 +3,7 @@
 import json
 
 from ..harness import same
-from .stage import Stage, avro, compact, has, json_schema, proto, reference
+from .stage import RegistryNodes, avro, compact, has, json_schema, proto, reference
 
 A, B, C = avro(a="int"), avro(a="long"), avro(a="double")
 INCOMPATIBLE = avro(a="boolean")
@@ -79,7 +79,7 @@ def test_a_subject_is_deleted_in_two_steps(stage):
     has(registry.call("POST /subjects/s/versions", C), id=3, version=1)
 
 
-def test_a_subject_that_refers_to_itself_is_deleted_as_a_whole(stage: Stage) -> None:
+def test_a_subject_that_refers_to_itself_is_deleted_as_a_whole(stage: RegistryNodes) -> None:
     registry = stage.registry()
     registry.level("NONE")
     for body in (CUSTOMER, ORDER):
@@ -89,7 +89,7 @@ def test_a_subject_that_refers_to_itself_is_deleted_as_a_whole(stage: Stage) -> 
         same(registry.call(f"DELETE /subjects/customers{query}"), [1, 2])
 
 
-def test_version_minus_one_makes_an_earlier_schema_the_latest(stage: Stage) -> None:
+def test_version_minus_one_makes_an_earlier_schema_the_latest(stage: RegistryNodes) -> None:
     registry = stage.registry()
     registry.level("NONE")
     owned = {"metadata": {"properties": {"owner": "billing"}}}

@@ -10,7 +10,7 @@ from http.client import HTTPException
 from ..harness import same
 from ..waiting import until
 from . import records
-from .stage import IS_FULL, Registry, Stage, avro, has
+from .stage import IS_FULL, Registry, RegistryNodes, avro, has
 
 KILLS = 10 if IS_FULL else 2
 # The number of schemas that each writer must register before and after each kill.
@@ -36,7 +36,7 @@ def test_every_node_reads_what_another_has_just_written(stage):
         reader.refuses(40901, f"POST /subjects/s{number}/versions", avro("Other"))
 
 
-def test_the_last_node_serves_ids(stage: Stage) -> None:
+def test_the_last_node_serves_ids(stage: RegistryNodes) -> None:
     nodes, registries = cluster(stage)
     for subject in ("first", ":.team:second", "third"):
         registries[0].register(subject, avro(subject.split(":")[-1]))

@@ -3,7 +3,7 @@
 from ..harness import same
 from . import console
 from .console import Properties, consume, printed, produce, refused
-from .stage import Stage, avro, compact, reference
+from .stage import RegistryNodes, avro, compact, reference
 from .test_security import PLAIN, certificates, secured
 
 STRINGS = "org.apache.kafka.common.serialization.String"
@@ -11,7 +11,7 @@ STRATEGIES = "io.confluent.kafka.serializers.subject"
 NOTE = avro("Note", id="int", text=(["null", "string"], None))["schema"]
 
 
-def test_avro_with_keys_headers_and_tombstones(stage: Stage) -> None:
+def test_avro_with_keys_headers_and_tombstones(stage: RegistryNodes) -> None:
     node = stage.node("--ephemeral")
     file = stage.directory() / "note.avsc"
     file.write_text(NOTE, encoding="utf-16")
@@ -34,7 +34,7 @@ def test_avro_with_keys_headers_and_tombstones(stage: Stage) -> None:
     same(printed(consume(node, "AVRO", "u", 1, keys)), ['k\t{"id":2,"text":null}'])
 
 
-def test_protobuf_and_json_schema_with_references(stage: Stage) -> None:
+def test_protobuf_and_json_schema_with_references(stage: RegistryNodes) -> None:
     node = stage.node("--ephemeral")
     node.registry.register("p", {"schemaType": "PROTOBUF", "schema": 'syntax = "proto3"; message P { int64 n = 1; }'})
     text = 'syntax = "proto3"; import "p.proto"; message A {} message B { P the_p = 1; string s = 2; }'
@@ -52,7 +52,7 @@ def test_protobuf_and_json_schema_with_references(stage: Stage) -> None:
     refused(consume(node, "JSON", "j", 2, {}), "minimum")
 
 
-def test_protobuf_message_behind_a_map_entry_stays_itself(stage: Stage) -> None:
+def test_protobuf_message_behind_a_map_entry_stays_itself(stage: RegistryNodes) -> None:
     node = stage.node("--ephemeral")
     text = """syntax = "proto3"; message Account { repeated LabelsEntry labels = 1;
         message LabelsEntry { option map_entry = true; string key = 1; string value = 2; }
@@ -64,7 +64,7 @@ def test_protobuf_message_behind_a_map_entry_stays_itself(stage: Stage) -> None:
         same(printed(consume(node, "PROTOBUF", topic, 1, {})), ['{"paid":5}'])
 
 
-def test_only_what_is_asked_for_is_registered_or_written(stage: Stage) -> None:
+def test_only_what_is_asked_for_is_registered_or_written(stage: RegistryNodes) -> None:
     node = stage.node("--ephemeral")
     note, line = {"value.schema": NOTE}, '{"id":1,"text":null}\n'
     refused(produce(node, "AVRO", "t", '{"id":1,"text":"bare"}\n', {**note}), "'text'", '{"string": ...}')
@@ -83,7 +83,7 @@ def test_only_what_is_asked_for_is_registered_or_written(stage: Stage) -> None:
     same(node.tool("kafka-get-offsets --topic t"), "t:0:1\n")
 
 
-def test_group_passes_no_record_that_the_registry_was_not_there_for(stage: Stage) -> None:
+def test_group_passes_no_record_that_the_registry_was_not_there_for(stage: RegistryNodes) -> None:
     node = stage.node("--ephemeral")
     printed(produce(node, "AVRO", "t", "1\n", {"value.schema": '"int"'}))
     printed(console.run(node, "kafka-console-producer", ["--topic", "t", "--sync"], {}, "text\n\0\0\0\0c\n"))
@@ -98,7 +98,7 @@ def test_group_passes_no_record_that_the_registry_was_not_there_for(stage: Stage
     assert "Unknown magic byte!" in done.stderr and "error code: 40403" in done.stderr, done
 
 
-def test_registry_with_tls_and_a_login(stage: Stage) -> None:
+def test_registry_with_tls_and_a_login(stage: RegistryNodes) -> None:
     folder, stores = certificates(stage)
     node, _ = secured(stage, "SASL_SSL", stores | PLAIN)
     trust: Properties = {"schema.registry.ssl.truststore.location": folder / "ca.pem"}

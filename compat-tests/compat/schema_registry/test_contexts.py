@@ -7,13 +7,13 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 from ..harness import same
 from . import records
 from .records import key, schema_record
-from .stage import Stage, avro, has, reference
+from .stage import RegistryNodes, avro, has, reference
 
 PERSON, PAYMENT, REFUND = avro("Person", age="int"), avro("Payment", cents="int"), avro("Refund", cents="int")
 CONTEXT_KEY = '{"keytype":"CONTEXT","tenant":"default","context":".team","magic":0}'
 
 
-def test_an_inherited_id_is_found_by_its_subject(stage: Stage) -> None:
+def test_an_inherited_id_is_found_by_its_subject(stage: RegistryNodes) -> None:
     node = stage.node()
     records.create(node)
     records.write(
@@ -49,7 +49,7 @@ def test_an_inherited_id_is_found_by_its_subject(stage: Stage) -> None:
         registry.refuses(40490, f"GET {path}", None, ":.team:pay-value", ":.third:pay-value")
 
 
-def test_lists_are_of_one_context_or_of_all(stage: Stage) -> None:
+def test_lists_are_of_one_context_or_of_all(stage: RegistryNodes) -> None:
     registry = stage.registry()
     registry.register("pay", PERSON)
     registry.register(":.team:pay", PAYMENT)
@@ -72,7 +72,7 @@ def test_lists_are_of_one_context_or_of_all(stage: Stage) -> None:
     same([len(registry.get(path)) for path in paths], [1, 2, 3])
 
 
-def test_a_context_has_its_own_settings(stage: Stage) -> None:
+def test_a_context_has_its_own_settings(stage: RegistryNodes) -> None:
     registry = stage.registry()
 
     def levels() -> list[str]:
@@ -97,7 +97,7 @@ def test_a_context_has_its_own_settings(stage: Stage) -> None:
     same(registry.register(":.team:s", REFUND), 3)
 
 
-def test_a_reference_stays_in_its_context_unless_it_names_another(stage: Stage) -> None:
+def test_a_reference_stays_in_its_context_unless_it_names_another(stage: RegistryNodes) -> None:
     registry = stage.registry()
     registry.register("part", PERSON)
     registry.register(":.team:part", PAYMENT)
@@ -116,7 +116,7 @@ def test_a_reference_stays_in_its_context_unless_it_names_another(stage: Stage) 
     registry.refuses(42208, "POST /subjects/:.team:other/versions", outward, "default context")
 
 
-def test_a_guid_leads_to_the_references_of_its_own_context(stage: Stage) -> None:
+def test_a_guid_leads_to_the_references_of_its_own_context(stage: RegistryNodes) -> None:
     registry = stage.registry()
     registry.register("part", avro("Payment", age="int"))
     registry.register(":.team:part", PAYMENT)
@@ -133,7 +133,7 @@ def test_a_guid_leads_to_the_references_of_its_own_context(stage: Stage) -> None
     registry.refuses(40490, f"GET /contexts/.team/schemas/guids/{guid}", None, "default context")
 
 
-def test_a_client_finds_the_references_of_references_in_their_context(stage: Stage) -> None:
+def test_a_client_finds_the_references_of_references_in_their_context(stage: RegistryNodes) -> None:
     registry = stage.registry()
     registry.register("inner", avro("Payment", age="int"))
     registry.register(":.team:inner", PAYMENT)
@@ -149,7 +149,7 @@ def test_a_client_finds_the_references_of_references_in_their_context(stage: Sta
     has(registry.get("/contexts/.team/subjects/middle/versions/1"), **middle)
 
 
-def test_an_empty_context_is_deleted_and_keeps_its_highest_id(stage: Stage) -> None:
+def test_an_empty_context_is_deleted_and_keeps_its_highest_id(stage: RegistryNodes) -> None:
     node = stage.controlled()
     registry = node.registry
     registry.register(":.team:pay", PAYMENT)

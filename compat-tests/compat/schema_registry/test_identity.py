@@ -6,7 +6,7 @@ import uuid
 
 from ..harness import same
 from . import records
-from .stage import Body, Registry, Stage, avro, compact, has, proto
+from .stage import Body, Registry, RegistryNodes, avro, compact, has, proto
 
 EVENTS = "message Deposit { int64 cents = 1; } message Withdrawal { int64 cents = 1; }"
 MAP = "map<string, string> labels = 1;"
@@ -23,7 +23,7 @@ def counted_by_java(registry: Registry, schema_id: int) -> list[str]:
     return re.findall(r"message (\w+)", registry.get(f"/schemas/ids/{schema_id}")["schema"])[1:]
 
 
-def inherited(stage: Stage, *stored: records.Record) -> Registry:
+def inherited(stage: RegistryNodes, *stored: records.Record) -> Registry:
     """Starts a registry whose `_schemas` topic has records written by another registry."""
     node = stage.node()
     records.create(node)
@@ -35,7 +35,7 @@ def guid_of(data: bytes) -> str:
     return str(uuid.UUID(bytes=hashlib.md5(data).digest()))
 
 
-def test_an_id_has_the_message_indexes_of_the_client_that_gets_it(stage: Stage) -> None:
+def test_an_id_has_the_message_indexes_of_the_client_that_gets_it(stage: RegistryNodes) -> None:
     registry = stage.registry()
     same(registry.register("s", account(MAP, EVENTS)), 1)
     java = account(FIELD, ENTRY, EVENTS)
@@ -51,13 +51,13 @@ def test_an_id_has_the_message_indexes_of_the_client_that_gets_it(stage: Stage) 
     same(counted_by_java(registry, registry.register("t", java)), ["LabelsEntry", "Deposit", "Withdrawal"])
 
 
-def test_a_schema_is_found_after_java_has_printed_it_anew(stage: Stage) -> None:
+def test_a_schema_is_found_after_java_has_printed_it_anew(stage: RegistryNodes) -> None:
     registry = stage.registry()
     same(registry.register("s", account(EVENTS, MAP)), 1)
     has(registry.call("POST /subjects/s", account(MAP, EVENTS)), id=1)
 
 
-def test_a_stored_text_is_found_without_being_judged(stage: Stage) -> None:
+def test_a_stored_text_is_found_without_being_judged(stage: RegistryNodes) -> None:
     bodies = {
         "unparsable": proto("message A { int32 a = 1; int32 b = 1; }"),
         "default": avro(note=("string", None)),
@@ -74,7 +74,7 @@ def test_a_stored_text_is_found_without_being_judged(stage: Stage) -> None:
     same(registry.register("tags", avro(a="long") | {"metadata": {}}), 4)
 
 
-def test_guids_of_schemas_with_metadata_stay(stage: Stage) -> None:
+def test_guids_of_schemas_with_metadata_stay(stage: RegistryNodes) -> None:
     body = avro("Meta", n="int") | {"metadata": {"properties": {"owner": "billing"}}}
     encrypted = records.schema_record("secret", 1, 2, avro(a="int"), md5="AAAAAAAAAAAAAAAAAAAABw==")
     registry = inherited(stage, records.schema_record("meta", 1, 1, body), encrypted)
@@ -91,7 +91,7 @@ def test_guids_of_schemas_with_metadata_stay(stage: Stage) -> None:
     has(registry.call("POST /subjects/ruled/versions", ruled), guid=guid_of(hashed))
 
 
-def test_the_order_of_keys_does_not_make_another_schema(stage: Stage) -> None:
+def test_the_order_of_keys_does_not_make_another_schema(stage: RegistryNodes) -> None:
     registry = stage.registry()
     decimal = {"type": "bytes", "logicalType": "decimal"}
     first = avro(a=decimal | {"precision": 9, "scale": 2}) | {"metadata": {"properties": {"a": "1", "b": "2"}}}
@@ -101,7 +101,7 @@ def test_the_order_of_keys_does_not_make_another_schema(stage: Stage) -> None:
     same(registry.register("t", first | {"metadata": second["metadata"]}), 1)
 
 
-def test_what_clients_cannot_read_is_refused(stage: Stage) -> None:
+def test_what_clients_cannot_read_is_refused(stage: RegistryNodes) -> None:
     registry = stage.registry()
     rule = {"name": "r", "type": "CEL"}
     cases: list[tuple[int, Body, str]] = [

@@ -8,7 +8,7 @@ import struct
 import uuid
 
 from ..harness import same
-from .stage import MEDIA_TYPE, Stage, avro, compact, has, json_schema, proto, reference
+from .stage import MEDIA_TYPE, RegistryNodes, avro, compact, has, json_schema, proto, reference
 
 FIRST, SECOND = avro(item="string"), avro(item="string", count=("int", 1))
 
@@ -222,7 +222,7 @@ def test_bad_requests_get_errors_in_json(stage):
     same(registry.get("/subjects?deleted=true"), [])
 
 
-def test_what_is_not_honoured_is_refused(stage: Stage) -> None:
+def test_what_is_not_honoured_is_refused(stage: RegistryNodes) -> None:
     registry = filled(stage)
     for path in ("/schemas?ruleType=CEL", "/schemas/ids/1?findTags=PII", "/schemas/ids/4?format=ignore_extensions"):
         registry.refuses(400, f"GET {path}", None, *path.split("?")[1].split("="))

@@ -7,12 +7,12 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 
 from ..harness import same
 from ..waiting import until
-from .stage import TIMEOUT_SECONDS, Stage, avro
+from .stage import TIMEOUT_SECONDS, RegistryNodes, avro
 
 BROKERS = 3
 
 
-def test_brokers_without_a_registry_port_validate(stage: Stage) -> None:
+def test_brokers_without_a_registry_port_validate(stage: RegistryNodes) -> None:
     nodes = stage.process("cluster", "--dir", "cluster").start()
     front = stage.process("schema-registry", "--bootstrap-server", nodes.bootstrap, "--listen", "0").start()
     client = SchemaRegistryClient({"url": front.file("ready")})

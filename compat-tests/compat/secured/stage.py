@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from .. import nodes, summary, tools
+from .. import nodes, summary, tools, waiting
 from . import issuer, stores
 
 Settings = dict[str, str]
@@ -115,7 +115,7 @@ class Tools:
             runs.append(self.run(tool, address, client, *words))
             return re.search(pattern, runs[-1].out + runs[-1].err)
 
-        if not eventually(matches):
+        if not waiting.Timeout(PATIENCE, 5).eventually(matches):
             raise Unexpected(f"{self.name} {tool} {' '.join(words)} does not come to print {pattern}: {said(runs[-1])}")
         return runs[-1]
 
@@ -202,10 +202,10 @@ class BaseStage:
     def settle(self, single: Single) -> None:
         """Returns when the broker knows of every change so far. A node applies them in their order."""
         mark = ("--group", "settled")
-        self.allow(single.open, {}, "nobody", "--operation", "Describe", *mark)
-        self.official.until("User:nobody", "kafka-acls", single.open, {}, "--list", *mark)
-        self.official.must("kafka-acls", single.open, {}, "--remove", "--force", *mark)
-        self.official.until(r"\A\s*\Z", "kafka-acls", single.open, {}, "--list", *mark)
+        self.native.must("kafka-acls", single.open, {}, "--add", "--allow-principal", "User:nobody", "--operation", "Describe", *mark)
+        self.native.until("User:nobody", "kafka-acls", single.open, {}, "--list", *mark)
+        self.native.must("kafka-acls", single.open, {}, "--remove", "--force", *mark)
+        self.native.until(r"\A\s*\Z", "kafka-acls", single.open, {}, "--list", *mark)
 
     def name_by_topics(self, single: Single, topics: Settings) -> None:
         """Each principal may see one topic."""

@@ -9,7 +9,7 @@
 from dataclasses import dataclass
 from pathlib import Path
 
-from .. import cache
+from .. import cache, jdk
 
 PASSWORD = "store-secret-7Qx"
 CLIENTS = ("admin", "alice", "mallory")
@@ -19,6 +19,9 @@ AUTHORITY = "basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign,cR
 LEAF = "basicConstraints=CA:FALSE\nextendedKeyUsage=serverAuth,clientAuth\n"
 LOOPBACK = LEAF + "subjectAltName=DNS:localhost,IP:127.0.0.1\n"
 DAYS = "3650"
+# Every run of a tool opens the trust store, and deriving its keys with keytool's 10,000 iterations would be most of the run.
+# variants.py has trust stores with the default.
+FEW_ITERATIONS = [f"-J-Dkeystore.pkcs12.{use}IterationCount=2" for use in ("certPbe", "mac")]
 
 
 @dataclass(frozen=True)
@@ -29,7 +32,7 @@ class Stores:
         cache.command(["openssl", *words], cwd=self.folder)
 
     def keytool(self, *words: str, program: Path | str = "keytool") -> None:
-        cache.command([program, "-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", *words, "-noprompt", "-storepass", PASSWORD],
+        cache.command([program, *(f"-J{flag}" for flag in jdk.FLAGS), *words, "-noprompt", "-storepass", PASSWORD],
                       cwd=self.folder)
 
     def request(self, name: str, subject: str, key: str = "ec") -> None:
@@ -74,6 +77,6 @@ def usual() -> Stores:
         made.issue("broker", "/CN=broker", extensions=LOOPBACK, key="rsa")
         for name in CLIENTS:
             made.issue(name, f"/CN={name}")
-        made.keytool("-importcert", "-alias", "ca", "-file", "ca.crt", "-keystore", "trust.p12", "-storetype", "PKCS12")
+        made.keytool(*FEW_ITERATIONS, "-importcert", "-alias", "ca", "-file", "ca.crt", "-keystore", "trust.p12", "-storetype", "PKCS12")
 
     return Stores(cache.ensure("stores", [Path(__file__)], make))

@@ -67,12 +67,12 @@ def admit(stage: Stage, cluster: nodes.Cluster) -> None:
     brokers = [node for node in cluster.nodes if "broker" in node.roles]
     # A tool asks any broker, so each is asked by itself: it knows of the ACLs once it knows of what came after them.
     for node in brokers:
-        stage.official.must("kafka-configs", first, login("admin"), "--alter", "--broker", str(node.id), "--add-config", "max.connections=999")
-        stage.official.until("max.connections=999", "kafka-configs", first, login("admin"), "--describe", "--broker", str(node.id))
+        stage.native.must("kafka-configs", first, login("admin"), "--alter", "--broker", str(node.id), "--add-config", "max.connections=999")
+        stage.native.until("max.connections=999", "kafka-configs", first, login("admin"), "--describe", "--broker", str(node.id))
 
 
 def in_sync(stage: Stage, address: str, topic: str, leader: str, count: int) -> None:
-    stage.official.until(rf"Leader: {leader}\s.*Isr: \d(,\d){{{count - 1}}}\s", "kafka-topics", address, login("admin"), "--describe", "--topic", topic)
+    stage.native.until(rf"Leader: {leader}\s.*Isr: \d(,\d){{{count - 1}}}\s", "kafka-topics", address, login("admin"), "--describe", "--topic", topic)
 
 
 def holds(stage: Stage, address: str, topic: str, values: list[str]) -> None:

@@ -334,7 +334,7 @@ def between_nodes(stage: Stage, provider: Provider) -> None:
     for listener in ("plaintext", "controller"):
         settings |= prefixed(f"{listener}.oauthbearer", {**VALIDATOR, **LOGIN, **provider.module(own)})
     settings = nodes.CLUSTER_SETTINGS | escaped(settings)
-    with Cluster([stage.target], [stage.target], settings, flags=nodes.TEST_HEAP, has_admin_listener=False) as cluster:
+    with Cluster([stage.target], [stage.target], settings, has_admin_listener=False) as cluster:
         client = provider.client({"client.id": "alice", "client.secret": SECRET})
         words = ["--create", "--topic", "forwarded", "--replication-factor", "1"]
         ran = stage.native.run("kafka-topics", cluster.bootstrap, client, *words)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from ..harness import Settings
 from .samples import MIB
-from .stage import Stage
+from .stage import SoakCluster
 from .tables import PART
 
 # More than a record needs in a log besides its value, even in a batch of its own.
@@ -75,7 +75,7 @@ class Form:
     name: str
     topics: list[Topic]
     settings: Settings
-    steps: Callable[[Stage], None]
+    steps: Callable[[SoakCluster], None]
     files_interval_seconds: float
     # How long the nodes are sampled after all topics are deleted.
     empty_seconds: float
@@ -85,7 +85,7 @@ class Form:
 def short() -> Form:
     """The amount of work is fixed, so a slow machine only takes longer."""
 
-    def steps(stage: Stage) -> None:
+    def steps(stage: SoakCluster) -> None:
         faults: dict[str, Callable[[], None]] = {
             "burst": lambda: stage.call("burst", count=6),
             "clean restart": lambda: stage.restart(2, "stop"),
@@ -115,7 +115,7 @@ def long(minutes: float) -> Form:
     parts = max(1, round(minutes * 60 / PART_SECONDS))
     half_seconds = minutes * 60 / parts / 2
 
-    def steps(stage: Stage) -> None:
+    def steps(stage: SoakCluster) -> None:
         stage.call("write", count=ENDLESS_SECONDS)
         ends = itertools.count(time.monotonic() + half_seconds, half_seconds)
         for part in range(parts):
@@ -132,7 +132,7 @@ def long(minutes: float) -> Form:
     return Form("long", topics, settings, steps, files_interval_seconds=3, empty_seconds=min(60, minutes * 2))
 
 
-def churn_rounds(stage: Stage, end: float, restart: Callable[[], None]) -> None:
+def churn_rounds(stage: SoakCluster, end: float, restart: Callable[[], None]) -> None:
     """Runs rounds until the time `end`. Readers lag through a restart in the first, and a burst in the second."""
     faults: list[Callable[[], None]] = [restart, lambda: stage.call("burst", count=50)]
     while faults or time.monotonic() < end:
@@ -149,7 +149,7 @@ def churn_rounds(stage: Stage, end: float, restart: Callable[[], None]) -> None:
 def sizing() -> Form:
     """1,000 partitions, 500 clients including the admin client, and 20 MB/s. Bursts and churn come on top."""
 
-    def steps(stage: Stage) -> None:
+    def steps(stage: SoakCluster) -> None:
         stage.call("write", count=ENDLESS_SECONDS)
         stage.begin("steady")
         stage.hold(25)

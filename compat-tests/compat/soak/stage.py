@@ -17,14 +17,13 @@ DISK_BYTES_MAX = 4 * 10**9
 COMPACTED = "cleaned log"
 
 
-class Stage(harness.CheckedCluster):
+class SoakCluster(harness.CheckedCluster):
     # This is longer than the clients' own deadline, whose message says more.
     timeout = Timeout(330, 0.2)
 
     def __init__(self, case: harness.Case, settings: harness.Settings) -> None:
         self.program = clients.go("franz-go", "soak")
-        super().__init__([harness.OTTLA] * 3, [], nodes.CLUSTER_SETTINGS | settings)
-        self.case = case
+        super().__init__(case, [harness.OTTLA] * 3, [], nodes.CLUSTER_SETTINGS | settings)
         self.phases = [samples.Phase("startup")]
         self.sampler = samples.Sampler(self.nodes, self.phases)
         self.totals: dict[str, int] = {"bytes": 0}

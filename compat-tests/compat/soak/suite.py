@@ -11,7 +11,7 @@ from collections import Counter
 
 from .. import capabilities, harness, summary
 from . import forms, samples, tables
-from .stage import COMPACTED, Stage
+from .stage import COMPACTED, SoakCluster
 
 ERROR = r"\] ERROR "
 COUNTED_LINES = {"compactions": COMPACTED, "repairs": "Repaired offsets", "ERROR lines": ERROR}
@@ -32,7 +32,7 @@ def main(minutes: float | None, is_sizing: bool) -> int:
 def run(case: harness.Case, form: forms.Form) -> None:
     if why := capabilities.why_no_proc():
         case.report.cannot_run("samples of memory, descriptors, threads and deleted files", why)
-    with Stage(case, form.settings) as stage:
+    with SoakCluster(case, form.settings) as stage:
         sampling = contextlib.nullcontext() if why else stage.sampler.running(form.files_interval_seconds)
         try:
             with sampling, stage.with_clients():
@@ -48,7 +48,7 @@ def run(case: harness.Case, form: forms.Form) -> None:
                 case.check(f"node {node.id} stays within {limit:.0f} MiB", peak and peak <= limit, f"{peak} MiB")
 
 
-def play(stage: Stage, form: forms.Form) -> None:
+def play(stage: SoakCluster, form: forms.Form) -> None:
     stage.call("start", topics=[dataclasses.asdict(topic) | {"settings": topic.settings()} for topic in form.topics])
     print(f"  {sum(topic.partitions for topic in form.topics)} partitions, {stage.totals['clients']} steady clients")
     stage.wait_until_in_sync()
@@ -75,7 +75,7 @@ def play(stage: Stage, form: forms.Form) -> None:
     stage.sampler.complete_phase()
 
 
-def print_samples(stage: Stage) -> None:
+def print_samples(stage: SoakCluster) -> None:
     print()
     for node in stage.nodes:
         print(tables.of_node(stage.phases, node.id))
@@ -83,7 +83,7 @@ def print_samples(stage: Stage) -> None:
     print(tables.overview(stage.phases, [node.id for node in stage.nodes]))
 
 
-def print_counts(stage: Stage) -> None:
+def print_counts(stage: SoakCluster) -> None:
     rows = [["node", "restarts", *COUNTED_LINES]]
     for node in stage.nodes:
         counts = (len(node.lines(pattern)) for pattern in COUNTED_LINES.values())

@@ -6,7 +6,7 @@ from dataclasses import replace
 from .. import cases, nodes, replies, tools
 from ..harness import KAFKA, Case
 from ..waiting import StepFailed
-from .stage import REQUEST_TIMED_OUT, Stage, metadata_topic
+from .stage import REQUEST_TIMED_OUT, TieredCluster, metadata_topic
 from .stores import DATA, AivenDirectory
 
 GROUP = 32
@@ -43,7 +43,7 @@ def run(case: Case) -> None:
     settings = {**metadata_topic(1), **corpus.settings, "broker.session.timeout.ms": "60000"}
     with contextlib.ExitStack() as stack:
         stages = [
-            Stage(case, stack.enter_context(AivenDirectory()), [kind], settings)
+            TieredCluster(case, stack.enter_context(AivenDirectory()), [kind], settings)
             for kind in (KAFKA, case.target, case.target)
         ]
         stages[-1].nodes[0].strict = True
@@ -76,13 +76,13 @@ def compare(case: Case, kafka: Runner, ours: Runner) -> None:
         case.check(name, entry["used"], "there is none: remove it")
 
 
-def get_offsets(jvm: tools.ToolJvm, stage: Stage, time: str) -> tools.Outcome:
+def get_offsets(jvm: tools.ToolJvm, stage: TieredCluster, time: str) -> tools.Outcome:
     return jvm.run(
         "kafka-get-offsets", ["--bootstrap-server", stage.nodes[0].bootstrap, "--topic", "long", "--time", time]
     )
 
 
-def share(jvm: tools.ToolJvm, stage: Stage) -> None:
+def share(jvm: tools.ToolJvm, stage: TieredCluster) -> None:
     (node,) = stage.nodes
     stage.configure(GROUP, "sharing", {"share.auto.offset.reset": "earliest"})
     shown = [word for key in ("print.offset=true", "print.value=false") for word in ("--formatter-property", key)]

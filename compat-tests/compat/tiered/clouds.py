@@ -8,7 +8,7 @@ from . import minio
 from .azurite import Azurite
 from .minio import Minio
 from .server import BUCKET, PREFIX
-from .stage import MIB, TIERED, Stage, metadata_topic
+from .stage import MIB, TIERED, TieredCluster, metadata_topic
 from .stores import URL, Settings, Store
 
 
@@ -51,7 +51,7 @@ def gcs(case: Case) -> None:
 
 
 def use(case: Case, store: Store) -> None:
-    with Stage(case, store, [OTTLA], metadata_topic(1)) as stage:
+    with TieredCluster(case, store, [OTTLA], metadata_topic(1)) as stage:
         # The segment size of each topic in MiB. The large segments need multipart uploads.
         topics = {"small": 1, "large": 10}
         for topic, mib in topics.items():

@@ -1,20 +1,22 @@
 """Three nodes and MinIO under transactions, while nodes and the store are killed, paused and wiped.
 
 With the target `kafka`, the checks of a follower's producer state fail, and the read_committed checks may fail too.
-`Stage.span` explains why.
+`TieredCluster.span` explains why.
 """
 
 import shutil
 import time
 from typing import Any
 
-from ..harness import KAFKA, OTTLA, Case, Node
+from ..harness import IS_GATE, KAFKA, OTTLA, Case, Node
 from . import minio
 from .minio import Minio
-from .stage import LATEST, LATEST_TIERED, MIB, REQUEST_TIMED_OUT, TIERED, Stage, metadata_topic
+from .stage import LATEST, LATEST_TIERED, MIB, REQUEST_TIMED_OUT, TIERED, TieredCluster, metadata_topic
 from .stores import AivenDirectory, Directory
 
 TOPIC = "long"
+# The nodes mostly wait, so the gate runs their periodic tasks less often to save CPU time.
+INTERVALS = {"log.retention.check.interval.ms": "250", "remote.log.manager.task.interval.ms": "250"} if IS_GATE else {}
 
 
 def run(case: Case) -> None:
@@ -22,7 +24,7 @@ def run(case: Case) -> None:
         case.report.cannot_run(case.name, minio.MISSING)
         return
     with AivenDirectory() if case.target == KAFKA else Minio() as store:
-        stage = Stage(case, store, [case.target] * 3, metadata_topic(3))
+        stage = TieredCluster(case, store, [case.target] * 3, metadata_topic(3) | INTERVALS)
         if isinstance(store, Minio):
             # One node is configured with the settings of Aiven's plugin, and two with the URL and environment
             # variables.
@@ -49,7 +51,7 @@ def run(case: Case) -> None:
             stage.store_is_as_recorded("in the end")
 
 
-def kill_nodes(stage: Stage) -> None:
+def kill_nodes(stage: TieredCluster) -> None:
     with stage.writing(TOPIC):
         for node in (stage.leader(TOPIC), follower(stage)):
             with stage.reading(f"while node {node.id} is killed", TOPIC):
@@ -59,12 +61,12 @@ def kill_nodes(stage: Stage) -> None:
             stage.in_sync(TOPIC, stage.nodes)
 
 
-def follower(stage: Stage) -> Node:
+def follower(stage: TieredCluster) -> Node:
     leader = stage.leader(TOPIC)
     return next(node for node in stage.nodes if node is not leader)
 
 
-def kill_store(stage: Stage, store: Minio | Directory) -> None:
+def kill_store(stage: TieredCluster, store: Minio | Directory) -> None:
     """Kills the store, and then the partition's leader during a failed upload."""
     when, unread = "the store is killed", write_unread(stage)
     base = stage.tiered(TOPIC)
@@ -93,7 +95,7 @@ def kill_store(stage: Stage, store: Minio | Directory) -> None:
         stage.expect("the lag is 0 again", lambda: stage.leader(TOPIC).topic_metric("remotecopylagbytes", TOPIC) == 0)
 
 
-def hold_store(stage: Stage, store: Minio | Directory) -> None:
+def hold_store(stage: TieredCluster, store: Minio | Directory) -> None:
     when, unread = "the store is held", write_unread(stage)
     base = stage.tiered(TOPIC)
     with store.held():
@@ -105,28 +107,28 @@ def hold_store(stage: Stage, store: Minio | Directory) -> None:
     stage.tiered(TOPIC)
 
 
-def write_unread(stage: Stage) -> tuple[int, int]:
+def write_unread(stage: TieredCluster) -> tuple[int, int]:
     """Writes records that are never read, and so are not cached. Returns their start offset and time."""
     offset, timestamp = stage.offset(TOPIC, LATEST), int(time.time() * 1000)
     stage.write(TOPIC, 2)
     return offset, timestamp
 
 
-def check_remote_reads_fail(stage: Stage, when: str, offset: int, timestamp: int) -> None:
+def check_remote_reads_fail(stage: TieredCluster, when: str, offset: int, timestamp: int) -> None:
     answer = stage.fetch(TOPIC, offset)
     stage.case.check(f"{when}: a Fetch is answered empty, without an error", answer == (0, []), str(answer)[:300])
     found = stage.listed(stage.leader(TOPIC), TOPIC, timestamp, timeout_ms=300)
     stage.case.check(f"{when}: a search by time times out", found["errorCode"] == REQUEST_TIMED_OUT, found)
 
 
-def expect_metric_at_least(stage: Stage, when: str, metric: str, least: int = 1) -> None:
+def expect_metric_at_least(stage: TieredCluster, when: str, metric: str, least: int = 1) -> None:
     def value() -> float:
         return stage.leader(TOPIC).topic_metric(metric, TOPIC)
 
     stage.expect(f"{when}: {metric} reaches {least}", lambda: value() >= least, value)
 
 
-def keeps_segments(stage: Stage, when: str, base: int) -> None:
+def keeps_segments(stage: TieredCluster, when: str, base: int) -> None:
     stage.let_retention_run()
     local = {node.id: node.segments(TOPIC) for node in stage.nodes}
     are_kept = all(len(bases) > 2 and bases[0] <= base for bases in local.values())
@@ -135,7 +137,7 @@ def keeps_segments(stage: Stage, when: str, base: int) -> None:
     stage.case.check(f"{when}: nothing more counts as tiered", highest < base, f"{highest}, from {base}")
 
 
-def rejoin(stage: Stage, who: str, is_wiped: bool) -> None:
+def rejoin(stage: TieredCluster, who: str, is_wiped: bool) -> None:
     node = follower(stage)
     node.stop()
     if is_wiped:
@@ -169,7 +171,7 @@ def rejoin(stage: Stage, who: str, is_wiped: bool) -> None:
     stage.read(f"{who} leads", TOPIC)
 
 
-def active_producers(stage: Stage) -> list[tuple[int, int, int]]:
+def active_producers(stage: TieredCluster) -> list[tuple[int, int, int]]:
     def answered() -> Any:
         body = {"topics": [{"name": TOPIC, "partitionIndexes": [0]}]}
         answer = stage.ask(stage.leader(TOPIC), "DescribeProducers", 0, body)
@@ -179,7 +181,7 @@ def active_producers(stage: Stage) -> list[tuple[int, int, int]]:
     return sorted((each["producerId"], each["producerEpoch"], each["lastSequence"]) for each in found)
 
 
-def upload_in_parts(stage: Stage) -> None:
+def upload_in_parts(stage: TieredCluster) -> None:
     stage.create("large", stage.nodes[1:], {**TIERED, "segment.bytes": 10 * MIB})
     stage.write("large", 11)
     stage.tiered("large")
@@ -188,7 +190,7 @@ def upload_in_parts(stage: Stage) -> None:
         stage.case.check("it is uploaded in parts", stage.store.uploaded_in_parts(), stage.objects("large"))
 
 
-def delete_without_leader(stage: Stage) -> None:
+def delete_without_leader(stage: TieredCluster) -> None:
     node = follower(stage)
     stage.create("deleted", [node], {**TIERED, "min.insync.replicas": 1})
     stage.write("deleted", 2)

@@ -1,7 +1,7 @@
 """A new replica bootstraps from the store: at the last tiered offset (KIP-1023), and in a mixed cluster."""
 
 from ..harness import KAFKA, Case, Node
-from .stage import BROKER, LATEST_TIERED, MIB, TIERED, Stage, metadata_topic
+from .stage import BROKER, LATEST_TIERED, MIB, TIERED, TieredCluster, metadata_topic
 from .stores import AivenDirectory, Directory
 
 NAME = "long"
@@ -10,7 +10,7 @@ SKIPS = "follower.fetch.last.tiered.offset.enable"
 
 def last_tiered(case: Case) -> None:
     kind = AivenDirectory if case.target == KAFKA else Directory
-    with kind() as store, Stage(case, store, [case.target] * 3, metadata_topic(3)) as stage:
+    with kind() as store, TieredCluster(case, store, [case.target] * 3, metadata_topic(3)) as stage:
         first, second, third = stage.nodes
         stage.create(NAME, [first], {**TIERED, "local.retention.bytes": 2 * MIB, "min.insync.replicas": 1})
         stage.write(NAME, 2)
@@ -41,7 +41,10 @@ def last_tiered(case: Case) -> None:
 
 
 def mixed(case: Case) -> None:
-    with AivenDirectory() as store, Stage(case, store, [KAFKA, case.target], metadata_topic(2), apart=KAFKA) as stage:
+    with (
+        AivenDirectory() as store,
+        TieredCluster(case, store, [KAFKA, case.target], metadata_topic(2), apart=KAFKA) as stage,
+    ):
         kafka, ours = stage.brokers
         stage.create(NAME, [kafka])
         hand_over(stage, "Ottla begins from Kafka's segments", kafka, ours)
@@ -53,7 +56,7 @@ def mixed(case: Case) -> None:
         stage.expect("the deleted topic leaves no object", lambda: not store.objects(), store.objects)
 
 
-def hand_over(stage: Stage, what: str, giver: Node, taker: Node) -> None:
+def hand_over(stage: TieredCluster, what: str, giver: Node, taker: Node) -> None:
     stage.write(NAME, 2)
     stage.span(NAME, taker)
     base, epochs = stage.tiered(NAME), giver.epochs(NAME)
@@ -65,7 +68,7 @@ def hand_over(stage: Stage, what: str, giver: Node, taker: Node) -> None:
     stage.read(what, NAME)
 
 
-def follow(stage: Stage, leader: Node, follower: Node) -> None:
+def follow(stage: TieredCluster, leader: Node, follower: Node) -> None:
     stage.place(NAME, [leader, follower])
     before = follower.segments(NAME)[-1]
     stage.write(NAME, 3)

@@ -1,7 +1,7 @@
 """Copy and fetch quotas throttle transfers, and can be lifted while the broker runs."""
 
 from ..harness import KAFKA, Case
-from .stage import BROKER, Stage, metadata_topic
+from .stage import BROKER, TieredCluster, metadata_topic
 from .stores import AivenDirectory, Directory
 
 NAME = "long"
@@ -17,7 +17,7 @@ SETTINGS = {
 
 def run(case: Case) -> None:
     kind = AivenDirectory if case.target == KAFKA else Directory
-    with kind() as store, Stage(case, store, [case.target], {**metadata_topic(1), **SETTINGS}) as stage:
+    with kind() as store, TieredCluster(case, store, [case.target], {**metadata_topic(1), **SETTINGS}) as stage:
         (node,) = stage.nodes
         stage.create(NAME, [node])
         stage.write(NAME, 5)

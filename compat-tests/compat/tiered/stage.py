@@ -8,7 +8,7 @@ from typing import Any
 from .. import clients, nodes, replies
 from ..harness import KAFKA, TIMEOUT_SECONDS, Case, CheckedCluster, Node
 from ..transactions import programs
-from ..waiting import StepFailed
+from ..waiting import StepFailed, Timeout
 from . import segments, stores
 from .stores import Settings, Store
 
@@ -42,24 +42,21 @@ def metadata_topic(replicas: int) -> Settings:
     return {f"{METADATA}.{key}": str(value) for key, value in values.items()}
 
 
-class Stage(CheckedCluster):
+class TieredCluster(CheckedCluster):
     """The cluster of a case. Each of `kinds` is a combined node, unless `apart` adds a dedicated controller."""
+
+    # A poll opens connections to several nodes, so long waits poll rarely.
+    timeout = Timeout(TIMEOUT_SECONDS, 2)
 
     def __init__(self, case: Case, store: Store, kinds: Sequence[str], settings: Settings, apart: str = "") -> None:
         shared = nodes.CLUSTER_SETTINGS if len(kinds) == 3 else {}
-        super().__init__(kinds, [apart] if apart else [], {**shared, **SETTINGS, **store.settings(), **settings})
-        self.case = case
+        super().__init__(case, kinds, [apart] if apart else [], {**shared, **SETTINGS, **store.settings(), **settings})
         self.store = store
-        self.stack = contextlib.ExitStack()
         self.client: programs.Client | None = None
 
     def prepare(self) -> None:
         self.wire = self.stack.enter_context(replies.WireJvm())
         super().prepare()  # type: ignore[no-untyped-call]
-
-    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        self.stack.close()
-        super().__exit__(kind)
 
     # ---- Waiting ----
 

@@ -4,7 +4,7 @@ from .. import process, replies, tools
 from ..harness import OTTLA, Case, temporary_process
 from ..nodes import ottla_binary
 from . import segments
-from .stage import EARLIEST, TOPIC, Stage
+from .stage import EARLIEST, TOPIC, TieredCluster
 from .stores import AIVEN, URL, Directory, aiven_settings
 
 NAME = "long"
@@ -35,7 +35,7 @@ def refusals(case: Case) -> None:
 
 
 def one_setting(case: Case) -> None:
-    with Directory() as store, Stage(case, store, [OTTLA], {}) as stage:
+    with Directory() as store, TieredCluster(case, store, [OTTLA], {}) as stage:
         (node,) = stage.nodes
         has_metadata_topic(stage)
         stage.create(NAME, [node])
@@ -67,13 +67,13 @@ def one_setting(case: Case) -> None:
             expect_metric(stage, gauge, 0)
 
 
-def start_and_verify(stage: Stage, when: str) -> None:
+def start_and_verify(stage: TieredCluster, when: str) -> None:
     stage.start(*stage.nodes)
     stage.read(when, NAME)
     stage.write(NAME, 1)
 
 
-def start_without_store(stage: Stage) -> None:
+def start_without_store(stage: TieredCluster) -> None:
     """The node must either fail to start, or serve without the topic."""
     (node,) = stage.nodes
     url = node.settings.pop(URL)
@@ -88,7 +88,7 @@ def start_without_store(stage: Stage) -> None:
     node.settings[URL] = url
 
 
-def has_metadata_topic(stage: Stage) -> None:
+def has_metadata_topic(stage: TieredCluster) -> None:
     (node,) = stage.nodes
     partitions = stage.wait("there is no metadata topic", lambda: stage.partitions(node, segments.TOPIC))
     replicas = [partition["replicaNodes"] for partition in partitions]
@@ -104,7 +104,7 @@ def has_metadata_topic(stage: Stage) -> None:
         stage.case.check(f"the metadata topic has {key}={value}", found == value, found)
 
 
-def has_metrics(stage: Stage) -> None:
+def has_metrics(stage: TieredCluster) -> None:
     (node,) = stage.nodes
     sizes = [size for name, size in stage.objects(NAME).items() if name.endswith(".log")]
     exact = {
@@ -125,7 +125,7 @@ def has_metrics(stage: Stage) -> None:
         )
 
 
-def expect_metric(stage: Stage, metric: str, value: int) -> None:
+def expect_metric(stage: TieredCluster, metric: str, value: int) -> None:
     def found() -> float:
         return stage.nodes[0].topic_metric(metric, NAME)
 

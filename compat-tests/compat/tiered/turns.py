@@ -5,7 +5,7 @@ import json
 from .. import cache, first_use
 from ..harness import KAFKA, Case
 from . import segments, stores
-from .stage import MIB, TOPIC, Stage, metadata_topic
+from .stage import MIB, TOPIC, TieredCluster, metadata_topic
 from .stores import AivenDirectory, Settings
 
 KEPT = "kept"
@@ -26,7 +26,7 @@ def compressed(case: Case) -> None:
 
 
 def run(case: Case, settings: Settings, prefix: str) -> None:
-    with AivenDirectory() as store, Stage(case, store, [KAFKA], {**metadata_topic(1), **settings}) as stage:
+    with AivenDirectory() as store, TieredCluster(case, store, [KAFKA], {**metadata_topic(1), **settings}) as stage:
         (node,) = stage.nodes
         stage.create(KEPT, [node])
         fill(stage, "first")
@@ -57,7 +57,7 @@ def run(case: Case, settings: Settings, prefix: str) -> None:
         stage.expect("a deleted topic leaves no object of either", lambda: not stage.objects(KEPT), store.objects)
 
 
-def fill(stage: Stage, topic: str) -> None:
+def fill(stage: TieredCluster, topic: str) -> None:
     """Appends to the topic that all turns share, and creates one for the next turn to trim."""
     stage.create(topic, stage.brokers)
     for each in (KEPT, topic):
@@ -66,7 +66,7 @@ def fill(stage: Stage, topic: str) -> None:
         stage.tiered(each)
 
 
-def take_over(stage: Stage, when: str, topic: str, prefix: str) -> None:
+def take_over(stage: TieredCluster, when: str, topic: str, prefix: str) -> None:
     stage.read(when, KEPT)
     uploaded = [event for event in stage.events() if event.is_of(topic) and event.start_offset is not None]
     local = sum(file.stat().st_size for file in (stage.nodes[0].data / f"{topic}-0").glob("*.log"))
@@ -82,7 +82,9 @@ def take_over(stage: Stage, when: str, topic: str, prefix: str) -> None:
     stage.read(f"{when}, after retention", topic, staying[0] or 0)
 
 
-def compare_objects(stage: Stage, store: stores.Directory, kafkas: dict[str, int], ours: dict[str, int]) -> None:
+def compare_objects(
+    stage: TieredCluster, store: stores.Directory, kafkas: dict[str, int], ours: dict[str, int]
+) -> None:
     def shape(value: object) -> object:
         if not isinstance(value, dict):
             return value if isinstance(value, bool) else type(value).__name__
@@ -103,7 +105,7 @@ def compare_objects(stage: Stage, store: stores.Directory, kafkas: dict[str, int
     stage.case.check("segments are compressed if the plugin's are", is_compressed(ours) == is_compressed(kafkas), ours)
 
 
-def compare_records(stage: Stage) -> None:
+def compare_records(stage: TieredCluster) -> None:
     events = stage.events()
     recoded = cache.command([*first_use.java(stores.DATA / "Recode.java"), *(event.value.hex() for event in events)])
     odd = [

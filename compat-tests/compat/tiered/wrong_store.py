@@ -7,7 +7,7 @@ from pathlib import Path
 
 from ..harness import OTTLA, Case
 from . import segments
-from .stage import EARLIEST, READ_COMMITTED, REQUEST_TIMED_OUT, Stage, metadata_topic
+from .stage import EARLIEST, READ_COMMITTED, REQUEST_TIMED_OUT, TieredCluster, metadata_topic
 from .stores import Directory
 
 NAME = "long"
@@ -37,7 +37,7 @@ DAMAGES = [
 
 def run(case: Case) -> None:
     settings = {**metadata_topic(1), "remote.fetch.max.wait.ms": "200"}
-    with Directory() as store, Stage(case, store, [OTTLA], settings) as stage:
+    with Directory() as store, TieredCluster(case, store, [OTTLA], settings) as stage:
         stage.create(NAME, stage.nodes)
         stage.write(NAME, 5)
         stage.tiered(NAME)
@@ -55,7 +55,7 @@ def has_aborts(path: Path) -> bool:
     return bool(json.loads(path.with_suffix(".rsm-manifest").read_text())["segmentIndexes"]["transaction"])
 
 
-def check_corruption(stage: Stage, damage: Damage, path: Path, next_path: Path) -> None:
+def check_corruption(stage: TieredCluster, damage: Damage, path: Path, next_path: Path) -> None:
     (node,), check = stage.nodes, stage.case.check
     # Restart the node, so that it cannot serve the object from its cache.
     node.stop()
@@ -81,7 +81,7 @@ def check_corruption(stage: Stage, damage: Damage, path: Path, next_path: Path) 
         mended.rename(path)
 
 
-def leave_half_an_upload(stage: Stage, store: Directory) -> None:
+def leave_half_an_upload(stage: TieredCluster, store: Directory) -> None:
     """Simulates a node that was killed between uploading a segment's first and second object."""
     (node,) = stage.nodes
 

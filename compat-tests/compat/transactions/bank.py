@@ -80,8 +80,10 @@ class Bank:
 
     def goes_on(self, but_for: int = 0) -> None:
         """Waits until everybody, but for so many, has committed a transaction that began from now on."""
-        now = time.monotonic_ns()
+        now = self.shared.waiting_since = time.monotonic_ns()
+        self.shared.wait_ended.clear()
         self.wait("no progress", lambda: [str(worker) for worker in self.workers if worker.progress < now][but_for:])
+        self.shared.wait_ended.set()
 
     def is_in_sync(self) -> None:
         self.wait("not in sync", lambda: self.auditor.ask("under-replicated"))

@@ -6,9 +6,10 @@ import threading
 import time
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TextIO
 
+from ..harness import IS_GATE
 from .history import (
     COPIES,
     LEDGER,
@@ -33,6 +34,8 @@ from .programs import (
 
 ABORTED_SHARE = 0.2
 PAUSE_SECONDS_MAX = 0.2
+# The gate saves CPU time: a worker that has recovered from a fault pauses this much longer until the others have too.
+EXTRA_PAUSE_SECONDS = 0.6 if IS_GATE else 0
 # Beyond the libraries' own time limits, within which they report a broker that does not answer.
 STEP_SECONDS_MAX = 20
 
@@ -44,6 +47,9 @@ class Shared:
     log: TextIO
     # Since when all brokers are known to have transaction.version 2.
     version_2_since: float = 0
+    # When the latest wait for everybody's progress began, and whether it is over.
+    waiting_since: float = math.inf
+    wait_ended: threading.Event = field(default_factory=threading.Event)
 
 
 class Worker(ABC):
@@ -58,6 +64,7 @@ class Worker(ABC):
         self.turns_left = math.inf
         # When the last confirmed transaction began to write.
         self.progress = 0.0
+        self.initialised = 0.0
         self.has_waited = False
         self.thread = threading.Thread(target=self.run, daemon=True)
 
@@ -92,7 +99,7 @@ class Worker(ABC):
         return self.initialise()
 
     def initialise(self, *subscription: str) -> Producer:
-        asked = time.monotonic_ns()
+        asked = self.initialised = time.monotonic_ns()
         self.step("open", self.transactional_id, *subscription)
         producer = Producer(self.transactional_id, asked, time.monotonic_ns())
         self.shared.history.producers.append(producer)
@@ -139,6 +146,9 @@ class Worker(ABC):
 
     def pause(self) -> None:
         """Within transactions only: faults find them open, and the next begins while the markers of the last are on their way."""
+        # A new producer commits once without the extra pause, in case that made its predecessor time out.
+        if self.progress >= max(self.shared.waiting_since, self.initialised):
+            self.shared.wait_ended.wait(EXTRA_PAUSE_SECONDS)
         time.sleep(self.draw.uniform(0, PAUSE_SECONDS_MAX))
 
     def step(self, verb: str, *words: str) -> list[str]:

@@ -8,7 +8,8 @@ Each run gets a new broker, and is compared with Kafka's recorded verdict:
 - A flaky program must fail with such an error within ten seeds of `--chaos-only races`.
 
 Each program also runs once without `--strict`. That verdict is only counted, but the notice that suggests `--strict` is
-checked. Times are printed, and never fail the suite.
+checked. Times are printed, and never fail the suite. The gate runs only a sample without `--strict`, and leaves out the
+known disagreements and the tables.
 
 `--record --only CLIENT/NAME` adds runs on Kafka to a program's counts. If the program, its client or Kafka has changed,
 delete its entry in kafka.json first. Do not remove a program because it disagrees: add it to `DISAGREEMENTS`.
@@ -19,7 +20,7 @@ import statistics
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
-from .. import nodes, summary
+from .. import harness, nodes, summary
 from . import programs, recording
 from .programs import Program, Run
 from .recording import Recorded, Verdict
@@ -49,7 +50,7 @@ DISAGREEMENTS = {
 class Comparison:
     program: Program
     kafka: Recorded
-    default: Run
+    default: Run | None
     # For a flaky program, this is the run with the last seed that was tried.
     strict: Run
     seed: int | None = None
@@ -75,6 +76,8 @@ def main(only: str, jobs: int) -> int:
     if not only:
         unknown = {*recorded, *WITH_NOTICE, *NEED_A_PROMPT_CLIENT, *DISAGREEMENTS} - names
         report.check("every listed program exists", not unknown, sorted(unknown))
+    if harness.IS_GATE:
+        chosen = [program for program in chosen if str(program) not in DISAGREEMENTS]
     pool = ThreadPoolExecutor(jobs)
     try:
         comparisons = list(pool.map(lambda program: compare(program, recorded[str(program)]), chosen))
@@ -83,13 +86,14 @@ def main(only: str, jobs: int) -> int:
     for comparison in comparisons:
         check_verdict(comparison, report)
         check_notice(comparison, report)
-    print_agreement(comparisons)
-    print_times([each for each in comparisons if each.kafka.first_record_ms])
+    if not harness.IS_GATE:
+        print_agreement(comparisons)
+        print_times([each for each in comparisons if each.kafka.first_record_ms])
     return report.close()
 
 
 def compare(program: Program, kafka: Recorded) -> Comparison:
-    default = on_ottla(program)
+    default = on_ottla(program) if not harness.IS_GATE or is_notice_sampled(program, kafka) else None
     if kafka.verdict is not Verdict.FLAKY:
         for _ in range(PROMPT_RUNS_MAX if str(program) in NEED_A_PROMPT_CLIENT else 1):
             if (strict := on_ottla(program, "--strict")).code:
@@ -102,9 +106,16 @@ def compare(program: Program, kafka: Recorded) -> Comparison:
     return Comparison(program, kafka, default, strict, seed)
 
 
+def is_notice_sampled(program: Program, kafka: Recorded) -> bool:
+    """The notice is about missing topics, so the sample has those programs of every client, and the others of two."""
+    is_checked = str(program) in WITH_NOTICE or kafka.verdict is Verdict.PASSES
+    # These are the libraries that can get the notice.
+    return is_checked and ("missing-topic" in program.name or program.client in ("kafka-go", "kafkajs"))
+
+
 def on_ottla(program: Program, *flags: str) -> Run:
     options = [f"--seed={programs.FOLDER / 'seed.yaml'}", *flags]
-    options += [f"--override={key}={value}" for key, value in program.settings.items()]
+    options += harness.overrides(program.settings)
     return programs.run([nodes.ottla_binary(), "run", *options, "--", *program.command])
 
 
@@ -125,6 +136,8 @@ def check_verdict(comparison: Comparison, report: summary.Report) -> None:
 
 def check_notice(comparison: Comparison, report: summary.Report) -> None:
     name, default, strict = str(comparison.program), comparison.default, comparison.strict
+    if not default:
+        return
     notices = len(NOTICE.findall(default.output))
     if name in WITH_NOTICE:
         report.check(f"{name} passes with one notice by default", (default.code, notices) == (0, 1), default)
@@ -139,7 +152,7 @@ def print_agreement(comparisons: list[Comparison]) -> None:
     print_row("same verdict as on Kafka", "programs", "default", "--strict")
     rows = {verdict.value: [each for each in comparisons if each.kafka.verdict is verdict] for verdict in Verdict}
     for title, row in (rows | {"total": comparisons}).items():
-        by_default = sum(matches(each.default, each.kafka) for each in row)
+        by_default = sum(matches(each.default, each.kafka) for each in row if each.default)
         print_row(title, len(row), by_default, sum(each.agrees for each in row))
 
 
@@ -147,7 +160,7 @@ def print_times(comparisons: list[Comparison]) -> None:
     if comparisons:
         print_row("ms to a group's first record", "Kafka", "default", "--strict", "added")
     for each in comparisons:
-        default, strict = each.default.first_record_ms, each.strict.first_record_ms
+        default, strict = each.default.first_record_ms if each.default else None, each.strict.first_record_ms
         if default is not None and strict is not None:
             kafka = statistics.median_low(each.kafka.first_record_ms)
             print_row(each.program.client, kafka, default, strict, strict - default)

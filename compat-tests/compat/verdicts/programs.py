@@ -18,7 +18,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from .. import cache, clients, harness
+from .. import cache, clients, harness, jdk
 from ..first_use import Command
 
 FOLDER = cache.COMPAT / "verdicts"
@@ -125,16 +125,14 @@ def python(client: str, source: str) -> Command:
 
 def java() -> Command:
     classes = cache.java_classes("verdicts-java", [FOLDER / "WithJava.java"])
-    jars = [jar for jar in cache.kafka_jars() if jar.name.startswith(("kafka-clients-", "slf4j-"))]
-    logging = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"
-    return ["java", *harness.JVM_FLAGS, logging, "-cp", ":".join(map(str, [classes, *jars])), "WithJava"]
+    return [*jdk.with_kafka(classes, log_level="warn"), "WithJava"]
 
 
 def go(client: str, source: str) -> Command:
     module, sources = clients.CLIENTS / client, [FOLDER / "naive.go", FOLDER / source]
 
     def build(folder: Path) -> None:
-        env = {**os.environ, "CGO_ENABLED": "0", "GOFLAGS": "-mod=readonly", "GOTOOLCHAIN": "local"}
+        env = os.environ | cache.GO_VARIABLES
         cache.command(["go", "build", "-o", folder / "programs", *sources], tries=3, cwd=module, env=env)
 
     return [cache.ensure(f"verdicts-{client}", [module / "go.mod", module / "go.sum", *sources], build) / "programs"]

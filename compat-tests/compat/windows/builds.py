@@ -8,12 +8,12 @@ import subprocess
 from pathlib import Path
 
 from .. import cache
-from .stage import TARGET, Stage
+from .stage import TARGET, WineSandbox
 
 HOLDERS = cache.COMPAT / "packages"
 
 
-def packages(stage: Stage, *languages: str) -> Path:
+def packages(stage: WineSandbox, *languages: str) -> Path:
     """Returns the folder with the packages of these languages. Each is built once per run."""
     folder = stage.wine.drive_c / "built packages"
     for language in languages:

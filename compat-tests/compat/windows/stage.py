@@ -1,20 +1,18 @@
 """The fixture of a case: a directory on drive C:, and the Windows programs that the case has started."""
 
 import contextlib
-import json
 import os
 import re
 import shutil
 import signal
 import subprocess
 import tempfile
-import urllib.request
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-from .. import holders
+from .. import harness, holders
 from . import downloads
 from .client import TIMEOUT, Client
 from .wine import GUESTS, TEMP, Wine
@@ -75,11 +73,11 @@ class Broker(Program):
     def stop(self) -> None:
         """Requires that no log directory has failed, and that the end of standard input stops it."""
         for url in self.admin_url.split(","):
-            assert "\nkafka_log_logmanager_offlinelogdirectorycount 0.0\n" in http(f"{url}/metrics")
+            assert "\nkafka_log_logmanager_offlinelogdirectorycount 0.0\n" in harness.http_text(f"{url}/metrics")
         self.finish()
 
 
-class Stage:
+class WineSandbox:
     """`exe` is the binary on drive C:, and `built` is the file that it was copied from."""
 
     def __init__(self, wine: Wine, exe: Path, built: Path) -> None:
@@ -155,7 +153,7 @@ class Stage:
 
     def node_command(self, settings: Mapping[str, object] | None = None, port: int = 0) -> list[Word]:
         merged = {"log.dirs": self.wine.path(self.data), **SMALL_INTERNAL_TOPICS, **(settings or {})}
-        return [self.exe, f"--port={port}", *overrides(merged)]
+        return [self.exe, f"--port={port}", *harness.overrides(merged)]
 
     def broker(self, *flags: Word, settings: Mapping[str, object] | None = None, port: int = 0) -> Broker:
         return self.serve(*self.node_command(settings, port), "--stop-with-stdin", *flags)
@@ -186,14 +184,3 @@ def wait_until_down(addresses: str) -> None:
 def with_parent(*words: Word) -> list[Word]:
     """Gives a command a Windows parent process and Windows pipes. See compat-tests/windows/parent.py."""
     return [downloads.python(), GUESTS / "parent.py", *words]
-
-
-def overrides(settings: Mapping[str, object]) -> list[str]:
-    return [f"--override={key}={value}" for key, value in settings.items()]
-
-
-def http(url: str, body: object = None) -> str:
-    data = None if body is None else json.dumps(body).encode()
-    request = urllib.request.Request(url, data, {"Content-Type": "application/json"})
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=TIMEOUT.seconds) as reply:
-        return str(reply.read().decode())

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from .. import cache, summary
 from . import wine
-from .stage import TARGET, Stage
+from .stage import TARGET, WineSandbox
 
 MODULES = ["process", "paths", "clients", "storage", "features", "run", "cluster", "packages", "build"]
 
@@ -31,7 +31,7 @@ def main(exe: str, only: str) -> int:
         shutil.copy(built, installed)
         for name, case in chosen.items():
             begin = time.monotonic()
-            failure = run(case, Stage(server, installed, built))
+            failure = run(case, WineSandbox(server, installed, built))
             report.check(name, not failure, failure)
             print(f"  {name}: {time.monotonic() - begin:.0f} s", flush=True)
     return report.close()
@@ -42,7 +42,7 @@ def build() -> str:
     return subprocess.check_output(command, text=True).splitlines()[-1]
 
 
-def cases() -> dict[str, Callable[[Stage], None]]:
+def cases() -> dict[str, Callable[[WineSandbox], None]]:
     return {
         f"{module}: {name.removeprefix('test_')}": case
         for module in MODULES
@@ -51,7 +51,7 @@ def cases() -> dict[str, Callable[[Stage], None]]:
     }
 
 
-def run(case: Callable[[Stage], None], stage: Stage) -> str:
+def run(case: Callable[[WineSandbox], None], stage: WineSandbox) -> str:
     """Returns the description of a failure, or an empty string."""
     try:
         with stage:

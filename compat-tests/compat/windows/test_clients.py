@@ -3,12 +3,12 @@
 import re
 
 from .. import clients, nodes, tools
-from .stage import Stage
+from .stage import WineSandbox
 
 COMMON = ["large-record", "idempotent-order", "group-resume", "delete-and-recreate", "transaction-offsets"]
 
 
-def run_scenarios(stage: Stage, client: str, *further: str) -> None:
+def run_scenarios(stage: WineSandbox, client: str, *further: str) -> None:
     stage.variables["OTTLA_TEST_WAIT_MS_MIN"] = "25000"
     broker = stage.broker(settings=nodes.SETTINGS | clients.SETTINGS)
     supported, _ = clients.cells(clients.load(), client, "ottla")
@@ -18,23 +18,23 @@ def run_scenarios(stage: Stage, client: str, *further: str) -> None:
     broker.stop()
 
 
-def test_java(stage: Stage) -> None:
+def test_java(stage: WineSandbox) -> None:
     run_scenarios(stage, "java", "codec-lz4", "consumer-group-resume", "admin-delete-records")
 
 
-def test_librdkafka(stage: Stage) -> None:
+def test_librdkafka(stage: WineSandbox) -> None:
     run_scenarios(stage, "librdkafka", "codec-zstd", "seek-timestamp")
 
 
-def test_franz_go(stage: Stage) -> None:
+def test_franz_go(stage: WineSandbox) -> None:
     run_scenarios(stage, "franz-go", "codec-snappy", "transaction-isolation")
 
 
-def test_kafkajs(stage: Stage) -> None:
+def test_kafkajs(stage: WineSandbox) -> None:
     run_scenarios(stage, "kafkajs", "codec-gzip")
 
 
-def test_kafkas_console_tools(stage: Stage) -> None:
+def test_kafkas_console_tools(stage: WineSandbox) -> None:
     broker = stage.broker(settings=nodes.SETTINGS)
     with tools.ToolJvm() as jvm:
 

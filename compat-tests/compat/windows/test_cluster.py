@@ -3,11 +3,12 @@
 import signal
 
 from .. import holders
+from ..harness import overrides
 from .client import Client, Load
-from .stage import SMALL_INTERNAL_TOPICS, TIMEOUT, Broker, Stage, overrides, wait_until_down, with_parent
+from .stage import SMALL_INTERNAL_TOPICS, TIMEOUT, Broker, WineSandbox, wait_until_down, with_parent
 
 
-def start_cluster(stage: Stage) -> Broker:
+def start_cluster(stage: WineSandbox) -> Broker:
     # The generated properties files must escape the backslash before `n`, and the letters outside ASCII.
     stage.variables["OTTLA_CLUSTER_DIR"] = stage.wine.path(stage.home / "nodes é 数据")
     return stage.serve(stage.exe, "cluster", "--stop-with-stdin", *overrides(SMALL_INTERNAL_TOPICS))
@@ -21,7 +22,7 @@ def leader_when_in_sync(client: Client) -> int:
     return TIMEOUT.until("three replicas are in sync", leader)
 
 
-def test_records_survive_kill_pause_and_restart(stage: Stage) -> None:
+def test_records_survive_kill_pause_and_restart(stage: WineSandbox) -> None:
     cluster = start_cluster(stage)
     client, addresses = cluster.client(), dict(enumerate(cluster.bootstrap.split(","), 1))
     client.create("orders", {"min.insync.replicas": 2}, replicas=3)
@@ -57,7 +58,7 @@ def test_records_survive_kill_pause_and_restart(stage: Stage) -> None:
     stage.wait_for_no_programs()
 
 
-def test_ctrl_c_removes_an_ephemeral_cluster(stage: Stage) -> None:
+def test_ctrl_c_removes_an_ephemeral_cluster(stage: WineSandbox) -> None:
     cluster = stage.serve(stage.exe, "cluster", "--ephemeral")
     assert any(stage.temp.rglob("meta.properties"))
     cluster.process.send_signal(signal.SIGINT)
@@ -65,7 +66,7 @@ def test_ctrl_c_removes_an_ephemeral_cluster(stage: Stage) -> None:
     stage.wait_for_no_leftovers()
 
 
-def test_no_node_outlives_a_killed_cluster(stage: Stage) -> None:
+def test_no_node_outlives_a_killed_cluster(stage: WineSandbox) -> None:
     stage.variables["OTTLA_CLUSTER_DIR"] = stage.wine.path(stage.data)
     cluster = stage.serve(*with_parent(stage.exe, "cluster"))
     stage.ottla("cluster", "pause", "2")

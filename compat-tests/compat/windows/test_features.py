@@ -6,8 +6,9 @@ import signal
 import urllib.parse
 
 from .. import nodes, records
+from ..harness import http_text
 from ..secured import stores
-from .stage import TIMEOUT, Stage, http, with_parent
+from .stage import TIMEOUT, WineSandbox, with_parent
 
 SEED = """\
 schemas:
@@ -23,7 +24,7 @@ topics:
 """
 
 
-def test_built_in_tools(stage: Stage) -> None:
+def test_built_in_tools(stage: WineSandbox) -> None:
     broker = stage.broker(settings=nodes.SETTINGS)
     assert "Created topic con.x" in stage.tool(broker, "kafka-topics --create --topic con.x")
     topic = ["--bootstrap-server", broker.bootstrap, "--topic", "con.x"]
@@ -45,7 +46,7 @@ def test_built_in_tools(stage: Stage) -> None:
     broker.stop()
 
 
-def test_linked_tools(stage: Stage) -> None:
+def test_linked_tools(stage: WineSandbox) -> None:
     broker = stage.broker("--topic=orders")
     folder = stage.home / "my tools"
     for _ in range(2):
@@ -57,44 +58,46 @@ def test_linked_tools(stage: Stage) -> None:
         assert "already exists" in stage.start(*command, "--create", "--topic", "orders").finish(1)
 
 
-def test_schema_registry_survives_a_kill(stage: Stage) -> None:
+def test_schema_registry_survives_a_kill(stage: WineSandbox) -> None:
     (port,) = nodes.free_ports(1)
     broker = stage.broker(f"--schema-registry={port}")
     schemas = {"AVRO": '"string"', "JSON": '{"type":"string"}', "PROTOBUF": 'syntax = "proto3"; message M {}'}
     urls = {kind: f"http://127.0.0.1:{port}/subjects/{kind}/versions" for kind in schemas}
-    ids = [json.loads(http(urls[kind], {"schemaType": kind, "schema": text}))["id"] for kind, text in schemas.items()]
+    ids = [
+        json.loads(http_text(urls[kind], {"schemaType": kind, "schema": text}))["id"] for kind, text in schemas.items()
+    ]
     broker.kill()
     broker = stage.broker(f"--schema-registry={port}")
-    assert [json.loads(http(f"{url}/1"))["id"] for url in urls.values()] == ids == [1, 2, 3]
+    assert [json.loads(http_text(f"{url}/1"))["id"] for url in urls.values()] == ids == [1, 2, 3]
     broker.stop()
 
 
-def test_web_ui_and_metrics(stage: Stage) -> None:
+def test_web_ui_and_metrics(stage: WineSandbox) -> None:
     broker = stage.broker("--ui")
     broker.client().round_trip()
-    assert "<script" in http(f"{broker.admin_url}/")
-    assert '"orders"' in http(f"{broker.admin_url}/api/topics", {})
-    metrics = dict(re.findall(r"(?m)^(\w\S+) (\S+)$", http(f"{broker.admin_url}/metrics")))
+    assert "<script" in http_text(f"{broker.admin_url}/")
+    assert '"orders"' in http_text(f"{broker.admin_url}/api/topics", {})
+    metrics = dict(re.findall(r"(?m)^(\w\S+) (\S+)$", http_text(f"{broker.admin_url}/metrics")))
     assert float(metrics['kafka_server_brokertopicmetrics_messagesin_total{topic="orders"}']) == 2
     for name in ("process_resident_memory_bytes", "process_cpu_seconds_total"):
         assert float(metrics[name]) > 0, name
     broker.stop()
 
 
-def test_snapshot_reset_and_restore(stage: Stage) -> None:
+def test_snapshot_reset_and_restore(stage: WineSandbox) -> None:
     broker = stage.serve(stage.exe, "--ephemeral", "--port=0", "--test-controls", "--stop-with-stdin")
     broker.client().round_trip("con.x")
-    http(f"{broker.admin_url}/control/snapshots", {"name": "aux"})
-    http(f"{broker.admin_url}/control/reset", {})
+    http_text(f"{broker.admin_url}/control/snapshots", {"name": "aux"})
+    http_text(f"{broker.admin_url}/control/reset", {})
     broker.client().round_trip("con.x")
     broker.client().write("con.x", ["after the snapshot"])
-    http(f"{broker.admin_url}/control/reset", {"snapshot": "aux"})
+    http_text(f"{broker.admin_url}/control/reset", {"snapshot": "aux"})
     assert broker.client().read("con.x") == ["first", "second"]
     broker.stop()
     stage.wait_for_no_leftovers()
 
 
-def test_tls_and_scram(stage: Stage) -> None:
+def test_tls_and_scram(stage: WineSandbox) -> None:
     keys, (plain, secure) = stores.usual(), nodes.free_ports(2)
     module = "org.apache.kafka.common.security.scram.ScramLoginModule"
     settings = {
@@ -123,7 +126,7 @@ def test_tls_and_scram(stage: Stage) -> None:
     broker.stop()
 
 
-def test_tiering_to_a_directory(stage: Stage) -> None:
+def test_tiering_to_a_directory(stage: WineSandbox) -> None:
     store = stage.home / "remote store"
     path = urllib.parse.quote(stage.wine.path(store).replace("\\", "/"), safe="/:")
     intervals = ["log.initial.task.delay.ms", "log.retention.check.interval.ms", "remote.log.manager.task.interval.ms"]
@@ -143,7 +146,7 @@ def test_tiering_to_a_directory(stage: Stage) -> None:
     broker.stop()
 
 
-def test_seed_and_copy(stage: Stage) -> None:
+def test_seed_and_copy(stage: WineSandbox) -> None:
     (port,) = nodes.free_ports(1)
     stage.write("my seed/records/orders.jsonl", '{"value": {"item": "lamp"}}\n{"value": {"item": "desk"}}\n')
     source = stage.broker(f"--schema-registry={port}", "--seed", stage.write("my seed/seed.yaml", SEED))

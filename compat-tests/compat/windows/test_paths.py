@@ -4,13 +4,14 @@ import re
 import shutil
 
 from .. import harness, nodes
+from ..harness import overrides
 from .client import Client
-from .stage import SMALL_INTERNAL_TOPICS, TIMEOUT, Stage, overrides
+from .stage import SMALL_INTERNAL_TOPICS, TIMEOUT, WineSandbox
 
 SPECIAL_TOPICS = ["aux", "con.x", "nul.x", "COM1.events", "ends.with.", "x" * 249]
 
 
-def test_all_forms_name_the_same_directory(stage: Stage) -> None:
+def test_all_forms_name_the_same_directory(stage: WineSandbox) -> None:
     name = "new données 数据"
     path = stage.wine.path(stage.home / name)
     forms = [path, path.replace("\\", "/"), f"{path}\\", f".\\{name}", path[2:], f"\\\\?\\{path}"]
@@ -23,7 +24,7 @@ def test_all_forms_name_the_same_directory(stage: Stage) -> None:
     assert (stage.home / name / "forms-0").is_dir()
 
 
-def test_properties_file_with_escaped_backslashes(stage: Stage) -> None:
+def test_properties_file_with_escaped_backslashes(stage: WineSandbox) -> None:
     path = stage.wine.path(stage.data)
     node = nodes.Node({"log.dirs": path.replace("\\", "\\\\")}, stage.home)
     text = node.write_properties(*(f"127.0.0.1:{port}" for port in nodes.free_ports(2))).read_text()
@@ -37,12 +38,12 @@ def test_properties_file_with_escaped_backslashes(stage: Stage) -> None:
     assert not re.search(r"WARN.*log\.dirs", broker.output()) and "\\\\?\\" not in broker.output()
 
 
-def test_single_backslashes_are_explained(stage: Stage) -> None:
+def test_single_backslashes_are_explained(stage: WineSandbox) -> None:
     file = stage.write("server.properties", f"log.dirs={stage.wine.path(stage.data)}\n")
     assert "log.dirs in line 1 has a path with single backslashes" in stage.ottla(file, "--port=0", code=1)
 
 
-def test_special_topic_names(stage: Stage) -> None:
+def test_special_topic_names(stage: WineSandbox) -> None:
     broker = stage.broker()
     for topic in SPECIAL_TOPICS:
         broker.client().round_trip(topic)
@@ -57,7 +58,7 @@ def test_special_topic_names(stage: Stage) -> None:
     broker.stop()
 
 
-def test_topics_that_differ_in_case_do_not_share_files(stage: Stage) -> None:
+def test_topics_that_differ_in_case_do_not_share_files(stage: WineSandbox) -> None:
     broker = stage.broker()
     broker.client().round_trip("orders")
     topics = ["kafka-topics", "--bootstrap-server", broker.bootstrap, "--topic=Orders"]
@@ -68,7 +69,7 @@ def test_topics_that_differ_in_case_do_not_share_files(stage: Stage) -> None:
     broker.stop()
 
 
-def test_data_moves_from_linux_to_windows_and_back(stage: Stage) -> None:
+def test_data_moves_from_linux_to_windows_and_back(stage: WineSandbox) -> None:
     on_linux = stage.home / "linux"
     linux = harness.Process(stage.home, ["--port=0", *overrides({"log.dirs": on_linux, **SMALL_INTERNAL_TOPICS})], {})
     try:

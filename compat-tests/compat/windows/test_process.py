@@ -5,14 +5,14 @@ import signal
 import socket
 
 from .. import holders, nodes
-from .stage import Stage, with_parent
+from .stage import WineSandbox, with_parent
 
 
-def test_version(stage: Stage) -> None:
+def test_version(stage: WineSandbox) -> None:
     assert re.match(r"ottla \d", stage.ottla("--version"))
 
 
-def test_default_directory_is_in_temp_and_nothing_warns(stage: Stage) -> None:
+def test_default_directory_is_in_temp_and_nothing_warns(stage: WineSandbox) -> None:
     broker = stage.serve(stage.exe, "--port=0", "--stop-with-stdin")
     broker.client().round_trip()
     broker.stop()
@@ -20,7 +20,7 @@ def test_default_directory_is_in_temp_and_nothing_warns(stage: Stage) -> None:
     assert not re.search(r"ERROR|WARN(?!.*temporary)", broker.output())
 
 
-def test_end_of_stdin_stops_cleanly(stage: Stage) -> None:
+def test_end_of_stdin_stops_cleanly(stage: WineSandbox) -> None:
     stage.variables["OTTLA_STOP_WITH_STDIN"] = "1"
     broker = stage.serve(*with_parent(*stage.node_command()))
     broker.tell("input is ignored")
@@ -30,7 +30,7 @@ def test_end_of_stdin_stops_cleanly(stage: Stage) -> None:
     assert stage.stopped_cleanly()
 
 
-def test_end_of_parent_stops_cleanly(stage: Stage) -> None:
+def test_end_of_parent_stops_cleanly(stage: WineSandbox) -> None:
     parent = stage.serve(*with_parent(*stage.node_command(), "--stop-with-parent"))
     parent.client().round_trip()
     parent.kill()
@@ -38,7 +38,7 @@ def test_end_of_parent_stops_cleanly(stage: Stage) -> None:
     assert stage.stopped_cleanly()
 
 
-def test_ctrl_c_stops_cleanly(stage: Stage) -> None:
+def test_ctrl_c_stops_cleanly(stage: WineSandbox) -> None:
     """Wine delivers SIGINT as CTRL_C_EVENT."""
     broker = stage.serve(*stage.node_command())
     broker.client().round_trip()
@@ -46,7 +46,7 @@ def test_ctrl_c_stops_cleanly(stage: Stage) -> None:
     assert broker.ended() == 0 and stage.stopped_cleanly()
 
 
-def test_kafka_server_stop_stops_cleanly(stage: Stage) -> None:
+def test_kafka_server_stop_stops_cleanly(stage: WineSandbox) -> None:
     """The tool sees only the programs of this suite's Wine server."""
     node = nodes.Node({"log.dirs": "data"}, stage.home, id=7)
     address, controller = (f"127.0.0.1:{port}" for port in nodes.free_ports(2))
@@ -59,7 +59,7 @@ def test_kafka_server_stop_stops_cleanly(stage: Stage) -> None:
     assert "No kafka server to stop" in stage.ottla("kafka-server-stop", "--node-id=7", code=1)
 
 
-def test_ephemeral_data_is_removed(stage: Stage) -> None:
+def test_ephemeral_data_is_removed(stage: WineSandbox) -> None:
     broker = stage.serve(stage.exe, "--ephemeral", "--port=0", "--stop-with-stdin")
     broker.client().round_trip()
     assert any(stage.temp.rglob("orders-0"))
@@ -67,7 +67,7 @@ def test_ephemeral_data_is_removed(stage: Stage) -> None:
     stage.wait_for_no_leftovers()
 
 
-def test_locked_directory_is_refused(stage: Stage) -> None:
+def test_locked_directory_is_refused(stage: WineSandbox) -> None:
     first = stage.broker()
     second = stage.start(*stage.node_command())
     assert second.ended() != 0
@@ -75,7 +75,7 @@ def test_locked_directory_is_refused(stage: Stage) -> None:
     first.client().round_trip()
 
 
-def test_busy_port_is_refused(stage: Stage) -> None:
+def test_busy_port_is_refused(stage: WineSandbox) -> None:
     (port,) = nodes.free_ports(1)
     first = stage.broker(port=port)
     second = stage.start(stage.exe, "--ephemeral", f"--port={port}")
@@ -84,12 +84,12 @@ def test_busy_port_is_refused(stage: Stage) -> None:
     first.client().round_trip()
 
 
-def test_every_address_of_localhost_is_served(stage: Stage) -> None:
+def test_every_address_of_localhost_is_served(stage: WineSandbox) -> None:
     (port,) = nodes.free_ports(1)
     stage.broker(port=port)
     for *_, address in socket.getaddrinfo("localhost", port, type=socket.SOCK_STREAM):
         assert holders.answers(f"{address[0]}:{port}"), address
 
 
-def test_container_commands_say_that_they_are_unavailable(stage: Stage) -> None:
+def test_container_commands_say_that_they_are_unavailable(stage: WineSandbox) -> None:
     assert "not available on this system" in stage.ottla("rpk", "version", code=1)

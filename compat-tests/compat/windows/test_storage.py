@@ -6,7 +6,7 @@ from pathlib import Path
 from .. import nodes
 from . import downloads
 from .client import KEYS, Load
-from .stage import TIMEOUT, Broker, Stage
+from .stage import TIMEOUT, Broker, WineSandbox
 from .wine import GUESTS
 
 SETTINGS = {
@@ -31,7 +31,7 @@ def stop_without_errors(broker: Broker) -> None:
     assert "] ERROR" not in broker.output()
 
 
-def delete_and_create(stage: Stage, broker: Broker) -> None:
+def delete_and_create(stage: WineSandbox, broker: Broker) -> None:
     client = broker.client()
     client.create("doomed")
     with Load(client, "doomed", idempotent=False) as load:
@@ -46,7 +46,7 @@ def delete_and_create(stage: Stage, broker: Broker) -> None:
     assert deleted not in values and load.acknowledged[-1] in values
 
 
-def expire(stage: Stage, broker: Broker) -> None:
+def expire(stage: WineSandbox, broker: Broker) -> None:
     client = broker.client()
     client.create("expiring", {"retention.bytes": 1 << 20})
     with Load(client, "expiring") as load:
@@ -57,7 +57,7 @@ def expire(stage: Stage, broker: Broker) -> None:
     assert 0 < start < len(load.acknowledged) <= end
 
 
-def compact(stage: Stage, broker: Broker) -> None:
+def compact(stage: WineSandbox, broker: Broker) -> None:
     client = broker.client()
     client.create("compacted", {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0.01})
     with Load(client, "compacted") as load:
@@ -71,7 +71,7 @@ def compact(stage: Stage, broker: Broker) -> None:
         wait_until_removed(stage.data / "compacted-0", f"0*.{suffix}")
 
 
-def test_acknowledged_records_survive_kills(stage: Stage) -> None:
+def test_acknowledged_records_survive_kills(stage: WineSandbox) -> None:
     (port,) = nodes.free_ports(1)
     broker = stage.broker("--topic=orders", settings=SETTINGS, port=port)
     with Load(broker.client(), "orders") as load:
@@ -87,25 +87,25 @@ def test_acknowledged_records_survive_kills(stage: Stage) -> None:
     broker.stop()
 
 
-def test_deletion_under_load(stage: Stage) -> None:
+def test_deletion_under_load(stage: WineSandbox) -> None:
     broker = stage.broker(settings=SETTINGS)
     delete_and_create(stage, broker)
     stop_without_errors(broker)
 
 
-def test_retention_under_load(stage: Stage) -> None:
+def test_retention_under_load(stage: WineSandbox) -> None:
     broker = stage.broker(settings=SETTINGS)
     expire(stage, broker)
     stop_without_errors(broker)
 
 
-def test_compaction_under_load(stage: Stage) -> None:
+def test_compaction_under_load(stage: WineSandbox) -> None:
     broker = stage.broker(settings=SETTINGS)
     compact(stage, broker)
     stop_without_errors(broker)
 
 
-def test_move_between_log_directories_under_load(stage: Stage) -> None:
+def test_move_between_log_directories_under_load(stage: WineSandbox) -> None:
     folders = [stage.data, stage.home / "second disk"]
     broker = stage.broker("--topic=orders", settings=SETTINGS | {"log.dirs": ",".join(map(stage.wine.path, folders))})
     with Load(broker.client(), "orders") as load:
@@ -122,7 +122,7 @@ def test_move_between_log_directories_under_load(stage: Stage) -> None:
     stop_without_errors(broker)
 
 
-def test_virus_scanner_takes_no_directory_offline(stage: Stage) -> None:
+def test_virus_scanner_takes_no_directory_offline(stage: WineSandbox) -> None:
     broker = stage.broker(settings=SETTINGS)
     scanner = stage.start(downloads.python(), GUESTS / "scanner.py", stage.data)
     scanner.wait_for(rf"holding.*{FIRST_SEGMENT}\.log.*meta\.properties")

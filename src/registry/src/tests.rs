@@ -229,7 +229,7 @@ fn run(seed: u64, bug: Option<Bug>) -> Result<usize, String> {
 
 #[test]
 fn no_id_is_given_twice_and_no_schema_is_lost_through_failovers_deletions_and_compaction() {
-    let given = Seeds::fixed(0..SEEDS).run(|seed| run(seed, None));
+    let given = Seeds::fixed(0..SEEDS).sampled(30).run(|seed| run(seed, None));
     assert!(given.iter().sum::<usize>() > 10 * given.len() || is_replay(), "too few ids were given: {given:?}");
 }
 

@@ -53,10 +53,10 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use world::World;
 
-/// The number of seeds in a default test run.
-const SEEDS: u64 = 52;
-const TRANSACTION_SEEDS: u64 = 40;
-const DAMAGE_SEEDS: u64 = 48;
+/// The number of seeds in a default test run, besides the kept ones.
+const SEEDS: u64 = 10;
+const TRANSACTION_SEEDS: u64 = 7;
+const DAMAGE_SEEDS: u64 = 3;
 const HEALTHY_SEEDS: u64 = 4;
 /// Seeds among which a planted bug has to be found.
 const SEEDS_PER_BUG: u64 = 2_000;

@@ -79,11 +79,12 @@ impl Node {
     fn sync(&mut self) {
         match self {
             Node::Dir(dir) => {
-                dir.durable = dir.entries.clone();
-                dir.pending.clear();
+                for op in dir.pending.drain(..) {
+                    apply_dir_op(&mut dir.durable, &op);
+                }
             }
             Node::File(file) => {
-                file.durable = file.content.clone();
+                file.durable.clone_from(&file.content);
                 file.pending.clear();
             }
         }
@@ -117,11 +118,17 @@ struct Disk {
     clock_ms: i64,
 }
 
+/// Truncates `content` or pads it with zeros. In an unoptimised build, `Vec::resize` writes one byte at a time.
+fn resize(content: &mut Vec<u8>, len: usize) {
+    content.truncate(len);
+    content.append(&mut vec![0; len - content.len()]);
+}
+
 fn apply_write(content: &mut Vec<u8>, offset: u64, data: &[u8]) {
     let start = offset as usize;
     let end = start + data.len();
     if content.len() < end {
-        content.resize(end, 0);
+        resize(content, end);
     }
     content[start..end].copy_from_slice(data);
 }
@@ -572,7 +579,7 @@ impl SimVolume {
 fn apply_surviving_ops(durable: &mut Vec<u8>, pending: Vec<FileOp>, rng: &mut Rng) {
     let apply = |durable: &mut Vec<u8>, op: &FileOp| match op {
         FileOp::Write { offset, data } => apply_write(durable, *offset, data),
-        FileOp::SetLen(len) => durable.resize(*len as usize, 0),
+        FileOp::SetLen(len) => resize(durable, *len as usize),
     };
     match rng.below(4) {
         0 => {}
@@ -653,7 +660,8 @@ impl File for SimFile {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
         self.run(|disk| {
-            let mut data: Vec<u8> = parts.iter().flat_map(|p| p.iter().copied()).collect();
+            let mut data = Vec::new();
+            parts.iter().for_each(|part| data.extend_from_slice(part));
             disk.bytes_written += data.len() as u64;
             let mut outcome = Ok(());
             if let StepOutcome::Stop = disk.step()? {
@@ -692,7 +700,7 @@ impl File for SimFile {
             disk.step_atomic()?;
             let now = disk.clock_ms;
             let file = disk.file(self.node)?;
-            file.content.resize(len as usize, 0);
+            resize(&mut file.content, len as usize);
             file.pending.push(FileOp::SetLen(len));
             file.modified_ms = now;
             Ok(())

@@ -17,7 +17,14 @@ use super::{dispatch, handlers};
 use ottla_metadata::acl::{Operation, ResourceType};
 
 /// Every API that is implemented, by key.
-pub static APIS: &[Api] = &[
+#[cfg(not(test))]
+pub static APIS: &[Api] = TABLE;
+/// A static is compiled even if nothing uses it, so the unit tests would compile every handler a second time.
+/// For the same reason, tests that start a node or read this table belong in `tests/`.
+#[cfg(test)]
+pub const APIS: &[Api] = TABLE;
+
+const TABLE: &[Api] = &[
     handlers::produce::API,
     handlers::fetch::API,
     handlers::list_offsets::API,
@@ -117,82 +124,7 @@ pub fn by_key(key: i16) -> Option<&'static Api> {
     dispatch::by_key(APIS, key)
 }
 
-/// The table of docs/reference/apis.md: every API of Kafka, where it is served, and what of it is served here.
-#[cfg(test)]
-fn compatibility_table() -> String {
-    use ottla_metadata::features::KAFKA_VERSION;
-    use ottla_protocol::api::{APIS as KAFKA, Listener};
-    use std::fmt::Write;
-    let mut page = format!(
-        "| key | API | Kafka {KAFKA_VERSION} | on | Ottla | on | permissions that it needs |\n|---|---|---|---|---|---|---|\n"
-    );
-    let letters = |is_on: &dyn Fn(Listener) -> bool| match (is_on(Listener::Broker), is_on(Listener::Controller)) {
-        (true, true) => "B C",
-        (true, false) => "B",
-        (false, true) => "C",
-        (false, false) => "–",
-    };
-    for kafka in KAFKA {
-        let api = APIS.iter().find(|api| api.key == kafka.key);
-        let served = match api {
-            Some(api) if api.advertised_min != api.min => {
-                format!("{}–{} (advertised from {})", api.min, api.max, api.advertised_min)
-            }
-            Some(api) => format!("{}–{}", api.min, api.max),
-            None => "–".to_owned(),
-        };
-        let permissions =
-            api.into_iter().flat_map(Api::permissions).map(|(operation, on)| format!("{operation:?} {on:?}"));
-        // Writing to a String cannot fail.
-        let _ = writeln!(
-            page,
-            "| {} | {} | {}–{} | {} | {served} | {} | {} |",
-            kafka.key,
-            kafka.name,
-            kafka.min_version,
-            kafka.max_version,
-            letters(&|listener| kafka.is_on(listener)),
-            letters(&|listener| api.is_some_and(|api| api.is_served_on(listener))),
-            permissions.collect::<Vec<_>>().join(", "),
-        );
-    }
-    page
-}
-
 /// Asserts that the table is sorted by API key, which lookups depend on.
 pub fn assert_sorted() {
     assert!(APIS.is_sorted_by_key(|api| api.key), "the registry must be sorted by API key");
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use ottla_protocol::api::Listener;
-
-    /// `OTTLA_REGENERATE=1 cargo test -p ottla-broker compatibility` regenerates the table.
-    #[test]
-    fn the_compatibility_page_is_what_the_registry_says() {
-        let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/apis.md");
-        let page = std::fs::read_to_string(&path).unwrap();
-        let table = &page[page.find("| key | API |").unwrap()..];
-        let table = &table[..=table.find("\n\n").unwrap()];
-        if std::env::var_os("OTTLA_REGENERATE").is_some() {
-            std::fs::write(&path, page.replace(table, &compatibility_table())).unwrap();
-        } else {
-            assert!(table == compatibility_table(), "docs/reference/apis.md is out of date");
-        }
-    }
-
-    #[test]
-    fn the_table_is_sorted_and_its_ranges_are_kafkas() {
-        assert_sorted();
-        for api in APIS {
-            assert!(api.is_served_on(Listener::Broker) || api.is_served_on(Listener::Controller), "{api:?}");
-            if let crate::server::context::Forwarding::Within(_) = api.forwarding {
-                assert!(matches!(api.rights, Rights::Cluster(..)), "{api:?} cannot answer without a controller");
-            }
-            let kafka = ottla_protocol::api::Api::of(api.key).expect(api.name);
-            assert_eq!((api.name, api.min, api.max), (kafka.name, kafka.min_version, kafka.max_version));
-        }
-    }
 }

@@ -31,6 +31,7 @@ use ottla_metadata::features::{KRAFT_VERSION, supported_features};
 use ottla_metadata::{Endpoint, MetadataImage, VersionRange};
 use ottla_record::batch::BatchHeader;
 use ottla_record::control::ControlRecord;
+use ottla_seed_runner::fault_points;
 use raft::eraftpb::EntryType;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -269,7 +270,7 @@ fn acknowledged_changes_survive_a_crash_at_every_write() {
         let raft = names.iter().find(|n| n.ends_with(".raft")).unwrap();
         assert_ne!(raft, "00000000000000000000.raft", "the entry log was replaced: {names:?}");
         assert!(names.iter().filter(|n| n.ends_with(".checkpoint")).count() >= 2, "{names:?}");
-        for stop in 0..ops {
+        for stop in fault_points(0..ops) {
             for power in [false, true] {
                 let storage = SimStorage::new();
                 let mut acknowledged = Acknowledged::default();
@@ -460,7 +461,7 @@ fn redundantly_stored_metadata_survives_a_flipped_bit() {
         }
         for (path, len) in [(log, covered), (snapshot.clone(), baseline.read(&snapshot).unwrap().len())] {
             assert!(len > 1_000, "{len}");
-            for at in (0..len as u64).step_by(61) {
+            for at in fault_points((0..len as u64).step_by(61)) {
                 let (storage, mut acknowledged) = after_first_run();
                 storage.flip_bit(&path, at, 3).unwrap();
                 for run_number in [1, 2] {
@@ -483,7 +484,7 @@ fn a_sole_voter_starts_from_its_metadata_log_when_its_raft_file_is_corrupt() {
     };
     let file =
         after_first_run().0.read_dir(&dir).unwrap().into_iter().find(|file| file.name.ends_with(".raft")).unwrap();
-    for at in (0..file.len).step_by(13) {
+    for at in fault_points((0..file.len).step_by(13)) {
         let (storage, mut acknowledged) = after_first_run();
         storage.flip_bit(&dir.join(&file.name), at, 3).unwrap();
         for run_number in [1, 2] {

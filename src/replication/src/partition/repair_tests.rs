@@ -8,6 +8,7 @@ use ottla_base::config::topic::Tiering;
 use ottla_base::rng::Rng;
 use ottla_base::storage::{OpenMode, SimStorage, Storage};
 use ottla_record::batch::BatchBuilder;
+use ottla_seed_runner::fault_points;
 use ottla_storage::log::{LogConfig, OffsetAndEpoch, OpenParams, ReadError, file_name};
 use std::error::Error;
 use std::ops::Range;
@@ -143,7 +144,8 @@ fn corrupt_replica(compact: bool, rng: &mut Rng) -> (Replica, Range<i64>) {
 #[test]
 fn repair_interrupted_by_power_failure_loses_no_intact_records() {
     let mut interruptions = 0;
-    for seed in 0..300 {
+    let seeds = Vec::from_iter(fault_points(0..300));
+    for &seed in &seeds {
         let mut rng = Rng::from_seed(seed);
         let compact = rng.one_in(3);
         let (mut leader, (mut follower, lost)) = (Replica::new(7, compact), corrupt_replica(compact, &mut rng));
@@ -168,7 +170,8 @@ fn repair_interrupted_by_power_failure_loses_no_intact_records() {
         assert_eq!(follower.intact_offsets(), Vec::from_iter(0..END), "seed {seed}");
         assert!(follower.partition.log().lost().is_empty(), "seed {seed}: {}", follower.partition.log().lost());
     }
-    assert!((50..290).contains(&interruptions), "{interruptions} repairs were interrupted");
+    let expected = seeds.len() / 6..seeds.len() * 29 / 30;
+    assert!(expected.contains(&interruptions), "{interruptions} repairs were interrupted");
 }
 
 #[test]

@@ -707,30 +707,86 @@ fn run(seed: u64, bug: Option<Bug>) -> BTreeSet<&'static str> {
 
 #[test]
 fn nothing_is_lost_between_the_disks_and_a_failing_store() {
-    // Seed 119 is one of the few that delete an abandoned lineage.
-    let seeds = Seeds::by_default(SEEDS).with_kept([119]);
-    let each = seeds.run(|seed| Ok(run(seed, None)));
-    assert!(
-        20 * each.iter().filter(|seen| seen.is_empty()).count() <= each.len().max(20),
-        "too many runs end undecidable"
-    );
-    let seen: BTreeSet<_> = each.into_iter().flatten().collect();
-    assert!(!seeds.is_complete() || seen.len() == 12, "{seen:#?}");
+    let expected = [
+        "a log is truncated",
+        "a follower begins behind the store",
+        "that is interrupted",
+        "it knows a producer",
+        "epochs are restored",
+        "a log start offset is repaired",
+        "a deletion overtakes an upload",
+        "a missing copy is replaced",
+        "retention moves the start",
+        "an abandoned history is deleted",
+        "corruption is detected",
+        "an aborted record is read",
+    ];
+    // Few seeds delete an abandoned lineage, so those that have done it are kept.
+    let counts = Seeds::by_default(SEEDS).sampled(10).with_kept([57, 119]).cover(&expected, |seed| {
+        let mut seen = run(seed, None);
+        seen.insert(if seen.is_empty() { "undecidable" } else { "decided" });
+        Ok(seen)
+    });
+    let [undecidable, decided] = ["undecidable", "decided"].map(|end| counts.get(end).copied().unwrap_or(0));
+    assert!(20 * undecidable <= (undecidable + decided).max(20), "too many runs end undecidable");
+}
+
+/// Random schedules rarely stop a deletion between two segments of one transaction.
+#[test]
+fn an_abort_covers_its_remote_records_wherever_a_deletion_is_interrupted() {
+    let mut local_starts = BTreeSet::new();
+    for operation in 0.. {
+        let mut world = World::new(0, None);
+        let (now, replica) = (world.now, &mut world.replicas[1]);
+        let tiering = config().tiering.map(|tiering| Tiering { local_retention_bytes: 0, ..tiering });
+        replica.log.set_config(LogConfig { tiering, ..config() });
+        for offset in 0..3 {
+            let mut batch = BatchBuilder::new(offset);
+            batch.partition_leader_epoch(1).transactional(true);
+            if offset < 2 {
+                batch.producer(1, 0, offset as i32).append_kv(now.wall_ms, None, Some(b"value"));
+            } else {
+                let marker = ControlRecord::Abort { coordinator_epoch: 0 };
+                marker.append_to(batch.producer(1, 0, -1), now.wall_ms + 1).unwrap();
+            }
+            replica.append(batch.build().unwrap(), now).unwrap();
+            replica.log.roll(None, now).unwrap();
+        }
+        // The deletion must write these snapshots again, because a recovery may start from either.
+        for offset in [1, 2] {
+            let _ = replica.disk.remove_file(&Path::new(DIR).join(crate::log::file_name(offset, ".snapshot")));
+        }
+        replica.log.set_high_watermark(3);
+        replica.log.set_copied_end(3);
+        replica.disk.stop_at(replica.disk.ops() + operation);
+        let _ = replica.log.delete_old_segments(now);
+        let is_over = !replica.disk.is_stopped();
+        replica.disk.kill();
+        let params = OpenParams { clean_shutdown: false, is_replicated: true, ..OpenParams::default() };
+        replica.log = Log::open(Arc::new(replica.disk.clone()), Path::new(DIR), config(), params, now).unwrap();
+        replica.check_aborts(0);
+        local_starts.insert(replica.log.local_start_offset());
+        if is_over {
+            break;
+        }
+    }
+    assert_eq!(local_starts, BTreeSet::from([0, 1, 2, 3]));
 }
 
 #[test]
 fn kafkas_bugs_are_found_when_they_are_planted() {
     use Bug::*;
+    // Each bug has the seed to try first.
     let bugs = [
-        CountsLocalBytesTwice,
-        CountsFailedUploads,
-        StartsAtLocalStart,
-        CountsEachEpoch,
-        IgnoresEpochs,
-        TakesNoMetadataForNoSegments,
-        ReliesOnUnfinished,
-        DeletesBeforeTheStartMoves,
-        TrustsTheRecord,
+        (CountsLocalBytesTwice, 0),
+        (CountsFailedUploads, 0),
+        (StartsAtLocalStart, 0),
+        (CountsEachEpoch, 0),
+        (IgnoresEpochs, 15),
+        (TakesNoMetadataForNoSegments, 0),
+        (ReliesOnUnfinished, 2),
+        (DeletesBeforeTheStartMoves, 0),
+        (TrustsTheRecord, 2),
     ];
     find_bugs(bugs, SEEDS, |seed, bug| Ok(run(seed, bug)));
 }

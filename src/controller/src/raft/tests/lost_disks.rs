@@ -3,6 +3,7 @@
 use super::*;
 use crate::raft::checkpoint::SnapshotId;
 use crate::raft::survivor::{OFFSET_MARGIN, PARTITION_EPOCH_MARGIN, PRODUCER_ID_MARGIN, Survivor};
+use ottla_seed_runner::fault_points;
 
 impl Quorum {
     fn core(&mut self, index: usize) -> &mut ControllerCore {
@@ -296,7 +297,9 @@ fn a_recovery_that_stops_at_any_write_can_be_repeated() {
         before.sync_all(&log_dir()).unwrap();
         let (baseline, original) = (before.fork(), files(&before, &metadata_partition_dir(&log_dir())));
         recover(&baseline, survivor, is_dynamic, 0).unwrap();
-        for (op, is_power_failure) in (before.ops()..baseline.ops()).flat_map(|op| [(op, false), (op, true)]) {
+        for (op, is_power_failure) in
+            fault_points(before.ops()..baseline.ops()).flat_map(|op| [(op, false), (op, true)])
+        {
             let disk = before.fork();
             disk.stop_at(op);
             let _ = recover(&disk, survivor, is_dynamic, 0);

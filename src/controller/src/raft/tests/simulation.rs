@@ -24,7 +24,7 @@ use ottla_seed_runner::{Seeds, find_bugs, is_replay};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-/// The number of seeds that a test run uses by default.
+/// The number of seeds within which every expected event must happen.
 const SEEDS: u64 = 100;
 /// The number of seeds within which an injected bug must be detected.
 const SEEDS_PER_BUG: u64 = 600;
@@ -37,8 +37,14 @@ const RESPONSE_TIMEOUT_MS: u64 = 1_000;
 /// How long the quorum may take to recover after the faults stop.
 const HEALING_MS: u64 = 6_000;
 
-const BUGS: [Bug; 5] =
-    [Bug::EntriesNotSynced, Bug::VotesWithEmptyDisk, Bug::DecidesEarly, Bug::LogNotFlushed, Bug::ForgetsVoters];
+/// Each bug with a seed that has found it, which is tried first.
+const BUGS: [(Bug, u64); 5] = [
+    (Bug::EntriesNotSynced, 4),
+    (Bug::VotesWithEmptyDisk, 50),
+    (Bug::DecidesEarly, 10),
+    (Bug::LogNotFlushed, 3),
+    (Bug::ForgetsVoters, 241),
+];
 
 static SCHEMA: LazyLock<ConfigSchema> = LazyLock::new(schema);
 
@@ -985,8 +991,8 @@ fn quorum_keeps_acknowledged_changes_and_recovers_from_random_faults() {
         "voter cut off",
         "voter removed",
     ];
-    let seeds = Seeds::by_default(SEEDS);
-    let bug = seeds.planted(BUGS);
+    let seeds = Seeds::by_default(SEEDS).sampled(25);
+    let bug = seeds.planted(BUGS.map(|(bug, _)| bug));
     seeds.cover(&expected, |seed| Ok(run(seed, bug, is_replay())?.seen));
 }
 

@@ -3,6 +3,7 @@
 
 use super::*;
 use crate::raft::node::NodeSync;
+use ottla_seed_runner::size;
 
 /// The length of a simulation step, and the latency of a message.
 const STEP_MS: u64 = 5;
@@ -139,7 +140,7 @@ impl SlowQuorum {
 #[test]
 fn quorum_with_slow_disks_elects_and_keeps_a_leader() {
     for (sync_ms, elected_ms) in [([700; 3], 12_000), ([2_000; 3], 40_000), ([1, 700, 700], 12_000)] {
-        for seed in 0..20 {
+        for seed in 0..size(4, 20) {
             let mut quorum = SlowQuorum::new(seed, sync_ms);
             let first = quorum.elect(elected_ms);
             assert!(first.is_some(), "{sync_ms:?} {seed}: nobody leads after {elected_ms} ms");

@@ -13,7 +13,7 @@ use super::*;
 use crate::raft::node::NodeSync;
 use crate::raft::quorum_state;
 use crate::snapshot_job::SnapshotJob;
-use ottla_seed_runner::{Seeds, find_bugs, is_replay};
+use ottla_seed_runner::{Seeds, fault_points, find_bugs, is_replay, size};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::LazyLock;
@@ -406,7 +406,7 @@ fn nothing_committed_is_lost_between_kafka_and_ottla() {
         "a voter is not ready",
         "raft's file of an earlier time is replaced",
     ];
-    Seeds::by_default(SEEDS).with_kept(REGRESSION_SEEDS).cover(&expected, |seed| Ok(run(seed, None)));
+    Seeds::by_default(SEEDS).sampled(15).with_kept(REGRESSION_SEEDS).cover(&expected, |seed| Ok(run(seed, None)));
 }
 
 #[test]
@@ -447,7 +447,10 @@ fn survives_a_stop_at_every_write(is_dynamic: bool) {
     there_and_back(&mut baseline);
     assert!(baseline.seen.contains("a log is replaced before anything is committed"));
     for (index, disk) in baseline.disks.iter().enumerate() {
-        for (op, is_power_failure) in (begun[index]..disk.ops()).flat_map(|op| [(op, false), (op, true)]) {
+        // The gate alternates between the two kinds of crash, in opposite order for the two kinds of quorum.
+        let kinds = |turn: usize| size(vec![turn.is_multiple_of(2) == is_dynamic], vec![false, true]);
+        let points = fault_points(begun[index]..disk.ops()).enumerate();
+        for (op, is_power_failure) in points.flat_map(|(turn, op)| std::iter::repeat(op).zip(kinds(turn))) {
             let mut world = World { is_power_failure: Some(is_power_failure), ..before.fork(0) };
             world.disks[index].stop_at(op);
             let result = catch_unwind(AssertUnwindSafe(|| there_and_back(&mut world)));
@@ -468,7 +471,7 @@ fn dynamic_quorum_migrates_both_ways_with_a_crash_at_every_write() {
 
 #[test]
 fn three_busy_voters_are_ready_for_kafka_after_one_stop_together_or_in_turn() {
-    for seed in 0..60 {
+    for seed in 0..size(18, 60) {
         let mut world = World::new(seed, 3, seed % 2 == 1);
         world.start_all(1);
         world.heal();

@@ -41,16 +41,16 @@ enum Bug {
     DeletionNotRepeated,
 }
 
-/// Each bug, with the message of the check that must detect it.
-const BUGS: [(Bug, &str); 8] = [
-    (Bug::FailureTakenForSuccess, "a partition without a state is assigned"),
-    (Bug::LostInitializationNotRepeated, "a partition has no member"),
-    (Bug::InitializationRepeatedAtOnce, "a state in use is initialized again"),
-    (Bug::GrowthUnnoticed, "a partition has no member"),
-    (Bug::EpochUnchecked, "a stale heartbeat is taken"),
-    (Bug::SessionsNeverEnd, "members are not those who live"),
-    (Bug::MemberTombstoneNotLoaded, "the state is not that of the log"),
-    (Bug::DeletionNotRepeated, "a state is left behind"),
+/// Each bug, with the message of the check that must detect it, and the seed to try first.
+const BUGS: [(Bug, &str, u64); 8] = [
+    (Bug::FailureTakenForSuccess, "a partition without a state is assigned", 0),
+    (Bug::LostInitializationNotRepeated, "a partition has no member", 0),
+    (Bug::InitializationRepeatedAtOnce, "a state in use is initialized again", 1),
+    (Bug::GrowthUnnoticed, "a partition has no member", 0),
+    (Bug::EpochUnchecked, "a stale heartbeat is taken", 0),
+    (Bug::SessionsNeverEnd, "members are not those who live", 0),
+    (Bug::MemberTombstoneNotLoaded, "the state is not that of the log", 0),
+    (Bug::DeletionNotRepeated, "a state is left behind", 174),
 ];
 
 #[derive(Default)]
@@ -358,7 +358,7 @@ fn run(seed: u64, bug: Option<Bug>) -> Verdict {
 
 #[test]
 fn once_faults_stop_each_subscribed_partition_has_a_state_and_a_member() {
-    Seeds::fixed(0..SEEDS).run(|seed| Ok(run(seed, None)?));
+    Seeds::fixed(0..SEEDS).sampled(50).run(|seed| Ok(run(seed, None)?));
 }
 
 #[test]

@@ -512,7 +512,7 @@ fn any_schedule_keeps_the_invariants_and_the_group_recovers() {
         "try again",
         "skip assignment",
     ];
-    Seeds::by_default(SEEDS).cover(&expected, |seed| Ok(run(seed).seen));
+    Seeds::by_default(SEEDS).sampled(30).cover(&expected, |seed| Ok(run(seed).seen));
 }
 
 #[test]

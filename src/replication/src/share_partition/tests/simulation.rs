@@ -332,5 +332,5 @@ fn on_any_schedule_a_record_has_one_holder_and_is_not_lost() {
         "the coordinator loses a write",
         "the last delivery",
     ];
-    Seeds::at_least(SEEDS).cover_exactly(&expected, |seed| run(seed, None));
+    Seeds::at_least(SEEDS).sampled(100).cover_exactly(&expected, |seed| run(seed, None));
 }

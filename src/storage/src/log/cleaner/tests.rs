@@ -9,6 +9,7 @@ use ottla_base::rng::Rng;
 use ottla_base::storage::{SimStorage, Storage};
 use ottla_record::batch::{BatchBuilder, BatchError, RecordView, batches, for_each_record};
 use ottla_record::compression::{Compression, CompressionType};
+use ottla_seed_runner::{fault_points, size};
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -645,11 +646,11 @@ fn stopped_run(seed: u64, stop_at: Option<u64>, power_cut: bool) -> u64 {
 
 #[test]
 fn a_cleaning_that_is_stopped_at_any_operation_loses_no_newest_value() {
-    for seed in 0..3 {
+    for seed in 0..size(1, 3) {
         for power_cut in [false, true] {
             let ops = stopped_run(seed, None, power_cut);
             assert!(ops > 20);
-            for stop in 0..ops {
+            for stop in fault_points(0..ops) {
                 stopped_run(seed, Some(stop), power_cut);
             }
         }

@@ -12,7 +12,7 @@ use crate::log_dirs::checkpoints;
 use bytes::Bytes;
 use ottla_base::storage::{OpenMode, SimStorage, Storage};
 use ottla_record::batch::{BatchBuilder, BatchHeader, batches};
-use ottla_seed_runner::{Seeds, catch};
+use ottla_seed_runner::{Seeds, catch, fault_points, size};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -462,7 +462,7 @@ fn run(seed: u64, steps: u32, stop_at: Option<u64>, power_cut: bool) -> u64 {
 
 fn every_stop(seeds: std::ops::Range<u64>, power_cut: bool) {
     Seeds::of_log(seeds).run(|seed| {
-        for stop in 0..run(seed, 60, None, power_cut) {
+        for stop in fault_points(0..run(seed, 60, None, power_cut)) {
             catch(|| Ok(run(seed, 60, Some(stop), power_cut))).map_err(|why| format!("stop {stop}: {why}"))?;
         }
         Ok(())
@@ -471,12 +471,12 @@ fn every_stop(seeds: std::ops::Range<u64>, power_cut: bool) {
 
 #[test]
 fn nothing_is_lost_when_the_process_ends_at_any_operation() {
-    every_stop(0..6, false);
+    every_stop(0..size(2, 6), false);
 }
 
 #[test]
 fn nothing_flushed_is_lost_when_the_power_fails_at_any_operation() {
-    every_stop(100..108, true);
+    every_stop(100..size(103, 108), true);
 }
 
 #[test]

@@ -13,7 +13,7 @@ use crate::log_dirs::scan::{check_duplicate_logs, settle_replaced};
 use crate::log_dirs::{LogDirScan, LogToOpen, scan_log_dir};
 use ottla_base::storage::{SimStorage, Storage};
 use ottla_record::batch::{BatchBuilder, batches};
-use ottla_seed_runner::{Seeds, catch};
+use ottla_seed_runner::{Seeds, catch, fault_points, size};
 use std::path::Path;
 
 const DIRS: [&str; 2] = ["/a", "/b"];
@@ -233,7 +233,7 @@ fn run(seed: u64, stop_at: Option<u64>, power_cut: bool) -> u64 {
 
 fn every_stop(seeds: std::ops::Range<u64>, power_cut: bool) {
     Seeds::fixed(seeds).run(|seed| {
-        for stop in 0..run(seed, None, power_cut) {
+        for stop in fault_points(0..run(seed, None, power_cut)) {
             catch(|| Ok(run(seed, Some(stop), power_cut))).map_err(|why| format!("stop {stop}: {why}"))?;
         }
         Ok(())
@@ -242,12 +242,12 @@ fn every_stop(seeds: std::ops::Range<u64>, power_cut: bool) {
 
 #[test]
 fn a_kill_at_any_point_of_a_move_loses_nothing() {
-    every_stop(0..2, false);
+    every_stop(0..size(1, 2), false);
 }
 
 #[test]
 fn a_power_cut_at_any_point_of_a_move_loses_nothing_flushed() {
-    every_stop(100..102, true);
+    every_stop(100..size(101, 102), true);
 }
 
 /// Creates an empty log and its future log in two directories.

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use ottla_base::storage::{OpenMode, SimStorage, Storage};
 use ottla_record::batch::record::records;
 use ottla_record::batch::{BatchBuilder, BatchHeader, RECORDS_OFFSET, batches};
-use ottla_seed_runner::Seeds;
+use ottla_seed_runner::{Seeds, fault_points, size};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -429,10 +429,10 @@ fn harm_each_file(seed: u64, stop: Stop) -> usize {
 
 #[test]
 fn clients_get_the_same_responses_whichever_derived_file_is_lost_or_corrupt() {
-    let seeds = Seeds::of_log(0..12);
+    let seeds = Seeds::of_log(0..size(4, 12));
     let runs = seeds.run(|seed| Ok(harm_each_file(seed, if seed % 2 == 0 { Stop::Clean } else { Stop::Kill })));
     let abort_indexes: usize = runs.iter().sum();
-    assert!(abort_indexes > 12 || !seeds.is_complete(), "the scripts abort too little: {abort_indexes}");
+    assert!(abort_indexes > size(4, 12) || !seeds.is_complete(), "the scripts abort too little: {abort_indexes}");
 }
 
 #[test]
@@ -736,7 +736,7 @@ fn a_corrupt_marker_still_ends_its_transaction_with_the_same_outcome() {
         let before = aborted(&mut node);
         let path = Path::new(DIR).join(file_name(0, ".log"));
         // Flip a bit in each byte from the length field on, then the control flag. `None` zeroes the entire marker.
-        let bits = (8..78).map(|byte| Some((byte, (byte % 8) as u8))).chain([Some((22, 5))]);
+        let bits = fault_points(8..78).map(|byte| Some((byte, (byte % 8) as u8))).chain([Some((22, 5))]);
         for bit in bits.chain((kind == ABORT || next == Some(ABORT)).then_some(None)) {
             for (stop, lost) in [(Stop::Kill, "nothing"), (Stop::Clean, ".index"), (Stop::Clean, ".snapshot")] {
                 let case = format!("marker {kind}, then {next:?} {is_followed}, bit {bit:?}, {stop:?} without {lost}");

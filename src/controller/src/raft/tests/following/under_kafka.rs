@@ -9,6 +9,7 @@ use crate::raft::voters::{ControlState, Voter, VoterSet};
 use ottla_base::ids::Uuid;
 use ottla_metadata::VersionedRecord;
 use ottla_record::generated::metadata::*;
+use ottla_seed_runner::fault_points;
 use std::path::PathBuf;
 
 const TOPIC: Uuid = Uuid::from_u128(7);
@@ -278,7 +279,7 @@ fn snapshot_is_skipped_when_the_disk_is_full() {
 
 #[test]
 fn broker_recovers_from_a_crash_during_truncation_snapshot_or_retention() {
-    for (op, is_power_failure) in (0..).flat_map(|op| [(op, false), (op, true)]) {
+    for (op, is_power_failure) in fault_points(0..).flat_map(|op| [(op, false), (op, true)]) {
         let (disk, mut former, mut log) = (SimStorage::new(), with_topic(), with_topic());
         let committed = former.end_offset();
         append(&mut former, 3, &[deletion()]);

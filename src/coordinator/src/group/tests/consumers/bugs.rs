@@ -34,18 +34,18 @@ pub enum Bug {
     UnloadedGroupKept,
 }
 
-/// Each bug, with the message of the assertion that must detect it.
-const ALL: [(Bug, &str); 10] = [
-    (Bug::HandedOutBeforeRevoked, "a partition is used twice"),
-    (Bug::RevocationsNotLoaded, "a partition is used twice"),
-    (Bug::PreviousEpochUnchecked, "a stale request is taken: ConsumerHeartbeat"),
-    (Bug::NoSessionAfterLoad, "members are not those who live"),
-    (Bug::ActiveStaticMemberReplaced, "a static member is replaced while it is active"),
-    (Bug::PatternTombstoneForgotten, "the state is not that of the log"),
-    (Bug::GrowthUnnoticed, "not every partition has one owner"),
-    (Bug::CommitEpochUnchecked, "a stale request is taken: OffsetCommit"),
-    (Bug::ParkedRequestsForgotten, "requests are never answered"),
-    (Bug::UnloadedGroupKept, "memory is left"),
+/// Each bug, with the message of the assertion that must detect it, and the seed to try first.
+const ALL: [(Bug, &str, u64); 10] = [
+    (Bug::HandedOutBeforeRevoked, "a partition is used twice", 12),
+    (Bug::RevocationsNotLoaded, "a partition is used twice", 9),
+    (Bug::PreviousEpochUnchecked, "a stale request is taken: ConsumerHeartbeat", 2),
+    (Bug::NoSessionAfterLoad, "members are not those who live", 0),
+    (Bug::ActiveStaticMemberReplaced, "a static member is replaced while it is active", 0),
+    (Bug::PatternTombstoneForgotten, "the state is not that of the log", 2),
+    (Bug::GrowthUnnoticed, "not every partition has one owner", 3),
+    (Bug::CommitEpochUnchecked, "a stale request is taken: OffsetCommit", 4),
+    (Bug::ParkedRequestsForgotten, "requests are never answered", 1),
+    (Bug::UnloadedGroupKept, "memory is left", 0),
 ];
 
 pub fn plant_in_record(bug: Option<Bug>, mut record: CoordinatorRecord) -> Option<CoordinatorRecord> {

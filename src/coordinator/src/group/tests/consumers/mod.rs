@@ -419,7 +419,7 @@ fn any_schedule_keeps_partitions_with_one_owner_and_the_group_recovers() {
         "healed as a classic group",
     ];
     let run = |seed| Ok(World::new(seed, None, is_replay()).run().seen);
-    Seeds::at_least(SEEDS).with_kept(REGRESSION_SEEDS).cover(&expected, run);
+    Seeds::at_least(SEEDS).sampled(30).with_kept(REGRESSION_SEEDS).cover(&expected, run);
 }
 
 #[test]

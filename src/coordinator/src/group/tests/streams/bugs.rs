@@ -27,16 +27,16 @@ pub enum Bug {
     TopologyMisread,
 }
 
-/// Each bug, with the message of the assertion that must detect it.
-const ALL: [(Bug, &str); 8] = [
-    (Bug::HandedOutBeforeClosed, "a task is run twice"),
-    (Bug::RevocationsNotLoaded, "a task is run twice"),
-    (Bug::ProcessesIgnored, "a process has a task twice"),
-    (Bug::MissedAnswerNotRepeated, "a task is not run once"),
-    (Bug::GrowthUnnoticed, "a task is not run once"),
-    (Bug::ChangelogNotMade, "a task is not run once"),
-    (Bug::CommitEpochUnchecked, "a stale commit is taken"),
-    (Bug::TopologyMisread, "the state is not that of the log"),
+/// Each bug, with the message of the assertion that must detect it, and the seed to try first.
+const ALL: [(Bug, &str, u64); 8] = [
+    (Bug::HandedOutBeforeClosed, "a task is run twice", 0),
+    (Bug::RevocationsNotLoaded, "a task is run twice", 6),
+    (Bug::ProcessesIgnored, "a process has a task twice", 0),
+    (Bug::MissedAnswerNotRepeated, "a task is not run once", 124),
+    (Bug::GrowthUnnoticed, "a task is not run once", 0),
+    (Bug::ChangelogNotMade, "a task is not run once", 0),
+    (Bug::CommitEpochUnchecked, "a stale commit is taken", 0),
+    (Bug::TopologyMisread, "the state is not that of the log", 1),
 ];
 
 /// Returns an altered copy of the record that plants `bug`, if it applies. The copy is replayed after `group` is

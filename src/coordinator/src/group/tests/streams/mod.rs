@@ -210,5 +210,5 @@ fn any_schedule_keeps_tasks_with_one_owner_and_the_group_recovers() {
         "the assignment is delayed",
         "a stale commit is refused",
     ];
-    Seeds::at_least(SEEDS).cover(&expected, |seed| Ok(World::new(seed, None).run()));
+    Seeds::at_least(SEEDS).sampled(25).cover(&expected, |seed| Ok(World::new(seed, None).run()));
 }

@@ -5,14 +5,14 @@
 use std::time::Instant;
 
 use ottla_base::rng::Rng;
-use ottla_seed_runner::{Seeds, variable};
+use ottla_seed_runner::{Seeds, is_full_size, variable};
 
 use super::properties::{check_rules, random_list};
 use super::*;
 
 #[test]
 fn a_fourth_broker_costs_60_copies_to_add_or_to_drain_and_an_even_cluster_none() {
-    let copies = Seeds::at_least(100).run(|seed| {
+    let copies = Seeds::at_least(100).sampled(25).run(|seed| {
         let rng = &mut Rng::from_seed(seed);
         let mut striped = |broker_count| {
             let mut case = Case::new(4, &[]);
@@ -89,9 +89,12 @@ fn rack(number: i32) -> Option<String> {
 
 #[test]
 fn large_clusters_of_every_shape_keep_the_rules() {
-    let partitions = variable("OTTLA_PLAN_REPLICAS").unwrap_or(1_200) / 3;
-    for &(name, used, broker_count, prepare) in CLUSTERS {
-        for topic_size in [partitions, 50, 4, 1] {
+    let replicas = variable("OTTLA_PLAN_REPLICAS");
+    let partitions = replicas.unwrap_or(1_200) / 3;
+    // The gate plans each cluster with two of the four topic sizes.
+    let step = if replicas.is_some() || is_full_size() { 1 } else { 2 };
+    for (turn, &(name, used, broker_count, prepare)) in CLUSTERS.iter().enumerate() {
+        for topic_size in [partitions, 50, 4, 1].into_iter().skip(turn % step).step_by(step) {
             let rng = &mut Rng::from_seed(1);
             let mut case = Case::new(broker_count, &[]).rebalancing();
             case.brokers.iter_mut().for_each(prepare);

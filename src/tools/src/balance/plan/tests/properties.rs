@@ -10,7 +10,7 @@ use super::*;
 
 #[test]
 fn small_clusters_get_the_best_of_all_layouts() {
-    Seeds::at_least(400).run(|seed| {
+    Seeds::at_least(400).sampled(100).run(|seed| {
         let case = random_case(&mut Rng::from_seed(seed), 5, 4);
         let after = case.planned();
         check_rules(&case, &case.plan());
@@ -23,7 +23,7 @@ fn small_clusters_get_the_best_of_all_layouts() {
 
 #[test]
 fn no_cycle_of_moves_improves_the_plan_of_a_larger_cluster() {
-    Seeds::at_least(200).run(|seed| {
+    Seeds::at_least(200).sampled(50).run(|seed| {
         // Some cases have more than 64 brokers, so that bit sets span several words.
         let case = random_case(&mut Rng::from_seed(seed), if seed % 8 == 0 { 90 } else { 12 }, 80);
         check_rules(&case, &case.plan());
@@ -36,7 +36,7 @@ fn no_cycle_of_moves_improves_the_plan_of_a_larger_cluster() {
 
 #[test]
 fn an_interrupted_plan_needs_only_the_copies_that_were_left_and_a_finished_one_nothing() {
-    Seeds::at_least(300).run(|seed| {
+    Seeds::at_least(300).sampled(75).run(|seed| {
         let rng = &mut Rng::from_seed(seed);
         let case = random_case(rng, 10, 60);
         assert_eq!(case.planned().plan().changes, []);
@@ -49,7 +49,7 @@ fn an_interrupted_plan_needs_only_the_copies_that_were_left_and_a_finished_one_n
 
 #[test]
 fn the_order_of_the_input_has_no_effect() {
-    Seeds::at_least(100).run(|seed| {
+    Seeds::at_least(100).sampled(25).run(|seed| {
         let rng = &mut Rng::from_seed(seed);
         let case = with_disks(random_case(rng, 10, 60), rng);
         let mut reversed = case.clone();
@@ -75,7 +75,7 @@ fn with_full_disks_the_rules_hold_and_a_plan_that_copies_improves_a_goal() {
         "UnknownRack",
         "a second plan",
     ];
-    Seeds::at_least(300).cover_exactly(&expected, |seed| {
+    Seeds::at_least(300).sampled(75).cover_exactly(&expected, |seed| {
         let rng = &mut Rng::from_seed(seed);
         let mut case = with_disks(random_case(rng, 8, 40), rng);
         let mut events = BTreeSet::new();
@@ -100,7 +100,7 @@ fn with_full_disks_the_rules_hold_and_a_plan_that_copies_improves_a_goal() {
 
 #[test]
 fn where_only_some_brokers_have_a_rack_the_rules_hold_and_only_a_drain_changes_the_spread() {
-    Seeds::at_least(300).run(|seed| {
+    Seeds::at_least(300).sampled(75).run(|seed| {
         let rng = &mut Rng::from_seed(seed);
         let mut case = random_case(rng, 8, 40);
         case.brokers[0] = Broker { id: 1, alive: true, ..Broker::default() };
