@@ -11,7 +11,7 @@ from .. import nodes
 from ..harness import Settings, same
 from ..schema_registry import stage
 from ..secured.stage import jaas
-from .client import TIMEOUT, Client
+from .client import Client
 from .source import PASSWORD, Source
 
 
@@ -42,11 +42,11 @@ class Copy:
         return self.log.read_text()
 
     def succeeds(self) -> "Copy":
-        assert self.process.wait(TIMEOUT.seconds) == 0 and self.seed.exists(), self.output
+        assert self.process.wait(stage.TIMEOUT_SECONDS) == 0 and self.seed.exists(), self.output
         return self
 
     def fails(self, *patterns: str) -> "Copy":
-        assert self.process.wait(TIMEOUT.seconds) == 1 and not self.seed.exists(), self.output
+        assert self.process.wait(stage.TIMEOUT_SECONDS) == 1 and not self.seed.exists(), self.output
         assert all(re.search(pattern, self.output) for pattern in patterns), f"expected {patterns} in: {self.output}"
         return self
 
