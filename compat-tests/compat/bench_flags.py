@@ -10,6 +10,7 @@ from pathlib import Path
 
 FULL_SPEED = ["write", "write-tls", "read", "read-tls", "commits", "transactions", "shares"]
 KEYS = [*FULL_SPEED, "write-cluster", "clients", "replay", *"12345", "cluster", "silent", "silent-10", "silent-2000"]
+COUNTED = ["startup", "small", "large", "commit", "partitions", "idle", "replicated"]
 # Each of these flags is shorthand for some cases of the table.
 SHORTHANDS = {
     "costs": FULL_SPEED,
@@ -37,7 +38,9 @@ def add(parser: argparse.ArgumentParser) -> None:
     flag("--rounds", "--pairs", type=int, default=5, help="turns of each broker")
     flag("--seconds", type=float, default=2.0, help="how long a round of a stream is; other rounds grow with it")
     flag("--scale", type=float, default=1.0, help="multiplies sizes, rates, times, clients and partitions")
-    flag("--against", metavar="BINARY", help="another build, to compare with instead of Apache Kafka")
+    flag("--against", action="append", metavar="BINARY", help="another build, to compare with instead of Apache Kafka")
+    flag("--count", nargs="*", choices=COUNTED, help="instructions, system calls and allocations; default: all cases")
+    flag("--profiles", type=Path, metavar="DIR", help="with --count: keep a callgrind profile of each case there")
     flag("--diagnoses", action="store_true", help="Ottla with diagnoses, beside the same build without them")
     flag("--only-ottla", action="store_true", help="without Apache Kafka, and without the pages")
     flag("--perf", type=Path, metavar="FILE", help="`perf record` of Ottla in a case's rounds; FILE.CASE for several")
@@ -60,6 +63,15 @@ def settle(parser: argparse.ArgumentParser, args: argparse.Namespace) -> None:
     for flag, value in (("--rounds", args.rounds), ("--seconds", args.seconds), ("--scale", args.scale)):
         if not value > 0:
             parser.error(f"{flag} {value} must be more than 0")
+    if args.count is not None:
+        for name in (*OTHER_BENCHMARKS, *SHORTHANDS, "stream", "perf", "diagnoses"):
+            if getattr(args, name.replace("-", "_")):
+                parser.error(f"--count does not go with --{name}")
+        return
+    if args.profiles:
+        parser.error("--profiles needs --count")
+    # Only --count compares with several builds.
+    args.against = args.against[-1] if args.against else None
     if args.diagnoses:
         if args.against:
             parser.error("--diagnoses does not go with --against")
@@ -108,6 +120,11 @@ def without_diagnoses() -> str:
 
 def run(args: argparse.Namespace) -> int:
     document = not args.no_document
+    if args.count is not None:
+        from .counting import table
+
+        binaries = [Path(name) for name in (os.environ["OTTLA_BIN"], *(args.against or []))]
+        return table.main(args.count, binaries, args.rounds, args.scale, args.profiles)
     if args.first_read:
         from . import bench_first_read
 

@@ -1,0 +1,1 @@
+"""`scripts/bench --count`: the instructions, system calls and allocations of fixed operations."""
