@@ -104,6 +104,9 @@ def environment(target: str) -> dict[str, str]:
     elif not is_for_macos(target):
         # Include the build id, which tools use to find the symbol file.
         flags = ["-Clinker=rust-lld", *flags, "-Clink-arg=--build-id=sha1"]
+        # With full RELRO, rustc calls functions through a table, whose 50,000 entries are relocated at every startup.
+        # "partial" makes the calls direct, and -znow gives the linker the same options as "full" does.
+        flags += ["-Crelro-level=partial", "-Clink-arg=-znow", "-Clink-arg=-zpack-relative-relocs"]
         env |= zig_as_compiler(target, target.replace("-unknown", ""))
         # By default mimalloc puts buffers of 64 to 512 KiB into pages of 4 MiB, one for each size and thread. Only that
         # thread can free such a page, so every idle thread that was once a worker would keep several MiB.

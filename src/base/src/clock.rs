@@ -1,9 +1,10 @@
 //! Clocks. State machines receive the time as a [`Now`] with every input, and never read a clock themselves.
 
 use chrono::{DateTime, FixedOffset, Utc};
+use ottla_os::clock::{monotonic, since_epoch};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 /// One reading of both clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -37,13 +38,13 @@ pub trait Clock: Send + Sync + std::fmt::Debug {
 /// The machine's clocks.
 #[derive(Debug)]
 pub struct SystemClock {
-    origin: Instant,
+    origin: Duration,
 }
 
 impl SystemClock {
     /// Starts the monotonic clock at zero.
     pub fn new() -> SystemClock {
-        SystemClock { origin: Instant::now() }
+        SystemClock { origin: monotonic() }
     }
 }
 
@@ -54,9 +55,10 @@ impl Default for SystemClock {
 }
 
 impl Clock for SystemClock {
+    #[inline]
     fn now(&self) -> Now {
-        let mono = self.origin.elapsed().as_millis();
-        let wall = SystemTime::now().duration_since(UNIX_EPOCH).map(|d| d.as_millis()).unwrap_or(0);
+        let mono = monotonic().saturating_sub(self.origin).as_millis();
+        let wall = since_epoch().as_millis();
         Now {
             mono_ms: u64::try_from(mono).unwrap_or(u64::MAX),
             wall_ms: i64::try_from(wall).unwrap_or(i64::MAX),

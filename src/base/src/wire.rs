@@ -444,9 +444,11 @@ impl Tags {
         body: impl FnOnce(&mut BytesMut) -> Result<(), WireError>,
     ) -> Result<(), WireError> {
         if is_set {
-            let mut value = BytesMut::new();
+            let mut value = BytesMut::with_capacity(32);
             body(&mut value)?;
             self.count += 1;
+            // The tag and the size take up to five bytes each.
+            self.fields.reserve(10 + value.len());
             self.fields.put_uvarint(tag);
             self.fields.put_uvarint(u32::try_from(value.len()).map_err(|_| WireError::BadLength(value.len() as i64))?);
             self.fields.extend_from_slice(&value);

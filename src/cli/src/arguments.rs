@@ -10,7 +10,7 @@ use crate::{
     scripts, strimzi,
 };
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Args, FromArgMatches, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::ffi::OsString;
 use std::process::ExitCode;
 
@@ -151,8 +151,11 @@ pub fn parse(words: &[String]) -> Result<Arguments, ExitCode> {
 }
 
 fn try_parse(line: Vec<OsString>, words: &[String]) -> Result<Arguments, clap::Error> {
-    let mut command = help::command(Layout::requested_by(words));
-    let matches = command.try_get_matches_from_mut(line).map_err(|error| clarify_error(error, &mut command));
+    // The layout rewrites the text of every option, and only the help and errors need it.
+    let matches = Arguments::command().try_get_matches_from(&line).or_else(|_| {
+        let mut command = help::command(Layout::requested_by(words));
+        command.try_get_matches_from_mut(&line).map_err(|error| clarify_error(error, &mut command))
+    });
     let parsed = matches.and_then(|matches| Arguments::from_arg_matches(&matches));
     let of_command = match &parsed {
         Ok(Arguments { command: Some(Command::Run(given)), .. }) => given.command_arguments(),

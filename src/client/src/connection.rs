@@ -8,7 +8,7 @@
 use super::names;
 use crate::Error;
 use crate::login::{self, Peer};
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_net::time::{self, Instant};
 use ottla_net::transport::Transport;
 use ottla_protocol::api::Api;
@@ -19,9 +19,11 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::task::{Context, Waker};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 
+/// A smaller response takes one system call, together with its size. Most of a large one bypasses this buffer.
+const READ_AHEAD_BYTES: usize = 8 << 10;
 /// The most memory that is allocated for a response before its body arrives.
 const INITIAL_BUFFER_BYTES: usize = 1 << 20;
 /// A full buffer grows by up to this multiple of its size. The steps are large, because each may need both buffers.
@@ -106,9 +108,7 @@ pub struct Sent {
 /// A connection that carries Kafka's frames, with optional TLS and SASL.
 #[derive(Debug)]
 pub struct Connection {
-    stream: Transport,
-    /// The first byte of the next response, if [`Connection::stirs`] has already read it.
-    first_byte: Option<u8>,
+    stream: BufReader<Transport>,
     /// The correlation id of the last request.
     correlation_id: i32,
     client_id: Bytes,
@@ -155,13 +155,17 @@ impl Connection {
     ) -> Result<Connection, Error> {
         stream.set_nodelay(true)?;
         let stream = match &credentials.tls {
-            Some(tls) => Transport::connect(stream, tls, host).await?,
-            None => Transport::Plain(stream),
+            // TLS has its own buffer, and a read past a response would lose it if the peer has then reset the connection.
+            // The one byte is for `stirs`.
+            Some(tls) => BufReader::with_capacity(1, Transport::connect(stream, tls, host).await?),
+            // After a short read, tokio skips reads until its runtime has polled for events. A tool may block its only
+            // thread, and `is_idle` would then miss that the peer has closed the connection.
+            None if matches!(peer, Peer::Unknown) => BufReader::with_capacity(1, Transport::Plain(stream)),
+            None => BufReader::with_capacity(READ_AHEAD_BYTES, Transport::Plain(stream)),
         };
         let client_id = Bytes::copy_from_slice(client_id.as_bytes());
         let mut connection = Connection {
             stream,
-            first_byte: None,
             correlation_id: 0,
             client_id,
             login: None,
@@ -223,10 +227,8 @@ impl Connection {
 
     /// Waits until a response starts to arrive or the connection closes. This method is cancel safe.
     pub async fn stirs(&mut self) {
-        if self.first_byte.is_none() {
-            // An error or the end of the stream can be ignored here, because the next read reports it.
-            self.first_byte = self.stream.read_u8().await.ok();
-        }
+        // An error or the end of the stream can be ignored here, because the next read reports it.
+        let _ = self.stream.fill_buf().await;
     }
 
     /// Whether the connection appears open and has no unread data. No request may be in flight.
@@ -290,8 +292,8 @@ impl Connection {
 
     pub(crate) async fn receive(&mut self, sent: Sent, bytes_max: usize) -> io::Result<Bytes> {
         let Sent { api_key, version, correlation_id } = sent;
-        let mut size = [self.first_byte.unwrap_or(0); 4];
-        self.stream.read_exact(&mut size[usize::from(self.first_byte.take().is_some())..]).await?;
+        let mut size = [0; 4];
+        self.stream.read_exact(&mut size).await?;
         let announced = usize::try_from(i32::from_be_bytes(size)).ok().filter(|size| *size <= bytes_max);
         let size = announced.ok_or(io::ErrorKind::InvalidData)?;
         let mut response = Vec::with_capacity(size.min(INITIAL_BUFFER_BYTES));
@@ -308,12 +310,16 @@ impl Connection {
         }
         self.traffic.responses += 1;
         self.traffic.bytes_received += size_of::<i32>() + size;
-        let mut response = Bytes::from(response);
         let flexible = Api::of(api_key).is_some_and(|api| api.response_header_version(version) >= 1);
-        let header = response.split_to(response.len().min(if flexible { 5 } else { 4 }));
+        let header = &response[..size.min(if flexible { 5 } else { 4 })];
+        let header_bytes = header.len();
         match header.first_chunk().map(|id| i32::from_be_bytes(*id)) {
             // Neither Ottla nor Kafka puts tagged fields into a response header.
-            Some(id) if id == correlation_id && header.get(4).is_none_or(|tags| *tags == 0) => Ok(response),
+            Some(id) if id == correlation_id && header.get(4).is_none_or(|tags| *tags == 0) => {
+                let mut body = Bytes::from(response);
+                body.advance(header_bytes);
+                Ok(body)
+            }
             _ => Err(io::ErrorKind::InvalidData.into()),
         }
     }
@@ -324,6 +330,35 @@ mod tests {
     use super::*;
     use ottla_os::socket::{SocketOptions, listen};
     use std::net::TcpListener;
+
+    #[tokio::test]
+    async fn responses_that_arrive_together_are_returned_one_by_one() {
+        const API_VERSIONS: i16 = 18;
+        let limit = Duration::from_secs(60);
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let mut connection = Connection::over(stream, "", "test", &Credentials::default(), Peer::Recent).await.unwrap();
+        let (mut peer, _) = listener.accept().await.unwrap();
+        let mut frames = Vec::new();
+        let mut expected = Vec::new();
+        // The first response ends so that the size of the second one straddles the end of the buffer.
+        for size in [READ_AHEAD_BYTES - 10, 0, 3 * READ_AHEAD_BYTES, 1, 2] {
+            let sent = connection.begin(API_VERSIONS, 0, &[], limit).await.unwrap();
+            let body = Vec::from_iter((0..size).map(|at| (at % 251) as u8));
+            frames.put_i32(i32::try_from(4 + size).unwrap());
+            frames.put_i32(sent.correlation_id);
+            frames.put_slice(&body);
+            expected.push((sent, body));
+        }
+        let writer = tokio::spawn(async move { peer.write_all(&frames).await.map(|()| peer) });
+        for (sent, body) in expected {
+            time::timeout(limit, connection.stirs()).await.unwrap();
+            assert!(!connection.is_idle());
+            assert_eq!(connection.finish(sent, usize::MAX, limit).await.unwrap(), body);
+        }
+        let _open = writer.await.unwrap().unwrap();
+        assert!(connection.is_idle());
+    }
 
     #[tokio::test]
     #[cfg_attr(target_vendor = "apple", ignore = "macOS has no loopback address but 127.0.0.1")]

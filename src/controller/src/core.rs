@@ -309,11 +309,21 @@ impl ControllerCore {
 
     /// When `tick` has to be called again, on the monotonic clock.
     pub fn next_deadline_ms(&self) -> Option<u64> {
+        self.earliest_deadline_ms(self.node.next_deadline_ms())
+    }
+
+    /// Replaces [`Self::next_deadline_ms`] for a caller that calls [`RaftNode::count_idle_ticks`] whenever it wakes up.
+    #[doc(hidden)]
+    pub fn next_wakeup_ms(&self) -> Option<u64> {
+        self.earliest_deadline_ms(self.node.next_wakeup_ms())
+    }
+
+    fn earliest_deadline_ms(&self, of_raft: Option<u64>) -> Option<u64> {
         let decides = self.active.is_some() && !self.node.is_stopping();
         let sessions = if decides { self.controller.next_deadline_ms() } else { None };
         let is_timed = self.snapshots.interval_ms > 0 && self.bytes_since_snapshot > 0 && self.encoding.is_none();
         let snapshot = is_timed.then_some(self.next_snapshot_ms);
-        [self.node.next_deadline_ms(), sessions, snapshot].into_iter().flatten().min()
+        [of_raft, sessions, snapshot].into_iter().flatten().min()
     }
 
     /// Completes a sync. The next `drive` releases what waited for it.

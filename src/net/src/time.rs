@@ -10,13 +10,15 @@
 #![allow(clippy::disallowed_methods)]
 
 use ottla_base::clock::{Clock, Now, SystemClock};
+use ottla_base::sync::lock;
 use pin_project_lite::pin_project;
 use std::cell::OnceCell;
+use std::future::poll_fn;
 use std::io;
 use std::ops::Add;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -194,13 +196,59 @@ impl<F: Future> Future for Timeout<F> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
-        let had_budget = coop::has_budget_remaining();
-        match this.work.poll(cx) {
-            Poll::Ready(result) => Poll::Ready(Ok(result)),
-            // Poll the timer outside tokio's cooperative budget. Otherwise work that uses up the budget in every poll
-            // would never time out.
-            Poll::Pending if had_budget => pin!(coop::unconstrained(this.limit)).poll(cx).map(|()| Err(Elapsed)),
-            Poll::Pending => this.limit.poll(cx).map(|()| Err(Elapsed)),
-        }
+        poll_timeout(this.work, this.limit, cx)
+    }
+}
+
+fn poll_timeout<F: Future>(
+    work: Pin<&mut F>,
+    limit: Pin<&mut Sleep>,
+    cx: &mut Context<'_>,
+) -> Poll<Result<F::Output, Elapsed>> {
+    let had_budget = coop::has_budget_remaining();
+    match work.poll(cx) {
+        Poll::Ready(result) => Poll::Ready(Ok(result)),
+        // Poll the timer outside tokio's cooperative budget. Otherwise work that uses up the budget in every poll
+        // would never time out.
+        Poll::Pending if had_budget => pin!(coop::unconstrained(limit)).poll(cx).map(|()| Err(Elapsed)),
+        Poll::Pending => limit.poll(cx).map(|()| Err(Elapsed)),
+    }
+}
+
+/// One timer for a series of timeouts that rarely expire.
+///
+/// A new timer costs a system call if it is the runtime's earliest. This one stays registered between its uses, and
+/// postponing it takes no lock. It may wake its last user once more, at that user's deadline.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct ReusableTimer(Mutex<Option<Pin<Box<Sleep>>>>);
+
+impl ReusableTimer {
+    /// Like [`timeout_at`]. Concurrent callers get separate timers.
+    pub async fn timeout_at<F: Future>(&self, deadline: Instant, work: F) -> Result<F::Output, Elapsed> {
+        let mut limit = lock(&self.0).take().unwrap_or_else(|| Box::pin(sleep_until(deadline)));
+        limit.as_mut().reset(deadline);
+        let mut work = pin!(work);
+        let result = poll_fn(|cx| poll_timeout(work.as_mut(), limit.as_mut(), cx)).await;
+        *lock(&self.0) = Some(limit);
+        result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::future::pending;
+    use tokio::task::yield_now;
+
+    #[tokio::test]
+    async fn a_reused_timer_follows_the_deadline_of_each_caller() {
+        let timer = ReusableTimer::default();
+        let completing = || timer.timeout_at(Instant::now() + Duration::from_secs(3600), yield_now());
+        let expiring = || timer.timeout_at(Instant::now() + Duration::from_millis(1), pending::<()>());
+        assert_eq!(completing().await, Ok(()));
+        assert_eq!(expiring().await, Err(Elapsed));
+        assert_eq!(completing().await, Ok(()));
+        assert_eq!(tokio::join!(expiring(), completing()), (Err(Elapsed), Ok(())));
     }
 }

@@ -14,6 +14,8 @@ pub mod cgroup;
 pub mod channel;
 #[cfg(feature = "tokio")]
 pub mod child;
+#[doc(hidden)]
+pub mod clock;
 pub mod environment;
 pub mod file;
 pub mod host;
@@ -33,11 +35,15 @@ pub mod startup;
 pub mod usage;
 pub mod zone;
 
+#[cfg(target_env = "musl")]
+mod allocator;
 #[cfg(target_vendor = "apple")]
 mod apple;
 mod command_line;
 #[cfg(all(target_os = "linux", any(test, not(feature = "portable"))))]
 mod linux;
+#[cfg(all(target_arch = "x86_64", target_os = "linux", any(test, target_env = "musl")))]
+mod memcmp;
 #[cfg(all(target_arch = "x86_64", target_os = "linux", any(test, target_env = "musl")))]
 mod memmove;
 #[cfg(all(unix, any(test, feature = "portable", not(target_os = "linux"))))]

@@ -27,7 +27,7 @@ std::arch::global_asm!(
     "ottla_memmove:",
     ".cfi_startproc",
     "mov rax, rdi",
-    // Up to 128 bytes are loaded from both ends, in pieces that may overlap, and then stored.
+    // Up to 256 bytes are loaded from both ends, in pieces that may overlap, and then stored.
     "cmp rdx, 16",
     "jb .Lbelow_16",
     "movups xmm0, [rsi]",
@@ -43,7 +43,28 @@ std::arch::global_asm!(
     "movups xmm4, [rsi + rdx - 64]",
     "movups xmm5, [rsi + rdx - 48]",
     "cmp rdx, 128",
+    "jbe .Lstore_128",
+    "cmp rdx, 256",
     "ja .Llong",
+    "movups xmm8, [rsi + 64]",
+    "movups xmm9, [rsi + 80]",
+    "movups xmm10, [rsi + 96]",
+    "movups xmm11, [rsi + 112]",
+    "cmp rdx, 192",
+    "jbe .Lstore_192",
+    "movups xmm12, [rsi + 128]",
+    "movups xmm13, [rsi + 144]",
+    "movups xmm14, [rsi + 160]",
+    "movups xmm15, [rsi + 176]",
+    "movups [rdi + 128], xmm12",
+    "movups [rdi + 144], xmm13",
+    "movups [rdi + 160], xmm14",
+    "movups [rdi + 176], xmm15",
+    ".Lstore_192:",
+    "movups [rdi + 64], xmm8",
+    "movups [rdi + 80], xmm9",
+    "movups [rdi + 96], xmm10",
+    "movups [rdi + 112], xmm11",
     ".Lstore_128:",
     "movups [rdi + 32], xmm2",
     "movups [rdi + 48], xmm3",
@@ -179,7 +200,7 @@ mod tests {
     #[test]
     fn every_length_arrives_at_every_alignment_whatever_the_overlap() {
         let few_alignments = (0..=330).chain(2040..2060).flat_map(|len| [(len, len % 64), (len, len * 7 % 64)]);
-        let all_alignments = [129, 192, 193, 2049].into_iter().flat_map(|len| (0..64).map(move |shift| (len, shift)));
+        let all_alignments = [257, 320, 321, 2049].into_iter().flat_map(|len| (0..64).map(move |shift| (len, shift)));
         for (len, shift) in few_alignments.chain(all_alignments) {
             let (mut bytes, to) = (vec![0; 3 * len + 200], len + 65 + shift);
             for distance in [0, 1, 16, 63, 64, 65, len.saturating_sub(1), len] {
@@ -199,7 +220,7 @@ mod tests {
             mprotect(pages.byte_add(PAGE), PAGE, usable).unwrap();
             (pages, std::slice::from_raw_parts_mut(pages.byte_add(PAGE).cast::<u8>(), PAGE))
         };
-        for len in (0..=260).chain(2040..2120).chain(PAGE - 70..=PAGE) {
+        for len in (0..=330).chain(2040..2120).chain(PAGE - 70..=PAGE) {
             check(page, 0, PAGE - len, len);
             check(page, PAGE - len, 0, len);
         }

@@ -1,9 +1,4 @@
-//! Selects the allocator, and returns its free memory to the system. Both depend on the C library.
-
-/// Replaces musl's allocator, which has one lock for all threads and makes a system call for each large buffer.
-#[cfg(target_env = "musl")]
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+//! Returns the allocator's free memory to the system. The allocator depends on the C library.
 
 /// Whether [`release`] reaches only the memory of the calling thread, so that each thread has to call it.
 pub const IS_PER_THREAD: bool = cfg!(target_env = "musl");

@@ -52,13 +52,24 @@ pub struct Api {
     pub(crate) response_root: usize,
 }
 
+/// The APIs, indexed by their keys. Each request needs several lookups.
+static BY_KEY: [Option<&Api>; 128] = {
+    let mut by_key = [None; 128];
+    let mut at = 0;
+    while at < APIS.len() {
+        by_key[APIS[at].key as usize] = Some(&APIS[at]);
+        at += 1;
+    }
+    by_key
+};
+
 impl Api {
     /// The API with this key. `None` for keys that Kafka 4.4.0 does not know, or has no versions of any more.
     pub fn of(key: i16) -> Option<&'static Api> {
         if key == PEER {
             return Some(&PEER_API);
         }
-        APIS.binary_search_by_key(&key, |api| api.key).ok().map(|i| &APIS[i])
+        *BY_KEY.get(usize::try_from(key).ok()?)?
     }
 
     /// Whether there is such a version.

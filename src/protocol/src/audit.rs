@@ -302,12 +302,15 @@ struct Audit<'a, F> {
     on: F,
 }
 
+// The steps for one field are inlined into `shape`, because a call costs more than most of them.
 impl<F: FnMut(Found)> Audit<'_, F> {
     fn shape(&mut self, shape: &Shape) -> Result<(), AuditError> {
         self.fields(shape)?;
-        if self.flexible { self.tags(shape) } else { Ok(()) }
+        let count = if self.flexible { self.uvarint(LengthKind::TagCount)? } else { 0 };
+        if count > 0 { self.tags(shape, count) } else { Ok(()) }
     }
 
+    #[inline(always)]
     fn fields(&mut self, shape: &Shape) -> Result<(), AuditError> {
         for field in shape.fields {
             if field.tag.is_none() && contains(field.versions, self.version) {
@@ -317,6 +320,7 @@ impl<F: FnMut(Found)> Audit<'_, F> {
         Ok(())
     }
 
+    #[inline(always)]
     fn value(&mut self, field: &Field) -> Result<(), AuditError> {
         if field.is_error_code {
             return self.array().map(|code| (self.on)(Found::ErrorCode(i16::from_be_bytes(code))));
@@ -334,6 +338,7 @@ impl<F: FnMut(Found)> Audit<'_, F> {
         }
     }
 
+    #[inline(always)]
     fn elements(&mut self, kind: Kind, count: usize) -> Result<(), AuditError> {
         let size = match kind {
             Kind::Fixed(width) => u64::from(width),
@@ -353,6 +358,7 @@ impl<F: FnMut(Found)> Audit<'_, F> {
         Ok(())
     }
 
+    #[inline(always)]
     fn one(&mut self, kind: Kind, nullable: bool) -> Result<(), AuditError> {
         let (kind, max) = match kind {
             Kind::Fixed(width) => return self.pass(u64::from(width)),
@@ -370,6 +376,7 @@ impl<F: FnMut(Found)> Audit<'_, F> {
     }
 
     /// Reads a length, in compact form where the version is flexible, else as `classic`.
+    #[inline(always)]
     fn length(&mut self, classic: LengthKind, nullable: bool, max: i64) -> Result<Option<usize>, AuditError> {
         let offset = self.at;
         let length = match classic {
@@ -398,8 +405,8 @@ impl<F: FnMut(Found)> Audit<'_, F> {
         }
     }
 
-    fn tags(&mut self, shape: &Shape) -> Result<(), AuditError> {
-        let count = self.uvarint(LengthKind::TagCount)?;
+    #[inline(never)]
+    fn tags(&mut self, shape: &Shape, count: u32) -> Result<(), AuditError> {
         // A tag takes two bytes at least.
         self.need(2 * u64::from(count))?;
         let mut next_unknown = UNKNOWN_TAG_FIRST;
@@ -430,6 +437,7 @@ impl<F: FnMut(Found)> Audit<'_, F> {
         Ok(())
     }
 
+    #[inline(always)]
     fn uvarint(&mut self, kind: LengthKind) -> Result<u32, AuditError> {
         let offset = self.at;
         let value = self.varint()?;
@@ -437,6 +445,7 @@ impl<F: FnMut(Found)> Audit<'_, F> {
         Ok(value)
     }
 
+    #[inline(always)]
     fn varint(&mut self) -> Result<u32, AuditError> {
         let offset = self.at;
         let mut value = 0u32;

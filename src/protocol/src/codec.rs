@@ -84,7 +84,7 @@ macro_rules! message {
 
         impl kafka_protocol::protocol::Encodable for $name {
             fn encode<B: ByteBufMut>(&self, buf: &mut B, version: i16) -> anyhow::Result<()> {
-                let mut out = BytesMut::new();
+                let mut out = BytesMut::with_capacity(256);
                 $name::encode(self, &mut out, version)?;
                 buf.put_slice(&out);
                 Ok(())

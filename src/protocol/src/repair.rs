@@ -31,10 +31,8 @@ pub fn audit(api_key: i16, version: i16, body: Bytes) -> Result<Audited, AuditEr
     }
     let mut repaired_bytes = 0;
     let mut too_long = None;
-    let mut decoded_bytes = walk_request(api_key, version, &body, |found| {
-        if let Found::Text { offset, value } = found
-            && !is_utf8(&body[value.clone()])
-        {
+    let mut check_text = |offset, value: Range<usize>| {
+        if !is_utf8(&body[value.clone()]) {
             let length = repaired_length(&body[value]);
             // The string's length and the sizes of the tags around it may need more bytes too.
             repaired_bytes += length + 8;
@@ -42,7 +40,18 @@ pub fn audit(api_key: i16, version: i16, body: Bytes) -> Result<Audited, AuditEr
                 too_long = Some(AuditError::BadLength { offset, length: length as i64 });
             }
         }
-    })?;
+    };
+    let mut decoded_bytes = walk_request(
+        api_key,
+        version,
+        &body,
+        #[inline(always)]
+        |found| {
+            if let Found::Text { offset, value } = found {
+                check_text(offset, value);
+            }
+        },
+    )?;
     let needs_repair = repaired_bytes > 0;
     if needs_repair {
         decoded_bytes += body.len() + repaired_bytes;

@@ -14,6 +14,9 @@ use thiserror::Error;
 /// Version of the frame around metadata records, the only one there has been since Kafka 3.0.
 pub(crate) const METADATA_FRAME_VERSION: u32 = 1;
 
+/// The initial capacity for a key or a value. Most of them fit, and so are not reallocated field by field.
+pub(crate) const USUAL_BYTES: usize = 128;
+
 /// Why a coordinator record could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum CoordinatorRecordError {
@@ -55,7 +58,7 @@ macro_rules! message {
 
             /// The body after its version as an `i16` (`MessageUtil.toVersionPrefixedBytes`).
             pub fn encode_versioned(&self, version: i16) -> Result<Bytes, WireError> {
-                let mut out = BytesMut::new();
+                let mut out = BytesMut::with_capacity(crate::codec::USUAL_BYTES);
                 out.put_i16(version);
                 self.encode(version, &mut out)?;
                 Ok(out.freeze())
@@ -164,7 +167,7 @@ macro_rules! coordinator_records {
 
             /// The key of a log record.
             pub fn encode(&self) -> Result<Bytes, WireError> {
-                let mut out = BytesMut::new();
+                let mut out = BytesMut::with_capacity(crate::codec::USUAL_BYTES);
                 out.put_i16(self.record_type());
                 match self { $(CoordinatorRecordKey::$variant(key) => key.encode($key::HIGHEST_VERSION, &mut out)?,)* }
                 Ok(out.freeze())

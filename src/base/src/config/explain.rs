@@ -41,6 +41,11 @@ impl fmt::Display for Explained {
 
 /// Lists all broker settings and any other configured names (per-listener or unknown), sorted by name.
 pub fn explain(config: &BrokerConfig) -> Vec<Explained> {
+    explain_with(config, &mut table::all(Scope::Broker).iter())
+}
+
+/// Lists `defs`, Ottla's own settings and any other configured names, sorted by name.
+fn explain_with(config: &BrokerConfig, defs: &mut dyn Iterator<Item = &'static ConfigDef>) -> Vec<Explained> {
     let beyond = config.settings.iter().filter(|(key, _)| table::find(Scope::Broker, key).is_none());
     let mut all: Vec<Explained> = beyond
         .filter(|(key, _)| !OWN_SETTINGS.contains(key))
@@ -59,7 +64,7 @@ pub fn explain(config: &BrokerConfig) -> Vec<Explained> {
             }
         })
         .collect();
-    all.extend(table::all(Scope::Broker).iter().map(|def| of_table(config, def)));
+    all.extend(defs.map(|def| of_table(config, def)));
     all.extend(OWN_SETTINGS.map(|key| of_own(config, key)));
     all.sort_by(|a, b| a.key.cmp(&b.key));
     all
@@ -67,7 +72,9 @@ pub fn explain(config: &BrokerConfig) -> Vec<Explained> {
 
 /// Formats the explicitly configured settings as one log line.
 pub fn settings(config: &BrokerConfig) -> String {
-    let set = explain(config).into_iter().filter(|e| !matches!(e.origin, Origin::Default | Origin::Sample));
+    let mut defs = config.settings.iter().filter_map(|(key, _)| table::find(Scope::Broker, key));
+    let explained = explain_with(config, &mut defs);
+    let set = explained.into_iter().filter(|e| !matches!(e.origin, Origin::Default | Origin::Sample));
     let text = |e: Explained| format!("{}={}", e.key, properties::escape(&e.value.unwrap_or_default()));
     set.map(text).collect::<Vec<_>>().join(", ")
 }

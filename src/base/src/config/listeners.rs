@@ -3,11 +3,9 @@
 
 use super::value::ConfigError;
 use crate::java;
-use regex::Regex;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};
-use std::sync::LazyLock;
 
 /// Formats an address for `--bootstrap-server`: an IPv6 host stands in brackets.
 pub fn host_and_port(host: &str, port: impl fmt::Display) -> String {
@@ -98,19 +96,25 @@ pub fn parse_listeners(uris: &[String], protocols: &ProtocolMap, ports: Ports) -
 }
 
 fn parse_listener(uri: &str, protocols: &ProtocolMap) -> Result<Endpoint, String> {
-    static URI: LazyLock<Option<Regex>> =
-        LazyLock::new(|| Regex::new(r"^(.*)://\[?([0-9a-zA-Z\-%._:]*)\]?:(-?[0-9]+)$").ok());
-    let captures = URI
-        .as_ref()
-        .and_then(|re| re.captures(uri))
-        .ok_or_else(|| format!("Unable to parse {uri} to a broker endpoint"))?;
-    let listener = captures[1].to_uppercase();
-    let host = Some(captures[2].to_owned()).filter(|host| !host.is_empty());
+    let [name, host, port] = split_uri(uri).ok_or_else(|| format!("Unable to parse {uri} to a broker endpoint"))?;
+    let listener = name.to_uppercase();
+    let host = Some(host.to_owned()).filter(|host| !host.is_empty());
     let protocol =
         *protocols.get(&listener).ok_or_else(|| format!("No security protocol defined for listener {listener}"))?;
     // Kafka accepts any integer here and fails when it binds. Report an invalid port during validation instead.
-    let port = captures[3].parse().map_err(|_| format!("port out of range: {}", &captures[3]))?;
+    let port = port.parse().map_err(|_| format!("port out of range: {port}"))?;
     Ok(Endpoint { listener, protocol, host, port })
+}
+
+/// Splits `name://host:port` as Kafka's pattern does. Compiling that pattern would take a tenth of a node's startup.
+fn split_uri(uri: &str) -> Option<[&str; 3]> {
+    let (name, address) = uri.rsplit_once("://")?;
+    let (host, port) = address.strip_prefix('[').unwrap_or(address).rsplit_once(':')?;
+    let host = host.strip_suffix(']').unwrap_or(host);
+    let digits = port.strip_prefix('-').unwrap_or(port);
+    let is_host = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-%._:".contains(&byte));
+    let is_port = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+    (is_host && is_port && !name.contains('\n')).then_some([name, host, port])
 }
 
 fn check(endpoints: &[Endpoint], uris: &[String], ports: Ports) -> Result<(), String> {
@@ -188,3 +192,21 @@ pub(super) const PER_LISTENER_ONLY: &[&str] = &[
     "ssl.keystore.key",
     "ssl.truststore.certificates",
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_uri_is_split_as_by_kafkas_pattern() {
+        let pattern = regex::Regex::new(r"^(.*)://\[?([0-9a-zA-Z\-%._:]*)\]?:(-?[0-9]+)$").unwrap();
+        for name in ["", "://", "é://", "A://b://", "A\n://", "A:/"] {
+            for host in ["", "a-B_1.c", "[::1%e]", "::1", "[a", "a]", "[]", "[[a]", "a]]", "a b", "/", "é"] {
+                for port in ["", ":", ":0", ":99999", ":-1", ":-", ":--1", ":+1", ":1a", ":1\n"] {
+                    let uri = format!("{name}{host}{port}");
+                    assert_eq!(split_uri(&uri), pattern.captures(&uri).map(|it| it.extract::<3>().1), "{uri:?}");
+                }
+            }
+        }
+    }
+}

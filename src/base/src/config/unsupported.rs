@@ -30,8 +30,10 @@ impl BrokerConfig {
             return Err(self.refused(&text, &[SELECTOR]));
         }
         let is_set = |key: &str| self.values.get(key).is_some_and(|value| !value.to_text().is_empty());
-        let (keys, purposes): (Vec<&str>, Vec<&str>) = table::all(Scope::Broker)
+        let (keys, purposes): (Vec<&str>, Vec<&str>) = self
+            .settings
             .iter()
+            .filter_map(|(key, _)| table::find(Scope::Broker, key))
             .filter_map(|def| match def.effect() {
                 Effect::Refused(purpose) if is_set(def.name) => Some((def.name, purpose)),
                 _ => None,

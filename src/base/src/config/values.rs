@@ -9,6 +9,7 @@ use super::table;
 use super::value::{ConfigError, Value, parse_value};
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
+use std::sync::Arc;
 
 /// A key of a broker whose values are of the type `T`.
 #[derive(Clone, Copy, Debug)]
@@ -70,7 +71,8 @@ kinds! {
 /// A value for each key of a scope.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Values {
-    map: BTreeMap<&'static str, Option<Value>>,
+    /// Sorted by name.
+    entries: Arc<Vec<(&'static str, Option<Value>)>>,
 }
 
 impl Values {
@@ -87,7 +89,7 @@ impl Values {
         optional: &[&str],
         refuse: impl Fn(&'static ConfigDef, ConfigError) -> E,
     ) -> Result<Values, E> {
-        let mut map = BTreeMap::new();
+        let mut entries = Vec::with_capacity(table::all(scope).len());
         for def in table::all(scope) {
             let text = set(def.name);
             let value = if text.is_none() && optional.contains(&def.name) {
@@ -95,13 +97,13 @@ impl Values {
             } else {
                 parse_value(def, text.map(Some)).map_err(|error| refuse(def, error))?
             };
-            map.insert(def.name, value);
+            entries.push((def.name, value));
         }
-        Ok(Values { map })
+        Ok(Values { entries: Arc::new(entries) })
     }
 
     pub(super) fn from_map(map: BTreeMap<&'static str, Option<Value>>) -> Values {
-        Values { map }
+        Values { entries: Arc::new(Vec::from_iter(map)) }
     }
 
     /// Returns the value of a broker setting.
@@ -111,12 +113,13 @@ impl Values {
 
     /// The value of a key; `None` when it is null or there is no such key.
     pub(super) fn get(&self, name: &str) -> Option<&Value> {
-        self.map.get(name).and_then(Option::as_ref)
+        let index = self.entries.binary_search_by(|(key, _)| (*key).cmp(name)).ok()?;
+        self.entries[index].1.as_ref()
     }
 
     /// All keys in order.
     pub fn iter(&self) -> impl Iterator<Item = (&'static str, Option<&Value>)> {
-        self.map.iter().map(|(name, value)| (*name, value.as_ref()))
+        self.entries.iter().map(|(name, value)| (*name, value.as_ref()))
     }
 
     /// Any integer key that is not null.

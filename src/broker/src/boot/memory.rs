@@ -129,12 +129,13 @@ impl ReleaseRounds {
         const TRIES: usize = 20;
         const TRY_INTERVAL: Duration = Duration::from_millis(10);
         /// A worker that finds a task wakes another worker. There must be enough tasks to last until all are awake.
-        const TASKS_PER_WORKER: usize = 256;
+        /// A few may be enough, so their number starts at one and doubles with each try.
+        const TASKS_PER_WORKER_MAX: usize = 256;
         self.done.store(0, Ordering::Relaxed);
         self.round.fetch_add(1, Ordering::Release);
         let workers = crate::replica::blocking::regular_workers(data);
-        for _ in (0..TRIES).take_while(|_| self.done.load(Ordering::Relaxed) < workers) {
-            for _ in 0..workers * TASKS_PER_WORKER {
+        for tried in (0..TRIES).take_while(|_| self.done.load(Ordering::Relaxed) < workers) {
+            for _ in 0..workers * TASKS_PER_WORKER_MAX.min(1 << tried) {
                 data.spawn(tokio::task::yield_now());
             }
             time::sleep(TRY_INTERVAL).await;

@@ -6,10 +6,11 @@
 //!
 //! The submodules are `syncs`, `messages`, `replica` (the progress of other nodes), `snapshots`, `bootstrap` (a new
 //! quorum), `joining` (an empty disk), `restored` (an older disk), `membership` (voter changes), `inheriting` (Apache
-//! Kafka's log), `stopping` (graceful shutdown) and `busy` (long decisions).
+//! Kafka's log), `stopping` (graceful shutdown), `busy` (long decisions) and `idle` (ticks without work).
 
 mod bootstrap;
 mod busy;
+mod idle;
 mod inheriting;
 mod invariants;
 mod joining;

@@ -208,9 +208,11 @@ impl BatchBuilder {
 
     /// The finished batch. Fails only if it is above 2 GiB or a codec rejects its level.
     pub fn build(&self) -> io::Result<Bytes> {
-        let mut out = vec![0; RECORD_BATCH_OVERHEAD];
         // As Kafka: a batch without records carries no codec.
         let compression = if self.is_empty() { Compression::None } else { self.compression };
+        let known_bytes = if compression == Compression::None { self.records.len() } else { 0 };
+        let mut out = Vec::with_capacity(RECORD_BATCH_OVERHEAD + known_bytes);
+        out.extend_from_slice(&[0; RECORD_BATCH_OVERHEAD]);
         match compression {
             Compression::None => out.extend_from_slice(&self.records),
             _ => compression::compress(compression, &self.records, &mut out)?,

@@ -219,8 +219,8 @@ pub fn validate_for_produce(
     wall_ms: i64,
 ) -> Result<ValidatedBatch, ProduceError> {
     let size = only_batch(bytes, rules.api_version)?;
-    let batch = bytes.slice(..size);
-    let header = analyze(&batch, rules)?;
+    let batch = &bytes[..size];
+    let header = analyze(batch, rules)?;
     let source = header.compression()?;
     let target = rules.compression.unwrap_or(Compression::of(source));
     check_batch(&header, rules)?;
@@ -228,16 +228,16 @@ pub fn validate_for_produce(
     let mut checks = RecordChecks::new(&header, rules, wall_ms);
     let in_place = source == target.codec() || (source == CompressionType::None && header.is_control());
     let validated = match (source, in_place) {
-        (_, false) => rebuilt(&header, &batch, rules, target, checks)?,
+        (_, false) => rebuilt(&header, batch, rules, target, checks)?,
         (CompressionType::None, true) => {
             let mut scan = RecordScan::new(&header, &batch[RECORD_BATCH_OVERHEAD..]);
             while let Some(record) = scan.next_meta()? {
                 checks.check(&record, || describe_whole(&header, &record));
             }
-            restamped(&batch, rules, checks)?
+            restamped(header, bytes.slice(RECORD_BATCH_OVERHEAD..size), rules, checks)?
         }
         (_, true) => {
-            let mut stream = decompressed(&header, &batch, rules)?;
+            let mut stream = decompressed(&header, batch, rules)?;
             while let Some(record) = stream.next_meta() {
                 let record = record?;
                 checks.check(&record, || describe_partial(&header, &record));
@@ -248,7 +248,7 @@ pub fn validate_for_produce(
                 let detail = "offsets inside the compressed batch do not count from 0".to_owned();
                 return Err(invalid(ProduceErrorCode::UnknownServerError, detail));
             }
-            restamped(&batch, rules, checks)?
+            restamped(header, bytes.slice(RECORD_BATCH_OVERHEAD..size), rules, checks)?
         }
     };
     check_segment(validated.size_in_bytes(), rules)?;
@@ -267,6 +267,7 @@ fn decompressed<'a>(
 
 /// `ByteBufferLogInputStream.nextBatchSize`: the size of the batch at the start of `bytes` and its magic; `None` where it
 /// sees the end of the data.
+#[inline(always)] // A call costs more than the checks, and each batch of a request needs seven.
 fn next_batch(bytes: &[u8]) -> Result<Option<(usize, i8)>, ProduceError> {
     let Some(length) = bytes.get(LENGTH_OFFSET..LOG_OVERHEAD).and_then(|b| b.first_chunk()) else {
         return Ok(None);
@@ -421,25 +422,22 @@ fn check_segment(size: usize, rules: &ProduceRules<'_>) -> Result<(), ProduceErr
 
 /// Keeps the producer's payload, and corrects maxTimestamp and the timestamp type in the header.
 fn restamped(
-    batch: &Bytes,
+    mut header: BatchHeader,
+    payload: Bytes,
     rules: &ProduceRules<'_>,
     checks: RecordChecks<'_>,
 ) -> Result<ValidatedBatch, ProduceError> {
     let wall_ms = checks.wall_ms;
     let max_timestamp = checks.finish()?;
-    let payload = batch.slice(RECORD_BATCH_OVERHEAD..);
-    let mut patch = BatchPatch::new(batch)?;
-    let log_append_time_ms = match rules.timestamp_type {
-        TimestampType::LogAppendTime => {
-            patch.max_timestamp(TimestampType::LogAppendTime, wall_ms, &payload);
-            wall_ms
-        }
-        TimestampType::CreateTime => {
-            patch.max_timestamp(TimestampType::CreateTime, max_timestamp, &payload);
-            NO_TIMESTAMP
-        }
+    let (max_timestamp, log_append_time_ms) = match rules.timestamp_type {
+        TimestampType::LogAppendTime => (wall_ms, wall_ms),
+        TimestampType::CreateTime => (max_timestamp, NO_TIMESTAMP),
     };
-    Ok(ValidatedBatch { header: patch.header()?, payload, log_append_time_ms, recompressed: false })
+    if header.timestamp_type() != rules.timestamp_type || header.max_timestamp != max_timestamp {
+        header =
+            BatchPatch::from_header(&header).max_timestamp(rules.timestamp_type, max_timestamp, &payload).header()?;
+    }
+    Ok(ValidatedBatch { header, payload, log_append_time_ms, recompressed: false })
 }
 
 /// Validates each record while rebuilding the batch in the topic's codec.

@@ -434,32 +434,44 @@ impl<P, F: FetchWait> Partition<P, F> {
         appends: impl IntoIterator<Item = PartitionAppend<P>>,
         now: Now,
     ) -> Vec<(P, AppendResult)> {
-        let mut done = Vec::new();
+        self.append_all(&mut appends.into_iter().collect(), now)
+    }
+
+    /// As [`Partition::append`], without moving the appends, which are large. It leaves `appends` empty.
+    #[doc(hidden)]
+    pub fn append_all(&mut self, appends: &mut SmallVec<[PartitionAppend<P>; 1]>, now: Now) -> Vec<(P, AppendResult)> {
         let Role::Leader(leader) = &self.role else {
-            return appends.into_iter().map(|w| (w.token, Err(AppendFailure::NotLeader))).collect();
+            return appends.drain(..).map(|w| (w.token, Err(AppendFailure::NotLeader))).collect();
         };
         let epoch = leader.epoch;
         let is_handing_over = leader.is_handing_over(self.local_id);
-        let mut accepted: SmallVec<[PartitionAppend<P>; 1]> = SmallVec::new();
-        for work in appends {
+        let mut done = Vec::with_capacity(appends.len());
+        let mut at = 0;
+        while let Some(work) = appends.get(at) {
             match if work.acks == Acks::All { self.check_min_isr() } else { Ok(()) } {
                 Ok(()) if is_handing_over && work.is_acknowledged_at_once() => {
-                    done.push((work.token, Err(AppendFailure::NotLeader)));
+                    done.push((appends.remove(at).token, Err(AppendFailure::NotLeader)));
                 }
-                Ok(()) => accepted.push(work),
-                Err(failure) => done.push((work.token, Err(failure))),
+                Ok(()) => at += 1,
+                Err(failure) => done.push((appends.remove(at).token, Err(failure))),
             }
         }
         let before = self.log.log_end_offset();
-        let requests: SmallVec<[AppendRequest<'_>; 1]> =
-            accepted.iter().map(|w| AppendRequest { batches: &w.batches, origin: w.origin, txn: w.txn }).collect();
+        let mut requests = SmallVec::<[AppendRequest<'_>; 8]>::new();
+        for work in appends.iter() {
+            requests.push(AppendRequest { batches: &work.batches, origin: work.origin, txn: work.txn });
+        }
         let results = self.log.append_group(&requests, epoch, now);
         drop(requests);
         let mut bytes = 0;
-        let mut acknowledged: SmallVec<[(P, AppendResult); 1]> = SmallVec::new();
-        for (work, result) in accepted.into_iter().zip(results) {
+        // `done` begins with the failures.
+        let mut failures = done.len();
+        for (work, result) in appends.drain(..).zip(results) {
             match result {
-                Err(error) => done.push((work.token, Err(error.into()))),
+                Err(error) => {
+                    done.insert(failures, (work.token, Err(error.into())));
+                    failures += 1;
+                }
                 Ok(info) => {
                     if !info.duplicate {
                         bytes += work.batches.iter().map(|b| b.header.size_in_bytes() as u64).sum::<u64>();
@@ -468,7 +480,7 @@ impl<P, F: FetchWait> Partition<P, F> {
                         self.acknowledged_end = self.acknowledged_end.max(info.last_offset + 1);
                     }
                     match work.acks {
-                        Acks::Leader => acknowledged.push((work.token, Ok(info))),
+                        Acks::Leader => done.push((work.token, Ok(info))),
                         Acks::All => {
                             // A duplicate of a batch that is not replicated yet waits like the original.
                             let required_offset = info.last_offset + 1;
@@ -483,15 +495,11 @@ impl<P, F: FetchWait> Partition<P, F> {
             self.unreadable.push_back((after, bytes));
             self.wake(ReadBound::LogEndOffset, bytes);
         }
-        let mut replicated = self.advance_high_watermark(now);
+        let acknowledged = failures..done.len();
+        self.advance_high_watermark_into(&mut done, now);
         if self.log.is_violated() {
-            acknowledged.iter_mut().for_each(|(_, result)| *result = Err(AppendFailure::NotLeader));
+            done[acknowledged].iter_mut().for_each(|(_, result)| *result = Err(AppendFailure::NotLeader));
         }
-        done.extend(acknowledged);
-        if done.is_empty() {
-            return replicated;
-        }
-        done.append(&mut replicated);
         done
     }
 
@@ -625,13 +633,19 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     /// Advances the high watermark to what every in-sync replica has, and completes the appends that it passes.
     fn advance_high_watermark(&mut self, now: Now) -> Vec<(P, AppendResult)> {
+        let mut done = Vec::new();
+        self.advance_high_watermark_into(&mut done, now);
+        done
+    }
+
+    fn advance_high_watermark_into(&mut self, done: &mut Vec<(P, AppendResult)>, now: Now) {
         if !self.check_after_change() {
-            return self.go_offline();
+            return done.extend(self.go_offline());
         }
         let local_end = self.local_end();
-        let Role::Leader(leader) = &self.role else { return Vec::new() };
+        let Role::Leader(leader) = &self.role else { return };
         if leader.isr().len() < leader.effective_min_isr(self.min_insync_replicas) {
-            return Vec::new();
+            return;
         }
         let high_watermark = leader.replicated_end(local_end, self.log.log_end_offset(), &self.peers, now);
         let before = self.log.high_watermark();
@@ -655,7 +669,6 @@ impl<P, F: FetchWait> Partition<P, F> {
             // it needs more.
             self.wake(ReadBound::LastStableOffset, u64::MAX);
         }
-        let mut done = Vec::new();
         let high_watermark = self.log.high_watermark();
         while let Some(ack) = self.awaiting.pop_front_if(|a| a.required_offset <= high_watermark) {
             done.push((ack.token, Ok(ack.info)));
@@ -666,7 +679,6 @@ impl<P, F: FetchWait> Partition<P, F> {
             self.unreadable.shrink_to(IDLE_CAPACITY);
             self.awaiting.shrink_to(IDLE_CAPACITY);
         }
-        done
     }
 
     fn wake(&mut self, bound: ReadBound, bytes: u64) {

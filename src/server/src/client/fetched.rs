@@ -13,10 +13,14 @@ use ottla_protocol::messages::FetchRequest;
 use ottla_protocol::own_tag;
 use ottla_storage::log::{CompactionReport, OffsetAndEpoch};
 use std::io;
+use std::pin::Pin;
 use std::time::Duration;
 
 /// The Fetch version, which has topic ids and the replica state. Every broker since 4.0 supports it.
 const VERSION: i16 = 17;
+
+/// The encoded size of a request's fixed fields, and of each topic or partition in it, rounded up.
+const ENTRY_BYTES: usize = 64;
 
 /// The tagged field of a partition that holds its [`CompactionReport`]. Kafka and earlier releases skip it.
 pub(crate) const COMPACTION_TAG: u32 = own_tag::TAG + 2;
@@ -38,30 +42,31 @@ pub async fn fetch_in(
 ) -> io::Result<Response> {
     // The response may exceed the limit by one batch, plus the fields around the records.
     let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).saturating_mul(2) + (128 << 20);
-    Ok(fetch_up_to(bytes_max, version, connection, request, limit).await?.0)
+    let answer = connection.call(ApiKey::Fetch as i16, version, &encode(request, version)?, bytes_max, limit).await?;
+    Response::decode(&answer).map_err(io::Error::other)
 }
 
 /// Fetches as a follower of partitions. As in Kafka, the response may have any size: the leader's settings at the time
 /// of the append have decided how large its first batch is. Memory is allocated as the response arrives.
-pub(crate) async fn fetch_partitions(
-    connection: &mut Connection,
+///
+/// The future owns the connection, so that it can be left to another task. It returns the response's body.
+pub(crate) fn fetch_partitions(
+    mut connection: Box<Connection>,
     request: &FetchRequest,
     limit: Duration,
-) -> io::Result<(Response, OwnFields)> {
-    fetch_up_to(usize::MAX, VERSION, connection, request, limit).await
+) -> io::Result<Pin<Box<impl Future<Output = io::Result<(Box<Connection>, Bytes)>> + Send + use<>>>> {
+    let body = encode(request, VERSION)?;
+    Ok(Box::pin(async move {
+        let answer = connection.call(ApiKey::Fetch as i16, VERSION, &body, usize::MAX, limit).await?;
+        Ok((connection, answer))
+    }))
 }
 
-async fn fetch_up_to(
-    bytes_max: usize,
-    version: i16,
-    connection: &mut Connection,
-    request: &FetchRequest,
-    limit: Duration,
-) -> io::Result<(Response, OwnFields)> {
-    let mut body = BytesMut::new();
+fn encode(request: &FetchRequest, version: i16) -> io::Result<BytesMut> {
+    let entries: usize = request.topics.iter().map(|topic| 1 + topic.partitions.len()).sum();
+    let mut body = BytesMut::with_capacity(ENTRY_BYTES * (1 + entries));
     request.encode(&mut body, version).map_err(io::Error::other)?;
-    let answer = connection.call(ApiKey::Fetch as i16, version, &body, bytes_max, limit).await?;
-    Response::decode_with_own_fields(&answer).map_err(io::Error::other)
+    Ok(body)
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,11 +11,12 @@
 use self::voters::is_static;
 use super::disk_retry::DiskRetry;
 use super::inbox::{INBOX_CAPACITY, Message, VoterChanged};
+use super::keep_alive::Turn;
 use super::leader_discovery::DiscoveryState;
 use super::metadata_log::MetadataLogView;
 use super::notice::{Notice, Published};
 use super::observers::Observers;
-use super::peers::{Addressed, RaftTransport};
+use super::peers::RaftTransport;
 use super::performance::{Performance, event_name};
 use super::raft_metrics::{Progress, RaftMetrics, Role};
 use super::syncer::Syncer;
@@ -51,7 +52,7 @@ pub(super) struct EventLoop {
     pub leader: watch::Sender<QuorumLeader>,
     pub log: watch::Sender<Option<Arc<MetadataLogView>>>,
     /// What `keep_alive` sends if the next turn takes long.
-    pub keep_alive_messages: watch::Sender<Vec<Addressed>>,
+    pub turn: watch::Sender<Turn>,
     /// When this thread last ran. Readers of the log check it.
     pub last_poll: LastPoll,
     /// After this long without a poll, the other voters may have elected another leader.
@@ -118,7 +119,7 @@ impl EventLoop {
         self.last_poll.record(self.clock.now().mono_ms);
         let mut full_groups = 0;
         loop {
-            let deadline = self.core.next_deadline_ms();
+            let deadline = self.core.next_wakeup_ms();
             let first = match deadline {
                 None => incoming.recv().map_err(RecvTimeoutError::from),
                 Some(deadline) => {
@@ -127,6 +128,7 @@ impl EventLoop {
                 }
             };
             let mut now = self.clock.now();
+            self.core.node().count_idle_ticks(now);
             if deadline.is_some_and(|deadline| deadline.saturating_add(LATE_MS) <= now.mono_ms) {
                 self.was_late(now);
             }
@@ -303,11 +305,16 @@ impl EventLoop {
             self.publish_discovery();
         }
         self.publish_keep_alive();
+        let has_messages = !outputs.messages.is_empty();
         for message in outputs.messages {
             let to = message.to;
             if !self.transport.send(message) {
                 self.core.unreachable(to);
             }
+        }
+        if has_messages {
+            // Restart the timer of `keep_alive`. Sending has just woken its runtime anyway.
+            self.turn.send_modify(|_| ());
         }
         self.finish_voter_change(now);
         if let Some(sender) = self.stop_waiter.take_if(|_| self.core.node().may_stop(now)) {
@@ -331,10 +338,12 @@ impl EventLoop {
     /// Tells `keep_alive` that a turn has ended, and what to send during the next one.
     fn publish_keep_alive(&mut self) {
         let messages = self.core.node().keep_alive_messages();
-        if !messages.is_empty() || !self.keep_alive_messages.borrow().is_empty() {
-            let addressed = messages.into_iter().filter_map(|message| self.transport.address(message));
-            self.keep_alive_messages.send_replace(addressed.collect());
-        }
+        let messages = Vec::from_iter(messages.into_iter().filter_map(|message| self.transport.address(message)));
+        self.turn.send_if_modified(|turn| {
+            let notifies = turn.messages.len() != messages.len();
+            *turn = Turn { number: turn.number + 1, messages };
+            notifies
+        });
     }
 
     /// Returns the leader of the quorum, as this node knows it.

@@ -207,8 +207,8 @@ impl RaftTransport {
 /// A message of raft with the queue of its receiver.
 #[derive(Debug)]
 pub(super) struct Addressed {
-    queue: mpsc::Sender<PeerMessage>,
-    message: PeerMessage,
+    pub queue: mpsc::Sender<PeerMessage>,
+    pub message: PeerMessage,
 }
 
 impl Addressed {

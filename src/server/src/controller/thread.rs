@@ -8,7 +8,7 @@ use super::config::{
 use super::disk_retry::{DiskRetry, RetryingStorage};
 use super::event_loop::{EventLoop, QuorumParams};
 use super::inbox::ControllerInbox;
-use super::keep_alive::KeepAlive;
+use super::keep_alive::{KeepAlive, Turn};
 use super::leader_discovery::{DiscoveryState, discover_leader};
 use super::metadata_log::MetadataLogReader;
 use super::notice::Notice;
@@ -161,9 +161,9 @@ impl ControllerThread {
         let (leader_sender, leader) = watch::channel(NO_LEADER);
         let (log_sender, log) = watch::channel(None);
         let observers = Arc::new(Observers::default());
-        let (keep_alive_messages, messages) = watch::channel(Vec::new());
+        let (turn_sender, turn) = watch::channel(Turn::default());
         let keep_alive = KeepAlive {
-            messages,
+            turn,
             interval: Duration::from_millis(heartbeat_ms(config)),
             is_disk_full: disk_retry.is_disk_full(),
             last_poll: LastPoll::default(),
@@ -175,7 +175,7 @@ impl ControllerThread {
             transport,
             leader: leader_sender,
             log: log_sender,
-            keep_alive_messages,
+            turn: turn_sender,
             last_poll: keep_alive.last_poll.clone(),
             silence_ms_max: deposed_ms(config),
             log_dir: metadata_partition_dir(&start.metadata_dir),

@@ -6,7 +6,7 @@
 //! under one short lock. The node can exceed its limit if that is lowered, or through the exempt inter-broker listener.
 //! The longest idle connections are closed then.
 
-use crate::time::Instant;
+use crate::time::{Instant, ReusableTimer};
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::sync::Mutex;
 use ottla_controller::client_quotas::{CONNECTION_CREATION_RATE, IP};
@@ -171,11 +171,13 @@ pub struct Activity {
     opened: Instant,
     /// The time of the last read or write, in nanoseconds since `opened`.
     last: AtomicU64,
+    /// Ends the waits of the connection's Fetches.
+    pub(crate) fetch_timer: ReusableTimer,
 }
 
 impl Activity {
     pub fn new() -> Arc<Activity> {
-        Arc::new(Activity { opened: Instant::now(), last: AtomicU64::new(0) })
+        Arc::new(Activity { opened: Instant::now(), last: AtomicU64::new(0), fetch_timer: ReusableTimer::default() })
     }
 
     /// Records a read or write.

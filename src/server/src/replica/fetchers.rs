@@ -347,7 +347,7 @@ impl Fetcher {
             // Replicas are assigned before their image is published, so only the latest one has their leader's address.
             let leader = self.shared.metadata.latest().broker(self.leader).cloned();
             match self.connect(leader.as_deref()).await {
-                Ok((connection, endpoint)) => match self.fetch_on(connection, &endpoint).await {
+                Ok((connection, endpoint)) => match self.fetch_on(Box::new(connection), &endpoint).await {
                     Ok(()) => continue,
                     Err(error) => {
                         tracing::info!(target: "kafka.server.ReplicaFetcherThread", "[ReplicaFetcher replicaId={}, leaderId={}] The connection to the leader was closed: {error}", self.shared.node_id, self.leader);
@@ -468,7 +468,7 @@ impl Fetcher {
         Some(self.positions.iter().filter(|(key, _)| !waits(key)).map(|(key, position)| (*key, *position)).collect())
     }
 
-    async fn fetch_on(&mut self, mut connection: Connection, endpoint: &Endpoint) -> io::Result<()> {
+    async fn fetch_on(&mut self, mut connection: Box<Connection>, endpoint: &Endpoint) -> io::Result<()> {
         self.should_reconnect = false;
         let mut is_first = true;
         let backoff_max = Duration::from_millis(self.shared.backoff_ms_max);
@@ -496,7 +496,9 @@ impl Fetcher {
                 continue;
             }
             let fetched = self.fetch_once(connection, unthrottled, next, is_first).await?;
-            let Some((kept, response, own)) = fetched else { return Ok(()) };
+            let Some((kept, body)) = fetched else { return Ok(()) };
+            let (response, own) = fetched::Response::decode_with_own_fields(&body).map_err(io::Error::other)?;
+            drop(body);
             connection = kept;
             is_first = false;
             self.backoff_ms = 0;
@@ -514,11 +516,11 @@ impl Fetcher {
     /// for a retry at `next`. The connection cannot be reused in that case.
     async fn fetch_once(
         &mut self,
-        mut connection: Connection,
+        connection: Box<Connection>,
         unthrottled: Option<BTreeMap<Key, FetchPosition>>,
         next: Option<Instant>,
         is_first: bool,
-    ) -> io::Result<Option<(Connection, fetched::Response, OwnFields)>> {
+    ) -> io::Result<Option<(Box<Connection>, Bytes)>> {
         self.abandoned.check(&mut self.session);
         let own = (self.shared.node_id, self.shared.controller.broker_epoch());
         let deletions = self.take_unreported_deletions();
@@ -540,11 +542,9 @@ impl Fetcher {
         }
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
         let limit = wait + self.shared.socket_timeout;
-        let mut fetching = Box::pin(async move {
-            let (response, own) = fetched::fetch_partitions(&mut connection, &request, limit).await?;
-            io::Result::Ok((connection, response, own))
-        });
+        let mut fetching = fetched::fetch_partitions(connection, &request, limit)?;
         tokio::select! {
+            biased;
             response = &mut fetching => return Ok(Some(response?)),
             () = self.wanted.has_changed(), if !is_first => {}
             () = sleep_until(next), if !is_first => {}
@@ -552,7 +552,8 @@ impl Fetcher {
         if let Ok(response) = time::timeout(GRACE, &mut fetching).await {
             return response.map(Some);
         }
-        self.abandoned.add(&mut self.session, async { Ok(fetching.await?.1) });
+        self.abandoned
+            .add(&mut self.session, async { fetched::Response::decode(&fetching.await?.1).map_err(io::Error::other) });
         Ok(None)
     }
 

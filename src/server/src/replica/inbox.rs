@@ -13,7 +13,6 @@
 
 use super::blocking::DiskMutex;
 use ottla_base::sync::Mutex;
-use smallvec::SmallVec;
 use std::collections::VecDeque;
 use tokio::sync::Notify;
 
@@ -31,7 +30,7 @@ pub trait Handle {
     /// The size of a message's payload.
     fn bytes(message: &Self::Message) -> usize;
 
-    /// Handles `messages` in order.
+    /// Handles all `messages` in order. There may be none.
     fn handle(&mut self, messages: &mut dyn Iterator<Item = Self::Message>);
 }
 
@@ -102,45 +101,41 @@ impl<S: Handle> Actor<S> {
     pub fn drain(&self) {
         // A message may arrive between the owner's last check and its unlock. So check again after unlocking, until the
         // inbox is empty or another thread owns the state.
-        while let Some(mut state) = self.state.try_lock() {
-            let group = self.take_group();
-            let was_empty = group.is_empty();
-            if !was_empty {
-                state.handle(&mut group.into_iter());
-            }
+        while !self.is_empty()
+            && let Some(mut state) = self.state.try_lock()
+        {
+            state.handle(&mut self.next_group());
             drop(state);
-            if !was_empty {
-                self.room.notify_waiters();
-            }
-            if self.is_empty() {
-                return;
-            }
+            self.room.notify_waiters();
         }
     }
 
-    fn take_group(&self) -> SmallVec<[S::Message; 1]> {
-        let mut inbox = self.inbox.lock();
-        let mut count = 0;
-        let mut bytes = 0;
-        while let Some(next) = inbox.messages.get(count).filter(|_| count < MAX_GROUP && bytes < GROUP_BYTES) {
+    /// Takes each message out of the inbox when the owner asks for it, which saves moving it through a second list.
+    fn next_group(&self) -> impl Iterator<Item = S::Message> {
+        let (mut count, mut group_bytes, mut is_complete) = (0, 0, false);
+        std::iter::from_fn(move || {
+            if is_complete {
+                return None;
+            }
+            let mut inbox = self.inbox.lock();
+            let bytes = S::bytes(inbox.messages.front()?);
+            let is_last = inbox.messages.len() == 1;
+            inbox.bytes -= bytes;
+            group_bytes += bytes;
             count += 1;
-            bytes += S::bytes(next);
-        }
-        inbox.bytes -= bytes;
-        let group = inbox.messages.drain(..count).collect();
-        if inbox.messages.is_empty() {
-            inbox.messages.shrink_to(IDLE_CAPACITY);
-        }
-        group
+            is_complete = is_last || count == MAX_GROUP || group_bytes >= GROUP_BYTES;
+            if is_last {
+                inbox.messages.shrink_to(IDLE_CAPACITY);
+            }
+            inbox.messages.pop_front()
+        })
     }
 
     /// Takes the state for a synchronous read or change, waiting for its owner. Messages that came meanwhile are
     /// handled afterwards. For rare operations (deletion, truncation, shutdown).
     pub fn with<R>(&self, f: impl FnOnce(&mut S) -> R) -> R {
         let result = f(&mut self.state.lock());
-        if !self.is_empty() {
-            self.drain();
-        }
+        self.drain();
         result
     }
 }
@@ -215,6 +210,17 @@ mod tests {
 
         fn handle(&mut self, messages: &mut dyn Iterator<Item = usize>) {
             self.0.push(messages.collect());
+        }
+    }
+
+    #[test]
+    fn a_group_is_limited_in_messages_and_in_bytes() {
+        for (sizes, expected) in [(vec![1; MAX_GROUP + 2], [MAX_GROUP, 2]), (vec![1, GROUP_BYTES, 0], [2, 1])] {
+            let actor = Actor::new(Groups::default(), sizes.len());
+            sizes.into_iter().for_each(|bytes| actor.enter(bytes).unwrap());
+            actor.drain();
+            assert_eq!(actor.with(|state| Vec::from_iter(state.0.iter().map(Vec::len))), expected);
+            assert_eq!(actor.inbox.lock().bytes, 0);
         }
     }
 

@@ -1,8 +1,8 @@
 //! One local replica as the broker holds it: the core's [`Partition`] behind an inbox, and what readers see of it.
 //!
 //! Owner: the actor; any thread that enqueues a message may become its owner for a moment (see [`super::inbox`]). The
-//! view and the settings are published through arc-swap. Fetches are notified of a new view through its `watchers`,
-//! without the inbox.
+//! view and the settings can be read without waiting for the owner. Fetches are notified of a new view through its
+//! `watchers`, without the inbox.
 
 use super::effects::EffectRunner;
 use super::flush_timer::FlushTimer;
@@ -80,10 +80,21 @@ pub enum Message {
 /// The state that readers reach without the owner.
 #[derive(Debug)]
 struct Published {
-    view: ArcSwap<PartitionView>,
+    /// This lock is held only to copy or replace the view. Every append replaces it, and an `ArcSwap` would then visit
+    /// a slot list for each thread of the process.
+    view: Mutex<Arc<PartitionView>>,
     watchers: Watchers,
     /// [`Partition::followed_ms`], with `u64::MAX` for none.
     followed_ms: AtomicU64,
+}
+
+impl Published {
+    /// Replaces the view, and returns the previous one unless they are the same. The caller drops it outside the lock,
+    /// because that may close the files of deleted segments.
+    fn replace_view(&self, view: &PartitionView) -> Option<Arc<PartitionView>> {
+        let mut current = self.view.lock();
+        (!view.is_same(&current)).then(|| std::mem::replace(&mut *current, Arc::new(view.clone())))
+    }
 }
 
 #[derive(Debug)]
@@ -113,9 +124,7 @@ impl State {
     fn publish(&mut self) {
         self.published.followed_ms.store(self.partition.followed_ms().unwrap_or(u64::MAX), Ordering::Relaxed);
         let view = self.partition.view();
-        if !view.is_same(&self.published.view.load()) {
-            let view = Arc::new(view);
-            let before = self.published.view.swap(Arc::clone(&view));
+        if let Some(before) = self.published.replace_view(&view) {
             self.published.watchers.mark(&before, &view);
             self.effects.changes.mark();
         }
@@ -254,7 +263,8 @@ impl State {
         }
     }
 
-    fn append_all(&mut self, mut works: SmallVec<[PartitionAppend<ProduceToken>; 1]>) {
+    /// Appends or rejects all `works`, and leaves the list empty.
+    fn append_all(&mut self, works: &mut SmallVec<[PartitionAppend<ProduceToken>; 1]>) {
         if works.is_empty() {
             return;
         }
@@ -270,7 +280,7 @@ impl State {
         if works.is_empty() {
             return;
         }
-        let done = self.partition.append(works, now);
+        let done = self.partition.append_all(works, now);
         self.report(&done);
         // Publish first, so that acknowledged records are readable.
         self.publish();
@@ -372,15 +382,15 @@ impl Handle for State {
             match message {
                 Message::Append(QueuedAppend { append, memory }) => {
                     works.push(append);
-                    unwritten.extend(memory);
+                    unwritten.push(memory);
                 }
                 Message::Park { wait, bound, seen } => {
-                    self.append_all(std::mem::take(&mut works));
+                    self.append_all(&mut works);
                     self.partition.park(Parked(wait), bound, seen);
                 }
             }
         }
-        self.append_all(works);
+        self.append_all(&mut works);
         drop(unwritten);
     }
 }
@@ -417,7 +427,7 @@ impl Replica {
         let first = partition.view();
         let topic_id = first.topic_id;
         let published = Arc::new(Published {
-            view: ArcSwap::from_pointee(first),
+            view: Mutex::new(Arc::new(first)),
             watchers: Watchers::default(),
             followed_ms: AtomicU64::new(u64::MAX),
         });
@@ -454,7 +464,7 @@ impl Replica {
     }
 
     pub fn view(&self) -> Arc<PartitionView> {
-        self.published.view.load_full()
+        Arc::clone(&self.published.view.lock())
     }
 
     /// Runs `read` on `log`. If that fails and segments have been deleted meanwhile, it starts over with a newer view.
@@ -489,11 +499,11 @@ impl Replica {
 
     /// Whether the replica is currently a leader or a follower.
     pub fn has_role(&self) -> bool {
-        self.published.view.load().leader_epoch >= 0
+        self.published.view.lock().leader_epoch >= 0
     }
 
     pub fn is_leader(&self) -> bool {
-        self.published.view.load().is_leader
+        self.published.view.lock().is_leader
     }
 
     pub fn has_followers(&self) -> bool {
@@ -534,6 +544,13 @@ impl Replica {
             // The inbox returns the same message, so it cannot be a `Park`.
             Ok(()) | Err(Message::Park { .. }) => None,
         }
+    }
+
+    /// As [`Replica::append`], but returns the append if the inbox is full.
+    pub(crate) fn try_append(&self, work: QueuedAppend) -> Option<QueuedAppend> {
+        let rejected = self.enter_append(work);
+        self.append_entered();
+        rejected
     }
 
     /// Writes the queued appends, unless another thread is doing so.
@@ -729,8 +746,7 @@ impl Replica {
 
     /// See [`Partition::awaits_confirmation`].
     pub fn awaits_confirmation(&self) -> bool {
-        !self.published.view.load().log.lost.is_empty()
-            && self.actor.with(|state| state.partition.awaits_confirmation())
+        !self.view().log.lost.is_empty() && self.actor.with(|state| state.partition.awaits_confirmation())
     }
 
     /// See [`Partition::on_leader_damaged`].

@@ -48,7 +48,7 @@ use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tracing::debug;
 
@@ -150,6 +150,8 @@ pub async fn serve(stream: &mut Transport, info: &Arc<ConnectionInfo>) -> Closed
         idle: node.config.connections_max_idle,
         active: now,
         has_moved: false,
+        is_drained: false,
+        is_head_waiting: false,
         window: None,
         timer: Box::pin(time::sleep(node.config.connections_max_idle)),
         muted: None,
@@ -220,6 +222,10 @@ struct Connection<'a> {
     active: Instant,
     /// Whether this poll has read or written any bytes.
     has_moved: bool,
+    /// Whether this poll has found both the input and the socket empty. The socket wakes the task for more.
+    is_drained: bool,
+    /// Whether this poll has started the only request in the queue, which waits and will wake the task.
+    is_head_waiting: bool,
     /// Set while the connection holds memory that others may need: the start of the stall check, and the bytes
     /// transferred since.
     window: Option<(Instant, usize)>,
@@ -233,6 +239,7 @@ struct Connection<'a> {
 impl Connection<'_> {
     /// Makes all possible progress. Returns `Ready` when the connection has ended.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Closed> {
+        (self.is_drained, self.is_head_waiting) = (false, false);
         loop {
             // Each step either waits for something that wakes this task, or for another step's progress.
             let progress = self.poll_start(cx) | self.poll_appending(cx) | self.poll_answers(cx);
@@ -327,7 +334,16 @@ impl Connection<'_> {
 
     /// Whether a quota keeps this connection from being read. A frame that already has memory is completed first, or a throttled
     /// client would keep that memory from others.
+    #[inline]
     fn is_muted(&mut self, cx: &mut Context<'_>) -> bool {
+        (self.muted.is_some() || self.info.throttle_ms.load(Ordering::Relaxed) > 0)
+            && self.poll_throttle(cx).is_pending()
+            && !self.input.has_reservation()
+    }
+
+    /// Starts or extends the throttle time that a handler has set. Returns `Ready` when it is over.
+    #[cold]
+    fn poll_throttle(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         if self.info.throttle_ms.load(Ordering::Relaxed) > 0 {
             let ms = self.info.throttle_ms.swap(0, Ordering::Relaxed);
             let until = Instant::now() + Duration::from_millis(u64::from(ms));
@@ -336,11 +352,11 @@ impl Connection<'_> {
                 muted => *muted = Some(Box::pin(time::sleep_until(until))),
             }
         }
-        let is_muted = self.muted.as_mut().is_some_and(|muted| muted.as_mut().poll(cx).is_pending());
-        if !is_muted {
-            self.muted = None;
+        if let Some(muted) = &mut self.muted {
+            ready!(muted.as_mut().poll(cx));
         }
-        is_muted && !self.input.has_reservation()
+        self.muted = None;
+        Poll::Ready(())
     }
 
     /// Whether the requests in flight allow the next frame to start.
@@ -516,6 +532,8 @@ impl Connection<'_> {
         };
         if !matches!(request.answer, Handling::Ready(_)) {
             self.pipelining = is_produce && (self.pipelining || was_empty);
+            // A Produce is polled again, because removing the cork may complete it.
+            self.is_head_waiting = !is_produce;
             if context::WAITING_KEYS.contains(&api.key) {
                 request.waits(decoded_bytes);
             }
@@ -544,6 +562,9 @@ impl Connection<'_> {
 
     /// Collects the finished responses in request order.
     fn poll_answers(&mut self, cx: &mut Context<'_>) -> bool {
+        if self.is_head_waiting {
+            return false;
+        }
         let was_appending = self.is_appending();
         let mut progress = false;
         while let Some(head) = self.queue.front_mut() {
@@ -602,6 +623,9 @@ impl Connection<'_> {
 
     /// Reads from the socket once, if the connection can accept more input.
     fn poll_read(&mut self, cx: &mut Context<'_>) -> bool {
+        if self.is_drained {
+            return false;
+        }
         if self.next.is_none() && !self.out.is_empty() {
             self.input.poll_granted(cx);
         }
@@ -619,7 +643,10 @@ impl Connection<'_> {
             read = Poll::Ready(Err(error));
         }
         match read {
-            Poll::Pending => false,
+            Poll::Pending => {
+                self.is_drained = self.input.is_empty();
+                false
+            }
             Poll::Ready(Ok(0)) => {
                 // The connection may be half-closed, so complete and in-flight requests still get responses.
                 self.end(Closed::Peer);

@@ -198,9 +198,15 @@ impl Cork {
         self.is_on.store(true, Ordering::Relaxed);
     }
 
+    pub(crate) fn is_set(&self) -> bool {
+        self.is_on.load(Ordering::Relaxed)
+    }
+
     /// Removes the cork, and writes the appends that were held back.
+    #[inline]
     pub fn take_off(&self) {
-        if self.is_on.swap(false, Ordering::Relaxed) {
+        if self.is_on.load(Ordering::Relaxed) {
+            self.is_on.store(false, Ordering::Relaxed);
             // Take the list first, so that its lock is not held during the writes.
             let held = std::mem::take(&mut *self.held.lock());
             held.iter().for_each(|held| held.replica.append_entered());
@@ -216,7 +222,7 @@ impl Cork {
 
     /// Enqueues `work` without writing it. Returns it if the cork is not set or the inbox is full.
     pub fn hold(&self, replica: &Arc<Replica>, work: QueuedAppend) -> Option<QueuedAppend> {
-        if !self.is_on.load(Ordering::Relaxed) {
+        if !self.is_set() {
             return Some(work);
         }
         let producer = work.append.batches.first().map(|batch| Producer::of(&batch.header));

@@ -100,6 +100,10 @@ impl Input {
         self.frame_bytes_max = bytes;
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.bytes.is_empty()
+    }
+
     /// Returns the length of the next frame, if it has arrived completely.
     pub fn complete_frame(&self) -> Result<Option<usize>, FrameSize> {
         match self.announced()? {

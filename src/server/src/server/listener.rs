@@ -11,9 +11,11 @@ use crate::limits::unauthenticated::UnauthenticatedPool;
 use crate::node::Node;
 use crate::time;
 use ottla_diagnostics::Cause;
+use ottla_net::task::poll_when_woken;
 use ottla_os::limits::{descriptor_number, next_descriptor_number, open_files_max};
 use ottla_os::socket::{Remembered, configure_accepted, is_reset};
 use std::net::{SocketAddr, TcpListener};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -178,10 +180,13 @@ pub async fn accept_loop(
                     return node.progress.connection_closed(info.number);
                 }
             };
+            let evicted = pin!(slot.evicted());
+            let stopped = pin!(async { drop(stop.wait_for(|stopped| *stopped).await) });
             let closed = tokio::select! {
+                biased;
+                () = poll_when_woken(stopped) => return node.progress.connection_closed(info.number),
+                () = poll_when_woken(evicted) => None,
                 closed = admission::serve(stream, &info) => Some(closed),
-                () = slot.evicted() => None,
-                _ = stop.wait_for(|stopped| *stopped) => return node.progress.connection_closed(info.number),
             };
             node.progress.connection_closed(info.number);
             node.fetch_sessions.on_disconnected(info.number);

@@ -83,7 +83,7 @@ pub struct FrameBuilder {
 impl FrameBuilder {
     /// A frame that starts with `start`, whose first four bytes are reserved for its size.
     pub fn new(start: BytesMut) -> FrameBuilder {
-        FrameBuilder { head: None, parts: Vec::new(), buf: start, len: 0 }
+        FrameBuilder { head: None, parts: Vec::with_capacity(4), buf: start, len: 0 }
     }
 
     /// Returns the buffer for the next fields.
@@ -100,18 +100,22 @@ impl FrameBuilder {
 
     /// Appends `part`, by reference unless it is small.
     pub fn put(&mut self, part: Part) {
+        self.put_borrowed(&part);
+    }
+
+    pub(crate) fn put_borrowed(&mut self, part: &Part) {
         match part {
-            Part::Bytes(bytes) if bytes.len() <= COPY_MAX => self.buf.put_slice(&bytes),
+            Part::Bytes(bytes) if bytes.len() <= COPY_MAX => self.buf.put_slice(bytes),
             part => {
-                self.cut();
+                let fields = self.buf.split();
+                self.push_fields(fields);
                 self.len += part.len();
-                self.parts.push(part);
+                self.parts.push(part.clone());
             }
         }
     }
 
-    fn cut(&mut self) {
-        let buf = self.buf.split();
+    fn push_fields(&mut self, buf: BytesMut) {
         self.len += buf.len();
         match &self.head {
             None => self.head = Some(buf),
@@ -122,7 +126,8 @@ impl FrameBuilder {
 
     /// Writes the size into the first four bytes. Returns `None` if the size does not fit.
     pub fn finish(mut self) -> Option<Vec<Part>> {
-        self.cut();
+        let fields = std::mem::take(&mut self.buf);
+        self.push_fields(fields);
         let mut head = self.head?;
         let size = i32::try_from(self.len.checked_sub(4)?).ok()?;
         *head.first_chunk_mut::<4>()? = size.to_be_bytes();

@@ -144,7 +144,7 @@ impl Log {
             results.push(staged);
         }
         // The affected requests get the error in their results.
-        let _ = self.write_stage(&mut stage, now, &mut results);
+        let _ = self.write_stage(&stage, now, &mut results);
         results
     }
 
@@ -247,15 +247,14 @@ impl Log {
             let too_far = last_offset - self.log_end_offset > i64::from(i32::MAX);
             self.roll(too_far.then_some(first_offset), now)?;
         }
-        let base = Pending::default();
         let check = Check { origin: AppendOrigin::Replication, txn: TxnCheck::None, partition: &self.label };
         for batch in stage.batches.iter().filter(|b| b.header.has_producer_id()) {
             let payload = batch.bytes.get(RECORDS_OFFSET..).unwrap_or(&[]);
-            self.producers.analyze(&base, &mut stage.pending, &batch.header, payload, check)?;
+            self.producers.analyze(&mut stage.pending, &batch.header, payload, check)?;
         }
         self.inherit_history(stage.batches.iter().map(|batch| &batch.header))?;
         stage.end_offset = last_offset + 1;
-        self.write_stage(&mut stage, now, &mut [])?;
+        self.write_stage(&stage, now, &mut [])?;
         Ok(())
     }
 
@@ -294,7 +293,7 @@ impl Log {
         let mut next_offset = first_offset;
         let mut max_timestamp = -1;
         let mut log_append_time = -1;
-        let mut headers: SmallVec<[BatchHeader; 1]> = SmallVec::with_capacity(request.batches.len());
+        let mut headers: SmallVec<[BatchHeader; 1]> = SmallVec::new();
         for batch in request.batches {
             if batch.header.last_offset_delta < 0 || batch.header.size_in_bytes() as u64 != batch.size() {
                 return Err(self.corrupt("a batch's header does not match its size or offsets"));
@@ -323,16 +322,15 @@ impl Log {
         if rolls == Some(true) {
             self.roll(Some(first_offset), now)?;
         }
-        let mut work = Pending::default();
         let staged_before = stage.batches.len();
         let mut offset = first_offset;
-        for (batch, mut header) in request.batches.iter().zip(headers) {
+        for (batch, mut header) in request.batches.iter().zip(headers.iter().copied()) {
             header.base_offset = offset;
             header.partition_leader_epoch = leader_epoch;
             offset = header.next_offset();
             if header.has_producer_id() {
                 let check = Check { origin: request.origin, txn: request.txn, partition: &self.label };
-                let checked = match self.producers.analyze(&stage.pending, &mut work, &header, &batch.records, check) {
+                let checked = match self.producers.analyze(&mut stage.pending, &header, &batch.records, check) {
                     Err(rejection) if request.origin == AppendOrigin::Client => {
                         let retried = self.last_batches().find_retried(&header);
                         retried.and_then(|found| found.map(Checked::Duplicate).ok_or(rejection))
@@ -343,6 +341,7 @@ impl Log {
                     Ok(Checked::New) => {}
                     Ok(Checked::Duplicate(duplicate)) => {
                         stage.batches.truncate(staged_before);
+                        stage.pending.roll_back();
                         // If the original batch is staged for the same write, the duplicate must fail when that write
                         // fails.
                         stage.requests.push(index);
@@ -357,13 +356,14 @@ impl Log {
                     }
                     Err(error) => {
                         stage.batches.truncate(staged_before);
+                        stage.pending.roll_back();
                         return Err(error);
                     }
                 }
             }
             stage.batches.push(StagedBatch { header, bytes: batch.records.clone(), pinned: Some(batch.pinned) });
         }
-        stage.pending.merge(work);
+        stage.pending.accept();
         stage.bytes += size;
         stage.end_offset = next_offset;
         stage.requests.push(index);
@@ -378,17 +378,16 @@ impl Log {
     }
 
     /// Writes the staged batches and updates the log's state. On failure, the staged requests get the error and the log
-    /// is unchanged. The stage is consumed either way.
+    /// is unchanged. The stage must not be used again.
     fn write_stage(
         &mut self,
-        stage: &mut Stage,
+        stage: &Stage,
         now: Now,
         results: &mut [Result<AppendInfo, AppendError>],
     ) -> Result<(), StorageError> {
         if stage.batches.is_empty() {
             return Ok(());
         }
-        let requests = std::mem::take(&mut stage.requests);
         let epochs = Arc::clone(&self.epochs);
         let written = self.try_write_stage(stage, now);
         if let Err(error) = &written {
@@ -398,7 +397,7 @@ impl Log {
                 self.epochs = epochs;
                 self.durability.epochs_unwritten = true;
             }
-            for index in requests {
+            for &index in &stage.requests {
                 if let Some(slot) = results.get_mut(index) {
                     *slot = Err(AppendError::Storage(error.duplicate()));
                 }
@@ -407,19 +406,17 @@ impl Log {
         written
     }
 
-    fn try_write_stage(&mut self, stage: &mut Stage, now: Now) -> Result<(), StorageError> {
+    fn try_write_stage(&mut self, stage: &Stage, now: Now) -> Result<(), StorageError> {
         self.sync_truncation()?;
         let file = self.active_file()?;
         let segment = self.active_segment()?;
         self.assign_epochs(stage.batches.iter().map(|b| &b.header));
         self.open_files_for(stage, &segment)?;
         let start = self.active.size;
-        // A single header is stored inline, so that `Bytes` needs only one allocation for it.
-        let mut headers = SmallVec::<[u8; RECORD_BATCH_OVERHEAD.next_power_of_two()]>::new();
+        let mut headers = SmallVec::<[[u8; RECORD_BATCH_OVERHEAD]; 8]>::new();
         for batch in stage.batches.iter().filter(|b| !b.has_header()) {
-            headers.extend_from_slice(&batch.header.to_bytes());
+            headers.push(batch.header.to_bytes());
         }
-        let headers = if headers.is_empty() { Bytes::new() } else { Bytes::from_owner(headers) };
         // Reserve index space first: a full disk must reject the marker, since a written one needs its index entry.
         let aborts = stage.pending.completed.iter().filter(|txn| txn.aborted).count();
         let reserved = if aborts == 0 {
@@ -428,7 +425,7 @@ impl Log {
             segment.with_indexes(|indexes, files| indexes.txn.reserve(files, aborts))
         };
         let written = reserved.and_then(|()| {
-            let mut heads = headers.chunks_exact(RECORD_BATCH_OVERHEAD);
+            let mut heads = headers.iter().map(|header| header.as_slice());
             let mut parts: SmallVec<[IoSlice<'_>; 8]> = SmallVec::new();
             for batch in &stage.batches {
                 if !batch.has_header() {
@@ -493,17 +490,13 @@ impl Log {
         segment.set_written(now);
         self.active.first_written_ms.get_or_insert(now.wall_ms);
         let mut at = start;
-        let mut head = 0;
-        for batch in stage.batches.drain(..) {
-            let header = batch.header;
+        let mut heads = headers.iter();
+        for batch in &stage.batches {
+            let header = &batch.header;
             let size = header.size_in_bytes() as u64;
-            let contents = match batch.pinned {
-                None => Contents::Replicated(batch.bytes),
-                Some(pinned) => {
-                    let front = headers.slice(head..head + RECORD_BATCH_OVERHEAD);
-                    head += RECORD_BATCH_OVERHEAD;
-                    Contents::Produced { parts: [front, batch.bytes], pinned }
-                }
+            let contents = match batch.pinned.and_then(|pinned| Some((heads.next()?, pinned))) {
+                Some((header, pinned)) => Contents::Produced { header, payload: &batch.bytes, pinned },
+                None => Contents::Replicated(&batch.bytes),
             };
             let kept = TailBatch {
                 base_offset: header.base_offset,
@@ -517,8 +510,8 @@ impl Log {
         }
         self.log_end_offset = stage.end_offset;
         self.snapshot = None;
-        let ended = self.producers.commit(std::mem::take(&mut stage.pending), stage.end_offset, now.wall_ms);
-        for txn in ended.into_iter().filter_map(AbortedTxn::of) {
+        let ended = self.producers.commit(&stage.pending, stage.end_offset, now.wall_ms);
+        for txn in ended.iter().copied().filter_map(AbortedTxn::of) {
             if let Err(error) = segment.with_indexes(|indexes, files| indexes.txn.append(files, txn)) {
                 // Readers would see aborted records as committed, so the log stays offline until a restart rebuilds the
                 // index.

@@ -4,8 +4,12 @@
 //! Owned by the log. An append first works on copies (`Pending`) which are put in place after the bytes have been
 //! written, so a failed write changes nothing.
 
+mod pending;
 mod restore;
+mod window;
 
+pub(crate) use self::pending::Pending;
+use self::window::Window;
 use super::MAX_OFFSET;
 use super::error::AppendError;
 use super::files::{LogFiles, SNAPSHOT_SUFFIX, file_name, offset_of_name, remove_if_exists, rename_if_exists};
@@ -67,7 +71,7 @@ pub struct ProducerStateEntry {
     pub last_timestamp: i64,
     /// The first offset of the producer's open transaction.
     pub current_txn_first_offset: Option<i64>,
-    batches: SmallVec<[BatchMetadata; NUM_BATCHES_TO_RETAIN]>,
+    batches: Window,
     /// When this broker last appended a batch of this producer. Expiry cannot rely on record timestamps alone, because
     /// a producer may write records that are years old.
     written_ms: i64,
@@ -83,7 +87,7 @@ impl ProducerStateEntry {
             coordinator_epoch: -1,
             last_timestamp: -1,
             current_txn_first_offset: None,
-            batches: SmallVec::new(),
+            batches: Window::EMPTY,
             written_ms: UNDATED,
             unread_below: 0,
         }
@@ -117,7 +121,7 @@ impl ProducerStateEntry {
 
     fn set_epoch(&mut self, epoch: i16) {
         if self.producer_epoch != epoch {
-            self.batches.clear();
+            self.batches = Window::EMPTY;
             self.unread_below = 0;
             self.producer_epoch = epoch;
         }
@@ -125,9 +129,6 @@ impl ProducerStateEntry {
 
     fn add_batch(&mut self, epoch: i16, batch: BatchMetadata) {
         self.set_epoch(epoch);
-        if self.batches.len() == NUM_BATCHES_TO_RETAIN {
-            self.batches.remove(0);
-        }
         self.batches.push(batch);
         self.last_timestamp = batch.timestamp;
     }
@@ -137,7 +138,7 @@ impl ProducerStateEntry {
             return None;
         }
         let last_seq = header.last_sequence();
-        self.batches.iter().find(|b| b.first_seq() == header.base_sequence && b.last_seq == last_seq).copied()
+        self.batches.iter().find(|b| b.last_seq == last_seq && b.first_seq() == header.base_sequence).copied()
     }
 }
 
@@ -188,39 +189,6 @@ pub struct CompletedTxn {
     /// The offset of the marker.
     pub last_offset: i64,
     pub aborted: bool,
-}
-
-/// Copies of producers that appends in progress have changed.
-#[derive(Debug, Default)]
-pub(crate) struct Pending {
-    producers: SmallVec<[ProducerStateEntry; 1]>,
-    started: SmallVec<[(i64, i64); 2]>,
-    /// The producers whose verification guards these appends have consumed.
-    verified: SmallVec<[i64; 2]>,
-    pub completed: SmallVec<[CompletedTxn; 1]>,
-}
-
-impl Pending {
-    fn find(&self, producer_id: i64) -> Option<&ProducerStateEntry> {
-        self.producers.iter().find(|p| p.producer_id == producer_id)
-    }
-
-    fn put(&mut self, entry: ProducerStateEntry) {
-        match self.producers.iter_mut().find(|p| p.producer_id == entry.producer_id) {
-            Some(slot) => *slot = entry,
-            None => self.producers.push(entry),
-        }
-    }
-
-    /// Adds the changes of a later append.
-    pub fn merge(&mut self, later: Pending) {
-        for entry in later.producers {
-            self.put(entry);
-        }
-        self.started.extend(later.started);
-        self.verified.extend(later.verified);
-        self.completed.extend(later.completed);
-    }
 }
 
 /// How strictly and on whose behalf batches are checked.
@@ -364,35 +332,35 @@ impl ProducerStateManager {
         Ok(TxnCheck::Guarded(self.verifications.start(producer, sequence, bumps_epoch, self.last_map_offset, wall_ms)))
     }
 
-    /// Validates a batch and writes its producer's new state to `work`. The previous state is looked up in `work`, then
-    /// in `base`, then in the committed state. Precondition: the batch has a producer id. `records` is its payload,
-    /// needed for control batches only.
+    /// Validates a batch of the current append, and writes its producer's new state to `work`. After an error, `work` must
+    /// be rolled back or dropped. Precondition: the batch has a producer id. `records` is its payload, needed for control
+    /// batches only.
     pub fn analyze(
         &self,
-        base: &Pending,
         work: &mut Pending,
         header: &BatchHeader,
         records: &[u8],
         check: Check<'_>,
     ) -> Result<Checked, AppendError> {
         let id = header.producer_id;
-        let committed = base.find(id).or_else(|| self.get(id));
+        let committed = self.get(id);
+        let original = work.find_accepted(id).or(committed);
         if check.origin == AppendOrigin::Client
-            && let Some(duplicate) = committed.and_then(|e| e.find_duplicate(header))
+            && let Some(duplicate) = original.and_then(|e| e.find_duplicate(header))
         {
             return Ok(Checked::Duplicate(duplicate));
         }
-        let original_epoch = committed.map_or(NO_PRODUCER_EPOCH, |e| e.producer_epoch);
-        let mut entry = work.find(id).or(committed).cloned().unwrap_or_else(|| ProducerStateEntry::empty(id));
-        let verification =
-            self.verifications.get(id).filter(|_| !base.verified.contains(&id) && !work.verified.contains(&id));
-        check_verified(&entry, verification, header, check)?;
+        let original_epoch = original.map_or(NO_PRODUCER_EPOCH, |e| e.producer_epoch);
+        let at = work.working_copy(id, committed);
+        let entry = &mut work.producers[at];
+        let verification = self.verifications.get(id).filter(|_| !work.verified.contains(&id));
+        check_verified(entry, verification, header, check)?;
         if verification.is_some_and(|verification| !verification.outlasts(header)) {
             work.verified.push(id);
         }
         if header.is_control() {
             if let Some(marker) = EndTxnMarker::read(header, records)? {
-                let completed = end_txn(&mut entry, header, marker, check)?;
+                let completed = end_txn(entry, header, marker, check)?;
                 work.completed.extend(completed);
             } else if header.record_count == 0 && header.producer_epoch > entry.producer_epoch {
                 // Compaction keeps an emptied marker because its epoch fences older producers.
@@ -400,9 +368,9 @@ impl ProducerStateManager {
                 entry.last_timestamp = header.max_timestamp;
             }
         } else {
-            check_epoch(&entry, header.producer_epoch, header.base_offset, check, 0)?;
+            check_epoch(entry, header.producer_epoch, header.base_offset, check, 0)?;
             if check.origin == AppendOrigin::Client {
-                check_sequence(&entry, original_epoch, header, check)?;
+                check_sequence(entry, original_epoch, header, check)?;
             }
             entry.add_batch(
                 header.producer_epoch,
@@ -427,24 +395,23 @@ impl ProducerStateManager {
                 _ => {}
             }
         }
-        work.put(entry);
         Ok(Checked::New)
     }
 
     /// Applies the pending changes after their batches have been written. Returns the completed transactions, each with
     /// the resulting last stable offset. The caller indexes the aborted ones.
-    pub fn commit(&mut self, pending: Pending, end_offset: i64, wall_ms: i64) -> SmallVec<[(CompletedTxn, i64); 1]> {
-        for mut entry in pending.producers {
-            entry.written_ms = wall_ms;
+    pub fn commit(&mut self, pending: &Pending, end_offset: i64, wall_ms: i64) -> SmallVec<[(CompletedTxn, i64); 1]> {
+        for entry in &pending.producers {
+            let entry = ProducerStateEntry { written_ms: wall_ms, ..*entry };
             match self.producers.get_mut(&entry.producer_id) {
                 Some(known) => **known = entry,
                 None => drop(self.producers.insert(entry.producer_id, Box::new(entry))),
             }
         }
-        self.ongoing.extend(pending.started);
-        pending.verified.into_iter().for_each(|id| self.verifications.remove(id));
+        self.ongoing.extend(pending.started.iter().copied());
+        pending.verified.iter().for_each(|id| self.verifications.remove(*id));
         let mut ended = SmallVec::new();
-        for txn in pending.completed {
+        for &txn in &pending.completed {
             self.ongoing.remove(&txn.first_offset);
             // `ongoing` already includes transactions that begin after the marker in the same write.
             let next = self.ongoing.range(..txn.last_offset).next();
@@ -465,11 +432,11 @@ impl ProducerStateManager {
     ) -> Result<Option<(CompletedTxn, i64)>, AppendError> {
         let check = Check { origin: AppendOrigin::Replication, txn: TxnCheck::None, partition };
         let mut work = Pending::default();
-        self.analyze(&Pending::default(), &mut work, header, records, check)?;
+        self.analyze(&mut work, header, records, check)?;
         if header.is_control() && header.record_count == 0 {
             self.last_gap_end = header.base_offset;
         }
-        Ok(self.commit(work, header.next_offset(), UNDATED).into_iter().next())
+        Ok(self.commit(&work, header.next_offset(), UNDATED).into_iter().next())
     }
 
     fn clear(&mut self) {

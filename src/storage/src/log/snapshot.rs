@@ -258,11 +258,12 @@ impl LogSnapshot {
         if offset < self.local_start_offset {
             return Err(ReadError::Remote(offset));
         }
-        let mut plan = FetchPlan { base_offset: offset, ..FetchPlan::default() };
+        let empty = || FetchPlan { base_offset: offset, ..FetchPlan::default() };
         let upper_bound = wanted.upper_bound.min(self.log_end_offset);
         if offset >= upper_bound {
-            return Ok(Some(plan));
+            return Ok(Some(empty()));
         }
+        let mut plan = None;
         let lost = self.lost.first_from(offset).filter(|lost| lost.start < upper_bound);
         let upper_bound = lost.as_ref().map_or(upper_bound, |lost| lost.start);
         if offset < upper_bound {
@@ -273,11 +274,12 @@ impl LogSnapshot {
                 match self.plan_segment(&check, Wanted { upper_bound, ..wanted }, unchecked)? {
                     Planned::Nothing => continue,
                     Planned::Unchecked => return Ok(None),
-                    Planned::Plan(found) => plan = found,
+                    Planned::Plan(found) => plan = Some(found),
                 }
                 break;
             }
         }
+        let plan = plan.unwrap_or_else(empty);
         // If no batch precedes the lost offsets, report the loss. An empty plan would look like the end of the log.
         let lost = lost.filter(|_| plan.size == 0 && !plan.first_entry_incomplete);
         lost.map_or(Ok(Some(plan)), |lost| Err(self.lost_error(lost)))
@@ -429,16 +431,18 @@ impl LogSnapshot {
     }
 
     fn read_tail(&self, fetch_offset: i64, max_bytes: u32, upper_bound: i64, min_one: bool) -> Option<FetchPlan> {
-        let hit = self.tail.find(fetch_offset, upper_bound, max_bytes as usize)?;
+        let mut parts = SmallVec::new();
+        let hit =
+            self.tail.find(fetch_offset, upper_bound, max_bytes as usize, |it| parts.push(PlanPart::Bytes(it)))?;
         let wanted = if min_one { max_bytes.max(hit.size) } else { max_bytes };
         // The view may be older than the tail, and its log may have been truncated since. Batches beyond the bound do
         // not belong to this view.
         if hit.last_offset >= upper_bound || hit.base_offset > fetch_offset {
             return None;
         }
-        if !hit.parts.is_empty() && wanted >= hit.size {
+        if hit.len > 0 && wanted >= hit.size {
             return Some(FetchPlan {
-                parts: hit.parts.into_iter().map(PlanPart::Bytes).collect(),
+                parts,
                 size: hit.len as u64,
                 base_offset: hit.base_offset,
                 segment_base_offset: hit.segment,

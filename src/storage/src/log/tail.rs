@@ -11,7 +11,7 @@
 use super::files::lock;
 use bytes::Bytes;
 use crossbeam_queue::SegQueue;
-use smallvec::SmallVec;
+use ottla_record::batch::RECORD_BATCH_OVERHEAD;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -39,11 +39,11 @@ pub(crate) struct TailBatch {
 
 /// The bytes of an appended batch.
 #[derive(Debug)]
-pub(crate) enum Contents {
+pub(crate) enum Contents<'a> {
     /// The header and the payload, which keeps `pinned` bytes allocated.
-    Produced { parts: [Bytes; 2], pinned: usize },
+    Produced { header: &'a [u8; RECORD_BATCH_OVERHEAD], payload: &'a Bytes, pinned: usize },
     /// A slice of a leader's response, which may be many times larger.
-    Replicated(Bytes),
+    Replicated(&'a [u8]),
 }
 
 #[derive(Debug)]
@@ -56,11 +56,13 @@ struct Cached {
 
 impl Cached {
     /// Returns `None` if the batch is too large for the cache.
-    fn new(serial: u64, contents: Contents, pinned_max: usize) -> Option<Cached> {
+    fn new(serial: u64, contents: Contents<'_>, pinned_max: usize) -> Option<Cached> {
         let (parts, pinned) = match contents {
-            Contents::Produced { parts, pinned } if pinned <= pinned_max => (parts, pinned),
+            Contents::Produced { header, payload, pinned } if pinned <= pinned_max => {
+                ([Bytes::from_owner(*header), payload.clone()], pinned)
+            }
             Contents::Replicated(batch) if batch.len() <= pinned_max.min(COPY_BYTES_MAX) => {
-                ([Bytes::copy_from_slice(&batch), Bytes::new()], batch.len())
+                ([Bytes::copy_from_slice(batch), Bytes::new()], batch.len())
             }
             Contents::Produced { .. } | Contents::Replicated(_) => return None,
         };
@@ -106,16 +108,13 @@ pub(crate) struct TailHit {
     pub segment: i64,
     pub position: u64,
     pub size: u32,
-    /// Consecutive complete batches of one segment, starting with the requested one. It is empty if the file has
-    /// to be read.
-    pub parts: SmallVec<[Bytes; 4]>,
-    /// Total length of `parts`.
+    /// The bytes that were collected from memory. It is 0 if the file has to be read.
     pub len: usize,
 }
 
 impl Tail {
     /// Adds a batch; `position` must follow the batch before it.
-    pub fn push(self: &Arc<Self>, cache: &TailCache, batch: TailBatch, contents: Contents) {
+    pub fn push(self: &Arc<Self>, cache: &TailCache, batch: TailBatch, contents: Contents<'_>) {
         let mut ring = lock(&self.ring);
         if ring.batches.len() >= TAIL_BATCHES {
             let oldest = ring.first_serial();
@@ -140,7 +139,16 @@ impl Tail {
 
     /// Looks for the batch that holds `offset`, if the tail reaches back to it. `upper_bound` and `max_bytes` bound
     /// what is collected after the first batch.
-    pub fn find(&self, offset: i64, upper_bound: i64, max_bytes: usize) -> Option<TailHit> {
+    ///
+    /// `collect` gets the parts of consecutive complete batches of one segment, starting with the requested one. The caller
+    /// must drop them if [`TailHit::len`] is 0.
+    pub fn find(
+        &self,
+        offset: i64,
+        upper_bound: i64,
+        max_bytes: usize,
+        mut collect: impl FnMut(Bytes),
+    ) -> Option<TailHit> {
         let mut ring = lock(&self.ring);
         ring.unread = 0;
         let at = ring.first_reaching(offset)?;
@@ -151,7 +159,6 @@ impl Tail {
             segment: batch.segment,
             position: batch.position,
             size: batch.size,
-            parts: SmallVec::new(),
             len: 0,
         };
         let serial = ring.first_serial() + at as u64;
@@ -166,12 +173,11 @@ impl Tail {
             {
                 break;
             }
-            hit.parts.extend(cached.parts.iter().filter(|b| !b.is_empty()).cloned());
+            cached.parts.iter().filter(|b| !b.is_empty()).cloned().for_each(&mut collect);
             hit.len += size;
             lent_bytes += cached.charge;
         }
         if lent_bytes > LENT_FACTOR * hit.len + LENT_EXTRA_BYTES {
-            hit.parts.clear();
             hit.len = 0;
         }
         Some(hit)

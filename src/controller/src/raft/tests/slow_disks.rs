@@ -24,6 +24,10 @@ struct SlowQuorum {
     /// How long a sync takes on each disk.
     sync_ms: [u64; 3],
     nodes: Vec<Node>,
+    /// Whether a voter without input sleeps through its idle ticks.
+    sleeps: bool,
+    /// How often any voter has run.
+    turns: u64,
 }
 
 impl SlowQuorum {
@@ -43,7 +47,17 @@ impl SlowQuorum {
             let core = ControllerCore::open(params, now(0), Rng::from_seed(seed * 3 + id as u64)).unwrap();
             Node { disk, core, busy_until: 0, outbox: Vec::new(), inbox: Vec::new(), sync: None }
         };
-        SlowQuorum { now: 0, sync_ms, nodes: (1..=3).map(start).collect() }
+        SlowQuorum { now: 0, sync_ms, nodes: (1..=3).map(start).collect(), sleeps: false, turns: 0 }
+    }
+
+    /// Returns a quorum that has been idle for a time that depends on the seed, and its leader.
+    fn idle(seed: u64, sleeps: bool) -> (SlowQuorum, usize) {
+        let mut quorum = SlowQuorum::new(seed, [1; 3]);
+        quorum.elect(500).unwrap();
+        quorum.sleeps = sleeps;
+        (0..100 + 7 * seed).for_each(|_| drop(quorum.step()));
+        let leader = quorum.leader().unwrap();
+        (quorum, leader)
     }
 
     /// Lets every unblocked voter receive, tick and send. Returns the tokens of the completed requests.
@@ -56,6 +70,13 @@ impl SlowQuorum {
                 continue;
             }
             sent.append(&mut node.outbox);
+            if self.sleeps {
+                if node.inbox.is_empty() && node.sync.is_none() && node.core.next_wakeup_ms().is_none_or(|ms| at < ms) {
+                    continue;
+                }
+                node.core.node().count_idle_ticks(now(at));
+            }
+            self.turns += 1;
             let before = node.disk.syncs();
             for message in std::mem::take(&mut node.inbox) {
                 node.core.step(message, now(at)).unwrap();
@@ -239,4 +260,42 @@ fn keep_alive_messages_commit_nothing() {
     quorum.compute(&[leader], 1_000);
     quorum.step();
     assert!(quorum.nodes.iter().all(|node| node.core.image().last_offset() == committed));
+}
+
+#[test]
+fn idle_voters_wake_up_only_for_ten_heartbeats_a_second() {
+    let (mut quorum, leader) = SlowQuorum::idle(1, true);
+    quorum.turns = 0;
+    (0..3_000 / STEP_MS).for_each(|_| drop(quorum.step()));
+    // The leader sends a heartbeat, two followers respond, and the leader reads both responses.
+    assert_eq!((quorum.turns, quorum.leader()), (30 * 4, Some(leader)));
+}
+
+#[test]
+fn sleeping_through_idle_ticks_delays_no_failover() {
+    // Returns when the isolated leader steps down, and when another voter takes over.
+    let failover_ms = |seed, sleeps, is_gone| {
+        let (mut quorum, leader) = SlowQuorum::idle(seed, sleeps);
+        let (id, since) = (leader as i32 + 1, quorum.now);
+        for node in quorum.nodes.iter_mut().filter(|_| is_gone) {
+            node.core.node().count_idle_ticks(now(since));
+            node.core.gone(id);
+        }
+        let (mut stepped_down, mut taken_over) = (None, None);
+        while stepped_down.is_none() || taken_over.is_none() {
+            assert!(quorum.now < since + 10_000, "{seed}: {stepped_down:?} {taken_over:?}");
+            quorum.nodes.iter_mut().for_each(|node| node.inbox.retain(|it| it.from != id && it.to != id));
+            quorum.step();
+            let leads = |turn: usize| quorum.nodes[(leader + turn) % 3].core.is_active();
+            stepped_down = stepped_down.or((!leads(0)).then_some(quorum.now));
+            taken_over = taken_over.or((leads(1) || leads(2)).then_some(quorum.now));
+        }
+        (stepped_down, taken_over)
+    };
+    for seed in 0..10 {
+        for is_gone in [false, true] {
+            let (asleep, awake) = (failover_ms(seed, true, is_gone), failover_ms(seed, false, is_gone));
+            assert!(asleep.0 <= awake.0 && asleep.1 <= awake.1, "{seed} {is_gone}: {asleep:?} {awake:?}");
+        }
+    }
 }

@@ -126,7 +126,7 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     let mut params = Params {
         version,
         replica_id,
-        rack: request.rack_id.to_string(),
+        rack: request.rack_id.as_str().to_owned(),
         replica_epoch: if version >= 15 { request.replica_state.replica_epoch } else { -1 },
         max_wait: if pause.is_some() { max_wait.min(PAUSED_WAIT_MAX) } else { max_wait },
         pause,
@@ -140,7 +140,7 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
         },
     };
     if !(0..=1).contains(&request.isolation_level) {
-        return encoded(&context, refused(&request, version, KafkaError::UnknownServerError));
+        return refused(&context, &request, KafkaError::UnknownServerError);
     }
     if replica_id >= 0 {
         deletions::apply(&context, replica_id, &request);
@@ -153,7 +153,7 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     };
     fetch.set_connection(context.connection.number);
     if let Some(error) = fetch.error() {
-        return encoded(&context, Response { error: error.code(), ..Response::default() });
+        return encoded(&context, &Response { error: error.code(), ..Response::default() });
     }
     if replica_id >= 0 && fetch.settled > 0 {
         // An idle follower may continue its session on a connection on which no partition is ever read.
@@ -162,7 +162,7 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     if pause == Some(Pause::ShowingErrors) {
         report_paused(&context, &fetch);
     }
-    let mut reads = Reads::default();
+    let mut reads = Reads::for_fetch(&fetch);
     reads.read_from_log(&context, &params, &mut fetch);
     let deadline = time::Instant::now() + params.max_wait;
     if reads.awaits_check {
@@ -171,7 +171,7 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     while !reads.respond_now && !reads.awaits_store && reads.bytes < params.min_bytes && time::Instant::now() < deadline
     {
         respond::observe_wait(&context, &params, &fetch, &reads);
-        let waited = wait(node, &params, &mut fetch, &mut reads, deadline).await;
+        let waited = wait(&context, &params, &mut fetch, &mut reads, deadline).await;
         if waited != Waited::Skipped {
             reads.read_from_log(&context, &params, &mut fetch);
         }
@@ -188,7 +188,7 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     if let Some(chaos) = UnderChaos::of(&context).filter(|_| replica_id < 0) {
         Box::pin(chaos::apply(chaos, &context, &mut params, &mut fetch, &mut reads)).await;
     }
-    respond(&context, &params, &fetch, reads)
+    respond(&context, &params, &fetch, &reads)
 }
 
 /// Tells a reset in which partitions the consumer has a position, and knows the leader.
@@ -207,17 +207,15 @@ fn moment(node: &Node) -> Moment {
 }
 
 /// Builds the response that Kafka sends after an exception. Before version 13, each partition also gets the error.
-fn refused(request: &FetchRequest, version: i16, error: KafkaError) -> Response {
+fn refused(context: &RequestContext, request: &FetchRequest, error: KafkaError) -> Reply {
     let partitions = |topic: &FetchTopic| {
         topic.partitions.iter().map(|p| Partition::unread(p.partition, error.code())).collect::<Vec<_>>()
     };
-    let named = request.topics.iter().filter(|t| version < 13 && !t.partitions.is_empty());
-    Response {
-        error: error.code(),
-        session_id: request.session_id,
-        topics: named.map(|t| Topic { name: t.topic.to_string(), id: ZERO_UUID, partitions: partitions(t) }).collect(),
-        ..Response::default()
-    }
+    let named = request.topics.iter().filter(|t| context.version() < 13 && !t.partitions.is_empty());
+    let failed = Vec::from_iter(named.map(|topic| (topic.topic.as_str(), partitions(topic))));
+    let topics =
+        failed.iter().map(|(name, all)| Topic { name, id: ZERO_UUID, partitions: all.iter().collect() }).collect();
+    encoded(context, &Response { error: error.code(), session_id: request.session_id, topics, ..Response::default() })
 }
 
 fn session_request(

@@ -25,7 +25,10 @@ async fn handle(context: RequestContext, request: OffsetCommitRequest) -> Offset
         let group_id = asked.group_id.clone();
         check_group_coordinator(&context)?;
         let observed = Observing::of(&context).and_then(|it| it.begin_commit(&asked));
-        let request = GroupRequest::OffsetCommit(context.group_context(), asked);
+        // A commit does not record its client, and formatting an address is slow.
+        let requester =
+            api::Requester { api_version: context.version(), client_id: String::new(), client_host: String::new() };
+        let request = GroupRequest::OffsetCommit(requester, asked);
         let response = context.node().groups.request(&group_id, request).await;
         observed.into_iter().for_each(|commit| commit.finish(&response, None));
         response
@@ -69,13 +72,13 @@ pub(super) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>
                 partition: p.partition_index,
                 offset: p.committed_offset,
                 leader_epoch: p.committed_leader_epoch,
-                metadata: p.committed_metadata.as_ref().map(|m| m.to_string()),
+                metadata: p.committed_metadata.as_deref().map(str::to_owned),
             }));
             out.partitions
                 .push(OffsetCommitResponsePartition { partition_index: p.partition_index, error_code: error.code() });
         }
         if let Some(found) = found.filter(|_| !partitions.is_empty()) {
-            known.push(api::OffsetCommitTopic { name: found.name.to_string(), topic_id: found.id, partitions });
+            known.push(api::OffsetCommitTopic { name: String::from(&*found.name), topic_id: found.id, partitions });
         }
         response.topics.push(out);
     }
@@ -83,10 +86,10 @@ pub(super) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>
         return response;
     }
     let asked = api::OffsetCommitRequest {
-        group_id: request.group_id.to_string(),
+        group_id: request.group_id.as_str().to_owned(),
         generation_id: request.generation_id_or_member_epoch,
-        member_id: request.member_id.to_string(),
-        group_instance_id: request.group_instance_id.as_ref().map(|id| id.to_string()),
+        member_id: request.member_id.as_str().to_owned(),
+        group_instance_id: request.group_instance_id.as_deref().map(str::to_owned),
         retention_time_ms: request.retention_time_ms,
         topics: known,
     };

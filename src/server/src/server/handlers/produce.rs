@@ -15,12 +15,14 @@
 //! - For transactions 11: TRANSACTION_ABORTABLE. 12: the leader adds the partition (KIP-890).
 
 mod causes;
+mod encode;
 mod min_isr;
 mod schemas;
 mod transactional;
 
+use self::encode::{PartitionResponse, Response, TopicResponse};
 use self::transactional::Verdict;
-use super::{permissions, take_denied, text, wait_for_latest_metadata};
+use super::{permissions, take_denied, wait_for_latest_metadata};
 use crate::errors;
 use crate::limits::budget::RecordsMemory;
 use crate::node::Node;
@@ -37,11 +39,8 @@ use crate::server::reply::{HandlerFuture, Reply};
 use crate::telemetry::metrics::{BatchSize, TopicMeter};
 use crate::time::{self, Instant};
 use bytes::Bytes;
+use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::messages::produce_request::TopicProduceData;
-use kafka_protocol::messages::produce_response::{
-    BatchIndexAndErrorMessage, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
-};
-use kafka_protocol::messages::{BrokerId, ProduceRequest, ProduceResponse, TopicName};
 use kafka_protocol::protocol::Decodable;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID, is_internal_topic};
@@ -50,7 +49,7 @@ use ottla_diagnostics::Cause;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::image::{MetadataImage, TopicImage};
 use ottla_record::batch::validate::{
-    MAX_RECORD_ERRORS, ProduceError, ProduceErrorCode, ValidatedBatch, check_request, peek_transactional,
+    MAX_RECORD_ERRORS, ProduceError, ProduceErrorCode, check_request, peek_transactional,
 };
 use ottla_replication::partition::{Acks, AppendResult, PartitionAppend};
 use ottla_storage::log::{AppendBatch, AppendOrigin, TxnCheck};
@@ -93,9 +92,9 @@ fn handle(context: RequestContext, mut body: Bytes) -> HandlerFuture {
 
 /// One partition's entry of the response, known or awaited.
 enum Outcome {
-    Done(PartitionProduceResponse),
+    Done(PartitionResponse),
     /// An error whose cause the response does not give.
-    Rejected(PartitionProduceResponse, Box<Cause>),
+    Rejected(PartitionResponse, Box<Cause>),
     Appending {
         index: i32,
         replica: Arc<Replica>,
@@ -168,7 +167,7 @@ impl Drop for Unordered<'_> {
 }
 
 /// The outcomes of a topic's partitions.
-type TopicOutcomes = (TopicName, Uuid, Vec<Outcome>);
+type TopicOutcomes = (String, Uuid, Vec<Outcome>);
 
 async fn produce(context: RequestContext, request: ProduceRequest, frame_bytes: usize) -> Reply {
     let (acks, timeout_ms) = (request.acks, request.timeout_ms);
@@ -181,7 +180,6 @@ async fn append_all(context: &RequestContext, request: ProduceRequest, frame_byt
     let acks = request.acks;
     let records = request.topic_data.iter().flat_map(|t| &t.partition_data).filter_map(|p| p.records.as_ref());
     let memory = context.memory.as_ref().map(|memory| memory.of_records(records.map(Bytes::len).sum()));
-    let copy_of = |name: &TopicName| TopicName(text(name.as_str().to_owned()));
     let mut request = without_repetitions(request);
     if let Some(racing) = Racing::of(context) {
         racing.before_produce(acks, request.topic_data.iter().map(|topic| (topic.name.as_str(), topic.topic_id)));
@@ -231,7 +229,7 @@ async fn append_all(context: &RequestContext, request: ProduceRequest, frame_byt
             };
             outcomes.push(outcome);
         }
-        topics.push((copy_of(&topic.name), topic.topic_id, outcomes));
+        topics.push((topic.name.as_str().to_owned(), topic.topic_id, outcomes));
     }
     drop(unordered);
     for (topic, error) in denied {
@@ -241,7 +239,7 @@ async fn append_all(context: &RequestContext, request: ProduceRequest, frame_byt
             .partition_data
             .iter()
             .map(|partition| Outcome::Done(response_with_message(partition.index, code, message)));
-        topics.push((copy_of(&topic.name), topic.topic_id, outcomes.collect()));
+        topics.push((topic.name.as_str().to_owned(), topic.topic_id, outcomes.collect()));
     }
     topics
 }
@@ -251,17 +249,10 @@ async fn respond(context: RequestContext, acks: i16, timeout_ms: i32, topics: Ve
     let version = context.version();
     let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     let mut deadline = None;
-    let mut response = ProduceResponse::default();
-    response.responses.reserve_exact(topics.len());
-    let (mut failed, mut cause) = (Vec::new(), None);
+    let mut response = Response { topics: Vec::with_capacity(topics.len()), ..Response::default() };
+    let (mut has_failed, mut cause) = (false, None);
     for (name, id, outcomes) in topics {
-        let mut topic = TopicProduceResponse::default();
-        if version >= 13 {
-            topic.topic_id = id;
-        } else {
-            topic.name = name;
-        }
-        topic.partition_responses.reserve_exact(outcomes.len());
+        let mut partitions = Vec::with_capacity(outcomes.len());
         for outcome in outcomes {
             let partition = match outcome {
                 Outcome::Done(response) => response,
@@ -280,26 +271,28 @@ async fn respond(context: RequestContext, acks: i16, timeout_ms: i32, topics: Ve
             };
             if partition.error_code != 0 {
                 cause = cause.or_else(|| partition.error_message.as_deref().map(Cause::stated));
-                failed.push((topic.name.clone(), id, partition.error_code));
+                has_failed = true;
             }
             if version >= 10 && partition.error_code == KafkaError::NotLeaderOrFollower.code() {
-                add_endpoint(&context, &mut response, partition.current_leader.leader_id);
+                add_endpoint(&context, &mut response, partition.current_leader.0);
             }
-            topic.partition_responses.push(strip(partition, version));
+            partitions.push(partition);
         }
-        if !topic.partition_responses.is_empty() {
-            response.responses.push(topic);
+        if !partitions.is_empty() {
+            response.topics.push(TopicResponse { name, id, partitions });
         }
     }
     response.throttle_time_ms = record_quota(&context);
     let reply = match acks {
-        0 if failed.is_empty() => Reply::Nothing,
+        0 if !has_failed => Reply::Nothing,
         0 => Reply::Close("an error in a Produce with acks=0"),
-        _ => context.reply(&response),
+        _ => context.reply_with(|out, version| response.encode(out, version).map_err(|error| error.to_string())),
     };
-    if !failed.is_empty() {
+    if has_failed {
         logged::failed_request(&API, &context, &reply, |context| {
-            failed.iter().for_each(|(name, id, code)| context.note_topic_error(name, *id, *code));
+            for TopicResponse { name, id, partitions } in &response.topics {
+                partitions.iter().for_each(|partition| context.note_topic_error(name, *id, partition.error_code));
+            }
             cause.into_iter().for_each(|cause| context.explain(cause));
         });
     }
@@ -545,10 +538,13 @@ async fn append(
         chaos.on_appending(&topic.name, &validated);
     }
     let transaction = validated.header.is_transactional().then_some(validated.header.producer_id);
-    let (append, size, result) = entering(validated, txn, acks, frame_bytes);
-    let work = QueuedAppend { append, memory: shared.memory.clone() };
-    if let Some(work) = context.connection.cork.hold(&replica, work) {
-        replica.append(work).await;
+    let pinned = if validated.recompressed { validated.payload.len() } else { frame_bytes };
+    let batch = AppendBatch { header: validated.header, records: validated.payload, pinned };
+    let size = BatchSize::of(&batch);
+    let (token, result) = oneshot::channel();
+    if let Some(work) = enqueue(context, &replica, batch, txn, token, shared) {
+        // The future is boxed, so that it does not enlarge that of every Produce.
+        Box::pin(replica.append(*work)).await;
     }
     Outcome::Appending { index, replica, size, transaction, result }
 }
@@ -563,19 +559,22 @@ fn invalid(replica: &Replica, mut error: ProduceError, bytes: usize, shared: &mu
     Outcome::Rejected(refused_response(replica.index, replica, error), cause)
 }
 
-/// Returns the append for the partition's inbox, its size, and where its result will be.
-fn entering(
-    validated: ValidatedBatch,
+/// Puts a batch into its partition's inbox, and writes it unless the cork is set. Returns the append if the inbox is
+/// full.
+fn enqueue(
+    context: &RequestContext,
+    replica: &Arc<Replica>,
+    batch: AppendBatch,
     txn: TxnCheck,
-    acks: i16,
-    frame_bytes: usize,
-) -> (PartitionAppend<ProduceToken>, BatchSize, oneshot::Receiver<AppendResult>) {
-    let (token, result) = oneshot::channel();
-    let pinned = if validated.recompressed { validated.payload.len() } else { frame_bytes };
-    let batch = AppendBatch { header: validated.header, records: validated.payload, pinned };
-    let size = BatchSize::of(&batch);
-    let acks = if acks == -1 { Acks::All } else { Acks::Leader };
-    (PartitionAppend { batches: [batch].into(), origin: AppendOrigin::Client, txn, acks, token }, size, result)
+    token: ProduceToken,
+    shared: &Shared<'_>,
+) -> Option<Box<QueuedAppend>> {
+    let acks = if shared.acks == -1 { Acks::All } else { Acks::Leader };
+    let append = PartitionAppend { batches: [batch].into(), origin: AppendOrigin::Client, txn, acks, token };
+    let work = QueuedAppend { append, memory: shared.memory.clone() };
+    let cork = &context.connection.cork;
+    let rejected = if cork.is_set() { cork.hold(replica, work) } else { replica.try_append(work) };
+    rejected.map(Box::new)
 }
 
 /// Records a rejected batch in the metrics. As in Kafka, expected errors do not count as failed requests.
@@ -588,40 +587,21 @@ fn count_failure(replica: &Replica, code: i16, bytes: usize) {
     }
 }
 
-fn error_response(index: i32, error: KafkaError) -> PartitionProduceResponse {
-    let mut response = PartitionProduceResponse::default();
-    response.index = index;
-    response.error_code = error.code();
-    response.base_offset = -1;
-    response.log_append_time_ms = -1;
-    response.log_start_offset = -1;
-    response
+fn error_response(index: i32, error: KafkaError) -> PartitionResponse {
+    PartitionResponse::new(index, error.code())
 }
 
-fn response_with_message(index: i32, code: i16, message: Option<&str>) -> PartitionProduceResponse {
-    let mut response = error_response(index, KafkaError::None);
-    response.error_code = code;
-    response.error_message = message.map(|m| text(m.to_owned()));
-    response
+fn response_with_message(index: i32, code: i16, message: Option<&str>) -> PartitionResponse {
+    PartitionResponse { error_message: message.map(str::to_owned), ..PartitionResponse::new(index, code) }
 }
 
-fn refused_response(index: i32, replica: &Replica, error: ProduceError) -> PartitionProduceResponse {
-    let mut response = error_response(index, KafkaError::None);
-    response.error_code = error.code.code();
+fn refused_response(index: i32, replica: &Replica, error: ProduceError) -> PartitionResponse {
+    let mut response = PartitionResponse::new(index, error.code.code());
     if error.with_log_start_offset {
         response.log_start_offset = replica.view().log.log_start_offset;
     }
-    response.record_errors = error
-        .record_errors
-        .into_iter()
-        .map(|(index, message)| {
-            let mut out = BatchIndexAndErrorMessage::default();
-            out.batch_index = index;
-            out.batch_index_error_message = Some(text(message));
-            out
-        })
-        .collect();
-    response.error_message = error.message.map(text);
+    response.record_errors = error.record_errors;
+    response.error_message = error.message;
     response
 }
 
@@ -632,7 +612,7 @@ fn finish_append(
     replica: &Replica,
     size: BatchSize,
     appended: Option<AppendResult>,
-) -> PartitionProduceResponse {
+) -> PartitionResponse {
     match &appended {
         Some(Err(failure)) => count_failure(replica, errors::append(failure).code(), 0),
         _ => replica.meters.appended(size),
@@ -666,42 +646,22 @@ fn finish_append(
 
 /// Adds the current leader to the response. A client switches to it immediately if its epoch is newer than the known
 /// one, and otherwise after `retry.backoff.ms` (KIP-951).
-fn name_leader(context: &RequestContext, topic_id: Uuid, response: &mut PartitionProduceResponse) {
+fn name_leader(context: &RequestContext, topic_id: Uuid, response: &mut PartitionResponse) {
     context.node().sends_on();
     if let Some(partition) = context.node().metadata.latest().partition(topic_id, response.index) {
-        response.current_leader.leader_id = BrokerId(partition.leader);
-        response.current_leader.leader_epoch = partition.leader_epoch;
+        response.current_leader = (partition.leader, partition.leader_epoch);
     }
 }
 
-fn add_endpoint(context: &RequestContext, response: &mut ProduceResponse, leader: BrokerId) {
+fn add_endpoint(context: &RequestContext, response: &mut Response, leader: i32) {
     let image = context.node().metadata.latest();
-    if response.node_endpoints.iter().any(|e| e.node_id == leader) {
+    if response.endpoints.iter().any(|(id, ..)| *id == leader) {
         return;
     }
-    if let Some(endpoint) = image.alive_broker_endpoint(leader.0, &context.connection.listener) {
-        let mut out = NodeEndpoint::default();
-        out.node_id = leader;
-        out.host = text(endpoint.host.clone());
-        out.port = i32::from(endpoint.port);
-        out.rack = image.broker(leader.0).and_then(|b| b.rack.clone()).map(text);
-        response.node_endpoints.push(out);
+    if let Some(endpoint) = image.alive_broker_endpoint(leader, &context.connection.listener) {
+        let rack = image.broker(leader).and_then(|broker| broker.rack.clone());
+        response.endpoints.push((leader, endpoint.host.clone(), i32::from(endpoint.port), rack));
     }
-}
-
-/// Removes the fields that `version` does not have.
-fn strip(mut response: PartitionProduceResponse, version: i16) -> PartitionProduceResponse {
-    if version < 5 {
-        response.log_start_offset = -1;
-    }
-    if version < 8 {
-        response.record_errors.clear();
-        response.error_message = None;
-    }
-    if version < 10 {
-        response.current_leader = Default::default();
-    }
-    response
 }
 
 #[cfg(test)]

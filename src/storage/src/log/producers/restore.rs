@@ -148,7 +148,7 @@ impl ProducerStateManager {
         let first_offset = self.producers.get_mut(&producer_id)?.current_txn_first_offset.take()?;
         let mut pending = Pending::default();
         pending.completed.push(CompletedTxn { producer_id, first_offset, last_offset: offset, aborted });
-        self.commit(pending, self.last_map_offset, UNDATED).into_iter().next()
+        self.commit(&pending, self.last_map_offset, UNDATED).into_iter().next()
     }
 
     /// Whether some producer's window can take a batch older than those that it holds.
@@ -185,7 +185,7 @@ impl ProducerStateManager {
                 offset_delta: header.last_offset_delta,
                 timestamp: header.max_timestamp,
             };
-            entry.batches.insert(0, batch);
+            entry.batches.push_older(batch);
             entry.unread_below = entry.unread_below.min(header.base_offset);
         }
     }

@@ -133,6 +133,33 @@ fn one_rejected_request_of_a_group_does_not_affect_the_others() {
 }
 
 #[test]
+fn a_request_that_stops_at_its_last_batch_changes_no_producer() {
+    let mut transactional = BatchBuilder::new(0);
+    transactional.producer(8, 0, 0).transactional(true);
+    transactional.append_kv(1000, None, Some(b"v"));
+    let transactional = AppendBatch::new(&transactional.build().unwrap()).unwrap();
+    let numbered = |sequence| producer_batch(7, 0, sequence, 1);
+    // Sequence 0 is a duplicate, and 9 is out of order.
+    for (last, expected) in [(0, Some(0)), (9, None)] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = open(&dir, LogConfig::default(), OpenParams::default());
+        let stopped = vec![numbered(1), transactional.clone(), numbered(last)];
+        let group = [vec![numbered(0)], stopped, vec![numbered(1), numbered(2)]];
+        let requests = group.each_ref().map(|batches| AppendRequest {
+            batches,
+            origin: AppendOrigin::Client,
+            txn: TxnCheck::None,
+        });
+        let results = log.append_group(&requests, EPOCH, now(1));
+        let ends = Vec::from_iter(results.iter().map(|result| result.as_ref().ok().map(|info| info.last_offset)));
+        assert_eq!(ends, [Some(0), expected, Some(2)]);
+        assert_eq!(Vec::from_iter(log.producer(7).unwrap().batches().iter().map(|b| b.last_offset)), [0, 1, 2]);
+        log.set_high_watermark(3);
+        assert_eq!((log.producer_count(), log.last_stable_offset()), (1, 3));
+    }
+}
+
+#[test]
 fn producer_state_survives_a_clean_and_an_unclean_restart() {
     for clean in [true, false] {
         let dir = tempfile::tempdir().unwrap();

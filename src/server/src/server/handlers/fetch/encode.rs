@@ -11,11 +11,12 @@ use ottla_base::ids::Uuid;
 use ottla_base::wire::{FLEXIBLE, Sink, WireError};
 use ottla_protocol::own_tag;
 use ottla_storage::log::{CompactionReport, DeletedPrefix};
+use smallvec::SmallVec;
 
 /// The typical encoded size of a topic or partition entry, without records.
 const ENTRY_BYTES: usize = 48;
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Partition {
     pub index: i32,
     pub error: i16,
@@ -82,17 +83,18 @@ impl Partition {
     }
 }
 
-#[derive(Clone, Debug)]
-pub struct Topic {
+#[derive(Debug)]
+pub struct Topic<'a> {
     /// Name, sent up to version 12.
-    pub name: String,
+    pub name: &'a str,
     /// Id, sent from version 13 on.
     pub id: Uuid,
-    pub partitions: Vec<Partition>,
+    pub partitions: SmallVec<[&'a Partition; 2]>,
 }
 
-#[derive(Clone, Debug, Default)]
-pub struct Response {
+/// A response that borrows its names and partitions.
+#[derive(Debug, Default)]
+pub struct Response<'a> {
     /// How long the client should back off.
     pub throttle_ms: i32,
     /// Top-level error (sessions).
@@ -100,14 +102,14 @@ pub struct Response {
     /// Session id, 0 for none.
     pub session_id: i32,
     /// Topics, grouped in order.
-    pub topics: Vec<Topic>,
+    pub topics: SmallVec<[Topic<'a>; 1]>,
     /// (node id, host, port, rack) of current leaders.
     pub endpoints: Vec<(i32, String, i32, Option<String>)>,
 }
 
-impl Response {
+impl Response<'_> {
     /// Appends the body of `version` to `frame`.
-    pub fn encode(self, frame: &mut FrameBuilder, version: i16) -> Result<(), WireError> {
+    pub fn encode(&self, frame: &mut FrameBuilder, version: i16) -> Result<(), WireError> {
         let flexible = version >= 12;
         let partitions = self.topics.iter().flat_map(|topic| &topic.partitions);
         let text_bytes = ENTRY_BYTES * (1 + self.topics.len() + partitions.clone().count());
@@ -120,15 +122,15 @@ impl Response {
         }
         out.put_len(flexible, Some(self.topics.len()))?;
         let mut deletions = BytesMut::new();
-        for topic in self.topics {
+        for topic in &self.topics {
             let out = frame.buf();
             if version >= 13 {
                 out.put_uuid(topic.id);
             } else {
-                out.put_text(flexible, &topic.name)?;
+                out.put_text(flexible, topic.name)?;
             }
             out.put_len(flexible, Some(topic.partitions.len()))?;
-            for partition in topic.partitions {
+            for partition in &topic.partitions {
                 if let Some(prefix) = partition.deleted_prefix.filter(|_| version >= 13) {
                     deleted_prefixes::put(&mut deletions, (topic.id, partition.index), prefix);
                 }
@@ -166,7 +168,7 @@ impl Response {
     }
 }
 
-fn encode_partition(p: Partition, frame: &mut FrameBuilder, version: i16) -> Result<(), WireError> {
+fn encode_partition(p: &Partition, frame: &mut FrameBuilder, version: i16) -> Result<(), WireError> {
     let flexible = version >= 12;
     let out = frame.buf();
     out.put_i32(p.index);
@@ -188,8 +190,8 @@ fn encode_partition(p: Partition, frame: &mut FrameBuilder, version: i16) -> Res
         out.put_i32(p.preferred_read_replica);
     }
     out.put_len(flexible, Some(p.size()))?;
-    for part in p.records {
-        frame.put(part);
+    for part in &p.records {
+        frame.put_borrowed(part);
     }
     if flexible {
         let out = frame.buf();
@@ -247,13 +249,15 @@ mod tests {
     use kafka_protocol::messages::fetch_response as kp;
     use kafka_protocol::messages::{BrokerId, FetchResponse, ProducerId, TopicName};
     use kafka_protocol::protocol::{Encodable, StrBytes};
+    use smallvec::smallvec;
 
     #[test]
     fn a_follower_reads_the_compaction_report_and_other_decoders_skip_it() {
         let report = CompactionReport { purged_end: 1, unknown_end: 2, cleaned_end: 3, unclean_epoch: 4 };
         let compacted = Partition { purged_end: Some(2), compaction: Some(report), ..Partition::error(3, 0) };
         let id = Uuid::from_u128(7);
-        let topics = vec![Topic { name: String::new(), id, partitions: vec![compacted, Partition::error(4, 0)] }];
+        let plain = Partition::error(4, 0);
+        let topics = smallvec![Topic { name: "", id, partitions: smallvec![&compacted, &plain] }];
         let mut frame = FrameBuilder::new(BytesMut::from(&[0; 4][..]));
         Response { topics, ..Response::default() }.encode(&mut frame, 17).unwrap();
         let mut framed = BytesMut::new();
@@ -288,11 +292,15 @@ mod tests {
                 throttle_ms: 1,
                 error: if version >= 7 { 70 } else { 0 },
                 session_id: if version >= 7 { 9 } else { 0 },
-                topics: vec![Topic { name: "t".into(), id: Uuid::from_u128(7), partitions: vec![partition, empty] }],
+                topics: smallvec![Topic {
+                    name: "t",
+                    id: Uuid::from_u128(7),
+                    partitions: smallvec![&partition, &empty]
+                }],
                 endpoints: if version >= 16 { vec![(1, "h".into(), 9092, None)] } else { vec![] },
             };
             let mut frame = FrameBuilder::new(BytesMut::from(&[0; 4][..]));
-            response.clone().encode(&mut frame, version).unwrap();
+            response.encode(&mut frame, version).unwrap();
             let mut ours = BytesMut::new();
             for part in frame.finish().unwrap() {
                 let Part::Bytes(bytes) = part else { panic!("no part should be a file range") };

@@ -25,12 +25,13 @@ use ottla_base::errors::KafkaError;
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, METADATA_TOPIC_ID};
 use ottla_controller::raft::served_log::{ObserverFetch, ObserverFetchResult};
 use ottla_metadata::acl::{Operation, Resource};
+use smallvec::smallvec;
 use std::time::Duration;
 
 pub async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     let version = context.version();
     if let Err(error) = context.authorize(Operation::ClusterAction, Resource::Cluster) {
-        return encoded(&context, super::refused(&request, version, error));
+        return super::refused(&context, &request, error);
     }
     let is_ours = request.cluster_id.as_ref().is_none_or(|id| id.as_str() == context.node().cluster_id);
     let asked = request.topics.first().filter(|topic| {
@@ -43,7 +44,7 @@ pub async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
         _ => KafkaError::None,
     };
     let (Some(asked), Some(own), KafkaError::None) = (asked, context.node().controller.own(), error) else {
-        return encoded(&context, Response { error: error.code(), ..Response::default() });
+        return encoded(&context, &Response { error: error.code(), ..Response::default() });
     };
     let asked = &asked.partitions[0];
     let id = if version >= 15 { request.replica_state.replica_id } else { request.replica_id };
@@ -101,9 +102,9 @@ fn respond(context: &RequestContext, view: &MetadataLogView, partition: Partitio
     let is_here = |name: &str| context.version() >= 17 && name.eq_ignore_ascii_case(&context.connection.listener);
     let endpoint = view.leader.endpoints.iter().find(|(name, ..)| is_here(name));
     let endpoints = endpoint.map(|(_, host, port)| (view.leader.id, host.clone(), i32::from(*port), None));
-    let topic = Topic { name: CLUSTER_METADATA_TOPIC.to_owned(), id: METADATA_TOPIC_ID, partitions: vec![partition] };
+    let topic = Topic { name: CLUSTER_METADATA_TOPIC, id: METADATA_TOPIC_ID, partitions: smallvec![&partition] };
     encoded(
         context,
-        Response { topics: vec![topic], endpoints: endpoints.into_iter().collect(), ..Response::default() },
+        &Response { topics: smallvec![topic], endpoints: endpoints.into_iter().collect(), ..Response::default() },
     )
 }

@@ -20,8 +20,7 @@ use ottla_base::strict::Leniency;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_replication::fetch_session::{FetchPartition, PartitionRequest, Wanted, Watch};
 use ottla_replication::partition::{FollowerFetch, PartitionView, ReadBound};
-use ottla_storage::log::{FetchPlan, ReadError};
-use std::cell::Cell;
+use ottla_storage::log::ReadError;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -70,7 +69,7 @@ pub(super) enum Found {
 }
 
 impl Read {
-    fn failed(response: Partition) -> Read {
+    fn unserved(response: Partition) -> Read {
         Read { response, replica: None, found: Found::Other }
     }
 
@@ -96,7 +95,24 @@ struct Allowance {
     is_read_again: bool,
 }
 
+/// Why a partition could not be read.
+struct Failure {
+    error: KafkaError,
+    /// Whether a segment of the view has been deleted, so that a read of a newer view may succeed.
+    is_outdated: bool,
+}
+
+impl From<KafkaError> for Failure {
+    fn from(error: KafkaError) -> Failure {
+        Failure { error, is_outdated: false }
+    }
+}
+
 impl Reads {
+    pub fn for_fetch(fetch: &FetchPartitions) -> Reads {
+        Reads { all: Vec::with_capacity(fetch.partitions.len()), ..Reads::default() }
+    }
+
     /// Makes one pass over the partitions (`ReplicaManager.readFromLog`), and skips those whose last read is still
     /// valid.
     pub fn read_from_log(&mut self, context: &RequestContext, params: &Params, fetch: &mut FetchPartitions) {
@@ -134,18 +150,19 @@ impl Reads {
             {
                 let is_unknown_id = error == KafkaError::UnknownTopicId && params.replica_id < 0;
                 if is_unknown_id { &mut unknown_ids } else { &mut unknown_partitions }.push(at);
-                self.all[at] = Some(Read::failed(Partition::unread(wanted.partition.partition, error.code())));
+                self.all[at] = Some(Read::unserved(Partition::unread(wanted.partition.partition, error.code())));
                 return false;
             }
-            let read = replica
-                .and_then(|replica| match self.failed_checks.remove(&at) {
-                    Some(error) => Err(counted(&replica, unreadable(context, params, &replica, &error))),
-                    None if pause.is_some() => Err(KafkaError::NotLeaderOrFollower),
-                    None => read_watched(context, params, replica, wanted, &fetch.watch, allowance),
-                })
-                .unwrap_or_else(|error| {
-                    Read::failed(failed(context, params, (&wanted.partition, wanted.request.fetch_offset), error))
-                });
+            // A result is large, so it is filled in where it stays.
+            let read = self.all[at].insert(Read::unserved(Partition::error(wanted.partition.partition, 0)));
+            let result = replica.and_then(|replica| match self.failed_checks.remove(&at) {
+                Some(error) => Err(counted(&replica, unreadable(context, params, &replica, &error))),
+                None if pause.is_some() => Err(KafkaError::NotLeaderOrFollower),
+                None => read_watched(context, params, replica, wanted, &fetch.watch, allowance, read),
+            });
+            if let Err(error) = result {
+                read.response = failed(context, params, (&wanted.partition, wanted.request.fetch_offset), error);
+            }
             let response = &read.response;
             let size = response.size();
             self.respond_now |=
@@ -156,7 +173,6 @@ impl Reads {
             self.bytes += i64::try_from(size).unwrap_or(i64::MAX);
             allowance.min_one_message &= size == 0;
             allowance.bytes = allowance.bytes.saturating_sub(i32::try_from(size).unwrap_or(i32::MAX)).max(0);
-            self.all[at] = Some(read);
             true
         });
         self.respond_now |= self.order.is_empty() && fetch.settled == 0;
@@ -245,6 +261,7 @@ fn find(context: &RequestContext, partition: &FetchPartition) -> Result<Arc<Repl
     }
 }
 
+/// Fills in `read`. After an error, the caller must replace its response, which may be partly written.
 fn read_watched(
     context: &RequestContext,
     params: &Params,
@@ -252,13 +269,16 @@ fn read_watched(
     wanted: &mut Wanted<Weak<Replica>>,
     watch: &Arc<Watch>,
     allowance: Allowance,
-) -> Result<Read, KafkaError> {
-    let was_outdated = Cell::new(false);
-    let mut read = || read_one(context, params, &replica, wanted, watch, allowance, &was_outdated);
-    match read().or_else(|error| if was_outdated.get() { read() } else { Err(error) }) {
-        Ok((response, found)) => Ok(Read { response, replica: Some(replica), found }),
-        Err(error) => Err(counted(&replica, error)),
+    read: &mut Read,
+) -> Result<(), KafkaError> {
+    let mut result = read_one(context, params, &replica, wanted, watch, allowance, &mut read.response);
+    if result.as_ref().is_err_and(|failure| failure.is_outdated) {
+        read.response = Partition::error(replica.index, 0);
+        result = read_one(context, params, &replica, wanted, watch, allowance, &mut read.response);
     }
+    read.found = result.map_err(|failure| counted(&replica, failure.error))?;
+    read.replica = Some(replica);
+    Ok(())
 }
 
 fn counted(replica: &Replica, error: KafkaError) -> KafkaError {
@@ -275,7 +295,7 @@ fn unreadable(context: &RequestContext, params: &Params, replica: &Arc<Replica>,
     if params.replica_id >= 0 { errors::read(error) } else { for_consumer }
 }
 
-/// Reads one partition. Sets `was_outdated` if the read failed after a segment of its view was deleted.
+/// Reads one partition into `out`, in which only the index is set.
 fn read_one(
     context: &RequestContext,
     params: &Params,
@@ -283,24 +303,23 @@ fn read_one(
     wanted: &mut Wanted<Weak<Replica>>,
     watch: &Arc<Watch>,
     allowance: Allowance,
-    was_outdated: &Cell<bool>,
-) -> Result<(Partition, Found), KafkaError> {
+    out: &mut Partition,
+) -> Result<Found, Failure> {
     let mut view = replica.watch(watch, wanted.slot, params.bound);
     let asked = &wanted.request;
     let from_follower = params.replica_id >= 0;
     if context.node().replicas.directories().is_out_of_service(replica) {
-        return Err(KafkaError::KafkaStorageError);
+        return Err(KafkaError::KafkaStorageError.into());
     }
     view.check_leader(asked.current_leader_epoch.unwrap_or(-1), from_follower || params.version < 11)?;
     if !view.is_leader && params.replica_id == -1 && view.leader_epoch < 0 {
-        return Err(KafkaError::NotLeaderOrFollower);
+        return Err(KafkaError::NotLeaderOrFollower.into());
     }
     let is_throttled = from_follower && is_follower_throttled(context, params, replica, asked)?;
-    let failed = |error: ReadError| {
-        was_outdated.set(error.storage().is_some() && view.log.is_outdated());
-        unreadable(context, params, replica, &error)
+    let failed = |error: &ReadError| Failure {
+        is_outdated: error.storage().is_some() && view.log.is_outdated(),
+        error: unreadable(context, params, replica, error),
     };
-    let mut out = Partition::error(replica.index, 0);
     // Use the log start offset of the view that the records come from. A follower fails the partition if it gets
     // records below the reported start.
     out.log_start_offset = view.log.log_start_offset;
@@ -311,20 +330,23 @@ fn read_one(
     } else if from_follower && view.log.is_remote(asked.fetch_offset) {
         out.error = KafkaError::OffsetMovedToTieredStorage.code();
         out.high_watermark = view.log.high_watermark;
-        return Ok((out, found));
+        return Ok(found);
     } else if let Some(near) = near_replica(context, params, replica, &view, asked.fetch_offset) {
         out.preferred_read_replica = near;
     } else {
         let limit = allowance.bytes.min(asked.max_bytes);
         // Kafka throws an exception for a negative limit.
         if limit < 0 && (view.log.log_start_offset..bound).contains(&asked.fetch_offset) {
-            return Err(KafkaError::UnknownServerError);
+            return Err(KafkaError::UnknownServerError.into());
         }
         let max_bytes = u32::try_from(limit).unwrap_or(0);
         let is_committed = params.bound == ReadBound::LastStableOffset;
         let min_one = allowance.min_one_message;
         let mut aborted = Vec::new();
         let mut remote_end = None;
+        // A plan is large too, so it is borrowed from these and never moved.
+        let mut local;
+        let mut remote;
         let plan = match context.node().source(
             replica,
             &view.log,
@@ -333,14 +355,17 @@ fn read_one(
             is_committed,
         ) {
             Source::Local(offset) => {
-                let mut plan = view.log.try_read(offset, max_bytes, bound, min_one).map_err(failed)?;
-                if !params.strictness.allows(Leniency::CompleteBatches) {
-                    plan = plan.map(|plan| view.log.fill(plan, max_bytes, bound)).transpose().map_err(failed)?;
+                local = view.log.try_read(offset, max_bytes, bound, min_one);
+                let mut plan = local.as_mut().map_err(|error| failed(error))?.as_mut();
+                if !params.strictness.allows(Leniency::CompleteBatches)
+                    && let Some(plan) = plan.as_deref_mut()
+                {
+                    *plan = view.log.fill(std::mem::take(plan), max_bytes, bound).map_err(|error| failed(&error))?;
                 }
                 if let Some(read) = plan.as_ref().filter(|it| is_committed && !it.first_entry_incomplete && it.size > 0)
                 {
                     let end = view.log.upper_bound_of(read).min(bound);
-                    match view.log.try_aborted_transactions(offset, end).map_err(failed)? {
+                    match view.log.try_aborted_transactions(offset, end).map_err(|error| failed(&error))? {
                         Some(found) => aborted = found,
                         None => plan = None,
                     }
@@ -352,14 +377,18 @@ fn read_one(
                 if !is_throttled && plan.is_none() {
                     found = Found::Unchecked;
                 }
-                let plan = plan.unwrap_or_default();
-                if !is_throttled && (plan.first_entry_incomplete || plan.size > 0) {
+                if !is_throttled && plan.as_ref().is_some_and(|it| it.first_entry_incomplete || it.size > 0) {
                     found = Found::Records;
                 } else if !is_throttled && asked.fetch_offset >= bound {
                     found = Found::Settled;
                 }
                 // An unsent response would keep cached batches in memory after their eviction.
-                if context.node().budget.is_short_for_responses() { view.log.uncached(plan) } else { plan }
+                if context.node().budget.is_short_for_responses()
+                    && let Some(plan) = plan.as_deref_mut()
+                {
+                    *plan = view.log.uncached(std::mem::take(plan));
+                }
+                plan
             }
             Source::Remote(window) => {
                 let min_one = min_one && (max_bytes > 0 || params.strictness.allows(Leniency::RemoteFirstBatch));
@@ -367,20 +396,21 @@ fn read_one(
                 aborted = window.aborted_in(asked.fetch_offset..end);
                 remote_end = Some(end);
                 found = if plan.size > 0 { Found::Remote } else { Found::Other };
-                plan
+                remote = plan;
+                Some(&mut remote)
             }
             Source::Pending => {
                 found = Found::Pending;
-                FetchPlan::default()
+                None
             }
         };
-        if !plan.first_entry_incomplete && plan.size > 0 && !is_throttled {
+        if let Some(plan) = plan.filter(|it| !it.first_entry_incomplete && it.size > 0 && !is_throttled) {
             out.aborted = is_committed.then(|| aborted.into_iter().map(|t| (t.producer_id, t.first_offset)).collect());
             if !from_follower && context.node().observer.is_some() {
-                let end = remote_end.or_else(|| view.log.recent_end_of(&plan));
-                out.records_end = end.unwrap_or_else(|| view.log.upper_bound_of(&plan)).min(bound);
+                let end = remote_end.or_else(|| view.log.recent_end_of(plan));
+                out.records_end = end.unwrap_or_else(|| view.log.upper_bound_of(plan)).min(bound);
             }
-            out.records = served::parts_of(plan, context.node(), replica);
+            out.records = served::take_parts(plan, context.node(), replica);
         }
     }
     if params.bound == ReadBound::LastStableOffset && out.aborted.is_none() {
@@ -404,14 +434,14 @@ fn read_one(
         out.compaction = view.compaction_report();
         view = replica.view();
         if view.leader_epoch != asked_in {
-            return Err(KafkaError::NotLeaderOrFollower);
+            return Err(KafkaError::NotLeaderOrFollower.into());
         }
         out.high_watermark = view.high_watermark_for(asked.fetch_offset);
         out.deleted_prefix = view.log.deleted_prefix;
         out.purged_end = view.purged_end();
     }
     out.last_stable_offset = view.log.last_stable_offset;
-    Ok((out, found))
+    Ok(found)
 }
 
 /// Whether the replication quota keeps records from a follower. Fails if that broker is not a follower of the

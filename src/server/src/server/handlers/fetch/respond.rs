@@ -1,6 +1,6 @@
 //! Ends a Fetch: quotas, meters, what its session remembers, and the response.
 
-use super::encode::{Partition, Response, Topic};
+use super::encode::{Response, Topic};
 use super::read::{Found, Read, Reads};
 use super::{FetchPartitions, Params};
 use crate::server::context::RequestContext;
@@ -12,11 +12,12 @@ use crate::telemetry::metrics::TopicMeter;
 use ottla_base::errors::KafkaError;
 use ottla_diagnostics::activity::Delivery;
 use ottla_diagnostics::{Cause, Fetched, TopicPartition};
-use ottla_replication::fetch_session::{FetchPartition, PartitionOutcome, SessionReply};
+use ottla_replication::fetch_session::{PartitionOutcome, SessionReply};
 use ottla_replication::partition::ReadBound;
+use smallvec::SmallVec;
 use std::collections::BTreeSet;
 
-pub(super) fn respond(context: &RequestContext, params: &Params, fetch: &FetchPartitions, mut reads: Reads) -> Reply {
+pub(super) fn respond(context: &RequestContext, params: &Params, fetch: &FetchPartitions, reads: &Reads) -> Reply {
     let node = context.node();
     let mut outcomes = Vec::with_capacity(reads.order.len());
     outcomes.extend(reads.iter().map(|(at, read)| (at, outcome(read))));
@@ -24,8 +25,8 @@ pub(super) fn respond(context: &RequestContext, params: &Params, fetch: &FetchPa
         if let Some(spent) = &context.spent {
             spent.exempt();
         }
-        count_throttled(context, &reads);
-    } else if let Some(throttled) = throttle(context, params, fetch, &reads, &outcomes) {
+        count_throttled(context, reads);
+    } else if let Some(throttled) = throttle(context, params, fetch, reads, &outcomes) {
         return throttled;
     }
     for (_, Read { response, replica, .. }) in reads.iter() {
@@ -38,13 +39,11 @@ pub(super) fn respond(context: &RequestContext, params: &Params, fetch: &FetchPa
     }
     let now = node.clock.now();
     if let Some(observing) = Observing::of(context).filter(|_| params.replica_id < 0) {
-        observe(observing.at(now), params, fetch, &reads);
+        observe(observing.at(now), params, fetch, reads);
     }
-    let cause = outcomes.iter().any(|(_, it)| it.is_error).then(|| out_of_range(context, fetch, &reads)).flatten();
+    let cause = outcomes.iter().any(|(_, it)| it.is_error).then(|| out_of_range(context, fetch, reads)).flatten();
     let reply = node.fetch_sessions.finish(fetch, &outcomes, now);
-    let partitions =
-        outcomes.iter().filter_map(|(at, _)| Some((&fetch.partitions[*at].partition, reads.all[*at].take()?.response)));
-    explained(context, assemble(context, params, partitions, &reply), cause)
+    explained(context, &assemble(context, params, fetch, reads, &reply), cause)
 }
 
 /// Notes where a consumer waits, because it may close its connection before the response.
@@ -133,8 +132,7 @@ fn throttle(
     if node.quotas.fetch.is_enabled() {
         let include = node.fetch_sessions.preview(fetch, outcomes);
         let previewed = SessionReply { error: KafkaError::None, session_id: 0, include };
-        let partitions = reads.iter().map(|(at, read)| (&fetch.partitions[at].partition, read.response.clone()));
-        size = size_of(&in_parts(context, assemble(context, params, partitions, &previewed)), params.version) as f64;
+        size = size_of(&in_parts(context, &assemble(context, params, fetch, reads, &previewed)), params.version) as f64;
     }
     let throttle_ms = node.quotas.fetch.record(context.client(), size).max(request_ms);
     if throttle_ms <= 0 {
@@ -144,7 +142,7 @@ fn throttle(
     node.quotas.fetch.unrecord(context.client(), size);
     context.throttle(throttle_ms);
     let reply = node.fetch_sessions.throttled(fetch);
-    Some(encoded(context, Response { throttle_ms, ..assemble(context, params, std::iter::empty(), &reply) }))
+    Some(encoded(context, &Response { throttle_ms, ..assemble(context, params, fetch, reads, &reply) }))
 }
 
 /// Counts what throttled replicas are sent, in sync or not. Kafka adds the few bytes around the records.
@@ -164,52 +162,52 @@ fn count_throttled(context: &RequestContext, reads: &Reads) {
 fn assemble<'a>(
     context: &RequestContext,
     params: &Params,
-    partitions: impl Iterator<Item = (&'a FetchPartition, Partition)>,
+    fetch: &'a FetchPartitions,
+    reads: &'a Reads,
     reply: &SessionReply,
-) -> Response {
-    let node = context.node();
+) -> Response<'a> {
     let mut response = Response { error: reply.error.code(), session_id: reply.session_id, ..Response::default() };
-    let image = node.metadata.image();
-    for (index, (partition, read)) in partitions.enumerate() {
+    for (index, (at, Read { response: read, .. })) in reads.iter().enumerate() {
         if !reply.include.contains(index) {
             continue;
         }
         // Followers know their leaders from the metadata log.
         if params.replica_id < 0
             && let Some((leader, _)) = read.current_leader
+            && let image = context.node().metadata.image()
             && let Some(endpoint) = image.alive_broker_endpoint(leader, &context.connection.listener)
             && !response.endpoints.iter().any(|(id, ..)| *id == leader)
         {
             let rack = image.broker(leader).and_then(|b| b.rack.clone());
             response.endpoints.push((leader, endpoint.host.clone(), i32::from(endpoint.port), rack));
         }
+        let partition = &fetch.partitions[at].partition;
         let name = partition.topic.as_deref().unwrap_or("");
         match response.topics.last_mut() {
             Some(topic) if topic.id == partition.topic_id && topic.name == name => topic.partitions.push(read),
-            _ => response.topics.push(Topic { name: name.to_owned(), id: partition.topic_id, partitions: vec![read] }),
+            _ => {
+                response.topics.push(Topic { name, id: partition.topic_id, partitions: SmallVec::from_slice(&[read]) })
+            }
         }
     }
     response
 }
 
 /// Encodes the response, and counts and logs its errors.
-pub(super) fn encoded(context: &RequestContext, response: Response) -> Reply {
+pub(super) fn encoded(context: &RequestContext, response: &Response<'_>) -> Reply {
     explained(context, response, None)
 }
 
-fn explained(context: &RequestContext, response: Response, cause: Option<Cause>) -> Reply {
-    let of_partitions = response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error);
-    context.count_errors(super::API.name, of_partitions.chain([response.error]));
-    let failed = Vec::from_iter(response.topics.iter().filter_map(|topic| {
-        let mut codes = BTreeSet::new();
-        codes.extend(topic.partitions.iter().map(|it| it.error).filter(|code| *code != 0));
-        (!codes.is_empty()).then(|| (topic.name.clone(), topic.id, codes))
-    }));
+fn explained(context: &RequestContext, response: &Response<'_>, cause: Option<Cause>) -> Reply {
+    let mut of_partitions = response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error);
+    context.count_errors(super::API.name, of_partitions.clone().chain([response.error]));
     let reply = in_parts(context, response);
-    if !failed.is_empty() {
+    if of_partitions.any(|code| code != 0) {
         logged::failed_request(&super::API, context, &reply, |context| {
-            for (name, id, codes) in &failed {
-                codes.iter().for_each(|code| context.note_topic_error(name, *id, *code));
+            for topic in &response.topics {
+                let mut codes = BTreeSet::new();
+                codes.extend(topic.partitions.iter().map(|it| it.error).filter(|code| *code != 0));
+                codes.iter().for_each(|code| context.note_topic_error(topic.name, topic.id, *code));
             }
             cause.into_iter().for_each(|cause| context.explain(cause));
         });
@@ -217,7 +215,7 @@ fn explained(context: &RequestContext, response: Response, cause: Option<Cause>)
     reply
 }
 
-fn in_parts(context: &RequestContext, response: Response) -> Reply {
+fn in_parts(context: &RequestContext, response: &Response<'_>) -> Reply {
     context.reply_in_parts(|frame, version| response.encode(frame, version).map_err(|e| e.to_string()))
 }
 

@@ -10,8 +10,12 @@ use ottla_storage::log::{FetchPlan, PlanPart, ReadError, StorageError};
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 
-/// Turns a read of `replica` into pieces of a response.
-pub(in crate::server::handlers) fn parts_of(plan: FetchPlan, node: &Arc<Node>, replica: &Arc<Replica>) -> Vec<Part> {
+/// Takes the parts out of a read of `replica`, as pieces of a response.
+pub(in crate::server::handlers) fn take_parts(
+    plan: &mut FetchPlan,
+    node: &Arc<Node>,
+    replica: &Arc<Replica>,
+) -> Vec<Part> {
     let part = |part| match part {
         PlanPart::Bytes(bytes) => Part::Bytes(bytes),
         PlanPart::FileRange { file, position, len } => Part::FileRange {
@@ -20,7 +24,7 @@ pub(in crate::server::handlers) fn parts_of(plan: FetchPlan, node: &Arc<Node>, r
             len: usize::try_from(len).unwrap_or(0),
         },
     };
-    plan.parts.into_iter().map(part).collect()
+    plan.parts.drain(..).map(part).collect()
 }
 
 #[derive(Debug)]

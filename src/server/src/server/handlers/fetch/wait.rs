@@ -5,9 +5,8 @@
 
 use super::read::{Found, Reads};
 use super::{FetchPartitions, Params, moment};
-use crate::node::Node;
 use crate::server::context::RequestContext;
-use crate::time::{self, Instant};
+use crate::time::Instant;
 use ottla_replication::fetch_session::Change;
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
@@ -27,12 +26,13 @@ pub(super) enum Waited {
 
 /// Waits until `min_bytes` can be read. Removes the partitions that must be read again from `reads`.
 pub(super) async fn wait(
-    node: &Node,
+    context: &RequestContext,
     params: &Params,
     fetch: &mut FetchPartitions,
     reads: &mut Reads,
     deadline: Instant,
 ) -> Waited {
+    let (node, timer) = (context.node(), &context.connection.activity.fetch_timer);
     let mut available = Available::default();
     let with_records: Vec<usize> =
         reads.iter().filter(|(_, read)| read.found == Found::Records).map(|(at, _)| at).collect();
@@ -42,7 +42,7 @@ pub(super) async fn wait(
     // Drop the records before waiting, because they would pin the Produce frames that they arrived in.
     with_records.into_iter().for_each(|at| reads.forget(at));
     loop {
-        let has_news = time::timeout_at(deadline, poll_fn(|cx| fetch.poll_news(cx))).await.is_ok();
+        let has_news = timer.timeout_at(deadline, poll_fn(|cx| fetch.poll_news(cx))).await.is_ok();
         let image = node.metadata.image();
         let resolve = |id| image.topic_name(id).cloned();
         let mut changed: SmallVec<[usize; 16]> = SmallVec::new();
@@ -82,7 +82,7 @@ pub(super) async fn wait_for_store(
         }
         is_over = tokio::select! {
             () = loads.next() => Instant::now() >= deadline,
-            waited = wait(context.node(), params, fetch, reads, deadline) => waited != Waited::EnoughBytes,
+            waited = wait(context, params, fetch, reads, deadline) => waited != Waited::EnoughBytes,
         };
     }
     remote.expired_fetches.mark((is_over && waits(reads)).into());

@@ -6,7 +6,7 @@ use crate::node::shares::{Phase, SharePartitionHandle};
 use crate::replica::Replica;
 use crate::replica::waiter::{CancelOnDrop, FetchWaiter};
 use crate::server::context::RequestContext;
-use crate::server::handlers::fetch::served::parts_of;
+use crate::server::handlers::fetch::served::take_parts;
 use crate::server::handlers::share_acknowledge::readable;
 use crate::server::observe::Observing;
 use crate::share::partitions;
@@ -186,13 +186,13 @@ fn take(
     let mut bytes_left = asked.max_bytes;
     let one = |(Source { id, replica, handle }, seen): (&Source, &Seen)| {
         reading.max_bytes = equal_share.map_or(bytes_left, |share| share.min(bytes_left));
-        let read = reading.take(handle, replica, &seen.view).map(|Taken { acquired, records }| {
+        let read = reading.take(handle, replica, &seen.view).map(|Taken { acquired, mut records }| {
             bytes_left = bytes_left.saturating_sub(records.size);
             replica.meters.mark(TopicMeter::BytesOut, records.size as usize);
             if let Some(observing) = Observing::of(context) {
                 observing.acquired(&asked.member.group_id, replica, &acquired);
             }
-            Partition { acquired, records: parts_of(records, node, replica), ..Partition::default() }
+            Partition { acquired, records: take_parts(&mut records, node, replica), ..Partition::default() }
         });
         (*id, read.unwrap_or_else(Partition::error))
     };
