@@ -54,6 +54,7 @@ mod startup;
 mod strict;
 mod strimzi;
 mod tiered;
+mod tool_connections;
 mod topics;
 mod transactions;
 mod voters;

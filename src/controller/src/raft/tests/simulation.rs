@@ -39,11 +39,11 @@ const HEALING_MS: u64 = 6_000;
 
 /// Each bug with a seed that has found it, which is tried first.
 const BUGS: [(Bug, u64); 5] = [
-    (Bug::EntriesNotSynced, 4),
-    (Bug::VotesWithEmptyDisk, 50),
-    (Bug::DecidesEarly, 10),
+    (Bug::EntriesNotSynced, 0),
+    (Bug::VotesWithEmptyDisk, 26),
+    (Bug::DecidesEarly, 40),
     (Bug::LogNotFlushed, 3),
-    (Bug::ForgetsVoters, 241),
+    (Bug::ForgetsVoters, 18),
 ];
 
 static SCHEMA: LazyLock<ConfigSchema> = LazyLock::new(schema);
@@ -62,8 +62,8 @@ macro_rules! ensure {
 enum Event {
     /// A message arrives. The fields are its receiver, its bytes, and the time at which it was sent.
     Deliver(i32, Bytes, u64),
-    /// A voter's timer fires.
-    Tick(i32, u32),
+    /// A voter's timer fires, if it is still set for the time in the last field.
+    Tick(i32, u32, u64),
     /// A voter performs its pending work.
     Drive(i32, u32),
     /// A sync runs that a voter has asked for.
@@ -103,6 +103,10 @@ struct Machine {
     /// The number of times that the process has started.
     incarnation: u32,
     is_driven: bool,
+    /// Whether the voter sleeps through idle ticks. Voters of earlier releases do not.
+    sleeps: bool,
+    /// The time for which the voter's timer is set.
+    wakeup_ms: Option<u64>,
     /// The committed end offset that the voter has reported.
     end: i64,
     /// The last offset of the most recently checked image.
@@ -201,6 +205,8 @@ impl World {
                 core: None,
                 incarnation: 0,
                 is_driven: false,
+                sleeps: !world.rng.one_in(4),
+                wakeup_ms: None,
                 end: 0,
                 checked: -1,
                 disk_since: 0,
@@ -326,8 +332,9 @@ impl World {
         machine.is_driven = false;
         (machine.end, machine.checked) = (end, -1);
         machine.core = Some(core);
+        machine.wakeup_ms = Some(time.mono_ms);
         let incarnation = machine.incarnation;
-        self.after(0, 5, Event::Tick(id, incarnation));
+        self.after(0, 5, Event::Tick(id, incarnation, time.mono_ms));
         self.check(id)
     }
 
@@ -360,6 +367,9 @@ impl World {
         let time = now(self.now);
         let machine = self.machine(id);
         let Some(core) = &mut machine.core else { return Ok(None) };
+        if machine.sleeps {
+            core.node().count_idle_ticks(time);
+        }
         match act(core, time) {
             Ok(done) => Ok(Some(done)),
             Err(_) if machine.disk.is_stopped() => {
@@ -376,17 +386,27 @@ impl World {
         machine.incarnation == incarnation && machine.core.is_some()
     }
 
-    fn tick(&mut self, id: i32) -> Run {
-        if self.with(id, |core, now| core.tick(now))?.is_some() {
+    fn tick(&mut self, id: i32, due: u64) -> Run {
+        let is_set = self.machine(id).wakeup_ms.take_if(|at| *at == due).is_some();
+        if is_set && self.with(id, |core, now| core.tick(now))?.is_some() {
             self.drive(id)?;
         }
-        let (at, machine) = (self.now, self.machine(id));
-        if let Some(core) = &machine.core {
-            let due = core.next_deadline_ms().unwrap_or(at + 1_000);
-            let incarnation = machine.incarnation;
-            self.after(due.saturating_sub(at).max(1), 2, Event::Tick(id, incarnation));
-        }
         Ok(())
+    }
+
+    /// Sets a voter's timer anew, because any input can move its next wakeup.
+    fn set_timer(&mut self, id: i32) {
+        let (at, machine) = (self.now, self.machine(id));
+        let Some(core) = &machine.core else { return };
+        let (deadline, is_leader) = (core.next_deadline_ms(), core.is_active());
+        let wakeup = if machine.sleeps { core.next_wakeup_ms() } else { deadline };
+        let (due, incarnation) = (wakeup.unwrap_or(at + 1_000), machine.incarnation);
+        if machine.wakeup_ms.replace(due) != Some(due) {
+            self.after(due.saturating_sub(at).max(1), 2, Event::Tick(id, incarnation, due));
+        }
+        if wakeup > deadline {
+            self.saw(if is_leader { "leader sleeps" } else { "follower sleeps" });
+        }
     }
 
     /// Drives a voter after a short delay, so that several inputs are batched.
@@ -416,6 +436,7 @@ impl World {
             let spread = if self.rng.one_in(20) { 300 } else { 4 };
             self.after(0, spread, Event::Sync(id, incarnation, sync));
         }
+        self.set_timer(id);
         self.finish_change(id)
     }
 
@@ -822,7 +843,7 @@ impl World {
         self.now = at;
         match event {
             Event::Deliver(to, bytes, sent) => self.deliver(to, &bytes, sent),
-            Event::Tick(id, incarnation) if self.is_alive(id, incarnation) => self.tick(id),
+            Event::Tick(id, incarnation, due) if self.is_alive(id, incarnation) => self.tick(id, due),
             Event::Drive(id, incarnation) if self.is_alive(id, incarnation) => self.drive(id),
             Event::Sync(id, incarnation, sync) if self.is_alive(id, incarnation) => {
                 if self.with(id, |_, _| Ok(sync.run()?))?.is_some() {
@@ -972,6 +993,8 @@ fn quorum_keeps_acknowledged_changes_and_recovers_from_random_faults() {
         "disk of two lost",
         "entry log replaced",
         "everything stops",
+        "follower sleeps",
+        "leader sleeps",
         "message doubled",
         "message late",
         "message lost",
