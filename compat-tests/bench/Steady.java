@@ -46,6 +46,8 @@ final class Steady implements Clients.Load {
     Steady(Target target) {
         topic = target.topic;
         consumer = target.consumer(Map.of());
+        // A warm-up may have used the topic before.
+        consumer.endOffsets(target.partitions).forEach(consumer::seek);
         producer = target.producer(Map.of());
         Random random = new Random(1);
         Arrays.setAll(keys, index -> ("customer-" + random.nextInt(10_000_000)).getBytes(StandardCharsets.UTF_8));

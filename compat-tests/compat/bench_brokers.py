@@ -6,12 +6,14 @@ import os
 import shutil
 import signal
 import subprocess
+import time
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from . import bench, cache, nodes, waiting
+from .bench_rules import Usage
 from .harness import KAFKA, OTTLA, Cluster, Node
 from .secured import stores
 
@@ -24,6 +26,8 @@ SHORT_WAITS = {
     "log.initial.task.delay.ms": "100",
     "group.share.heartbeat.interval.ms": "1000",
     "group.share.min.heartbeat.interval.ms": "1000",
+    # In Kafka, a transaction that follows another at once waits this long. The default is 20, and the minimum is 1.
+    "add.partitions.to.txn.retry.backoff.ms": "1",
 }
 # The keys and values of `bench/Target.java`.
 Target = Mapping[str, object]
@@ -68,6 +72,9 @@ class Broker:
     perf: subprocess.Popen[bytes] | None = None
     # The last known CPU time of each compiler thread. A thread that has ended still counts in its process's time.
     compiler_seconds: dict[str, float] = field(default_factory=dict)
+    # The last interval of `measured`.
+    seconds: float = 0
+    usage: Usage = field(default_factory=Usage)
 
     def create(self, partitions: int, **more: object) -> Target:
         name = f"topic-{next(self.clients.names)}"
@@ -104,8 +111,26 @@ class Broker:
         return sum(nodes.cpu_seconds(member.pid) for member in self.members) - sum(self.compiler_seconds.values())
 
     @contextlib.contextmanager
+    def measured(self) -> Iterator[None]:
+        """Sets `seconds` and `usage` to those of the block."""
+
+        def clocks() -> list[float]:
+            broker, clients = self.cpu_seconds(), nodes.cpu_seconds(self.clients.process.pid)
+            return [time.monotonic(), broker, sum(self.compiler_seconds.values()), clients, idle_seconds()]
+
+        self.tell_perf(b"enable")
+        before = clocks()
+        yield
+        self.seconds, *spent = (now - then for now, then in zip(clocks(), before, strict=True))
+        self.tell_perf(b"disable")
+        broker, compiler, clients, idle = (each / self.seconds for each in spent)
+        # Some kernels sample idle time at timer ticks, which can miss a paced load. The processes' clocks are exact.
+        busy = max(1 - idle, (broker + compiler + clients) / (os.cpu_count() or 1))
+        self.usage = Usage(broker, compiler, clients, busy)
+
+    @contextlib.contextmanager
     def profiled(self, file: str) -> Iterator[None]:
-        """Profiles only the intervals that `Load.counted` measures."""
+        """Profiles only the intervals of `measured`."""
         if not shutil.which("perf"):
             raise SystemExit("--perf needs the program perf (Debian's package linux-perf)")
         pids = ",".join(str(member.pid) for member in self.members)
@@ -138,12 +163,15 @@ class Load:
 
     def counted(self, *words: object) -> list[float]:
         """Returns the broker's CPU seconds during the command, followed by the command's result."""
-        self.broker.tell_perf(b"enable")
-        before = self.broker.cpu_seconds()
-        answer = self.ask(*words)
-        cpu = self.broker.cpu_seconds() - before
-        self.broker.tell_perf(b"disable")
-        return [cpu, *map(float, answer)]
+        with self.broker.measured():
+            answer = self.ask(*words)
+        return [self.broker.usage.broker_cores * self.broker.seconds, *map(float, answer)]
+
+
+def idle_seconds() -> float:
+    """Returns how long the average core has been idle, including waits for the disk."""
+    idle, iowait = bench.ticks()[3:5]
+    return (idle + iowait) / os.sysconf("SC_CLK_TCK") / (os.cpu_count() or 1)
 
 
 def compiler_seconds(pid: int) -> dict[str, float]:

@@ -17,7 +17,7 @@ class Chart:
 
     def description(self) -> str:
         least, most = min(self.shares.values()), max(self.shares.values())
-        return f"Bar chart of {TITLE}: from {percent(least)} to {percent(most)}. The table below has each case."
+        return f"Bar chart of {TITLE}: from {percent(least)} to {percent(most)}. The table above has each case."
 
     def svg(self) -> str:
         """Renders the chart with an opaque background, so that it is legible on both light and dark pages."""

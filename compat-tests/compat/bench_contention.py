@@ -9,11 +9,12 @@ from pathlib import Path
 from . import bench_full_speed, bench_memory
 from .bench_brokers import Broker, Target
 from .bench_full_speed import BULK, PARTITIONS, RECORD_BYTES, SETUP, SMALL_RECORD_BYTES, warm_seconds
-from .bench_rounds import CPU, LEAD_IN_SECONDS, P50, P99, RATE, Case, Options, Round, Turn, warm_up
+from .bench_rounds import LEAD_IN_SECONDS, Case, Options, Turn, warm_up
+from .bench_rules import CPU, P50, P99, RATE, Round
 
 GOALS = {P99: 1, CPU: 1 / 3}
 CLIENTS, CLIENTS_PARTITIONS, RECORDS_PER_CLIENT_SECOND = 2000, 12, 1
-LIVE_RATE, LIVE = 2000, {"bytes": 1024, "linger.ms": 0}
+LIVE_RATE, LIVE = 500, {"bytes": 1024, "linger.ms": 0}
 # Small segments put most of the replayed data into closed segments, where old data normally is.
 OLD_SEGMENT_BYTES = 32 * 2**20
 

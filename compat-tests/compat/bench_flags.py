@@ -9,7 +9,9 @@ import tempfile
 from pathlib import Path
 
 FULL_SPEED = ["write", "write-tls", "read", "read-tls", "commits", "transactions", "shares"]
-KEYS = [*FULL_SPEED, "write-cluster", "clients", "replay", *"12345", "cluster", "silent", "silent-10", "silent-2000"]
+STREAMS = [*"12345", "cluster", "silent", "silent-10", "silent-2000"]
+KEYS = [*FULL_SPEED, "write-cluster", "write-disk", "clients", "replay", *STREAMS]
+DEFAULT_SECONDS = 2.0
 COUNTED = ["startup", "small", "large", "commit", "partitions", "idle", "replicated"]
 # Each of these flags is shorthand for some cases of the table.
 SHORTHANDS = {
@@ -34,9 +36,11 @@ OTHER_BENCHMARKS = {
 
 def add(parser: argparse.ArgumentParser) -> None:
     flag = parser.add_argument
-    flag("--stream", action="append", default=[], choices=KEYS, help="this case alone, without the pages; default: all")
+    flag("--stream", action="append", default=[], choices=KEYS, help="this case alone, without the pages")
+    flag("--all", action="store_true", help="all cases; default: those of docs/performance.md")
+    flag("--render", action="store_true", help="write the pages from this binary's kept results, without measuring")
     flag("--rounds", "--pairs", type=int, default=5, help="turns of each broker")
-    flag("--seconds", type=float, default=2.0, help="how long a round of a stream is; other rounds grow with it")
+    flag("--seconds", type=float, default=DEFAULT_SECONDS, help="length of a stream's round; others grow with it")
     flag("--scale", type=float, default=1.0, help="multiplies sizes, rates, times, clients and partitions")
     flag("--against", action="append", metavar="BINARY", help="another build, to compare with instead of Apache Kafka")
     flag("--count", nargs="*", choices=COUNTED, help="instructions, system calls and allocations; default: all cases")
@@ -63,6 +67,9 @@ def settle(parser: argparse.ArgumentParser, args: argparse.Namespace) -> None:
     for flag, value in (("--rounds", args.rounds), ("--seconds", args.seconds), ("--scale", args.scale)):
         if not value > 0:
             parser.error(f"{flag} {value} must be more than 0")
+    has_choice = any(getattr(args, name.replace("-", "_")) for name in (*OTHER_BENCHMARKS, *SHORTHANDS, "stream"))
+    if (args.all or args.render) and (has_choice or args.count is not None):
+        parser.error("--all and --render do not go with another benchmark or a choice of cases")
     if args.count is not None:
         for name in (*OTHER_BENCHMARKS, *SHORTHANDS, "stream", "perf", "diagnoses"):
             if getattr(args, name.replace("-", "_")):
@@ -156,4 +163,6 @@ def run(args: argparse.Namespace) -> int:
         from . import bench_partitions
 
         return bench_partitions.main(options)
-    return bench_table.main(args.stream, options, document)
+    if args.render:
+        return bench_table.render(options, document)
+    return bench_table.main(KEYS if args.all else args.stream, options, document and not args.stream)

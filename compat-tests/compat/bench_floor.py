@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from . import bench_memory, cache
-from .bench_rounds import CPU, Round
+from .bench_rules import CPU, Round
 
 BATCH_BYTES = 256 * 1024
 # The default socket buffers of Java's producer and of Java's consumer. The kernel sizes those of floor.c.

@@ -7,7 +7,8 @@ from functools import partial
 
 from . import bench_floor, bench_memory
 from .bench_brokers import Broker, Load, Setup, Target
-from .bench_rounds import CPU, RATE, Case, Options, Round, Turn, warm_up
+from .bench_rounds import Case, Options, Turn, warm_up
+from .bench_rules import CPU, RATE, Round
 
 SETUP = Setup(is_for_bulk=True)
 CLUSTER = Setup(nodes=3, is_for_bulk=True)
@@ -23,8 +24,10 @@ SMALL_REQUESTS = {
 WARMING_RECORDS = 1000
 # A round has this many records per second of `--seconds`, which keeps it below the kernel's dirty page limit.
 RECORDS, SHARED_RECORDS = 75_000, 50_000
-# Seconds of warm-up for each load. Ottla needs none, so its time only warms up the clients.
+# Seconds of each load before the first round. Ottla needs none, so its time only warms up the clients.
 WARM_KAFKA, WARM_CLIENTS = 10.0, 3.0
+# A write round also creates and deletes a topic, so fewer of them fit into the usual time limit.
+WRITE_WARMING_SECONDS_MAX = 90
 # A single producer spends so much time waiting that it would barely warm Kafka up.
 WARMING_PRODUCERS = 16
 
@@ -34,7 +37,8 @@ def cases() -> list[Case]:
         is_write, is_tls = key.startswith("write"), key.endswith("tls")
         prepared = partial(writes if is_write else reads, is_tls=is_tls)
         floor = None if is_tls or setup.nodes > 1 else write_floor if is_write else read_floor
-        return Case(key, title, setup, {RATE: "MB/s", CPU: "s/GB"}, {CPU: goal}, prepared, floor)
+        limit = WRITE_WARMING_SECONDS_MAX * setup.nodes if is_write else Case.warming_seconds_max
+        return Case(key, title, setup, {RATE: "MB/s", CPU: "s/GB"}, {CPU: goal}, prepared, floor, limit)
 
     def units(each: str) -> dict[str, str]:
         return {RATE: f"{each}s/s", CPU: f"µs/{each}"}
@@ -118,7 +122,7 @@ def warm_with_small_requests(broker: Broker, options: Options, is_tls: bool) -> 
         with broker.load("Bulk", target) as load:
 
             def write_and_read() -> None:
-                load.ask("write", WARMING_RECORDS)
+                load.ask("write", max(10, int(WARMING_RECORDS * options.scale)))
                 load.ask("follow")
 
             warm_up(write_and_read, warm_seconds(broker, options) * (2 if broker.is_kafka else 1))

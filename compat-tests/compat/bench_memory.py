@@ -24,12 +24,12 @@ def touched(size: int) -> Iterator[None]:
 
     def set_free(memory: mmap.mmap) -> None:
         # The last pages are contiguous, so once freed they merge only with pages that were also touched.
-        cached, held = cached_bytes(), float(len(memory) - HEAD_START)
+        cached, held = meminfo_bytes("Cached"), float(len(memory) - HEAD_START)
         while held > 0:
             memory.madvise(mmap.MADV_DONTNEED, int(held) // HUGE_PAGE * HUGE_PAGE)
             if is_over.wait(0.02):
                 return
-            before, cached = cached, cached_bytes()
+            before, cached = cached, meminfo_bytes("Cached")
             held -= 1.25 * max(0, cached - before) + HUGE_PAGE / 8
 
     with mmap.mmap(-1, size * 3 // 2 + 2 * HEAD_START, mmap.MAP_PRIVATE) as memory:
@@ -60,5 +60,5 @@ def touch(memory: mmap.mmap, advice: int) -> None:
     memory[:: mmap.PAGESIZE] = bytes(-(-len(memory) // mmap.PAGESIZE))
 
 
-def cached_bytes() -> int:
-    return int(Path("/proc/meminfo").read_text().partition("\nCached:")[2].split()[0]) * bench.KIB
+def meminfo_bytes(name: str) -> int:
+    return int(Path("/proc/meminfo").read_text().partition(f"\n{name}:")[2].split()[0]) * bench.KIB

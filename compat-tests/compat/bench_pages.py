@@ -3,25 +3,25 @@
 Startup is measured in a separate run from the other cases. Each run replaces only its own rows and sentences.
 """
 
+import math
 import re
+import statistics
 from pathlib import Path
 
-from . import cache
+from . import bench, cache
 from .bench_chart import Chart
 
 README, PAGE = cache.ROOT / "README.md", cache.ROOT / "docs" / "performance.md"
-CHART = cache.ROOT / "docs" / "performance.svg"
-# The startup rows come first, and end with the row for the binary.
-START_ROWS = r"(?<=--:\|\n)(?:\|.*\n)*?\| binary .*\n"
-CASE_ROWS = r"(?m)^\| binary .*\n(?P<place>(?:\|.*\n)*)"
-# The cells of a row: case, figure with its unit, Ottla, Kafka, their ratio, floor.
+CHART, DETAILS = cache.ROOT / "docs" / "performance.svg", cache.ROOT / "docs" / "dev" / "benchmarks-results.md"
+TEXT_COLUMNS = {"case", "figure", "broker", "mark"}
 Row = list[str]
 # Ottla's value and Kafka's.
 Pair = tuple[float, float]
 
 
 def write_start(rows: list[Row], circumstances: str, ready_ms: Pair, memory_mib: Pair, binary_mb: float) -> None:
-    replace(PAGE, {START_ROWS: lines(rows), r"(?<=measured the start: ).*": circumstances})
+    figures = table(["figure", "Ottla", "Kafka", "Ottla ÷ Kafka"], rows)
+    replace(PAGE, {block("start"): f"{figures}\nMeasured by `scripts/bench --start`: {circumstances}\n"})
     ready = f"{ready_ms[0]:.0f} ms.** Kafka takes {ready_ms[1] / 1000:.1f} s"
     memory = f"{memory_mib[0]:.0f} MiB of memory** after its first record. Kafka takes {memory_mib[1]:.0f} MiB"
     replace(
@@ -34,17 +34,34 @@ def write_start(rows: list[Row], circumstances: str, ready_ms: Pair, memory_mib:
     )
 
 
-def write_cases(rows: list[Row], circumstances: str, highlights: str, chart: Chart) -> None:
-    replace(
-        PAGE,
-        {
-            CASE_ROWS: lines(rows),
-            r"(?<=measured the other cases: ).*": circumstances,
-            r"(?<=!\[).*(?=\]\(performance\.svg\))": chart.description(),
-        },
-    )
-    CHART.write_text(chart.svg())
-    replace(README, {r"(?m)^(?:- \*\*Writes .*\n)?- \*\*Needs .*\n": highlights})
+def write_cases(opening: str, details: str, highlights: str, chart: Chart) -> None:
+    if chart.shares:
+        CHART.write_text(chart.svg())
+        opening += f"\n![{chart.description()}]({CHART.name})\n"
+    else:
+        CHART.unlink(missing_ok=True)
+    replace(PAGE, {block("cases"): opening})
+    replace(DETAILS, {block("cases"): details})
+    replace(README, {r"(?m)^- \*\*Runs in .*\n(?P<place>(?:- \*\*(?:Needs|Writes) .*\n)*)": highlights})
+
+
+def block(name: str) -> str:
+    return rf"(?s)<!-- generated: {name} -->\n\n(?P<place>.*?)\n<!-- end -->"
+
+
+def spread(values: list[float]) -> str:
+    """Returns the median, followed by the range if there are several values."""
+    middle, least, most = (str(bench.number(value)) for value in (statistics.median(values), min(values), max(values)))
+    return f"{middle} ({least}–{most})" if len(values) > 1 else middle
+
+
+def ratio(value: float) -> str:
+    """Returns at least two significant digits."""
+    return f"{value:.{max(2, 1 - math.floor(math.log10(value)))}f}" if value > 0 else "0"
+
+
+def table(header: Row, rows: list[Row]) -> str:
+    return lines([header, ["---" if name in TEXT_COLUMNS else "--:" for name in header], *rows])
 
 
 def lines(rows: list[Row]) -> str:

@@ -2,17 +2,17 @@
 
 import contextlib
 import itertools
-import statistics
 import time
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, replace
 from pathlib import Path
 
-from . import bench, bench_brokers, nodes
+from . import bench, bench_brokers, bench_rules, nodes
 from .bench_brokers import Broker, Setup
+from .bench_flags import DEFAULT_SECONDS
+from .bench_results import FLOOR, KAFKA, OTHER_BUILD, OTTLA, Result
+from .bench_rules import Round
 
-OTTLA, KAFKA, OTHER_BUILD, FLOOR = "Ottla", "Kafka", "other build", "floor"
-RATE, P50, P99, CPU = "rate", "latency p50", "latency p99", "CPU"
 # A broker has been idle while the other had its turn, so a paced round begins with records that do not count.
 LEAD_IN_SECONDS = 0.25
 
@@ -37,15 +37,6 @@ class Options:
         return self.seconds * self.scale
 
 
-@dataclass(frozen=True)
-class Round:
-    figures: dict[str, float]
-    # The rate that a paced producer reached, as a fraction of its target rate.
-    pace: float = 1
-    # The protocol and cipher of TLS.
-    cipher: str = ""
-
-
 # Measures one round.
 Turn = Callable[[], Round]
 
@@ -59,58 +50,75 @@ class Case:
     units: dict[str, str]
     # The goal: the highest acceptable ratio of Ottla's result to Kafka's.
     goals: dict[str, float]
-    # Opens the clients, and warms the broker up.
+    # Opens the clients, and gives the broker its first load.
     prepared: Callable[[Broker, Options], contextlib.AbstractContextManager[Turn]]
     floor: Callable[[Options], Round] | None = None
+    # The time limit for Kafka's warm-up rounds, which grows with `--seconds`. With 0, the case has no such rounds.
+    warming_seconds_max: float = 60
+    rounds_max: int | None = None
 
 
-@dataclass(frozen=True)
-class Result:
-    case: Case
-    rounds: dict[str, list[Round]] = field(default_factory=dict)
-
-    def median(self, side: str, figure: str) -> float:
-        return statistics.median(each.figures[figure] for each in self.rounds[side])
-
-    def has(self, side: str, figure: str) -> bool:
-        return side in self.rounds and figure in self.rounds[side][0].figures
-
-    def ratio(self, figure: str, other: str = KAFKA) -> float:
-        return self.median(OTTLA, figure) / self.median(other, figure)
-
-
-def measure(cases: list[Case], options: Options) -> list[Result]:
-    results: dict[str, Result] = {}
+def measure(cases: list[Case], options: Options, keep: Callable[[Result], None]) -> None:
     with bench_brokers.started_clients() as clients:
         for setup in dict.fromkeys(case.setup for case in cases):
             with contextlib.ExitStack() as held:
                 brokers = [held.enter_context(bench_brokers.started(*side, setup, clients)) for side in options.sides()]
                 for case in (case for case in cases if case.setup == setup):
                     profile = f"{options.perf}.{case.key}" if len(cases) > 1 else str(options.perf)
-                    results[case.key] = take_turns(case, brokers, options, profile)
-    return [results[case.key] for case in cases]
+                    keep(take_turns(case, brokers, options, profile))
 
 
 def take_turns(case: Case, brokers: list[Broker], options: Options, profile: str) -> Result:
     print(f"{case.key}: {case.title}", flush=True)
-    result, begin = Result(case), time.monotonic()
+    result, begin = Result(case.key, case.title, case.units), time.monotonic()
+    by_name = {broker.name: broker for broker in brokers}
+    turns: dict[str, Turn] = {}
+
+    def take(name: str, note: str = "") -> Round:
+        brokers[0].clients.ask("collect")
+        taken = turns[name]()
+        if name in by_name:
+            taken = replace(taken, usage=by_name[name].usage)
+        print(f"  {time.monotonic() - begin:4.0f} s  {name + note:<15}", describe(case, taken), flush=True)
+        return taken
+
     with contextlib.ExitStack() as held:
-        # Kafka comes first, so that its compiler can finish while the clients warm up with Ottla.
-        turns = {broker.name: held.enter_context(case.prepared(broker, options)) for broker in reversed(brokers)}
-        names = [broker.name for broker in brokers]
+        for broker in brokers:
+            prepared_at = time.monotonic()
+            turns[broker.name] = held.enter_context(case.prepared(broker, options))
+            if broker.is_kafka:
+                seconds_max = case.warming_seconds_max * options.round_seconds / DEFAULT_SECONDS
+                result.warming = until_level(lambda: take(KAFKA, ", warm-up"), seconds_max)
+                result.warming_seconds = time.monotonic() - prepared_at
         if floor := case.floor:
             turns[FLOOR] = lambda: floor(options)
-            names.append(FLOOR)
         if options.perf:
             held.enter_context(brokers[0].profiled(profile))
         print(f"  measuring; Ottla's pid: {','.join(str(member.pid) for member in brokers[0].members)}", flush=True)
-        for order in itertools.islice(itertools.cycle([names, names[::-1]]), options.rounds):
+        names, rounds = list(turns), min(options.rounds, case.rounds_max or options.rounds)
+        for order in itertools.islice(itertools.cycle([names, names[::-1]]), rounds):
             for name in order:
-                brokers[0].clients.ask("collect")
-                result.rounds.setdefault(name, []).append(last := turns[name]())
-                figures = (f"{key} {bench.number(value):>6} {case.units[key]}" for key, value in last.figures.items())
-                print(f"  {time.monotonic() - begin:4.0f} s  {name:<12}", *figures, sep="   ", flush=True)
+                result.rounds.setdefault(name, []).append(take(name))
     return result
+
+
+def until_level(turn: Turn, seconds_max: float, clock: Callable[[], float] = time.monotonic) -> list[Round]:
+    rounds: list[Round] = []
+    begin, elapsed = clock(), 0.0
+    while elapsed < seconds_max and not bench_rules.is_level(rounds):
+        rounds.append(turn())
+        elapsed = clock() - begin
+    return rounds
+
+
+def describe(case: Case, taken: Round) -> str:
+    parts = [f"{figure} {bench.number(value):>6} {case.units[figure]}" for figure, value in taken.figures.items()]
+    if (usage := taken.usage).broker_cores:
+        cores = f"broker {usage.broker_cores:.2f}, JIT {usage.compiler_cores:.2f}, clients {usage.client_cores:.2f}"
+        parts += [f"cores: {cores}", f"machine {usage.machine_busy:.0%}"]
+    if taken.disk_busy is not None:
+        parts.append(f"disk {taken.disk_busy:.0%}")
+    return "   ".join(parts)
 
 
 def warm_up(work: Callable[[], object], seconds: float) -> None:

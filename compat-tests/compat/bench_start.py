@@ -80,13 +80,14 @@ def publish(table: dict[tuple[str, str], list[Run]], binary_mb: float, circumsta
         return ours, kafkas
 
     ready, memory = medians("Java", lambda run: run.ready_ms), medians("Java", lambda run: run.resident_mib)
-    def cells(pair: bench_pages.Pair) -> list[str]:
-        return [*map(bench.number, pair), f"{pair[0] / pair[1]:.2g}", ""]
+    def cells(client: str, figure: Callable[[Run], float]) -> list[str]:
+        ours, kafkas = medians(client, figure)
+        spreads = [bench_pages.spread([*map(figure, table[client, broker])]) for broker in ("Ottla", "Kafka")]
+        return [*spreads, bench_pages.ratio(ours / kafkas)]
 
-    rows = [["start", "until ready, ms", *cells(ready)]]
-    rows += [["", f"until a new group has a record, {client}, ms", *cells(medians(client, lambda run: run.record_ms))]
-             for client in LIBRARIES]
-    rows += [["", "resident memory then, MiB", *cells(memory)], ["binary", "size, MB", bench.number(binary_mb), "", "", ""]]
+    rows = [["until ready, ms", *cells("Java", lambda run: run.ready_ms)]]
+    rows += [[f"until a new group has a record, {client}, ms", *cells(client, lambda run: run.record_ms)] for client in LIBRARIES]
+    rows += [["resident memory then, MiB", *cells("Java", lambda run: run.resident_mib)], ["size of the binary, MB", bench.number(binary_mb), "", ""]]
     runs = f"{len(table['Java', 'Ottla'])} starts of Ottla and {len(table['Java', 'Kafka'])} of Kafka for each client"
     bench_pages.write_start(rows, f"{runs}; {circumstances}", ready, memory, binary_mb)
 

@@ -84,5 +84,9 @@ class Counting(unittest.TestCase):
         self.assertEqual(cases.undisturbed(iter([releasing, clean, clean]), 1), [clean])
         self.assertEqual(cases.undisturbed(iter([releasing] * 50 + [clean]), 2), [releasing, releasing])
 
+    def test_a_launcher_script_is_rejected(self) -> None:
+        script = Path(__file__).parents[2] / "scripts" / "bench"
+        self.assertRaisesRegex(SystemExit, "not a Linux binary", table.require_program, script)
+
     def test_the_flag_offers_every_case(self) -> None:
         self.assertEqual(bench_flags.COUNTED, list(cases.CASES))

@@ -21,7 +21,9 @@ PRCTL_BY_MACHINE = {"x86_64": 157, "aarch64": 167}
 # The name of the threads that serve requests.
 DATA_THREAD = "data"
 # A node reads its whole environment, so the caller's would change the counts.
-ENVIRONMENT = {"PATH": os.environ["PATH"], "OTTLA_TEST_CGROUP_ROOT": os.devnull}
+ENVIRONMENT = {"PATH": os.environ["PATH"]}
+# A container's memory limit would change a node's budgets. `startup` does not hide it: the search has a cost.
+NO_MEMORY_LIMIT = {**ENVIRONMENT, "OTTLA_TEST_CGROUP_ROOT": os.devnull}
 
 
 @dataclass
@@ -70,13 +72,13 @@ def disable_get_auxv() -> None:
 class Meter:
     """Counts for a group of nodes. Create it before they start."""
 
-    def __init__(self, members: Sequence[Node]) -> None:
+    def __init__(self, members: Sequence[Node], environment: dict[str, str] = NO_MEMORY_LIMIT) -> None:
         self.nodes = members
         self.trace_read = dict.fromkeys(members, 0)
         self.sees_allocator = False
         for node in members:
             node.host = [
-                *("env", "-i", f"TMPDIR={node.directory}", *map("=".join, ENVIRONMENT.items())),
+                *("env", "-i", f"TMPDIR={node.directory}", *map("=".join, environment.items())),
                 *("valgrind", "--quiet", "--tool=callgrind", "--trace-syscalls=yes", "--separate-threads=yes"),
                 *("--compress-strings=no", "--compress-pos=no", f"--callgrind-out-file={node.directory}/profile"),
                 *(f"--log-file={node.directory}/trace", f"--vgdb-prefix={node.directory}/vgdb"),
@@ -90,30 +92,13 @@ class Meter:
     def begin(self) -> None:
         nodes.together(*(partial(monitor, node, "instrumentation", "on") for node in self.nodes))
 
-    def threads(self) -> list[int]:
-        return [int(id) for node in self.nodes for id in os.listdir(f"/proc/{node.pid}/task")]
-
     def serialise(self) -> None:
         """Moves all threads to one core, where a woken thread does not preempt its waker. Their order then repeats."""
         core = max(os.sched_getaffinity(0))
-        for thread in self.threads():
+        for thread in threads(self.nodes):
             with contextlib.suppress(ProcessLookupError):
                 os.sched_setaffinity(thread, {core})
                 os.sched_setscheduler(thread, os.SCHED_BATCH, os.sched_param(0))
-
-    def settle(self) -> None:
-        """Waits until all threads sleep. A Fetch that was sent before, and has no response, is then parked."""
-        until("the nodes have no work left", self.is_asleep)
-
-    def is_asleep(self) -> bool:
-        before = [nodes.cpu_seconds(node.pid) for node in self.nodes]
-        for node in self.nodes:
-            if node.process and node.process.poll() is not None:
-                raise StepFailed(f"node {node.id} ended with code {node.process.returncode}:\n{node.tail()}")
-        if not all(") S " in thread_file(thread, "stat") for thread in self.threads()):
-            return False
-        # A thread may have woken another that was already examined.
-        return before == [nodes.cpu_seconds(node.pid) for node in self.nodes]
 
     def take(self, only_threads: str | None = None) -> Counts:
         """Returns the counts since the last call. Threads with another name than `only_threads` are background."""
@@ -145,6 +130,26 @@ class Meter:
         self.trace_read[node] += len(trace)
         names = {number: thread_file(id, "comm") for number, id in parsing.thread_ids(scheduler).items()}
         return trace.decode(errors="replace"), names
+
+
+def settle(members: Sequence[Node]) -> None:
+    """Waits until all threads sleep. A Fetch that was sent before, and has no response, is then parked."""
+    until("the nodes have no work left", lambda: are_asleep(members))
+
+
+def are_asleep(members: Sequence[Node]) -> bool:
+    for node in members:
+        if node.process and node.process.poll() is not None:
+            raise StepFailed(f"node {node.id} ended with code {node.process.returncode}:\n{node.tail()}")
+    before = [nodes.cpu_seconds(node.pid) for node in members]
+    if not all(") S " in thread_file(thread, "stat") for thread in threads(members)):
+        return False
+    # A thread may have woken another that was already examined.
+    return before == [nodes.cpu_seconds(node.pid) for node in members]
+
+
+def threads(members: Sequence[Node]) -> list[int]:
+    return [int(id) for node in members for id in os.listdir(f"/proc/{node.pid}/task")]
 
 
 def monitor(node: Node, *words: str) -> str:

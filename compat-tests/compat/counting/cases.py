@@ -13,11 +13,13 @@ from pathlib import Path
 from .. import process
 from ..harness import OTTLA, TIMEOUT_SECONDS, Cluster, Node
 from ..waiting import Timeout
-from .callgrind import DATA_THREAD, ENVIRONMENT, Counts, Meter
+from .callgrind import DATA_THREAD, ENVIRONMENT, Counts, Meter, are_asleep, settle
 from .clients import Consumer, Member, Producer, Topic
 
 # The interval of broker heartbeats, and a multiple of the shorter intervals.
 IDLE_SECONDS = 2
+# A log that nobody reads caches its first 64 batches, and drops them during the next 64. Only then is its cost level.
+WARM_UP_OPERATIONS = 128
 # Valgrind translates the code again for each startup, which takes seconds.
 STARTUPS_MAX = 3
 # A write that reached fewer than three replicas would count too little, so it fails.
@@ -72,11 +74,11 @@ class Stage(contextlib.ExitStack):
 
     def repeat(self, meter: Meter, operation: Callable[[], object], times: int) -> Rounds:
         """Each operation finds the nodes asleep. The first round warms up caches and buffers, and is dropped."""
-        times = math.ceil(times * self.scale)
+        warm_up, times = math.ceil(WARM_UP_OPERATIONS * min(self.scale, 1)), math.ceil(times * self.scale)
         for number in itertools.count():
-            for _ in range(times):
+            for _ in range(times if number else warm_up):
                 operation()
-                meter.settle()
+                settle(meter.nodes)
             counts = meter.take(DATA_THREAD)
             if number:
                 yield Round(counts, times, meter.sees_allocator)
@@ -89,7 +91,7 @@ def small(stage: Stage) -> Rounds:
 
     def deliver() -> None:
         consumer.fetch()
-        stage.single.settle()
+        settle(stage.single.nodes)
         batch = producer.produce()
         consumer.expect(batch, producer.offset)
 
@@ -122,7 +124,7 @@ def replicated(stage: Stage) -> Rounds:
 def idle(stage: Stage) -> Rounds:
     with stage.cluster([]) as (meter, _):
         # Valgrind now translates the code again, which delays timers.
-        if not Timeout(30).eventually(meter.is_asleep):
+        if not Timeout(30).eventually(lambda: are_asleep(meter.nodes)):
             print("  The nodes cannot keep up with their timers under valgrind, so idle counts too little.", flush=True)
         begin, seconds = time.time(), math.ceil(stage.scale) * IDLE_SECONDS
         for number in itertools.count():
@@ -137,11 +139,11 @@ def idle(stage: Stage) -> Rounds:
 def startup(stage: Stage) -> Rounds:
     for _ in range(min(stage.rounds, STARTUPS_MAX)):
         with Node(OTTLA).directory_only() as node:
-            meter = Meter([node])
+            meter = Meter([node], ENVIRONMENT)
             node.run([stage.binary, "--ephemeral", "--port", "0", "--ready-file", node.ready_file], ENVIRONMENT)
             try:
                 node.wait_until_served()
-                meter.settle()
+                settle([node])
                 counts = meter.take()
             finally:
                 node.kill()

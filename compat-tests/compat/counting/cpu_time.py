@@ -10,7 +10,7 @@ from pathlib import Path
 from .. import process, summary
 from ..harness import OTTLA, TIMEOUT_SECONDS, Cluster, Node
 from ..waiting import StepFailed
-from .callgrind import ENVIRONMENT
+from .callgrind import ENVIRONMENT, settle
 from .cases import CLUSTER_SETTINGS, IDLE_SECONDS
 from .clients import Producer, Topic
 
@@ -45,6 +45,7 @@ def startup_seconds(binary: Path) -> float:
         node.run([binary, "--ephemeral", "--port", "0", "--ready-file", node.ready_file], environment)
         try:
             node.wait_until_served()
+            settle([node])
             return float(node.cpu_seconds())
         finally:
             node.kill()

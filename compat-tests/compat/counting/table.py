@@ -4,6 +4,7 @@ import contextlib
 import os
 import platform
 import shutil
+import signal
 import statistics
 from dataclasses import dataclass
 from pathlib import Path
@@ -34,10 +35,12 @@ def main(names: list[str], binaries: list[Path], rounds: int, scale: float, prof
     if platform.system() != "Linux" or not shutil.which("valgrind"):
         raise SystemExit("--count needs Linux and valgrind. On Debian or Ubuntu: apt-get install valgrind")
     for binary in binaries:
-        if not (binary.is_file() and os.access(binary, os.X_OK)):
-            raise SystemExit(f"{binary} is not an executable file")
+        require_program(binary)
     if profiles:
         profiles.mkdir(parents=True, exist_ok=True)
+    if signal.getsignal(signal.SIGHUP) == signal.SIG_DFL:
+        # Each node has its own session, so it would outlive a closed terminal.
+        signal.signal(signal.SIGHUP, signal.default_int_handler)
     callgrind.prepare_process()
     report, chosen = summary.Report("bench"), [name for name in CASES if name in names or not names]
     results = []
@@ -55,6 +58,15 @@ def main(names: list[str], binaries: list[Path], rounds: int, scale: float, prof
     if timed := [name for name in chosen if name in cpu_time.CASES]:
         print(f"{cpu_time.table(report, timed, binaries, rounds, scale)}\n", flush=True)
     return int(report.close())
+
+
+def require_program(binary: Path) -> None:
+    """Rejects a launcher script, because its interpreter would be counted instead of the node."""
+    if not (binary.is_file() and os.access(binary, os.X_OK)):
+        raise SystemExit(f"{binary} is not an executable file")
+    with binary.open("rb") as file:
+        if file.read(4) != b"\x7fELF":
+            raise SystemExit(f"{binary} is not a Linux binary. If it is a script, pass the binary that it starts.")
 
 
 def measure(report: summary.Report, stage: Stage, names: list[str]) -> dict[str, Row]:
