@@ -394,7 +394,7 @@ impl World {
         Ok(())
     }
 
-    /// Sets a voter's timer anew, because any input can move its next wakeup.
+    /// Resets a voter's timer, because any input can move its next wakeup.
     fn set_timer(&mut self, id: i32) {
         let (at, machine) = (self.now, self.machine(id));
         let Some(core) = &machine.core else { return };
