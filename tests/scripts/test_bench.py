@@ -18,7 +18,16 @@ if sys.platform != "linux":
     raise unittest.SkipTest("the benchmarks read /proc")
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "compat-tests"))
-from compat import bench_disk, bench_flags, bench_pages, bench_results, bench_rounds, bench_start, bench_table
+from compat import (
+    bench_brokers,
+    bench_disk,
+    bench_flags,
+    bench_pages,
+    bench_results,
+    bench_rounds,
+    bench_start,
+    bench_table,
+)
 from compat.bench_results import KAFKA, OTTLA, Result
 from compat.bench_rules import CPU, P50, P99, RATE, Mark, Round, Usage, is_level, marks
 
@@ -49,6 +58,21 @@ class WarmUp(unittest.TestCase):
             rounds = iter(series(CPU, [50, 40, 30, 20] + [10] * 20))
             taken = bench_rounds.until_level(rounds.__next__, seconds_max, itertools.count().__next__)
             self.assertEqual(len(taken), expected)
+
+
+class MachineLoad(unittest.TestCase):
+    def test_it_is_at_least_the_load_of_the_broker_and_the_clients(self) -> None:
+        for name, idle, expected in [("the kernel missed the load", 2.0, 0.375), ("other processes ran", 0.5, 0.75)]:
+            broker = bench_brokers.Broker(OTTLA, False, [mock.Mock()], mock.Mock(), {})
+            with (
+                mock.patch("os.cpu_count", return_value=2),
+                mock.patch("time.monotonic", side_effect=[0, 2]),
+                mock.patch("compat.nodes.cpu_seconds", side_effect=[0, 0, 0.5, 1]),
+                mock.patch.object(bench_brokers, "idle_seconds", side_effect=[0, idle]),
+                broker.measured(),
+            ):
+                pass
+            self.assertEqual(broker.usage, Usage(0.25, 0, 0.5, expected), name)
 
 
 class Marks(unittest.TestCase):

@@ -36,7 +36,7 @@ class Round:
 Rounds = Generator[Round, None, None]
 
 
-class Stage(contextlib.ExitStack):
+class CountedNodes(contextlib.ExitStack):
     """The nodes of one binary. The cases that need a single node share it."""
 
     def __init__(self, binary: Path, rounds: int, scale: float) -> None:
@@ -84,49 +84,49 @@ class Stage(contextlib.ExitStack):
                 yield Round(counts, times, meter.sees_allocator)
 
 
-def small(stage: Stage) -> Rounds:
-    sock = stage.connect(stage.single)
+def small(nodes: CountedNodes) -> Rounds:
+    sock = nodes.connect(nodes.single)
     topic = Topic(sock, "small")
-    producer, consumer = Producer(sock, topic, 1, 100), Consumer(stage.connect(stage.single), topic)
+    producer, consumer = Producer(sock, topic, 1, 100), Consumer(nodes.connect(nodes.single), topic)
 
     def deliver() -> None:
         consumer.fetch()
-        settle(stage.single.nodes)
+        settle(nodes.single.nodes)
         batch = producer.produce()
         consumer.expect(batch, producer.offset)
 
-    return stage.repeat(stage.single, deliver, 100)
+    return nodes.repeat(nodes.single, deliver, 100)
 
 
-def large(stage: Stage) -> Rounds:
-    sock = stage.connect(stage.single)
-    return stage.repeat(stage.single, Producer(sock, Topic(sock, "large"), 256, 1000).produce, 40)
+def large(nodes: CountedNodes) -> Rounds:
+    sock = nodes.connect(nodes.single)
+    return nodes.repeat(nodes.single, Producer(sock, Topic(sock, "large"), 256, 1000).produce, 40)
 
 
-def partitions(stage: Stage) -> Rounds:
-    sock = stage.connect(stage.single)
+def partitions(nodes: CountedNodes) -> Rounds:
+    sock = nodes.connect(nodes.single)
     # An index entry is written for every 25th of these batches, so each round has one for each partition.
-    return stage.repeat(stage.single, Producer(sock, Topic(sock, "partitions", 100), 1, 100).produce, 25)
+    return nodes.repeat(nodes.single, Producer(sock, Topic(sock, "partitions", 100), 1, 100).produce, 25)
 
 
-def commit(stage: Stage) -> Rounds:
-    sock = stage.connect(stage.single)
-    return stage.repeat(stage.single, Member(sock, Topic(sock, "commit")).commit, 100)
+def commit(nodes: CountedNodes) -> Rounds:
+    sock = nodes.connect(nodes.single)
+    return nodes.repeat(nodes.single, Member(sock, Topic(sock, "commit")).commit, 100)
 
 
-def replicated(stage: Stage) -> Rounds:
+def replicated(nodes: CountedNodes) -> Rounds:
     # A quorum's heartbeats would arrive on the threads that serve requests.
-    with stage.cluster([OTTLA]) as (meter, producer):
+    with nodes.cluster([OTTLA]) as (meter, producer):
         meter.serialise()
-        yield from stage.repeat(meter, producer.produce, 50)
+        yield from nodes.repeat(meter, producer.produce, 50)
 
 
-def idle(stage: Stage) -> Rounds:
-    with stage.cluster([]) as (meter, _):
+def idle(nodes: CountedNodes) -> Rounds:
+    with nodes.cluster([]) as (meter, _):
         # Valgrind now translates the code again, which delays timers.
         if not Timeout(30).eventually(lambda: are_asleep(meter.nodes)):
             print("  The nodes cannot keep up with their timers under valgrind, so idle counts too little.", flush=True)
-        begin, seconds = time.time(), math.ceil(stage.scale) * IDLE_SECONDS
+        begin, seconds = time.time(), math.ceil(nodes.scale) * IDLE_SECONDS
         for number in itertools.count():
             time.sleep(max(0, begin + seconds - time.time()))
             counts = meter.take()
@@ -136,11 +136,11 @@ def idle(stage: Stage) -> Rounds:
             begin = counts.end_seconds
 
 
-def startup(stage: Stage) -> Rounds:
-    for _ in range(min(stage.rounds, STARTUPS_MAX)):
+def startup(nodes: CountedNodes) -> Rounds:
+    for _ in range(min(nodes.rounds, STARTUPS_MAX)):
         with Node(OTTLA).directory_only() as node:
             meter = Meter([node], ENVIRONMENT)
-            node.run([stage.binary, "--ephemeral", "--port", "0", "--ready-file", node.ready_file], ENVIRONMENT)
+            node.run([nodes.binary, "--ephemeral", "--port", "0", "--ready-file", node.ready_file], ENVIRONMENT)
             try:
                 node.wait_until_served()
                 settle([node])

@@ -12,7 +12,7 @@ from pathlib import Path
 from .. import summary
 from ..waiting import StepFailed
 from . import callgrind, cpu_time, parsing
-from .cases import CASES, Round, Stage, undisturbed
+from .cases import CASES, CountedNodes, Round, undisturbed
 
 
 @dataclass
@@ -45,8 +45,8 @@ def main(names: list[str], binaries: list[Path], rounds: int, scale: float, prof
     report, chosen = summary.Report("bench"), [name for name in CASES if name in names or not names]
     results = []
     for number, binary in enumerate(binaries):
-        with Stage(binary.absolute(), rounds, scale) as stage:
-            rows = measure(report, stage, chosen)
+        with CountedNodes(binary.absolute(), rounds, scale) as nodes:
+            rows = measure(report, nodes, chosen)
         results.append(rows)
         print(f"\n{binary}\n\n{tables(rows)}\n", flush=True)
         if number:
@@ -69,13 +69,13 @@ def require_program(binary: Path) -> None:
             raise SystemExit(f"{binary} is not a Linux binary. If it is a script, pass the binary that it starts.")
 
 
-def measure(report: summary.Report, stage: Stage, names: list[str]) -> dict[str, Row]:
+def measure(report: summary.Report, nodes: CountedNodes, names: list[str]) -> dict[str, Row]:
     rows = {}
     for name in names:
-        case = f"{name} of {stage.binary}"
+        case = f"{name} of {nodes.binary}"
         try:
-            with contextlib.closing(CASES[name](stage)) as running:
-                taken = [row_of(round) for round in undisturbed(running, stage.rounds)]
+            with contextlib.closing(CASES[name](nodes)) as running:
+                taken = [row_of(round) for round in undisturbed(running, nodes.rounds)]
         except (AssertionError, OSError, RuntimeError, StepFailed) as error:
             report.check(case, False, error)
             continue

@@ -4,7 +4,7 @@
 //! `scripts/compat races --target kafka` measures what such requests get.
 //!
 //! A race waits for the first requests that depend on the change, so that a slow machine does not hide it. It ends
-//! shortly after them, and at the latest [`LIFETIME_MS`] after the change.
+//! shortly after them, and at the latest `LIFETIME_MS` after the change.
 //!
 //! Invariant: a node never goes back. Kafka applies changes in order, so only the latest one can be late, and a request
 //! that sees its effect ends the race.
