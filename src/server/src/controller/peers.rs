@@ -8,7 +8,7 @@
 
 use super::inbox::ControllerInbox;
 use crate::client::Connection;
-use crate::time::Instant;
+use crate::time::{self, Instant};
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_base::ids::Uuid;
 use ottla_base::storage::Failure;
@@ -31,6 +31,10 @@ const QUEUE_CAPACITY: usize = 1024;
 const RECONNECT_MIN: Duration = Duration::from_millis(10);
 const RECONNECT_MAX: Duration = Duration::from_millis(500);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// How often to reconnect without a message to send, to find out whether the peer's process has ended. A killed process
+/// may close its listener after its connections, so the first attempt may succeed. Its last message may also arrive
+/// after the first report of its end, and make it look alive again.
+const PROBES_MAX: u32 = 3;
 /// A controller that closes a connection this soon after the first message is taken to refuse the messages.
 const HANG_UP_TIME_MAX: Duration = Duration::from_secs(1);
 /// The maximum number of remembered controller addresses, including those of former directory ids.
@@ -253,7 +257,9 @@ async fn deliver(
     let mut first_sent: Option<Instant> = None;
     let mut failing_since: Option<Instant> = None;
     let mut has_warned = false;
+    let mut probes_left = 0;
     loop {
+        let next_probe = (connection.is_none() && probes_left > 0).then_some(next_try);
         let message = tokio::select! {
             biased;
             message = waiting.recv() => match message {
@@ -265,26 +271,24 @@ async fn deliver(
                 if first_sent.take().is_some_and(|at| at.elapsed() < HANG_UP_TIME_MAX) {
                     controller.dialer().hung_up(&host, port, &cluster_id);
                 }
-                if next_try <= Instant::now() {
-                    next_try = Instant::now() + backoff;
-                    match controller.dialer().open(&host, port, &client_id, CONNECT_TIMEOUT).await {
-                        Ok(open) => connection = Some(open),
-                        // The machine answers, and nothing listens on the port.
-                        Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => controller.gone(peer),
-                        Err(_) => {}
-                    }
+                continue;
+            }
+            () = time::at(next_probe) => {
+                match controller.dialer().open(&host, port, &client_id, CONNECT_TIMEOUT).await {
+                    Ok(open) => (connection, backoff, failing_since) = (Some(open), RECONNECT_MIN, None),
+                    // The machine answers, and nothing listens on the port.
+                    Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => controller.gone(peer),
+                    Err(_) => {}
                 }
+                probes_left -= 1;
+                next_try = Instant::now() + backoff;
                 continue;
             }
         };
         if connection.is_none() && next_try <= Instant::now() {
             let begun = Instant::now();
             match controller.dialer().open(&host, port, &client_id, CONNECT_TIMEOUT).await {
-                Ok(open) => {
-                    connection = Some(open);
-                    backoff = RECONNECT_MIN;
-                    failing_since = None;
-                }
+                Ok(open) => (connection, backoff, failing_since) = (Some(open), RECONNECT_MIN, None),
                 Err(error) => {
                     if is_absence(&error, begun.elapsed(), failing_since.get_or_insert(begun).elapsed()) {
                         controller.absent(peer);
@@ -298,6 +302,7 @@ async fn deliver(
             controller.unreachable(peer);
             continue;
         };
+        probes_left = PROBES_MAX;
         let Ok(mut body) = begin(RAFT, &cluster_id) else { return };
         message.encode(&mut body);
         if body.len() > FRAME_MAX && !std::mem::replace(&mut has_warned, true) {
@@ -323,5 +328,48 @@ async fn deliver(
                 controller.unreachable(peer);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controller::inbox::Message;
+    use std::sync::mpsc::Receiver;
+    use tokio::io::AsyncReadExt;
+    use tokio::net::TcpListener;
+
+    const TIMEOUT: Duration = Duration::from_secs(60);
+
+    /// Delivers one message to controller 2, which closes the connection and still listens.
+    async fn disconnected() -> (TcpListener, mpsc::Sender<PeerMessage>, Receiver<Box<Message>>) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = ("127.0.0.1".to_owned(), listener.local_addr().unwrap().port());
+        let (controller, inbox) = ControllerInbox::new(Arc::default());
+        let (queue, waiting) = mpsc::channel(1);
+        tokio::spawn(deliver((1, "cluster".into()), 2, address, waiting, controller));
+        queue.send(PeerMessage::default()).await.unwrap();
+        listener.accept().await.unwrap().0.read_u8().await.unwrap();
+        (listener, queue, inbox)
+    }
+
+    #[tokio::test]
+    async fn a_killed_peer_is_reported_twice_even_if_its_listener_closes_last() {
+        let (listener, _queue, inbox) = disconnected().await;
+        let probe = time::timeout(TIMEOUT, listener.accept()).await.unwrap().unwrap();
+        drop((listener, probe));
+        let receive = move || [(); 2].map(|()| *inbox.recv_timeout(TIMEOUT).unwrap());
+        let messages = tokio::task::spawn_blocking(receive).await.unwrap();
+        assert!(matches!(messages, [Message::Gone(2), Message::Gone(2)]), "{messages:?}");
+    }
+
+    #[tokio::test]
+    async fn a_peer_that_closes_every_connection_is_not_reported_or_probed_forever() {
+        let (listener, _queue, inbox) = disconnected().await;
+        for _ in 0..PROBES_MAX {
+            time::timeout(TIMEOUT, listener.accept()).await.unwrap().unwrap();
+        }
+        assert!(time::timeout(10 * RECONNECT_MIN, listener.accept()).await.is_err());
+        assert!(inbox.try_recv().is_err());
     }
 }

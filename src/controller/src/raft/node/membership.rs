@@ -25,7 +25,7 @@ const OBSERVERS_MAX: usize = 64;
 /// How recently an observer must have been caught up to become a voter. Kafka accepts a fetch within the last hour, and
 /// may then wait long for a majority.
 const LAG_MS_MAX: i64 = 2_000;
-/// A voter that misses this many heartbeats counts as down.
+/// A voter that is silent for this many times `heartbeat_ms` counts as down.
 const HEARTBEATS_MAX: u64 = 40;
 /// A flag in the raft id of a node whose directory differs from that of the voter with its node id.
 const OTHER_DIRECTORY: u64 = 1 << 40;

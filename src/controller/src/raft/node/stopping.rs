@@ -11,7 +11,7 @@ use crate::raft::store::batch_of;
 use crate::raft::wire::{MessageKind, PeerMessage};
 use ottla_base::clock::Now;
 
-/// A stopping leader does not wait for a follower that has missed this many heartbeats.
+/// A stopping leader does not wait for a follower that has been silent for this many times `heartbeat_ms`.
 const HEARTBEATS_MAX: u64 = 4;
 
 impl RaftNode {
