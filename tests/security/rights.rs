@@ -75,6 +75,37 @@ fn only_the_authorized_parts_of_a_request_are_applied() {
 }
 
 #[test]
+fn a_duplicate_name_lets_no_entry_past_the_authorizer() {
+    const INVALID_REQUEST: i16 = 42;
+    for strict in ["0", "1"] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut options = Broker::options(dir.path(), SETTINGS);
+        options.environment.push(("OTTLA_STRICT".into(), strict.into()));
+        let broker = Broker::of(options);
+        let (mut admin, mut alice) = (connect_as(&broker, "admin"), connect_as(&broker, "alice"));
+        // Strict mode rejects the second entry, which must not leave the first as the only one of its name.
+        let mut request = create_request("t", 1, &[]);
+        request.topics.extend(create_request("t", 1, &[("confluent.value.schema.validation", "true")]).topics);
+        for client in [&mut alice, &mut admin] {
+            let codes: Vec<_> = client.call(&request, 7).topics.iter().map(|topic| topic.error_code).collect();
+            assert_eq!(codes, [INVALID_REQUEST], "OTTLA_STRICT={strict}");
+        }
+        // This fails if the topic exists.
+        create(&mut admin, "t", 1, &[]);
+        let grow = |count| {
+            let topic = create_partitions_request::CreatePartitionsTopic::default().with_name(name("t"));
+            topic.with_count(count).with_assignments(None)
+        };
+        let request = CreatePartitionsRequest::default().with_timeout_ms(60_000);
+        let codes = |client: &mut Client, topics| -> Vec<i16> {
+            client.call(&request.clone().with_topics(topics), 3).results.iter().map(|it| it.error_code).collect()
+        };
+        assert_eq!(codes(&mut alice, vec![grow(2), grow(3)]), [INVALID_REQUEST]);
+        assert_eq!(codes(&mut admin, vec![grow(2)]), [0], "the topic still had one partition");
+    }
+}
+
+#[test]
 fn requests_between_nodes_need_cluster_action() {
     with_guarded(&[], |broker, _| {
         let ask = || {

@@ -6,7 +6,7 @@
 use super::mutations::Mutations;
 use super::{Forwarding, RequestContext, failure_of, refusals, take_denied, text, topic_name, typed_api};
 use crate::server::dispatch::{peek, refused};
-use ottla_base::errors::ApiError;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_controller::duplicates;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::requests::{CreatePartitions, CreatePartitionsTopic, Request, Response};
@@ -37,12 +37,11 @@ async fn handle(context: RequestContext, request: CreatePartitionsRequest) -> Cr
     let mut asked = CreatePartitions { topics: topics.collect(), validate_only: request.validate_only };
     let node = context.node();
     let mut response = CreatePartitionsResponse::default();
-    // The controller rejects duplicates regardless of the caller's permissions.
+    // Kafka rejects duplicates before it checks permissions, so they must not reach the controller.
     let repeated = duplicates(request.topics.iter().map(|topic| topic.name.as_str()));
-    let denied = take_denied(&mut asked.topics, |topic| match topic.name.as_str() {
-        name if repeated.contains(name) => Ok(()),
-        name => context.authorize(Operation::Alter, Resource::Topic(name)),
-    });
+    asked.topics.retain(|topic| !repeated.contains(topic.name.as_str()));
+    let denied =
+        take_denied(&mut asked.topics, |topic| context.authorize(Operation::Alter, Resource::Topic(&topic.name)));
     let mut refused: Vec<_> = denied.into_iter().map(|(topic, error)| (topic.name, ApiError::bare(error))).collect();
     if let Some(mut quota) = Mutations::of(&context, STRICT_SINCE) {
         let validated = CreatePartitions { validate_only: true, ..asked.clone() };
@@ -63,7 +62,10 @@ async fn handle(context: RequestContext, request: CreatePartitionsRequest) -> Cr
     }
     let results =
         match context.node().controller.request_and_apply(Request::CreatePartitions(asked), request.timeout_ms).await {
-            Ok(Response::CreatePartitions(results)) => results,
+            Ok(Response::CreatePartitions(results)) => {
+                let duplicate = ApiError::new(KafkaError::InvalidRequest, "Duplicate topic name.");
+                repeated.iter().map(|name| (name.to_string(), duplicate.clone())).chain(results).collect::<Vec<_>>()
+            }
             other => {
                 let error = failure_of(other);
                 refused.clear();

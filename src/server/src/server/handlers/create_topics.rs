@@ -53,13 +53,10 @@ async fn handle(context: RequestContext, request: CreateTopicsRequest) -> Create
     });
     let mut asked = CreateTopics { topics: topics.collect(), validate_only: request.validate_only };
     let mut response = CreateTopicsResponse::default();
+    let rejected = take_rejected_names(&request, &mut asked.topics);
     let may_create_all = context.may(Operation::Create, Resource::Cluster);
-    // The controller rejects duplicates regardless of the caller's permissions.
-    let repeated = duplicates(request.topics.iter().map(|topic| topic.name.as_str()));
     let denied = take_denied(&mut asked.topics, |topic| match topic.name.as_str() {
-        name if may_create_all || repeated.contains(name) || name == CLUSTER_METADATA_TOPIC => {
-            context.injected(FaultTarget::Resource(Resource::Topic(name)))
-        }
+        name if may_create_all => context.injected(FaultTarget::Resource(Resource::Topic(name))),
         name => context.authorize(Operation::Create, Resource::Topic(name)),
     });
     let invalid = take_with_extra_settings(&context, &mut asked.topics);
@@ -111,7 +108,19 @@ async fn handle(context: RequestContext, request: CreateTopicsRequest) -> Create
     });
     let denied =
         denied.iter().map(|(topic, error)| result(&topic.name, &ApiError::new(*error, "Authorization failed.")));
-    response.with_topics(decided.chain(invalid).chain(denied).collect())
+    response.with_topics(decided.chain(rejected).chain(invalid).chain(denied).collect())
+}
+
+/// Removes duplicate names and the metadata topic, and returns one result for each name. Kafka rejects them before it
+/// checks permissions, so they are never authorized, and must not reach the controller.
+fn take_rejected_names(request: &CreateTopicsRequest, topics: &mut Vec<CreatableTopic>) -> Vec<CreatableTopicResult> {
+    let invalid = |name: &str, message: &str| result(name, &ApiError::new(KafkaError::InvalidRequest, message));
+    let repeated = duplicates(request.topics.iter().map(|topic| topic.name.as_str()));
+    topics.retain(|topic| !repeated.contains(topic.name.as_str()));
+    let prohibited = topics
+        .extract_if(.., |topic| topic.name == CLUSTER_METADATA_TOPIC)
+        .map(|topic| invalid(&topic.name, &format!("Creation of internal topic {} is prohibited.", topic.name)));
+    repeated.iter().map(|name| invalid(name, "Duplicate topic name.")).chain(prohibited).collect()
 }
 
 /// Removes the topics whose settings strict mode rejects, and returns their results. An existing topic stays, because
