@@ -16,6 +16,8 @@ pub mod channel;
 pub mod child;
 #[doc(hidden)]
 pub mod clock;
+#[doc(hidden)]
+pub mod dir;
 pub mod environment;
 pub mod file;
 pub mod host;

@@ -1,18 +1,19 @@
 //! The real disk.
 
 use super::windows::{self, Emulated, Strict, Volume};
-use super::{DirEntry, Failure, File, Link, OpenMode, Space, Storage, SyncMode, sync_error};
+use super::{DirEntry, Failure, File, Identity, Link, OpenMode, Space, Storage, SyncMode, sync_error};
+use ottla_os::dir::{Access, Dir, Status};
 use ottla_os::file as os;
 use ottla_os::path::verbatim;
 use std::fs;
-use std::io::{self, IoSlice, Write};
+use std::io::{self, IoSlice, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 /// There is one for the process, because a rename must find the files that any `DiskStorage` has opened.
 static DURABLE: LazyLock<Emulated> = LazyLock::new(|| {
-    let volume = Arc::new(SystemVolume { sync: SyncMode::Durable });
+    let volume = Arc::new(SystemVolume::new(SyncMode::Durable));
     Emulated::new(if windows::is_under_test() { Arc::new(Strict::new(volume)) } else { volume })
 });
 
@@ -42,11 +43,13 @@ impl DiskStorage {
 
     fn backend(&self) -> &'static dyn Storage {
         static EPHEMERAL: LazyLock<Emulated> = LazyLock::new(|| DURABLE.ephemeral());
+        static PLAIN_DURABLE: SystemVolume = SystemVolume::new(SyncMode::Durable);
+        static PLAIN_EPHEMERAL: SystemVolume = SystemVolume::new(SyncMode::Ephemeral);
         match self.sync {
             SyncMode::Durable if is_emulated() => &*DURABLE,
             SyncMode::Ephemeral if is_emulated() => &*EPHEMERAL,
-            SyncMode::Durable => &SystemVolume { sync: SyncMode::Durable },
-            SyncMode::Ephemeral => &SystemVolume { sync: SyncMode::Ephemeral },
+            SyncMode::Durable => &PLAIN_DURABLE,
+            SyncMode::Ephemeral => &PLAIN_EPHEMERAL,
         }
     }
 }
@@ -92,6 +95,22 @@ impl Storage for DiskStorage {
         self.backend().space(&verbatim(path))
     }
 
+    fn create_private(&self, path: &Path) -> io::Result<()> {
+        self.backend().create_private(&verbatim(path))
+    }
+
+    fn open_dir(&self, path: &Path) -> io::Result<Arc<dyn Storage>> {
+        self.backend().open_dir(&verbatim(path))
+    }
+
+    fn identity(&self, path: &Path) -> io::Result<Identity> {
+        self.backend().identity(&verbatim(path))
+    }
+
+    fn seems_writable(&self, path: &Path) -> bool {
+        self.backend().seems_writable(&verbatim(path))
+    }
+
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         self.backend().read(&verbatim(path))
     }
@@ -104,7 +123,31 @@ impl Storage for DiskStorage {
 /// The file system with the operating system's own behaviour.
 #[derive(Debug)]
 pub(super) struct SystemVolume {
-    pub sync: SyncMode,
+    sync: SyncMode,
+    dir: Dir,
+}
+
+impl SystemVolume {
+    pub const fn new(sync: SyncMode) -> SystemVolume {
+        SystemVolume { sync, dir: Dir::CURRENT }
+    }
+
+    /// Describes `path`, or its target if `status` says that it is a symbolic link.
+    fn entry(&self, path: &Path, status: Status) -> io::Result<DirEntry> {
+        let (status, link) = match status.is_symlink.then(|| self.dir.status(path)) {
+            None => (status, None),
+            Some(Ok(target)) => (target, Some(Link::Followed)),
+            Some(Err(e)) if Failure::of(&e).passes() => return Err(e),
+            Some(Err(_)) => (status, Some(Link::Broken)),
+        };
+        Ok(DirEntry {
+            link,
+            name: path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+            is_dir: status.is_dir,
+            len: if status.is_dir { 0 } else { status.len },
+            modified_ms: status.modified_ms,
+        })
+    }
 }
 
 #[derive(Debug)]
@@ -159,86 +202,93 @@ impl File for DiskFile {
 
 impl Storage for SystemVolume {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
-        let mut options = fs::OpenOptions::new();
-        options.read(true).write(true);
-        let file = match mode {
-            OpenMode::Read => os::open_file_or_dir(path),
-            OpenMode::ReadWrite => options.open(path),
-            OpenMode::Create => options.create(true).open(path),
-            OpenMode::CreateNew => options.create_new(true).open(path),
-        }?;
-        Ok(Arc::new(DiskFile { file, sync: self.sync }))
+        let access = match mode {
+            OpenMode::Read => Access::Read,
+            OpenMode::ReadWrite => Access::ReadWrite,
+            OpenMode::Create => Access::Create,
+            OpenMode::CreateNew => Access::CreateNew,
+        };
+        Ok(Arc::new(DiskFile { file: self.dir.open(path, access)?, sync: self.sync }))
     }
 
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
-        let mut out = Vec::new();
-        for entry in fs::read_dir(path)? {
-            let entry = entry?;
-            let meta = match entry.metadata() {
-                Ok(meta) => meta,
-                // Skip an entry that was removed after it was listed.
-                Err(e) if e.kind() == io::ErrorKind::NotFound => continue,
-                Err(e) => return Err(e),
-            };
-            out.push(dir_entry(&entry.path(), meta)?);
-        }
-        out.sort();
-        Ok(out)
+        let entries = self.dir.list(path)?.into_iter().map(|(name, status)| self.entry(&path.join(name), status));
+        let mut entries = entries.collect::<io::Result<Vec<_>>>()?;
+        entries.sort();
+        Ok(entries)
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        fs::create_dir_all(path)
+        self.dir.create_dir_all(path)
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        fs::remove_file(path)
+        self.dir.remove_file(path)
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        fs::remove_dir_all(path)
+        self.dir.remove_dir_all(path)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::rename(from, to)
+        self.dir.rename(from, to)
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         match self.sync {
-            SyncMode::Durable => os::sync_all(&os::open_file_or_dir(path)?).map_err(sync_error),
+            SyncMode::Durable => os::sync_all(&self.dir.open(path, Access::Read)?).map_err(sync_error),
             SyncMode::Ephemeral => Ok(()),
         }
     }
 
     fn exists(&self, path: &Path) -> bool {
-        path.exists()
+        self.dir.status(path).is_ok()
     }
 
     fn sync_all(&self, path: &Path) -> io::Result<()> {
         match self.sync {
-            SyncMode::Durable => os::sync_tree(path),
+            SyncMode::Durable => os::sync_tree(&self.dir.full_path(path)),
             SyncMode::Ephemeral => Ok(()),
         }
     }
 
     fn space(&self, path: &Path) -> io::Result<Space> {
-        os::space(path)
+        os::space(&self.dir.full_path(path))
+    }
+
+    fn create_private(&self, path: &Path) -> io::Result<()> {
+        self.dir.open(path, Access::CreatePrivate).map(drop)
+    }
+
+    fn open_dir(&self, path: &Path) -> io::Result<Arc<dyn Storage>> {
+        Ok(Arc::new(SystemVolume { sync: self.sync, dir: self.dir.open_dir(path)? }))
+    }
+
+    fn identity(&self, path: &Path) -> io::Result<Identity> {
+        self.dir.identity(path)
+    }
+
+    fn seems_writable(&self, path: &Path) -> bool {
+        self.dir.is_writable(path)
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        fs::read(path)
+        let mut content = Vec::new();
+        self.dir.open(path, Access::Read)?.read_to_end(&mut content)?;
+        Ok(content)
     }
 
     fn write_atomically(&self, path: &Path, content: &[u8]) -> io::Result<()> {
         let mut tmp = path.as_os_str().to_owned();
         tmp.push(".tmp");
         let tmp = PathBuf::from(tmp);
-        let mut file = fs::File::create(&tmp)?;
-        file.write_all(content)?;
+        let file = self.dir.open(&tmp, Access::Overwrite)?;
+        os::write_all_at(&file, &[IoSlice::new(content)], 0)?;
         if self.sync == SyncMode::Durable {
             os::sync_all(&file)?;
         }
         drop(file);
-        fs::rename(&tmp, path)?;
+        self.dir.rename(&tmp, path)?;
         match path.parent() {
             Some(dir) => self.sync_dir(dir),
             None => Ok(()),
@@ -248,7 +298,7 @@ impl Storage for SystemVolume {
 
 impl Volume for SystemVolume {
     fn describe(&self, path: &Path) -> io::Result<DirEntry> {
-        dir_entry(path, fs::symlink_metadata(path)?)
+        self.entry(path, self.dir.link_status(path)?)
     }
 
     fn is_same(&self, first: &Path, second: &Path) -> bool {
@@ -274,24 +324,6 @@ impl Volume for SystemVolume {
     fn pause(&self, duration: Duration) {
         std::thread::sleep(duration);
     }
-}
-
-/// Describes `path`, or its target if `meta` says that it is a symbolic link.
-fn dir_entry(path: &Path, meta: fs::Metadata) -> io::Result<DirEntry> {
-    let (meta, link) = match meta.is_symlink().then(|| fs::metadata(path)) {
-        None => (meta, None),
-        Some(Ok(target)) => (target, Some(Link::Followed)),
-        Some(Err(e)) if Failure::of(&e).passes() => return Err(e),
-        Some(Err(_)) => (meta, Some(Link::Broken)),
-    };
-    let modified = meta.modified().ok().and_then(|t| t.duration_since(std::time::UNIX_EPOCH).ok());
-    Ok(DirEntry {
-        link,
-        name: path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
-        is_dir: meta.is_dir(),
-        len: if meta.is_dir() { 0 } else { meta.len() },
-        modified_ms: modified.map_or(0, |d| i64::try_from(d.as_millis()).unwrap_or(i64::MAX)),
-    })
 }
 
 #[cfg(test)]

@@ -8,12 +8,14 @@
 //! - Operations that change something are counted; a test stops the world at the n-th ([`SimStorage::stop_at`]) for all
 //!   n, or has the n-th fail ([`SimStorage::fail_at`]). The disk can be made small, the process can run
 //!   out of descriptors, and bits can be flipped.
+//! - A directory's path can come to lead elsewhere ([`SimStorage::exchange`]), and a directory can lose its write
+//!   permission ([`SimStorage::set_writable`]).
 //! - With `OTTLA_TEST_WINDOWS_FILES=1`, the disk has the rules of Windows and their emulation (`storage::windows`).
 //!
 //! Shared by its clones. Handles that were opened before a crash or kill fail afterwards.
 
 use super::windows::{self, Emulated, Strict, Volume, is_tombstone};
-use super::{DirEntry, File, OpenMode, Storage, sync_error};
+use super::{DirEntry, File, FileId, Identity, OpenMode, Storage, sync_error};
 use crate::rng::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
@@ -38,6 +40,8 @@ struct SimVolume {
     disk: Arc<Mutex<Disk>>,
     /// If set, this view fails after a crash or kill.
     generation: Option<u64>,
+    /// The directory at which paths begin.
+    root: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -52,6 +56,8 @@ struct FileNode {
     durable: Vec<u8>,
     pending: Vec<FileOp>,
     modified_ms: i64,
+    /// How often the content has changed. The clock may stand still.
+    changes: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -116,6 +122,8 @@ struct Disk {
     handles: BTreeMap<u64, u64>,
     open_max: Option<u64>,
     clock_ms: i64,
+    /// The nodes without write permission.
+    unwritable: BTreeSet<u64>,
 }
 
 /// Truncates `content` or pads it with zeros. In an unoptimised build, `Vec::resize` writes one byte at a time.
@@ -156,8 +164,8 @@ enum StepOutcome {
 }
 
 impl Disk {
-    fn node_of(&self, path: &Path) -> io::Result<u64> {
-        let mut at = ROOT;
+    fn node_of(&self, root: u64, path: &Path) -> io::Result<u64> {
+        let mut at = root;
         for part in path.components() {
             if let Component::Normal(name) = part {
                 let Some(Node::Dir(dir)) = self.nodes.get(&at) else { return Err(io::ErrorKind::NotADirectory.into()) };
@@ -167,8 +175,8 @@ impl Disk {
         Ok(at)
     }
 
-    fn parent_of(&self, path: &Path) -> io::Result<(u64, String)> {
-        let parent = self.node_of(path.parent().unwrap_or(Path::new("")))?;
+    fn parent_of(&self, root: u64, path: &Path) -> io::Result<(u64, String)> {
+        let parent = self.node_of(root, path.parent().unwrap_or(Path::new("")))?;
         let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?.to_string_lossy().into_owned();
         Ok((parent, name))
     }
@@ -199,10 +207,15 @@ impl Disk {
     }
 
     fn change_dir(&mut self, node: u64, op: DirOp) -> io::Result<()> {
+        self.check_writable(node)?;
         let dir = self.dir(node)?;
         apply_dir_op(&mut dir.entries, &op);
         dir.pending.push(op);
         Ok(())
+    }
+
+    fn check_writable(&self, node: u64) -> io::Result<()> {
+        if self.unwritable.contains(&node) { Err(io::ErrorKind::PermissionDenied.into()) } else { Ok(()) }
     }
 
     fn sync(&mut self, node: u64) -> io::Result<()> {
@@ -260,7 +273,7 @@ impl Disk {
     fn used(&self) -> u64 {
         let is_removed = |name: &str| windows::is_under_test() && is_tombstone(name);
         let children = |dir: &DirNode| dir.entries.iter().filter(|it| !is_removed(it.0)).map(|it| *it.1).collect();
-        self.size_of(&self.reachable(children))
+        self.size_of(&self.reachable(ROOT, children))
     }
 
     fn size_of(&self, nodes: &BTreeSet<u64>) -> u64 {
@@ -268,8 +281,8 @@ impl Disk {
         nodes.iter().map(len).sum()
     }
 
-    fn reachable(&self, children: impl Fn(&DirNode) -> Vec<u64>) -> BTreeSet<u64> {
-        let (mut live, mut queue) = (BTreeSet::from([ROOT]), vec![ROOT]);
+    fn reachable(&self, root: u64, children: impl Fn(&DirNode) -> Vec<u64>) -> BTreeSet<u64> {
+        let (mut live, mut queue) = (BTreeSet::from([root]), vec![root]);
         while let Some(id) = queue.pop() {
             if let Some(Node::Dir(dir)) = self.nodes.get(&id) {
                 queue.extend(children(dir).into_iter().filter(|child| live.insert(*child)));
@@ -279,7 +292,7 @@ impl Disk {
     }
 
     fn drop_unreachable(&mut self) {
-        let live = self.reachable(|dir| {
+        let live = self.reachable(ROOT, |dir| {
             // A power failure may restore the durable state with only some of the later changes.
             let pending = dir.pending.iter().filter_map(|op| match op {
                 DirOp::Link(_, node) | DirOp::Rename(_, _, node) => Some(node),
@@ -327,12 +340,13 @@ impl SimStorage {
             open_max: None,
             clock_ms: 0,
             handles: BTreeMap::new(),
+            unwritable: BTreeSet::new(),
         };
         SimStorage::of(disk)
     }
 
     fn of(disk: Disk) -> SimStorage {
-        let plain = SimVolume { disk: Arc::new(Mutex::new(disk)), generation: None };
+        let plain = SimVolume { disk: Arc::new(Mutex::new(disk)), generation: None, root: ROOT };
         let mut storage = SimStorage { plain, emulated: None };
         storage.emulated = windows::is_under_test().then(|| Arc::new(storage.new_emulation().into()));
         storage
@@ -340,7 +354,7 @@ impl SimStorage {
 
     /// Returns the disk without any emulation, for use until the next crash or kill.
     pub(super) fn volume(&self) -> Arc<dyn Volume> {
-        Arc::new(SimVolume { disk: self.plain.disk.clone(), generation: Some(self.lock().generation) })
+        Arc::new(SimVolume { generation: Some(self.lock().generation), ..self.plain.clone() })
     }
 
     fn new_emulation(&self) -> Emulated {
@@ -370,7 +384,7 @@ impl SimStorage {
     #[doc(hidden)]
     pub fn allocated(&self) -> u64 {
         let disk = self.lock();
-        let mut nodes = disk.reachable(|dir| dir.entries.values().copied().collect());
+        let mut nodes = disk.reachable(ROOT, |dir| dir.entries.values().copied().collect());
         nodes.extend(disk.handles.keys());
         disk.size_of(&nodes)
     }
@@ -497,10 +511,36 @@ impl SimStorage {
         disk.drop_unreachable();
     }
 
+    /// Exchanges what two paths lead to, at once and durably. Either may be missing. Open files and directories are not
+    /// affected. With an empty directory, this is an unmount; with another volume, a mount or a swap of disks.
+    #[doc(hidden)]
+    pub fn exchange(&self, first: &Path, second: &Path) -> io::Result<()> {
+        let mut disk = self.lock();
+        let places = [disk.parent_of(ROOT, first)?, disk.parent_of(ROOT, second)?];
+        let nodes = [second, first].map(|path| disk.node_of(ROOT, path).ok());
+        for ((parent, name), node) in places.into_iter().zip(nodes) {
+            let dir = disk.dir(parent)?;
+            let op = node.map_or(DirOp::Unlink(name.clone()), |node| DirOp::Link(name, node));
+            apply_dir_op(&mut dir.entries, &op);
+            dir.durable.clone_from(&dir.entries);
+            dir.pending.clear();
+        }
+        Ok(())
+    }
+
+    /// Sets the write permission of `path` and everything below it, as `chmod -R` does. Open files stay writable.
+    #[doc(hidden)]
+    pub fn set_writable(&self, path: &Path, is_writable: bool) -> io::Result<()> {
+        let mut disk = self.lock();
+        let nodes = disk.reachable(disk.node_of(ROOT, path)?, |dir| dir.entries.values().copied().collect());
+        disk.unwritable = if is_writable { &disk.unwritable - &nodes } else { &disk.unwritable | &nodes };
+        Ok(())
+    }
+
     /// Flips one bit of a file, including its durable copy.
     pub fn flip_bit(&self, path: &Path, byte: u64, bit: u8) -> io::Result<()> {
         let mut disk = self.lock();
-        let node = disk.node_of(path)?;
+        let node = disk.node_of(ROOT, path)?;
         let file = disk.file(node)?;
         let mask = 1u8 << (bit & 7);
         let at = byte as usize;
@@ -548,6 +588,22 @@ impl Storage for SimStorage {
     fn sync_all(&self, path: &Path) -> io::Result<()> {
         self.with_backend(|disk| disk.sync_all(path))
     }
+
+    fn create_private(&self, path: &Path) -> io::Result<()> {
+        self.open(path, OpenMode::CreateNew).map(drop)
+    }
+
+    fn open_dir(&self, path: &Path) -> io::Result<Arc<dyn Storage>> {
+        self.with_backend(|disk| disk.open_dir(path))
+    }
+
+    fn identity(&self, path: &Path) -> io::Result<Identity> {
+        self.with_backend(|disk| disk.identity(path))
+    }
+
+    fn seems_writable(&self, path: &Path) -> bool {
+        self.with_backend(|disk| disk.seems_writable(path))
+    }
 }
 
 impl SimVolume {
@@ -559,6 +615,7 @@ impl SimVolume {
         let writable = mode != OpenMode::Read;
         if writable {
             disk.file(node)?;
+            disk.check_writable(node)?;
         }
         disk.open += 1;
         *disk.handles.entry(node).or_default() += 1;
@@ -686,6 +743,7 @@ impl File for SimFile {
                 apply_write(&mut file.content, offset, &data);
                 file.pending.push(FileOp::Write { offset, data });
                 file.modified_ms = now;
+                file.changes += 1;
             }
             outcome
         })
@@ -703,6 +761,7 @@ impl File for SimFile {
             resize(&mut file.content, len as usize);
             file.pending.push(FileOp::SetLen(len));
             file.modified_ms = now;
+            file.changes += 1;
             Ok(())
         })
     }
@@ -719,11 +778,11 @@ impl Storage for SimVolume {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         self.run(|disk| {
             disk.take_descriptor()?;
-            let node = match (disk.node_of(path), mode) {
+            let node = match (disk.node_of(self.root, path), mode) {
                 (Ok(_), OpenMode::CreateNew) => return Err(io::ErrorKind::AlreadyExists.into()),
                 (Ok(node), _) => node,
                 (Err(e), OpenMode::Create | OpenMode::CreateNew) if e.kind() == io::ErrorKind::NotFound => {
-                    let (parent, name) = disk.parent_of(path)?;
+                    let (parent, name) = disk.parent_of(self.root, path)?;
                     disk.step_atomic()?;
                     let modified_ms = disk.clock_ms;
                     let node = disk.add(Node::File(FileNode { modified_ms, ..FileNode::default() }));
@@ -739,7 +798,7 @@ impl Storage for SimVolume {
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
         self.run(|disk| {
             disk.take_descriptor()?;
-            let node = disk.node_of(path)?;
+            let node = disk.node_of(self.root, path)?;
             let entries = disk.dir(node)?.entries.clone();
             Ok(entries.into_iter().map(|(name, node)| disk.entry(name, node)).collect())
         })
@@ -747,7 +806,7 @@ impl Storage for SimVolume {
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         self.run(|disk| {
-            let mut at = ROOT;
+            let mut at = self.root;
             for part in path.components() {
                 let Component::Normal(name) = part else { continue };
                 let name = name.to_string_lossy().into_owned();
@@ -767,9 +826,9 @@ impl Storage for SimVolume {
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
         self.run(|disk| {
-            let node = disk.node_of(path)?;
+            let node = disk.node_of(self.root, path)?;
             disk.file(node)?;
-            let (parent, name) = disk.parent_of(path)?;
+            let (parent, name) = disk.parent_of(self.root, path)?;
             disk.step_atomic()?;
             disk.change_dir(parent, DirOp::Unlink(name))
         })
@@ -778,9 +837,9 @@ impl Storage for SimVolume {
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
         self.run(|disk| {
             disk.take_descriptor()?;
-            let node = disk.node_of(path)?;
+            let node = disk.node_of(self.root, path)?;
             disk.dir(node)?;
-            let (parent, name) = disk.parent_of(path)?;
+            let (parent, name) = disk.parent_of(self.root, path)?;
             disk.step_atomic()?;
             disk.change_dir(parent, DirOp::Unlink(name))
         })
@@ -788,8 +847,8 @@ impl Storage for SimVolume {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.run(|disk| {
-            let node = disk.node_of(from)?;
-            let ((parent, old), (new_parent, new)) = (disk.parent_of(from)?, disk.parent_of(to)?);
+            let node = disk.node_of(self.root, from)?;
+            let ((parent, old), (new_parent, new)) = (disk.parent_of(self.root, from)?, disk.parent_of(self.root, to)?);
             disk.dir(new_parent)?;
             disk.step_atomic()?;
             if parent == new_parent {
@@ -803,7 +862,7 @@ impl Storage for SimVolume {
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         self.run(|disk| {
             disk.take_descriptor()?;
-            let node = disk.node_of(path)?;
+            let node = disk.node_of(self.root, path)?;
             disk.dir(node)?;
             disk.step_atomic().map_err(sync_error)?;
             disk.sync(node)
@@ -820,14 +879,38 @@ impl Storage for SimVolume {
     }
 
     fn exists(&self, path: &Path) -> bool {
-        self.run(|disk| disk.node_of(path)).is_ok()
+        self.run(|disk| disk.node_of(self.root, path)).is_ok()
+    }
+
+    fn create_private(&self, path: &Path) -> io::Result<()> {
+        self.open(path, OpenMode::CreateNew).map(drop)
+    }
+
+    fn open_dir(&self, path: &Path) -> io::Result<Arc<dyn Storage>> {
+        self.run(|disk| {
+            let root = disk.node_of(self.root, path)?;
+            disk.dir(root)?;
+            Ok(Arc::new(SimVolume { disk: self.disk.clone(), generation: Some(disk.generation), root }) as _)
+        })
+    }
+
+    fn identity(&self, path: &Path) -> io::Result<Identity> {
+        self.run(|disk| {
+            let inode = disk.node_of(self.root, path)?;
+            let changes = disk.file(inode).map_or(0, |file| file.changes);
+            Ok(Identity { id: FileId { device: 0, inode }, changed_ns: changes.into() })
+        })
+    }
+
+    fn seems_writable(&self, path: &Path) -> bool {
+        self.run(|disk| disk.check_writable(disk.node_of(self.root, path)?)).is_ok()
     }
 }
 
 impl Volume for SimVolume {
     fn describe(&self, path: &Path) -> io::Result<DirEntry> {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        self.run(|disk| Ok(disk.entry(name, disk.node_of(path)?)))
+        self.run(|disk| Ok(disk.entry(name, disk.node_of(self.root, path)?)))
     }
 
     fn is_same(&self, first: &Path, second: &Path) -> bool {
@@ -836,22 +919,22 @@ impl Volume for SimVolume {
 
     fn reopen(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         self.run(|disk| {
-            let node = disk.node_of(path)?;
+            let node = disk.node_of(self.root, path)?;
             self.open_node(disk, node, mode)
         })
     }
 
     fn link(&self, path: &Path, tombstone: &Path) -> io::Result<()> {
         self.run(|disk| {
-            let (node, (parent, name)) = (disk.node_of(path)?, disk.parent_of(tombstone)?);
+            let (node, (parent, name)) = (disk.node_of(self.root, path)?, disk.parent_of(self.root, tombstone)?);
             disk.change_dir(parent, DirOp::Link(name, node))
         })
     }
 
     fn discard(&self, tombstone: &Path) -> io::Result<()> {
         self.run(|disk| {
-            disk.node_of(tombstone)?;
-            let (parent, name) = disk.parent_of(tombstone)?;
+            disk.node_of(self.root, tombstone)?;
+            let (parent, name) = disk.parent_of(self.root, tombstone)?;
             disk.change_dir(parent, DirOp::Unlink(name))
         })
     }

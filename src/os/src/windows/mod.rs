@@ -7,6 +7,7 @@ pub mod authorities;
 pub mod channel;
 #[cfg(feature = "tokio")]
 pub mod child;
+pub mod dir;
 pub mod file;
 pub mod host;
 pub mod limits;

@@ -35,7 +35,7 @@ fn simulated() -> (Arc<Strict>, Emulated) {
 }
 
 fn real() -> Arc<Strict> {
-    Arc::new(Strict::new(Arc::new(SystemVolume { sync: SyncMode::Ephemeral })))
+    Arc::new(Strict::new(Arc::new(SystemVolume::new(SyncMode::Ephemeral))))
 }
 
 #[test]
