@@ -2,6 +2,7 @@
 
 mod pod;
 mod progress;
+mod volumes;
 
 use crate::client::Client;
 use crate::fixture::*;
@@ -49,6 +50,8 @@ enum Fault {
     Descriptors,
     /// Files may not be opened.
     Denied,
+    /// Files and directories may not be created, and files may not be opened for writing.
+    Unwritable,
 }
 
 /// The machine's disk, with faults.
@@ -88,7 +91,7 @@ impl Faulty {
             // ENOSPC, EMFILE, EACCES and EIO.
             Some((_, Fault::Full)) => Err(io::Error::from_raw_os_error(28)),
             Some((_, Fault::Descriptors)) => Err(io::Error::from_raw_os_error(24)),
-            Some((_, Fault::Denied)) => Err(io::Error::from_raw_os_error(13)),
+            Some((_, Fault::Denied | Fault::Unwritable)) => Err(io::Error::from_raw_os_error(13)),
             Some(_) => Err(io::Error::from_raw_os_error(5)),
             None => Ok(()),
         }
@@ -148,6 +151,9 @@ impl Storage for Faulty {
         }
         self.check(path, &Fault::Descriptors)?;
         self.check(path, &Fault::Denied)?;
+        if mode != OpenMode::Read {
+            self.check(path, &Fault::Unwritable)?;
+        }
         if !path.exists() && matches!(mode, OpenMode::Create | OpenMode::CreateNew) {
             self.check_write(path)?;
         }
@@ -161,6 +167,7 @@ impl Storage for Faulty {
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.check(path, &Fault::Unwritable)?;
         self.check_write(path)?;
         self.disk.create_dir_all(path)
     }
@@ -586,7 +593,8 @@ fn a_move_that_was_refused_for_a_while_ends_and_leaves_one_log() {
         moves::throttle(&mut client, Some("1"));
         assert_eq!(moves::alter(&mut client, &to, &topic, 0), 0);
         wait_for("a partial copy", || moves::described(&mut client, &topic).iter().any(|(_, size, _, _)| *size > 0));
-        world.disk.break_below(&to, fault.clone());
+        // If the entire log directory denied access, it would go offline.
+        world.disk.break_below(&to.join(&moves::named(&to, &topic, "-future")[0]), fault.clone());
         moves::throttle(&mut client, None);
         if fault == Fault::Denied {
             wait_for("the move to be cancelled", || moves::described(&mut client, &topic).len() == 1);

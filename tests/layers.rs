@@ -193,6 +193,42 @@ fn only_the_crate_os_names_the_operating_system() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
+/// The files of a log directory must be reached through the node's `Storage`, which verifies the directory. Calls that
+/// go by the path would write into the mount point of a lost volume.
+#[test]
+fn only_files_outside_the_log_directories_are_written_by_their_path() {
+    const WRITES: [&str; 11] = [
+        "File::create",
+        "File::options",
+        "OpenOptions",
+        "fs::write",
+        "fs::create_dir",
+        "fs::remove_",
+        "fs::rename",
+        "fs::copy",
+        "file::create_private",
+        "file::rename",
+        "file::remove(",
+    ];
+    let mut writers = Vec::new();
+    for root in roots() {
+        for path in
+            sources(&root).iter().filter(|path| !path.strip_prefix(&root).unwrap().to_string_lossy().contains("tests"))
+        {
+            let text = std::fs::read_to_string(path).unwrap();
+            let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+            if WRITES.iter().any(|call| code.contains(call)) {
+                writers.push(path.strip_prefix(&root).unwrap().display().to_string());
+            }
+        }
+    }
+    writers.sort();
+    // The spool is written before the directories are opened, and an ephemeral directory is removed after they are closed.
+    let expected =
+        ["boot/ephemeral.rs", "boot/ready_file.rs", "boot/running.rs", "node/declared/spool.rs", "node/observer.rs"];
+    assert_eq!(writers, expected);
+}
+
 #[test]
 fn http_is_served_only_behind_the_guard_and_nodes_are_reached_only_by_the_dialer() {
     let files_with = |code: &str| {

@@ -111,7 +111,8 @@ fn a_topic_with_a_colliding_directory_is_offline_and_deletes_nothing() {
         std::fs::remove_file(data(dir.path(), "orders-0")).unwrap();
     }
     delete(client, "Orders");
-    assert_eq!(produce(client, "orders", batch(&["other"])).error_code, 0, "the name is free now");
+    // The replica was reported as offline, so the controller has to elect it again.
+    wait_for("the freed name to work", || produce(client, "orders", batch(&["other"])).error_code == 0);
 }
 
 #[test]

@@ -4,7 +4,8 @@
 //! In reading order: [`world`] (the node's surroundings and the event loop), [`node`] (startup and shutdown), [`disk`],
 //! [`model`] (the expected contents of a partition), [`producers`], [`groups`], [`metadata`] (clients), [`admin`]
 //! (administrators and the other replica), [`checks`] (invariants), [`bugs`] (planted bugs), [`script`] (crashes at
-//! every write), [`compaction`] (a separate simulation of one compacted log).
+//! every write), [`compaction`] (a separate simulation of one compacted log), [`volumes`] (another, of a node that
+//! loses a volume).
 //!
 //! There are no threads, real clocks or unseeded randomness, so a seed always gives the same trace. The guarantees are
 //! in docs/guarantees.md: a killed process loses nothing that was acknowledged, a power cut nothing that was flushed,
@@ -24,6 +25,7 @@ mod model;
 mod node;
 mod producers;
 mod script;
+mod volumes;
 mod world;
 
 use bugs::Bug;

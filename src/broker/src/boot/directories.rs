@@ -1,4 +1,5 @@
 //! The log directories that a node starts with: locks them, formats new ones, checks their identity, and scans them.
+//! From the check on, they are reached only through [`VerifiedStorage`].
 
 use super::config::is_quorum_of_one;
 use super::error::{StartError, failed};
@@ -14,6 +15,7 @@ use ottla_base::storage::lock::{DirLock, LockError};
 use ottla_storage::log_dirs::checkpoints::CleanShutdown;
 use ottla_storage::log_dirs::meta_properties::MetaState;
 use ottla_storage::log_dirs::names::log_dir_name;
+use ottla_storage::log_dirs::verified::VerifiedStorage;
 use ottla_storage::log_dirs::{LogDirScan, MetaPropertiesEnsemble, ScanError, scan_log_dir, settle_replaced};
 use ottla_storage::log_manager::previous_broker_epoch;
 use std::collections::BTreeMap;
@@ -31,6 +33,8 @@ pub(super) struct Directories {
     /// The broker epoch in the marker of the last clean stop; -1 after an unclean stop.
     pub previous_broker_epoch: i64,
     pub locks: Vec<DirLock>,
+    /// The only way to the usable directories.
+    pub storage: Arc<VerifiedStorage>,
 }
 
 /// The directories that cannot be used, each with the reason. The node starts without them, unless one has the metadata
@@ -82,12 +86,24 @@ impl Directories {
         ensemble.initialize(&**storage, config.node_id, clock.now(), rng).map_err(failed)?;
         let cluster_id =
             ensemble.cluster_id().map(str::to_owned).ok_or_else(|| failed("no log directory has a cluster id"))?;
-        let dirs = scan_all(config, &**storage, &paths, &ensemble, unusable, rng)?;
+        let mut verified = VerifiedStorage::new(Arc::clone(storage));
+        for path in &all {
+            if let Some(id) = ensemble.directory_id(path).filter(|_| !unusable.contains_key(path))
+                && let Err(error) = verified.add(path, id)
+            {
+                unusable.insert(path.clone(), error.to_string());
+            }
+        }
+        if let Some(reason) = unusable.get(&metadata_dir) {
+            return Err(metadata_dir_failed(config, reason));
+        }
+        let storage = Arc::new(verified);
+        let dirs = scan_all(config, &*storage, &paths, &ensemble, unusable, rng)?;
         let in_service = dirs.iter().filter(|dir| dir.failed.is_none());
         let previous_broker_epoch = previous_broker_epoch(in_service.map(|dir| &dir.scan));
         let metadata_directory_id =
             ensemble.directory_id(&metadata_dir).ok_or_else(|| failed("the metadata log directory has no id"))?;
-        Ok(Directories { cluster_id, dirs, metadata_dir, metadata_directory_id, previous_broker_epoch, locks })
+        Ok(Directories { cluster_id, dirs, metadata_dir, metadata_directory_id, previous_broker_epoch, locks, storage })
     }
 }
 

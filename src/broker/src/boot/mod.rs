@@ -3,9 +3,10 @@
 //! In reading order: [`start`] (the startup sequence), `options`, `config` and `declared` (the inputs), `directories`
 //! and [`ephemeral`] (log directories), `binding` (ports), `wiring` (the components of a node), `lifecycle`,
 //! [`registration`] and `assignments` (requests to the controller), [`publisher`] (applies new metadata to every
-//! component), [`housekeeping`] (periodic work), `space` (low disk space), `watchdog` (stall detection), `running` (the
-//! shutdown sequence). [`check`] reports startup problems in advance. `strimzi` prepares startup in a pod of Strimzi's
-//! operator. `memory_limit` finds the memory limit, and `memory` returns free memory when `memory_policy` says so.
+//! component), [`housekeeping`] (periodic work), `space` (low disk space), `directory_checks` (lost volumes),
+//! `watchdog` (stall detection), `running` (the shutdown sequence). [`check`] reports startup problems in advance.
+//! `strimzi` prepares startup in a pod of Strimzi's operator. `memory_limit` finds the memory limit, and `memory`
+//! returns free memory when `memory_policy` says so.
 
 mod assignments;
 mod binding;
@@ -13,6 +14,7 @@ mod check;
 mod config;
 mod declared;
 mod directories;
+mod directory_checks;
 pub mod ephemeral;
 mod error;
 pub mod housekeeping;

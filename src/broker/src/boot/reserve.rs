@@ -4,9 +4,11 @@
 //! A running node releases a third of the reserve. It keeps the rest for its next start, because the other program may
 //! take whatever is released.
 
+use ottla_base::storage::{File, OpenMode, Storage};
 use ottla_storage::log_dirs::space::Volume;
-use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// The file that holds the space, in the metadata directory. Kafka ignores it.
 const FILE_NAME: &str = "ottla-reserve";
@@ -17,13 +19,14 @@ const STEP_BYTES: usize = 32 << 10;
 const FULL_BELOW_BYTES: u64 = 1 << 20;
 
 /// Frees the entire reserve before startup writes anything.
-pub(super) fn release(metadata_dir: &Path) {
+pub(super) fn release(storage: &dyn Storage, metadata_dir: &Path) {
     // The file does not exist at the first startup.
-    let _ = ottla_os::file::remove(metadata_dir.join(FILE_NAME));
+    let _ = storage.remove_file(&metadata_dir.join(FILE_NAME));
 }
 
 #[derive(Debug)]
 pub(super) struct Reserve {
+    storage: Arc<dyn Storage>,
     metadata_dir: PathBuf,
     /// The configured margin of free disk space, if any.
     margin_bytes: Option<u64>,
@@ -43,9 +46,9 @@ enum State {
 impl Reserve {
     /// Reserves [`BYTES`], or as much of that as is free, before clients can fill the disk. A file system that cannot
     /// preallocate has no reserve.
-    pub(super) fn take(metadata_dir: &Path, margin_bytes: Option<u64>) -> Reserve {
-        let state = if allocate(metadata_dir).is_ok() { State::Whole } else { State::Partial };
-        Reserve { metadata_dir: metadata_dir.to_owned(), margin_bytes, state }
+    pub(super) fn take(storage: Arc<dyn Storage>, metadata_dir: &Path, margin_bytes: Option<u64>) -> Reserve {
+        let state = if allocate(&*storage, metadata_dir).is_ok() { State::Whole } else { State::Partial };
+        Reserve { storage, metadata_dir: metadata_dir.to_owned(), margin_bytes, state }
     }
 
     /// Whether [`Reserve::restore`] has nothing to do.
@@ -64,11 +67,11 @@ impl Reserve {
             return;
         }
         let path = self.metadata_dir.join(FILE_NAME);
-        let shorten = |file: File| {
-            let bytes = file.metadata()?.len();
+        let shorten = |file: Arc<dyn File>| {
+            let bytes = file.len()?;
             file.set_len(bytes - bytes / 3).map(|()| bytes / 3)
         };
-        match File::options().write(true).open(&path).and_then(shorten) {
+        match self.storage.open(&path, OpenMode::ReadWrite).and_then(shorten) {
             Ok(bytes) => {
                 self.state = State::Released;
                 tracing::warn!(
@@ -84,20 +87,26 @@ impl Reserve {
     /// Restores the full reserve, unless that would leave the volume short of space.
     pub(super) fn restore(&mut self) {
         let Ok(space) = ottla_os::file::space(&self.metadata_dir) else { return };
-        let held = std::fs::metadata(self.metadata_dir.join(FILE_NAME)).map_or(0, |file| file.len());
+        let held = self.storage.open(&self.metadata_dir.join(FILE_NAME), OpenMode::Read).and_then(|file| file.len());
+        let held = held.unwrap_or(0);
         if space.usable_bytes
             >= Volume::of(space, self.margin_bytes).resume_bytes().saturating_add(BYTES.saturating_sub(held))
         {
             // If this fails although there is enough space, a retry would fail too.
-            let _ = allocate(&self.metadata_dir);
+            let _ = allocate(&*self.storage, &self.metadata_dir);
             self.state = State::Whole;
         }
     }
 }
 
-fn allocate(metadata_dir: &Path) -> std::io::Result<()> {
-    let file = File::create(metadata_dir.join(FILE_NAME))?;
-    let allocate = |offset, bytes| ottla_os::file::allocate(&file, offset, bytes);
+fn allocate(storage: &dyn Storage, metadata_dir: &Path) -> io::Result<()> {
+    let file = storage.open(&metadata_dir.join(FILE_NAME), OpenMode::Create)?;
+    file.set_len(0)?;
+    let allocate = |offset, bytes| match file.as_std() {
+        Some(file) => ottla_os::file::allocate(file, offset, bytes),
+        // Windows allocates the space when a file is extended.
+        None => file.set_len(offset + bytes),
+    };
     let in_steps = |_| (0..BYTES).step_by(STEP_BYTES).try_for_each(|offset| allocate(offset, STEP_BYTES as u64));
     allocate(0, BYTES)
         .or_else(in_steps)

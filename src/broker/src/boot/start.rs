@@ -19,6 +19,7 @@ use super::binding::{advertise, bind};
 use super::config::{load_config, remote_store};
 use super::declared;
 use super::directories::Directories;
+use super::directory_checks;
 use super::ephemeral;
 use super::error::{StartError, failed};
 use super::housekeeping;
@@ -211,7 +212,9 @@ fn start_with(
     };
     let agent = pod.map(|pod| pod.prepare(&starting, &mut rng)).transpose()?;
     let dirs = Directories::open(&config, options.variable("CLUSTER_ID"), &storage, &*clock, &mut rng)?;
-    reserve::release(&dirs.metadata_dir);
+    // The unverified storage must not be used from here on.
+    let storage: Arc<dyn Storage> = dirs.storage.clone();
+    reserve::release(&*storage, &dirs.metadata_dir);
     let socket_options =
         SocketOptions { backlog: config.listen_backlog, receive_buffer_bytes: config.receive_buffer_bytes };
     let listeners = Listeners::new(APIS, socket_options, control.handle().clone(), data.handle().clone());
@@ -222,7 +225,7 @@ fn start_with(
     let disks = Disks::new(dirs.dirs.iter().map(|dir| dir.scan.path.clone()), metadata_log);
     let wiring = Wiring {
         options: &options,
-        storage: Arc::new(WatchedStorage { storage, disks: Arc::clone(&disks) }),
+        storage: Arc::new(WatchedStorage { storage: Arc::clone(&storage), disks: Arc::clone(&disks) }),
         disks,
         clock,
         skipped: Arc::default(),
@@ -266,8 +269,9 @@ fn start_with(
     }
     // A controller-only node gets no reserve: it has written nothing yet, and has no partitions that fill its disk.
     let reserve = (node.config.roles.broker && ephemeral.is_none())
-        .then(|| Reserve::take(&dirs.metadata_dir, node.config.logs.margin_bytes));
+        .then(|| Reserve::take(storage, &dirs.metadata_dir, node.config.logs.margin_bytes));
     control.spawn(boxed(space::run(Arc::clone(node), reserve)));
+    control.spawn(boxed(directory_checks::run(Arc::clone(node), Arc::clone(&dirs.storage))));
     if !seed.declared.is_empty() {
         node.seeding.begin();
         // No client reads yet, and a seed with many partitions would fill the entire cache.

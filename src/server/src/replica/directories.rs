@@ -284,8 +284,8 @@ impl Directories {
             Outcome::WentOffline => error!(
                 target: "kafka.server.LogDirFailureChannel",
                 "Stopping serving replicas in dir {} with uuid {} because the log directory has failed: {failure}. \
-                 Other in-sync replicas take over where there are any. Repair the disk, and restart the node. \
-                 Replacing the disk loses the records that no other replica has.",
+                 Other in-sync replicas take over where there are any. Repair the disk, its mount or its \
+                 permissions, and restart the node. Replacing the disk loses the records that no other replica has.",
                 path.display(),
                 ottla_base::ids::uuid_to_text(self.dirs[directory].id)
             ),
@@ -293,6 +293,19 @@ impl Directories {
         self.spaces[directory].on_failure(outcome);
         self.changes.send_modify(|n| *n += 1);
         outcome
+    }
+
+    /// Records the failure of a metadata directory that is not a log directory. The node stops.
+    #[doc(hidden)]
+    pub fn report_metadata_dir(&self, failure: &StorageError) {
+        if self.state.lock().on_metadata_dir_failure() {
+            error!(
+                target: "kafka.server.LogDirFailureChannel",
+                "The metadata log directory has failed: {failure}. The node stops. Bring the volume back or repair it, \
+                 and restart the node."
+            );
+            self.changes.send_modify(|n| *n += 1);
+        }
     }
 
     pub fn any_full(&self) -> bool {

@@ -210,6 +210,10 @@ impl Storage for WatchedStorage {
         self.call(path, || self.storage.space(path))
     }
 
+    fn create_private(&self, path: &Path) -> io::Result<()> {
+        self.call(path, || self.storage.create_private(path))
+    }
+
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         self.sync(path, || self.storage.read(path))
     }

@@ -1,8 +1,9 @@
 //! The directories of `log.dirs`: which node owns them, what lies in them, and whether they are in service.
 //!
 //! Reading order: [`names`] (of partition directories), [`checkpoints`], [`meta_properties`], [`scan`] (what to open at
-//! startup), [`state`] (in service, full, offline), [`space`] (the margin that users' topics leave free). The lock on a
-//! directory needs a real disk, so it is in [`ottla_base::storage::lock`].
+//! startup), [`verified`] (keeps writes in the directories that were found at startup), [`state`] (in service, full,
+//! offline), [`space`] (the margin that users' topics leave free). The lock on a directory needs a real disk, so it is
+//! in [`ottla_base::storage::lock`].
 //!
 //! Synchronous and without a thread; called while a node starts and by its log manager.
 
@@ -12,6 +13,8 @@ pub mod names;
 pub mod scan;
 pub mod space;
 pub mod state;
+#[doc(hidden)]
+pub mod verified;
 
 pub use checkpoints::{CheckpointError, Offsets};
 pub use meta_properties::{MetaProperties, MetaPropertiesEnsemble, MetaPropertiesError};

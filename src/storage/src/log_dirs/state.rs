@@ -1,16 +1,21 @@
 //! Which log directories are in service. A full disk is not a broken one: it rejects appends, serves reads and deletes,
-//! and returns to service when space is freed. Any other error takes a directory offline until the next startup.
+//! and returns to service when space is freed. An error of one log's files concerns only that log, unless a probe shows
+//! that the directory cannot be written either. Any other error takes a directory offline until the next startup.
 
 use super::meta_properties::RESERVED_IDS;
+use super::names::parse_dir_name;
 use crate::log::{Damage, StorageError};
 use ottla_base::ids::Uuid;
-use ottla_base::storage::{OpenMode, Storage};
+use ottla_base::storage::{Failure, OpenMode, Storage};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 /// The free space that a full directory needs before it takes appends again: one large request.
 const PROBE_BYTES: usize = 1 << 20;
 /// The file that is written and removed to probe for free space. Kafka ignores files that it does not know.
 const PROBE_FILE: &str = ".ottla-room";
+/// The empty file that is created and removed to probe for write permission.
+const WRITE_PROBE_FILE: &str = ".ottla-writable";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DirState {
@@ -53,6 +58,8 @@ pub struct LogDirs {
     hung: Vec<usize>,
     /// Whether a disk that does not respond keeps the node from learning of new metadata.
     is_metadata_blocked: bool,
+    /// Whether a metadata directory that is not one of `dirs` has failed.
+    has_metadata_dir_failed: bool,
 }
 
 impl LogDirs {
@@ -125,13 +132,17 @@ impl LogDirs {
 
     /// Handles a disk error under `path`.
     pub fn on_error(&mut self, path: &Path, error: &StorageError) -> Outcome {
+        // One log directory may be inside another.
+        let dir = self.dirs.iter_mut().filter(|d| path.starts_with(&d.path)).max_by_key(|d| d.path.as_os_str().len());
         let (state, outcome) = match error.damage() {
             Damage::None => return Outcome::AsBefore,
-            Damage::Log => return Outcome::ReplicaFailed,
+            Damage::Log if !dir.as_ref().is_some_and(|dir| dir.has_own_file_in(error)) => {
+                return Outcome::ReplicaFailed;
+            }
             Damage::Full => (DirState::Full, Outcome::BecameFull),
-            Damage::Directory => (DirState::Offline(error.to_string()), Outcome::WentOffline),
+            Damage::Log | Damage::Directory => (DirState::Offline(error.to_string()), Outcome::WentOffline),
         };
-        match self.dirs.iter_mut().find(|d| path.starts_with(&d.path)) {
+        match dir {
             // An offline directory stays offline until a restart.
             Some(dir) if !dir.is_offline() && dir.state != state => {
                 dir.state = state;
@@ -139,6 +150,12 @@ impl LogDirs {
             }
             _ => Outcome::AsBefore,
         }
+    }
+
+    /// Records the failure of a metadata directory that is not a log directory. Returns true the first time.
+    #[doc(hidden)]
+    pub fn on_metadata_dir_failure(&mut self) -> bool {
+        !std::mem::replace(&mut self.has_metadata_dir_failed, true)
     }
 
     /// Records that space is available again ([`has_room`]). Returns whether the directory was full.
@@ -179,7 +196,7 @@ impl LogDirs {
             let dirs: Vec<String> = self.dirs.iter().map(|d| d.path.display().to_string()).collect();
             return Some(format!("Shutdown broker because all log dirs in {} have failed", dirs.join(", ")));
         }
-        let has_failed = self.get(metadata_dir).is_some_and(LogDir::is_offline);
+        let has_failed = self.has_metadata_dir_failed || self.get(metadata_dir).is_some_and(LogDir::is_offline);
         has_failed
             .then(|| format!("Shutdown broker because the metadata log dir {} has failed", metadata_dir.display()))
     }
@@ -193,10 +210,32 @@ impl LogDir {
     pub fn is_offline(&self) -> bool {
         matches!(self.state, DirState::Offline(_))
     }
+
+    /// Whether `error` is about the directory itself, or about a file that all its logs need, such as a checkpoint.
+    fn has_own_file_in(&self, error: &StorageError) -> bool {
+        let StorageError::Io { path, .. } = error else { return false };
+        let Ok(inside) = path.strip_prefix(&self.path) else { return false };
+        let mut names = inside.iter().map(|name| name.to_string_lossy());
+        names.next().is_none_or(|name| parse_dir_name(&name).is_none()) && names.next().is_none()
+    }
+}
+
+/// Checks whether files can be created in `dir`. An error means that the directory must go offline, so a shortage of
+/// space or descriptors is none. Several threads may probe at once.
+#[doc(hidden)]
+pub fn probe_writable(storage: &dyn Storage, dir: &Path) -> Result<(), StorageError> {
+    let path = dir.join(WRITE_PROBE_FILE);
+    let unless =
+        |harmless: ErrorKind| move |error: io::Error| if error.kind() == harmless { Ok(()) } else { Err(error) };
+    let created = storage.open(&path, OpenMode::CreateNew).map(drop).or_else(unless(ErrorKind::AlreadyExists));
+    match created.and_then(|()| storage.remove_file(&path).or_else(unless(ErrorKind::NotFound))) {
+        Err(error) if !Failure::of(&error).passes() => Err(StorageError::new(dir, error)),
+        _ => Ok(()),
+    }
 }
 
 /// Checks whether a full directory can accept appends again. An error gives the reason why not.
-pub fn has_room(storage: &dyn Storage, dir: &Path) -> std::io::Result<()> {
+pub fn has_room(storage: &dyn Storage, dir: &Path) -> io::Result<()> {
     let path = dir.join(PROBE_FILE);
     let written = storage.open(&path, OpenMode::Create).and_then(|file| file.write_all_at(&vec![0; PROBE_BYTES], 0));
     // Remove the file after a partial write too.
@@ -208,7 +247,6 @@ pub fn has_room(storage: &dyn Storage, dir: &Path) -> std::io::Result<()> {
 mod tests {
     use super::*;
     use ottla_base::storage::SimStorage;
-    use std::io;
 
     #[test]
     fn a_full_directory_returns_and_a_broken_one_does_not() {
@@ -252,6 +290,41 @@ mod tests {
             assert_eq!(dirs.on_error(Path::new("/a"), &error), outcome);
             assert_eq!(dirs.get(Path::new("/a")).unwrap().state, DirState::Online);
         }
+    }
+
+    #[test]
+    fn a_denied_access_fails_the_directory_only_if_it_concerns_a_file_of_the_directory() {
+        let outcome = |path: &str| {
+            let mut dirs = LogDirs::new([("/a".into(), None), ("/a/b".into(), None)]);
+            let outcome =
+                dirs.on_error(Path::new("/a/b"), &StorageError::new(path, ErrorKind::PermissionDenied.into()));
+            assert!(!dirs.at(0).unwrap().is_offline(), "the outer directory is not affected");
+            outcome
+        };
+        for path in ["/a/b", "/a/b/replication-offset-checkpoint", "/a/b/.kafka_cleanshutdown"] {
+            assert_eq!(outcome(path), Outcome::WentOffline, "{path}");
+        }
+        for path in ["/a/b/t-0", "/a/b/t-0/", "/a/b/t-0/0.log", "/a/b/t-0.0123-future", "/c/ottla-made-anew"] {
+            assert_eq!(outcome(path), Outcome::ReplicaFailed, "{path}");
+        }
+    }
+
+    #[test]
+    fn the_write_probe_fails_only_for_a_lasting_cause_and_leaves_no_file() {
+        let (disk, dir) = (SimStorage::new(), Path::new("/a"));
+        disk.create_dir_all(dir).unwrap();
+        disk.set_descriptors(Some(0));
+        probe_writable(&disk, dir).unwrap();
+        disk.calm();
+        disk.fail_at(disk.ops(), ErrorKind::StorageFull);
+        probe_writable(&disk, dir).unwrap();
+        // A crash during a probe leaves its file.
+        disk.open(&dir.join(WRITE_PROBE_FILE), OpenMode::CreateNew).unwrap();
+        probe_writable(&disk, dir).unwrap();
+        assert_eq!(disk.read_dir(dir).unwrap(), []);
+        disk.set_writable(dir, false).unwrap();
+        let error = probe_writable(&disk, dir).unwrap_err();
+        assert_eq!(LogDirs::new([(dir.into(), None)]).on_error(dir, &error), Outcome::WentOffline);
     }
 
     #[test]

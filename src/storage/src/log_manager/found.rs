@@ -63,6 +63,15 @@ impl KnownLog {
         has_no_segment(storage, dir, if has_synced_records { self.recovery_point } else { 0 })
     }
 
+    /// Whether a new log has failed with `error` before its directory `dir` was created. Only then may it be created
+    /// elsewhere, because the next startup rejects a partition that is in two log directories.
+    #[doc(hidden)]
+    pub fn has_left_nothing(&self, storage: &dyn Storage, dir: &Path, error: &LogError) -> bool {
+        let is_before_files =
+            matches!(error.storage(), Some(StorageError::Io { path, .. }) if path.parent() != Some(dir));
+        self.is_new && is_before_files && !storage.exists(dir)
+    }
+
     /// Whether `log`, just opened, ends before the offset that its checkpoints record as synced. Unsynced records that
     /// a power cut has lost do not count, because controllers expect that of every broker that has crashed.
     pub fn is_cut_short(&self, log: &Log) -> bool {

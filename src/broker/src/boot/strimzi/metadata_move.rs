@@ -36,7 +36,7 @@ pub(super) fn run(storage: &dyn Storage, from: &Path, to: &Path) -> io::Result<(
     storage.sync_dir(from)?;
     storage.rename(&copy, &metadata_partition_dir(to))?;
     storage.sync_dir(to)?;
-    reserve::release(from);
+    reserve::release(storage, from);
     settle(storage, &[from, to])
 }
 

@@ -39,7 +39,7 @@ pub fn write(node: &Node, staged: &Path, image: &MetadataImage, sections: &[&[u8
     // A killed process may have left a temporary file.
     let _ = storage.remove_file(staged);
     check_space(node, sections.iter().map(|section| (LENGTH_BYTES + section.len()) as u64).sum())?;
-    ottla_os::file::create_private(staged)?;
+    storage.create_private(staged)?;
     let written = storage.open(staged, OpenMode::ReadWrite).and_then(|file| {
         let mut position = 0;
         let mut crc = 0;

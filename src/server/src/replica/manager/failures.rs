@@ -10,6 +10,7 @@ use crate::replica::replica::Replica;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{DIRECTORY_LOST, Uuid};
 use ottla_storage::log::{Damage, ReadError, StorageError};
+use ottla_storage::log_dirs::state::probe_writable;
 use ottla_storage::log_manager::FailedLog;
 use std::sync::Arc;
 
@@ -22,7 +23,10 @@ impl ReplicaManager {
             Outcome::ReplicaFailed => {
                 let replica = Arc::clone(replica);
                 let text = error.to_string();
-                self.effects.later(move |manager| manager.fail_alone(&replica, &text));
+                self.effects.later(move |manager| {
+                    manager.fail(&replica, &text);
+                    manager.probe_writable(directory);
+                });
             }
             Outcome::WentOffline => self.effects.later(move |manager| manager.stop_serving(directory)),
         }
@@ -66,9 +70,22 @@ impl ReplicaManager {
     }
 
     /// Reports a disk error of a file that belongs to no open log.
-    pub(in crate::replica) fn directory_failed(&self, directory: usize, error: &StorageError) {
-        if self.directories.report(directory, error) == Outcome::WentOffline {
-            self.effects.later(move |manager| manager.stop_serving(directory));
+    #[doc(hidden)]
+    pub fn directory_failed(&self, directory: usize, error: &StorageError) {
+        match self.directories.report(directory, error) {
+            Outcome::AsBefore | Outcome::BecameFull => {}
+            Outcome::ReplicaFailed => self.effects.later(move |manager| manager.probe_writable(directory)),
+            Outcome::WentOffline => self.effects.later(move |manager| manager.stop_serving(directory)),
+        }
+    }
+
+    /// Finds out whether the error of one log was the first sign of a fault of its directory, and if so takes the
+    /// directory offline. This call blocks.
+    pub(super) fn probe_writable(&self, directory: usize) {
+        if !self.directories.is_offline(directory)
+            && let Err(error) = probe_writable(&*self.storage, self.directories.path(directory))
+        {
+            self.directory_failed(directory, &error);
         }
     }
 
@@ -82,6 +99,9 @@ impl ReplicaManager {
     }
 
     /// Takes a replica out of service until the process ends: its disk cannot be trusted.
+    ///
+    /// Heartbeats report entire directories only. So if the directory stays in service, the replica is assigned to the
+    /// lost directory. The controller then elects another leader or none, and the metadata shows the replica as offline.
     pub fn fail(&self, replica: &Replica, error: &dyn std::fmt::Display) {
         tracing::error!(
             "The replica of {}-{} is now offline: {error}. Another in-sync replica takes over if there is one. Fix the \
@@ -99,6 +119,10 @@ impl ReplicaManager {
         if replicas.get(&key).is_some_and(|known| std::ptr::eq(&**known, replica)) {
             replicas.remove(&key);
             let has_transient_failure = failed.lacked;
+            // This comes before a retry can find the log, and assign it to its real directory again.
+            if !self.directories.is_offline(directory) {
+                self.queue_assignment(key, DIRECTORY_LOST);
+            }
             self.failed.write().insert(key, failed);
             if has_transient_failure {
                 self.transient_failure.notify_one();
@@ -107,18 +131,6 @@ impl ReplicaManager {
         drop(replicas);
         // This comes last, because a running flush skips detached segments, and its result must no longer count.
         replica.with_partition(|partition, _| partition.log_mut().detach_segments());
-    }
-
-    /// As [`ReplicaManager::fail`], while the rest of the log directory stays in service. Heartbeats report whole
-    /// directories only. So the replica is assigned to the lost directory, and the controller elects another leader.
-    fn fail_alone(&self, replica: &Replica, error: &dyn std::fmt::Display) {
-        let key = (replica.topic_id, replica.index);
-        let has_followers = replica.has_followers();
-        self.fail(replica, error);
-        // The key is absent if another replica has taken this one's place.
-        if has_followers && self.failed.read().contains_key(&key) {
-            self.queue_assignment(key, DIRECTORY_LOST);
-        }
     }
 
     /// Waits for a transient failure: a full directory, or a log that could not be opened or renamed for now.

@@ -5,11 +5,11 @@
 use super::ReplicaManager;
 use crate::replica::log_config;
 use crate::replica::replica::Replica;
-use ottla_base::ids::DIRECTORY_LOST;
+use ottla_base::ids::{DIRECTORY_LOST, DIRECTORY_MIGRATING, DIRECTORY_UNASSIGNED};
 use ottla_metadata::changes::LocalPartition;
 use ottla_metadata::image::MetadataImage;
 use ottla_replication::partition::Partition;
-use ottla_storage::log::{Log, LogConfig, LogError, OpenParams, StorageError};
+use ottla_storage::log::{Damage, Log, LogConfig, LogError, OpenParams, StorageError};
 use ottla_storage::log_dirs::names::log_dir_name;
 use ottla_storage::log_manager::{FailedLog, KnownLog, open_or_replace};
 use std::collections::BTreeSet;
@@ -36,44 +36,21 @@ impl ReplicaManager {
             }
             return Some(Arc::clone(replica));
         }
-        let mut known = self.known(change, directory)?;
+        let Some(mut known) = self.known(change, directory) else {
+            self.show_as_offline(change);
+            return None;
+        };
         if self.directories.is_offline(known.directory) {
             let failed = FailedLog { topic: Arc::clone(&change.topic), known, was_open: false, lacked: false };
             self.failed.write().insert(key, failed);
+            self.show_as_offline(change);
             return None;
         }
         let settings = self.settings(&change.topic, image);
-        let set_aside = |known: &KnownLog| {
-            self.set_aside(&change.topic, change.index, known.directory)?;
-            Ok(self.new_log(known.directory))
-        };
-        let open = |known: &KnownLog| self.open(change, known, log_config(&settings));
-        let servable = self.check_servable(change, &known, image);
-        let log = match servable.and_then(|()| open_or_replace(&mut known, open, set_aside)) {
+        let log = match self.open_in_any_directory(change, &mut known, &log_config(&settings), image) {
             Ok(log) => log,
             Err(error) => {
-                let failed = FailedLog::unopened(Arc::clone(&change.topic), known, &error);
-                let before = self.failed.write().insert(key, failed.clone());
-                let is_news = failed.is_news(before.as_ref());
-                if is_news {
-                    tracing::error!(
-                        "Cannot open the log of {}-{}: {error}. The replica is offline. This is retried if disk space, \
-                         memory or file descriptors ran out, or a file is in use; otherwise fix the cause, and \
-                         restart the node.",
-                        change.topic,
-                        change.index
-                    );
-                }
-                if (is_news || !is_believed_lost) && change.partition.replicas.len() > 1 {
-                    self.recreated.lock().not_opened(key, &known);
-                    self.queue_assignment(key, DIRECTORY_LOST);
-                }
-                if failed.lacked {
-                    self.transient_failure.notify_one();
-                }
-                if let Some(error) = error.storage() {
-                    self.directory_failed(known.directory, error);
-                }
+                self.not_opened(change, known, &error);
                 return None;
             }
         };
@@ -108,6 +85,86 @@ impl ReplicaManager {
         self.resume_move(&replica);
         self.scrub_soon(&replica);
         Some(replica)
+    }
+
+    /// Opens or creates a log. If its directory turns out to have failed before anything of a new log was written, the
+    /// log is created in another one.
+    fn open_in_any_directory(
+        &self,
+        change: &LocalPartition,
+        known: &mut KnownLog,
+        config: &LogConfig,
+        image: &MetadataImage,
+    ) -> Result<Log, LogError> {
+        self.check_servable(change, known, image).inspect_err(|error| self.report_open(known.directory, error))?;
+        loop {
+            let set_aside = |known: &KnownLog| {
+                self.set_aside(&change.topic, change.index, known.directory)?;
+                Ok(self.new_log(known.directory))
+            };
+            let error = match open_or_replace(known, |known| self.open(change, known, config.clone()), set_aside) {
+                Ok(log) => return Ok(log),
+                Err(error) => error,
+            };
+            self.report_open(known.directory, &error);
+            let dir = self.directories.path(known.directory).join(log_dir_name(&change.topic, change.index));
+            if !self.directories.is_offline(known.directory) || !known.has_left_nothing(&*self.storage, &dir, &error) {
+                return Err(error);
+            }
+            match self.directories.choose(&self.replica_counts()) {
+                other if self.directories.is_offline(other) => return Err(error),
+                other => known.directory = other,
+            }
+        }
+    }
+
+    /// Reports the error of opening a log. When this returns, the directory is offline if it was the cause.
+    fn report_open(&self, directory: usize, error: &LogError) {
+        let Some(error) = error.storage() else { return };
+        if error.damage() == Damage::Log {
+            self.probe_writable(directory);
+        }
+        self.directory_failed(directory, error);
+    }
+
+    /// Remembers a log that could not be opened, and reports it to the operator and to the controller.
+    fn not_opened(&self, change: &LocalPartition, known: KnownLog, error: &LogError) {
+        let key = (change.topic_id, change.index);
+        let failed = FailedLog::unopened(Arc::clone(&change.topic), known, error);
+        let before = self.failed.write().insert(key, failed.clone());
+        let is_news = failed.is_news(before.as_ref());
+        if is_news {
+            tracing::error!(
+                "Cannot open the log of {}-{}: {error}. The replica is offline. This is retried if disk space, memory \
+                 or file descriptors ran out, or a file is in use; otherwise fix the cause, and restart the node.",
+                change.topic,
+                change.index
+            );
+        }
+        if is_news || change.partition.directory(self.node_id) != Some(DIRECTORY_LOST) {
+            // A sole replica cannot be elected in place of a better one, so startup need not wait for this report.
+            if change.partition.replicas.len() > 1 {
+                self.recreated.lock().not_opened(key, &known);
+            }
+            self.queue_assignment(key, DIRECTORY_LOST);
+        }
+        if failed.lacked {
+            self.transient_failure.notify_one();
+        }
+    }
+
+    /// Assigns a replica that is not served to the lost directory, unless the controller knows that it is offline or
+    /// will learn that from a heartbeat.
+    fn show_as_offline(&self, change: &LocalPartition) {
+        let seems_online = match self.assigned_dir(change) {
+            Some(directory) => !self.directories.is_offline(directory),
+            None => {
+                matches!(change.partition.directory(self.node_id), Some(DIRECTORY_UNASSIGNED | DIRECTORY_MIGRATING))
+            }
+        };
+        if seems_online {
+            self.queue_assignment((change.topic_id, change.index), DIRECTORY_LOST);
+        }
     }
 
     /// Returns what is known of a log that is about to be opened. `None` if this process must not open it.

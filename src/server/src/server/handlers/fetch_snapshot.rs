@@ -9,10 +9,12 @@ use crate::controller::metadata_log::MetadataLogView;
 use bytes::Bytes;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
+use ottla_base::storage::{OpenMode, Storage};
 use ottla_controller::raft::checkpoint::SnapshotId;
 use ottla_protocol::messages::fetch_snapshot_request::PartitionSnapshot as Asked;
 use ottla_protocol::messages::fetch_snapshot_response::{NodeEndpoint, PartitionSnapshot, TopicSnapshot};
 use ottla_protocol::messages::{BrokerId, FetchSnapshotRequest, FetchSnapshotResponse};
+use std::sync::Arc;
 
 typed_api!("FetchSnapshot", 0..=1, FetchSnapshotRequest, handle; ClusterAction Cluster else fetch_snapshot);
 
@@ -37,7 +39,8 @@ async fn handle(context: RequestContext, request: FetchSnapshotRequest) -> Fetch
     };
     let limit = u64::try_from(request.max_bytes).unwrap_or(0).min(BYTES_MAX);
     let leader = view.leader.clone();
-    let read = tokio::task::spawn_blocking(move || read(&view, &asked, limit)).await;
+    let replicas = Arc::clone(&context.node().replicas);
+    let read = tokio::task::spawn_blocking(move || read(replicas.storage(), &view, &asked, limit)).await;
     let mut partition = read.unwrap_or_default();
     partition.current_leader.leader_id = BrokerId(leader.id);
     partition.current_leader.leader_epoch = leader.epoch;
@@ -56,7 +59,7 @@ async fn handle(context: RequestContext, request: FetchSnapshotRequest) -> Fetch
     response
 }
 
-fn read(view: &MetadataLogView, asked: &Asked, limit: u64) -> PartitionSnapshot {
+fn read(storage: &dyn Storage, view: &MetadataLogView, asked: &Asked, limit: u64) -> PartitionSnapshot {
     let mut out = PartitionSnapshot::default();
     out.snapshot_id.end_offset = asked.snapshot_id.end_offset;
     out.snapshot_id.epoch = asked.snapshot_id.epoch;
@@ -65,7 +68,7 @@ fn read(view: &MetadataLogView, asked: &Asked, limit: u64) -> PartitionSnapshot 
         return out.with_error_code(KafkaError::NotLeaderOrFollower.code());
     }
     let id = SnapshotId { end_offset: asked.snapshot_id.end_offset, epoch: asked.snapshot_id.epoch };
-    let opened = std::fs::File::open(view.dir.join(id.file_name())).and_then(|file| Ok((file.metadata()?.len(), file)));
+    let opened = storage.open(&view.dir.join(id.file_name()), OpenMode::Read).and_then(|file| Ok((file.len()?, file)));
     // The bootstrap snapshot that formatting wrote is not served.
     let Some((size, file)) = opened.ok().filter(|_| id != SnapshotId::BOOTSTRAP) else {
         return out.with_error_code(KafkaError::SnapshotNotFound.code());
@@ -75,7 +78,7 @@ fn read(view: &MetadataLogView, asked: &Asked, limit: u64) -> PartitionSnapshot 
         return out.with_error_code(KafkaError::PositionOutOfRange.code());
     };
     let mut bytes = vec![0; usize::try_from(rest.min(limit)).unwrap_or(0)];
-    match ottla_os::file::read_exact_at(&file, &mut bytes, size - rest) {
+    match file.read_exact_at(&mut bytes, size - rest) {
         Ok(()) => {
             out.size = i64::try_from(size).unwrap_or(i64::MAX);
             out.unaligned_records = Bytes::from(bytes);
