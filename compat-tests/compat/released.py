@@ -7,6 +7,7 @@ import re
 import signal
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 import tomllib
@@ -80,6 +81,8 @@ class Run:
     def wrong_steps(self, steps):
         """Takes the steps in their order, and describes the first one that fails."""
         for step in steps:
+            if step.get("platform", sys.platform) != sys.platform:
+                continue
             for value in step.get("each", [""]):
                 self.values["$EACH"] = value
                 deadline = time.monotonic() + SECONDS
