@@ -31,9 +31,9 @@ use std::time::{Duration, Instant};
 
 /// Broker 2: it is registered and alive, and fetches when it is told to.
 pub struct Follower {
-    client: Client,
+    pub client: Client,
     /// Connections to it succeed and then wait, because a broker that refuses connections is considered dead.
-    listener: TcpListener,
+    pub listener: TcpListener,
 }
 
 impl Follower {
@@ -87,7 +87,7 @@ impl Follower {
     }
 }
 
-fn leader() -> Broker {
+pub fn leader() -> Broker {
     Broker::with(&["broker.session.timeout.ms=600000"])
 }
 
@@ -143,14 +143,14 @@ fn a_change_of_the_fetcher_count_applies_immediately() {
 }
 
 /// A fetch request that the scripted broker 2 has received as the leader.
-struct Asked {
+pub struct Asked {
     by: Client,
     header: RequestHeader,
-    request: FetchRequest,
+    pub request: FetchRequest,
 }
 
 impl Asked {
-    fn next(mut by: Client) -> Asked {
+    pub fn next(mut by: Client) -> Asked {
         let mut frame = by.receive_frame().expect("the follower does not give up");
         let header = RequestHeader::decode(&mut frame, 2).unwrap();
         assert_eq!((header.request_api_key, header.request_api_version), (FetchRequest::KEY, 17));
@@ -175,7 +175,7 @@ impl Asked {
         self.respond_with_tags(topic_id, partitions, BTreeMap::new())
     }
 
-    fn respond_with_tags(
+    pub fn respond_with_tags(
         mut self,
         topic_id: Uuid,
         partitions: Vec<fetch_response::PartitionData>,
@@ -443,7 +443,7 @@ fn fill(client: &mut Client, follower: &mut Follower, topic: &str, partitions: i
 }
 
 /// Reassigns partition 0 to `replicas`, and elects the first of them.
-fn reassign(client: &mut Client, topic: &str, replicas: &[i32]) {
+pub fn reassign(client: &mut Client, topic: &str, replicas: &[i32]) {
     let replicas = replicas.iter().map(|id| BrokerId(*id)).collect();
     let partition = ReassignablePartition::default().with_replicas(Some(replicas));
     let reassigned = ReassignableTopic::default().with_name(name(topic)).with_partitions(vec![partition]);

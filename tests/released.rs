@@ -6,17 +6,21 @@
 //! the directories of [`secured`]. Since format version 3 there are those of [`schemas`] and [`tiered`], and a cluster that has taken
 //! over Kafka's metadata logs. Version 4 adds those of [`damaged`] and [`controls`], and a cluster after `ottla recover-quorum`.
 //! Version 5 adds an accepted loss, the seed of [`copied`], and the checksums and entries of [`recovery`].
-//! [`peer`] and [`brokers`] hold the bytes between nodes, and [`notes`] those of short-lived files.
+//! Version 6 adds the entries of [`histories`], the directory of [`settings`], and a seed that detects its own truncation.
+//! [`peer`], [`brokers`] and [`replicas`] hold the bytes between nodes, and [`notes`] those of short-lived files.
 
 mod brokers;
 mod controls;
 mod copied;
 mod damaged;
+mod histories;
 mod notes;
 mod peer;
 mod recovery;
+mod replicas;
 mod schemas;
 mod secured;
+mod settings;
 mod tiered;
 
 use crate::admin_listener::send;
@@ -52,6 +56,7 @@ const FIRST_RELEASE: &str = "a032c6e.tar.gz";
 pub const LAST_WITH_TIERED_TOPICS: &str = "18550c9.tar.gz";
 const LAST_OF_FORMAT_3: &str = "aee1a35.tar.gz";
 const LAST_OF_FORMAT_4: &str = "734412a6.tar.gz";
+const LAST_OF_FORMAT_5: &str = "2d055a2b.tar.gz";
 const NODES: [usize; 3] = [1, 2, 3];
 
 fn value(codec: CompressionType, index: usize) -> String {
@@ -276,6 +281,9 @@ fn fill_cluster(client: &mut Client) {
     };
     for index in 0..3 {
         let mut leader = Client::connect(leader_of(client, index));
+        // Another node has created the topic, so the leader may not know it yet.
+        let request = fetch_request(&[("replicated", index, 0)]);
+        wait_for("the leader", || leader.call(&request, 12).responses[0].partitions[0].error_code == 0);
         for record in 0..10 {
             let records = batch_at(TIME, &[&format!("{index} {record}")]);
             assert_eq!(produce_to(&mut leader, "replicated", index, records).error_code, 0);
@@ -370,6 +378,10 @@ fn has_format_4(archive: &Path) -> bool {
 
 fn has_format_5(archive: &Path) -> bool {
     has_format_4(archive) && !archive.ends_with(LAST_OF_FORMAT_4)
+}
+
+fn has_format_6(archive: &Path) -> bool {
+    has_format_5(archive) && !archive.ends_with(LAST_OF_FORMAT_5)
 }
 
 fn unpack_all(is_wanted: fn(&Path) -> bool) -> Vec<tempfile::TempDir> {
@@ -502,10 +514,17 @@ impl Released {
     }
 
     fn start_cluster(binary: &str, homes: &[PathBuf; 3]) -> [Released; 3] {
+        Released::start_cluster_with(binary, homes, &[])
+    }
+
+    fn start_cluster_with(binary: &str, homes: &[PathBuf; 3], settings: &[&str]) -> [Released; 3] {
         let ports = reserved_ports();
         std::thread::scope(|scope| {
-            let start =
-                |id: usize| scope.spawn(move || Released::start(binary, &homes[id - 1], &of_cluster(id, ports)));
+            let start = |id: usize| {
+                let mut all = of_cluster(id, ports);
+                all.extend(settings.iter().map(|setting| (*setting).to_owned()));
+                scope.spawn(move || Released::start(binary, &homes[id - 1], &all))
+            };
             NODES.map(start).map(|starting| starting.join().unwrap())
         })
     }
@@ -527,6 +546,7 @@ impl Released {
         if let Some(seed) = options.seed {
             command.arg("--seed").arg(seed);
         }
+        command.args(options.as_version.map(|release| format!("--as-version={}", release.name)));
         command.args(options.test_controls.then_some("--test-controls"));
         let process = command.stdout(Stdio::null()).spawn().unwrap();
         let mut address = None;
@@ -590,6 +610,9 @@ fn keep_a_release() {
         }
         if has_format_5(Path::new(&archive)) {
             keep_format_5(&binary, dir.path(), end, signal);
+        }
+        if has_format_6(Path::new(&archive)) {
+            keep_format_6(&binary, dir.path(), end, signal);
         }
     }
     if archive.ends_with(LAST_WITH_TIERED_TOPICS) {
@@ -674,6 +697,13 @@ fn keep_format_5(binary: &str, dir: &Path, end: &str, signal: &'static str) {
 
     let homes = NODES.map(|id| dir.join(format!("degraded-{end}/{id}")));
     Released::end_cluster(recovery::fill_degraded(binary, &homes), signal);
+}
+
+fn keep_format_6(binary: &str, dir: &Path, end: &str, signal: &'static str) {
+    let homes = NODES.map(|id| dir.join(format!("histories-{end}/{id}")));
+    Released::end_cluster(histories::fill(binary, &homes), signal);
+
+    settings::fill(binary, &dir.join(format!("settings-{end}"))).end(signal);
 }
 
 /// Removes the metadata of all nodes but the first, and recovers the quorum from that one.

@@ -1,7 +1,9 @@
 //! The messages on a broker's listener that are new in format version 5: those of `ottla accept-loss`, seeds and
-//! diagnoses, and Ottla's tag in a Fetch response. [`super::peer`] compares their bytes with `peer.txt`.
+//! diagnoses, and Ottla's tag in a Fetch response. Version 6 adds the record activity, the registry's strict mode and
+//! the request for a history of chaos. [`super::peer`] compares their bytes with `peer.txt`.
 //!
-//! `observations.json` is a response for the diagnoses that has an entry in every table.
+//! `observations.json` and `activity.json` are responses that have an entry in every table. The history of chaos is not
+//! pinned, because the nodes of a development cluster run one binary.
 
 use super::peer::{TOPIC_ID, bytes_of, recorded};
 use super::{KEPT, NODES, TIME, schemas};
@@ -11,6 +13,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use kafka_protocol::messages::{BrokerId, FetchResponse};
 use kafka_protocol::protocol::Encodable;
+use ottla_base::strict::Strictness;
 use ottla_broker::boot::Options;
 use ottla_broker::client::fetched;
 use ottla_broker::node::observer::{ClientConnection, ClientConnections};
@@ -20,6 +23,7 @@ use ottla_protocol::api::PEER;
 use ottla_protocol::lost_offsets::{LostOffsetsRequest, LostOffsetsResponse};
 use ottla_registry::call::{Call, Reply, Sender};
 use ottla_registry::request::SEED_METHOD;
+use ottla_registry::strict;
 use serde_json::{Value, json};
 
 const OWN_TAG: i32 = 0x4f74;
@@ -44,9 +48,22 @@ pub fn written() -> Vec<(&'static str, Bytes)> {
             fetch_response(PartitionData::default().with_unknown_tagged_field(OWN_TAG, offset_bytes(9))),
         ),
         ("fetch/untagged", fetch_response(PartitionData::default())),
+        ("activity/request", vec![observations::TAG, observations::ACTIVITY_PART].into()),
+        ("chaos/request", Bytes::from_static(b"\x58[\"g\",[\"t\"]]")),
+        ("schemas/call/strict", strict_call().encode(Sender::Broker).into()),
     ];
     all.extend(loss_responses().map(|(name, response)| (name, bytes_of(|to| response.encode(to).unwrap()))));
     all
+}
+
+/// A registration that only strict mode rejects, as a strict node forwards it.
+fn strict_call() -> Call {
+    let schema = json!({ "type": "record", "name": "R", "namespace": "my-shop", "fields": [] });
+    let body = json!({ "schema": schema.to_string() }).to_string().into();
+    let mut call = Call { method: "POST".to_owned(), target: "/subjects/s/versions".to_owned(), body };
+    let header = |name: &str| if name == "content-type" { "application/json" } else { "" };
+    strict::admit(&mut call, Strictness::strict(None), header).unwrap();
+    call
 }
 
 fn offset_bytes(offset: i64) -> Bytes {
@@ -155,6 +172,45 @@ fn observations_are_exchanged_with_a_release() {
     let released: Value = serde_json::from_str(include_str!("observations.json")).unwrap();
     observations = serde_json::from_value(released.clone()).unwrap();
     assert_eq!(json!(observations), released);
+}
+
+#[test]
+fn the_registry_is_strict_for_a_call_that_a_strict_release_forwards() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::of(super::options_with_registry(dir.path()));
+    // The first write creates the registry's topic.
+    assert_eq!(schemas::register(dir.path(), "other", &json!({ "schema": r#""long""# })), 1);
+    let status = |request: &[u8]| Reply::decode(call(&mut broker.connect(), request)).unwrap().status;
+    assert_eq!(status(&recorded()["schemas/call/strict"]), 422);
+    let lenient = Call { target: "/subjects/s/versions".to_owned(), ..strict_call() };
+    assert_eq!(status(&lenient.encode(Sender::Broker)), 200);
+}
+
+#[test]
+fn the_record_activity_is_exchanged_with_a_release() {
+    let dir = tempfile::tempdir().unwrap();
+    let admin_listener = Some("0".to_owned());
+    let broker = Broker::of(Options { diagnoses: true, admin_listener, ..Broker::options(dir.path(), &[]) });
+    let client = &mut broker.connect();
+    create(client, "t", 1, &[]);
+    assert_eq!(produce(client, "t", batch(&["a", "b"])).error_code, 0);
+    let response: Value = serde_json::from_slice(&call(client, &recorded()["activity/request"])).unwrap();
+    assert_eq!(response["writes"]["entries"][0][1]["fact"]["records"], 2, "{response}");
+
+    let mut facts = broker.node().unwrap().node().observer.as_ref().unwrap().activity().snapshot(|_| None, 0);
+    let parse = |text: &str| serde_json::from_str::<Value>(text).unwrap();
+    assert_eq!(response["started_ms"], parse(&serde_json::to_string(&facts).unwrap())["started_ms"]);
+    // Decoding skips unknown fields, so only encoding the result again shows that none was dropped. Both steps use
+    // text, because a `Value` holds a topic id only approximately.
+    let released = include_str!("activity.json");
+    facts = serde_json::from_str(released).unwrap();
+    assert_eq!(parse(&serde_json::to_string(&facts).unwrap()), parse(released));
+}
+
+#[test]
+fn a_request_for_the_history_of_chaos_gets_an_empty_response_without_chaos() {
+    let broker = Broker::start();
+    assert_eq!(call(&mut broker.connect(), &recorded()["chaos/request"]), Bytes::new());
 }
 
 #[test]

@@ -2,10 +2,10 @@
 //!
 //! Users keep such seeds in version control, so later builds must load the same offsets, schema ids and group positions.
 
-use super::{Released, committed, config, has_format_5, options_with_registry, schemas, unpack_all};
+use super::{Released, committed, config, has_format_5, has_format_6, options_with_registry, schemas, unpack_all};
 use crate::client::Client;
 use crate::fixture::*;
-use ottla_broker::boot::Options;
+use ottla_broker::boot::{Options, check_declared};
 use ottla_record::batch::{BatchError, batches, for_each_record};
 use serde_json::json;
 use std::path::Path;
@@ -32,6 +32,22 @@ fn a_seed_that_a_release_has_copied_loads() {
         let broker = Broker::of(Options { seed, ..options_with_registry(home) });
         check_topics(&mut broker.connect());
         check_schemas(home);
+    }
+}
+
+#[test]
+fn a_truncated_copy_of_a_release_is_rejected() {
+    // What remains of each file is valid by itself, so only the comments in the seed reveal the loss.
+    for (file, first_lost) in [("seed.yaml", "groups:"), ("schemas/31.proto", "message")] {
+        for dir in unpack_all(has_format_6) {
+            let copy = dir.path().join("seeded-stopped").join(COPY);
+            let text = std::fs::read_to_string(copy.join(file)).unwrap();
+            std::fs::write(copy.join(file), text.split_once(first_lost).unwrap().0).unwrap();
+            let seed = Some(copy.join("seed.yaml"));
+            let options = Options { seed, ..options_with_registry(&dir.path().join("empty")) };
+            let error = check_declared(&options, 1).unwrap_err().to_string();
+            assert!(error.contains(file) && error.contains("truncated"), "{error}");
+        }
     }
 }
 

@@ -467,7 +467,8 @@ fn written() -> BTreeMap<String, Bytes> {
     all.extend(schema_calls().map(|(name, (sender, call))| (name, call.encode(sender).into())));
     all.insert(text("delegated/DeleteGroups"), delegated_request());
     all.insert(text("schemas/reply"), bytes_of(|to| schema_reply().encode(to)));
-    all.extend(super::brokers::written().into_iter().map(|(name, bytes)| (text(name), bytes)));
+    let of_brokers = super::brokers::written().into_iter().chain(super::replicas::written());
+    all.extend(of_brokers.map(|(name, bytes)| (text(name), bytes)));
     all
 }
 

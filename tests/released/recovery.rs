@@ -28,11 +28,11 @@ fn stored_in_sync_epoch(home: &Path) -> Option<i32> {
     manifest.split_once("in-sync ")?.1.split(' ').next()?.parse().ok()
 }
 
-fn disk() -> Arc<DiskStorage> {
+pub fn disk() -> Arc<DiskStorage> {
     Arc::new(DiskStorage::new(SyncMode::Ephemeral))
 }
 
-fn open_log(dir: &Path, params: OpenParams) -> Log {
+pub fn open_log(dir: &Path, params: OpenParams) -> Log {
     Log::open(disk(), dir, LogConfig::default(), params, Now::default()).unwrap()
 }
 
