@@ -67,3 +67,22 @@ tests:
         exp_samples:
           - {labels: '{alertname="OttlaRemoteCopyLagging", topic="grows"}', value: 1}
           - {labels: '{alertname="OttlaRemoteCopyLagging", topic="fails"}', value: 1}
+  - interval: 1m
+    input_series:
+      - {series: 'kafka_log_logmanager_offlinelogdirectorycount{instance="failed-disk"}', values: 0x4 1x5}
+      - {series: 'kafka_server_replicamanager_offlinereplicacount{instance="failed-disk"}', values: 0x4 40x5}
+      - {series: 'kafka_log_logmanager_offlinelogdirectorycount{instance="failed-empty-disk"}', values: 1x10}
+      - {series: 'kafka_server_replicamanager_offlinereplicacount{instance="failed-empty-disk"}', values: 0x10}
+      - {series: 'kafka_log_logmanager_offlinelogdirectorycount{instance="failed-replica"}', values: 0x10}
+      - {series: 'kafka_server_replicamanager_offlinereplicacount{instance="failed-replica"}', values: 0x4 1x5}
+      - {series: 'kafka_log_logmanager_offlinelogdirectorycount{instance="just-failed"}', values: 0x10}
+      - {series: 'kafka_server_replicamanager_offlinereplicacount{instance="just-failed"}', values: 0x9 1}
+      - {series: 'kafka_log_logmanager_offlinelogdirectorycount{instance="repaired"}', values: 1x4 0x5}
+      - {series: 'kafka_server_replicamanager_offlinereplicacount{instance="repaired"}', values: 3x4 0x5}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="OttlaLogDirectoryOffline", instance="failed-disk"}', value: 1}
+          - {labels: '{alertname="OttlaLogDirectoryOffline", instance="failed-empty-disk"}', value: 1}
+          - {labels: '{alertname="OttlaReplicasOffline", instance="failed-replica"}', value: 1}

@@ -12,6 +12,28 @@ groups:
           summary: "{{ $value }} partitions have no leader, or too few replicas in sync for acks=all"
           description: Start the brokers that are down. kafka-topics --describe --under-min-isr-partitions lists the partitions.
 
+      - alert: OttlaLogDirectoryOffline
+        expr: kafka_log_logmanager_offlinelogdirectorycount > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} log directories of {{ $labels.instance }} are offline"
+          description: >-
+            Their replicas are offline too, and partitions without another in-sync replica are unavailable. ottla doctor names the
+            directories, and the node's log has the cause. Repair or mount the disk, or fix its permissions, and restart the node.
+
+      # The replicas of an offline log directory are covered by the alert above.
+      - alert: OttlaReplicasOffline
+        expr: kafka_server_replicamanager_offlinereplicacount > 0 unless kafka_log_logmanager_offlinelogdirectorycount > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} replicas on {{ $labels.instance }} are offline"
+          description: >-
+            Partitions without another in-sync replica are unavailable. ottla doctor names the partitions, and the node's log has the
+            cause. Fix it, and restart the node. A log that could not be opened for lack of disk space, memory or file descriptors
+            needs no restart.
+
       - alert: OttlaNoActiveController
         expr: kafka_server_raft_metrics_current_leader < 0
         for: 1m
