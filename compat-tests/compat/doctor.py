@@ -8,6 +8,7 @@ The suite also checks that the command creates nothing in the cluster.
 import contextlib
 import json
 import shlex
+import shutil
 import socket
 import subprocess
 import tempfile
@@ -326,6 +327,44 @@ def a_cluster_without_its_controller_is_not_healthy(_: Path) -> None:
         user.expect(0, [])
 
 
+@contextlib.contextmanager
+def spoiled(spoil: Callable[[Path], None]) -> Iterator[User]:
+    """Runs a node with the four partitions of `orders` in two log directories, after `spoil` has changed the second."""
+    with single(OTTLA, {"log.dirs": "$DATA,$DATA-spare"}) as cluster:
+        user, node = User(cluster.bootstrap), cluster.node(1)
+        user.tool("kafka-topics --create --topic orders --partitions 4")
+        DEADLINE.until("all logs", lambda: user.run("kafka-get-offsets --topic orders").stdout.count("\n") == 4)
+        user.expect(0, [])
+        node.stop()
+        spoil(Path(f"{node.data}-spare"))
+        cluster.start(node)
+        yield user
+
+
+def an_offline_log_directory_is_reported_once_with_its_partitions(_: Path) -> None:
+    def replace_with_file(directory: Path) -> None:
+        shutil.rmtree(directory)
+        directory.write_text("a file")
+
+    with spoiled(replace_with_file) as user:
+        result = user.expect(3, ["offline-partition", "offline-disk"])
+        same(([len(it["subject"]["partitions"]) for it in result.report["findings"]], result.gaps()), ([2, 2], ""))
+        assert "data-spare of broker 1 is offline" in result.finding("offline-disk")["evidence"], result
+
+
+def a_log_that_cannot_be_opened_is_a_problem_and_not_a_gap(_: Path) -> None:
+    def spoil_one_log(directory: Path) -> None:
+        file = min(directory.glob("orders-*")) / "partition.metadata"
+        file.unlink()
+        file.mkdir()
+
+    with spoiled(spoil_one_log) as user:
+        result = user.doctor()
+        subject = result.finding("offline-replica")["subject"]
+        same((result.code, subject["brokers"], len(subject["partitions"]), result.gaps()), (3, [1], 1, ""))
+        assert "offline-disk" not in result.outcome()[1], result
+
+
 def connections_outlast_an_interval_above_the_idle_timeout(_: Path) -> None:
     with single(OTTLA, {"connections.max.idle.ms": "5000"}) as cluster:
         user = User(cluster.bootstrap)
@@ -410,6 +449,8 @@ CASES: dict[str, Callable[[Path], None]] = {
     "hanging": a_hanging_transaction_is_ended_by_the_advised_command,
     "coordinator": a_coordinator_that_cannot_be_loaded_is_reported_and_no_abort_is_advised,
     "controller": a_cluster_without_its_controller_is_not_healthy,
+    "offline-disk": an_offline_log_directory_is_reported_once_with_its_partitions,
+    "offline-replica": a_log_that_cannot_be_opened_is_a_problem_and_not_a_gap,
     "idle": connections_outlast_an_interval_above_the_idle_timeout,
     "permissions": missing_permissions_are_named_and_the_documented_ones_are_enough,
     "admin-url": the_admin_url_adds_diagnoses_with_the_users_login,

@@ -117,6 +117,8 @@ pub struct Disk {
     /// The volume's disk space, which brokers before Kafka 3.3 do not report.
     pub volume: Option<Volume>,
     pub topic_bytes: BTreeMap<String, u64>,
+    /// The partitions whose logs are open here. The target of a move between directories does not count.
+    pub partitions: BTreeSet<TopicPartition>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -142,7 +144,7 @@ pub struct Partition {
     pub leader: Leader,
     pub replicas: Vec<i32>,
     pub isr: Vec<i32>,
-    /// Replicas on a broker or in a log directory that is down.
+    /// The replicas that Metadata lists as offline: their broker is down, or does not serve them.
     pub offline: Vec<i32>,
 }
 
@@ -179,6 +181,8 @@ pub struct Sample {
     /// The offsets of each partition. The second sample includes only the partitions that were blocked or had a
     /// committed offset in the first.
     pub offsets: BTreeMap<TopicPartition, Offsets>,
+    /// The partitions whose leader returned KAFKA_STORAGE_ERROR, with that broker.
+    pub storage_errors: BTreeMap<TopicPartition, i32>,
     /// The open transactions of each blocked partition.
     pub open_writes: BTreeMap<TopicPartition, Vec<OpenWrite>>,
     /// The unfinished transactions, by producer id.

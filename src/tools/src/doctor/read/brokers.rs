@@ -10,7 +10,7 @@ use ottla_client::admin::configs::Kind;
 use ottla_client::messages::describe_configs_response::DescribeConfigsResult;
 use ottla_client::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use ottla_client::messages::{DescribeClusterRequest, DescribeLogDirsRequest};
-use ottla_client::{Config, Node, codes};
+use ottla_client::{Config, Node, TopicPartition, codes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -183,6 +183,10 @@ fn disk(dir: &DescribeLogDirsResult) -> Disk {
         *sum =
             topic.partitions.iter().map(|it| it.partition_size.try_into().unwrap_or(0)).fold(*sum, u64::saturating_add);
     }
+    let partitions = dir.topics.iter().flat_map(|topic| {
+        let current = topic.partitions.iter().filter(|it| !it.is_future_key);
+        current.map(|it| TopicPartition::new(&topic.name, it.partition_index))
+    });
     let volume = match (dir.total_bytes.try_into(), dir.usable_bytes.try_into()) {
         (Ok(total_bytes @ 1..), Ok(free_bytes)) => Some(Volume { total_bytes, free_bytes }),
         _ => None,
@@ -192,6 +196,7 @@ fn disk(dir: &DescribeLogDirsResult) -> Disk {
         is_offline: dir.error_code == codes::KAFKA_STORAGE_ERROR,
         volume,
         topic_bytes,
+        partitions: partitions.collect(),
     }
 }
 

@@ -4,12 +4,14 @@
 //! - No request creates a topic. Metadata is sent with auto-creation off, and FindCoordinator, which creates the
 //!   internal topics, is never sent: each broker is asked which groups and transactions it coordinates.
 //! - Requests are batched over partitions, topics or groups.
-//! - Whatever a failed request should have returned is noted as a gap.
+//! - Whatever a failed request should have returned is noted as a gap, except that a leader's storage error is
+//!   evidence for a finding.
 
 mod brokers;
 mod controller;
 mod coordinators;
 mod groups;
+mod leader_errors;
 mod link;
 mod offsets;
 mod topics;
@@ -19,6 +21,7 @@ mod visibility;
 use super::gaps::{Cause, Gaps};
 use super::snapshot::{AddressFault, Leader, OFFSETS_TOPIC, Sample, Snapshot, TRANSACTIONS_TOPIC};
 use groups::Listed;
+use leader_errors::LeaderErrors;
 use link::{Link, address_of, concurrently};
 use ottla_client::{Config, Node, TopicPartition};
 use ottla_net::time;
@@ -192,12 +195,16 @@ impl<'a> Reader<'a> {
             }
         }
         let reads = self.peers.iter_mut().map(async |peer| {
-            let offsets = offsets::list(&mut peer.link, led.get(&peer.id).map_or(&[], Vec::as_slice), gaps).await;
+            let mut errors = LeaderErrors::new(gaps);
+            let offsets =
+                offsets::list(&mut peer.link, led.get(&peer.id).map_or(&[], Vec::as_slice), &mut errors).await;
             let blocked = offsets.iter().filter(|(partition, it)| it.is_blocked() && needs_open_writes(partition));
             let blocked = Vec::from_iter(blocked.map(|(it, _)| it.clone()));
-            (offsets, transactions::open_writes(&mut peer.link, &blocked, gaps).await)
+            let open_writes = transactions::open_writes(&mut peer.link, &blocked, &mut errors).await;
+            (peer.id, offsets, open_writes, errors.offline)
         });
-        for (offsets, open_writes) in concurrently(reads).await {
+        for (id, offsets, open_writes, offline) in concurrently(reads).await {
+            sample.storage_errors.extend(offline.into_iter().map(|it| (it, id)));
             sample.offsets.extend(offsets);
             sample.open_writes.extend(open_writes);
         }

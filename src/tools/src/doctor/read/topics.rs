@@ -73,7 +73,7 @@ pub async fn metadata(link: &mut Link, topics: Option<&[&str]>) -> Result<Metada
 }
 
 /// Applies the moves of leaders between known brokers. After any other change the former leader is still asked, and its
-/// error becomes a gap.
+/// error is recorded.
 pub fn update_leaders(snapshot: &mut Snapshot, response: &MetadataResponse) {
     for topic in &response.topics {
         let Some(known) = topic.name.as_ref().and_then(|name| snapshot.topics.get_mut(name.as_str())) else { continue };

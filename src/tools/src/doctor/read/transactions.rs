@@ -1,7 +1,8 @@
 //! Reads open transactions from both sides: from the partitions that they block, and from their coordinators (KIP-664).
 
+use super::leader_errors::LeaderErrors;
 use super::link::{ANY_VERSION, Link};
-use crate::doctor::gaps::{Cause, Gaps};
+use crate::doctor::gaps::Cause;
 use crate::doctor::snapshot::{OpenWrite, Transaction};
 use ottla_client::messages::describe_producers_request::TopicRequest;
 use ottla_client::messages::{DescribeProducersRequest, DescribeTransactionsRequest, ListTransactionsRequest};
@@ -19,7 +20,7 @@ const PERMISSION: &str = "Describe on the transactional id";
 pub async fn open_writes(
     link: &mut Link,
     partitions: &[TopicPartition],
-    gaps: &Gaps,
+    errors: &mut LeaderErrors<'_>,
 ) -> BTreeMap<TopicPartition, Vec<OpenWrite>> {
     let mut found = BTreeMap::new();
     for chunk in partitions.chunks(PARTITIONS_PER_REQUEST) {
@@ -27,7 +28,7 @@ pub async fn open_writes(
             .map(|(name, indexes)| TopicRequest::default().with_name(name.into()).with_partition_indexes(indexes));
         let response = link.send(&DescribeProducersRequest::default().with_topics(topics.collect()), ANY_VERSION).await;
         let topics = response.map(|response| response.topics).unwrap_or_else(|cause| {
-            chunk.iter().for_each(|it| gaps.add(CHECK, cause.clone(), it.to_string()));
+            chunk.iter().for_each(|it| errors.gaps.add(CHECK, cause.clone(), it.to_string()));
             Vec::new()
         });
         for topic in &topics {
@@ -39,7 +40,7 @@ pub async fn open_writes(
                         start_offset: it.current_txn_start_offset,
                         last_timestamp_ms: it.last_timestamp,
                     });
-                if gaps.note(CHECK, &partition, Cause::check(it.error_code, "Read on the topic")).is_some() {
+                if errors.note(CHECK, &partition, it.error_code, "Read on the topic") {
                     found.insert(partition, open.collect());
                 }
             }

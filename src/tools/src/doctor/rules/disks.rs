@@ -1,7 +1,7 @@
-//! Rules for log directories that are offline or filling up.
+//! Rules for log directories that are filling up.
 
 use crate::doctor::finding::{Finding, Kind, Severity, Subject};
-use crate::doctor::snapshot::{Disk, Snapshot, Volume};
+use crate::doctor::snapshot::{Broker, Disk, Snapshot, Volume};
 use crate::words::bytes;
 use std::cmp::Reverse;
 
@@ -10,23 +10,16 @@ const LARGEST_TOPICS: usize = 3;
 
 pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
     let disks = snapshot.brokers.iter().flat_map(|(id, broker)| broker.disks.iter().map(|disk| (*id, disk)));
-    disks.filter_map(|(id, disk)| if disk.is_offline { Some(offline(id, disk)) } else { filling(id, disk) }).collect()
+    disks.filter_map(|(id, disk)| filling(id, disk)).collect()
 }
 
-fn offline(id: i32, disk: &Disk) -> Finding {
-    Finding {
-        severity: Severity::Problem,
-        kind: Kind::OfflineDisk,
-        subject: Subject::broker(id),
-        evidence: format!("The log directory {} of broker {id} is offline, and so are the replicas in it.", disk.path),
-        advice: format!(
-            "The log of broker {id} has the cause. Repair the disk or free disk space, and restart the broker."
-        ),
-    }
+/// Whether a volume of the broker has so little disk space that this is a problem.
+pub fn is_nearly_full(id: i32, broker: &Broker) -> bool {
+    broker.disks.iter().filter_map(|disk| filling(id, disk)).any(|it| it.severity == Severity::Problem)
 }
 
 fn filling(id: i32, disk: &Disk) -> Option<Finding> {
-    let Volume { total_bytes, free_bytes } = disk.volume?;
+    let Volume { total_bytes, free_bytes } = disk.volume.filter(|_| !disk.is_offline)?;
     let log_bytes = disk.topic_bytes.values().copied().fold(0, u64::saturating_add);
     let free_percent = (u128::from(free_bytes) * 100).checked_div(total_bytes.into())?;
     // The percentage alone would warn about a developer's large disk that has space for many times the broker's data.

@@ -7,6 +7,7 @@ mod brokers;
 mod disks;
 mod groups;
 mod lag;
+mod offline;
 mod partitions;
 mod settings;
 #[cfg(test)]
@@ -20,6 +21,7 @@ pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
     let rules = [
         brokers::check,
         disks::check,
+        offline::check,
         partitions::check,
         settings::check,
         transactions::check,

@@ -1,27 +1,90 @@
 //! Rules for partitions that have no leader, or too few replicas in sync. A partition gets only its worst finding.
+//!
+//! A failed disk affects many partitions in the same way, so those that miss the same failed replicas share a finding.
 
+use super::offline::{Outage, outage};
 use crate::doctor::finding::{Finding, Kind, Severity, Subject};
 use crate::doctor::snapshot::{Leader, Partition, Snapshot, Topic};
 use crate::doctor::text::option;
 use crate::java::join;
+use crate::words::some_of;
 use ottla_client::TopicPartition;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
-    let finding = |(name, topic, partition): (&str, &Topic, &Partition)| {
+    let mut findings = Vec::new();
+    let mut alike = BTreeMap::<_, Vec<Finding>>::new();
+    for (name, topic, partition) in snapshot.partitions() {
         let name = TopicPartition::new(name, partition.index);
-        match partition.leader {
-            Leader::Offline => Some(offline(snapshot, name, partition)),
-            Leader::Broker(_) | Leader::Unlisted => out_of_sync(snapshot, name, topic, partition),
+        let outages = Outages::of(snapshot, &name, partition);
+        let finding = match partition.leader {
+            Leader::Offline => Some(offline(snapshot, name, partition, &outages)),
+            Leader::Broker(_) | Leader::Unlisted => out_of_sync(snapshot, name, topic, partition, &outages),
+        };
+        match finding {
+            Some(finding) if outages.has_failure() => {
+                alike.entry((finding.kind.clone(), outages)).or_default().push(finding);
+            }
+            finding => findings.extend(finding),
         }
-    };
-    snapshot.partitions().filter_map(finding).collect()
+    }
+    findings.extend(alike.into_iter().filter_map(|((_, outages), alike)| merge(alike, &outages)));
+    findings
 }
 
-fn offline(snapshot: &Snapshot, name: TopicPartition, partition: &Partition) -> Finding {
-    let mut advice = remedy(snapshot, partition, &partition.replicas).unwrap_or_else(|| {
+/// The brokers whose replicas a partition is missing, by cause. Each list is sorted.
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Outages {
+    down: Vec<i32>,
+    directory: Vec<i32>,
+    replica: Vec<i32>,
+    withheld: Vec<i32>,
+    /// Whether the partition has no leader, but a replica that an unclean election could choose.
+    has_unclean_candidate: bool,
+}
+
+impl Outages {
+    fn of(snapshot: &Snapshot, name: &TopicPartition, partition: &Partition) -> Outages {
+        let is_leaderless = partition.leader == Leader::Offline;
+        // The last member stays in the ISR of a partition without a leader.
+        let missing = partition.replicas.iter().copied().filter(|id| is_leaderless || !partition.isr.contains(id));
+        let mut outages = Outages::default();
+        for id in BTreeSet::from_iter(missing) {
+            match outage(snapshot, name, partition, id) {
+                Some(Outage::BrokerDown) => outages.down.push(id),
+                Some(Outage::Directory) => outages.directory.push(id),
+                Some(Outage::Replica) => outages.replica.push(id),
+                Some(Outage::Withheld) => outages.withheld.push(id),
+                None => outages.has_unclean_candidate = is_leaderless,
+            }
+        }
+        outages
+    }
+
+    /// Whether a replica has failed on a running broker.
+    fn has_failure(&self) -> bool {
+        !self.directory.is_empty() || !self.replica.is_empty()
+    }
+
+    /// Returns the advice for these replicas, if there are any.
+    fn remedy(&self) -> Option<String> {
+        let steps = [
+            (&self.down, "Start", "."),
+            (&self.directory, "Repair the offline log directory of", "."),
+            (&self.replica, "Bring the offline replicas of", " back, as offline-replica advises."),
+            (&self.withheld, "Look in the log of", " for a full or hung disk, or an incomplete replica."),
+        ];
+        let needed = steps.into_iter().filter(|(ids, ..)| !ids.is_empty());
+        let steps = Vec::from_iter(needed.map(|(ids, before, after)| format!("{before} {}{after}", brokers(ids))));
+        (!steps.is_empty()).then(|| steps.join(" "))
+    }
+}
+
+fn offline(snapshot: &Snapshot, name: TopicPartition, partition: &Partition, outages: &Outages) -> Finding {
+    let mut advice = outages.remedy().unwrap_or_else(|| {
         "Its brokers are running. Look for this partition in the log of the active controller.".into()
     });
-    if partition.replicas.iter().any(|id| snapshot.brokers.contains_key(id) && !partition.offline.contains(id)) {
+    if outages.has_unclean_candidate {
         advice += &format!(
             " As a last resort, `ottla kafka-leader-election {} --election-type unclean {} --partition \
              {}` elects a replica that is out of sync, which loses records.",
@@ -43,7 +106,13 @@ fn offline(snapshot: &Snapshot, name: TopicPartition, partition: &Partition) -> 
     }
 }
 
-fn out_of_sync(snapshot: &Snapshot, name: TopicPartition, topic: &Topic, partition: &Partition) -> Option<Finding> {
+fn out_of_sync(
+    snapshot: &Snapshot,
+    name: TopicPartition,
+    topic: &Topic,
+    partition: &Partition,
+    outages: &Outages,
+) -> Option<Finding> {
     let Partition { replicas, isr, .. } = partition;
     let adding = snapshot.reassignments.as_ref().and_then(|all| all.get(&name)).map_or(&[][..], Vec::as_slice);
     let wanted = replicas.len().saturating_sub(adding.len());
@@ -53,7 +122,7 @@ fn out_of_sync(snapshot: &Snapshot, name: TopicPartition, topic: &Topic, partiti
         return None;
     }
     let missing = Vec::from_iter(replicas.iter().copied().filter(|id| !isr.contains(id)));
-    let remedy = remedy(snapshot, partition, &missing);
+    let remedy = outages.remedy();
     let counts = format!("{name} has {} of {} replicas in sync", isr.len(), replicas.len());
     let (severity, kind, evidence) = match min_isr {
         Some(min) => (
@@ -78,18 +147,25 @@ fn out_of_sync(snapshot: &Snapshot, name: TopicPartition, topic: &Topic, partiti
     Some(Finding { severity, kind, subject: Subject::partitions(vec![name]), evidence, advice })
 }
 
-/// Returns advice for the `missing` replicas whose broker or log directory is down, if there are any.
-fn remedy(snapshot: &Snapshot, partition: &Partition, missing: &[i32]) -> Option<String> {
-    let (running, down): (Vec<i32>, Vec<i32>) = missing.iter().partition(|id| snapshot.brokers.contains_key(id));
-    let failed = Vec::from_iter(running.into_iter().filter(|id| partition.offline.contains(id)));
-    let mut steps = Vec::new();
-    if !down.is_empty() {
-        steps.push(format!("Start {}.", brokers(&down)));
+/// Combines findings of one kind that have the same `outages`.
+fn merge(alike: Vec<Finding>, outages: &Outages) -> Option<Finding> {
+    let partitions = Vec::from_iter(alike.iter().flat_map(|it| it.subject.partitions.iter().cloned()));
+    let mut merged = alike.into_iter().next()?;
+    if partitions.len() > 1 {
+        let condition = match merged.kind {
+            Kind::OfflinePartition => "have no leader, so they cannot be written or read",
+            Kind::UnderMinIsr => {
+                "have fewer replicas in sync than min.insync.replicas, so writes with acks=all are rejected"
+            }
+            _ => "have a replica out of sync, so they survive fewer failures than planned",
+        };
+        merged.evidence = format!("{} partitions {condition}: {}.", partitions.len(), some_of(&partitions));
+        if outages.has_unclean_candidate {
+            merged.advice += " Each of the other partitions needs the same command.";
+        }
+        merged.subject = Subject::partitions(partitions);
     }
-    if !failed.is_empty() {
-        steps.push(format!("Repair the offline log directory of {}.", brokers(&failed)));
-    }
-    (!steps.is_empty()).then(|| steps.join(" "))
+    Some(merged)
 }
 
 fn brokers(ids: &[i32]) -> String {

@@ -117,7 +117,24 @@ impl Snapshot {
     fn disk(&mut self, total_gib: u64, free_gib: u64, topic_gib: u64) {
         let volume = Some(Volume { total_bytes: total_gib * GIB, free_bytes: free_gib * GIB });
         let topic_bytes = [("small".into(), 1), ("t".into(), topic_gib * GIB)].into();
-        self.broker(1).disks = vec![Disk { path: "/d".into(), is_offline: false, volume, topic_bytes }];
+        self.broker(1).disks = vec![Disk { path: "/d".into(), volume, topic_bytes, ..Disk::default() }];
+    }
+
+    fn fail_disk(&mut self, id: i32, path: &str) -> &mut Self {
+        self.broker(id).disks.push(Disk { path: path.into(), is_offline: true, ..Disk::default() });
+        self
+    }
+
+    fn list_offline(&mut self, ids: &[i32]) -> &mut Self {
+        self.partition().offline = ids.into();
+        self
+    }
+
+    /// Gives the topic `count` partitions in the state of its first.
+    fn repeat_partition(&mut self, count: i32) -> &mut Self {
+        let first = self.partition().clone();
+        self.topic().partitions = (0..count).map(|index| Partition { index, ..first.clone() }).collect();
+        self
     }
 
     fn later(&mut self) -> &mut Sample {
@@ -284,11 +301,6 @@ fn partitions_with_missing_replicas() {
             &["problem offline-partition: --election-type unclean --topic t --partition 0", "problem broker-down"],
         ),
         ("below min ISR", |it| _ = it.place(&[1, 2, 3], &[1], 2), &["problem under-min-isr: network of brokers 2, 3"]),
-        (
-            "a failed directory",
-            |it| it.place(&[1, 2, 3], &[1, 2], 2).partition().offline = vec![3],
-            &["problem under-replicated: log directory of broker 3"],
-        ),
         ("a reassignment", |it| it.place(&[1, 2, 3], &[1, 2], 1).reassignments = Some([(t0(), vec![3])].into()), &[]),
         (
             "a reassignment and a slow follower",
@@ -374,12 +386,135 @@ fn disks() {
         ("nearly full", |it| it.disk(1000, 30, 900), &["problem disk-filling: retention.ms"]),
         ("a laptop with enough space", |it| it.disk(1000, 30, 1), &[]),
         ("filled by others", |it| it.disk(1000, 0, 1), &["problem disk-filling: outside this directory"]),
+    ]);
+}
+
+#[test]
+fn offline_log_directories() {
+    run(&[
         (
-            "offline",
-            |it| it.broker(2).disks = vec![Disk { is_offline: true, ..Disk::default() }],
-            &["problem offline-disk: broker 2"],
+            "without partitions",
+            |it| _ = it.fail_disk(2, "/a"),
+            &["problem offline-disk: /a of broker 2 is offline, so"],
+        ),
+        ("two of one broker", |it| _ = it.fail_disk(2, "/a").fail_disk(2, "/b"), &["problem offline-disk: /a, /b of"]),
+        (
+            "with a follower",
+            |it| _ = it.fail_disk(3, "/a").place(&[1, 2, 3], &[1, 2], 2).list_offline(&[3]),
+            &[
+                "problem offline-disk: has 1 offline replica: t-0. Other brokers serve 1 partition",
+                "problem under-replicated: log directory of broker 3",
+            ],
+        ),
+        (
+            "before the controller knows",
+            |it| it.fail_disk(1, "/a").first.storage_errors = [(t0(), 1)].into(),
+            &["problem offline-disk: t-0. It is still the leader of 1 partition"],
         ),
     ]);
+}
+
+#[test]
+fn replicas_that_have_failed_alone() {
+    run(&[
+        (
+            "the only replica",
+            |it| _ = it.single_node().place(&[1], &[], 1).list_offline(&[1]),
+            &[
+                "problem offline-partition: Bring the offline replicas of broker 1 back",
+                "problem offline-replica: Broker 1 has 1 offline replica: t-0. 1 partition cannot be written or read.",
+            ],
+        ),
+        (
+            "a follower",
+            |it| _ = it.place(&[1, 2, 3], &[1, 2], 2).list_offline(&[3]),
+            &["problem offline-replica: The log of broker 3 has the cause", "problem under-replicated: broker 3 back"],
+        ),
+        (
+            "a replica that is being added",
+            |it| it.place(&[1, 2, 3], &[1, 2], 1).list_offline(&[3]).reassignments = Some([(t0(), vec![3])].into()),
+            &["problem offline-replica: Broker 3"],
+        ),
+        (
+            "a leader that looks healthy in Metadata",
+            |it| it.single_node().first.storage_errors = [(t0(), 1)].into(),
+            &["problem offline-replica: clients get KAFKA_STORAGE_ERROR"],
+        ),
+        (
+            "a leader that fails during the interval",
+            |it| it.later().storage_errors = [(t0(), 1)].into(),
+            &["problem offline-replica: Broker 1"],
+        ),
+        (
+            "a leader that a reassignment has added during the interval",
+            |it| it.place(&[1, 2], &[1, 2], 1).later().storage_errors = [(t0(), 3)].into(),
+            &["problem offline-replica: Broker 3"],
+        ),
+        (
+            "an error in both samples",
+            |it| _ = it.both(|it| it.storage_errors = [(t0(), 1)].into()),
+            &["problem offline-replica: has 1 offline replica"],
+        ),
+    ]);
+}
+
+#[test]
+fn a_stopped_broker_or_a_full_disk_is_not_a_failed_disk() {
+    run(&[
+        (
+            "stopped",
+            |it| _ = it.fence(3).place(&[1, 2, 3], &[1, 2], 2).list_offline(&[3]),
+            &["problem broker-down", "problem under-replicated: Start broker 3."],
+        ),
+        (
+            "a log that cannot be created on a full disk",
+            |it| it.place(&[1, 2, 3], &[2, 3], 2).list_offline(&[1]).disk(1000, 0, 900),
+            &["problem offline-replica: low on disk space", "problem disk-filling", "problem under-replicated"],
+        ),
+        (
+            "an open log that is kept out of the ISR",
+            |it| {
+                it.place(&[1, 2, 3], &[2, 3], 2).list_offline(&[1]).disk(1000, 0, 900);
+                it.broker(1).disks[0].partitions = [t0()].into();
+            },
+            &["problem disk-filling", "problem under-replicated: log of broker 1 for a full or hung disk"],
+        ),
+    ]);
+}
+
+#[test]
+fn partitions_that_miss_the_same_failed_replicas_share_a_finding() {
+    fn failed<'a>(it: &'a mut Snapshot, replicas: &[i32], isr: &[i32]) -> &'a mut Snapshot {
+        it.fail_disk(3, "/a").place(replicas, isr, 2).list_offline(&[3]).repeat_partition(500)
+    }
+    run(&[
+        (
+            "under-replicated",
+            |it| _ = failed(it, &[1, 2, 3], &[1, 2]),
+            &[
+                "problem offline-disk: 500 offline replicas: t-0, t-1, t-2 and 497 more.",
+                "problem under-replicated: 500",
+            ],
+        ),
+        (
+            "below min ISR",
+            |it| _ = failed(it, &[1, 2, 3], &[1]),
+            &["problem under-min-isr: 500 partitions have fewer", "problem offline-disk"],
+        ),
+        (
+            "without a leader",
+            |it| _ = failed(it, &[1, 2, 3], &[]),
+            &["problem offline-partition: Each of the other partitions needs the same", "problem offline-disk"],
+        ),
+        (
+            "one of them is worse",
+            |it| failed(it, &[1, 2, 3], &[1, 2]).partition().isr = vec![1],
+            &["problem under-min-isr: t-0 has 1 of 3", "problem offline-disk", "problem under-replicated: 499"],
+        ),
+    ]);
+    for finding in check(failed(&mut healthy(), &[1, 2, 3], &[1, 2])) {
+        assert_eq!((finding.subject.partitions.len(), finding.subject.topics), (500, vec!["t".to_owned()]));
+    }
 }
 
 #[test]
