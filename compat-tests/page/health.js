@@ -2,6 +2,8 @@
 'use strict'
 
 const assert = require('assert/strict')
+const fs = require('fs')
+const path = require('path')
 const { eventually } = require('./broker')
 
 const QUICK_FENCING = ['broker.session.timeout.ms=3000', 'broker.heartbeat.interval.ms=300']
@@ -103,6 +105,33 @@ module.exports = {
     await tab.fits('broker')
     await tab.click('link', 'ACLs')
     await tab.sees('This node has no authorizer')
+  },
+
+  async 'an offline log directory and its replicas are shown, and the other partitions can be read'({ start, tab }) {
+    const broker = await start()
+    await broker.stop()
+    const [data, spare] = ['data', '<b>spare'].map(name => path.join(broker.directory, name))
+    broker.args = [...broker.args.filter(it => it !== '--ephemeral'), '--override', `log.dirs=${data},${spare}`]
+    await broker.start()
+    await broker.topic('orders', [0, 1].map(partition => ({ partition, value: `in ${partition}` })), { numPartitions: 2 })
+    await broker.stop()
+    const lost = fs.existsSync(path.join(spare, 'orders-0')) ? 0 : 1
+    fs.rmSync(spare, { recursive: true })
+    fs.writeFileSync(spare, 'a file')
+    await broker.start()
+    await tab.visit(broker.url, 'topics')
+    await tab.hasHealth(['1 partition offline', `Disk offline on broker 1: ${spare}`, '1 replica offline on broker 1'])
+    await tab.shows('Topics', 'Topic', ['orders1 offline1 replica offline'])
+    await tab.click('link', '1 replica offline on broker 1')
+    await tab.shows('Offline replicas', ['Topic', 'Broker', 'Partitions', 'Unavailable partitions'], [['orders', 1, lost, lost]])
+    await tab.fits('brokers-offline-replicas')
+    await tab.click('link', 'orders')
+    await tab.sees(`Partition ${lost}: the replica on broker 1 is offline`)
+    await tab.showsRow('Partitions', { Partition: `Partition ${lost}`, Leader: 'offline', Replicas: '1 offline on broker 1' })
+    await tab.fits('topic-offline-replica')
+    await tab.click('link', 'Records')
+    await tab.sees(`in ${1 - lost}`)
+    await tab.sees(`These partitions cannot be read now: ${lost}.`)
   },
 
   async 'a full disk is in the health line, which leads to its directory'({ start, tab }) {

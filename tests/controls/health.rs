@@ -20,7 +20,7 @@ fn with_silent_peer() -> (Controlled, Follower) {
     (node, peer)
 }
 
-fn create_on(client: &mut Client, topic: &str, brokers: &[i32], configs: &[(&str, &str)]) {
+pub(super) fn create_on(client: &mut Client, topic: &str, brokers: &[i32], configs: &[(&str, &str)]) {
     let mut request = create_request(topic, -1, configs);
     let replicas = brokers.iter().copied().map(BrokerId).collect();
     request.topics[0].replication_factor = -1;
@@ -47,7 +47,7 @@ fn a_healthy_node_reports_no_problem_and_nothing_missing() {
     create(&mut node.broker.connect(), "t", 2, &[("min.insync.replicas", "2")]);
     let sound = json!({
         "stale": null, "has_controller": true, "down": [], "unreached": [], "restricted": [],
-        "partitions": counts(0, 0, 0), "disks": [], "failed_coordinators": 0, "corrupt": 0,
+        "partitions": counts(0, 0, 0), "disks": [], "failed_coordinators": 0, "corrupt": 0, "offline_replicas": [],
     });
     assert_eq!(node.ask("health", json!({})), sound);
     for list in ["groups", "transactions"] {
@@ -173,7 +173,8 @@ fn a_full_disk_and_its_topics_are_shown_to_authorized_users() {
 
     node.allow_alice(Operation::Describe, ResourceType::Topic, "mine");
     node.allow_alice(Operation::Describe, ResourceType::Cluster, "kafka-cluster");
-    assert_eq!(node.ask("health", json!({}))["disks"], json!([{ "broker": 1, "fault": "full" }]));
+    let full = json!([{ "broker": 1, "fault": "full", "paths": [node.dir.path().join("data")] }]);
+    assert_eq!(node.ask("health", json!({}))["disks"], full);
     let directory = &node.ask("disks", json!({}))["brokers"][0]["directories"][0];
     assert_eq!([&directory["fault"], &directory["topics"]], [&json!("full"), &json!(1)]);
     assert_eq!(each(&directory["largest"], "name"), json!(["mine"]));

@@ -10,6 +10,7 @@ mod groups;
 mod guards;
 mod health;
 mod insights;
+mod offline;
 mod page;
 mod races;
 mod reading;

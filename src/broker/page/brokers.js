@@ -1,6 +1,8 @@
-// The brokers of the cluster with their disks, the corrupt replicas of this one, and one broker with its settings.
+// The brokers of the cluster with their disks and offline replicas, the corrupt replicas of this one, and one broker
+// with its settings.
 
 import { ask } from "./api.js";
+import { OFFLINE_REPLICA_ADVICE } from "./conditions.js";
 import { configuration } from "./configuration.js";
 import { disksOf, disksSection } from "./disks.js";
 import { h, patch } from "./dom.js";
@@ -9,14 +11,14 @@ import { searchBox } from "./list.js";
 import { brokerNames } from "./missing.js";
 import { live, SLOW_MS } from "./poll.js";
 import { address } from "./route.js";
-import { absent, counted, digits, line, number } from "./text.js";
+import { absent, counted, digits, line, number, ranges } from "./text.js";
 import { badge, empty, facts, footer, heading, link, notice, problem, section, table, trail } from "./widgets.js";
 
 /** @param {Scope} scope */
 export function brokersView({ node, signal }) {
   const damages = h("div", {});
   const { element } = live(signal, async (signal) => {
-    const { controller, brokers, damage } = await ask("brokers", {}, signal);
+    const { controller, brokers, damage, offline_replicas } = await ask("brokers", {}, signal);
     const health = latestHealth();
     patch(damages, damage && section(`Corrupt replicas of broker ${node.node_id}`, damaged(damage),
       brokers.length > 1 && footer("Each broker’s web UI shows only its own corrupt replicas.")));
@@ -39,6 +41,7 @@ export function brokersView({ node, signal }) {
         { title: "Leaders", kind: "number", cell: (it) => number(it.leaders) },
         { title: "Replicas", kind: "number", cell: (it) => number(it.replicas) },
       ]),
+      offline_replicas.total > 0 && offlineSection(offline_replicas),
     ];
   });
   return [heading("Brokers"), element, disksSection(signal), damages];
@@ -60,6 +63,19 @@ function explanations({ node_id }, { stale, has_controller, down, unreached, res
     restricted.length > 0 && notice(`The inter-broker user of node ${node_id} may not describe the cluster at `
       + `${brokerNames(restricted)}, so groups, transactions and sizes may be missing. Add it to super.users.`),
   ];
+}
+
+/** @param {OfflineReplicas} offline */
+function offlineSection({ total, rows }) {
+  return section("Offline replicas",
+    problem(`These brokers are running, but do not serve these replicas. ${OFFLINE_REPLICA_ADVICE}`),
+    table("Offline replicas", rows, (it) => `${it.broker} ${it.topic}`, [
+      { title: "Topic", kind: "wide", cell: (it) => link("topics", it.topic, { tab: "partitions" }) },
+      { title: "Broker", cell: (it) => h("a", { href: address("brokers", `${it.broker}`) }, it.broker) },
+      { title: "Partitions", cell: (it) => ranges(it.partitions) },
+      { title: "Unavailable partitions", cell: (it) => ranges(it.unavailable) || absent() },
+    ]),
+    total > rows.length && footer(`The first ${digits(rows.length)} of ${digits(total)}`));
 }
 
 /** @param {Scope} scope @param {string} name */

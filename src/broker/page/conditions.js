@@ -13,6 +13,8 @@ export const CONDITIONS = {
     meaning: "Such a partition has a leader, but one of its replicas is down or lagging." },
 };
 export const CONDITION_IDS = /** @type {Condition[]} */ (Object.keys(CONDITIONS));
+export const OFFLINE_REPLICA_ADVICE = "The broker’s log has the cause. Fix it, and restart the broker if the replica "
+  + "stays offline.";
 
 /** @param {Condition} id */
 export const conditionBadge = (id) => badge(CONDITIONS[id].label, CONDITIONS[id].tone);

@@ -12,7 +12,8 @@ const NEARLY_FULL = 0.9;
 const NAMED_MAX = 3;
 const FAULTS = {
   full: "This directory is full, so its partitions reject writes. Free disk space, lower retention or delete topics.",
-  offline: "This directory is offline, so its replicas serve nobody. The broker’s log has the cause.",
+  offline: "This directory is offline, so its replicas serve nobody. The broker’s log has the cause. "
+    + "Repair or mount the disk, or fix its permissions, and restart the broker.",
   hung: "The disk of this directory does not respond, so its replicas serve nobody.",
 };
 

@@ -8,7 +8,7 @@ import { h, part, patch } from "./dom.js";
 import { brokerNames } from "./missing.js";
 import { poll } from "./poll.js";
 import { address } from "./route.js";
-import { counted } from "./text.js";
+import { counted, line } from "./text.js";
 
 /** The node waits five seconds for a frozen broker, so a response that takes longer than this is overdue. */
 const OVERDUE_MS = 7000;
@@ -44,7 +44,7 @@ export function watchHealth(signal, { node_id }) {
   });
 }
 
-/** @param {string} key @param {string} tone @param {string} text @param {string} [href] */
+/** @param {string} key @param {string} tone @param {Child} text @param {string} [href] */
 const item = (key, tone, text, href) =>
   h("li", { "data-key": key, class: tone }, href ? h("a", { href }, text) : text);
 
@@ -66,8 +66,11 @@ function cluster(nodeId) {
     ...CONDITION_IDS.map((id) => partitions[id] > 0 && item(id, id === "under_replicated" ? "busy" : "bad",
       `${counted(partitions[id], "partition")} ${CONDITIONS[id].label}`,
       address("topics", undefined, { condition: id }))),
-    ...disks.map(({ broker, fault }) =>
-      item(`${fault} ${broker}`, "bad", `Disk ${fault} on broker ${broker}`, address("brokers", `${broker}`))),
+    ...disks.map(({ broker, fault, paths }) => item(`${fault} ${broker}`, "bad",
+      [`Disk ${fault} on broker ${broker}`, fault === "offline" && paths.length > 0 && [": ", line(paths.join(", "))]],
+      address("brokers", `${broker}`))),
+    ...latest.offline_replicas.map(({ broker, count }) =>
+      item(`replicas ${broker}`, "bad", `${counted(count, "replica")} offline on broker ${broker}`, brokers)),
   ].filter(Boolean);
   return problems.length ? problems : [item("state", "good", "No known problems", brokers)];
 }

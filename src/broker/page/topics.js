@@ -2,14 +2,14 @@
 
 import { activityOf } from "./activity.js";
 import { ask } from "./api.js";
-import { CONDITION_IDS, conditionBadge, conditionBadges, CONDITIONS } from "./conditions.js";
+import { CONDITION_IDS, conditionBadge, conditionBadges, CONDITIONS, OFFLINE_REPLICA_ADVICE } from "./conditions.js";
 import { configuration } from "./configuration.js";
 import { diagnosesColumn, diagnosesOf } from "./diagnoses.js";
 import { h } from "./dom.js";
 import { groupsNotice, groupsTable } from "./lag.js";
 import { listView, paged } from "./list.js";
 import { createButton, topicActions } from "./manage.js";
-import { isIncomplete } from "./missing.js";
+import { brokerNames, isIncomplete } from "./missing.js";
 import { live } from "./poll.js";
 import { recordsView } from "./records.js";
 import { address } from "./route.js";
@@ -39,6 +39,7 @@ export function topicsView(scope) {
           link("topics", it.name),
           it.internal && badge("internal"),
           conditionBadges(it.conditions),
+          it.offline_replicas > 0 && badge(`${counted(it.offline_replicas, "replica")} offline`, "bad"),
         ] },
         ...diagnosesColumn("topics", topics),
         { title: "Partitions", field: "partitions", kind: "number", cell: (it) => number(it.partitions) },
@@ -93,17 +94,24 @@ export function topicView(scope, name) {
     tab === "activity" && activityOf(scope.signal, name)];
 }
 
-/** Names the partitions that are in a bad condition, or whose figures are missing. @param {Partition[]} all */
+/**
+ * Names the partitions that are in a bad condition, that have an offline replica, or whose figures are missing.
+ * @param {Partition[]} all
+ */
 function troubles(all) {
   const named = (/** @type {Partition[]} */ some) =>
     `${some.length === 1 ? "Partition" : "Partitions"} ${ranges(some.map((it) => it.partition))}`;
-  const silent = all.filter((it) => it.unread && it.condition !== "offline");
+  const silent = all.filter((it) => it.unread && it.condition !== "offline"
+    && !it.offline_replicas.includes(it.leader));
+  const brokers = [...new Set(all.flatMap((it) => it.offline_replicas))].sort((a, b) => a - b);
   return [
     CONDITION_IDS.map((id) => {
       const some = all.filter((it) => it.condition === id);
       const text = `${named(some)} ${some.length === 1 ? "is" : "are"} ${CONDITIONS[id].label}. `;
       return some.length > 0 && (id === "under_replicated" ? notice : problem)(text + CONDITIONS[id].meaning);
     }),
+    brokers.map((id) => problem(`${named(all.filter((it) => it.offline_replicas.includes(id)))}: the replica on `
+      + `broker ${id} is offline, although the broker is running. ${OFFLINE_REPLICA_ADVICE}`)),
     silent.length > 0 && notice(`${named(silent)}: offsets or sizes are missing, because the leader did not respond.`),
   ];
 }
@@ -131,7 +139,8 @@ function partitions(topic, rows, slice) {
     { title: "Partition", cell: (it) =>
       h("a", { href: address("topics", topic, { partition: `${it.partition}` }) }, `Partition ${it.partition}`) },
     { title: "Leader", cell: (it) => (it.leader < 0 ? conditionBadge("offline") : it.leader) },
-    { title: "Replicas", cell: (it) => it.replicas.join(", ") },
+    { title: "Replicas", cell: (it) => [it.replicas.join(", "),
+      it.offline_replicas.length > 0 && [" ", badge(`offline on ${brokerNames(it.offline_replicas)}`, "bad")]] },
     { title: "In sync", cell: (it) =>
       [it.isr.join(", ") || absent(), it.condition && it.condition !== "offline" && conditionBadge(it.condition)] },
     { title: "Start offset", kind: "number", cell: (it) => number(it.start) },

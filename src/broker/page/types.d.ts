@@ -39,8 +39,12 @@ type Condition = "offline" | "below_min_isr" | "under_replicated";
 /** `stale` says why the node's metadata may be out of date. `restricted` brokers hide things from the node's user. */
 interface Health {
   stale: string | null; has_controller: boolean; down: number[]; unreached: number[]; restricted: number[];
-  partitions: Record<Condition, number>; disks: { broker: number; fault: DiskFault }[]; failed_coordinators: number;
-  corrupt: number;
+  partitions: Record<Condition, number>; disks: { broker: number; fault: DiskFault; paths: string[] }[];
+  failed_coordinators: number; corrupt: number; offline_replicas: { broker: number; count: number }[];
+}
+/** The offline replicas of running brokers. No other replica serves the partitions in `unavailable`. */
+interface OfflineReplicas {
+  total: number; rows: { broker: number; topic: string; partitions: number[]; unavailable: number[] }[];
 }
 /** What a list of groups or transactions is missing. */
 interface Missing { unreached: number[]; no_coordinator: boolean; unread: number }
@@ -61,10 +65,10 @@ interface Acl {
 }
 interface TopicRow {
   name: string; internal: boolean; partitions: number; replication_factor: number;
-  conditions: Record<Condition, number>; records: number | null; size: number | null;
+  conditions: Record<Condition, number>; offline_replicas: number; records: number | null; size: number | null;
 }
 interface Partition { partition: number; leader: number; replicas: number[]; isr: number[]; start: number | null;
-  end: number | null; size: number | null; condition: Condition | null; unread: boolean }
+  end: number | null; size: number | null; condition: Condition | null; unread: boolean; offline_replicas: number[] }
 interface Setting {
   name: string; value: string | null; sensitive?: boolean;
   source: "topic" | "broker" | "dynamic" | "cluster" | "static" | "default";
@@ -158,7 +162,7 @@ interface Changes {
 
 interface Answers {
   node: NodeInfo;
-  brokers: { controller: number; brokers: Broker[]; damage: Damage | null };
+  brokers: { controller: number; brokers: Broker[]; damage: Damage | null; offline_replicas: OfflineReplicas };
   health: Health;
   disks: { brokers: { id: number; error: string | null; directories: Directory[] }[] };
   settings: { configs: Setting[] };

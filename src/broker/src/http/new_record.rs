@@ -51,7 +51,12 @@ impl NewRecord {
         let partition = match (fields.index("partition")?, &key) {
             (Some(index), _) => index,
             (None, Some(key)) => partition_of_key(key, count) as i32,
-            (None, None) => node.rng.lock().below(count as u64) as i32,
+            (None, None) => {
+                // Like Kafka's producer, avoid the partitions without a leader unless there are no others.
+                let led = Vec::from_iter(topic.partitions.iter().filter(|(_, it)| it.has_leader()).map(|(at, _)| *at));
+                let choice = node.rng.lock().below(led.len().max(1) as u64) as usize;
+                led.get(choice).copied().unwrap_or(0)
+            }
         };
         let absent = || Refusal::missing(format!("{name} has no partition {partition}; it has 0 to {}", count - 1));
         let leader = topic.partition(partition).ok_or_else(absent)?.leader;

@@ -1,5 +1,6 @@
-//! The UI's queries about this node, the brokers and their settings, corrupt replicas and recent requests.
+//! The UI's queries about this node, the brokers and their settings, offline and corrupt replicas, and recent requests.
 
+use super::offline::OfflineReplicas;
 use super::rows::{ROWS_MAX, Rows, may_describe};
 use crate::http::damage::damaged_replicas;
 use crate::http::{Answer, Fields, Refusal, User, controls};
@@ -59,7 +60,10 @@ pub fn brokers(node: &Node, user: &User) -> Value {
         })
     });
     let damage = damage(node, user);
-    json!({ "controller": node.controller.leader().id, "brokers": Vec::from_iter(brokers), "damage": damage })
+    json!({
+        "controller": node.controller.leader().id, "brokers": Vec::from_iter(brokers), "damage": damage,
+        "offline_replicas": OfflineReplicas::new(node, &image).list(user),
+    })
 }
 
 /// Describes this node's corrupt replicas. No Kafka request returns another broker's lost offsets. Returns null on a

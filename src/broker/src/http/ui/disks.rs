@@ -4,7 +4,9 @@ use super::rows::may_describe;
 use super::{fan_out, sizes};
 use crate::http::{Answer, Fields, User};
 use crate::node::Node;
+use crate::server::admin_client::ask;
 use ottla_base::errors::KafkaError;
+use ottla_base::ids::DIRECTORY_LOST;
 use ottla_client::text;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::image::MetadataImage;
@@ -14,7 +16,7 @@ use ottla_replication::progress::Pace;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// How many topics of a directory are listed.
@@ -76,20 +78,40 @@ fn directory(user: &User, directory: &DescribeLogDirsResult, fault: Option<Fault
     })
 }
 
-/// Returns the faults that are known without asking a disk, as `{broker, fault}`: all of this node's, and the offline
-/// directories that hold replicas of other brokers.
-pub fn faults(node: &Node, image: &MetadataImage) -> Vec<Value> {
-    let own = (0..node.replicas.directories().all().len()).filter_map(|at| own_fault(node, at));
-    let mut faults: BTreeSet<_> = own.map(|fault| (node.id, fault)).collect();
+/// Asks another broker for the paths of its offline directories. The metadata has neither paths nor the directories
+/// that hold no replica. Returns `None` if the broker does not say.
+pub async fn offline_paths(node: &Arc<Node>, broker: i32) -> Option<Vec<String>> {
+    // Version 3 has no sizes of volumes, so the broker need not wait for a disk.
+    let response = ask(node, broker, &DescribeLogDirsRequest { topics: Some(Vec::new()) }, 3).await.ok()?;
+    let offline = response.results.iter().filter(|it| it.error_code == KafkaError::KafkaStorageError.code());
+    (response.error_code == 0).then(|| offline.map(|it| it.log_dir.to_string()).collect())
+}
+
+/// Returns the faults that are known without asking a disk, as `{broker, fault, paths}`: all of this node's, and the
+/// offline directories of other brokers. `reported` has the results of [`offline_paths`]. For a broker that is missing
+/// there, the metadata shows offline directories that hold replicas, without their paths.
+pub fn faults(node: &Node, image: &MetadataImage, reported: &BTreeMap<i32, Vec<String>>) -> Vec<Value> {
+    let mut faults = BTreeMap::<(i32, Fault), Vec<String>>::new();
+    let directories = node.replicas.directories();
+    for (at, fault) in directories.indexes().filter_map(|at| Some((at, own_fault(node, at)?))) {
+        // DescribeLogDirs reports absolute paths too.
+        let path = std::path::absolute(directories.path(at)).unwrap_or_else(|_| directories.path(at).to_owned());
+        faults.entry((node.id, fault)).or_default().push(path.display().to_string());
+    }
+    let with_offline = reported.iter().filter(|(_, paths)| !paths.is_empty());
+    faults.extend(with_offline.map(|(id, paths)| ((*id, Fault::Offline), paths.clone())));
     let partitions = image.topics().flat_map(|topic| topic.partitions.values());
     for partition in partitions.filter(|it| !it.has_leader() || it.isr.len() < it.replicas.len()) {
         for (id, directory) in partition.replicas.iter().zip(&partition.directories) {
-            if *id != node.id && image.broker(*id).is_some_and(|it| !it.fenced && !it.has_online_dir(*directory)) {
-                faults.insert((*id, Fault::Offline));
+            // A replica that has failed alone is in `DIRECTORY_LOST`, which says nothing about its disk.
+            let needs_metadata = *id != node.id && !reported.contains_key(id) && *directory != DIRECTORY_LOST;
+            if needs_metadata && image.broker(*id).is_some_and(|it| !it.fenced && !it.has_online_dir(*directory)) {
+                faults.entry((*id, Fault::Offline)).or_default();
             }
         }
     }
-    faults.into_iter().map(|(broker, fault)| json!({ "broker": broker, "fault": fault })).collect()
+    let describe = |((broker, fault), paths)| json!({ "broker": broker, "fault": fault, "paths": paths });
+    faults.into_iter().map(describe).collect()
 }
 
 /// Returns the fault of a local directory, if any. `at` is its index in `log.dirs`, and in a DescribeLogDirs response.

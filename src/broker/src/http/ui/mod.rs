@@ -26,6 +26,7 @@ mod health;
 mod history;
 mod lag;
 mod members;
+mod offline;
 mod records;
 mod rows;
 mod scan;

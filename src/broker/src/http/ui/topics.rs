@@ -1,6 +1,7 @@
 //! The UI's queries about topics and their partitions.
 
 use super::condition::{Condition, Conditions, Counts};
+use super::offline::OfflineReplicas;
 use super::rows::{Rows, may_describe};
 use super::sizes;
 use crate::http::{Answer, Fields, Refusal, User};
@@ -54,6 +55,7 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     let count = |it: &Partition| Some(ends.get(it)?.saturating_sub(*starts.get(it)?).max(0));
     let is_unread = unread(user, [&starts, &ends], &sizes);
     let unread = needed.iter().filter(|topic| partitions_of(topic).iter().any(&is_unread)).count();
+    let offline = OfflineReplicas::new(node, &image);
     let shown = needed.iter().map(|topic| {
         json!({
             "name": &*topic.name,
@@ -61,6 +63,7 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
             "partitions": topic.partition_count(),
             "replication_factor": topic.partition(0).map(|it| it.replicas.len() - it.adding_replicas.len()),
             "conditions": Counts::from_iter(conditions.of_topic(topic)),
+            "offline_replicas": offline.count_in(topic),
             "records": partitions_of(topic).iter().try_fold(0_i64, |sum, it| sum.checked_add(count(it)?)),
             "size": partitions_of(topic).iter().try_fold(0_i64, |sum, it| sum.checked_add(*sizes.get(it)?)),
         })
@@ -86,12 +89,14 @@ pub async fn describe(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     let image = node.metadata.image_full();
     let conditions = Conditions { node, image: &image, user };
     let is_unread = unread(user, [&starts, &ends], &sizes);
+    let offline = OfflineReplicas::new(node, &image);
     let partitions = topic.partitions.iter().map(|(index, it)| {
         let key = (Arc::clone(&topic.name), *index);
         json!({
             "partition": index, "leader": it.leader, "replicas": it.replicas, "isr": it.isr,
             "start": starts.get(&key), "end": ends.get(&key), "size": sizes.get(&key),
             "condition": conditions.of_partition(&topic.name, it), "unread": is_unread(&key),
+            "offline_replicas": offline.of_partition(&topic, *index, it),
         })
     });
     let may_see = user.may(Operation::DescribeConfigs, Resource::Topic(&topic.name));

@@ -4,6 +4,8 @@
 //! - One entry for each directory, in the order of the configuration; KAFKA_STORAGE_ERROR for one that is out of service.
 //! - A moving replica is listed in both directories, and is marked as the future replica in the target directory.
 //! - Null asks for all partitions; what is asked for and not here is left out.
+//! - An offline replica is not listed, as in Kafka.
+//! - Below version 4 no volume is queried, so a hung disk does not delay the response. The web UI relies on that.
 //! Versions
 //! - 3: top-level error. 4: size and free space of the volume. 5: whether it gets new partitions (KIP-1066).
 
@@ -66,7 +68,11 @@ fn describe(context: &RequestContext, request: &DescribeLogDirsRequest) -> Descr
         // Report the absolute path, which is what AlterReplicaLogDirs expects.
         let name = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
         let mut out = DescribeLogDirsResult { log_dir: text(name.to_string_lossy()), ..Default::default() };
-        let room = if dirs.is_offline(index) { None } else { room(path) };
+        let room = match (dirs.is_offline(index), context.version()) {
+            (true, _) => None,
+            (false, ..4) => Some((out.total_bytes, out.usable_bytes)),
+            (false, _) => room(path),
+        };
         let Some((total, usable)) = room else {
             out.error_code = KafkaError::KafkaStorageError.code();
             return out;
