@@ -253,6 +253,7 @@ impl Log {
             self.producers.analyze(&mut stage.pending, &batch.header, payload, check)?;
         }
         self.inherit_history(stage.batches.iter().map(|batch| &batch.header))?;
+        self.list_copied_gap(stage.batches.iter().map(|batch| &batch.header));
         stage.end_offset = last_offset + 1;
         self.write_stage(&stage, now, &mut [])?;
         Ok(())

@@ -549,6 +549,7 @@ impl Cleaning {
                 let end = log.segments.iter().map(|it| it.base_offset).find(|base| *base > last_base);
                 let offsets = new.read_next_offset()?..end.unwrap_or(last_base);
                 log.note_purged(self.purged_end);
+                log.integrity.accept_gap(offsets.clone());
                 log.list_replacing(Some(ListedSegment { base_offset: new.base_offset, size: new.size(), offsets }))?;
                 if let Err(error) = new.rename_files(SWAP_SUFFIX) {
                     *lock(&self.guard.pending) = None;

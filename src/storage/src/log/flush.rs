@@ -165,7 +165,7 @@ impl Log {
     }
 
     /// Returns the index of the segment that holds the recovery point.
-    fn recovery_point_index(&self) -> usize {
+    pub(super) fn recovery_point_index(&self) -> usize {
         self.segments.partition_point(|s| s.base_offset <= self.durability.recovery_point).saturating_sub(1)
     }
 

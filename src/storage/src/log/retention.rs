@@ -286,6 +286,7 @@ impl Log {
             self.effects.push(LogEffect::DeleteFiles { paths, due_mono_ms });
         }
         result?;
+        self.update_manifest();
         if self.durability.unsynced_deletion.is_some() {
             self.files.sync_dir().map_err(|error| self.on_sync_error(error))?;
             self.durability.unsynced_deletion = None;

@@ -112,8 +112,10 @@ impl Log {
             self.active.file.iter().for_each(|file| old.restore_log_file(Arc::clone(file)));
             old.sync_and_close().map_err(|error| self.on_sync_error(error))?;
         }
-        let segment = Arc::new(Segment::create(self.files.clone(), base, now.wall_ms)?);
-        Arc::make_mut(&mut self.segments).push(segment);
+        self.list_before_roll(&old, base)?;
+        // After a failure, the manifest must not list the active segment as closed.
+        let segment = Segment::create(self.files.clone(), base, now.wall_ms).inspect_err(|_| self.update_manifest())?;
+        Arc::make_mut(&mut self.segments).push(Arc::new(segment));
         if let Some(hold) = hold {
             old.begin_hold(hold);
             self.active.file.iter().for_each(|file| old.restore_log_file(Arc::clone(file)));

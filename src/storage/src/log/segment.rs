@@ -308,6 +308,19 @@ impl Segment {
         Ok(find().map_err(|e| self.error(e))?.unwrap_or(0))
     }
 
+    /// Returns the start of a batch shortly before the last one in the first `size` bytes, or 0. It searches the index
+    /// only if those are not all bytes, so startup reads no more of a longer segment.
+    pub fn tail_start(&self, size: u64) -> Result<u64, StorageError> {
+        if size < self.size() {
+            return self.batch_start_before(self.batch_start_before(size.saturating_sub(1))?.saturating_sub(1));
+        }
+        let entry = self.with_indexes(|ix, files| {
+            ix.offset.entries().checked_sub(2).map(|index| ix.offset.entry(files, index)).transpose()
+        })?;
+        let start = entry.map_or(Ok(None), |entry| self.confirm(OffsetEntry::decode(&entry)));
+        Ok(start.map_err(|e| self.error(e))?.unwrap_or(0))
+    }
+
     /// Returns the position of an index entry, if a batch starts there whose first offset is not above the entry's.
     fn confirm(&self, entry: OffsetEntry) -> io::Result<Option<u64>> {
         let size = self.size();

@@ -12,6 +12,7 @@ use super::files::{
     INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, NameOwner, SNAPSHOT_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX,
     file_name, remove_if_exists, rename_if_exists,
 };
+use super::integrity::gaps::gap_at_end;
 use super::integrity::salvage::{KeptAside, aside_bytes, copy_aside};
 use super::reader::BatchPosition;
 use super::recovery::deleted_markers::is_batch_missing;
@@ -134,6 +135,10 @@ impl Log {
         }
         self.durability.on_truncated(offset);
         segment.checked().truncate(new_size, self.generation);
+        if let Some(gap) = gap_at_end(&segment, new_size, offset) {
+            // No later batch will confirm this gap any more.
+            self.integrity.accept_gap(gap);
+        }
         self.delete_segments(&removed, permit, now)?;
         segment.with_indexes(|indexes, files| indexes.truncate_to(files, segment.base_offset, offset))?;
         let file = segment.log_file().map_err(|e| segment.error(e))?;
@@ -146,7 +151,9 @@ impl Log {
         self.start_active(now);
         self.note_truncated(offset);
         self.log_end_offset = offset;
+        self.integrity.truncate_gaps(offset);
         self.forget_lost(offset..i64::MAX);
+        self.update_manifest();
         segment.recompute_max_timestamp().map_err(log_error_of_read)?;
         self.durability.epochs_unwritten |= Arc::make_mut(&mut self.epochs).truncate_from_end(offset);
         self.log_start_offset = self.log_start_offset.min(offset);

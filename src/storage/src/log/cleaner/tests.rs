@@ -172,14 +172,10 @@ fn gaps_in_a_formerly_compacted_log_are_not_losses() {
         let params = OpenParams { clean_shutdown: false, recovery_point: 0, cleaned_offset, ..OpenParams::default() };
         Log::open(Arc::new(disk.clone()), Path::new(DIR), config.clone(), params, now(500)).unwrap()
     };
-    let mut log = reopen(300);
-    assert_eq!((log.log_end_offset(), rows(&mut log)), (301, kept));
-    drop(log);
-    assert_eq!(
-        reopen(0).log_end_offset(),
-        0,
-        "without the cleaner's checkpoint it would be a log that lost its beginning"
-    );
+    for cleaned_offset in [0, 300] {
+        let mut log = reopen(cleaned_offset);
+        assert_eq!((log.log_end_offset(), &rows(&mut log)), (301, &kept));
+    }
 }
 
 #[test]

@@ -1,18 +1,19 @@
 //! The manifest of a log: a file in its directory that lists its closed segments and its lost offsets. With it, startup
 //! finds missing and short segments without reading any ([`super::startup_check`]), also in a compacted log. It also
-//! holds the [`InSync`] entry, the [`DeletedPrefix`] and the [`History`] of the log's compaction.
+//! holds the [`NewestGap`], the [`InSync`] entry, the [`DeletedPrefix`] and the [`History`] of the log's compaction.
 //!
 //! The log's owner writes it. Its name ends with `.deleted`, so Kafka and earlier releases remove it when they open the
 //! log. They therefore never leave an outdated manifest behind.
 //!
 //! Invariants
-//! - A segment leaves the manifest before its file is removed or truncated. It stays listed while it is being replaced,
-//!   so that a loss during the replacement is detected too.
+//! - A segment leaves the list of closed segments before its file is removed or truncated. It stays listed while it is
+//!   being replaced, so that a loss during the replacement is detected too.
 //! - Each line has a checksum and is valid by itself. A torn or missing file only holds less information.
 
+use super::gaps::NewestGap;
 use super::lost_offsets::LostOffsets;
 use crate::log::compaction_report::History;
-use crate::log::error::{Damage, StorageError};
+use crate::log::error::StorageError;
 use crate::log::files::{LogFiles, remove_if_exists};
 use crate::log::segment::Segment;
 use crate::log::unsynced::Unsynced;
@@ -24,12 +25,22 @@ use std::sync::Arc;
 
 pub(in crate::log) const MANIFEST: &str = ".ottla-manifest.deleted";
 
+/// The number of appended lines about gaps after which the file is rewritten.
+const GAP_LINES_MAX: u32 = 1000;
+
 /// A segment file of `size` bytes that holds every record within `offsets`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::log) struct ListedSegment {
     pub base_offset: i64,
     pub size: u64,
     pub offsets: Range<i64>,
+}
+
+impl ListedSegment {
+    fn new(segment: &Segment, end_offset: i64) -> ListedSegment {
+        let base_offset = segment.base_offset;
+        ListedSegment { base_offset, size: segment.size(), offsets: base_offset..end_offset }
+    }
 }
 
 /// Records that the replica was in the ISR in this partition epoch. As long as its log reaches `end_offset`, it has
@@ -68,7 +79,10 @@ pub(in crate::log) struct Listing {
     /// Segments as they were before a loss, or will be after a repair. If such a file exists, a gap within its
     /// `offsets` is legal.
     pub wanted: Vec<ListedSegment>,
+    /// Segments that were closed before a deletion in progress. They may be missing or shorter by now.
+    pub deleting: Vec<ListedSegment>,
     pub lost: Vec<Range<i64>>,
+    pub gap: NewestGap,
     pub history: Option<History>,
     pub deleted: Option<DeletedPrefix>,
     pub in_sync: Option<InSync>,
@@ -82,12 +96,17 @@ impl Listing {
             let Some((kind, numbers)) = text.split_once(' ') else { continue };
             let numbers: Vec<i64> = numbers.split(' ').map_while(|n| n.parse().ok().filter(|n| *n >= 0)).collect();
             match (kind, &numbers[..]) {
-                ("segment" | "wanted", &[start, end, base_offset, size]) => {
-                    let list = if kind == "segment" { &mut listing.segments } else { &mut listing.wanted };
+                ("segment" | "wanted" | "deleting", &[start, end, base_offset, size]) => {
+                    let list = match kind {
+                        "segment" => &mut listing.segments,
+                        "wanted" => &mut listing.wanted,
+                        _ => &mut listing.deleting,
+                    };
                     list.push(ListedSegment { base_offset, size: size.unsigned_abs(), offsets: start..end });
                 }
                 ("compaction", numbers) => listing.history = History::parse(numbers),
                 ("lost", &[start, end]) => listing.lost.push(start..end),
+                ("gap", &[start, end]) => listing.gap = NewestGap(Some(start..end)),
                 ("deleted", &[end_offset, epoch]) => {
                     listing.deleted =
                         epoch.try_into().ok().map(|leader_epoch| DeletedPrefix { end_offset, leader_epoch });
@@ -107,6 +126,12 @@ impl Listing {
         lines(bytes).any(|line| line.is_none())
     }
 
+    /// Whether a power failure explains all corrupt lines: it leaves only zeros and an incomplete last line.
+    pub fn is_at_worst_torn(bytes: &[u8]) -> bool {
+        let mut lines = bytes.split_inclusive(|byte| *byte == b'\n');
+        lines.all(|line| !line.ends_with(b"\n") || line.contains(&0) || !Listing::is_corrupt(line))
+    }
+
     fn encode(&self) -> String {
         let line = |kind: &str, ListedSegment { base_offset, size, offsets }: &ListedSegment| {
             format!("{kind} {} {} {base_offset} {size}", offsets.start, offsets.end)
@@ -114,6 +139,8 @@ impl Listing {
         let history = self.history.iter().map(|history| format!("compaction {}", history.encode()));
         let lost = self.lost.iter().map(|lost| format!("lost {} {}", lost.start, lost.end));
         let wanted = self.wanted.iter().map(|segment| line("wanted", segment));
+        let deleting = self.deleting.iter().map(|segment| line("deleting", segment));
+        let gap = self.gap.0.iter().map(|gap| format!("gap {} {}", gap.start, gap.end));
         let mut out = String::new();
         let deleted = self.deleted.map(|it| format!("deleted {} {}", it.end_offset, it.leader_epoch));
         let in_sync = self.in_sync.map(|it| format!("in-sync {} {}", it.partition_epoch, it.end_offset));
@@ -121,6 +148,8 @@ impl Listing {
         for text in history
             .chain(lost)
             .chain(wanted)
+            .chain(deleting)
+            .chain(gap)
             .chain(deleted)
             .chain(in_sync)
             .chain(self.segments.iter().map(|segment| line("segment", segment)))
@@ -151,6 +180,11 @@ pub(in crate::log) struct Manifest {
     pub wanted: Vec<ListedSegment>,
     /// The last new segment of a swap in progress, with the offsets of the gap that it leaves.
     pub replacing: Option<ListedSegment>,
+    /// The offsets beyond the log's end that a follower is about to skip.
+    pub skipping: Option<Range<i64>>,
+    pub gap: NewestGap,
+    /// The number of lines about gaps that were appended since the file was last rewritten.
+    pub gap_lines: u32,
     pub deleted: Option<DeletedPrefix>,
     pub in_sync: Option<InSync>,
     /// The CRC of the file; 0 if there is none.
@@ -173,32 +207,43 @@ pub(in crate::log) struct ManifestWriter<'a> {
     pub manifest: &'a mut Manifest,
     pub files: &'a LogFiles,
     pub segments: &'a [Arc<Segment>],
+    /// The segments that have left the log, but whose files may still exist.
+    pub undeleted: &'a [Arc<Segment>],
+    /// The base offset of the segment that a roll is about to create.
+    pub next_base: Option<i64>,
+    pub is_compacted: bool,
     pub lost: &'a LostOffsets,
     pub history: Option<History>,
     pub unsynced: &'a mut Unsynced,
 }
 
 impl ManifestWriter<'_> {
-    /// Rewrites the file. If that fails, removes it, which needs no disk space.
-    pub fn replace_or_remove(&mut self) -> Result<(), StorageError> {
-        let Err(error) = self.replace() else { return Ok(()) };
-        if error.damage() == Damage::Directory {
-            return Err(error);
-        }
-        self.remove()
+    /// Appends the line of the newest closed segment. Returns false if the file has to be rewritten instead.
+    pub fn append_segment(&mut self) -> io::Result<bool> {
+        let [.., closed, active] = self.segments else { return Ok(false) };
+        let segments = vec![ListedSegment::new(closed, active.base_offset)];
+        self.append(&Listing { segments, ..Listing::default() }, closed.base_offset..active.base_offset)
     }
 
-    /// Appends the line of the newest closed segment. Returns false if the file has to be rewritten instead.
-    pub fn append(&mut self) -> io::Result<bool> {
+    /// Appends the line of the newest gap, which supersedes earlier ones. Returns false if the file has to be rewritten
+    /// instead.
+    pub fn append_gap(&mut self) -> io::Result<bool> {
+        self.manifest.gap_lines += 1;
+        let Some(active) = self.segments.last().filter(|_| self.manifest.gap_lines <= GAP_LINES_MAX) else {
+            return Ok(false);
+        };
+        let gap = self.manifest.gap.clone();
+        self.append(&Listing { gap, ..Listing::default() }, active.base_offset..active.base_offset)
+    }
+
+    /// Appends `listing`, whose segments span `offsets`, if the segments in the file end where those begin.
+    fn append(&mut self, listing: &Listing, offsets: Range<i64>) -> io::Result<bool> {
         let manifest = &mut *self.manifest;
-        let [.., closed, active] = self.segments else { return Ok(false) };
-        let offsets = closed.base_offset..active.base_offset;
         let Some((len, _)) = manifest.end.take().filter(|(_, end)| *end == offsets.start && self.lost.is_empty())
         else {
             return Ok(false);
         };
-        let segments = vec![ListedSegment { base_offset: closed.base_offset, size: closed.size(), offsets }];
-        let line = Listing { segments, ..Listing::default() }.encode();
+        let line = listing.encode();
         let crc = crc32c::crc32c_append(manifest.written, line.as_bytes());
         // After a failure the contents are unknown, so the next update must not assume that they are current.
         manifest.written = !manifest.written | 1;
@@ -208,30 +253,32 @@ impl ManifestWriter<'_> {
         }
         file.write_all_at(line.as_bytes(), len)?;
         manifest.written = crc;
-        manifest.end = Some((len + line.len() as u64, active.base_offset));
+        manifest.end = Some((len + line.len() as u64, offsets.end));
         self.unsynced.note_change(Some(MANIFEST.to_owned()));
         Ok(true)
     }
 
     /// Rewrites the file if its contents have changed.
     pub fn replace(&mut self) -> Result<(), StorageError> {
-        // The manifest may be the only record of a loss, so a power cut must leave the old or the new contents.
-        self.replace_with(if self.lost.is_empty() { SyncTime::NextFlush } else { SyncTime::Now })
+        // The manifest may be the only record of a loss, or of gaps that the cleanup policy does not explain. A power
+        // cut must then leave the old or the new contents.
+        let is_needed = !self.lost.is_empty() || (self.manifest.gap.0.is_some() && !self.is_compacted);
+        self.replace_with(if is_needed { SyncTime::Now } else { SyncTime::NextFlush })
     }
 
     pub fn replace_with(&mut self, sync: SyncTime) -> Result<(), StorageError> {
+        let deleting = self.deleting();
+        let first_base = self.segments.iter().take(1).chain(self.undeleted).map(|it| it.base_offset).min();
         let manifest = &mut *self.manifest;
         manifest.wanted.retain(|segment| self.lost.overlaps(segment.offsets.clone()));
-        let closed = self.segments.windows(2).map(|pair| ListedSegment {
-            base_offset: pair[0].base_offset,
-            size: pair[0].size(),
-            offsets: pair[0].base_offset..pair[1].base_offset,
-        });
-        let wanted = manifest.wanted.iter().chain(&manifest.replacing).cloned().collect();
+        manifest.gap.0.take_if(|gap| first_base.is_none_or(|base| gap.end <= base));
+        let ends = self.segments.iter().skip(1).map(|next| next.base_offset).chain(self.next_base);
         let text = Listing {
-            segments: closed.collect(),
-            wanted,
-            lost: self.lost.ranges().to_vec(),
+            segments: self.segments.iter().zip(ends).map(|(segment, end)| ListedSegment::new(segment, end)).collect(),
+            wanted: manifest.wanted.iter().chain(&manifest.replacing).cloned().collect(),
+            deleting,
+            lost: self.lost.ranges().iter().chain(&manifest.skipping).cloned().collect(),
+            gap: manifest.gap.clone(),
             history: self.history,
             deleted: manifest.deleted,
             in_sync: manifest.in_sync,
@@ -257,6 +304,7 @@ impl ManifestWriter<'_> {
             self.manifest.written = crc;
             self.manifest.is_stale = false;
             self.manifest.end = end;
+            self.manifest.gap_lines = 0;
         } else {
             // Remove the partial file, because disk space may be scarce.
             let _ = remove_if_exists(&*self.files.storage, &self.files.path(&format!("{MANIFEST}.tmp")));
@@ -264,7 +312,17 @@ impl ManifestWriter<'_> {
         written
     }
 
-    fn remove(&mut self) -> Result<(), StorageError> {
+    /// Returns [`Listing::deleting`]. It includes the segment that a truncation has made the active one.
+    fn deleting(&self) -> Vec<ListedSegment> {
+        let ends = self.segments.first().into_iter().chain(self.segments.last());
+        let mut all: Vec<_> = self.undeleted.iter().map(|it| (it, true)).chain(ends.map(|it| (it, false))).collect();
+        all.sort_by_key(|(segment, _)| segment.base_offset);
+        let changed = all.windows(2).filter(|pair| pair[0].1 || pair[1].1);
+        changed.map(|pair| ListedSegment::new(pair[0].0, pair[1].0.base_offset)).collect()
+    }
+
+    /// Removes the file, which needs no disk space.
+    pub fn remove(&mut self) -> Result<(), StorageError> {
         remove_if_exists(&*self.files.storage, &self.files.path(MANIFEST))
             .map_err(|e| self.files.error(MANIFEST, e))?;
         self.manifest.written = 0;
@@ -284,15 +342,17 @@ mod tests {
         let in_sync = Some(InSync { partition_epoch: 7, end_offset: 30 });
         let deleted = Some(DeletedPrefix { end_offset: 5, leader_epoch: 2 });
         let history = Some(History::parse(&[4, 9, 20, 2, 3, 30, 1_000, 500]).unwrap());
-        let whole =
-            Listing { history, deleted, in_sync, segments, wanted: vec![segment(10)], lost: vec![10..20, 25..26] };
+        let (wanted, deleting, lost) = (vec![segment(10)], vec![segment(30)], vec![10..20, 25..26]);
+        let gap = NewestGap(Some(27..29));
+        let whole = Listing { history, deleted, in_sync, segments, wanted, deleting, lost, gap };
         let bytes = whole.encode().into_bytes();
         assert_eq!(Listing::parse(&bytes), whole);
         for at in 0..bytes.len() {
             let mut flipped = bytes.clone();
             flipped[at] ^= 1;
             assert!(Listing::is_corrupt(&flipped) && !Listing::is_corrupt(&bytes), "byte {at}");
-            for Listing { history, segments, wanted, lost, deleted, in_sync } in
+            assert!(Listing::is_at_worst_torn(&bytes[..at]), "byte {at}");
+            for Listing { history, segments, wanted, deleting, lost, gap, deleted, in_sync } in
                 [Listing::parse(&flipped), Listing::parse(&bytes[..at])]
             {
                 assert!(history.is_none() || history == whole.history, "byte {at}");
@@ -300,6 +360,8 @@ mod tests {
                 assert!(in_sync.is_none() || in_sync == whole.in_sync, "byte {at}");
                 assert!(segments.iter().all(|it| whole.segments.contains(it)), "byte {at}");
                 assert!(wanted.iter().all(|it| whole.wanted.contains(it)), "byte {at}");
+                assert!(deleting.iter().all(|it| whole.deleting.contains(it)), "byte {at}");
+                assert!(gap.0.is_none() || gap == whole.gap, "byte {at}");
                 assert!(lost.iter().all(|it| whole.lost.contains(it)), "byte {at}");
             }
         }

@@ -5,6 +5,7 @@
 //! - `state`: what the log's owner tracks, and how it applies the results of the checks.
 //! - `manifest`: the file that keeps this state across restarts.
 //! - `startup_check`: finds missing and short segments when the log is opened.
+//! - `gaps`: which gaps between offsets are legitimate after a crash.
 //! - `salvage` and `walk`: find the intact batches after corrupt bytes, and save truncated bytes.
 //! - `checked_ranges` and `segment_check`: check batches before they are first served.
 //! - `refetch_check`: checks them again if a follower rejects them.
@@ -15,6 +16,7 @@
 pub(super) mod checked_ranges;
 pub(super) mod diagnosis;
 pub(super) mod findings;
+pub(super) mod gaps;
 pub(super) mod lost_offsets;
 pub(super) mod manifest;
 mod refetch_check;

@@ -7,6 +7,7 @@
 //!
 //! Invariant: a gap alone is not a loss, because compaction leaves gaps.
 
+use super::gaps::{GapAfter, StoredGaps};
 use super::lost_offsets::LostOffsets;
 use super::manifest::{ListedSegment, Listing, MANIFEST, Manifest};
 use super::segment_check::indexed_beyond;
@@ -33,6 +34,7 @@ pub(in crate::log) struct Suspicion<'a> {
     manifest: Manifest,
     listing: Listing,
     pub history: StoredHistory,
+    pub gaps: StoredGaps,
     /// The offsets of segments in [`Listing::wanted`] that exist again. They are checked, but a gap within them is not
     /// a loss.
     returned: Vec<Range<i64>>,
@@ -48,6 +50,7 @@ impl<'a> Suspicion<'a> {
             manifest: Manifest::default(),
             listing: Listing::default(),
             history: StoredHistory::default(),
+            gaps: StoredGaps::default(),
             returned: Vec::new(),
             offsets: LostOffsets::default(),
             orphans: Vec::new(),
@@ -62,13 +65,20 @@ impl<'a> Suspicion<'a> {
     pub fn read_manifest(&mut self, entries: &mut Vec<DirEntry>) -> Result<(), LogError> {
         if entries.extract_if(.., |entry| entry.name == MANIFEST).count() > 0 {
             let bytes = match self.context.files.storage.read(&self.context.files.path(MANIFEST)) {
-                Err(error) if Failure::of(&error) == Failure::File => b"unreadable".to_vec(),
+                Err(error) if Failure::of(&error) == Failure::File => b"unreadable\n".to_vec(),
                 read => read.map_err(|e| self.context.io(MANIFEST, e))?,
             };
             // Distinguish an empty file from a missing one.
             self.manifest.written = crc32c::crc32c(&bytes) | u32::from(bytes.is_empty());
             self.listing = Listing::parse(&bytes);
             self.history = StoredHistory::new(&self.listing, Listing::is_corrupt(&bytes));
+            let Listing { segments, wanted, deleting, gap, .. } = &self.listing;
+            let listed = segments.iter().chain(wanted).chain(deleting);
+            self.gaps = StoredGaps {
+                newest: gap.clone(),
+                listed: listed.map(|it| (it.base_offset, it.size, it.offsets.end)).collect(),
+                is_reliable: Listing::is_at_worst_torn(&bytes),
+            };
         }
         Ok(())
     }
@@ -142,6 +152,17 @@ impl<'a> Suspicion<'a> {
         Ok(())
     }
 
+    /// Judges a gap between `segment` and the next one.
+    pub fn gap_after(&self, segment: &Segment, next_base: i64) -> GapAfter {
+        match self.gaps.after(segment, next_base) {
+            // A recovery point shows which segments were unsynced. The metadata log has no manifest and no gaps.
+            GapAfter::Unknown if self.context.knows_recovery_point() || !self.context.tracks_losses() => {
+                GapAfter::Unsynced
+            }
+            judged => judged,
+        }
+    }
+
     /// Suspects a loss if, after a clean shutdown, the leader epochs start before the first segment. That also happens
     /// just after tiered storage was disabled, so it counts only in a replicated log, whose leader knows the true
     /// start.
@@ -187,7 +208,9 @@ impl<'a> Suspicion<'a> {
         wanted.retain(|segment| !manifest.wanted.contains(segment));
         wanted.extend(manifest.wanted);
         let in_sync = manifest.in_sync.filter(|in_sync| in_sync.end_offset <= log_end_offset);
-        Manifest { wanted, in_sync, ..manifest }
+        let mut gap = std::mem::take(&mut self.gaps.newest);
+        gap.truncate(log_end_offset);
+        Manifest { wanted, in_sync, gap, ..manifest }
     }
 
     /// Removes the indexes of missing segments. The manifest must have recorded the loss.

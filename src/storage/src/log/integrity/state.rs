@@ -6,6 +6,7 @@
 
 use super::checked_ranges::CorruptRange;
 use super::diagnosis::{discard_unreadable_aborts, examine_skipped_corruption, find_shrunk, write_corrected_indexes};
+use super::gaps::{gap_at_end, last_gap};
 use super::lost_offsets::LostOffsets;
 use super::manifest::{DeletedPrefix, InSync, ListedSegment, Manifest, ManifestWriter, SyncTime};
 use super::scrub::{Scrub, ScrubScope};
@@ -13,6 +14,9 @@ use super::startup_check::Suspicion;
 use crate::log::Log;
 use crate::log::error::{Damage, LogError, ReadError, StorageError};
 use crate::log::files::{CLEANED_SUFFIX, DELETED_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, file_name, offset_of_name};
+use crate::log::segment::Segment;
+use ottla_base::clock::Now;
+use ottla_record::batch::BatchHeader;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -44,6 +48,18 @@ impl Integrity {
         if let Some(manifest) = &mut self.manifest {
             manifest.replacing = segment;
         }
+    }
+
+    /// Records a legitimate gap in memory. The caller writes the manifest.
+    pub fn accept_gap(&mut self, gap: Range<i64>) {
+        if let Some(manifest) = &mut self.manifest {
+            manifest.gap.accept(gap);
+        }
+    }
+
+    /// Forgets the gaps beyond `log_end_offset` in memory.
+    pub fn truncate_gaps(&mut self, log_end_offset: i64) {
+        self.manifest.iter_mut().for_each(|manifest| manifest.gap.truncate(log_end_offset));
     }
 
     /// Applies `change` to a copy, because readers share the set. Returns whether the set has changed.
@@ -129,6 +145,14 @@ impl Log {
         let wanted = self.note_corruption();
         // Attach the manifest only now, so that it is never written with only some of the losses.
         self.integrity.manifest = Some(suspicion.take_manifest(wanted, self.log_end_offset));
+        // Kafka, an earlier release or a repair may have left gaps that the manifest does not record yet.
+        let cleaned_end = self.compaction.history.report.cleaned_end.min(self.log_end_offset);
+        if cleaned_end > self.log_start_offset {
+            self.integrity.accept_gap(cleaned_end..cleaned_end);
+        }
+        if let Some(gap) = gap_at_end(&*self.active_segment()?, self.active.size, self.log_end_offset) {
+            self.integrity.accept_gap(gap);
+        }
         self.update_manifest();
         if self.integrity.is_manifest_stale() { Ok(()) } else { suspicion.remove_orphans() }
     }
@@ -148,6 +172,7 @@ impl Log {
                 .is_some_and(|suffix| !["", CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX].contains(&suffix));
             let next = self.segments.iter().map(|segment| segment.base_offset).find(|next| *next >= base);
             if let Some(next) = next.filter(|_| is_renamed) {
+                self.integrity.accept_gap(base..next);
                 self.forget_lost(base..next);
             }
         }
@@ -276,7 +301,23 @@ impl Log {
     /// Updates the manifest after a change, or before listed segments are removed. If the write fails, removes the
     /// file, which needs no disk space; a later call writes it.
     pub(in crate::log) fn write_manifest(&mut self) -> Result<(), StorageError> {
-        self.manifest_writer().map_or(Ok(()), |mut writer| writer.replace_or_remove())
+        let Some(Err(error)) = self.manifest_writer().map(|mut writer| writer.replace()) else { return Ok(()) };
+        if error.damage() == Damage::Directory {
+            return Err(error);
+        }
+        let unflushed = self.segments.get(self.recovery_point_index()..).unwrap_or_default();
+        let mut closed: Vec<_> = unflushed.iter().chain(&self.undeleted).cloned().collect();
+        closed.sort_by_key(|segment| segment.base_offset);
+        closed.pop();
+        closed.iter().try_for_each(|segment| self.sync_unlisted(segment))?;
+        self.manifest_writer().map_or(Ok(()), |mut writer| writer.remove())
+    }
+
+    /// Syncs the records of a closed segment for which there will be no manifest. Without one, recovery would keep the
+    /// gap that a power failure leaves. A file that cannot be opened must not stop retention on a full disk.
+    fn sync_unlisted(&mut self, segment: &Segment) -> Result<(), StorageError> {
+        let Ok(file) = segment.log_file() else { return Ok(()) };
+        segment.sync_file(&*file).map_err(|error| self.on_sync_error(error))
     }
 
     /// Updates and syncs the manifest before a change that the old file would misrepresent.
@@ -298,11 +339,38 @@ impl Log {
         }
     }
 
+    /// Creates the manifest, if there is none, before a roll closes `segment` and creates the one at `next_base`.
+    pub(in crate::log) fn list_before_roll(&mut self, segment: &Segment, next_base: i64) -> Result<(), StorageError> {
+        let Some(writer) = self.manifest_writer().filter(|writer| writer.manifest.written == 0) else { return Ok(()) };
+        ManifestWriter { next_base: Some(next_base), ..writer }.replace().or_else(|_| self.sync_unlisted(segment))
+    }
+
     /// Adds the segment that a roll has closed. This usually writes one line, however many segments the log has.
     pub(in crate::log) fn list_rolled_segment(&mut self) {
-        if !matches!(self.manifest_writer().map(|mut writer| writer.append()), Some(Ok(true))) {
+        if !matches!(self.manifest_writer().map(|mut writer| writer.append_segment()), Some(Ok(true))) {
             self.update_manifest();
         }
+    }
+
+    /// Records the last gap among a leader's batches, before they are appended.
+    pub(in crate::log) fn list_copied_gap<'a>(&mut self, headers: impl Iterator<Item = &'a BatchHeader>) {
+        let Some(gap) = last_gap(self.log_end_offset, headers) else { return };
+        // An earlier append may have failed after it recorded its gap.
+        self.integrity.truncate_gaps(self.log_end_offset);
+        self.integrity.accept_gap(gap);
+        if !matches!(self.manifest_writer().map(|mut writer| writer.append_gap()), Some(Ok(true))) {
+            self.update_manifest();
+        }
+    }
+
+    /// Records the offsets up to `offset` as lost, and rolls there. In the opposite order, a crash could leave a gap
+    /// that the manifest shows as accepted. The caller marks the offsets as lost in memory.
+    pub(in crate::log) fn roll_after_loss(&mut self, offset: i64, now: Now) -> Result<(), StorageError> {
+        let skipped = self.log_end_offset..offset;
+        self.integrity.manifest.iter_mut().for_each(|manifest| manifest.skipping = Some(skipped.clone()));
+        let rolled = self.write_manifest_durably().and_then(|()| self.roll(Some(offset), now));
+        self.integrity.manifest.iter_mut().for_each(|manifest| manifest.skipping = None);
+        rolled.inspect_err(|_| self.update_manifest())
     }
 
     /// Writes the manifest if the last attempt has failed.
@@ -323,6 +391,9 @@ impl Log {
             manifest: self.integrity.manifest.as_mut()?,
             files: &self.files,
             segments: &self.segments,
+            undeleted: &self.undeleted,
+            next_base: None,
+            is_compacted: self.config.compact,
             lost: &self.integrity.lost,
             history: self.compaction.is_history_stored.then_some(self.compaction.history),
             unsynced: &mut self.durability.unsynced,

@@ -5,6 +5,7 @@
 //! recovery point. A corrupt batch there is skipped, and only that batch is lost. Above the recovery point, an invalid
 //! batch counts as a torn write and ends the log, and intact batches after it are first saved in `aside-*` files
 //! (`salvage`). The exception is corruption among the committed records of a replicated log, which is also skipped.
+//! A gap between offsets ends the log only if the log had not accepted it before (`integrity::gaps`).
 //!
 //! Invariant: startup needs no disk space for derived files. Indexes that it cannot write stay in memory and have no
 //! files, so the next startup rebuilds them. Rebuilding the indexes of a synced segment removes no producer snapshot.

@@ -70,7 +70,8 @@ pub(in crate::log) struct LoadContext<'a> {
 }
 
 impl LoadContext<'_> {
-    /// Whether a gap in the log is a sign of corruption, and a leader can send the batch after it again.
+    /// Whether a gap that the manifest does not record is a sign of corruption, and a leader can send the batch after
+    /// it again.
     pub fn has_no_gaps(&self) -> bool {
         self.params.is_replicated && !self.config.compact
     }

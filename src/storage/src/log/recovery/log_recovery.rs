@@ -11,6 +11,7 @@ use crate::log::files::{
     DELETED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, SNAPSHOT_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name,
     rename_if_exists,
 };
+use crate::log::integrity::gaps::{GapAfter, NewestGap};
 use crate::log::integrity::salvage::{copy_aside, header_at, rename_aside};
 use crate::log::integrity::startup_check::Suspicion;
 use crate::log::producers::ProducerStateManager;
@@ -69,12 +70,10 @@ impl<'a> Recovery<'a> {
             }
             if must {
                 suspicion.suspect_by_index(&segment, next)?;
-                self.recover_at(
-                    segments,
-                    index,
-                    index >= unflushed,
-                    Rebuilt { producers, epochs, suspect: &mut suspicion.offsets },
-                )?;
+                let gap_after = next.map_or(GapAfter::Unknown, |next| suspicion.gap_after(&segment, next));
+                let Suspicion { offsets: suspect, gaps, .. } = suspicion;
+                let log = Rebuilt { producers, epochs, suspect, gap: &mut gaps.newest };
+                self.recover_at(segments, index, index >= unflushed, gap_after, log)?;
             }
             index += 1;
         }
@@ -88,7 +87,8 @@ impl<'a> Recovery<'a> {
         segments: &mut Vec<Arc<Segment>>,
         index: usize,
         unflushed: bool,
-        Rebuilt { producers, epochs, suspect }: Rebuilt<'_>,
+        gap_after: GapAfter,
+        Rebuilt { producers, epochs, suspect, gap }: Rebuilt<'_>,
     ) -> Result<(), LogError> {
         let Some(segment) = segments.get(index).cloned() else { return Ok(()) };
         let files = Arc::clone(&self.context.files);
@@ -107,12 +107,14 @@ impl<'a> Recovery<'a> {
             last_epoch = last_epoch.min(epoch_of_last_batch(&segments[..index])?);
         }
         let epoch_after = epoch_of_first_batch(&segments[index + 1..])?;
-        let place = Place { next_base: next, is_unflushed: unflushed, epoch_before: last_epoch, epoch_after };
-        let recovered = recover_segment(self.context, &segment, place, Rebuilt { producers, epochs, suspect })?;
+        let place =
+            Place { next_base: next, gap_after, is_unflushed: unflushed, epoch_before: last_epoch, epoch_after };
+        let recovered = recover_segment(self.context, &segment, place, Rebuilt { producers, epochs, suspect, gap })?;
         self.recovered = Some((segment.base_offset, recovered.end));
         let end = next.filter(|_| !recovered.truncates_log).unwrap_or(producers.map_end_offset());
         if recovered.truncates_log {
-            for later in segments.split_off(index + 1) {
+            // Remove the newest segment first, so that a crash leaves a shorter log and no gap.
+            for later in segments.split_off(index + 1).into_iter().rev() {
                 self.set_aside(&later)?;
             }
             producers.remove_snapshots(&files, end.max(segment.base_offset + 1)..).map_err(failed)?;
@@ -173,7 +175,7 @@ impl<'a> Recovery<'a> {
             _ => false,
         };
         if is_doubtful || (end.is_corrupt && end.last.is_some()) {
-            end = self.end_by_batches(last, known)?;
+            end = self.end_by_batches(last, known, &suspicion.gaps.newest)?;
         }
         if !end.is_corrupt {
             return Ok(end.next_offset);
@@ -212,7 +214,7 @@ impl<'a> Recovery<'a> {
 
     /// Finds the end of a segment whose headers cannot be trusted, by verifying every batch. The log was closed at
     /// `log_end`.
-    fn end_by_batches(&self, segment: &Segment, log_end: i64) -> Result<SegmentEnd, LogError> {
+    fn end_by_batches(&self, segment: &Segment, log_end: i64, gap: &NewestGap) -> Result<SegmentEnd, LogError> {
         let mut walk = segment.walk(Some(log_end))?;
         let mut is_corrupt = false;
         loop {
@@ -222,7 +224,8 @@ impl<'a> Recovery<'a> {
                 Next::Batch(found) => {
                     // Without the recovery point, nothing confirms the offset of the last batch.
                     let is_last = walk.reader.end_of_current() == Some(segment.size());
-                    let follows_gap = !is_corrupt && found.header.base_offset > walk.next_offset;
+                    let follows_gap =
+                        !is_corrupt && found.header.base_offset > walk.next_offset && !gap.explains(&found.header);
                     let is_unconfirmed = is_last && follows_gap && found.header.next_offset() != log_end;
                     (!(is_unconfirmed && self.context.has_no_gaps()) && walk.misplaced(&found)?.is_none())
                         .then_some(found)

@@ -8,6 +8,7 @@ use super::corrupt_markers::{end_transactions, was_marker};
 use super::load_context::LoadContext;
 use crate::log::epochs::EpochCache;
 use crate::log::error::{LogError, StorageError, log_error_of_read};
+use crate::log::integrity::gaps::{GapAfter, NewestGap};
 use crate::log::integrity::lost_offsets::LostOffsets;
 use crate::log::integrity::salvage::{copy_aside, has_unwritten_sector, header_at, intact_batch_at};
 use crate::log::integrity::walk::Walk;
@@ -24,6 +25,8 @@ use std::path::PathBuf;
 pub(super) struct Place {
     /// The base offset of the next segment.
     pub next_base: Option<i64>,
+    /// What a gap before the next segment would mean.
+    pub gap_after: GapAfter,
     /// Whether the shutdown was unclean, and the segment holds the recovery point or follows it.
     pub is_unflushed: bool,
     /// The leader epoch before the segment's first batch, or -1.
@@ -38,6 +41,7 @@ pub(super) struct Rebuilt<'a> {
     pub epochs: &'a mut EpochCache,
     /// Offsets that may be lost. They are checked once the log is open.
     pub suspect: &'a mut LostOffsets,
+    pub gap: &'a mut NewestGap,
 }
 
 /// The result of [`recover_segment`].
@@ -106,9 +110,7 @@ impl SegmentRecovery<'_> {
     /// Handles the next batch or corrupt range. Returns `None` if the scan continues.
     fn step(&mut self) -> Result<Option<Stop>, LogError> {
         match self.walk.next()? {
-            Next::End if self.place.is_unflushed && !self.follows_corruption => {
-                Ok(Some(self.hole(self.walk.next_offset).map_or(Stop::End, Stop::Invalid)))
-            }
+            Next::End if self.place.is_unflushed && !self.follows_corruption => Ok(Some(self.check_end())),
             Next::End => Ok(Some(Stop::End)),
             Next::Bad(reason) => self.skip_or_stop(reason),
             Next::Batch(found) if self.is_left_from_truncation(&found.header) => Ok(Some(Stop::Overlap)),
@@ -121,6 +123,27 @@ impl SegmentRecovery<'_> {
                 None => self.accept(&found),
             },
         }
+    }
+
+    /// Decides whether the log continues after this unflushed segment, whose batches are all accepted.
+    fn check_end(&mut self) -> Stop {
+        let next_offset = self.walk.next_offset;
+        let Some(gap) = self.unexplained_gap(next_offset) else { return Stop::End };
+        match self.place.gap_after {
+            GapAfter::Accepted => {}
+            GapAfter::Unsynced => return Stop::Invalid(format!("offset {next_offset} is missing before {}", gap.end)),
+            // The leader either has these records, or confirms the gap.
+            GapAfter::Unknown if self.context.params.is_replicated => self.log.suspect.add(gap.clone()),
+            GapAfter::Unknown => tracing::warn!(
+                "Offsets {next_offset} to {} are missing after log segment {}, and neither the manifest nor a recovery \
+                 point shows why. The later records are kept. This is expected if the topic was compacted or a segment \
+                 was removed; otherwise check the disk.",
+                gap.end - 1,
+                self.path.display()
+            ),
+        }
+        self.log.gap.accept(gap);
+        Stop::End
     }
 
     /// Whether the data at the current position had been synced.
@@ -199,7 +222,7 @@ impl SegmentRecovery<'_> {
         }
         let (end, next_offset) = (found.position + found.header.size_in_bytes() as u64, found.header.next_offset());
         if end >= segment.size() {
-            return Ok(self.hole(next_offset).is_some());
+            return Ok(self.place.gap_after == GapAfter::Unsynced && self.unexplained_gap(next_offset).is_some());
         }
         let next =
             intact_batch_at(walk.file.as_ref(), end, segment.size(), next_offset).map_err(|e| segment.error(e))?;
@@ -393,10 +416,10 @@ impl SegmentRecovery<'_> {
         Ok(())
     }
 
-    /// Returns a reason to truncate if offsets are missing before the next segment. A crash may shorten an unflushed
-    /// segment and keep the next one. Logs that are or were compacted have legal gaps between segments. A gap within a
-    /// segment is never a loss, because a follower copies it from a leader that has compacted.
-    fn hole(&self, next_offset: i64) -> Option<String> {
+    /// Returns the offsets that are missing before the next segment, unless the cleanup policy or a checkpoint explains
+    /// them. A crash may shorten an unflushed segment and keep the next one. A gap within a segment is never a loss,
+    /// because a follower copies it from a leader that has compacted.
+    fn unexplained_gap(&self, next_offset: i64) -> Option<Range<i64>> {
         let next_segment = self.place.next_base.filter(|base| *base > next_offset)?;
         // A gap that is larger than any segment's offset range cannot come from a shortened segment.
         let too_far = next_segment - next_offset > i64::from(i32::MAX);
@@ -409,18 +432,21 @@ impl SegmentRecovery<'_> {
         ((!self.context.config.compact || is_uncleaned)
             && next_offset >= self.context.params.cleaned_offset
             && !too_far)
-            .then(|| format!("offset {next_offset} is missing before {next_segment}"))
+            .then_some(next_offset..next_segment)
     }
 
     /// Whether to distrust the offset of the log's last batch, which no later batch confirms after a crash. An offset
-    /// after a gap is distrusted if the log was synced beyond the gap, or if the log should have no gaps and the leader
-    /// can resend the batch.
+    /// after an unrecorded gap is distrusted if the log was synced beyond the gap, or if the log should have no gaps
+    /// and the leader can resend the batch.
     fn distrusts_last_batch(&self, header: &BatchHeader, next_offset: i64) -> bool {
         let is_doubtful = match self.context.was_flushed(next_offset) {
             true => header.last_offset() >= self.context.params.recovery_point,
             false => self.context.has_no_gaps(),
         };
-        !self.context.params.clean_shutdown && header.base_offset > next_offset && is_doubtful
+        !self.context.params.clean_shutdown
+            && header.base_offset > next_offset
+            && is_doubtful
+            && !self.log.gap.explains(header)
     }
 
     /// Whether the bad batch at `position` is corruption amid committed records, and not a torn write. It is

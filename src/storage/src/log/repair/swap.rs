@@ -259,7 +259,8 @@ impl Log {
     pub fn skip_lost(&mut self, offset: i64, now: Now) -> Result<(), LogError> {
         crate::log::error::check_offset(&self.label, offset)?;
         let lost = self.log_end_offset..offset;
-        self.roll(Some(offset), now)?;
+        self.check_online()?;
+        self.roll_after_loss(offset, now)?;
         self.log_end_offset = offset;
         self.snapshot = None;
         if let Some((first, _)) = self.producers.open_transactions(0..lost.start).first() {

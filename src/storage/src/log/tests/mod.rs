@@ -5,6 +5,7 @@
 //! - `crash`, `restart` and `moving`: what survives a kill or a power failure.
 //! - `syncs`: failed syncs, and files that stay open for their sync.
 //! - `false_alarms`: a kill never looks like corruption.
+//! - `gaps`: which gaps between offsets survive a crash.
 //! - `corruption` and `loss`: corrupt bytes and missing files.
 //! - `memory` and `scale`: the resources that a log uses.
 //! - `interop`: exchanges directories with Apache Kafka.
@@ -12,6 +13,7 @@
 pub(super) mod corruption;
 mod crash;
 mod false_alarms;
+mod gaps;
 mod interop;
 mod loss;
 mod memory;
