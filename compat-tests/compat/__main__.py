@@ -155,6 +155,9 @@ def main():
     damaged.add_argument("--first", type=int, default=1, metavar="ROUND", help="the number of the first round")
     damaged.add_argument("--only", default="", help="a regular expression that names of cases match; `round` leaves out the fixed ones")
     damaged.add_argument("--tiered", action="store_true", help="with a tiered topic too")
+    lost = suite("volumes", "volumes are unmounted, swapped or made read-only under running nodes; healthy ones raise no alarm")
+    lost.add_argument("--only", default="", metavar="REGEX", help="the cases whose names match; default: all")
+    lost.add_argument("--record", action="store_true", help="instead: run the rows on Apache Kafka, and store its results")
     soak = suites.add_parser("soak", help="three nodes under churn and restarts: checks every record, and samples memory, descriptors and disk")
     form = soak.add_mutually_exclusive_group()
     form.add_argument("--minutes", type=float, help="run this long, to find slow growth; default: a short, fixed amount of work")
@@ -373,6 +376,9 @@ def main():
     if args.suite == "damage":
         from . import damage
         return damage.main(args.seed, args.first, args.rounds, args.only, args.tiered)
+    if args.suite == "volumes":
+        from . import volumes
+        return volumes.main(args.target, args.only, args.record)
     if args.suite == "soak":
         from .soak import suite as soaking
         return soaking.main(args.minutes, args.sizing)
