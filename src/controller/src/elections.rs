@@ -328,9 +328,11 @@ fn validate_alter_partition(
     for (id, epoch) in &data.new_isr {
         let eligible = ctx.image.broker(*id).is_some_and(|b| b.is_active() && (*epoch == -1 || *epoch == b.epoch));
         let key = (data.topic_id, data.partition);
-        let joins_too_early =
-            !partition.isr.contains(id) && ctx.logs.is_repairing(ctx.image, *id, key, data.leader_epoch);
-        if !eligible || joins_too_early {
+        // A fetch that was sent before the replica went offline may reach the leader afterwards.
+        let is_offline =
+            || ctx.image.broker(*id).zip(partition.directory(*id)).is_some_and(|(b, dir)| !b.has_online_dir(dir));
+        let cannot_join = || is_offline() || ctx.logs.is_repairing(ctx.image, *id, key, data.leader_epoch);
+        if !eligible || (!partition.isr.contains(id) && cannot_join()) {
             return Err(KafkaError::IneligibleReplica);
         }
     }

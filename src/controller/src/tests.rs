@@ -516,6 +516,36 @@ fn the_only_replica_leads_again_when_its_directory_is_found() {
     }
 }
 
+#[test]
+fn an_offline_replica_rejoins_the_isr_only_after_its_directory_is_found() {
+    let mut fixture = Fixture::with_brokers(&[1, 2]);
+    let topic_id = fixture.create(CreatableTopic { assignments: vec![(0, vec![1, 2])], ..topic("t", -1, -1) }).topic_id;
+    let epochs = [1, 2].map(|id| fixture.image().broker(id).unwrap().epoch);
+    let online = fixture.image().partition(topic_id, 0).unwrap().directory(2).unwrap();
+    let rejected = Err(KafkaError::IneligibleReplica);
+    for (directory, expected) in
+        [(DIRECTORY_LOST, rejected.clone()), (Uuid::from_u128(0xdead), rejected), (online, Ok(vec![1, 2]))]
+    {
+        let directories = vec![(directory, vec![(topic_id, vec![0])])];
+        let request = AssignReplicasToDirs { broker_id: 2, broker_epoch: epochs[1], directories, made_anew: None };
+        fixture.submit(Request::AssignReplicasToDirs(request)).unwrap();
+        let partition = fixture.image().partition(topic_id, 0).unwrap();
+        let data = AlterPartitionData {
+            topic_id,
+            partition: 0,
+            leader_epoch: partition.leader_epoch,
+            new_isr: vec![(1, epochs[0]), (2, epochs[1])],
+            leader_recovery_state: 0,
+            partition_epoch: partition.partition_epoch,
+        };
+        let request = AlterPartition { broker_id: 1, broker_epoch: epochs[0], partitions: vec![data] };
+        let Response::AlterPartition(mut results) = fixture.submit(Request::AlterPartition(request)).unwrap() else {
+            panic!()
+        };
+        assert_eq!(results.remove(0).result.map(|altered| altered.isr), expected);
+    }
+}
+
 /// Sends a heartbeat in which broker `id` requests a controlled shutdown, and returns the response.
 fn ask_to_stop(fixture: &mut Fixture, id: i32) -> BrokerHeartbeatReply {
     let (epoch, offset) = (fixture.image().broker(id).unwrap().epoch, fixture.image().last_offset());

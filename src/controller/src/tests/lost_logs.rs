@@ -242,7 +242,8 @@ fn log_recreated_after_corruption_is_not_elected() {
 fn caught_up_replica_stays_in_the_isr_despite_a_directory_change() {
     let mut fixture = Fixture::with_topic(&[1, 2], 1);
     fixture.stop(2);
-    fixture.register(2, &[0x902], true);
+    // The former directory is still online, or the replica could not join the ISR before its report.
+    fixture.register(2, &[0xd2, 0x902], true);
     fixture.unfence(2);
     let partition = fixture.partition();
     let epoch = |fixture: &Fixture, id| fixture.image().broker(id).unwrap().epoch;

@@ -372,7 +372,15 @@ impl LeaderState {
                 ProposalFate::Settled
             }
             // The controller did not apply the proposal. The next fetch may lead to another.
-            Err(KafkaError::OperationNotAttempted | KafkaError::IneligibleReplica) => {
+            Err(error @ (KafkaError::OperationNotAttempted | KafkaError::IneligibleReplica)) => {
+                // A rejected follower may be offline and never fetch again, so it must not hold the high watermark back.
+                let rejected = proposal
+                    .isr
+                    .iter()
+                    .filter(|(id, _)| error == KafkaError::IneligibleReplica && !self.isr.contains(id));
+                for (id, _) in rejected {
+                    self.followers.entry(*id).and_modify(|follower| follower.last_caught_up_mono_ms = None);
+                }
                 self.proposed = None;
                 ProposalFate::Settled
             }

@@ -295,6 +295,18 @@ fn isr_proposal_is_retried_after_a_lost_response_and_dropped_after_a_rejection()
 }
 
 #[test]
+fn a_follower_that_the_controller_has_rejected_does_not_hold_the_high_watermark_back() {
+    let mut c = Cluster::new(&[1, 2], 1);
+    c.elect(1, &[1], &[1, 2]);
+    c.fetch(2);
+    let (proposal, now) = (c.replica(1).take_isr_proposal().unwrap(), c.now);
+    c.produce(1, &["a"]);
+    assert_eq!(c.replica(1).log().high_watermark(), 0, "the follower may be in the ISR by now");
+    c.replica(1).on_isr_answered(&proposal, Err(KafkaError::IneligibleReplica), now);
+    assert_eq!(c.replica(1).log().high_watermark(), 1);
+}
+
+#[test]
 fn follower_truncates_records_that_its_new_leader_never_had() {
     let mut c = Cluster::new(&[1, 2, 3], 1);
     c.elect(1, &[1, 2, 3], &[1, 2, 3]);

@@ -102,8 +102,9 @@ impl EventLoop {
         if let Err(error) = self.serve(incoming) {
             tracing::error!(
                 target: "kafka.server.ControllerServer",
-                "The controller has failed: {error}. The node stops. Fix the cause, such as a failed disk, and restart \
-                 it."
+                "The controller has failed: {error}. The node stops. Fix the cause, such as a failure of the disk of \
+                 {}, and restart it.",
+                self.log_dir.display()
             );
             if !self.disk_retry.is_enabled() {
                 // The node is stopping already.

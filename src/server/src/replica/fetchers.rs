@@ -161,14 +161,17 @@ impl Fetchers {
     }
 
     /// Notifies the fetchers of followers whose position has changed without a response, because a repair has started
-    /// or ended.
+    /// or ended, or because they have gone offline.
     async fn follow_moves(self: Arc<Self>) {
         loop {
             let moved = self.replicas.effects.moved_followers.take().await;
-            let state = self.state.lock();
+            let mut state = self.state.lock();
             for key in moved.into_keys() {
-                let wanted = state.places.get(&key).and_then(|place| state.fetchers.get(&place.fetcher));
-                if let Some((wanted, replica)) = wanted.zip(self.replicas.get(key.0, key.1)) {
+                let Some(replica) = self.replicas.get(key.0, key.1) else {
+                    state.take(&key);
+                    continue;
+                };
+                if let Some(wanted) = state.places.get(&key).and_then(|place| state.fetchers.get(&place.fetcher)) {
                     wanted.change(key, Some(replica));
                 }
             }

@@ -129,6 +129,8 @@ impl ReplicaManager {
             }
         }
         drop(replicas);
+        // Its leader would take the next fetch for a sign that the replica is in sync.
+        self.effects.moved_followers.add(key, ());
         // This comes last, because a running flush skips detached segments, and its result must no longer count.
         replica.with_partition(|partition, _| partition.log_mut().detach_segments());
     }
