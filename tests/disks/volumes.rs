@@ -2,6 +2,7 @@
 //! does the same with real mounts.
 
 use super::*;
+use kafka_protocol::messages::DeleteTopicsRequest;
 use std::fs;
 
 /// As [`World::new`], on a disk that holds directories open.
@@ -15,6 +16,7 @@ fn start_on_real_disk(world: &mut World) {
     let at = |name: &str| world.dir.path().join(name).display().to_string();
     let overrides = vec![
         "listeners=PLAINTEXT://127.0.0.1:0".to_owned(),
+        "replica.high.watermark.checkpoint.interval.ms=200".to_owned(),
         format!("log.dirs={},{}", at("a"), at("b")),
         format!("metadata.log.dir={}", at("metadata")),
     ];
@@ -78,6 +80,57 @@ fn a_renamed_log_directory_is_not_created_again() {
 #[test]
 fn an_emptied_log_directory_gets_no_new_partition() {
     loses_nothing(|dir| move_contents(dir, &aside(dir)), |dir| move_contents(&aside(dir), dir));
+}
+
+#[test]
+fn a_topic_that_was_recreated_while_a_directory_was_offline_is_served_after_its_return() {
+    // Windows does not let a directory with open files be moved.
+    if !ottla_os::file::RENAMES_OPEN_FILES {
+        return;
+    }
+    for lost in [0, 1] {
+        let mut world = world_on_real_disk();
+        let mut client = world.connect();
+        let topic = unique("recreated");
+        spread(&world, &mut client, &topic);
+        let dir = world.place(&topic, lost).0;
+        assert_eq!(produce_to(&mut client, &topic, lost, batch(&["old"])).error_code, 0);
+        fs::rename(&dir, aside(&dir)).unwrap();
+        one_directory_is_offline(&world, &mut client, &topic, lost, 1 - lost);
+        let delete = DeleteTopicsRequest::default().with_topic_names(vec![name(&topic)]).with_timeout_ms(60_000);
+        assert_eq!(client.call(&delete, 5).responses[0].error_code, 0);
+        create(&mut client, &topic, 2, &[]);
+        assert_eq!(produce_to(&mut client, &topic, lost, batch(&["new"])).error_code, 0);
+        drop(client);
+        world.stop();
+        fs::rename(aside(&dir), &dir).unwrap();
+        for _ in 0..2 {
+            start_on_real_disk(&mut world);
+            assert_eq!(values_of(&mut world.connect(), &topic, lost, 0), [(0, "new".to_owned())]);
+            assert_eq!(moves::named(&dir, &topic, "-stray").len(), 1);
+            world.stop();
+        }
+    }
+}
+
+#[test]
+fn a_replica_whose_active_segment_was_deleted_or_replaced_goes_offline_alone() {
+    // Windows does not let an open file be deleted.
+    if !ottla_os::file::RENAMES_OPEN_FILES {
+        return;
+    }
+    let world = world_on_real_disk();
+    let mut client = world.connect();
+    let topic = unique("deleted");
+    create(&mut client, &topic, 4, &[]);
+    assert!((0..4).all(|partition| produce_code(&mut client, &topic, partition) == 0));
+    fs::remove_dir_all(world.place(&topic, 0).1).unwrap();
+    let segment = world.place(&topic, 1).1.join("00000000000000000000.log");
+    fs::copy(&segment, aside(&segment)).and_then(|_| fs::rename(aside(&segment), &segment)).unwrap();
+    for (lost, kept) in [(0, 2), (1, 3)] {
+        wait_for("a rejected write", || produce_code(&mut client, &topic, lost) != 0);
+        one_directory_is_offline(&world, &mut client, &topic, lost, kept);
+    }
 }
 
 #[test]

@@ -20,7 +20,7 @@ use ottla_controller::raft::inspection::Inspection;
 use ottla_metadata::features::{METADATA_VERSION, MetadataVersion, supported_features};
 use ottla_metadata::image::{ConfigResource, MetadataImage, TopicImage};
 use ottla_storage::log_dirs::meta_properties::{MetaState, check_duplicates};
-use ottla_storage::log_dirs::scan::check_duplicate_logs;
+use ottla_storage::log_dirs::scan::check_duplicates_of_clean_dirs;
 use ottla_storage::log_dirs::{MetaPropertiesEnsemble, ScanError, scan_log_dir};
 use ottla_store::{Fault, Store};
 use std::collections::BTreeMap;
@@ -175,7 +175,7 @@ impl Verdict {
             // The node would start without this directory, and its replicas would be offline.
             self.obstacles.push(format!("{} cannot be read: {why}", path.display()));
         }
-        self.passes(check_duplicate_logs(&scans));
+        self.passes(check_duplicates_of_clean_dirs(&scans));
         let logs: usize = scans.iter().map(|scan| scan.logs.len()).sum();
         let cluster = ensemble.cluster_id().unwrap_or("unknown");
         let dirs = config.log_dirs.join(", ");

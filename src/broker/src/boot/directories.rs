@@ -223,7 +223,7 @@ fn scan_all(
     }
     let mut scans: Vec<_> = dirs.iter().map(|d| d.scan.clone()).collect();
     settle_replaced(storage, &mut scans, rng).map_err(failed)?;
-    ottla_storage::log_dirs::scan::check_duplicate_logs(&scans).map_err(failed)?;
+    ottla_storage::log_dirs::scan::check_duplicates_of_clean_dirs(&scans).map_err(failed)?;
     for (dir, scan) in dirs.iter_mut().zip(scans) {
         dir.scan = scan;
     }

@@ -3,7 +3,8 @@
 //! The jobs are in `manager/`: `roles` (leader or follower), `opening` and `refusals` (logs), `placement` (which
 //! directory), `future_logs` (moves), `deletion` (deleted topics, strays), `failures` (failed and full disks),
 //! `log_events`, `settings`, `retention`, `hung` (directories that do not respond), `checks` and `repair` (of lost
-//! offsets), `checkpointing`, `cleaned` (the cleaner's checkpoint), `leftovers` (failed renames).
+//! offsets), `checkpointing`, `cleaned` (the cleaner's checkpoint), `leftovers` (failed renames), `duplicates` (a
+//! partition in two directories).
 //!
 //! Owner: the node. Only the `metadata` thread creates and deletes replicas and changes their roles. Any thread looks
 //! them up.
@@ -45,7 +46,7 @@ use ottla_replication::partition::report::LogReport;
 use ottla_storage::log::{StorageError, TailCache};
 use ottla_storage::log_dirs::checkpoints;
 use ottla_storage::log_dirs::names::log_dir_name;
-use ottla_storage::log_manager::{FailedLog, KnownLog, LogCheckpoints, LogManager, RecreatedLogs, Strays};
+use ottla_storage::log_manager::{self, FailedLog, KnownLog, LogCheckpoints, LogManager, RecreatedLogs, Strays};
 use parking_lot::RwLock;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::PathBuf;
@@ -58,6 +59,7 @@ mod checks;
 mod cleaned;
 mod deletion;
 mod deprecated;
+mod duplicates;
 mod failures;
 mod future_logs;
 mod hung;
@@ -100,6 +102,10 @@ pub struct ReplicaManager {
     throttles: Throttles,
     /// Logs found at startup, until metadata claims them.
     found: Mutex<BTreeMap<(String, i32), KnownLog>>,
+    /// All copies of the partitions that were found in several directories, until the first image is applied.
+    duplicates: Mutex<BTreeMap<(String, i32), Vec<KnownLog>>>,
+    /// The copies that are left in place without being served. Their checkpoint entries are kept.
+    unsettled: Mutex<Vec<((String, i32), KnownLog)>>,
     /// Stray logs found at startup, until the first image is applied.
     strays: Mutex<Strays>,
     recovery: Recovery,
@@ -142,12 +148,13 @@ impl ReplicaManager {
         let in_service = |dir: &LogDir| dir.failed.is_none();
         let scans = parts.dirs.iter().map(|dir| (dir.path(), in_service(dir).then_some(&dir.scan)));
         let (logs, mut found) = LogManager::start(&*parts.storage, scans)?;
+        let duplicates = log_manager::duplicates::find(parts.dirs.iter().map(|dir| &dir.scan).enumerate());
         let recreated = RecreatedLogs::open(&*parts.storage, &*parts.metadata_dir)?;
         found.logs.iter_mut().for_each(|(name, log)| log.was_missing = recreated.contains(name));
         found.unforgotten.values().for_each(warn_stale_checkpoint);
         let mut uncleaned = vec![false; parts.dirs.len()];
         for (directory, dir) in parts.dirs.iter().enumerate().filter(|(_, dir)| in_service(dir)) {
-            let is_here = |name: &(String, i32)| found.has(directory, name);
+            let is_here = |name: &(String, i32)| found.has(directory, name) && !duplicates.contains_key(name);
             if let Err(error) = checkpoints::retain(&*parts.storage, dir.path(), checkpoints::CLEANER_OFFSET, is_here) {
                 tracing::warn!(
                     "Cannot remove deleted partitions from {} in {}: {error}. This is retried before a new partition \
@@ -194,6 +201,8 @@ impl ReplicaManager {
             effects: Arc::clone(&parts.effects),
             rng: Mutex::new(parts.rng),
             found: Mutex::new(found.logs),
+            duplicates: Mutex::new(duplicates),
+            unsettled: Mutex::default(),
             recovery: Recovery::default(),
             has_applied_first_image: AtomicBool::new(false),
             has_left_logs: AtomicBool::new(false),

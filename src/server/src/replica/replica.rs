@@ -406,6 +406,8 @@ pub struct Replica {
     settings: ArcSwap<TopicSettings>,
     pub meters: Arc<TopicMeters>,
     leader_high_watermark: AtomicI64,
+    /// The log end offset at the last [`Replica::check_active_file`].
+    checked_end_offset: AtomicI64,
     idle_followers: IdleFollowers,
     /// [`Partition::has_unnoted_isr`], readable without the lock.
     has_unnoted_isr: AtomicBool,
@@ -458,6 +460,7 @@ impl Replica {
             settings: ArcSwap::from_pointee(settings),
             meters,
             leader_high_watermark: AtomicI64::new(0),
+            checked_end_offset: AtomicI64::new(0),
             idle_followers: IdleFollowers::default(),
             has_unnoted_isr: AtomicBool::new(false),
         }
@@ -796,6 +799,15 @@ impl Replica {
                 state.effects.changes.mark();
             }
         });
+    }
+
+    /// Checks that the active segment still exists, if records were appended since the last call.
+    pub(super) fn check_active_file(&self) -> Result<(), StorageError> {
+        let end_offset = self.view().log.log_end_offset;
+        if self.checked_end_offset.swap(end_offset, Ordering::Relaxed) == end_offset {
+            return Ok(());
+        }
+        self.actor.with(|state| state.partition.log().check_active_file())
     }
 
     /// See [`Partition::note_in_sync`].

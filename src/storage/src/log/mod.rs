@@ -101,10 +101,11 @@ use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
 use ottla_base::invariant::Violation;
 use ottla_base::rng::Rng;
-use ottla_base::storage::File;
+use ottla_base::storage::{File, OpenMode};
 use producers::ProducerStateManager;
 use recovery::last_batches::LastBatches;
 use segment::Segment;
+use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 use std::sync::Arc;
 use tail::Tail;
@@ -387,6 +388,25 @@ impl Log {
         self.tail.clear();
         for segment in self.segments.iter() {
             segment.close_files();
+        }
+    }
+
+    /// Fails if another program has deleted or replaced the segment that is being written. Appends to it would still
+    /// succeed, and their records would be gone after a restart.
+    #[doc(hidden)]
+    pub fn check_active_file(&self) -> Result<(), StorageError> {
+        if !self.active.file.as_ref().is_some_and(|file| file.is_deleted()) {
+            return Ok(());
+        }
+        let segment = self.active_segment()?;
+        match self.files.storage.open(&self.files.path(&segment.log_name()), OpenMode::Read) {
+            // Some network file systems make every file look deleted.
+            Ok(file) if file.is_deleted() => Ok(()),
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(segment.error(error)),
+            _ => {
+                Err(segment
+                    .error(io::Error::new(ErrorKind::NotFound, "another program has deleted or replaced the file")))
+            }
         }
     }
 

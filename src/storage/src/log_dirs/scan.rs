@@ -188,6 +188,18 @@ pub fn check_duplicate_logs(scans: &[LogDirScan]) -> Result<(), ScanError> {
     Ok(())
 }
 
+/// Rejects a partition that is live in two directories that were closed together. Both were in service then, so the node
+/// did not make the second copy. The metadata settles other duplicates (`log_manager::duplicates`).
+#[doc(hidden)]
+pub fn check_duplicates_of_clean_dirs(scans: &[LogDirScan]) -> Result<(), ScanError> {
+    let mut clean: Vec<LogDirScan> =
+        scans.iter().filter(|it| it.clean_shutdown != CleanShutdown::No).cloned().collect();
+    while let Some(marker) = clean.first().map(|scan| scan.clean_shutdown) {
+        check_duplicate_logs(&Vec::from_iter(clean.extract_if(.., |scan| scan.clean_shutdown == marker)))?;
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -209,6 +221,10 @@ mod tests {
         let found: Vec<_> = scan.logs.iter().map(|l| (l.name.topic.as_str(), l.name.kind, l.recovery_point)).collect();
         assert_eq!(found, [("a", DirKind::Live, 5), ("b", DirKind::Delete, 0)]);
         assert!(check_duplicate_logs(std::slice::from_ref(&scan)).is_ok());
+        let closed_by =
+            |epoch| LogDirScan { clean_shutdown: CleanShutdown::Yes { broker_epoch: Some(epoch) }, ..scan.clone() };
+        assert!(check_duplicates_of_clean_dirs(&[closed_by(1), scan.clone(), scan.clone(), closed_by(2)]).is_ok());
+        assert!(check_duplicates_of_clean_dirs(&[closed_by(2), closed_by(1), closed_by(1)]).is_err());
         assert!(check_duplicate_logs(&[scan.clone(), scan]).is_err());
         std::fs::create_dir(root.path().join("stranger")).unwrap();
         assert!(matches!(scan_log_dir(&disk, root.path()), Err(ScanError::NotAPartition(_))));

@@ -3,9 +3,9 @@
 use super::checkpoints::{Checkpoint, LogCheckpoints};
 use super::{ByDirectory, LogManager, Strays};
 use crate::log::{Log, LogConfig, LogError, OpenParams, StorageError};
-use crate::log_dirs::LogDirScan;
 use crate::log_dirs::checkpoints::{self, CleanShutdown, Offsets};
 use crate::log_dirs::names::DirKind;
+use crate::log_dirs::{LogDirScan, LogToOpen};
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
 use ottla_base::storage::{DirEntry, Storage};
@@ -33,6 +33,18 @@ pub struct KnownLog {
 }
 
 impl KnownLog {
+    /// Describes a log that the scan of `directory` has found.
+    pub(super) fn found(directory: usize, scan: &LogDirScan, log: &LogToOpen) -> KnownLog {
+        KnownLog {
+            directory,
+            recovery_point: log.recovery_point,
+            log_start_offset: log.log_start_offset,
+            high_watermark: log.high_watermark.unwrap_or(0),
+            clean: scan.clean_shutdown != CleanShutdown::No,
+            ..KnownLog::default()
+        }
+    }
+
     /// Captures the state of a log that goes offline.
     pub fn of(log: &Log, directory: usize, clean: bool) -> KnownLog {
         let [log_start_offset, recovery_point, high_watermark] = Checkpoint::ALL.map(|checkpoint| checkpoint.of(log));
@@ -64,7 +76,7 @@ impl KnownLog {
     }
 
     /// Whether a new log has failed with `error` before its directory `dir` was created. Only then may it be created
-    /// elsewhere, because the next startup rejects a partition that is in two log directories.
+    /// elsewhere, because the next startup might not be able to tell which of two copies is current.
     #[doc(hidden)]
     pub fn has_left_nothing(&self, storage: &dyn Storage, dir: &Path, error: &LogError) -> bool {
         let is_before_files =
@@ -181,15 +193,10 @@ impl Found {
             match log.name.kind {
                 DirKind::Live => {
                     self.cleaned.extend(log.cleaned_offset.map(|offset| (name.clone(), offset)));
-                    let known = KnownLog {
-                        directory,
-                        recovery_point: log.recovery_point,
-                        log_start_offset: log.log_start_offset,
-                        high_watermark: log.high_watermark.unwrap_or(0),
-                        clean,
-                        ..KnownLog::default()
-                    };
-                    self.logs.insert(name, known);
+                    if self.logs.insert(name.clone(), KnownLog::found(directory, scan, log)).is_some() {
+                        // Which of the copies is current is not known yet, so neither counts as compacted.
+                        self.cleaned.remove(&name);
+                    }
                 }
                 DirKind::Delete => self.deleted.push(log.path.clone()),
                 DirKind::Future => {

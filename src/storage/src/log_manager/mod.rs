@@ -2,7 +2,7 @@
 //! deleted and closed.
 //!
 //! Reading order: [`checkpoints`] (a directory's offset checkpoints), this file, [`found`] (the logs found at startup,
-//! and how a log is opened), [`recreated`], [`strays`], [`failed`], [`truncation`], [`stop`].
+//! and how a log is opened), [`duplicates`], [`recreated`], [`strays`], [`failed`], [`truncation`], [`stop`].
 //!
 //! Owner: one task, one call at a time. Synchronous. The logs themselves have other owners, which truncate and close
 //! many in parallel. A directory's error is returned with its index, and does not stop the others.
@@ -13,6 +13,8 @@
 //! - A log that metadata does not place here any more is removed when a record says so, and otherwise kept as a stray.
 
 pub mod checkpoints;
+#[doc(hidden)]
+pub mod duplicates;
 pub mod failed;
 pub mod found;
 pub mod recreated;

@@ -157,6 +157,9 @@ impl ReplicaManager {
         for (name, known) in self.found.lock().iter() {
             say(known.directory, name.clone(), known.says(checkpoint));
         }
+        for (name, known) in self.unsettled.lock().iter() {
+            say(known.directory, name.clone(), known.says(checkpoint));
+        }
         for ((_, index), failed) in self.failed.read().iter() {
             say(failed.known.directory, (failed.topic.to_string(), *index), failed.known.says(checkpoint));
         }
@@ -191,6 +194,7 @@ impl ReplicaManager {
         unclean.extend((0..self.directories.all().len()).filter(|directory| self.directories.is_offline(*directory)));
         let mut unserved: Vec<KnownLog> = self.failed.read().values().map(|failed| failed.known).collect();
         unserved.extend(self.found.lock().values());
+        unserved.extend(self.unsettled.lock().iter().map(|(_, known)| *known));
         let mut closing = Closing { manager: self, replicas: self.all() };
         let failed =
             self.logs(self.directories.indexes()).stop(&*self.storage, &mut closing, unclean, &unserved, broker_epoch);

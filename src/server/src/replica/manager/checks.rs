@@ -19,6 +19,19 @@ impl ReplicaManager {
         }
     }
 
+    /// Takes the replicas of a directory offline whose appends go to a deleted file.
+    #[doc(hidden)]
+    pub fn check_active_files(self: &Arc<Self>, directory: usize) {
+        for replica in self.all_in(directory).iter().filter(|replica| !self.directories.is_out_of_service(replica)) {
+            // The node itself may have deleted the replica meanwhile.
+            if let Err(error) = replica.check_active_file()
+                && self.get(replica.topic_id, replica.index).is_some_and(|current| Arc::ptr_eq(&current, replica))
+            {
+                self.report(replica, &error);
+            }
+        }
+    }
+
     /// Starts an integrity check of all logs, if one is due.
     pub fn scrub_if_due(&self) {
         let checked_ms = &self.scrub.all_checked_mono_ms;

@@ -143,6 +143,7 @@ impl ReplicaManager {
     pub fn set_strays_aside(&self) {
         self.has_applied_first_image.store(true, Ordering::Relaxed);
         *self.strays.lock() = Strays::default();
+        self.set_unassigned_duplicates_aside();
         let mut gone = ByDirectory::<BTreeSet<_>>::new();
         let found = std::mem::take(&mut *self.found.lock());
         for ((topic, partition), known) in found {

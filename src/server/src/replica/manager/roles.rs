@@ -36,7 +36,10 @@ impl ReplicaManager {
         }
         self.delete(&local.deletes, local.fate_of_deletes());
         if !self.has_applied_first_image.load(Ordering::Relaxed) {
-            local.leaders.iter().chain(&local.followers).for_each(|change| self.restore_stray(change));
+            for change in local.leaders.iter().chain(&local.followers) {
+                self.settle_duplicates(change);
+                self.restore_stray(change);
+            }
         }
         let (known, new): (Vec<_>, Vec<_>) = local
             .leaders

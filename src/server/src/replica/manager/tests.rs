@@ -20,7 +20,7 @@ use ottla_replication::partition::{Acks, AppendResult, PartitionAppend};
 use ottla_storage::log::Log;
 use ottla_storage::log::cleaner::{Candidate, CleanerConfig};
 use ottla_storage::log::{AppendBatch, AppendOrigin, TxnCheck};
-use ottla_storage::log_dirs::{Offsets, scan_log_dir};
+use ottla_storage::log_dirs::{DirKind, Offsets, scan_log_dir};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::{OnceLock, Weak};
@@ -329,6 +329,60 @@ fn a_log_that_cannot_be_opened_may_be_lost_until_the_controller_knows() {
     assert!(!node.manager.are_losses_reported());
     node.manager.assignments_reported(&node.runtime.block_on(node.manager.take_assignments()), Default::default());
     assert!(node.manager.are_losses_reported());
+}
+
+/// Returns a disk with one record of a topic in `/a`, and two in `/b`, which got the replica while `/a` was offline.
+fn disk_with_two_copies() -> SimStorage {
+    let disk = disk();
+    let node = start(&disk, &[]);
+    node.append(&node.lead_in(7, 0, 1).unwrap()).unwrap();
+    drop(node);
+    let node = start_on(Arc::new(disk.clone()), &[], Some("/a"));
+    node.manager.set_strays_aside();
+    let replica = node.lead_in(7, 1, 0).unwrap();
+    assert!((0..2).all(|_| node.append(&replica).is_ok()));
+    disk
+}
+
+#[test]
+fn of_two_copies_the_assigned_one_is_served_and_the_other_becomes_a_stray() {
+    for (assigned, other, end_offset) in [(1, "/b", 1), (2, "/a", 2)] {
+        let disk = disk_with_two_copies();
+        let node = start(&disk, &[]);
+        assert_eq!(node.lead_in(7, 2, assigned).unwrap().view().log.log_end_offset, end_offset);
+        let kinds: Vec<_> = scan_log_dir(&disk, Path::new(other)).unwrap().logs.iter().map(|it| it.name.kind).collect();
+        assert_eq!(kinds, [DirKind::Stray]);
+    }
+}
+
+#[test]
+fn two_copies_stay_untouched_and_offline_if_the_metadata_names_neither() {
+    let disk = disk_with_two_copies();
+    let node = start(&disk, &[]);
+    assert!(node.lead_in(7, 2, 0).is_none());
+    node.manager.set_strays_aside();
+    assert_eq!(node.manager.why_absent(id_of(7), 0), KafkaError::KafkaStorageError);
+    node.manager.shut_down(1);
+    for dir in DIRS.map(Path::new) {
+        assert!(disk.exists(&dir.join("t-0")) && !disk.exists(&dir.join(".kafka_cleanshutdown")), "{dir:?}");
+    }
+}
+
+#[test]
+fn both_copies_of_a_partition_that_is_not_assigned_become_strays() {
+    let disk = disk_with_two_copies();
+    start(&disk, &[]).manager.set_strays_aside();
+    let logs = DIRS.iter().flat_map(|dir| scan_log_dir(&disk, Path::new(dir)).unwrap().logs);
+    assert_eq!(Vec::from_iter(logs.map(|log| log.name.kind)), [DirKind::Stray; 2]);
+}
+
+#[test]
+fn the_log_of_an_earlier_topic_is_not_replaced_while_the_assigned_directory_is_offline() {
+    let disk = disk();
+    drop(start(&disk, &[]).lead_in(7, 0, 1).unwrap());
+    let node = start_on(Arc::new(disk.clone()), &[], Some("/b"));
+    assert!(node.lead_in(8, 0, 0x500).is_none());
+    assert_eq!(scan_log_dir(&disk, Path::new("/a")).unwrap().logs.len(), 1);
 }
 
 #[test]

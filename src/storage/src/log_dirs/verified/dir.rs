@@ -7,9 +7,10 @@
 //! | `meta.properties` has another `directory.id` | overwritten with another directory's files |
 //! | `meta.properties` and the partition directories are other files | overwritten with a copy of itself |
 //!
-//! Device and inode numbers are compared only within one process, and only for what it holds open, because some file
-//! systems keep them no longer. A storage that cannot hold a directory open has only `meta.properties` as evidence.
-//! A check that is inconclusive, for example for lack of file descriptors, loses no directory.
+//! Some file systems keep an inode number only while the file is open, so the directory and `meta.properties` are held
+//! open. The partition directories are not, and are compared only after `meta.properties` has been replaced. A storage
+//! that cannot hold a directory open has only the content of `meta.properties` as evidence. A check that is
+//! inconclusive, for example for lack of file descriptors, loses no directory.
 
 use crate::log_dirs::meta_properties::{META_PROPERTIES, MetaProperties};
 use ottla_base::ids::{Uuid, uuid_to_text};
@@ -39,6 +40,8 @@ pub(super) struct VerifiedDir {
 #[derive(Debug)]
 struct Held {
     storage: Arc<dyn Storage>,
+    /// The directory's id when it was opened, which saves a call as long as the path has the same.
+    first_id: FileId,
     meta: Mutex<KnownMeta>,
     /// The partition directories in which the node has opened a file for writing.
     partitions: Mutex<BTreeMap<PathBuf, FileId>>,
@@ -62,7 +65,8 @@ impl VerifiedDir {
     pub fn open(storage: &Arc<dyn Storage>, path: &Path, id: Uuid) -> io::Result<VerifiedDir> {
         let held = match storage.open_dir(path) {
             Ok(storage) => {
-                Some(Held { meta: Mutex::new(KnownMeta::open(&*storage)?), storage, partitions: Mutex::default() })
+                let (first_id, meta) = (storage.identity(Path::new("."))?.id, KnownMeta::open(&*storage)?);
+                Some(Held { storage, first_id, meta: Mutex::new(meta), partitions: Mutex::default() })
             }
             Err(error) if error.kind() == ErrorKind::Unsupported => None,
             Err(error) => return Err(error),
@@ -101,7 +105,9 @@ impl VerifiedDir {
     fn check(&self) -> Result<(), Doubt> {
         let Some(held) = &self.held else { return self.check_id() };
         let at_path = self.by_path.identity(&self.path).map_err(doubt(REPLACED))?;
-        if at_path.id != held.storage.identity(Path::new(".")).map_err(doubt(REPLACED))?.id {
+        if at_path.id != held.first_id
+            && at_path.id != held.storage.identity(Path::new(".")).map_err(doubt(REPLACED))?.id
+        {
             return Err(Doubt::Lost(REPLACED.to_owned()));
         }
         let known = held.meta.lock().identity;
