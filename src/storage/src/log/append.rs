@@ -590,6 +590,15 @@ impl Log {
         Ok(())
     }
 
+    /// Writes and syncs the epoch checkpoint, for an epoch that no batch of this log will show.
+    pub(super) fn write_epochs_durably(&mut self) -> Result<(), StorageError> {
+        let name = super::files::LEADER_EPOCH_CHECKPOINT;
+        let text = with_checksum(&EpochCache::encode(&self.epochs));
+        self.files.replace_synced(name, text.as_bytes()).map_err(|e| self.files.error(name, e))?;
+        self.durability.epochs_unwritten = false;
+        Ok(())
+    }
+
     /// Writes the epoch checkpoint while no data depends on it. On a full disk, the next flush or a clean shutdown
     /// writes it.
     pub(super) fn write_epochs_unless_disk_full(&mut self) -> Result<(), StorageError> {

@@ -135,10 +135,9 @@ impl Log {
         }
         self.durability.on_truncated(offset);
         segment.checked().truncate(new_size, self.generation);
-        if let Some(gap) = gap_at_end(&segment, new_size, offset) {
-            // No later batch will confirm this gap any more.
-            self.integrity.accept_gap(gap);
-        }
+        // No later batch will confirm this gap any more.
+        let last_gap = gap_at_end(&segment, new_size, offset);
+        last_gap.iter().for_each(|gap| self.integrity.accept_gap(gap.clone()));
         self.delete_segments(&removed, permit, now)?;
         segment.with_indexes(|indexes, files| indexes.truncate_to(files, segment.base_offset, offset))?;
         let file = segment.log_file().map_err(|e| segment.error(e))?;
@@ -152,6 +151,8 @@ impl Log {
         self.note_truncated(offset);
         self.log_end_offset = offset;
         self.integrity.truncate_gaps(offset);
+        // A newer gap may have taken precedence until now.
+        last_gap.into_iter().for_each(|gap| self.integrity.accept_gap(gap));
         self.forget_lost(offset..i64::MAX);
         self.update_manifest();
         segment.recompute_max_timestamp().map_err(log_error_of_read)?;

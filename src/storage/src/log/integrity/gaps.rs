@@ -22,12 +22,13 @@ impl NewestGap {
     /// Whether the gap before this batch was accepted. The batch after the newest gap must have exactly the recorded
     /// offset, so a flipped bit in it is still detected.
     pub fn explains(&self, header: &BatchHeader) -> bool {
-        self.0.as_ref().is_some_and(|gap| header.base_offset == gap.end || header.next_offset() <= gap.start)
+        let Some(gap) = &self.0 else { return false };
+        (!gap.is_empty() && header.base_offset == gap.end) || header.next_offset() <= gap.start
     }
 
-    /// Records `gap`, unless a newer one is known.
+    /// Records `gap`, unless a newer one is known. It replaces an empty gap with the same end.
     pub fn accept(&mut self, gap: Range<i64>) {
-        if self.0.as_ref().is_none_or(|newest| newest.end < gap.end) {
+        if self.0.as_ref().is_none_or(|newest| newest.end < gap.end || *newest == (gap.end..gap.end)) {
             self.0 = Some(gap);
         }
     }
@@ -57,19 +58,21 @@ pub(in crate::log) struct StoredGaps {
     pub newest: NewestGap,
     /// The base offset, the size and the end offset of each listed segment.
     pub listed: BTreeSet<(i64, u64, i64)>,
-    /// Whether the file exists, and is at worst torn. A file with other corruption may have lost the record of a loss.
+    /// Whether the file exists, and is at worst torn.
     pub is_reliable: bool,
+    /// Whether a corrupt line may have recorded a loss. A segment's line does not tell a lost gap from an accepted one.
+    pub may_hide_loss: bool,
 }
 
 impl StoredGaps {
     /// Judges a gap between `segment` and the one at `next_base` by the manifest alone.
     pub fn after(&self, segment: &Segment, next_base: i64) -> GapAfter {
         let (base, size) = (segment.base_offset, segment.size());
-        if self.is_reliable && self.listed.contains(&(base, size, next_base)) {
+        if self.is_reliable && !self.may_hide_loss && self.listed.contains(&(base, size, next_base)) {
             return GapAfter::Accepted;
         }
         match self.listed.range((base, size, 0)..=(base, u64::MAX, i64::MAX)).next() {
-            // The segment is intact, but its successor may be missing.
+            // The segment has its listed size, but its successor may be missing, or the gap may be an earlier loss.
             Some(&(_, listed_size, _)) if listed_size == size => GapAfter::Unknown,
             None if !self.is_reliable => GapAfter::Unknown,
             _ => GapAfter::Unsynced,

@@ -132,6 +132,13 @@ impl Listing {
         lines.all(|line| !line.ends_with(b"\n") || line.contains(&0) || !Listing::is_corrupt(line))
     }
 
+    /// Whether a corrupt line is where [`Self::encode`] puts the losses. Zeros there look like a torn write, but may as
+    /// well have replaced a synced line.
+    pub fn may_hide_loss(bytes: &[u8]) -> bool {
+        let may_precede_loss = |text: &str| text.starts_with("compaction ") || text.starts_with("lost ");
+        !bytes.is_empty() && lines(bytes).find(|line| !line.is_some_and(may_precede_loss)) == Some(None)
+    }
+
     fn encode(&self) -> String {
         let line = |kind: &str, ListedSegment { base_offset, size, offsets }: &ListedSegment| {
             format!("{kind} {} {} {base_offset} {size}", offsets.start, offsets.end)
@@ -144,7 +151,7 @@ impl Listing {
         let mut out = String::new();
         let deleted = self.deleted.map(|it| format!("deleted {} {}", it.end_offset, it.leader_epoch));
         let in_sync = self.in_sync.map(|it| format!("in-sync {} {}", it.partition_epoch, it.end_offset));
-        // The segments come last, so that a roll can append its line.
+        // `may_hide_loss` relies on the order of the first two kinds.
         for text in history
             .chain(lost)
             .chain(wanted)
@@ -262,7 +269,8 @@ impl ManifestWriter<'_> {
     pub fn replace(&mut self) -> Result<(), StorageError> {
         // The manifest may be the only record of a loss, or of gaps that the cleanup policy does not explain. A power
         // cut must then leave the old or the new contents.
-        let is_needed = !self.lost.is_empty() || (self.manifest.gap.0.is_some() && !self.is_compacted);
+        let has_loss = !self.lost.is_empty() || self.manifest.skipping.is_some();
+        let is_needed = has_loss || (self.manifest.gap.0.is_some() && !self.is_compacted);
         self.replace_with(if is_needed { SyncTime::Now } else { SyncTime::NextFlush })
     }
 

@@ -1,4 +1,4 @@
-//! Finds lost offsets at startup without reading old segments.
+//! Finds lost offsets at startup without reading old segments, unless the manifest is corrupt.
 //!
 //! The directory listing is compared with the [manifest](super::manifest). If there is none, because Kafka or an
 //! earlier release last had the directory, indexes that outlived their records are the evidence. Both only make offsets
@@ -39,6 +39,8 @@ pub(in crate::log) struct Suspicion<'a> {
     /// a loss.
     returned: Vec<Range<i64>>,
     pub offsets: LostOffsets,
+    /// The losses that the manifest lists, and the gaps between segments that recovery has kept.
+    pub absent: LostOffsets,
     /// The base offsets of indexes whose segment is missing. They are kept until the manifest records the loss.
     orphans: Vec<i64>,
 }
@@ -53,6 +55,7 @@ impl<'a> Suspicion<'a> {
             gaps: StoredGaps::default(),
             returned: Vec::new(),
             offsets: LostOffsets::default(),
+            absent: LostOffsets::default(),
             orphans: Vec::new(),
         }
     }
@@ -78,6 +81,7 @@ impl<'a> Suspicion<'a> {
                 newest: gap.clone(),
                 listed: listed.map(|it| (it.base_offset, it.size, it.offsets.end)).collect(),
                 is_reliable: Listing::is_at_worst_torn(&bytes),
+                may_hide_loss: Listing::may_hide_loss(&bytes),
             };
         }
         Ok(())
@@ -108,7 +112,10 @@ impl<'a> Suspicion<'a> {
         let Listing { segments: listed, mut wanted, lost, deleted, in_sync, .. } = std::mem::take(&mut self.listing);
         self.manifest.in_sync = in_sync;
         self.manifest.deleted = deleted;
-        lost.into_iter().for_each(|lost| self.add(lost));
+        for lost in lost {
+            self.absent.add(lost.clone());
+            self.add(lost);
+        }
         let returned = wanted.iter().filter(|it| size_at(it.base_offset) == Some(it.size));
         self.returned = returned.map(|it| it.offsets.clone()).collect();
         for segment in listed {
@@ -163,6 +170,21 @@ impl<'a> Suspicion<'a> {
         }
     }
 
+    /// Suspects the gaps after flushed segments, which recovery does not judge, if the manifest may have lost the record
+    /// of a loss. The leader either has these records, or confirms the gaps.
+    pub fn suspect_flushed_gaps(&mut self, segments: &[Arc<Segment>]) -> Result<(), LogError> {
+        if !self.gaps.may_hide_loss || !self.context.has_no_gaps() {
+            return Ok(());
+        }
+        for pair in segments.windows(2).take(self.context.first_unflushed(segments)) {
+            let next_offset = pair[0].read_next_offset().map_err(log_error_of_read)?;
+            if next_offset >= self.context.params.cleaned_offset {
+                self.add(next_offset..pair[1].base_offset);
+            }
+        }
+        Ok(())
+    }
+
     /// Suspects a loss if, after a clean shutdown, the leader epochs start before the first segment. That also happens
     /// just after tiered storage was disabled, so it counts only in a replicated log, whose leader knows the true
     /// start.
@@ -175,13 +197,14 @@ impl<'a> Suspicion<'a> {
         }
     }
 
-    /// Keeps checkpointed epochs that start in corrupt batches. Recovery takes epochs from intact batches only, and a
-    /// leader without such an epoch would make intact replicas truncate its records.
-    pub fn keep_epochs_of_corrupt_batches(&self, checkpointed: &EpochCache, epochs: &mut EpochCache) {
+    /// Keeps checkpointed epochs that start in corrupt batches or in gaps. Recovery takes epochs from intact batches
+    /// only, and a leader without such an epoch would make intact replicas truncate its records.
+    pub fn keep_epochs_of_lost_batches(&self, checkpointed: &EpochCache, epochs: &mut EpochCache) {
         let is_hidden = |entry: &&EpochEntry| {
             let next = epochs.entries().iter().find(|it| it.start_offset > entry.start_offset);
-            self.offsets.overlaps(entry.start_offset..entry.start_offset.saturating_add(1))
-                && (self.context.was_flushed(entry.start_offset) || self.context.was_committed(entry.start_offset))
+            let first = entry.start_offset..entry.start_offset.saturating_add(1);
+            let is_confirmed = self.context.was_flushed(first.start) || self.context.was_committed(first.start);
+            (self.absent.overlaps(first.clone()) || (is_confirmed && self.offsets.overlaps(first)))
                 && epochs.epoch_for_offset(entry.start_offset) < Some(entry.epoch)
                 && next.is_none_or(|next| next.epoch >= entry.epoch)
         };

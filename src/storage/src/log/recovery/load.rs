@@ -218,7 +218,8 @@ impl Loader<'_> {
             Some(last) => Some(self.recovery.end_of(&last, &mut segments, &mut self.suspicion)?),
             None => None,
         };
-        self.suspicion.keep_epochs_of_corrupt_batches(&before, &mut epochs);
+        self.suspicion.suspect_flushed_gaps(&segments)?;
+        self.suspicion.keep_epochs_of_lost_batches(&before, &mut epochs);
         let start = self.context.params.log_start_offset;
         // If a leader's log starts inside a batch, its follower has an empty segment below the start offset until it
         // has copied that batch.

@@ -17,6 +17,7 @@ use crate::log::integrity::startup_check::Suspicion;
 use crate::log::producers::ProducerStateManager;
 use crate::log::reader::Next;
 use crate::log::segment::{Segment, SegmentEnd};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -73,7 +74,8 @@ impl<'a> Recovery<'a> {
                 let gap_after = next.map_or(GapAfter::Unknown, |next| suspicion.gap_after(&segment, next));
                 let Suspicion { offsets: suspect, gaps, .. } = suspicion;
                 let log = Rebuilt { producers, epochs, suspect, gap: &mut gaps.newest };
-                self.recover_at(segments, index, index >= unflushed, gap_after, log)?;
+                let kept_gap = self.recover_at(segments, index, index >= unflushed, gap_after, log)?;
+                suspicion.absent.add(kept_gap);
             }
             index += 1;
         }
@@ -81,7 +83,7 @@ impl<'a> Recovery<'a> {
     }
 
     /// Recovers one segment, and takes producer snapshots at both of its ends. If the log is truncated here, removes
-    /// all later segments.
+    /// all later segments. Returns the gap that stays after the segment, which is usually empty.
     fn recover_at(
         &mut self,
         segments: &mut Vec<Arc<Segment>>,
@@ -89,8 +91,8 @@ impl<'a> Recovery<'a> {
         unflushed: bool,
         gap_after: GapAfter,
         Rebuilt { producers, epochs, suspect, gap }: Rebuilt<'_>,
-    ) -> Result<(), LogError> {
-        let Some(segment) = segments.get(index).cloned() else { return Ok(()) };
+    ) -> Result<Range<i64>, LogError> {
+        let Some(segment) = segments.get(index).cloned() else { return Ok(0..0) };
         let files = Arc::clone(&self.context.files);
         let failed = |source| snapshot_error(&files, source);
         if unflushed {
@@ -112,6 +114,7 @@ impl<'a> Recovery<'a> {
         let recovered = recover_segment(self.context, &segment, place, Rebuilt { producers, epochs, suspect, gap })?;
         self.recovered = Some((segment.base_offset, recovered.end));
         let end = next.filter(|_| !recovered.truncates_log).unwrap_or(producers.map_end_offset());
+        let kept_gap = recovered.end.next_offset..end;
         if recovered.truncates_log {
             // Remove the newest segment first, so that a crash leaves a shorter log and no gap.
             for later in segments.split_off(index + 1).into_iter().rev() {
@@ -126,7 +129,7 @@ impl<'a> Recovery<'a> {
         } else {
             producers.take_snapshot(&files).map_err(failed)?;
         }
-        Ok(())
+        Ok(kept_gap)
     }
 
     /// Takes a segment out of the log, and keeps its records in an `aside-*` file.

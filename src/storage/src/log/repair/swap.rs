@@ -260,16 +260,19 @@ impl Log {
         crate::log::error::check_offset(&self.label, offset)?;
         let lost = self.log_end_offset..offset;
         self.check_online()?;
+        // Recovery keeps the gap from here on, so the leader epoch of its offsets must be on disk first.
+        self.write_epochs_durably()?;
         self.roll_after_loss(offset, now)?;
         self.log_end_offset = offset;
         self.snapshot = None;
+        // Nothing may fail before this, or the next manifest would show the gap as accepted.
+        self.note_lost(lost.clone());
         if let Some((first, _)) = self.producers.open_transactions(0..lost.start).first() {
             // The markers of the open transactions may be among the lost offsets.
             self.snapshot().mark_aborts_unverified(*first..lost.start);
         }
         let flush = self.flush_request(offset)?;
         self.effects.extend(flush.map(crate::log::LogEffect::Flush));
-        self.note_lost(lost);
         self.check_after_change();
         Ok(())
     }

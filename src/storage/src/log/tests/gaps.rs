@@ -441,3 +441,118 @@ fn copying_many_gaps_keeps_the_manifest_small() {
     assert!(disk.read(&Path::new(DIR).join(MANIFEST)).unwrap().len() < 32 << 10);
     assert!(disk.syncs() < 50, "{} syncs", disk.syncs());
 }
+
+fn epochs_of(log: &Log) -> Vec<(i32, i64)> {
+    log.epochs.entries().iter().map(|entry| (entry.epoch, entry.start_offset)).collect()
+}
+
+#[test]
+fn a_leader_epoch_that_starts_in_a_kept_gap_stays() {
+    let harms: [fn(&SimStorage); 4] = [
+        |_| {},
+        remove_manifest,
+        |disk| drop(REPLICA.after_shutdown_at(8).open(disk)),
+        |disk| drop(SOLE.after_shutdown_at(8).open(disk)),
+    ];
+    for (index, harm) in harms.into_iter().enumerate() {
+        let disk = SimStorage::new();
+        let mut log = REPLICA.open(&disk);
+        // The second segment holds all of epoch 1, and the start of epoch 2.
+        for epochs in [[0, 0], [1, 2], [2, 2], [3, 3]] {
+            log.roll(None, now(1)).unwrap();
+            for epoch in epochs {
+                log.assign_epoch_start_offset(epoch, log.log_end_offset()).unwrap();
+                log.append_as_leader(&[batch(1, 5, 1)], AppendOrigin::Client, epoch, now(1)).unwrap();
+            }
+        }
+        log.close_clean(now(1)).unwrap();
+        disk.rename(&path(2, ".log"), &path(2, ".log.bak")).unwrap();
+        harm(&disk);
+        disk.sync_all(Path::new("/")).unwrap();
+        let open = |disk: &SimStorage| drop(REPLICA.try_open(disk));
+        crash_everywhere(&disk, open, |disk, _, case| {
+            assert_eq!(epochs_of(&REPLICA.open(disk)), [(0, 0), (1, 2), (2, 3), (3, 6)], "harm {index}, {case}");
+        });
+    }
+}
+
+#[test]
+fn a_follower_that_crashes_after_it_skips_lost_offsets_keeps_their_epoch() {
+    let skip = |disk: &SimStorage| {
+        if let Ok(mut log) = REPLICA.try_open(disk)
+            && log.assign_epoch_start_offset(EPOCH + 1, 3).is_ok()
+        {
+            drop(log.skip_lost(7, now(2)));
+        }
+    };
+    crash_everywhere(&disk_with(&[&[0, 1, 2]]), skip, |disk, _, case| {
+        let log = REPLICA.open(disk);
+        let expected = [(EPOCH, 0), (EPOCH + 1, 3)];
+        assert_eq!(epochs_of(&log), expected[..if log.log_end_offset() == 7 { 2 } else { 1 }], "{case}");
+    });
+}
+
+#[test]
+fn no_corruption_of_the_manifest_makes_a_replica_accept_a_loss() {
+    const SECTOR: usize = 512;
+    let manifest = Path::new(DIR).join(MANIFEST);
+    // The longer log has a manifest of two sectors, and loses offsets that the second one lists.
+    for (segments, flips) in [(3, true), (24, false)] {
+        let end = 2 * segments;
+        let offsets = Vec::from_iter(0..end);
+        let disk = disk_with(&Vec::from_iter(offsets.chunks(2)));
+        let hole = end - 3;
+        shorten(&disk, hole - 1, 1);
+        REPLICA.after_shutdown_at(end).open(&disk).close_clean(now(2)).unwrap();
+        // Rebuilt indexes no longer show the loss.
+        disk.remove_file(&path(hole - 1, ".index")).unwrap();
+        REPLICA.after_shutdown_at(end).open(&disk).close_clean(now(2)).unwrap();
+        let intact = disk.read(&manifest).unwrap().to_vec();
+        assert!(intact.starts_with(b"lost ") && (flips || intact.len() > SECTOR));
+        let flipped = (0..intact.len() * 8).filter(|_| flips).map(|bit| {
+            let mut bytes = intact.clone();
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            bytes
+        });
+        let zeroed = (0..intact.len()).step_by(SECTOR).map(|at| {
+            let mut bytes = intact.clone();
+            bytes[at..intact.len().min(at + SECTOR)].fill(0);
+            bytes
+        });
+        for bytes in flipped.chain(zeroed) {
+            let recovery_points = [0, 1, end].map(|recovery_point| Startup { recovery_point, ..REPLICA });
+            for startup in recovery_points.into_iter().chain([REPLICA.after_shutdown_at(end)]) {
+                let disk = disk.fork();
+                disk.open(&manifest, OpenMode::ReadWrite).unwrap().write_all_at(&bytes, 0).unwrap();
+                let log = startup.open(&disk);
+                let is_noticed = log.lost().overlaps(hole..hole + 1) || log.log_end_offset() == hole;
+                assert!(is_noticed, "{startup:?}, {:?}", String::from_utf8_lossy(&bytes));
+            }
+        }
+    }
+}
+
+#[test]
+fn an_error_while_a_follower_skips_lost_offsets_leaves_no_silent_gap() {
+    let disk = disk_with(&[&[0, 1, 2]]);
+    let mut log = REPLICA.open(&disk);
+    // The flush request has to write the leader epochs, and cannot.
+    log.durability.epochs_unwritten = true;
+    let obstacle = Path::new(DIR).join("leader-epoch-checkpoint.tmp");
+    disk.create_dir_all(&obstacle).unwrap();
+    assert!(log.skip_lost(7, now(2)).is_err());
+    log.update_manifest();
+    for log in [log, REPLICA.open(&disk)] {
+        assert_eq!(log.lost().count(), log.log_end_offset() - 3);
+    }
+}
+
+#[test]
+fn a_truncated_gap_excuses_no_flipped_bit_in_the_offset_of_the_last_batch() {
+    let disk = disk_with(&[&[0, 1, 2, 3, 9]]);
+    let mut log = REPLICA.after_shutdown_at(10).open(&disk);
+    log.truncate_to(3, now(2)).unwrap();
+    log.close_clean(now(2)).unwrap();
+    disk.flip_bit(&path(0, ".log"), fetched(&[0, 1]).len() as u64 + 7, 0).unwrap();
+    assert_eq!(offsets_of(&mut REPLICA.open(&disk)), [0, 1]);
+}
