@@ -95,13 +95,13 @@ impl<'a> Recovery<'a> {
         let Some(segment) = segments.get(index).cloned() else { return Ok(0..0) };
         let files = Arc::clone(&self.context.files);
         let failed = |source| snapshot_error(&files, source);
+        let next = segments.get(index + 1).map(|s| s.base_offset);
         if unflushed {
-            // Later snapshots may describe batches that the crash has lost.
-            producers.remove_snapshots(&files, segment.base_offset + 1..).map_err(failed)?;
+            // These snapshots may describe batches that the crash has lost. The one at `next` is judged after the scan.
+            producers.remove_snapshots(&files, segment.base_offset + 1..next.unwrap_or(i64::MAX)).map_err(failed)?;
         }
         replay_up_to(producers, &files, segments, segment.base_offset)?;
         producers.take_snapshot(&files).map_err(failed)?;
-        let next = segments.get(index + 1).map(|s| s.base_offset);
         let mut last_epoch = epochs.epoch_for_offset(segment.base_offset).unwrap_or(-1);
         if unflushed {
             // A batch with a lower epoch ends the log. Also consult the previous batch, so that a corrupt checkpoint
@@ -121,6 +121,12 @@ impl<'a> Recovery<'a> {
                 self.set_aside(&later)?;
             }
             producers.remove_snapshots(&files, end.max(segment.base_offset + 1)..).map_err(failed)?;
+        } else if unflushed && let Some(next) = next {
+            // After a gap that is older than the crash, only the snapshot shows which transactions ended in the gap.
+            let is_old_gap = !kept_gap.is_empty() && gap_after != GapAfter::Unsynced && !recovered.end.is_corrupt;
+            if !is_old_gap {
+                producers.remove_snapshots(&files, next..=next).map_err(failed)?;
+            }
         }
         finish_segment(producers, segments, end)?;
         if end > segment.base_offset && producers.has_snapshot(end) {

@@ -556,3 +556,44 @@ fn a_truncated_gap_excuses_no_flipped_bit_in_the_offset_of_the_last_batch() {
     disk.flip_bit(&path(0, ".log"), fetched(&[0, 1]).len() as u64 + 7, 0).unwrap();
     assert_eq!(offsets_of(&mut REPLICA.open(&disk)), [0, 1]);
 }
+
+/// Returns a log whose segment at offset 1 holds the commit marker of the transaction at offset 0.
+fn with_a_committed_transaction() -> SimStorage {
+    let disk = SimStorage::new();
+    let mut log = SOLE.open(&disk);
+    let [mut record, mut marker] = [0, 1].map(BatchBuilder::new);
+    record.producer(7, 0, 0).transactional(true).append_kv(1, None, Some(b"value"));
+    marker.producer(7, 0, -1).transactional(true).control(true).append_kv(1, Some(&[0, 0, 0, 1]), Some(&[0; 6]));
+    for mut builder in [record, marker] {
+        log.append_as_follower(&builder.partition_leader_epoch(EPOCH).build().unwrap(), EPOCH, now(1)).unwrap();
+        log.roll(None, now(1)).unwrap();
+    }
+    assert!(append(&mut log, &[2, 3]));
+    log.close_clean(now(1)).unwrap();
+    disk
+}
+
+#[test]
+fn a_transaction_whose_marker_was_in_a_renamed_segment_stays_ended() {
+    let disk = with_a_committed_transaction();
+    disk.rename(&path(1, ".log"), &path(1, ".log.bak")).unwrap();
+    SOLE.after_shutdown_at(4).open(&disk);
+    disk.sync_all(Path::new("/")).unwrap();
+    let open = |disk: &SimStorage| drop(SOLE.try_open(disk));
+    crash_everywhere(&disk, open, |disk, _, case| {
+        let mut log = SOLE.open(disk);
+        log.set_high_watermark(4);
+        assert_eq!(log.last_stable_offset(), 4, "{case}");
+    });
+}
+
+#[test]
+fn a_transaction_whose_marker_a_power_failure_has_lost_is_open_again() {
+    for config in [plain(), compacted()] {
+        let disk = with_a_committed_transaction();
+        shorten(&disk, 1, 0);
+        let params = OpenParams { clean_shutdown: false, ..OpenParams::default() };
+        let log = Log::open(Arc::new(disk), Path::new(DIR), config, params, now(1)).unwrap();
+        assert_eq!(log.producers.first_unstable_offset(), Some(0));
+    }
+}
