@@ -270,6 +270,9 @@ impl Log {
     /// skipped segment would return at the next startup, with a gap after it.
     pub(super) fn finish_deletions(&mut self, now: Now) -> Result<(), StorageError> {
         self.write_manifest()?;
+        // Unlike retention, a truncation frees offsets for reuse, so its segments must not stay listed.
+        let first_base = self.segments.first().map_or(i64::MIN, |first| first.base_offset);
+        let is_retention = self.undeleted.iter().all(|segment| segment.base_offset < first_base);
         let mut paths = Vec::new();
         let mut renamed = 0;
         let result = self.undeleted.iter().try_for_each(|segment| -> Result<(), StorageError> {
@@ -286,7 +289,11 @@ impl Log {
             self.effects.push(LogEffect::DeleteFiles { paths, due_mono_ms });
         }
         result?;
-        self.update_manifest();
+        if is_retention {
+            self.unlist_deleted_segments()
+        } else {
+            self.update_manifest()
+        }
         if self.durability.unsynced_deletion.is_some() {
             self.files.sync_dir().map_err(|error| self.on_sync_error(error))?;
             self.durability.unsynced_deletion = None;

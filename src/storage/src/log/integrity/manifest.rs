@@ -25,8 +25,8 @@ use std::sync::Arc;
 
 pub(in crate::log) const MANIFEST: &str = ".ottla-manifest.deleted";
 
-/// The number of appended lines about gaps after which the file is rewritten.
-const GAP_LINES_MAX: u32 = 1000;
+/// The number of appended updates after which the file is rewritten.
+const UPDATES_MAX: u32 = 1000;
 
 /// A segment file of `size` bytes that holds every record within `offsets`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,7 +79,7 @@ pub(in crate::log) struct Listing {
     /// Segments as they were before a loss, or will be after a repair. If such a file exists, a gap within its
     /// `offsets` is legal.
     pub wanted: Vec<ListedSegment>,
-    /// Segments that were closed before a deletion in progress. They may be missing or shorter by now.
+    /// Segments that were closed before the latest deletion. They may be missing or shorter by now.
     pub deleting: Vec<ListedSegment>,
     pub lost: Vec<Range<i64>>,
     pub gap: NewestGap,
@@ -190,15 +190,15 @@ pub(in crate::log) struct Manifest {
     /// The offsets beyond the log's end that a follower is about to skip.
     pub skipping: Option<Range<i64>>,
     pub gap: NewestGap,
-    /// The number of lines about gaps that were appended since the file was last rewritten.
-    pub gap_lines: u32,
+    /// The number of updates that were appended since the file was last rewritten.
+    pub updates: u32,
     pub deleted: Option<DeletedPrefix>,
     pub in_sync: Option<InSync>,
     /// The CRC of the file; 0 if there is none.
     pub written: u32,
     /// Whether the last write has failed.
     pub is_stale: bool,
-    /// The length of the file and the offset up to which it lists segments, if a roll may append to it.
+    /// The length of the file and the offset up to which it lists segments, if lines may be appended to it.
     pub end: Option<(u64, i64)>,
 }
 
@@ -232,22 +232,20 @@ impl ManifestWriter<'_> {
         self.append(&Listing { segments, ..Listing::default() }, closed.base_offset..active.base_offset)
     }
 
-    /// Appends the line of the newest gap, which supersedes earlier ones. Returns false if the file has to be rewritten
-    /// instead.
-    pub fn append_gap(&mut self) -> io::Result<bool> {
-        self.manifest.gap_lines += 1;
-        let Some(active) = self.segments.last().filter(|_| self.manifest.gap_lines <= GAP_LINES_MAX) else {
+    /// Appends a new `gap`, `deleted` or `in_sync` entry, of which the last line counts. Unlike a rewrite, this cannot
+    /// tear the other lines, so it needs no sync. Returns false if the file has to be rewritten instead.
+    pub fn append_update(&mut self, update: &Listing) -> io::Result<bool> {
+        self.manifest.updates += 1;
+        let Some(active) = self.segments.last().filter(|_| self.manifest.updates <= UPDATES_MAX) else {
             return Ok(false);
         };
-        let gap = self.manifest.gap.clone();
-        self.append(&Listing { gap, ..Listing::default() }, active.base_offset..active.base_offset)
+        self.append(update, active.base_offset..active.base_offset)
     }
 
     /// Appends `listing`, whose segments span `offsets`, if the segments in the file end where those begin.
     fn append(&mut self, listing: &Listing, offsets: Range<i64>) -> io::Result<bool> {
         let manifest = &mut *self.manifest;
-        let Some((len, _)) = manifest.end.take().filter(|(_, end)| *end == offsets.start && self.lost.is_empty())
-        else {
+        let Some((len, _)) = manifest.end.take().filter(|(_, end)| *end == offsets.start) else {
             return Ok(false);
         };
         let line = listing.encode();
@@ -267,11 +265,15 @@ impl ManifestWriter<'_> {
 
     /// Rewrites the file if its contents have changed.
     pub fn replace(&mut self) -> Result<(), StorageError> {
-        // The manifest may be the only record of a loss, or of gaps that the cleanup policy does not explain. A power
-        // cut must then leave the old or the new contents.
+        self.replace_with(self.sync_time())
+    }
+
+    /// Returns when a rewrite has to be synced. The manifest may be the only record of a loss, or of gaps that the
+    /// cleanup policy does not explain. A power cut must then leave the old or the new contents.
+    pub fn sync_time(&self) -> SyncTime {
         let has_loss = !self.lost.is_empty() || self.manifest.skipping.is_some();
         let is_needed = has_loss || (self.manifest.gap.0.is_some() && !self.is_compacted);
-        self.replace_with(if is_needed { SyncTime::Now } else { SyncTime::NextFlush })
+        if is_needed { SyncTime::Now } else { SyncTime::NextFlush }
     }
 
     pub fn replace_with(&mut self, sync: SyncTime) -> Result<(), StorageError> {
@@ -294,9 +296,10 @@ impl ManifestWriter<'_> {
         .encode();
         let crc = crc32c::crc32c(text.as_bytes());
         manifest.is_stale = crc != manifest.written;
-        // Lines about losses and swaps become outdated, so a file that has any is always replaced.
-        let may_append = !text.is_empty() && self.lost.is_empty() && manifest.replacing.is_none();
-        let end = self.segments.last().filter(|_| may_append).map(|active| (text.len() as u64, active.base_offset));
+        // The line about a swap becomes outdated, so a file that has one is always replaced.
+        let may_append = !text.is_empty() && manifest.replacing.is_none();
+        let listed_end = self.next_base.or(self.segments.last().map(|active| active.base_offset));
+        let end = listed_end.filter(|_| may_append).map(|offset| (text.len() as u64, offset));
         manifest.end = end.filter(|_| !manifest.is_stale);
         if !manifest.is_stale {
             return Ok(());
@@ -312,7 +315,7 @@ impl ManifestWriter<'_> {
             self.manifest.written = crc;
             self.manifest.is_stale = false;
             self.manifest.end = end;
-            self.manifest.gap_lines = 0;
+            self.manifest.updates = 0;
         } else {
             // Remove the partial file, because disk space may be scarce.
             let _ = remove_if_exists(&*self.files.storage, &self.files.path(&format!("{MANIFEST}.tmp")));

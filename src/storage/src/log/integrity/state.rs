@@ -8,7 +8,7 @@ use super::checked_ranges::CorruptRange;
 use super::diagnosis::{discard_unreadable_aborts, examine_skipped_corruption, find_shrunk, write_corrected_indexes};
 use super::gaps::{gap_at_end, last_gap};
 use super::lost_offsets::LostOffsets;
-use super::manifest::{DeletedPrefix, InSync, ListedSegment, Manifest, ManifestWriter, SyncTime};
+use super::manifest::{DeletedPrefix, InSync, ListedSegment, Listing, Manifest, ManifestWriter, SyncTime};
 use super::scrub::{Scrub, ScrubScope};
 use super::startup_check::Suspicion;
 use crate::log::Log;
@@ -263,11 +263,14 @@ impl Log {
         }
     }
 
-    /// Records the replica's ISR membership in the manifest, without a sync. If that entry is lost, an election waits
-    /// for more replicas.
+    /// Records the replica's ISR membership in the manifest, which the log's next flush syncs. If that entry is lost,
+    /// an election waits for more replicas.
     pub fn note_in_sync(&mut self, in_sync: InSync) {
+        if self.integrity.in_sync() == Some(in_sync) {
+            return self.retry_manifest();
+        }
         self.integrity.manifest.iter_mut().for_each(|manifest| manifest.in_sync = Some(in_sync));
-        self.update_manifest();
+        self.append_to_manifest(&Listing { in_sync: Some(in_sync), ..Listing::default() });
     }
 
     /// Drops an [`InSync`] entry from after `partition_epoch`, the current one: the controllers have lost that
@@ -295,7 +298,24 @@ impl Log {
     pub(in crate::log) fn store_deleted_prefix(&mut self, prefix: DeletedPrefix) {
         self.integrity.manifest.iter_mut().for_each(|manifest| manifest.deleted = Some(prefix));
         self.snapshot = None;
-        self.update_manifest();
+        self.append_to_manifest(&Listing { deleted: Some(prefix), ..Listing::default() });
+    }
+
+    /// Writes an entry that has changed in memory. See [`ManifestWriter::append_update`].
+    fn append_to_manifest(&mut self, update: &Listing) {
+        if !self.health.is_offline
+            && !matches!(self.manifest_writer().map(|mut writer| writer.append_update(update)), Some(Ok(true)))
+        {
+            self.update_manifest();
+        }
+    }
+
+    /// Drops the lines of the segments that retention has deleted. They are harmless, so if that would take a sync,
+    /// they stay until the next rewrite.
+    pub(in crate::log) fn unlist_deleted_segments(&mut self) {
+        if self.manifest_writer().is_some_and(|it| it.manifest.is_stale || it.sync_time() == SyncTime::NextFlush) {
+            self.update_manifest();
+        }
     }
 
     /// Updates the manifest after a change, or before listed segments are removed. If the write fails, removes the
@@ -358,8 +378,8 @@ impl Log {
         // An earlier append may have failed after it recorded its gap.
         self.integrity.truncate_gaps(self.log_end_offset);
         self.integrity.accept_gap(gap);
-        if !matches!(self.manifest_writer().map(|mut writer| writer.append_gap()), Some(Ok(true))) {
-            self.update_manifest();
+        if let Some(gap) = self.integrity.manifest.as_ref().map(|manifest| manifest.gap.clone()) {
+            self.append_to_manifest(&Listing { gap, ..Listing::default() });
         }
     }
 

@@ -597,3 +597,37 @@ fn a_transaction_whose_marker_a_power_failure_has_lost_is_open_again() {
         assert_eq!(log.producers.first_unstable_offset(), Some(0));
     }
 }
+
+fn syncs_of(disk: &SimStorage, work: impl FnOnce()) -> u64 {
+    let before = disk.syncs();
+    work();
+    disk.syncs() - before
+}
+
+#[test]
+fn a_log_with_a_gap_or_a_loss_syncs_its_manifest_only_to_delete_segments() {
+    let with_a_loss = without_gaps();
+    with_a_loss.remove_file(&path(6, ".log")).unwrap();
+    for disk in [formerly_compacted(), with_a_loss] {
+        let mut log = REPLICA.after_shutdown_at(12).open(&disk);
+        let lost = log.lost().clone();
+        log.set_high_watermark(12);
+        let prefix = DeletedPrefix { end_offset: 3, leader_epoch: EPOCH };
+        for partition_epoch in 1..=2 {
+            assert_eq!(syncs_of(&disk, || log.note_in_sync(InSync { partition_epoch, end_offset: 12 })), 0);
+        }
+        assert_eq!(syncs_of(&disk, || assert!(append(&mut log, &[14]) && append(&mut log, &[17]))), 0);
+        assert_eq!(syncs_of(&disk, || log.delete_prefix(prefix).unwrap()), 0);
+        let mut killed = REPLICA.open(&disk.fork());
+        assert_eq!((killed.in_sync_epoch(), killed.deleted_prefix(), killed.lost()), (Some(2), Some(prefix), &lost));
+        assert!(offsets_of(&mut killed).ends_with(&[11, 14, 17]));
+        // One for the file, and one for its directory.
+        assert_eq!(syncs_of(&disk, || assert_eq!(log.delete_old_segments(now(2)).unwrap(), 1)), 2);
+    }
+}
+
+#[test]
+fn the_first_roll_lists_its_segment_once() {
+    let manifest = disk_with(&[&[0], &[1], &[2]]).read(&Path::new(DIR).join(MANIFEST)).unwrap();
+    assert_eq!(String::from_utf8_lossy(&manifest).matches("segment ").count(), 2);
+}
