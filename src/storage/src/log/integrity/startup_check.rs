@@ -170,8 +170,8 @@ impl<'a> Suspicion<'a> {
         }
     }
 
-    /// Suspects the gaps after flushed segments, which recovery does not judge, if the manifest may have lost the record
-    /// of a loss. The leader either has these records, or confirms the gaps.
+    /// Suspects the gaps after flushed segments, which recovery does not judge, if the manifest may have lost the
+    /// record of a loss. The leader either has these records, or confirms the gaps.
     pub fn suspect_flushed_gaps(&mut self, segments: &[Arc<Segment>]) -> Result<(), LogError> {
         if !self.gaps.may_hide_loss || !self.context.has_no_gaps() {
             return Ok(());
