@@ -6,6 +6,7 @@ use super::checkpoints::{
 };
 use super::names::{DirKind, NotAPartition, PartitionDir, parse_dir_name, suffixed_dir_name};
 use crate::log::moving::{KEPT, REPLACED};
+use crate::log::topic_id::read_topic_id;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_base::rng::Rng;
 use ottla_base::storage::Storage;
@@ -147,9 +148,17 @@ pub fn settle_replaced(storage: &dyn Storage, scans: &mut [LogDirScan], rng: &mu
             log.is_some_and(|log| storage.exists(&log.path.join(note)))
         };
         let [replaced, kept] = [REPLACED, KEPT].map(|note| (holds(first, note), holds(second, note)));
+        // The marker of a rollback stays for good, so the other copy may be a later log and not that move's.
+        let log = |(scan, index): (usize, usize)| &scans[scan].logs[index];
+        let is_unused = |copy| {
+            let ids = [first, second].map(|place| read_topic_id(storage, &log(place).path));
+            log(copy).high_watermark.is_none() && !matches!(ids, [Some(one), Some(other)] if one != other)
+        };
         let (scan, index) = match (replaced, kept) {
-            ((true, false), _) | ((false, false), (false, true)) => first,
-            ((false, true), _) | ((false, false), (true, false)) => second,
+            ((true, false), _) => first,
+            ((false, true), _) => second,
+            ((false, false), (false, true)) if is_unused(first) => first,
+            ((false, false), (true, false)) if is_unused(second) => second,
             // Neither or both are marked: something other than a move left them.
             _ => continue,
         };
@@ -203,7 +212,30 @@ pub fn check_duplicates_of_clean_dirs(scans: &[LogDirScan]) -> Result<(), ScanEr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ottla_base::storage::{DiskStorage, SyncMode};
+    use ottla_base::ids::{Uuid, uuid_to_text};
+    use ottla_base::storage::{DiskStorage, SimStorage, SyncMode};
+
+    #[test]
+    fn an_old_marker_of_a_rollback_deletes_no_later_log() {
+        for (other_id, was_served, kind) in
+            [(1, false, DirKind::Delete), (2, false, DirKind::Live), (1, true, DirKind::Live)]
+        {
+            let disk = SimStorage::new();
+            let dirs = ["/a", "/b"].map(Path::new);
+            for (dir, id) in dirs.into_iter().zip([1, other_id]) {
+                disk.create_dir_all(&dir.join("t-0")).unwrap();
+                let text = format!("version: 0\ntopic_id: {}", uuid_to_text(Uuid::from_u128(id << 64)));
+                disk.write_atomically(&dir.join("t-0/partition.metadata"), text.as_bytes()).unwrap();
+            }
+            disk.write_atomically(&dirs[0].join("t-0").join(KEPT), b"").unwrap();
+            if was_served {
+                checkpoints::write(&disk, dirs[1], REPLICATION_OFFSET, &Offsets::from([(("t".into(), 0), 5)])).unwrap();
+            }
+            let mut scans = dirs.map(|dir| scan_log_dir(&disk, dir).unwrap());
+            settle_replaced(&disk, &mut scans, &mut Rng::from_seed(1)).unwrap();
+            assert_eq!(scans.map(|scan| scan.logs[0].name.kind), [DirKind::Live, kind]);
+        }
+    }
 
     #[test]
     fn logs_are_found_with_their_checkpointed_offsets() {

@@ -194,7 +194,8 @@ impl ReplicaManager {
         unclean.extend((0..self.directories.all().len()).filter(|directory| self.directories.is_offline(*directory)));
         let mut unserved: Vec<KnownLog> = self.failed.read().values().map(|failed| failed.known).collect();
         unserved.extend(self.found.lock().values());
-        unserved.extend(self.unsettled.lock().iter().map(|(_, known)| *known));
+        // The next startup would reject copies in directories that were closed together.
+        unclean.extend(self.unsettled.lock().iter().map(|(_, known)| known.directory));
         let mut closing = Closing { manager: self, replicas: self.all() };
         let failed =
             self.logs(self.directories.indexes()).stop(&*self.storage, &mut closing, unclean, &unserved, broker_epoch);

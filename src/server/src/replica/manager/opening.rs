@@ -99,10 +99,6 @@ impl ReplicaManager {
         self.check_servable(change, known, image).inspect_err(|error| self.report_open(known.directory, error))?;
         loop {
             let set_aside = |known: &KnownLog| {
-                if let Some(offline) = self.offline_directory_of(change) {
-                    // The log of the present topic may be there, so an empty one must not replace it.
-                    return Err(StorageError::Offline { path: self.directories.path(offline).to_owned() });
-                }
                 self.set_aside(&change.topic, change.index, known.directory)?;
                 Ok(self.new_log(known.directory))
             };

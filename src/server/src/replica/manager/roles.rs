@@ -37,6 +37,7 @@ impl ReplicaManager {
         self.delete(&local.deletes, local.fate_of_deletes());
         if !self.has_applied_first_image.load(Ordering::Relaxed) {
             for change in local.leaders.iter().chain(&local.followers) {
+                self.pass_over_obsolete_copies(change);
                 self.settle_duplicates(change);
                 self.restore_stray(change);
             }

@@ -358,6 +358,9 @@ fn of_two_copies_the_assigned_one_is_served_and_the_other_becomes_a_stray() {
 #[test]
 fn two_copies_stay_untouched_and_offline_if_the_metadata_names_neither() {
     let disk = disk_with_two_copies();
+    for (dir, broker_epoch) in DIRS.into_iter().zip(1..) {
+        checkpoints::write_clean_shutdown(&disk, Path::new(dir), broker_epoch).unwrap();
+    }
     let node = start(&disk, &[]);
     assert!(node.lead_in(7, 2, 0).is_none());
     node.manager.set_strays_aside();
@@ -377,12 +380,19 @@ fn both_copies_of_a_partition_that_is_not_assigned_become_strays() {
 }
 
 #[test]
-fn the_log_of_an_earlier_topic_is_not_replaced_while_the_assigned_directory_is_offline() {
-    let disk = disk();
-    drop(start(&disk, &[]).lead_in(7, 0, 1).unwrap());
-    let node = start_on(Arc::new(disk.clone()), &[], Some("/b"));
-    assert!(node.lead_in(8, 0, 0x500).is_none());
-    assert_eq!(scan_log_dir(&disk, Path::new("/a")).unwrap().logs.len(), 1);
+fn an_obsolete_copy_is_neither_served_nor_replaced_while_the_current_one_may_be_offline() {
+    // The topic is the same or a later one. The assignment names the offline directory, or is `DIRECTORY_LOST`.
+    for (topic_id, assigned, is_served) in [(7, 0x500, false), (8, 0x500, false), (8, 2, false), (7, 0, true)] {
+        let disk = disk();
+        drop(start(&disk, &[]).lead_in(7, 0, 1).unwrap());
+        let node = start_on(Arc::new(disk.clone()), &[], Some("/b"));
+        assert_eq!(node.lead_in(topic_id, 1, assigned).is_some(), is_served);
+        node.manager.set_strays_aside();
+        assert_eq!(node.lead_in(topic_id, 2, assigned).is_some(), is_served, "also after a change of the metadata");
+        assert_eq!(node.manager.assignments.waiting.lock().is_empty(), !is_served);
+        let logs = scan_log_dir(&disk, Path::new("/a")).unwrap().logs;
+        assert_eq!(Vec::from_iter(logs.iter().map(|log| log.name.kind)), [DirKind::Live]);
+    }
 }
 
 #[test]
