@@ -1,5 +1,5 @@
 //! A node's periodic work, such as retention and checkpoints, at the intervals that Kafka's settings define. It also
-//! probes a disk after that has become full.
+//! probes a disk after that has become full, and looks for deleted active segments.
 //!
 //! Runs on the control runtime; disk work goes to the blocking pool. Work that has nothing to do until something is
 //! written sleeps until then, so that an idle node does not wake up. Each log directory has its own schedule, so that a

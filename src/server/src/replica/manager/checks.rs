@@ -1,4 +1,5 @@
-//! Schedules checks of logs, looks for the cause of a failed read, and publishes what was found.
+//! Schedules checks of logs, looks for the cause of a failed read, and publishes what was found. Also
+//! finds replicas whose active segment another program has deleted.
 
 use super::{Replica, ReplicaManager};
 use ottla_base::config::host_and_port;

@@ -6,7 +6,7 @@
 //! - A gap within a segment is in doubt only if no later batch confirms it, so it is enough to record the newest one.
 //!
 //! Invariant: while a closed segment is unsynced, the manifest file exists. A power failure can leave that file torn,
-//! but a missing file is no sign of one.
+//! but cannot remove it.
 
 use crate::log::error::ReadError;
 use crate::log::segment::Segment;
