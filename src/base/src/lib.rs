@@ -1,8 +1,8 @@
 //! The foundation of the other crates: plain types and the interfaces to the outside world.
 //!
 //! Modules in reading order: [`ids`], [`clock`], [`rng`], [`wire`], [`scram`], [`storage`], [`sync`], [`java`], [`json`], [`pattern`],
-//! `strict`, [`config`].
-//! Runs on whatever thread calls it; holds no state of its own.
+//! `strict`, `work_memory`, [`config`].
+//! Runs on whatever thread calls it. Its only state is the budget of `work_memory`.
 //!
 //! Invariant: nothing here reads the system's clock or draws randomness except the two functions that
 //! say so ([`clock::SystemClock`], [`rng::Rng::from_entropy`]); only a composition root calls them.
@@ -25,3 +25,5 @@ pub mod sync;
 pub mod wire;
 #[doc(hidden)]
 pub mod words;
+#[doc(hidden)]
+pub mod work_memory;

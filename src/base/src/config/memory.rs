@@ -116,6 +116,16 @@ impl MemoryPlan {
         self.unless_explicit(self.compaction, 8, 2 * MIB)
     }
 
+    /// What batches and queries share for decoding and the like. A job that does not fit waits for its turn.
+    pub fn shared_work_bytes(self) -> usize {
+        self.share(16, 2 * MIB).min(256 * MIB)
+    }
+
+    /// The most that one such job may have. The upper bound is above what any batch of a legal size needs.
+    pub fn job_bytes(self) -> usize {
+        self.share(4, 16 * MIB).min(4096 * MIB)
+    }
+
     /// The records that are read from tiered storage. The minimum has space to load a compressed chunk of 4 MiB.
     pub fn remote_read_bytes(self, default_bytes: usize) -> usize {
         self.share(4, 24 * MIB).min(default_bytes)

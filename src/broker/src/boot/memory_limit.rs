@@ -32,6 +32,7 @@ pub(super) fn detect(config: &mut BrokerConfig, options: &Options) -> Result<(),
 pub(super) fn apply_to_process(config: &BrokerConfig) {
     let plan = config.memory_plan();
     limits::limit_cores(plan.cores_max());
+    ottla_base::work_memory::limit(plan.shared_work_bytes(), plan.job_bytes());
     if plan.limit_bytes().is_some() {
         limits::disk_reads::limit(plan.blocking_threads_max());
     }

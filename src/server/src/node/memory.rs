@@ -22,6 +22,7 @@ pub fn budgets(node: &Node) -> Vec<BudgetUse> {
         ("fetch_sessions", plan.fetch_session_bytes(), node.fetch_sessions.used_bytes()),
         ("share_sessions", plan.share_session_bytes(), share_session_bytes),
         ("compaction", replicas.compaction_bytes_max(), replicas.compaction_bytes_used()),
+        ("work", plan.shared_work_bytes() + plan.job_bytes(), ottla_base::work_memory::used_bytes()),
     ];
     let all = local.into_iter().chain(node.remote.iter().flat_map(|remote| remote.budgets()));
     all.map(|(name, size_bytes, used_bytes)| BudgetUse { name, size_bytes, used_bytes }).collect()
