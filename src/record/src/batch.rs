@@ -9,14 +9,18 @@
 //! them in Produce, and so does everything here that does not say otherwise.
 
 pub mod builder;
+mod crc;
 pub mod legacy;
 pub mod patch;
 mod recompress;
 pub mod record;
 pub mod stream;
 pub mod validate;
+mod writer;
 
 pub use builder::{BatchBuilder, Record};
+#[doc(hidden)]
+pub use crc::CrcCheck;
 pub use ottla_base::config::topic::TimestampType;
 pub use patch::BatchPatch;
 pub use record::{RecordView, Records, records};
@@ -121,7 +125,7 @@ pub enum BatchError {
     /// The compressed stream is broken.
     #[error("Failed to decompress record stream: {0}")]
     Decompress(String),
-    /// The decompressed records are above the caller's limit.
+    /// The decompressed records are above the caller's limit, or need more memory than can be reserved.
     #[error("records take more than {limit} bytes when decompressed")]
     TooLarge {
         /// The caller's limit in bytes.

@@ -1,7 +1,7 @@
 //! The four codecs of Kafka: streaming decompression with a hard cap on what comes out, and compression with levels.
 //!
-//! Plain functions over borrowed bytes. Garbage is an error, never a panic; memory is bounded by a codec's window or
-//! block, and the output by the caller's limit (decompression bombs). What Kafka's own readers accept is accepted.
+//! Plain functions over borrowed bytes. Garbage is an error, never a panic; a decoder reserves its window or block
+//! from `ottla_base::work_memory` before it fills it, and the output is bounded by the caller's limit. What Kafka's own readers accept is accepted.
 //!
 //! Deliberately absent: dictionaries, linked lz4 blocks (Kafka rejects them).
 
@@ -10,6 +10,7 @@ mod lz4;
 mod snappy;
 mod zstd;
 
+use ottla_base::work_memory::{Denied, Reservation};
 use std::fmt;
 use std::io::{self, Read};
 use thiserror::Error;
@@ -122,7 +123,7 @@ impl Compression {
 /// Why a compressed stream could not be read or written.
 #[derive(Debug, Error)]
 pub enum CompressionError {
-    /// The decompressed size exceeds the caller's limit.
+    /// The decompressed size exceeds the caller's limit, or needs more memory than can be reserved.
     #[error("more than {limit} bytes when decompressed")]
     TooLarge {
         /// The caller's limit in bytes.
@@ -201,28 +202,54 @@ fn limit_reached() -> io::Error {
     io::Error::other(LimitReached)
 }
 
-/// Whether `error` came from a [`Decompressor`] because its limit was reached, not because the stream is broken.
+fn denied(denied: Denied) -> io::Error {
+    io::Error::new(io::ErrorKind::OutOfMemory, denied)
+}
+
+/// Whether `error` came from a [`Decompressor`] because its limit was reached or its memory was denied, not because the
+/// stream is broken.
 pub fn is_limit_reached(error: &io::Error) -> bool {
-    error.get_ref().is_some_and(|inner| inner.is::<LimitReached>())
+    reached_limit(error, 0).is_some()
+}
+
+/// Returns the size that a decompressor with this `limit` has exceeded, if that is what `error` says.
+pub(crate) fn reached_limit(error: &io::Error, limit: usize) -> Option<usize> {
+    let inner = error.get_ref()?;
+    inner.downcast_ref().copied().map(Denied::limit_bytes).or(inner.is::<LimitReached>().then_some(limit))
 }
 
 fn corrupt(what: &'static str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
-/// Decompresses all of `input`, at most `limit` bytes. The buffer grows with what comes out.
+/// Decompresses all of `input`, at most `limit` bytes. The output is reserved only until it is returned.
 pub fn decompress(codec: CompressionType, input: &[u8], limit: usize) -> Result<Vec<u8>, CompressionError> {
-    read_all(Decompressor::new(codec, input, limit), limit)
+    const STEP: usize = 128 << 10;
+    let read_all = || -> io::Result<Vec<u8>> {
+        let mut decompressor = Decompressor::new(codec, input, limit)?;
+        let (mut out, mut memory) = (Vec::new(), Reservation::default());
+        loop {
+            // A buffer that grows is in memory twice while it is moved.
+            memory.grow_to(2 * (out.len() + STEP)).map_err(denied)?;
+            if decompressor.by_ref().take(STEP as u64).read_to_end(&mut out)? < STEP {
+                return Ok(out);
+            }
+        }
+    };
+    read_all().map_err(|error| match reached_limit(&error, limit) {
+        Some(limit) => CompressionError::TooLarge { limit },
+        None => CompressionError::Corrupt(error),
+    })
 }
 
-/// Everything that comes out of `decompressor`, which `limit` bounds.
-pub(crate) fn read_all(decompressor: io::Result<Decompressor<'_>>, limit: usize) -> Result<Vec<u8>, CompressionError> {
-    let map = |e: io::Error| {
-        if is_limit_reached(&e) { CompressionError::TooLarge { limit } } else { CompressionError::Corrupt(e) }
-    };
-    let mut out = Vec::new();
-    decompressor.and_then(|mut d| d.read_to_end(&mut out)).map_err(map)?;
-    Ok(out)
+/// Returns the most memory that a [`Compressor`] takes beside its output, after this much input.
+pub(crate) fn encoder_bytes(compression: Compression, input_bytes: usize) -> usize {
+    match compression {
+        Compression::None => 0,
+        Compression::Snappy => 128 << 10,
+        Compression::Gzip(_) | Compression::Lz4(_) => 384 << 10,
+        Compression::Zstd(level) => zstd::encoder_bytes(level, input_bytes),
+    }
 }
 
 /// Compresses `input` and appends it to `out`.
@@ -243,7 +270,7 @@ enum InnerCompressor {
     Gzip(flate2::write::GzEncoder<Vec<u8>>),
     Snappy(snappy::Encoder),
     Lz4(lz4::Encoder),
-    Zstd(::zstd::stream::write::Encoder<'static, Vec<u8>>),
+    Zstd(zstd::Encoder),
 }
 
 impl fmt::Debug for Compressor {
@@ -260,7 +287,7 @@ impl Compressor {
             Compression::Gzip(level) => InnerCompressor::Gzip(gzip::encoder(out, level)),
             Compression::Snappy => InnerCompressor::Snappy(snappy::Encoder::new(out)),
             Compression::Lz4(level) => InnerCompressor::Lz4(lz4::Encoder::new(out, level)?),
-            Compression::Zstd(level) => InnerCompressor::Zstd(zstd::encoder(out, level)?),
+            Compression::Zstd(level) => InnerCompressor::Zstd(zstd::Encoder::new(out, level)?),
         };
         Ok(Compressor { inner })
     }
@@ -272,7 +299,7 @@ impl Compressor {
             InnerCompressor::Gzip(e) => e.get_ref().len(),
             InnerCompressor::Snappy(e) => e.written(),
             InnerCompressor::Lz4(e) => e.written(),
-            InnerCompressor::Zstd(e) => e.get_ref().len(),
+            InnerCompressor::Zstd(e) => e.written(),
         }
     }
 

@@ -8,6 +8,7 @@
 //! decoders and their buffers for the next batch (`scratch`).
 //!
 //! Invariant: no byte from the network or the disk can make this crate panic or allocate more than a stated bound.
+//! Decoders and the builders that stream reserve their memory from `ottla_base::work_memory`, which may block the thread.
 
 pub mod batch;
 // Before `generated`, which uses its macros.

@@ -1,6 +1,7 @@
 //! Buffers for decompression that a thread keeps from batch to batch. Allocating and zeroing one costs more than
 //! decompressing a small batch.
 
+use ottla_base::work_memory::{Denied, Reservation};
 use std::cell::Cell;
 use std::ops::{Deref, DerefMut};
 use std::thread::LocalKey;
@@ -16,19 +17,26 @@ pub(crate) type Spare = LocalKey<Cell<Vec<u8>>>;
 pub(crate) struct Scratch {
     bytes: Vec<u8>,
     spare: &'static Spare,
+    /// Covers the largest prefix, if that is too large to be kept.
+    memory: Reservation,
 }
 
 impl Scratch {
     pub(crate) fn take(spare: &'static Spare) -> Scratch {
-        Scratch { bytes: spare.take(), spare }
+        Scratch { bytes: spare.take(), spare, memory: Reservation::default() }
     }
 
-    /// Returns the first `len` bytes for overwriting, and grows the buffer if necessary.
-    pub(crate) fn prefix_mut(&mut self, len: usize) -> &mut [u8] {
-        if self.bytes.len() < len {
-            self.bytes.resize(len, 0);
+    /// Returns the first `len` bytes for overwriting. If necessary, a larger buffer is reserved and allocated.
+    pub(crate) fn prefix_mut(&mut self, len: usize) -> Result<&mut [u8], Denied> {
+        if len > KEEP_BYTES {
+            self.memory.grow_to(len)?;
         }
-        &mut self.bytes[..len]
+        if self.bytes.len() < len {
+            // Free the old buffer first, since its contents are not needed.
+            self.bytes = Vec::new();
+            self.bytes = vec![0; len];
+        }
+        Ok(&mut self.bytes[..len])
     }
 }
 

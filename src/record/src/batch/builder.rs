@@ -4,13 +4,16 @@
 //! builder does not check Kafka's rules for clients (see `validate`).
 
 use super::record::RecordView;
+use super::stream::{StreamedRecord, too_large};
+use super::writer::{RecordWriter, WriteError};
 use super::{
-    ATTRIBUTES_OFFSET, BatchHeader, CONTROL_FLAG_MASK, CRC_OFFSET, CURRENT_MAGIC_VALUE, DELETE_HORIZON_FLAG_MASK,
-    LOG_OVERHEAD, NO_PARTITION_LEADER_EPOCH, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, NO_TIMESTAMP,
-    RECORD_BATCH_OVERHEAD, TIMESTAMP_TYPE_MASK, TRANSACTIONAL_FLAG_MASK, TimestampType,
+    ATTRIBUTES_OFFSET, BatchError, BatchHeader, CONTROL_FLAG_MASK, CRC_OFFSET, CURRENT_MAGIC_VALUE,
+    DELETE_HORIZON_FLAG_MASK, LOG_OVERHEAD, NO_PARTITION_LEADER_EPOCH, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE,
+    NO_TIMESTAMP, RECORD_BATCH_OVERHEAD, TIMESTAMP_TYPE_MASK, TRANSACTIONAL_FLAG_MASK, TimestampType,
 };
 use crate::compression::{self, Compression};
 use bytes::Bytes;
+use ottla_base::work_memory::Reservation;
 use std::io;
 
 /// A record to append.
@@ -171,19 +174,32 @@ impl BatchBuilder {
         value: Option<&'a [u8]>,
         headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + Clone,
     ) -> &mut BatchBuilder {
+        let (timestamp_delta, offset_delta) = self.count_record(offset, timestamp);
+        write_record(&mut self.records, RecordFields { timestamp_delta, offset_delta, key, value, headers });
+        self
+    }
+
+    /// Notes another record, and returns its timestamp delta and offset delta.
+    fn count_record(&mut self, offset: i64, timestamp: i64) -> (i64, i32) {
         let base = *self.base_timestamp.get_or_insert(timestamp);
-        let fields = RecordFields {
-            timestamp_delta: timestamp.wrapping_sub(base),
-            offset_delta: offset.wrapping_sub(self.base_offset) as i32,
-            key,
-            value,
-            headers,
-        };
-        write_record(&mut self.records, fields);
         self.max_timestamp = self.max_timestamp.max(timestamp);
         self.next_offset = offset.wrapping_add(1);
         self.count = self.count.saturating_add(1);
-        self
+        (timestamp.wrapping_sub(base), offset.wrapping_sub(self.base_offset) as i32)
+    }
+
+    /// Continues with a builder that compresses records as they are appended. Call this before adding records.
+    /// `uncompressed_bytes` is an upper estimate of the batch's size, for which an uncompressed batch allocates at once.
+    #[doc(hidden)]
+    pub fn streaming(self, uncompressed_bytes: usize) -> StreamingBuilder {
+        let capacity = if self.compression == Compression::None { uncompressed_bytes } else { 0 };
+        StreamingBuilder { writer: RecordWriter::new(self.compression, i32::MAX as usize, capacity), header: self }
+    }
+
+    /// Adds `delta` to the offsets of all records.
+    pub(super) fn shift_offsets(&mut self, delta: i64) {
+        self.base_offset = self.base_offset.wrapping_add(delta);
+        self.next_offset = self.next_offset.wrapping_add(delta);
     }
 
     /// Number of records.
@@ -217,6 +233,11 @@ impl BatchBuilder {
             Compression::None => out.extend_from_slice(&self.records),
             _ => compression::compress(compression, &self.records, &mut out)?,
         }
+        self.sealed(compression, out)
+    }
+
+    /// Fills in the header at the start of `out`, which holds the records after it.
+    fn sealed(&self, compression: Compression, mut out: Vec<u8>) -> io::Result<Bytes> {
         let last_offset = self.last_offset.unwrap_or_else(|| self.next_offset.wrapping_sub(1).max(self.base_offset));
         let mut attributes = i16::from(compression.codec().id());
         for (set, mask) in [
@@ -249,6 +270,54 @@ impl BatchBuilder {
         };
         seal(&header, &mut out);
         Ok(without_slack(out))
+    }
+}
+
+/// Builds a batch of at least one record in reserved memory, which does not depend on its decompressed size.
+#[derive(Debug)]
+#[doc(hidden)]
+pub struct StreamingBuilder {
+    /// It counts the records, but does not hold them.
+    pub(super) header: BatchBuilder,
+    writer: RecordWriter,
+}
+
+impl StreamingBuilder {
+    /// Appends a record of another batch.
+    pub fn append(&mut self, offset: i64, timestamp: i64, record: StreamedRecord<'_, '_>) -> Result<(), BatchError> {
+        let mut record = match record {
+            StreamedRecord::Whole(record) => {
+                self.append_fields(offset, timestamp, record.key, record.value, record.headers());
+                return Ok(());
+            }
+            StreamedRecord::Large(record) => record,
+        };
+        let (timestamp_delta, offset_delta) = self.header.count_record(offset, timestamp);
+        write_record_start(self.writer.buffer(), timestamp_delta, offset_delta, record.unread_bytes());
+        record.read(&mut |_, piece| self.writer.put(piece)).map(drop)
+    }
+
+    pub(super) fn append_fields<'a>(
+        &mut self,
+        offset: i64,
+        timestamp: i64,
+        key: Option<&'a [u8]>,
+        value: Option<&'a [u8]>,
+        headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + Clone,
+    ) {
+        let (timestamp_delta, offset_delta) = self.header.count_record(offset, timestamp);
+        write_record(&mut self.writer, RecordFields { timestamp_delta, offset_delta, key, value, headers });
+    }
+
+    /// Returns the batch, and the reservation that covers it.
+    pub fn build(self) -> Result<(Bytes, Reservation), BatchError> {
+        let failed = |error: io::Error| BatchError::Decompress(error.to_string());
+        match self.writer.finish() {
+            Ok((out, memory)) => Ok((self.header.sealed(self.header.compression, out).map_err(failed)?, memory)),
+            Err(WriteError::TooLarge) => Err(BatchError::TooLarge { limit: i32::MAX as usize }),
+            Err(WriteError::Denied(denied)) => Err(too_large(denied)),
+            Err(WriteError::Codec(error)) => Err(failed(error)),
+        }
     }
 }
 
@@ -297,14 +366,7 @@ pub(crate) fn write_record<'a, H>(out: &mut impl RecordOutput, record: RecordFie
 where
     H: Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + Clone,
 {
-    let size = record_body_size(&record);
-    let buffer = out.buffer();
-    // Large values may bypass this buffer.
-    buffer.reserve((size + varint_size(size as i32)).min(1024));
-    put_varint(buffer, size as i32);
-    buffer.push(0);
-    put_varlong(buffer, record.timestamp_delta);
-    put_varint(buffer, record.offset_delta);
+    write_record_start(out.buffer(), record.timestamp_delta, record.offset_delta, contents_size(&record));
     put_nullable(out, record.key);
     put_nullable(out, record.value);
     put_varint(out.buffer(), record.headers.clone().count() as i32);
@@ -314,13 +376,24 @@ where
     }
 }
 
-fn record_body_size<'a, H>(record: &RecordFields<'a, H>) -> usize
+/// Appends what precedes a record's key. The key, the value and the headers will take `contents_bytes`.
+#[inline]
+fn write_record_start(buffer: &mut Vec<u8>, timestamp_delta: i64, offset_delta: i32, contents_bytes: usize) {
+    let size = 1 + varlong_size(timestamp_delta) + varint_size(offset_delta) + contents_bytes;
+    // Large values may bypass this buffer.
+    buffer.reserve((size + varint_size(size as i32)).min(1024));
+    put_varint(buffer, size as i32);
+    buffer.push(0);
+    put_varlong(buffer, timestamp_delta);
+    put_varint(buffer, offset_delta);
+}
+
+fn contents_size<'a, H>(record: &RecordFields<'a, H>) -> usize
 where
     H: Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + Clone,
 {
     let mut headers = 0;
-    let mut size = 1 + varlong_size(record.timestamp_delta) + varint_size(record.offset_delta);
-    size += nullable_size(record.key) + nullable_size(record.value);
+    let mut size = nullable_size(record.key) + nullable_size(record.value);
     for (key, value) in record.headers.clone() {
         headers += 1;
         size += nullable_size(Some(key)) + nullable_size(value);

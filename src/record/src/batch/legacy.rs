@@ -4,14 +4,18 @@
 //! wrapper message. Consumers receive messages unchanged. Code that inspects them (lookups by time, compaction,
 //! coordinators) first converts them to magic 2 with [`upgrade`], as Kafka does when it compacts a topic.
 //!
-//! Invariant: no input can panic; memory is bounded by the caller's limit.
+//! Invariant: no input can panic. Of a compressed set, one message at a time is in memory, which is reserved.
 
+use super::builder::StreamingBuilder;
+use super::stream::{failed, too_large};
 use super::{
     BatchBuilder, BatchError, BatchHeader, LENGTH_OFFSET, LOG_OVERHEAD, MAGIC_OFFSET, NO_PARTITION_LEADER_EPOCH,
-    NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, NO_TIMESTAMP, Record, TimestampType,
+    NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, NO_TIMESTAMP, TimestampType,
 };
-use crate::compression::{Compression, CompressionError, CompressionType, Decompressor, read_all};
+use crate::compression::{Compression, CompressionType, Decompressor};
 use bytes::Bytes;
+use ottla_base::work_memory::Reservation;
+use std::io::Read;
 
 const CRC_OFFSET: usize = 12;
 const ATTRIBUTES_OFFSET: usize = 17;
@@ -19,6 +23,9 @@ const ATTRIBUTES_OFFSET: usize = 17;
 const KEY_SIZE_OFFSET: [usize; 2] = [18, 26];
 /// Codec and type of timestamp.
 const KNOWN_ATTRIBUTES: u8 = 0x0f;
+
+/// How much of a set is decompressed at a time.
+const CHUNK: usize = 16 * 1024;
 
 const TRUNCATED_FIELD: BatchError = BatchError::InvalidRecord("a message ends within its key or value");
 
@@ -119,54 +126,90 @@ fn read(bytes: &[u8]) -> Result<Option<Message<'_>>, BatchError> {
 pub fn upgrade(message: &[u8], limit: usize) -> Result<Bytes, BatchError> {
     let outer = read(message)?.ok_or(BatchError::Truncated { needed: message.len() + 1, left: message.len() })?;
     let codec = outer.header.compression()?;
+    let mut upgraded = Upgraded { builder: None, codec, first: 0, size: message.len() };
     if codec == CompressionType::None {
-        return build(&[outer], 0, codec);
+        upgraded.append(&outer)?;
+        return upgraded.build(|_| 0);
     }
     let value = outer.value.ok_or(BatchError::InvalidRecord("a compressed set without a value"))?;
     let decompressor = match outer.header.magic {
         0 => Decompressor::of_magic_0(codec, value, limit),
         _ => Decompressor::new(codec, value, limit),
     };
-    let set = read_all(decompressor, limit).map_err(|e| match e {
-        CompressionError::TooLarge { limit } => BatchError::TooLarge { limit },
-        CompressionError::Corrupt(e) => BatchError::Decompress(e.to_string()),
-    })?;
-    let mut records = Vec::new();
-    let mut rest = set.as_slice();
-    while let Some(mut inner) = read(rest)? {
-        rest = rest.get(inner.header.size_in_bytes()..).unwrap_or(&[]);
+    for_each_message(decompressor.map_err(|error| failed(&error, limit))?, limit, |mut inner| {
         if outer.header.timestamp_type() == TimestampType::LogAppendTime {
             inner.header.attributes = outer.header.attributes;
             inner.header.max_timestamp = outer.header.max_timestamp;
         }
-        records.push(inner);
-    }
-    let last = records.last().ok_or(BatchError::InvalidRecord("a compressed set without messages"))?;
+        upgraded.append(&inner)
+    })?;
     // In magic 1, inner offsets are relative, and the wrapper has the absolute offset of the last record. Some
     // librdkafka versions left the wrapper's offset at 0.
-    let before = match outer.header.magic {
-        1 if outer.header.base_offset != 0 => outer.header.base_offset.wrapping_sub(last.header.base_offset),
+    upgraded.build(|last| match outer.header.magic {
+        1 if outer.header.base_offset != 0 => outer.header.base_offset.wrapping_sub(last),
         _ => 0,
-    };
-    build(&records, before, codec)
+    })
 }
 
-/// Builds a batch of magic 2 from `records`, adding `before` to each offset.
-fn build(records: &[Message<'_>], before: i64, codec: CompressionType) -> Result<Bytes, BatchError> {
-    let first = records.first().map_or(0, |m| m.header.base_offset).wrapping_add(before);
-    let mut builder = BatchBuilder::new(first);
-    builder.compression(Compression::of(codec));
-    for Message { header, key, value } in records {
-        let offset = header.base_offset.wrapping_add(before);
-        if offset < builder.next_offset() || offset.wrapping_sub(first) > i64::from(i32::MAX) {
+/// Hands each complete message of a compressed set to `each`.
+fn for_each_message(
+    mut set: Decompressor<'_>,
+    limit: usize,
+    mut each: impl FnMut(Message<'_>) -> Result<(), BatchError>,
+) -> Result<(), BatchError> {
+    let mut memory = Reservation::default();
+    let mut buffer = Vec::new();
+    loop {
+        // A buffer that grows is in memory twice while it is moved.
+        memory.grow_to(2 * (buffer.len() + CHUNK).next_multiple_of(CHUNK)).map_err(too_large)?;
+        let count = set.by_ref().take(CHUNK as u64).read_to_end(&mut buffer).map_err(|error| failed(&error, limit))?;
+        let mut at = 0;
+        while let Some(message) = read(buffer.get(at..).unwrap_or(&[]))? {
+            at += message.header.size_in_bytes();
+            each(message)?;
+        }
+        if count == 0 {
+            return Ok(());
+        }
+        buffer.drain(..at);
+    }
+}
+
+/// The batch of magic 2 that messages are converted to.
+struct Upgraded {
+    builder: Option<StreamingBuilder>,
+    codec: CompressionType,
+    /// The offset of the first message.
+    first: i64,
+    /// The stored size of the messages.
+    size: usize,
+}
+
+impl Upgraded {
+    fn append(&mut self, Message { header, key, value }: &Message<'_>) -> Result<(), BatchError> {
+        let offset = header.base_offset;
+        let builder = self.builder.get_or_insert_with(|| {
+            self.first = offset;
+            let mut builder = BatchBuilder::new(offset);
+            builder.compression(Compression::of(self.codec));
+            builder.streaming(self.size + super::RECORD_BATCH_OVERHEAD)
+        });
+        if offset < builder.header.next_offset() || offset.wrapping_sub(self.first) > i64::from(i32::MAX) {
             return Err(BatchError::InvalidRecord("offsets within a compressed set do not increase"));
         }
         if header.timestamp_type() == TimestampType::LogAppendTime {
-            builder.log_append_time(header.max_timestamp);
+            builder.header.log_append_time(header.max_timestamp);
         }
-        builder.append_at(offset, Record { timestamp: header.max_timestamp, key: *key, value: *value, headers: &[] });
+        builder.append_fields(offset, header.max_timestamp, *key, *value, std::iter::empty());
+        Ok(())
     }
-    builder.build().map_err(|e| BatchError::Decompress(e.to_string()))
+
+    /// Builds the batch. `shift` gets the offset of the last message, and returns what is added to all offsets.
+    fn build(self, shift: impl FnOnce(i64) -> i64) -> Result<Bytes, BatchError> {
+        let mut builder = self.builder.ok_or(BatchError::InvalidRecord("a compressed set without messages"))?;
+        builder.header.shift_offsets(shift(builder.header.next_offset().wrapping_sub(1)));
+        builder.build().map(|(batch, _)| batch)
+    }
 }
 
 /// Encodes a legacy message. Only tests write this format.

@@ -5,50 +5,29 @@
 //!
 //! Invariant: memory is bounded by the topic's maximum batch size. The output is discarded as soon as it exceeds that.
 
-use super::builder::{RecordFields, RecordOutput, write_record};
+use super::builder::{RecordFields, write_record};
+use super::writer::{RecordWriter, WriteError};
 use super::{
     BatchHeader, CURRENT_MAGIC_VALUE, LOG_OVERHEAD, NO_PARTITION_LEADER_EPOCH, NO_PRODUCER_EPOCH, NO_PRODUCER_ID,
-    NO_TIMESTAMP, RECORD_BATCH_OVERHEAD, RecordView, TIMESTAMP_TYPE_MASK, TRANSACTIONAL_FLAG_MASK, TimestampType,
-    builder,
+    NO_TIMESTAMP, RecordView, TIMESTAMP_TYPE_MASK, TRANSACTIONAL_FLAG_MASK, TimestampType, builder,
 };
-use crate::compression::{Compression, Compressor};
+use crate::compression::Compression;
 use bytes::Bytes;
-use std::io::Write;
-
-/// The largest field that is copied into the buffer. Larger ones are compressed in pieces of this size, with a check of
-/// the output size after each.
-const PIECE: usize = 64 * 1024;
 
 /// A batch being rebuilt.
 #[derive(Debug)]
 pub(crate) struct Rebuild {
     target: Compression,
-    max_size: usize,
-    /// The compressor, or `None` if it could not be created or its output exceeded `max_size`.
-    out: Option<Compressor>,
-    too_large: bool,
+    writer: RecordWriter,
     failure: Option<String>,
     count: i32,
     base_timestamp: i64,
-    buffer: Vec<u8>,
 }
 
 impl Rebuild {
     pub(crate) fn new(target: Compression, max_size: usize) -> Rebuild {
-        let (out, failure) = match Compressor::new(target, vec![0; RECORD_BATCH_OVERHEAD]) {
-            Ok(out) => (Some(out), None),
-            Err(e) => (None, Some(e.to_string())),
-        };
-        Rebuild {
-            target,
-            max_size,
-            out,
-            too_large: false,
-            failure,
-            count: 0,
-            base_timestamp: NO_TIMESTAMP,
-            buffer: Vec::new(),
-        }
+        let writer = RecordWriter::new(target, max_size, 0);
+        Rebuild { target, writer, failure: None, count: 0, base_timestamp: NO_TIMESTAMP }
     }
 
     /// Appends a record at the next offset.
@@ -59,7 +38,7 @@ impl Rebuild {
         if timestamp < 0 && timestamp != NO_TIMESTAMP {
             self.failure.get_or_insert_with(|| format!("Invalid negative timestamp {timestamp}"));
         }
-        if self.out.is_none() {
+        if self.writer.has_failed() {
             return;
         }
         let fields = RecordFields {
@@ -69,28 +48,8 @@ impl Rebuild {
             value: record.value,
             headers: record.headers(),
         };
-        write_record(self, fields);
+        write_record(&mut self.writer, fields);
         self.count = self.count.saturating_add(1);
-        self.flush();
-    }
-
-    /// Compresses what is in the buffer.
-    fn flush(&mut self) {
-        let mut buffer = std::mem::take(&mut self.buffer);
-        self.compress(&buffer);
-        buffer.clear();
-        self.buffer = buffer;
-    }
-
-    fn compress(&mut self, bytes: &[u8]) {
-        let Some(out) = &mut self.out else { return };
-        if let Err(e) = out.write_all(bytes) {
-            self.failure.get_or_insert_with(|| e.to_string());
-        }
-        if out.written() > self.max_size {
-            self.too_large = true;
-            self.out = None;
-        }
     }
 
     /// Returns the batch with base offset 0 and no leader epoch, or `None` if it is too large. An error corresponds to
@@ -116,11 +75,11 @@ impl Rebuild {
                 return Err("Invalid negative sequence number used".to_owned());
             }
         }
-        let Some(out) = self.out else { return Ok(None) };
-        let mut out = out.finish().map_err(|e| e.to_string())?;
-        if self.too_large || out.len() > self.max_size {
-            return Ok(None);
-        }
+        let mut out = match self.writer.finish() {
+            Ok((out, _)) => out,
+            Err(WriteError::TooLarge | WriteError::Denied(_)) => return Ok(None),
+            Err(WriteError::Codec(error)) => return Err(error.to_string()),
+        };
         let mut attributes = i16::from(self.target.codec().id()) | from.attributes & TRANSACTIONAL_FLAG_MASK;
         if timestamp_type == TimestampType::LogAppendTime {
             attributes |= TIMESTAMP_TYPE_MASK;
@@ -142,19 +101,5 @@ impl Rebuild {
         };
         builder::seal(&header, &mut out);
         Ok(Some(builder::without_slack(out)))
-    }
-}
-
-impl RecordOutput for Rebuild {
-    fn buffer(&mut self) -> &mut Vec<u8> {
-        &mut self.buffer
-    }
-
-    fn put(&mut self, bytes: &[u8]) {
-        if bytes.len() <= PIECE {
-            return self.buffer.extend_from_slice(bytes);
-        }
-        self.flush();
-        bytes.chunks(PIECE).for_each(|piece| self.compress(piece));
     }
 }

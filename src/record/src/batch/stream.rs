@@ -4,27 +4,28 @@
 //! memory whatever the records hold; [`RecordStream::next_record`] returns complete records and needs a buffer as large
 //! as the largest of them. Both stop at the caller's limit of decompressed bytes. Errors are those of Kafka's
 //! `skipKeyValueIterator` and `streamingIterator`: a stream that ends early is an invalid record, one that is corrupt
-//! is a failed decompression.
+//! is a failed decompression. Code that must read any stored batch uses `walk`, which hands large records out in pieces.
 //!
-//! Invariant: no input can panic. Memory is allocated for decompressed bytes, never for a declared length.
+//! Invariant: no input can panic. Memory is reserved and allocated for decompressed bytes, never for a declared length.
+
+mod pieces;
+
+#[doc(hidden)]
+pub use pieces::{LargeRecord, StreamedRecord, walk};
 
 use super::record::{
     BAD_COUNT, BAD_HEADER_COUNT, BAD_HEADER_KEY, BAD_SIZE, Cursor, MALFORMED, PREMATURE_EOF, REMAINING, RecordView,
 };
 use super::{BatchError, BatchHeader, RECORDS_OFFSET};
-use crate::compression::{CompressionType, Decompressor, is_limit_reached};
+use crate::compression::{CompressionType, Decompressor, reached_limit};
 use crate::scratch::Scratch;
+use ottla_base::work_memory::{Denied, Reservation};
 use std::cell::Cell;
 use std::io::{self, Read};
 use std::ops::RangeInclusive;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Most bytes decompressed at a time.
 const CHUNK: usize = 16 * 1024;
-/// Only one stream in the process at a time may grow its buffer beyond this many bytes. This bounds memory, since a
-/// small request can expand a thousandfold.
-const LARGE: usize = 64 << 20;
-static LARGE_BUFFER: Mutex<()> = Mutex::new(());
 const ABOVE_LIMIT: BatchError =
     BatchError::InvalidRecord("Invalid record size: negative, or above max.decompressed.message.bytes");
 
@@ -58,8 +59,8 @@ pub struct RecordStream<'a> {
     end: usize,
     left: i32,
     done: bool,
-    /// The lock on `LARGE_BUFFER`. It is the last field, so that it is released after the buffer is freed.
-    large: Option<MutexGuard<'static, ()>>,
+    /// Covers a buffer that has grown. It is the last field, so that it is released after the buffer is freed.
+    memory: Reservation,
 }
 
 impl<'a> RecordStream<'a> {
@@ -87,7 +88,7 @@ impl<'a> RecordStream<'a> {
             end: 0,
             left: header.record_count,
             done: false,
-            large: None,
+            memory: Reservation::default(),
         })
     }
 
@@ -199,6 +200,12 @@ impl<'a> RecordStream<'a> {
 
     /// Buffers a complete record. Returns the position of its body, the size of its prefix and the size of its body.
     fn whole_record(&mut self) -> Result<(usize, usize, usize), BatchError> {
+        let (prefix, size) = self.record_size()?;
+        Ok((self.buffer_body(size)?, prefix, size))
+    }
+
+    /// Reads a record's length prefix. Returns the size of the prefix and the size of the body.
+    fn record_size(&mut self) -> Result<(usize, usize), BatchError> {
         let mut prefix = 0;
         let mut raw = 0u32;
         loop {
@@ -214,7 +221,11 @@ impl<'a> RecordStream<'a> {
         }
         let size = ((raw >> 1) as i32) ^ -((raw & 1) as i32);
         self.check_size(size)?;
-        let size = usize::try_from(size).map_err(|_| PREMATURE_EOF)?;
+        Ok((prefix, usize::try_from(size).map_err(|_| PREMATURE_EOF)?))
+    }
+
+    /// Buffers the next `size` bytes, and returns their position.
+    fn buffer_body(&mut self, size: usize) -> Result<usize, BatchError> {
         while self.end - self.start < size {
             if !self.more(size)? {
                 return Err(BAD_SIZE);
@@ -222,7 +233,7 @@ impl<'a> RecordStream<'a> {
         }
         let at = self.start;
         self.start += size;
-        Ok((at, prefix, size))
+        Ok(at)
     }
 
     #[inline]
@@ -264,9 +275,14 @@ impl<'a> RecordStream<'a> {
 
     /// Skips `n` bytes; a negative number (null) is none.
     fn skip(&mut self, n: i32) -> Result<(), BatchError> {
-        let mut n = usize::try_from(n).unwrap_or(0);
+        self.pass(usize::try_from(n).unwrap_or(0), |_| {})
+    }
+
+    /// Hands the next `n` bytes to `each`, in pieces.
+    fn pass(&mut self, mut n: usize, mut each: impl FnMut(&[u8])) -> Result<(), BatchError> {
         loop {
             let here = n.min(self.end - self.start);
+            each(self.buffer.get(self.start..self.start + here).unwrap_or(&[]));
             self.start += here;
             n -= here;
             if n == 0 {
@@ -288,11 +304,12 @@ impl<'a> RecordStream<'a> {
             (self.start, self.end) = (0, self.end - self.start);
         }
         if self.end == self.buffer.len() {
-            if self.end >= LARGE && self.large.is_none() {
-                self.large = Some(LARGE_BUFFER.lock().unwrap_or_else(PoisonError::into_inner));
-            }
             // Double the buffer only when it is full. A declared length is not trusted for allocation.
-            self.buffer.resize(self.end * 2, 0);
+            let size = (self.end * 2).min(wanted.max(self.end + CHUNK));
+            // The old and the new buffer may both be in memory for a moment.
+            self.memory.grow_to(self.end + size).map_err(too_large)?;
+            self.buffer.reserve_exact(size - self.end);
+            self.buffer.resize(size, 0);
         }
         loop {
             match self.source.read(self.buffer.get_mut(self.end..).unwrap_or(&mut [])) {
@@ -311,8 +328,15 @@ fn unzigzag(raw: u64) -> i64 {
     ((raw >> 1) as i64) ^ -((raw & 1) as i64)
 }
 
-fn failed(error: &io::Error, limit: usize) -> BatchError {
-    if is_limit_reached(error) { BatchError::TooLarge { limit } } else { BatchError::Decompress(error.to_string()) }
+pub(super) fn failed(error: &io::Error, limit: usize) -> BatchError {
+    match reached_limit(error, limit) {
+        Some(limit) => BatchError::TooLarge { limit },
+        None => BatchError::Decompress(error.to_string()),
+    }
+}
+
+pub(super) fn too_large(denied: Denied) -> BatchError {
+    BatchError::TooLarge { limit: denied.limit_bytes() }
 }
 
 /// Hands every record of `batch` (exactly one batch of a log, of any codec and format) to `each`, with the header that its deltas
@@ -339,3 +363,6 @@ pub fn for_each_record<E: From<BatchError>>(
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests;

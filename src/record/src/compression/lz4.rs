@@ -8,7 +8,7 @@
 //!
 //! Invariant: one block (at most 4 MiB, and at most what its bytes can expand to) is in memory at a time.
 
-use super::corrupt;
+use super::{corrupt, denied};
 use crate::scratch::Scratch;
 use lz4::block::{CompressionMode, compress_bound, compress_to_buffer};
 use std::cell::Cell;
@@ -118,7 +118,8 @@ impl<'a> Decoder<'a> {
         if word & INCOMPRESSIBLE != 0 {
             self.stored = Some(block);
         } else {
-            let target = self.buffer.prefix_mut(self.max_block.min(size.saturating_mul(MAX_EXPANSION)));
+            let target =
+                self.buffer.prefix_mut(self.max_block.min(size.saturating_mul(MAX_EXPANSION))).map_err(denied)?;
             self.filled = lz4_flex::block::decompress_into(block, target).map_err(io::Error::other)?;
         }
         if self.block_checksum && le32(&mut self.rest)? != xxh32(block) {

@@ -4,7 +4,7 @@
 //! Invariant: one block is decompressed at a time, into a buffer of at most what that block's compressed bytes can
 //! expand to and the caller's limit allow.
 
-use super::{corrupt, limit_reached};
+use super::{corrupt, denied, limit_reached};
 use crate::scratch::Scratch;
 use std::cell::Cell;
 use std::io::{self, Read, Write};
@@ -78,7 +78,7 @@ impl<'a> Decoder<'a> {
             self.left = self.left.checked_sub(size).ok_or_else(limit_reached)?;
             self.position = 0;
             self.filled = 0;
-            let target = self.block.prefix_mut(size);
+            let target = self.block.prefix_mut(size).map_err(denied)?;
             self.filled = snap::raw::Decoder::new().decompress(compressed, target).map_err(io::Error::other)?;
             if self.filled > 0 {
                 return Ok(true);
