@@ -39,16 +39,16 @@ use super::files::{CLEANED_SUFFIX, DELETED_SUFFIX, LogFiles, SWAP_SUFFIX, lock};
 use super::flush::FlushRequest;
 use super::integrity::manifest::ListedSegment;
 use super::integrity::txn_index_check::{self, Correction};
-use super::reader::{BatchReader, Next};
+use super::reader::{BatchReader, LoadedBatch, Next};
 use super::segment::{SCAN_BYTES, Segment};
 use super::{Log, LogConfig, LogEffect, LogSnapshot};
-use filter::{Filter, Kept, LastRecord};
+use filter::{Filter, FilterError, Kept, LastRecord};
 use ottla_base::clock::Now;
 use ottla_base::storage::File;
+use ottla_base::work_memory;
 use ottla_record::batch::BatchHeader;
-use ottla_record::batch::record::records;
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use thiserror::Error;
@@ -664,22 +664,24 @@ impl Cleaning {
         while let Some((header, batch)) = batches.next(pace)? {
             self.stats.map_bytes_read += batch.len() as u64;
             self.has_met_transaction |= header.is_transactional();
-            let corrupt = |reason: String| uncleanable(segment, &header, &reason);
+            let corrupt = |error: FilterError| uncleanable(segment, &header, &error.to_string());
             let upgraded = filter::upgraded(&header, batch).map_err(corrupt)?;
             let (header, batch) =
-                upgraded.as_ref().map_or((header, batch), |(header, batch)| (*header, batch.as_ref()));
+                upgraded.as_ref().map_or((header, batch), |(header, batch, _)| (*header, batch.as_ref()));
             if header.is_control() {
                 let marker = filter::marker(&header, batch).map_err(corrupt)?;
                 transactions.on_control_batch(header.producer_id, header.last_offset(), marker);
             } else if !transactions.on_batch(header.producer_id, header.last_offset(), header.is_transactional()) {
-                let payload = filter::payload(&header, batch).map_err(corrupt)?;
-                for record in records(&header, &payload) {
-                    let record = record.map_err(|e| corrupt(e.to_string()))?;
+                let mapped = filter::walk(&header, batch, |record| {
+                    let (record, key) = self.map.hash_key(record)?;
                     let offset = header.record_offset(record.offset_delta);
-                    let Some(key) = record.key.filter(|_| offset >= start) else { continue };
-                    if self.map.len() >= self.max_entries || !self.map.put(key, offset) {
-                        return Ok(true);
-                    }
+                    let key = key.filter(|_| offset >= start);
+                    let is_full =
+                        key.is_some_and(|key| self.map.len() >= self.max_entries || !self.map.put_hash(key, offset));
+                    Ok(if is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+                });
+                if mapped.map_err(corrupt)?.is_break() {
+                    return Ok(true);
                 }
             }
             if header.last_offset() >= start {
@@ -790,10 +792,10 @@ impl Cleaning {
         let mut batches = Batches::open(&self.log, segment, segment.base_offset, self.guard.clone())?;
         while let Some((header, batch)) = batches.next(pace)? {
             self.stats.bytes_read += batch.len() as u64;
-            let corrupt = |reason: String| uncleanable(segment, &header, &reason);
+            let corrupt = |error: FilterError| uncleanable(segment, &header, &error.to_string());
             let upgraded = filter::upgraded(&header, batch).map_err(corrupt)?;
             let (header, batch) =
-                upgraded.as_ref().map_or((header, batch), |(header, batch)| (*header, batch.as_ref()));
+                upgraded.as_ref().map_or((header, batch), |(header, batch, _)| (*header, batch.as_ref()));
             self.stats.messages_read += u64::try_from(header.record_count).unwrap_or(0);
             let written = match filter.apply(&header, batch, &mut self.transactions).map_err(corrupt)? {
                 Kept::Nothing => 0,
@@ -801,10 +803,10 @@ impl Cleaning {
                     writer.append(&header, bytes, pace)?;
                     header.record_count
                 }
-                Kept::Part(bytes, count) => {
-                    let header = BatchHeader::parse(&bytes).map_err(|e| corrupt(e.to_string()))?;
+                Kept::Part(bytes, _memory) => {
+                    let header = BatchHeader::parse(&bytes).map_err(|error| corrupt(error.into()))?;
                     writer.append(&header, &bytes, pace)?;
-                    count
+                    header.record_count
                 }
             };
             if written < header.record_count && filter.may_purge(&header) {
@@ -842,6 +844,8 @@ struct Batches<'a> {
     log: &'a LogSnapshot,
     segment: &'a Segment,
     reader: BatchReader,
+    /// The current batch, if it is too large for the reader's buffer.
+    large: Option<LoadedBatch>,
     guard: Arc<Guard>,
     since_pace: usize,
     /// The offsets that the next batch can have.
@@ -872,6 +876,7 @@ impl<'a> Batches<'a> {
             log,
             segment,
             reader,
+            large: None,
             guard,
             since_pace: 0,
             possible: segment.base_offset..next_base.unwrap_or(log.log_end_offset),
@@ -881,6 +886,7 @@ impl<'a> Batches<'a> {
 
     fn next(&mut self, pace: &mut dyn FnMut(usize) -> bool) -> Result<Option<(BatchHeader, &[u8])>, CleanError> {
         self.reader.accept();
+        self.large = None;
         if self.since_pace >= PACE_BYTES || self.reader.is_at_end() {
             if self.guard.aborted.load(Ordering::Acquire) || !pace(self.since_pace) {
                 return Err(CleanError::Aborted);
@@ -906,7 +912,15 @@ impl<'a> Batches<'a> {
                 self.possible.start = header.next_offset();
                 self.epoch = header.partition_leader_epoch;
                 self.since_pace += found.header.size_in_bytes();
-                Ok(Some((found.header, self.reader.batch())))
+                if let Some(batch) = self.reader.small_batch() {
+                    return Ok(Some((found.header, batch)));
+                }
+                let loaded = work_memory::in_background(|| self.reader.load(&found));
+                let loaded = loaded.map_err(|denied| uncleanable(self.segment, header, &denied.to_string()))?;
+                match loaded.map_err(|e| self.segment.error(e))? {
+                    Ok(batch) => Ok(Some((found.header, &self.large.insert(batch).bytes))),
+                    Err(error) => Err(self.examine(error.to_string())?.into()),
+                }
             }
         }
     }

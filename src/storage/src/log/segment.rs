@@ -488,9 +488,7 @@ impl Segment {
 
     /// Whether the CRC of a batch is right.
     pub fn is_intact(&self, batch: &BatchPosition) -> Result<bool, ReadError> {
-        let mut bytes = vec![0; batch.header.size_in_bytes()];
-        self.log_file().and_then(|file| file.read_exact_at(&mut bytes, batch.position)).map_err(|e| self.error(e))?;
-        Ok(verify_stored_crc(&bytes).is_ok())
+        Ok(self.log_file().and_then(|file| batch.verify(&*file)).map_err(|e| self.error(e))?.is_ok())
     }
 
     /// Returns where the first batch that reaches `offset` starts, or the corrupt range in which it may lie.
@@ -883,13 +881,14 @@ impl HeaderScan<'_> {
             return Ok(Some((header, Vec::new())));
         }
         let at = usize::try_from(position - self.buffer_start).unwrap_or(usize::MAX);
-        let mut bytes = vec![0; header.size_in_bytes()];
-        match self.buffer.get(at..at.saturating_add(bytes.len())) {
-            Some(buffered) => bytes.copy_from_slice(buffered),
-            None => self.file.read_exact_at(&mut bytes, position).map_err(|e| self.segment.error(e))?,
-        }
-        verify_stored_crc(&bytes).map_err(|error| self.segment.corrupt(position, error.to_string()))?;
-        Ok(Some((header, bytes)))
+        let bytes = match self.buffer.get(at..at.saturating_add(header.size_in_bytes())) {
+            Some(buffered) => verify_stored_crc(buffered).map(|()| buffered.to_vec()),
+            None => {
+                let loaded = BatchPosition { header, position }.load(&*self.file);
+                loaded.map_err(|e| self.segment.error(e))?.map(|batch| batch.bytes)
+            }
+        };
+        Ok(Some((header, bytes.map_err(|error| self.segment.corrupt(position, error.to_string()))?)))
     }
 
     fn header_at(&mut self, position: u64) -> Result<Result<BatchHeader, BatchError>, ReadError> {

@@ -11,13 +11,14 @@ use super::integrity::checked_ranges::Checked;
 use super::integrity::lost_offsets::LostOffsets;
 use super::integrity::manifest::DeletedPrefix;
 use super::integrity::segment_check::{CheckedLog, PIECE_BYTES, SegmentCheck};
-use super::reader::BatchPosition;
+use super::reader::{BatchPosition, out_of_memory};
 use super::segment::Segment;
 use super::tail::Tail;
 use super::txn_index::AbortedTxn;
 use bytes::{Bytes, BytesMut};
 use ottla_base::storage::File;
-use ottla_record::batch::{BatchError, BatchHeader, MAX_DECOMPRESSED_BYTES, RecordStream, legacy, verify_stored_crc};
+use ottla_base::work_memory::{Denied, Reservation};
+use ottla_record::batch::{BatchError, BatchHeader, CrcCheck, RecordStream, legacy};
 use smallvec::SmallVec;
 use std::ops::Range;
 use std::sync::Arc;
@@ -121,6 +122,28 @@ impl FetchPlan {
             }
         }
         Ok(out.freeze())
+    }
+
+    /// As [`FetchPlan::read_all`], but first reserves the memory, for which it may wait.
+    #[doc(hidden)]
+    pub fn read_reserved(&self) -> Result<(Bytes, Reservation), StorageError> {
+        let memory = Reservation::new(usize::try_from(self.size).unwrap_or(usize::MAX));
+        let memory = memory.map_err(|denied| StorageError::new("segment", out_of_memory(denied)))?;
+        Ok((self.read_all()?, memory))
+    }
+
+    /// Checks the CRC of the first batch in pieces, and returns its header.
+    pub(super) fn verify_batch(&self) -> Result<Result<BatchHeader, BatchError>, StorageError> {
+        let header = match BatchHeader::parse_stored(&self.slice(0, HEADER_BYTES).read_all()?) {
+            Ok(header) => header,
+            Err(error) => return Ok(Err(error)),
+        };
+        let batch = self.slice(0, header.size_in_bytes() as u64);
+        let mut check = CrcCheck::new(&header);
+        for at in (0..batch.size).step_by(PIECE_BYTES) {
+            check.update(&batch.slice(at, PIECE_BYTES as u64).read_all()?);
+        }
+        Ok(check.finish().map(|()| header))
     }
 }
 
@@ -393,9 +416,10 @@ impl LogSnapshot {
     /// Verifies the CRC of the batch that holds `offset`.
     pub fn verify(&self, offset: i64) -> Result<(), ReadError> {
         let plan = self.read(offset, 1, self.log_end_offset, true)?;
-        let bytes = plan.read_all()?;
         match self.segments.binary_search_by_key(&plan.segment_base_offset, |s| s.base_offset) {
-            Ok(index) if !bytes.is_empty() => verify_stored_crc(&bytes)
+            Ok(index) if plan.size > 0 => plan
+                .verify_batch()?
+                .map(drop)
                 .map_err(|error| self.segments[index].corrupt(plan.position, error.to_string())),
             _ => Ok(()),
         }
@@ -681,12 +705,14 @@ impl LogSnapshot {
             {
                 continue;
             }
-            let mut bytes = vec![0; batch.header.size_in_bytes()];
-            let file = segment.log_file().map_err(|e| segment.error(e))?;
-            file.read_exact_at(&mut bytes, batch.position).map_err(|e| segment.error(e))?;
-            let found = first_record(&batch.header, &bytes, &record_matches);
-            if let Some(found) = found.map_err(|error| segment.corrupt(batch.position, error.to_string()))? {
-                return Ok(Some(found));
+            let loaded = segment.log_file().and_then(|file| batch.load(&*file)).map_err(|e| segment.error(e))?;
+            match loaded.and_then(|loaded| first_record(&batch.header, &loaded.bytes, &record_matches)) {
+                Ok(None) => {}
+                Ok(found) => return Ok(found),
+                Err(BatchError::TooLarge { limit }) => {
+                    return Err(segment.error(out_of_memory(Denied::TooLarge { limit_bytes: limit })).into());
+                }
+                Err(error) => return Err(segment.corrupt(batch.position, error.to_string())),
             }
         }
         check.check(start..check.size)?;
@@ -758,7 +784,7 @@ pub(crate) fn first_record(
     batch: &[u8],
     matches: &dyn Fn(i64, i64) -> bool,
 ) -> Result<Option<TimestampAndOffset>, BatchError> {
-    let upgraded = stored.is_legacy().then(|| legacy::upgrade(batch, MAX_DECOMPRESSED_BYTES)).transpose()?;
+    let upgraded = stored.is_legacy().then(|| legacy::upgrade(batch, usize::MAX)).transpose()?;
     let batch = upgraded.as_deref().unwrap_or(batch);
     let header = BatchHeader::parse(batch)?;
     // Records are streamed, so batches that Kafka accepted above this broker's size limit can be searched too.

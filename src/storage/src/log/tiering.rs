@@ -201,6 +201,14 @@ impl LogSnapshot {
                 Err(ReadError::Corrupt { .. } | ReadError::Lost { .. }) => return Ok(Some(next)),
                 plan => plan?,
             };
+            if plan.size > CHUNK_BYTES.into() {
+                // The plan is one large batch.
+                match plan.verify_batch()? {
+                    Ok(header) if header.next_offset() > next => next = header.next_offset(),
+                    _ => return Ok(Some(next)),
+                }
+                continue;
+            }
             let bytes = plan.read_all()?;
             let first = next;
             for (header, range) in stored_batches(&bytes).flatten() {

@@ -3,16 +3,45 @@
 //! A record stays if no newer record has the same key. A tombstone stays only until its batch's delete horizon, which
 //! the first cleaning stores in the base timestamp (KIP-534). A batch that is left without records stays, as an empty
 //! one, if it is the last of an active producer or ends at the high watermark. Offsets and sequences stay as they were.
+//!
+//! Invariant: a batch is never in memory decompressed. It is walked once to decide, and once more if it is rewritten.
 
+use super::super::AppendError;
 use super::super::producers::EndTxnMarker;
-use super::OffsetMap;
+use super::offset_map::{KeyHash, OffsetMap};
 use super::transactions::{Marker, Transactions};
 use bytes::Bytes;
-use ottla_record::batch::record::records;
-use ottla_record::batch::{BatchBuilder, BatchHeader, MAX_DECOMPRESSED_BYTES, RECORDS_OFFSET, TimestampType, legacy};
-use ottla_record::compression::{Compression, CompressionType, decompress};
-use std::borrow::Cow;
+use ottla_base::work_memory::{self, Denied, Reservation};
+use ottla_record::batch::stream::{self, StreamedRecord};
+use ottla_record::batch::{BatchBuilder, BatchError, BatchHeader, RECORDS_OFFSET, TimestampType, legacy};
+use ottla_record::compression::Compression;
 use std::collections::BTreeMap;
+use std::io;
+use std::ops::ControlFlow;
+use thiserror::Error;
+
+/// The largest compressed record that is decompressed as a whole.
+const WHOLE_RECORD_BYTES_MAX: usize = 64 << 10;
+/// How much longer a record can get when its timestamp refers to a delete horizon.
+const RECORD_GROWTH_BYTES: usize = 10;
+
+/// Why a batch cannot be compacted.
+#[derive(Debug, Error)]
+pub(super) enum FilterError {
+    #[error(transparent)]
+    Batch(#[from] BatchError),
+    #[error(transparent)]
+    Marker(#[from] AppendError),
+    #[error(transparent)]
+    Build(#[from] io::Error),
+    #[error(transparent)]
+    Memory(#[from] Denied),
+}
+
+/// Runs the work on one batch. If its memory is denied, the error says so, and does not blame the batch.
+pub(super) fn within_budget<T>(work: impl FnOnce() -> Result<T, FilterError>) -> Result<T, FilterError> {
+    work_memory::in_background(work)?
+}
 
 /// The newest batch of a producer that is still active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,38 +70,42 @@ pub(super) enum Kept<'a> {
     Nothing,
     /// The batch is unchanged.
     Unchanged(&'a [u8]),
-    /// The batch was rewritten with this many records.
-    Part(Bytes, i32),
+    /// The batch was rewritten, in this memory.
+    Part(Bytes, Reservation),
 }
 
 /// Returns a batch of magic 2 with the records of `batch`, if that is a message of an older format
 /// (`MemoryRecords.filterBatch`).
-pub(super) fn upgraded(header: &BatchHeader, batch: &[u8]) -> Result<Option<(BatchHeader, Bytes)>, String> {
+pub(super) fn upgraded(
+    header: &BatchHeader,
+    batch: &[u8],
+) -> Result<Option<(BatchHeader, Bytes, Reservation)>, FilterError> {
     if !header.is_legacy() {
         return Ok(None);
     }
-    let batch = legacy::upgrade(batch, MAX_DECOMPRESSED_BYTES).map_err(|e| e.to_string())?;
-    let header = BatchHeader::parse(&batch).map_err(|e| e.to_string())?;
-    Ok(Some((header, batch)))
+    within_budget(|| {
+        let batch = legacy::upgrade(batch, usize::MAX)?;
+        let memory = Reservation::new(batch.len())?;
+        Ok(Some((BatchHeader::parse(&batch)?, batch, memory)))
+    })
 }
 
-/// Returns the uncompressed records of a batch.
-pub(super) fn payload<'a>(header: &BatchHeader, batch: &'a [u8]) -> Result<Cow<'a, [u8]>, String> {
+/// Hands each record of a batch to `each`, until that breaks.
+pub(super) fn walk(
+    header: &BatchHeader,
+    batch: &[u8],
+    each: impl FnMut(StreamedRecord<'_, '_>) -> Result<ControlFlow<()>, BatchError>,
+) -> Result<ControlFlow<()>, FilterError> {
     let payload = batch.get(RECORDS_OFFSET..).unwrap_or(&[]);
-    // A batch that compaction has emptied has no compression frame.
-    match header.compression().map_err(|e| e.to_string())? {
-        CompressionType::None => Ok(Cow::Borrowed(payload)),
-        _ if header.record_count == 0 => Ok(Cow::Borrowed(payload)),
-        codec => decompress(codec, payload, MAX_DECOMPRESSED_BYTES).map(Cow::Owned).map_err(|e| e.to_string()),
-    }
+    within_budget(|| Ok(stream::walk(header, payload, WHOLE_RECORD_BYTES_MAX, each)?))
 }
 
 /// Reads the marker of a control batch.
-pub(super) fn marker(header: &BatchHeader, batch: &[u8]) -> Result<Marker, String> {
+pub(super) fn marker(header: &BatchHeader, batch: &[u8]) -> Result<Marker, FilterError> {
     if header.record_count == 0 {
         return Ok(Marker::Empty);
     }
-    let read = EndTxnMarker::read(header, batch.get(RECORDS_OFFSET..).unwrap_or(&[])).map_err(|e| e.to_string())?;
+    let read = EndTxnMarker::read(header, batch.get(RECORDS_OFFSET..).unwrap_or(&[]))?;
     Ok(match read {
         Some(EndTxnMarker { abort: true, .. }) => Marker::Abort,
         Some(_) => Marker::Commit,
@@ -81,13 +114,13 @@ pub(super) fn marker(header: &BatchHeader, batch: &[u8]) -> Result<Marker, Strin
 }
 
 impl Filter<'_> {
-    /// Filters one batch. An error describes why the bytes are not a valid batch.
+    /// Filters one batch.
     pub fn apply<'b>(
         &self,
         header: &BatchHeader,
         batch: &'b [u8],
         transactions: &mut Transactions,
-    ) -> Result<Kept<'b>, String> {
+    ) -> Result<Kept<'b>, FilterError> {
         let horizon = header.delete_horizon_ms();
         let can_discard = if header.is_control() {
             transactions.on_control_batch(header.producer_id, header.last_offset(), marker(header, batch)?)
@@ -102,40 +135,30 @@ impl Filter<'_> {
         if discard && !retain_empty {
             return Ok(Kept::Nothing);
         }
-        let payload = if discard { Cow::Borrowed(&[][..]) } else { payload(header, batch)? };
-        // Only a flag is stored for each record, because a parsed record can be ten times as large as its bytes.
-        let mut kept = Vec::new();
-        let mut tombstones = false;
-        if !discard {
-            for record in records(header, &payload) {
-                let record = record.map_err(|e| e.to_string())?;
-                let offset = header.record_offset(record.offset_delta);
-                let is_kept = header.is_control() || self.retains(offset, record.key, record.value, is_over);
-                tombstones |= is_kept && record.value.is_none();
-                kept.push(is_kept);
-            }
+        let chosen = if discard { Chosen::default() } else { self.choose(header, batch, is_over)? };
+        if chosen.count == 0 {
+            return Ok(if retain_empty { Kept::Part(empty(header)?, Reservation::default()) } else { Kept::Nothing });
         }
-        let count = kept.iter().filter(|is_kept| **is_kept).count();
-        if count == 0 {
-            return if retain_empty { empty(header).map(|bytes| Kept::Part(bytes, 0)) } else { Ok(Kept::Nothing) };
-        }
-        let starts_horizon = horizon.is_none() && (tombstones || (can_discard && header.is_control()));
-        if count == kept.len() && !starts_horizon {
+        let starts_horizon = horizon.is_none() && (chosen.has_tombstones || (can_discard && header.is_control()));
+        if chosen.count == chosen.total && !starts_horizon {
             return Ok(Kept::Unchanged(batch));
         }
-        let mut builder = like(header);
-        builder.compression(Compression::of(header.compression().map_err(|e| e.to_string())?));
         let new_horizon = starts_horizon.then(|| self.now_ms.saturating_add(self.delete_retention_ms));
-        if let Some(horizon) = new_horizon.or(horizon) {
-            builder.delete_horizon_ms(horizon);
-        }
-        for (record, _) in records(header, &payload).zip(kept).filter(|(_, is_kept)| *is_kept) {
-            let record = record.map_err(|e| e.to_string())?;
+        within_budget(|| rewritten(header, batch, &chosen, new_horizon.or(horizon)))
+    }
+
+    fn choose(&self, header: &BatchHeader, batch: &[u8], is_over: bool) -> Result<Chosen, FilterError> {
+        let mut chosen = Chosen::default();
+        let _ = walk(header, batch, |record| {
+            let (record, key) = self.map.hash_key(record)?;
             let offset = header.record_offset(record.offset_delta);
-            builder.append_view(offset, header.record_timestamp(record.timestamp_delta), &record);
-        }
-        let count = i32::try_from(count).unwrap_or(i32::MAX);
-        builder.build().map(|bytes| Kept::Part(bytes, count)).map_err(|e| e.to_string())
+            let is_tombstone = record.value_size < 0;
+            let is_kept = header.is_control() || self.retains(offset, key, is_tombstone && is_over);
+            chosen.has_tombstones |= is_kept && is_tombstone;
+            chosen.push(is_kept).map_err(|denied| BatchError::TooLarge { limit: denied.limit_bytes() })?;
+            Ok(ControlFlow::Continue(()))
+        })?;
+        Ok(chosen)
     }
 
     /// Whether the batch's tombstones, or its marker, need not be kept any longer.
@@ -156,13 +179,61 @@ impl Filter<'_> {
         })
     }
 
-    fn retains(&self, offset: i64, key: Option<&[u8]>, value: Option<&[u8]>, is_over: bool) -> bool {
-        if offset > self.map.latest_offset() {
-            return true;
-        }
-        let Some(key) = key else { return false };
-        offset >= self.map.get(key) && (value.is_some() || !is_over)
+    fn retains(&self, offset: i64, key: Option<KeyHash>, is_expired: bool) -> bool {
+        offset > self.map.latest_offset() || key.is_some_and(|key| offset >= self.map.get_hash(key) && !is_expired)
     }
+}
+
+/// The records of a batch that are kept, with one bit for each record.
+#[derive(Default)]
+struct Chosen {
+    bits: Vec<u64>,
+    total: usize,
+    count: usize,
+    has_tombstones: bool,
+    memory: Reservation,
+}
+
+impl Chosen {
+    fn push(&mut self, is_kept: bool) -> Result<(), Denied> {
+        if self.total.is_multiple_of(64) {
+            // A vector that grows is in memory twice while it is moved.
+            self.memory.grow_to(2 * size_of::<u64>() * self.bits.capacity())?;
+            self.bits.push(0);
+        }
+        self.bits[self.total / 64] |= u64::from(is_kept) << (self.total % 64);
+        self.total += 1;
+        self.count += usize::from(is_kept);
+        Ok(())
+    }
+
+    fn contains(&self, index: usize) -> bool {
+        self.bits.get(index / 64).is_some_and(|word| word >> (index % 64) & 1 == 1)
+    }
+}
+
+fn rewritten(
+    header: &BatchHeader,
+    batch: &[u8],
+    chosen: &Chosen,
+    delete_horizon_ms: Option<i64>,
+) -> Result<Kept<'static>, FilterError> {
+    let mut builder = like(header);
+    builder.compression(Compression::of(header.compression()?));
+    if let Some(horizon) = delete_horizon_ms {
+        builder.delete_horizon_ms(horizon);
+    }
+    let mut builder = builder.streaming(batch.len() + chosen.count * RECORD_GROWTH_BYTES);
+    let mut indexes = 0..;
+    let _ = walk(header, batch, |record| {
+        if indexes.next().is_some_and(|index| chosen.contains(index)) {
+            let timestamp = header.record_timestamp(record.timestamp_delta());
+            builder.append(header.record_offset(record.offset_delta()), timestamp, record)?;
+        }
+        Ok(ControlFlow::Continue(()))
+    })?;
+    let (bytes, memory) = builder.build()?;
+    Ok(Kept::Part(bytes, memory))
 }
 
 /// Returns a builder for a batch with the same offsets, producer and flags as `header`.
@@ -181,8 +252,8 @@ fn like(header: &BatchHeader) -> BatchBuilder {
 }
 
 /// Builds a batch without records to replace the batch of `header` (`DefaultRecordBatch.writeEmptyHeader`).
-fn empty(header: &BatchHeader) -> Result<Bytes, String> {
+fn empty(header: &BatchHeader) -> io::Result<Bytes> {
     let mut builder = like(header);
     builder.max_timestamp(header.max_timestamp);
-    builder.build().map_err(|e| e.to_string())
+    builder.build()
 }

@@ -10,7 +10,7 @@ use super::super::{AppendBatch, AppendOrigin, OpenParams};
 use super::*;
 use ottla_base::rng::Rng;
 use ottla_base::storage::{DiskStorage, SyncMode};
-use ottla_record::batch::{BatchBuilder, Record, TimestampType};
+use ottla_record::batch::{BatchBuilder, Record, TimestampType, records};
 use ottla_record::compression::{Compression, CompressionType};
 use std::fmt::Write;
 use std::path::Path;
@@ -166,7 +166,7 @@ fn dump(log: &mut Log, dir: &Path, files: bool, out: &mut String) {
                 h.max_timestamp
             )
             .unwrap();
-            let payload = filter::payload(&h, &batch).unwrap();
+            let payload = super::tests::payload(&h, &batch);
             for r in records(&h, &payload).map(Result::unwrap) {
                 let (offset, time) = (h.record_offset(r.offset_delta), h.record_timestamp(r.timestamp_delta));
                 write!(out, " {offset} {time} {} {}", hex(r.key), hex(r.value)).unwrap();

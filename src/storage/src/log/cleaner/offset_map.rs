@@ -6,7 +6,11 @@
 //!
 //! Invariant: an entry is a hash and an offset plus one, so a slot of zeros is free.
 
+use ottla_record::batch::stream::StreamedRecord;
+use ottla_record::batch::{BatchError, RecordMeta};
 use std::hash::{DefaultHasher, Hasher};
+
+pub(super) type KeyHash = [u64; 2];
 
 /// Bytes of an entry: hash and offset.
 pub const BYTES_PER_ENTRY: u64 = 24;
@@ -76,7 +80,10 @@ impl OffsetMap {
 
     /// Records the newest offset of `key`. Returns false if the map is full.
     pub fn put(&mut self, key: &[u8], offset: i64) -> bool {
-        let hash = self.hash(key);
+        self.put_hash(self.hash(key), offset)
+    }
+
+    pub(super) fn put_hash(&mut self, hash: KeyHash, offset: i64) -> bool {
         let index = self.shard_of(hash);
         let shard = &mut self.shards[index];
         shard.grow_if_crowded();
@@ -92,24 +99,39 @@ impl OffsetMap {
 
     /// Returns the newest offset of `key`, or -1 if the map does not contain it.
     pub fn get(&self, key: &[u8]) -> i64 {
-        let hash = self.hash(key);
+        self.get_hash(self.hash(key))
+    }
+
+    pub(super) fn get_hash(&self, hash: KeyHash) -> i64 {
         let shard = &self.shards[self.shard_of(hash)];
         shard.find(hash).map_or(-1, |at| shard.slots[at][2] as i64 - 1)
     }
 
     /// Combines both halves of the hash, so that the shard is independent of each position that is probed in it.
-    fn shard_of(&self, hash: [u64; 2]) -> usize {
+    fn shard_of(&self, hash: KeyHash) -> usize {
         ((hash[0] ^ hash[1]) % self.shards.len() as u64) as usize
     }
 
-    fn hash(&self, key: &[u8]) -> [u64; 2] {
-        let half = |which: u64| {
+    fn hash(&self, key: &[u8]) -> KeyHash {
+        let mut halves = self.hashers();
+        halves.iter_mut().for_each(|half| half.write(key));
+        halves.map(|half| half.finish())
+    }
+
+    /// Reads a record, and returns its metadata and the hash of its key, unless that is null.
+    pub(super) fn hash_key(&self, record: StreamedRecord<'_, '_>) -> Result<(RecordMeta, Option<KeyHash>), BatchError> {
+        let mut halves = self.hashers();
+        // SipHash does not depend on how its input is split.
+        let meta = record.read_key(|piece| halves.iter_mut().for_each(|half| half.write(piece)))?;
+        Ok((meta, (meta.key_size >= 0).then(|| halves.map(|half| half.finish()))))
+    }
+
+    fn hashers(&self) -> [DefaultHasher; 2] {
+        [0, u64::MAX].map(|which| {
             let mut hasher = DefaultHasher::new();
             hasher.write_u64(self.seed ^ which);
-            hasher.write(key);
-            hasher.finish()
-        };
-        [half(0), half(u64::MAX)]
+            hasher
+        })
     }
 }
 
@@ -142,7 +164,7 @@ impl Shard {
     }
 
     /// Returns the slot that holds `hash`, or else the free slot where it belongs.
-    fn find(&self, hash: [u64; 2]) -> Option<usize> {
+    fn find(&self, hash: KeyHash) -> Option<usize> {
         if self.slots.is_empty() {
             return None;
         }
@@ -151,7 +173,7 @@ impl Shard {
     }
 
     /// Returns the slot to probe. The first attempts use different bytes of the hash, and later ones probe linearly.
-    fn position(&self, hash: [u64; 2], attempt: usize) -> usize {
+    fn position(&self, hash: KeyHash, attempt: usize) -> usize {
         let bits = u128::from(hash[0]) << 64 | u128::from(hash[1]);
         let window = (bits >> (8 * attempt.min(HASH_PROBES))) as u64;
         let slots = self.slots.len() as u64;

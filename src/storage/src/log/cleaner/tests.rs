@@ -7,8 +7,9 @@ use super::*;
 use bytes::Bytes;
 use ottla_base::rng::Rng;
 use ottla_base::storage::{SimStorage, Storage};
-use ottla_record::batch::{BatchBuilder, BatchError, RecordView, batches, for_each_record};
-use ottla_record::compression::{Compression, CompressionType};
+use ottla_base::work_memory::Budget;
+use ottla_record::batch::{BatchBuilder, BatchError, RECORDS_OFFSET, RecordView, batches, for_each_record, records};
+use ottla_record::compression::{Compression, CompressionType, decompress};
 use ottla_seed_runner::{fault_points, size};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -97,6 +98,10 @@ pub(super) fn read_batches(log: &mut Log) -> Vec<Bytes> {
     out
 }
 
+pub(super) fn payload(header: &BatchHeader, batch: &[u8]) -> Vec<u8> {
+    decompress(header.compression().unwrap(), &batch[RECORDS_OFFSET..], usize::MAX).unwrap()
+}
+
 /// The offset, key and value of a data record.
 type Row = (i64, Vec<u8>, Option<Vec<u8>>);
 
@@ -107,7 +112,7 @@ fn rows(log: &mut Log) -> Vec<Row> {
         if header.is_control() {
             continue;
         }
-        let payload = filter::payload(&header, &batch).unwrap();
+        let payload = payload(&header, &batch);
         for record in records(&header, &payload).map(Result::unwrap) {
             let key = record.key.unwrap_or(b"").to_vec();
             out.push((header.record_offset(record.offset_delta), key, record.value.map(<[u8]>::to_vec)));
@@ -740,4 +745,46 @@ fn retention_completes_a_deletion_that_failed_halfway() {
         let left = disk.read_dir(Path::new(DIR)).unwrap();
         assert_eq!(left.iter().filter(|entry| entry.name.contains(".log")).count(), 1, "{op}: {left:?}");
     }
+}
+
+/// Appends `builder`, and closes its segment.
+fn append_closed(log: &mut Log, builder: &BatchBuilder) {
+    append(log, builder, 0);
+    log.roll(None, now(0)).unwrap();
+}
+
+#[test]
+fn batches_far_above_the_memory_budget_are_compacted() {
+    let large = vec![7; 12 << 20];
+    for codec in [Compression::Gzip(1), Compression::Snappy, Compression::Lz4(9), Compression::Zstd(1)] {
+        let (_disk, mut log) = new_log(&LogConfig { segment_bytes: 64 << 20, ..config() });
+        let mut builder = BatchBuilder::new(0);
+        builder.compression(codec).append_kv(1, Some(b"huge"), Some(&large)).append_kv(1, Some(&large), Some(b"old"));
+        (0..600).for_each(|i| _ = builder.append_kv(1, Some(format!("{}", i / 2).as_bytes()), Some(&large[..20_000])));
+        append_closed(&mut log, builder.append_kv(1, Some(&large), Some(b"new")));
+        let budget = Budget::new(0, 10 << 20);
+        assert_eq!(budget.enter(|| clean(&mut log, None, 1)).unwrap(), Some(603), "{codec:?}");
+        let kept = rows(&mut log);
+        let offsets = [0].into_iter().chain((3..602).step_by(2)).chain([602]);
+        assert_eq!(Vec::from_iter(kept.iter().map(|row| row.0)), Vec::from_iter(offsets), "{codec:?}");
+        assert!(kept[0].2.as_ref() == Some(&large) && kept[301].1 == large && budget.used_bytes() == 0, "{codec:?}");
+    }
+}
+
+#[test]
+fn a_stored_batch_above_the_memory_budget_fails_only_its_cleaning_and_lookups() {
+    let (_disk, mut log) = new_log(&LogConfig { segment_bytes: 64 << 20, ..config() });
+    append_closed(
+        &mut log,
+        BatchBuilder::new(0).append_kv(1, Some(b"k"), None).append_kv(2, Some(b"k"), Some(&[7; 3 << 20])),
+    );
+    Budget::new(0, 2 << 20).enter(|| {
+        let error = clean(&mut log, None, 1).unwrap_err();
+        assert!(matches!(&error, CleanError::Uncleanable(why) if why.contains("more than 2 MiB of memory")), "{error}");
+        let error = log.snapshot().offset_for_timestamp(2).unwrap_err();
+        assert!(matches!(&error, ReadError::Storage(error) if error.damage() == Damage::None), "{error}");
+        log.snapshot().verify(0).unwrap();
+    });
+    assert_eq!(log.snapshot().offset_for_timestamp(2).unwrap().map(|found| found.offset), Some(1));
+    assert_eq!((clean(&mut log, None, 1).unwrap(), rows(&mut log).len()), (Some(2), 1));
 }

@@ -5,10 +5,9 @@
 
 use crate::log::error::StorageError;
 use crate::log::files::{LOG_SUFFIX, LogFiles, file_name};
+use crate::log::reader::BatchPosition;
 use ottla_base::storage::{File, OpenMode};
-use ottla_record::batch::{
-    BatchHeader, HEADER_SIZE_UP_TO_MAGIC, LENGTH_OFFSET, LOG_OVERHEAD, RECORD_BATCH_OVERHEAD, verify_stored_crc,
-};
+use ottla_record::batch::{BatchHeader, HEADER_SIZE_UP_TO_MAGIC, LENGTH_OFFSET, LOG_OVERHEAD, RECORD_BATCH_OVERHEAD};
 use std::io;
 use std::ops::Range;
 
@@ -121,9 +120,7 @@ pub(in crate::log) fn intact_batch_at(
     if !(0..=i64::from(i32::MAX)).contains(&distance) || header.last_offset_delta < 0 || end > size {
         return Ok(None);
     }
-    let mut batch = vec![0; header.size_in_bytes()];
-    file.read_exact_at(&mut batch, position)?;
-    Ok(verify_stored_crc(&batch).is_ok().then_some(header))
+    Ok(BatchPosition { header, position }.verify(file)?.is_ok().then_some(header))
 }
 
 /// Whether a sector of `bytes`, or its part within them, is all zeros: the mark of a write that a power failure tore.

@@ -331,7 +331,8 @@ impl SegmentRecovery<'_> {
         if !header.has_producer_id() {
             return None;
         }
-        let payload = self.walk.reader.batch().get(RECORDS_OFFSET..).unwrap_or(&[]);
+        // Only the payload of a marker is read, and that is small.
+        let payload = self.walk.reader.small_batch().and_then(|batch| batch.get(RECORDS_OFFSET..)).unwrap_or(&[]);
         match self.log.producers.replay(header, payload, self.context.label) {
             Ok(ended) => ended.and_then(AbortedTxn::of).into_iter().for_each(|txn| self.aborts.add(txn)),
             Err(error) if !self.is_flushed() => return Some(Stop::Invalid(error.to_string())),

@@ -88,8 +88,9 @@ impl NewSegments {
         }
     }
 
-    /// Appends a batch. If `lost` offsets precede it, it starts a new segment. Other gaps stay within a segment.
-    pub fn append(&mut self, header: &BatchHeader, batch: &[u8], lost: &LostOffsets) -> Result<(), StorageError> {
+    /// Begins a batch, whose bytes the caller must then [write](Self::write). If `lost` offsets precede it, it starts a
+    /// new segment. Other gaps stay within a segment.
+    pub fn begin_batch(&mut self, header: &BatchHeader, lost: &LostOffsets) -> Result<(), StorageError> {
         if self.list.is_empty() {
             self.next_offset = self.next_offset.min(header.base_offset);
             self.begin_segment(self.next_offset)?;
@@ -101,12 +102,16 @@ impl NewSegments {
             && (lost.overlaps(self.next_offset..header.base_offset) || !can_hold(self.next_offset))
         {
             self.begin_segment(header.base_offset)?;
-        } else if size > 0 && (size + batch.len() as u64 > self.segment_bytes || !can_hold(base)) {
+        } else if size > 0 && (size + header.size_in_bytes() as u64 > self.segment_bytes || !can_hold(base)) {
             self.begin_segment(self.next_offset)?;
         }
         self.next_offset = header.next_offset();
+        Ok(())
+    }
+
+    pub fn write(&mut self, piece: &[u8]) -> Result<(), StorageError> {
         let Some((_, pending)) = &mut self.open else { return Ok(()) };
-        pending.extend_from_slice(batch);
+        pending.extend_from_slice(piece);
         if pending.len() >= WRITE_BYTES { self.write_pending() } else { Ok(()) }
     }
 

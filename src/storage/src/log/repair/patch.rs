@@ -88,7 +88,8 @@ impl Patch {
                 break;
             }
             if let Content::WholeLog(new) = &mut self.content {
-                new.append(header, &bytes[size..size + header.size_in_bytes()], &LostOffsets::default())?;
+                new.begin_batch(header, &LostOffsets::default())?;
+                new.write(&bytes[size..size + header.size_in_bytes()])?;
             }
             size += header.size_in_bytes();
             next_offset = header.next_offset();

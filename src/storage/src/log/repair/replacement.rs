@@ -146,7 +146,8 @@ impl Replacement {
             if !self.origin.fetched.overlaps(header.base_offset..header.next_offset()) {
                 self.copy_patch(patch, header.base_offset)?;
                 if header.base_offset >= self.new.next_offset {
-                    self.new.append(&header, walk.reader.batch(), &self.lost)?;
+                    self.new.begin_batch(&header, &self.lost)?;
+                    walk.reader.copy(&header, |piece| self.new.write(piece), |e| segment.error(e))?;
                 }
             }
             walk.accept(&header);
@@ -171,7 +172,8 @@ impl Replacement {
                     // The patch's first batch may begin before the requested offset. Skip it if the same batch was
                     // already copied from an old segment.
                     if found.header.base_offset >= self.new.next_offset || self.new.list.is_empty() {
-                        self.new.append(&found.header, patch.batch(), &self.lost)?;
+                        self.new.begin_batch(&found.header, &self.lost)?;
+                        patch.copy(&found.header, |piece| self.new.write(piece), |e| scratch.error(e))?;
                     }
                     patch.accept();
                 }
