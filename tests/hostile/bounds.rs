@@ -10,12 +10,15 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::{
     DescribeGroupsRequest, DescribeProducersRequest, FetchResponse, FindCoordinatorRequest, InitProducerIdRequest,
-    JoinGroupRequest, ListTransactionsRequest, ProduceResponse, SyncGroupRequest, join_group_request,
+    JoinGroupRequest, ListTransactionsRequest, ProduceRequest, ProduceResponse, SyncGroupRequest, join_group_request,
 };
 use kafka_protocol::protocol::{Decodable, Encodable};
 use ottla_broker::limits::budget::Reservation;
 use ottla_broker::node::Node;
+use ottla_broker::node::memory::budgets;
 use ottla_broker::replica::Replica;
+use ottla_record::compression::Compression;
+use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -155,6 +158,31 @@ fn requests_in_flight_of_one_connection_are_bounded() {
 #[test]
 fn the_inbox_of_a_partition_is_full_with_two_mebibytes() {
     in_flight_at_a_held_partition(200_000, 11);
+}
+
+#[test]
+fn batches_that_recompression_enlarges_wait_for_their_own_budget() {
+    let f = Fixture::new(&["queued.max.request.bytes=16777216", "compression.type=uncompressed"]);
+    let held = f.hold();
+    let records = build(|b| {
+        b.compression(Compression::Zstd(3)).append_kv(now_ms(), None, Some(&vec![b'x'; 900_000]));
+    });
+    let mut clients = Vec::from_iter((0..20).map(|_| f.broker.connect()));
+    let request = produce_request("t", 0, records, 1).with_timeout_ms(120_000);
+    clients.iter_mut().for_each(|client| client.send(&request, 9));
+    let batches = || {
+        let budget = budgets(f.node()).into_iter().find(|budget| budget.name == "enlarged_batches");
+        budget.unwrap().used_bytes / 900_000
+    };
+    // Four fit into a quarter of the request budget, and one may overdraw it.
+    wait_for("the budget to fill", || batches() >= 5);
+    assert_eq!(settled(batches), 5);
+    drop(held);
+    let offsets =
+        clients.iter_mut().map(|it| it.receive::<ProduceRequest>(9).responses[0].partition_responses[0].base_offset);
+    assert_eq!(BTreeSet::from_iter(offsets), BTreeSet::from_iter(0..20));
+    wait_for("the budget to empty", || batches() == 0);
+    f.finish();
 }
 
 /// Sends 60 MB on one connection to a blocked partition, and checks that exactly `entered` requests reach its inbox.

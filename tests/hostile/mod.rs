@@ -5,7 +5,7 @@
 //! panic cannot hide; [`samples`] makes valid bodies of every version of every API; [`lengths`] lies about every length
 //! in them; [`frames`] attacks framing and sizes; [`batches`] what Produce carries; [`bounds`] fills every queue of a
 //! node in this process and sees the read loop pause and resume; [`limits`] covers connection counts and idle time;
-//! [`memory`] checks that memory returns after a burst.
+//! [`memory`] checks that memory returns after a burst; [`work`] asks for decompression, compaction and lookups.
 //!
 //! `OTTLA_TEST_SIZE=full` multiplies the work; `OTTLA_BIN` names the binary to attack instead of this one.
 
@@ -18,6 +18,7 @@ mod lengths;
 mod limits;
 mod memory;
 pub mod samples;
+mod work;
 
 use crate::client::frame;
 use bytes::Bytes;

@@ -22,11 +22,13 @@ use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, coordinator_partition};
 use ottla_base::rng::Rng;
 use ottla_base::sync::{Mutex, MutexGuard};
+use ottla_base::work_memory;
 use ottla_coordinator::entries::{Entries, Record};
 use ottla_coordinator::loading::{LoadError, Loading};
 use ottla_coordinator::runtime::{Appended, Outcome, RequestToken, STEPS_LARGE, Shard, StateMachine};
 use ottla_metadata::{Changes, MetadataImage};
 use ottla_net::task::boxed;
+use ottla_record::batch::BatchError;
 use ottla_record::compression::Compression;
 use ottla_replication::partition::{Acks, PartitionAppend};
 use ottla_storage::log::AppendOrigin;
@@ -41,6 +43,8 @@ use tokio::sync::{Notify, oneshot};
 
 /// Partitions above this size are loaded in the background, one at a time.
 const LOAD_INLINE_BYTES: u64 = 256 << 10;
+/// The most that a load reads at a time, whatever its buffer size is set to, unless one batch is larger.
+const LOAD_BYTES_MAX: u32 = 1 << 20;
 
 /// The backoff after a load has failed with a disk error. Either file descriptors or memory become available, or the
 /// log goes offline and another node leads it.
@@ -655,12 +659,24 @@ impl<K: Kind> Shards<K> {
     }
 
     fn load_one(self: &Arc<Self>, replica: &Arc<Replica>, epoch: i32, number: u64) {
+        let loaded = self.replay_log(replica, epoch, || self.is_loading(replica.index, number));
+        self.finish_load(replica, epoch, number, loaded);
+    }
+
+    fn finish_load(
+        self: &Arc<Self>,
+        replica: &Arc<Replica>,
+        epoch: i32,
+        number: u64,
+        loaded: Result<Option<Loading<K::Machine>>, LoadError>,
+    ) {
         let index = replica.index;
-        let begin = self.host.clock.now();
-        let loaded = self.replay_log(replica, epoch, || self.is_loading(index, number));
         if let Err(error) = &loaded {
             let consequence = match error.passes() {
                 true => "Its clients have to wait. The load is retried every second.",
+                false if matches!(error, LoadError::Batch(_, BatchError::TooLarge { .. })) => {
+                    "Its clients get NOT_COORDINATOR. Restart the node with a higher memory limit."
+                }
                 false => {
                     "Its clients get NOT_COORDINATOR until a replica with an intact log leads the partition. Check \
                      this broker's disk."
@@ -715,7 +731,7 @@ impl<K: Kind> Shards<K> {
                 }));
             }
         }
-        tracing::debug!(partition = index, ms = self.host.clock.now().mono_ms - begin.mono_ms, "{} is read", K::TOPIC);
+        tracing::debug!(partition = index, "{} is read", K::TOPIC);
     }
 
     /// Replays the whole partition into a new shard. Returns `None` if `goes_on` cancels the load by returning false.
@@ -734,9 +750,9 @@ impl<K: Kind> Shards<K> {
                 if !goes_on() {
                     return Ok(None);
                 }
-                let plan = log.read(offset, self.log.load_buffer_bytes, log.log_end_offset, true);
-                let portion =
-                    plan.and_then(|plan| Ok(plan.read_all()?)).map_err(|error| LoadError::Read(offset, error))?;
+                let plan = log.read(offset, self.log.load_buffer_bytes.min(LOAD_BYTES_MAX), log.log_end_offset, true);
+                let (portion, _memory) =
+                    plan.and_then(|plan| Ok(plan.read_reserved()?)).map_err(|error| LoadError::Read(offset, error))?;
                 loading.replay(&portion, self.host.clock.now())?;
             }
             Ok(Some(loading))
@@ -888,8 +904,12 @@ impl<K: Kind> Coordinators for Shards<K> {
             }
             // The epoch is taken here: in the background it may be another leader's already.
             let view = replica.view();
-            if view.log.size() <= LOAD_INLINE_BYTES {
-                self.load_one(&replica, view.leader_epoch, number);
+            let replay = || self.replay_log(&replica, view.leader_epoch, || self.is_loading(replica.index, number));
+            // A small log can hold a large compressed batch, for whose memory this thread must not wait.
+            if view.log.size() <= LOAD_INLINE_BYTES
+                && let Some(loaded) = work_memory::inline(replay)
+            {
+                self.finish_load(&replica, view.leader_epoch, number, loaded);
             } else {
                 large.push((replica, view.leader_epoch, number));
             }

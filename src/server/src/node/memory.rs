@@ -17,6 +17,7 @@ pub fn budgets(node: &Node) -> Vec<BudgetUse> {
         ("requests", node.budget.limit(), node.budget.used()),
         ("responses", node.budget.limit(), node.budget.outgoing()),
         ("peer_requests", node.peer_budget.limit(), node.peer_budget.used()),
+        ("enlarged_batches", replicas.enlarged_budget.limit(), replicas.enlarged_budget.used()),
         ("recent_batches", plan.tail_cache_bytes(crate::limits::cores()), replicas.tail_cache_bytes_used()),
         ("replica_fetches", replicas.replica_fetch_bytes_max(), replicas.replica_fetch_bytes_used()),
         ("fetch_sessions", plan.fetch_session_bytes(), node.fetch_sessions.used_bytes()),

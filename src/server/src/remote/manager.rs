@@ -66,6 +66,9 @@ pub struct RemoteLogManager {
     /// Starts a sweep before the next round.
     pub(super) sweep_requested: Notify,
     pub(super) windows: Mutex<Windows>,
+    /// The bytes of loads that turn out larger than the cache has admitted, because of a large batch or chunk.
+    pub(super) oversized: Semaphore,
+    pub(super) oversized_bytes_max: usize,
     pub(super) indexes: Mutex<IndexCache>,
     /// Signals the end of each load, whether it has failed or not.
     pub(super) loads: watch::Sender<()>,
@@ -163,6 +166,7 @@ impl RemoteLogManager {
         let Parts { store, host, replicas, controller, rng } = parts;
         let brokers = Arc::new(Brokers::new(config, &host, format!("__remote_log_metadata_client_{}", config.node_id)));
         let quota = |number, seconds| Mutex::new(ReplicationQuota::new(windows(&config.values, number, seconds)));
+        let oversized_bytes_max = config.memory_plan().job_bytes().min(1 << 30);
         let manager = RemoteLogManager {
             node_id: config.node_id,
             store,
@@ -189,6 +193,8 @@ impl RemoteLogManager {
             sweeping: Mutex::default(),
             sweep_requested: Notify::new(),
             windows: Mutex::new(Windows::with_bytes_max(config.memory_plan().remote_read_bytes(CACHE_BYTES_MAX))),
+            oversized: Semaphore::new(oversized_bytes_max),
+            oversized_bytes_max,
             indexes: Mutex::default(),
             loads: watch::Sender::new(()),
             warned: Mutex::default(),

@@ -15,6 +15,7 @@ use ottla_base::config::{BrokerConfig, ConfigError, keys};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC as TOPIC, Uuid};
 use ottla_base::sync::Mutex;
+use ottla_base::work_memory;
 use ottla_client::producer::partitioner::partition_of_key;
 use ottla_metadata::TopicImage;
 use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
@@ -343,17 +344,21 @@ fn replay(segments: &mut HashMap<Key, RemoteSegments>, records: &[u8], mut next:
     let mut skipped = None;
     for (header, range) in stored_batches(records).flatten() {
         let read = verify_stored_crc(&records[range.clone()]).and_then(|()| {
-            for_each_record::<BatchError>(&records[range], DECOMPRESSED_BYTES_MAX, |of, record| {
-                let offset = of.record_offset(record.offset_delta);
-                match Event::decode(record.value.unwrap_or_default()) {
-                    _ if offset < next || of.is_control() => {}
-                    Ok(event) => {
-                        segments.entry((event.key().topic_id, event.key().partition)).or_default().apply(event)
+            let replay = || {
+                for_each_record::<BatchError>(&records[range], DECOMPRESSED_BYTES_MAX, |of, record| {
+                    let offset = of.record_offset(record.offset_delta);
+                    match Event::decode(record.value.unwrap_or_default()) {
+                        _ if offset < next || of.is_control() => {}
+                        Ok(event) => {
+                            segments.entry((event.key().topic_id, event.key().partition)).or_default().apply(event)
+                        }
+                        Err(error) => skipped = Some((offset, error.to_string())),
                     }
-                    Err(error) => skipped = Some((offset, error.to_string())),
-                }
-                Ok(())
-            })
+                    Ok(())
+                })
+            };
+            // A lock is held, and brokers write only small batches.
+            work_memory::inline(replay).unwrap_or(Err(BatchError::TooLarge { limit: work_memory::INLINE_BYTES }))
         });
         skipped = read.err().map(|error| (header.base_offset, error.to_string())).or(skipped);
         next = next.max(header.next_offset());

@@ -5,6 +5,7 @@ use super::manager::{RemoteLogManager, key_of, no_segment};
 use crate::replica::Replica;
 use crate::telemetry::metrics::TopicMeter;
 use bytes::Bytes;
+use ottla_base::work_memory::Denied;
 use ottla_storage::log::{AbortedTxn, LogSnapshot};
 use ottla_storage::remote_log::{
     AbortSearch, Continuation, Cut, Loaded, Part, Place, RemoteSegment, RemoteSegments, Span, TieredLog, Window,
@@ -13,6 +14,10 @@ use ottla_storage::remote_log::{
 use ottla_store::{Error, Index, Manifest, Result};
 use std::ops::Range;
 use std::sync::Arc;
+use tokio::sync::SemaphorePermit;
+
+/// The chunk size of compressed segments that every load is expected to handle.
+const CHUNK_BYTES_USUAL: usize = 4 << 20;
 
 impl RemoteLogManager {
     async fn cached(&self, segment: &RemoteSegment) -> Result<Cached> {
@@ -138,10 +143,17 @@ impl RemoteLogManager {
             }
         };
         let manifest = self.manifest(segment).await?;
+        let admitted_bytes = size.max(CHUNK_BYTES_USUAL);
+        let mut oversized = None;
         loop {
             // The bytes of a compressed chunk before `position` stay in memory with the others.
             let mut skipped_bytes = 0;
             if let Some(span) = Span::new(part, position + bytes.len() as u64, size, manifest.chunk_bytes()) {
+                if span.held_bytes() > 2 * admitted_bytes {
+                    // A load that waited with a permit could wait for another that does the same.
+                    drop(oversized.take());
+                    oversized = Some(self.admit_oversized(span.held_bytes()).await?);
+                }
                 let more = match prefetched.take().filter(|(own, _)| own.is_same(&span)) {
                     Some((_, more)) => more,
                     None => self.download(replica, &manifest, &span).await?,
@@ -162,10 +174,25 @@ impl RemoteLogManager {
                 Cut::Needs(next) => {
                     // A slice would hold the whole chunk while the next one is loaded.
                     bytes = Bytes::copy_from_slice(&bytes[(next.start - position) as usize..]);
-                    size = size.max(((next.end - next.start) as usize).saturating_sub(bytes.len()));
+                    let needed = (next.end - next.start) as usize;
+                    if needed > 2 * admitted_bytes {
+                        // Download its start again, so that the batch is not copied to be joined with it.
+                        bytes = Bytes::new();
+                    }
+                    size = size.max(needed.saturating_sub(bytes.len()));
                     is_exact |= next.start > position;
                     position = next.start;
                 }
+            }
+        }
+    }
+
+    async fn admit_oversized(&self, bytes: usize) -> Result<SemaphorePermit<'_>> {
+        match u32::try_from(bytes).ok().filter(|_| bytes <= self.oversized_bytes_max) {
+            Some(permits) => Ok(self.oversized.acquire_many(permits).await?),
+            None => {
+                let denied = Denied::TooLarge { limit_bytes: self.oversized_bytes_max };
+                Err(Error(format!("a batch or chunk of {bytes} bytes is corrupt, or cannot be read: {denied}")))
             }
         }
     }

@@ -5,12 +5,13 @@
 use super::fetch::{FAILURE_PAUSE, WINDOW_BYTES_MIN};
 use super::manager::{READ, RemoteLogManager, no_segment};
 use crate::replica::Replica;
+use crate::replica::manager::lookups::spawn_lookup;
 use crate::time::{self, Instant};
-use ottla_base::errors::KafkaError;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_net::task::boxed;
 use ottla_storage::log::TimestampAndOffset;
 use ottla_storage::remote_log::{Part, TieredLog};
-use ottla_store::{Index, Result};
+use ottla_store::{Error, Index, Result};
 use std::sync::Arc;
 use tokio::task::JoinHandle;
 
@@ -55,18 +56,22 @@ impl RemoteLogManager {
             if part.segment.max_timestamp >= timestamp {
                 let limits = self.limits.load_full();
                 let _permit = limits.readers.acquire().await?;
-                if let Some(found) =
-                    self.with_segment_context(&part.segment, self.search_in(replica, &part, timestamp).await)?
-                {
-                    return Ok(Ok(Some(found)));
+                match self.with_segment_context(&part.segment, self.search_in(replica, &part, timestamp).await)? {
+                    Ok(None) => {}
+                    found => return Ok(found),
                 }
             }
         }
-        let found = tokio::task::spawn_blocking(move || log.offset_for_timestamp(timestamp)).await?;
-        Ok(found.map_err(|error| self.replicas.report_read(replica, &error)))
+        let found = self.replicas.look_up(replica, log, move |log| log.offset_for_timestamp(timestamp)).await;
+        Ok(found.map_err(|error| self.search_failed(replica, error)))
     }
 
-    async fn search_in(&self, replica: &Replica, whole: &Part, timestamp: i64) -> Result<Option<TimestampAndOffset>> {
+    fn search_failed(&self, replica: &Replica, ApiError { error, message }: ApiError) -> KafkaError {
+        message.into_iter().for_each(|why| self.failed_for(READ, replica, &Error(why)));
+        error
+    }
+
+    async fn search_in(&self, replica: &Replica, whole: &Part, timestamp: i64) -> Result<Found> {
         let older = whole.segment.older_than(timestamp, &self.index(&whole.segment, Index::Time).await?);
         let mut older = older.filter(|(offset, _)| whole.offsets.contains(offset));
         let mut part = whole.clone();
@@ -80,12 +85,14 @@ impl RemoteLogManager {
                 part = whole.clone();
                 continue;
             }
-            if let Some(found) = window.offset_for_timestamp(timestamp)? {
-                return Ok(Some(found));
-            }
             part.offsets.start = window.offsets.end;
             after = Some(window.next.detached());
+            match spawn_lookup(move || window.offset_for_timestamp(timestamp)).await {
+                Ok(Ok(None)) => {}
+                Ok(found) => return Ok(Ok(found?)),
+                Err(error) => return Ok(Err(self.search_failed(replica, error))),
+            }
         }
-        Ok(None)
+        Ok(Ok(None))
     }
 }

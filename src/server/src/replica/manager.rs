@@ -33,6 +33,7 @@ use super::recovery::{self, Recovery};
 use super::replica::Replica;
 use super::scrub_state::ScrubState;
 use super::throttles::Throttles;
+use crate::limits::budget::Budget;
 use crate::telemetry::metrics::Metrics;
 use ottla_base::clock::Clock;
 use ottla_base::config::{BrokerConfig, TopicDefaults, keys};
@@ -52,7 +53,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 
 mod checkpointing;
 mod checks;
@@ -65,6 +66,7 @@ mod future_logs;
 mod hung;
 mod leftovers;
 mod log_events;
+pub(crate) mod lookups;
 mod opening;
 mod placement;
 mod refusals;
@@ -93,6 +95,10 @@ pub struct ReplicaManager {
     defaults: RwLock<TopicDefaults>,
     cache: Arc<TailCache>,
     pub(super) fetch_budget: FetchBudget,
+    /// Produced batches that recompression has enlarged, until they are written.
+    pub(crate) enlarged_budget: Arc<Budget>,
+    /// For each log directory.
+    lookup_turns: Vec<Arc<Semaphore>>,
     peers: Arc<Peers>,
     pub(super) effects: Arc<EffectRunner>,
     pub(super) rng: Mutex<Rng>,
@@ -176,6 +182,7 @@ impl ReplicaManager {
         let throttles = Throttles::new(parts.node_id, &parts.clock, &parts.config);
         let manager = Arc::new(ReplicaManager {
             node_id: parts.node_id,
+            lookup_turns: lookups::turns(parts.dirs.len()),
             directories: Directories::new(
                 parts.dirs,
                 parts.metadata_dir,
@@ -195,6 +202,7 @@ impl ReplicaManager {
             throttles,
             recovery_threads: AtomicUsize::new(recovery::threads_per_directory(&parts.config)),
             fetch_budget: FetchBudget::new(parts.config.memory_plan()),
+            enlarged_budget: Budget::new(parts.config.memory_plan().request_bytes() / 4),
             config: parts.config,
             cache: Arc::new(TailCache::new(parts.tail_cache_bytes)),
             peers,

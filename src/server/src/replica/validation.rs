@@ -5,6 +5,7 @@ use crate::limits::long_computations_max;
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::config::topic::{TopicCompression, TopicSettings};
+use ottla_base::work_memory::{self, Denied};
 use ottla_record::batch::validate::{
     ProduceError, ProduceErrorCode, ProduceRules, ValidatedBatch, validate_for_produce,
 };
@@ -41,34 +42,40 @@ pub async fn validate(
     let replica = Arc::clone(replica);
     let settings = Arc::clone(settings);
     let records = records.clone();
-    on_blocking_pool(move || validate_for_produce(&records, &rules(&replica, &settings, version, now), now.wall_ms))
-        .await
+    let work = move || validate_for_produce(&records, &rules(&replica, &settings, version, now), now.wall_ms);
+    Some(on_blocking_pool(work).await?.unwrap_or_else(|denied| Err(too_large(denied))))
+}
+
+fn too_large(denied: Denied) -> ProduceError {
+    let message = format!("The batch cannot be validated: {denied}, or send smaller batches");
+    let error = ProduceError::invalid_batch(message);
+    ProduceError { code: ProduceErrorCode::MessageTooLarge, with_log_start_offset: false, ..error }
 }
 
 /// Runs a walk over a batch's records where [`validate`] would. `walk` gets the most bytes that it may decompress.
 pub async fn walk_records<T: Send + 'static>(
     walk: impl Fn(usize) -> Result<T, BatchError> + Send + 'static,
 ) -> Option<Result<T, BatchError>> {
-    match walk(INLINE_BYTES) {
-        Err(BatchError::TooLarge { .. }) => {}
-        walked => return Some(walked),
+    match work_memory::inline(|| walk(INLINE_BYTES)) {
+        None | Some(Err(BatchError::TooLarge { .. })) => {}
+        walked => return walked,
     }
-    on_blocking_pool(move || walk(MAX_DECOMPRESSED_BYTES)).await
+    let walked = on_blocking_pool(move || walk(MAX_DECOMPRESSED_BYTES)).await?;
+    Some(walked.unwrap_or_else(|denied| Err(BatchError::TooLarge { limit: denied.limit_bytes() })))
 }
 
-async fn on_blocking_pool<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    // Use a separate task, so that the slot stays taken until the work ends, even if the client disconnects.
-    let working = tokio::spawn(async move {
-        let _slot = LONG_VALIDATIONS.acquire().await.ok()?;
-        let working = tokio::task::spawn_blocking(|| {
-            let result = work();
-            // The next batch may run on any other thread of the pool.
-            ottla_record::compression::drop_spare_context();
-            result
-        });
-        working.await.ok()
+async fn on_blocking_pool<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<Result<T, Denied>> {
+    let slot = LONG_VALIDATIONS.acquire().await.ok()?;
+    let working = tokio::task::spawn_blocking(move || {
+        // The slot stays taken until the work ends, even if the client disconnects.
+        let _slot = slot;
+        // The wait for memory has no timeout, because the producer's next batch could overtake one that has timed out.
+        let result = work_memory::in_background(work);
+        // The next batch may run on any other thread of the pool.
+        ottla_record::compression::drop_spare_context();
+        result
     });
-    working.await.ok()?
+    working.await.ok()
 }
 
 /// Validates a batch on this thread. Returns `None` if it is too large to validate inline.
@@ -82,18 +89,19 @@ fn validate_at_once(
     let is_compressed = records.get(22).is_some_and(|attributes| attributes & CODEC_BITS != 0);
     let compresses = settings.compression != TopicCompression::Producer;
     let inline_max = if compresses { INLINE_COMPRESSED_BYTES } else { INLINE_BYTES };
-    if !compresses || records.len() <= inline_max {
-        let mut rules = rules(replica, settings, version, now);
-        if is_compressed {
-            rules.max_decompressed_bytes = inline_max;
-        }
-        match validate_for_produce(records, &rules, now.wall_ms) {
-            // The decompressed size is known only after decompression.
-            Err(error) if is_compressed && error.code == ProduceErrorCode::MessageTooLarge => {}
-            validated => return Some(validated),
-        }
+    if compresses && records.len() > inline_max {
+        return None;
     }
-    None
+    let mut rules = rules(replica, settings, version, now);
+    if !is_compressed && !compresses {
+        return Some(validate_for_produce(records, &rules, now.wall_ms));
+    }
+    rules.max_decompressed_bytes = inline_max;
+    match work_memory::inline(|| validate_for_produce(records, &rules, now.wall_ms))? {
+        // The decompressed size is known only after decompression.
+        Err(error) if is_compressed && error.code == ProduceErrorCode::MessageTooLarge => None,
+        validated => Some(validated),
+    }
 }
 
 fn rules<'a>(replica: &'a Replica, settings: &TopicSettings, api_version: i16, now: Now) -> ProduceRules<'a> {

@@ -74,9 +74,20 @@ async fn first_offset(node: &Node, replica: &Arc<Replica>, group_id: &str) -> Re
             let found = remote.search(replica, time).found_by(Instant::now() + remote.list_offsets_time_max()).await;
             found.map_err(|_| KafkaError::OffsetNotAvailable)?
         }
-        None => replica
-            .read_log(&view.log, |log| log.offset_for_timestamp(time))
-            .map_err(|error| node.replicas.report_read(replica, &error))?,
+        None => {
+            let found =
+                node.replicas.look_up(replica, Arc::clone(&view.log), move |log| log.offset_for_timestamp(time));
+            found.await.map_err(|ApiError { error, message }| {
+                if let Some(why) = message {
+                    tracing::warn!(
+                        "Cannot find where share group {group_id} starts in {}-{}: {why}.",
+                        replica.topic,
+                        replica.index
+                    );
+                }
+                error
+            })?
+        }
     };
     found.map(|it| it.offset).filter(|offset| *offset < view.log.high_watermark).ok_or(KafkaError::OffsetNotAvailable)
 }

@@ -4,6 +4,7 @@ use super::attempt::UnderChaos;
 use crate::time;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{TRANSACTION_STATE_TOPIC, is_internal_topic};
+use ottla_base::work_memory;
 use ottla_chaos::{Action, Trigger};
 use ottla_coordinator::transaction::TransactionState;
 use ottla_coordinator::transaction::api::Operation;
@@ -55,16 +56,19 @@ impl UnderChaos<'_> {
         if batch.header.has_producer_id() || !self.chaos.recorder.lock().compares_records(connection, self.now_ms()) {
             return;
         }
-        let Ok(mut records) = RecordStream::of_payload(&batch.header, &batch.payload, COMPARED_BYTES_MAX) else {
-            return;
-        };
         let (client_id, hasher) = (self.client_id(), BuildHasherDefault::<DefaultHasher>::new());
         let mut fingerprints = Vec::new();
-        while fingerprints.len() < COMPARED_RECORDS_MAX
-            && let Some(Ok(record)) = records.next_record()
-        {
-            fingerprints.push(hasher.hash_one((&client_id, topic, record.key, record.value)));
-        }
+        // Of a batch that needs more memory, only the first records are compared.
+        work_memory::inline(|| {
+            let Ok(mut records) = RecordStream::of_payload(&batch.header, &batch.payload, COMPARED_BYTES_MAX) else {
+                return;
+            };
+            while fingerprints.len() < COMPARED_RECORDS_MAX
+                && let Some(Ok(record)) = records.next_record()
+            {
+                fingerprints.push(hasher.hash_one((&client_id, topic, record.key, record.value)));
+            }
+        });
         self.chaos.recorder.lock().on_produced((connection, &client_id), topic, &fingerprints);
     }
 

@@ -7,18 +7,21 @@
 //! - A partition that occurs twice in the request is INVALID_REQUEST, once.
 //! - A new leader whose high watermark has not reached its epoch's start: OFFSET_NOT_AVAILABLE (LEADER_NOT_AVAILABLE
 //!   below version 5).
+//! - A search waits for its turn. It fails with MESSAGE_TOO_LARGE for a batch that the memory limit does not allow to read.
 //! Versions
 //! - 2: isolation level. 4: leader epochs. 7: −3. 8: −4. 9: −5. 10: timeout for searches in remote storage. 11: −6.
 
 use super::{RequestContext, typed_api};
 use crate::remote::Search;
+use crate::replica::Replica;
 use crate::server::chaos::UnderChaos;
 use crate::server::faults::FaultTarget;
 use crate::server::observe::Observing;
 use crate::time::Instant;
-use ottla_base::errors::KafkaError;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::strict::Leniency;
 use ottla_chaos::Origin;
+use ottla_diagnostics::Cause;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
 use ottla_protocol::messages::list_offsets_response::{
@@ -29,6 +32,7 @@ use ottla_record::compression::CompressionType;
 use ottla_replication::partition::ReadBound;
 use ottla_storage::log::{LogSnapshot, ReadError, TimestampAndOffset};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 typed_api!(#[frequent] "ListOffsets", 1..=11, ListOffsetsRequest, handle; Describe Topic);
@@ -77,13 +81,9 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
         }
         response.topics.push(ListOffsetsTopicResponse { name: topic.name.clone(), partitions });
     }
-    if let Some(remote) = &context.node().remote {
-        let limit = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
-        let deadline = Instant::now() + limit.unwrap_or_else(|| remote.list_offsets_time_max());
-        for (topic, partition, (search, shown)) in searches {
-            let place = &mut response.topics[topic].partitions[partition];
-            *place = answer(place.partition_index, search.found_by(deadline).await.and_then(|found| shown.of(found)));
-        }
+    if !searches.is_empty() {
+        // The future is boxed, so that it does not enlarge that of every ListOffsets.
+        Box::pin(complete(&context, searches, request.timeout_ms, &mut response)).await;
     }
     if let Some(chaos) = UnderChaos::of(&context) {
         show_to_chaos(chaos, &request, &response);
@@ -94,6 +94,61 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
         }
     }
     response
+}
+
+/// A lookup that has to read records.
+enum Pending {
+    Local { replica: Arc<Replica>, log: Arc<LogSnapshot>, timestamp: i64 },
+    Remote(Search),
+}
+
+/// Puts the results of the searches into the response, each at its indexes of a topic and a partition.
+async fn complete(
+    context: &RequestContext,
+    searches: Vec<(usize, usize, (Pending, Shown))>,
+    timeout_ms: i32,
+    response: &mut ListOffsetsResponse,
+) {
+    let limit = u64::try_from(timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
+    let of_node = || context.node().remote.as_ref().map(|remote| remote.list_offsets_time_max());
+    let deadline = Instant::now() + limit.or_else(of_node).unwrap_or_default();
+    for (topic, partition, (search, shown)) in searches {
+        let found = match search {
+            Pending::Remote(search) => search.found_by(deadline).await,
+            Pending::Local { replica, log, timestamp } => {
+                search_locally(context, &replica, log, timestamp).await.map_err(|ApiError { error, message }| {
+                    message.into_iter().for_each(|why| context.explain(Cause::Stated(why)));
+                    error
+                })
+            }
+        };
+        let place = &mut response.topics[topic].partitions[partition];
+        *place = answer(place.partition_index, found.and_then(|found| shown.of(found)));
+    }
+}
+
+async fn search_locally(
+    context: &RequestContext,
+    replica: &Arc<Replica>,
+    log: Arc<LogSnapshot>,
+    timestamp: i64,
+) -> Result<Option<TimestampAndOffset>, ApiError> {
+    let node = context.node();
+    let is_lenient = node.config.strictness().allows(Leniency::LargeRecordSearch);
+    let record_bytes_max = (!is_lenient).then(|| replica.settings().max_decompressed_message_bytes);
+    let search = move |log: &LogSnapshot| {
+        let found = match timestamp {
+            MAX_TIMESTAMP => log.max_timestamp_offset()?,
+            timestamp => log.offset_for_timestamp(timestamp)?,
+        };
+        match (found.filter(|found| found.offset >= log.local_start_offset), record_bytes_max) {
+            (Some(found), Some(bytes_max)) if reaches_large_record(log, found.offset, bytes_max)? => {
+                Ok(Err(ApiError::bare(KafkaError::InvalidRecord)))
+            }
+            _ => Ok(Ok(found)),
+        }
+    };
+    node.replicas.look_up(replica, log, search).await?
 }
 
 fn show_to_chaos(chaos: UnderChaos<'_>, request: &ListOffsetsRequest, response: &ListOffsetsResponse) {
@@ -149,14 +204,14 @@ impl Shown {
     }
 }
 
-/// Looks up one partition's offset. If that needs remote storage, it starts a search and stores it in `search`. The
-/// search's result then replaces the returned value.
+/// Looks up one partition's offset. If that needs records, it stores a search in `search`, whose result then replaces
+/// the returned value.
 fn look_up(
     context: &RequestContext,
     request: &ListOffsetsRequest,
     topic: &str,
     asked: &ListOffsetsPartition,
-    search: &mut Option<(Search, Shown)>,
+    search: &mut Option<(Pending, Shown)>,
 ) -> Result<Option<TimestampAndOffset>, KafkaError> {
     let version = context.version();
     if !is_supported(asked.timestamp, version) {
@@ -187,47 +242,38 @@ fn look_up(
                 return shown.of(Some(remote.with_tiered(&replica, &view.log, |it| it.earliest_pending_upload())));
             }
             0.. if view.log.is_remote(view.log.log_start_offset) => {
-                *search = Some((remote.search(&replica, asked.timestamp), shown));
+                *search = Some((Pending::Remote(remote.search(&replica, asked.timestamp)), shown));
                 return Ok(None);
             }
             _ => {}
         }
     }
-    let found = match asked.timestamp {
-        LATEST if not_available => return Err(unavailable),
+    match asked.timestamp {
+        LATEST if not_available => Err(unavailable),
         LATEST => {
             if let Some(observing) = Observing::of(context) {
                 observing.got_end_offset(&replica, last_fetchable, view.log.log_start_offset);
             }
-            return Ok(Some(TimestampAndOffset {
+            Ok(Some(TimestampAndOffset {
                 timestamp: -1,
                 offset: last_fetchable,
                 leader_epoch: Some(view.leader_epoch),
-            }));
+            }))
         }
-        EARLIEST | EARLIEST_LOCAL => return Ok(Some(view.log.earliest())),
+        EARLIEST | EARLIEST_LOCAL => Ok(Some(view.log.earliest())),
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => {
-            return Ok(Some(TimestampAndOffset { timestamp: -1, offset: -1, leader_epoch: Some(-1) }));
+            Ok(Some(TimestampAndOffset { timestamp: -1, offset: -1, leader_epoch: Some(-1) }))
         }
-        MAX_TIMESTAMP => replica.read_log(&view.log, LogSnapshot::max_timestamp_offset),
-        timestamp => replica.read_log(&view.log, |log| log.offset_for_timestamp(timestamp)),
-    };
-    let failed = |error: ReadError| node.replicas.report_read(&replica, &error);
-    let found = found.map_err(failed)?;
-    if !node.config.strictness().allows(Leniency::LargeRecordSearch)
-        && let Some(found) = found.filter(|found| found.offset >= view.log.local_start_offset)
-    {
-        let bytes_max = replica.settings().max_decompressed_message_bytes;
-        if replica.read_log(&view.log, |log| reaches_large_record(log, found.offset, bytes_max)).map_err(failed)? {
-            return Err(KafkaError::InvalidRecord);
+        timestamp => {
+            *search = Some((Pending::Local { log: Arc::clone(&view.log), replica, timestamp }, shown));
+            Ok(None)
         }
     }
-    shown.of(found)
 }
 
 /// Whether a search that ends at `offset` has to decompress a record of more than `bytes_max` bytes.
 fn reaches_large_record(log: &LogSnapshot, offset: i64, bytes_max: i32) -> Result<bool, ReadError> {
-    let batch = log.read(offset, 1, log.log_end_offset, true)?.read_all()?;
+    let (batch, _memory) = log.read(offset, 1, log.log_end_offset, true)?.read_reserved()?;
     let is_compressed = |header: &BatchHeader| header.compression().is_ok_and(|codec| codec != CompressionType::None);
     let Some(header) = BatchHeader::parse(&batch).ok().filter(is_compressed) else { return Ok(false) };
     let Ok(records) = RecordStream::new(&batch, MAX_DECOMPRESSED_BYTES) else { return Ok(false) };

@@ -24,7 +24,7 @@ use self::encode::{PartitionResponse, Response, TopicResponse};
 use self::transactional::Verdict;
 use super::{permissions, take_denied, wait_for_latest_metadata};
 use crate::errors;
-use crate::limits::budget::RecordsMemory;
+use crate::limits::budget::{RecordsMemory, RequestMemory, Reservation};
 use crate::node::Node;
 use crate::replica::local::TopicReplicas;
 use crate::replica::replica::{ProduceToken, QueuedAppend, Replica};
@@ -48,6 +48,7 @@ use ottla_base::strict::Leniency;
 use ottla_diagnostics::Cause;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::image::{MetadataImage, TopicImage};
+use ottla_record::batch::ValidatedBatch;
 use ottla_record::batch::validate::{
     MAX_RECORD_ERRORS, ProduceError, ProduceErrorCode, check_request, peek_transactional,
 };
@@ -514,10 +515,20 @@ async fn append(
         count_failure(&replica, KafkaError::NotEnoughReplicas.code(), 0);
         return reject(KafkaError::NotEnoughReplicas, why);
     }
-    let validated = match validate(&replica, &settings, &records, version, node.skipped.after(context.received)).await {
-        Some(Ok(validated)) => validated,
-        Some(Err(error)) => return invalid(&replica, error, records.len(), shared),
-        None => return refuse(KafkaError::UnknownServerError),
+    let mut enlarged = None;
+    let validated = loop {
+        match validate(&replica, &settings, &records, version, node.skipped.after(context.received)).await {
+            Some(Ok(validated)) if !validated.recompressed || validated.size_in_bytes() <= records.len() => {
+                break validated;
+            }
+            // The future is boxed, so that it does not enlarge that of every Produce.
+            Some(Ok(validated)) => match Box::pin(reserve_enlarged(node, validated, &mut enlarged)).await {
+                Some(validated) => break validated,
+                None => continue,
+            },
+            Some(Err(error)) => return invalid(&replica, error, records.len(), shared),
+            None => return refuse(KafkaError::UnknownServerError),
+        }
     };
     if let Some(validation) = &settings.schema_validation {
         let arrived = *shared.validates_since.get_or_insert_with(Instant::now);
@@ -542,11 +553,32 @@ async fn append(
     let batch = AppendBatch { header: validated.header, records: validated.payload, pinned };
     let size = BatchSize::of(&batch);
     let (token, result) = oneshot::channel();
-    if let Some(work) = enqueue(context, &replica, batch, txn, token, shared) {
+    let memory = enlarged.or_else(|| shared.memory.clone());
+    if let Some(work) = enqueue(context, &replica, (batch, memory), txn, token, acks) {
         // The future is boxed, so that it does not enlarge that of every Produce.
         Box::pin(replica.append(*work)).await;
     }
     Outcome::Appending { index, replica, size, transaction, result }
+}
+
+/// Reserves the memory of a batch that recompression has enlarged, since the request's reservation does not cover it.
+/// If that takes a wait, the batch is freed first, and `None` asks the caller to build it again in the reserved memory.
+async fn reserve_enlarged(
+    node: &Node,
+    batch: ValidatedBatch,
+    memory: &mut Option<Arc<RecordsMemory>>,
+) -> Option<ValidatedBatch> {
+    if memory.is_some() {
+        return Some(batch);
+    }
+    let bytes = batch.size_in_bytes();
+    let mut reservation = Reservation::new(&node.replicas.enlarged_budget);
+    let batch = reservation.try_grow(bytes).then_some(batch);
+    if batch.is_none() {
+        reservation.grow(bytes).await;
+    }
+    *memory = Some(RequestMemory::new(reservation).of_records(bytes));
+    batch
 }
 
 /// Counts a rejected batch of `bytes`, and names as many of its records as still fit into the response.
@@ -564,14 +596,14 @@ fn invalid(replica: &Replica, mut error: ProduceError, bytes: usize, shared: &mu
 fn enqueue(
     context: &RequestContext,
     replica: &Arc<Replica>,
-    batch: AppendBatch,
+    (batch, memory): (AppendBatch, Option<Arc<RecordsMemory>>),
     txn: TxnCheck,
     token: ProduceToken,
-    shared: &Shared<'_>,
+    acks: i16,
 ) -> Option<Box<QueuedAppend>> {
-    let acks = if shared.acks == -1 { Acks::All } else { Acks::Leader };
+    let acks = if acks == -1 { Acks::All } else { Acks::Leader };
     let append = PartitionAppend { batches: [batch].into(), origin: AppendOrigin::Client, txn, acks, token };
-    let work = QueuedAppend { append, memory: shared.memory.clone() };
+    let work = QueuedAppend { append, memory };
     let cork = &context.connection.cork;
     let rejected = if cork.is_set() { cork.hold(replica, work) } else { replica.try_append(work) };
     rejected.map(Box::new)

@@ -1,5 +1,6 @@
 //! Finds the partitioners that explain where the first keys of a batch were sent.
 
+use ottla_base::work_memory;
 use ottla_client::producer::partitioner::{fnv1a, partition_by_crc32, partition_by_fnv1a, partition_of_key};
 use ottla_diagnostics::{Partitioner, Placement, TopicPartition};
 use ottla_metadata::image::TopicImage;
@@ -10,6 +11,10 @@ const DECOMPRESSED_BYTES_MAX: usize = 1 << 20;
 
 /// Samples the first keys of a batch. Returns `None` if it has no keys, or if the topic has only one partition.
 pub fn sample(topic: &TopicImage, index: i32, batch: &ValidatedBatch) -> Option<Placement> {
+    work_memory::inline(|| placement(topic, index, batch))?
+}
+
+fn placement(topic: &TopicImage, index: i32, batch: &ValidatedBatch) -> Option<Placement> {
     let partition_count = Some(topic.partition_count()).filter(|count| *count > 1)?;
     let mut records = RecordStream::of_payload(&batch.header, &batch.payload, DECOMPRESSED_BYTES_MAX).ok()?;
     let mut partitioners = vec![Partitioner::Murmur2, Partitioner::Crc32, Partitioner::Fnv1a];

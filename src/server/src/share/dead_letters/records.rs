@@ -1,14 +1,17 @@
 //! The records of a dead-letter topic: headers that say what was given up and why, and perhaps a copy of its key and value.
 
 use bytes::Bytes;
+use ottla_base::work_memory::{self, Denied};
 use ottla_coordinator::share_state::SharePartitionKey;
 use ottla_record::batch::builder::Record;
-use ottla_record::batch::stream::for_each_record;
-use ottla_record::batch::{BatchBuilder, BatchError, BatchHeader, MAX_DECOMPRESSED_BYTES, RECORD_BATCH_OVERHEAD};
+use ottla_record::batch::stream::{StreamedRecord, walk};
+use ottla_record::batch::{BatchBuilder, BatchError, BatchHeader, RECORD_BATCH_OVERHEAD, legacy};
 use ottla_replication::share_partition::DlqRange;
-use ottla_storage::log::{LogSnapshot, ReadError};
+use ottla_storage::log::{FetchPlan, LogSnapshot, ReadError, StorageError};
 use ottla_storage::remote_log::Window;
+use std::ops::ControlFlow;
 use std::sync::Arc;
+use thiserror::Error;
 
 /// The size limit of a batch with several records, even if the topic allows more.
 const BATCH_BYTES_MAX: usize = 1 << 20;
@@ -49,6 +52,17 @@ impl DlqRecords {
     }
 }
 
+/// Why the records of a batch cannot be copied.
+#[derive(Debug, Error)]
+enum CopyError {
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error(transparent)]
+    Batch(#[from] BatchError),
+    #[error(transparent)]
+    Memory(#[from] Denied),
+}
+
 struct DlqBatchBuilder<'a> {
     letters: &'a DlqRecords,
     /// The ranges that still lack a record. Empty once the batch is full.
@@ -84,17 +98,10 @@ impl DlqBatchBuilder<'_> {
                 plan => plan.ok()?,
             },
         };
-        let stored = plan.read_all().ok()?;
-        let header = BatchHeader::parse_stored(&stored).ok().filter(|header| header.next_offset() > from)?;
-        let read = for_each_record::<BatchError>(&stored, MAX_DECOMPRESSED_BYTES, |of, record| {
-            let offset = of.record_offset(record.offset_delta);
-            self.fill_below(offset);
-            if self.next_offset() == Some(offset) {
-                self.add(record.key, record.value);
-            }
-            Ok(())
-        });
-        if let Err(error) = read {
+        let header = BatchHeader::parse_stored(&plan.slice(0, RECORD_BATCH_OVERHEAD as u64).read_all().ok()?).ok();
+        let header = header.filter(|header| header.next_offset() > from)?;
+        let read = work_memory::in_background(|| self.copy_batch(&plan, header));
+        if let Err(error) = read.unwrap_or_else(|denied| Err(denied.into())) {
             tracing::warn!(
                 "Cannot read the records of {}-{} at offset {from} for their dead letters: {error}. These dead letters \
                  are written without key and value. Check that batch with kafka-dump-log.",
@@ -104,6 +111,25 @@ impl DlqBatchBuilder<'_> {
         }
         self.fill_below(header.next_offset());
         Some(())
+    }
+
+    fn copy_batch(&mut self, plan: &FetchPlan, header: BatchHeader) -> Result<(), CopyError> {
+        let (stored, _memory) = plan.read_reserved()?;
+        let batch = if header.is_legacy() { legacy::upgrade(&stored, usize::MAX)? } else { stored };
+        let header = BatchHeader::parse(&batch)?;
+        // A larger record is left out anyway, unless most of it is headers, which are not copied.
+        let whole_bytes_max = self.bytes_max.saturating_add(BATCH_BYTES_MAX);
+        let _ = walk(&header, batch.get(RECORD_BATCH_OVERHEAD..).unwrap_or(&[]), whole_bytes_max, |record| {
+            let offset = header.record_offset(record.offset_delta());
+            self.fill_below(offset);
+            if let StreamedRecord::Whole(record) = record
+                && self.next_offset() == Some(offset)
+            {
+                self.add(record.key, record.value);
+            }
+            Ok(if self.ranges.is_empty() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        })?;
+        Ok(())
     }
 
     fn fill_below(&mut self, offset: i64) {
