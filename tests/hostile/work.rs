@@ -73,6 +73,10 @@ fn a_window_above_the_budget_is_rejected_with_its_cause_only_if_it_is_filled() {
     let rejected = produce(&mut client, "t", with_value(1600));
     assert_eq!(rejected.error_code, MESSAGE_TOO_LARGE);
     assert!(rejected.error_message.unwrap().contains("more than 32 MiB of memory"));
+    // Compaction could decompress this batch, but not rewrite it. The records have no keys, which is noticed only later.
+    create(&mut client, "compacted", 1, &[("cleanup.policy", "compact")]);
+    assert_eq!(produce(&mut client, "compacted", with_value(240)).error_code, MESSAGE_TOO_LARGE);
+    assert_eq!(produce(&mut client, "t", with_value(240)).error_code, 0);
     node.stop();
 }
 

@@ -24,7 +24,7 @@ use thiserror::Error;
 
 /// What each job may have outside the budget. It covers a small batch in any codec.
 pub const FREE_BYTES: usize = 512 << 10;
-/// What a job may have within [`inline`]. `MemoryPlan::cores_max` leaves memory for that on each worker.
+/// What a job may have within [`inline`]. No budget counts it, but the memory limit bounds the number of workers.
 pub const INLINE_BYTES: usize = 8 << 20;
 /// How long a request waits for the turn. That is the default timeout of Kafka's clients.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);

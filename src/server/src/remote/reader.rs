@@ -17,7 +17,7 @@ use std::sync::Arc;
 use tokio::sync::SemaphorePermit;
 
 /// The chunk size of compressed segments that every load is expected to handle.
-const CHUNK_BYTES_USUAL: usize = 4 << 20;
+const CHUNK_BYTES_USUAL: u64 = 4 << 20;
 
 impl RemoteLogManager {
     async fn cached(&self, segment: &RemoteSegment) -> Result<Cached> {
@@ -94,7 +94,7 @@ impl RemoteLogManager {
                 return Ok(Loaded::NoRoom(bytes, after));
             }
         }
-        let mut window =
+        let (mut window, _oversized) =
             self.with_segment_context(&part.segment, self.read_window(replica, &part, size, after, prefetched).await)?;
         window.leader_epoch = log.epochs.epoch_for_offset(window.offsets.end - 1);
         if is_committed && window.has_transactions {
@@ -132,7 +132,7 @@ impl RemoteLogManager {
         mut size: usize,
         after: Option<Continuation>,
         mut prefetched: Option<(Span, Bytes)>,
-    ) -> Result<Window> {
+    ) -> Result<(Window, Option<SemaphorePermit<'_>>)> {
         let segment = &part.segment;
         let (mut position, mut is_exact, mut bytes) = match after {
             Some(after) if after.segment == segment.key.id => (after.position, true, after.rest),
@@ -143,7 +143,7 @@ impl RemoteLogManager {
             }
         };
         let manifest = self.manifest(segment).await?;
-        let admitted_bytes = size.max(CHUNK_BYTES_USUAL);
+        let admitted_bytes = size.max(manifest.chunk_bytes().min(CHUNK_BYTES_USUAL) as usize);
         let mut oversized = None;
         loop {
             // The bytes of a compressed chunk before `position` stay in memory with the others.
@@ -169,7 +169,7 @@ impl RemoteLogManager {
                 Cut::Window(mut window) => {
                     window.held_bytes += skipped_bytes;
                     window.next.chunk_bytes = manifest.chunk_bytes();
-                    return Ok(window);
+                    return Ok((window, oversized));
                 }
                 Cut::Needs(next) => {
                     // A slice would hold the whole chunk while the next one is loaded.

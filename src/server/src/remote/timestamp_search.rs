@@ -5,7 +5,6 @@
 use super::fetch::{FAILURE_PAUSE, WINDOW_BYTES_MIN};
 use super::manager::{READ, RemoteLogManager, no_segment};
 use crate::replica::Replica;
-use crate::replica::manager::lookups::spawn_lookup;
 use crate::time::{self, Instant};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_net::task::boxed;
@@ -78,7 +77,7 @@ impl RemoteLogManager {
         let mut after = None;
         part.offsets.start = older.map_or(whole.offsets.start, |(offset, _)| offset);
         while !part.offsets.is_empty() {
-            let window = self.read_window(replica, &part, WINDOW_BYTES_MIN, after.take(), None).await?;
+            let (window, _oversized) = self.read_window(replica, &part, WINDOW_BYTES_MIN, after.take(), None).await?;
             let first = window.batches(part.offsets.start).next().map(|(header, _)| header.max_timestamp);
             if older.take().is_some_and(|(_, indexed)| first != Some(indexed)) {
                 // The time index does not match these batches, so search the whole part.
@@ -87,7 +86,7 @@ impl RemoteLogManager {
             }
             part.offsets.start = window.offsets.end;
             after = Some(window.next.detached());
-            match spawn_lookup(move || window.offset_for_timestamp(timestamp)).await {
+            match self.replicas.in_turn(replica, move || window.offset_for_timestamp(timestamp)).await {
                 Ok(Ok(None)) => {}
                 Ok(found) => return Ok(Ok(found?)),
                 Err(error) => return Ok(Err(self.search_failed(replica, error))),

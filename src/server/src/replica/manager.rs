@@ -66,7 +66,7 @@ mod future_logs;
 mod hung;
 mod leftovers;
 mod log_events;
-pub(crate) mod lookups;
+mod lookups;
 mod opening;
 mod placement;
 mod refusals;

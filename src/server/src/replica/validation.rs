@@ -5,7 +5,7 @@ use crate::limits::long_computations_max;
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::config::topic::{TopicCompression, TopicSettings};
-use ottla_base::work_memory::{self, Denied};
+use ottla_base::work_memory::{self, Denied, Reservation};
 use ottla_record::batch::validate::{
     ProduceError, ProduceErrorCode, ProduceRules, ValidatedBatch, validate_for_produce,
 };
@@ -20,6 +20,9 @@ const INLINE_BYTES: usize = 4 << 20;
 
 /// The same limit for a topic that recompresses batches, which takes far longer.
 const INLINE_COMPRESSED_BYTES: usize = 256 << 10;
+
+/// What compaction needs for a batch beside its decoder and its stored and rewritten bytes: an encoder, mostly.
+const REWRITE_BYTES: usize = 5 << 20;
 
 /// Limits the batches that are validated on the blocking pool at once.
 static LONG_VALIDATIONS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(long_computations_max()));
@@ -42,7 +45,12 @@ pub async fn validate(
     let replica = Arc::clone(replica);
     let settings = Arc::clone(settings);
     let records = records.clone();
-    let work = move || validate_for_produce(&records, &rules(&replica, &settings, version, now), now.wall_ms);
+    let work = move || {
+        // Accept no batch that compaction could then decompress, but not rewrite.
+        let rewrite_bytes = if settings.compact { REWRITE_BYTES + 3 * records.len() } else { 0 };
+        let _rewrite = Reservation::new(rewrite_bytes).map_err(too_large)?;
+        validate_for_produce(&records, &rules(&replica, &settings, version, now), now.wall_ms)
+    };
     Some(on_blocking_pool(work).await?.unwrap_or_else(|denied| Err(too_large(denied))))
 }
 

@@ -759,7 +759,10 @@ impl Cleaning {
             tracing::debug!("{}: cleaning segment {} into {}", self.label, segment.base_offset, new.base_offset);
             self.clean_into(segment, &mut writer, pace)?;
         }
-        writer.flush(pace)?;
+        writer.flush()?;
+        if writer.unpaced > 0 && !pace(writer.unpaced) {
+            return Err(CleanError::Aborted);
+        }
         for txn in std::mem::take(&mut self.transactions.retained) {
             new.with_indexes(|indexes, files| indexes.txn.append(files, txn))?;
         }
@@ -800,12 +803,12 @@ impl Cleaning {
             let written = match filter.apply(&header, batch, &mut self.transactions).map_err(corrupt)? {
                 Kept::Nothing => 0,
                 Kept::Unchanged(bytes) => {
-                    writer.append(&header, bytes, pace)?;
+                    writer.append(&header, bytes)?;
                     header.record_count
                 }
                 Kept::Part(bytes, _memory) => {
                     let header = BatchHeader::parse(&bytes).map_err(|error| corrupt(error.into()))?;
-                    writer.append(&header, &bytes, pace)?;
+                    writer.append(&header, &bytes)?;
                     header.record_count
                 }
             };
@@ -813,6 +816,8 @@ impl Cleaning {
                 self.purged_end = header.next_offset();
             }
             self.stats.messages_written += u64::try_from(written).unwrap_or(0);
+            // The throttle may sleep, so it must wait until the memory of this batch is free for other jobs.
+            batches.since_pace += std::mem::take(&mut writer.unpaced);
         }
         self.stats.bytes_written = self.stats.bytes_written.saturating_add(writer.take_counted());
         Ok(())
@@ -943,20 +948,26 @@ struct Writer {
     buffer: Vec<u8>,
     size: u64,
     counted: u64,
+    /// The bytes written that the throttle has not seen yet.
+    unpaced: usize,
 }
 
 impl Writer {
     fn new(segment: Arc<Segment>, interval: u64) -> Result<Writer, StorageError> {
         let file = segment.log_file().map_err(|e| segment.error(e))?;
-        Ok(Writer { segment, file, interval, since_index_entry: 0, buffer: Vec::new(), size: 0, counted: 0 })
+        Ok(Writer {
+            segment,
+            file,
+            interval,
+            since_index_entry: 0,
+            buffer: Vec::new(),
+            size: 0,
+            counted: 0,
+            unpaced: 0,
+        })
     }
 
-    fn append(
-        &mut self,
-        header: &BatchHeader,
-        bytes: &[u8],
-        pace: &mut dyn FnMut(usize) -> bool,
-    ) -> Result<(), CleanError> {
+    fn append(&mut self, header: &BatchHeader, bytes: &[u8]) -> Result<(), CleanError> {
         let base = self.segment.base_offset;
         let position = self.size;
         if !self.segment.can_hold(header.last_offset()) {
@@ -972,29 +983,31 @@ impl Writer {
         }
         self.since_index_entry += bytes.len() as u64;
         if self.buffer.len() + bytes.len() > BUFFER_BYTES {
-            self.flush(pace)?;
+            self.flush()?;
         }
         self.size += bytes.len() as u64;
         if bytes.len() > BUFFER_BYTES {
-            return self.write_end(bytes, pace);
+            self.unpaced += bytes.len();
+            return self.write_end(bytes);
         }
         self.buffer.extend_from_slice(bytes);
         Ok(())
     }
 
-    fn flush(&mut self, pace: &mut dyn FnMut(usize) -> bool) -> Result<(), CleanError> {
+    fn flush(&mut self) -> Result<(), CleanError> {
         if !self.buffer.is_empty() {
-            self.write_end(&self.buffer, pace)?;
+            self.write_end(&self.buffer)?;
+            self.unpaced += self.buffer.len();
             self.buffer.clear();
         }
         Ok(())
     }
 
     /// Writes the last bytes of the segment, which `size` already includes.
-    fn write_end(&self, bytes: &[u8], pace: &mut dyn FnMut(usize) -> bool) -> Result<(), CleanError> {
+    fn write_end(&self, bytes: &[u8]) -> Result<(), CleanError> {
         self.file.write_all_at(bytes, self.size - bytes.len() as u64).map_err(|e| self.segment.error(e))?;
         self.segment.set_size(self.size);
-        if pace(bytes.len()) { Ok(()) } else { Err(CleanError::Aborted) }
+        Ok(())
     }
 
     /// Returns the number of bytes appended since the last call.

@@ -17,7 +17,7 @@ pub(crate) struct BatchPosition {
 }
 
 impl BatchPosition {
-    fn is_large(&self) -> bool {
+    pub fn is_large(&self) -> bool {
         self.header.size_in_bytes() > SMALL_BYTES_MAX
     }
 

@@ -491,6 +491,18 @@ impl Segment {
         Ok(self.log_file().and_then(|file| batch.verify(&*file)).map_err(|e| self.error(e))?.is_ok())
     }
 
+    /// Whether the length of a batch can be trusted to size a buffer, in a segment of `size` bytes. The CRC of a large
+    /// batch is computed only if the next offset does not follow it.
+    pub fn has_credible_length(&self, batch: &BatchPosition, size: u64) -> Result<bool, ReadError> {
+        let end = batch.position + batch.header.size_in_bytes() as u64;
+        if !batch.is_large() || end == size {
+            return Ok(true);
+        }
+        let next =
+            self.log_file().and_then(|file| header_at(&*file, end.min(size), size)).map_err(|e| self.error(e))?;
+        Ok(next.is_some_and(|next| next.base_offset == batch.header.next_offset()) || self.is_intact(batch)?)
+    }
+
     /// Returns where the first batch that reaches `offset` starts, or the corrupt range in which it may lie.
     pub fn position_of(&self, offset: i64, limit: u64) -> Result<Option<u64>, ReadError> {
         match self.locate(offset, limit) {

@@ -364,6 +364,10 @@ impl LogSnapshot {
                 {
                     return Err(segment.corrupt(position, format!("offset {}", header.base_offset)));
                 }
+                // The batch may have been corrupted after it was checked, and its reader would allocate its length.
+                _ if len > max_bytes && !segment.has_credible_length(&batch, size)? => {
+                    return Err(segment.corrupt(position, format!("a length of {first_size} bytes")));
+                }
                 _ => {
                     let len = corruption.map_or(len, |corruption| len.min(corruption.start - position));
                     return self

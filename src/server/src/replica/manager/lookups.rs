@@ -25,32 +25,34 @@ impl ReplicaManager {
         log: Arc<LogSnapshot>,
         read: impl FnMut(&LogSnapshot) -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, ApiError> {
+        let of_thread = Arc::clone(replica);
+        let found = self.in_turn(replica, move || of_thread.read_log(&log, read)).await?;
+        found.map_err(|error| ApiError::bare(self.report_read(replica, &error)))
+    }
+
+    /// Runs the work of a lookup on the blocking pool, where it may wait for memory.
+    pub(crate) async fn in_turn<T: Send + 'static>(
+        &self,
+        replica: &Replica,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ApiError> {
         let turns = &self.lookup_turns[self.directories.index_of(replica.directory())];
         let turn = Arc::clone(turns).acquire_owned().await;
-        let of_thread = Arc::clone(replica);
-        let found = spawn_lookup(move || {
+        let working = tokio::task::spawn_blocking(|| {
             // The turn lasts until the work ends, even if the client has disconnected.
             let _turn = turn;
-            of_thread.read_log(&log, read)
+            let result = work_memory::for_request(work);
+            // The next lookup may run on any other thread of the pool.
+            ottla_record::compression::drop_spare_context();
+            result
         });
-        found.await?.map_err(|error| ApiError::bare(self.report_read(replica, &error)))
+        // The pool is gone only at shutdown.
+        working.await.map_err(|_| ApiError::bare(KafkaError::NotLeaderOrFollower))?.map_err(|denied| {
+            let error = match denied {
+                Denied::TooLarge { .. } => KafkaError::MessageTooLarge,
+                Denied::Busy => KafkaError::RequestTimedOut,
+            };
+            ApiError::new(error, format!("a batch cannot be searched: {denied}"))
+        })
     }
-}
-
-/// Runs a lookup on the blocking pool, where it may wait for memory. The caller limits their number.
-pub(crate) async fn spawn_lookup<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, ApiError> {
-    let working = tokio::task::spawn_blocking(|| {
-        let result = work_memory::for_request(work);
-        // The next lookup may run on any other thread of the pool.
-        ottla_record::compression::drop_spare_context();
-        result
-    });
-    // The pool is gone only at shutdown.
-    working.await.map_err(|_| ApiError::bare(KafkaError::NotLeaderOrFollower))?.map_err(|denied| {
-        let error = match denied {
-            Denied::TooLarge { .. } => KafkaError::MessageTooLarge,
-            Denied::Busy => KafkaError::RequestTimedOut,
-        };
-        ApiError::new(error, format!("a batch cannot be searched: {denied}"))
-    })
 }

@@ -788,3 +788,22 @@ fn a_stored_batch_above_the_memory_budget_fails_only_its_cleaning_and_lookups() 
     assert_eq!(log.snapshot().offset_for_timestamp(2).unwrap().map(|found| found.offset), Some(1));
     assert_eq!((clean(&mut log, None, 1).unwrap(), rows(&mut log).len()), (Some(2), 1));
 }
+
+#[test]
+fn no_memory_is_reserved_while_the_throttle_may_sleep() {
+    let (_disk, mut log) = new_log(&LogConfig { segment_bytes: 64 << 20, ..config() });
+    append_closed(
+        &mut log,
+        BatchBuilder::new(0).append_kv(1, Some(b"k"), None).append_kv(2, Some(b"k"), Some(&[7; 3 << 20])),
+    );
+    let candidate = Candidate::of(&log.snapshot(), log.config(), None, now(1).wall_ms).unwrap();
+    let mut cleaning = log.begin_cleaning(candidate, CleanerConfig::default(), 7, now(1)).unwrap().unwrap();
+    let (budget, mut paced) = (Budget::new(0, 32 << 20), 0);
+    let mut pace = |bytes| {
+        paced += bytes;
+        budget.used_bytes() == 0
+    };
+    while !budget.enter(|| cleaning.work(&mut pace).and_then(|()| cleaning.advance(&mut log, now(1)))).unwrap() {}
+    // The batch is read twice, and written once.
+    assert!(paced >= 9 << 20 && budget.peak_bytes() > 5 << 20, "{paced}");
+}

@@ -4,7 +4,7 @@ use super::{EPOCH, now, offsets};
 use crate::log::repair::patch::Content;
 use crate::log::*;
 use bytes::Bytes;
-use ottla_base::storage::{SimStorage, Storage};
+use ottla_base::storage::{OpenMode, SimStorage, Storage};
 use ottla_record::batch::BatchBuilder;
 
 /// Creates requests and responses, and counts those that are still allocated.
@@ -122,4 +122,23 @@ fn a_repair_writes_each_response_before_it_waits_for_the_next() {
         assert_eq!(disk.read(&log.dir().join(&new.list[0].1.name)).unwrap(), received);
     }
     assert_eq!(frames.allocated(), 0);
+}
+
+#[test]
+fn a_length_that_was_corrupted_after_the_append_is_not_planned() {
+    let disk = SimStorage::new();
+    let params = OpenParams { cache: Arc::new(TailCache::new(0)), ..OpenParams::default() };
+    let mut log =
+        Log::open(Arc::new(disk.clone()), "/logs/topic-0".as_ref(), LogConfig::default(), params, now(0)).unwrap();
+    let frames = Frames::default();
+    // The second batch is followed by a gap, so only its CRC confirms its length.
+    for (offset, value_bytes) in [(0, 10), (1, 2 << 20), (5, 2 << 20), (6, 5 << 20)] {
+        log.append_as_follower(&frames.batch(offset, value_bytes), EPOCH, now(1)).unwrap();
+    }
+    assert!([1, 5, 6].iter().all(|offset| read(&mut log, *offset).size > 2 << 20));
+    let file = disk.open("/logs/topic-0/00000000000000000000.log".as_ref(), OpenMode::Create).unwrap();
+    file.write_all_at(&[0x80], 9).unwrap();
+    log.tail.clear();
+    let planned = log.snapshot().read(0, 1 << 20, 7, true);
+    assert!(matches!(planned, Err(ReadError::Corrupt { position: 0, .. })), "{planned:?}");
 }
