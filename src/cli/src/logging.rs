@@ -45,14 +45,18 @@ where
 }
 
 /// Escapes a message, which may contain client-supplied names and line breaks. It must not be able to forge a log
-/// entry, or to send control sequences to the terminal that displays a failed test.
+/// entry, or to send control sequences to the terminal that displays a failed test. Every continuation is indented,
+/// because an invisible character could precede a forged entry.
 fn write_message(out: &mut impl fmt::Write, message: &str) -> fmt::Result {
     let mut letters = message.chars().peekable();
     while let Some(letter) = letters.next() {
         match letter {
-            '\n' if letters.peek() == Some(&'[') => out.write_str("\n\t")?,
+            '\n' if letters.peek() != Some(&'\t') => out.write_str("\n\t")?,
             '\n' | '\t' => out.write_char(letter)?,
-            _ if letter.is_control() => write!(out, "{}", letter.escape_default())?,
+            // Unicode's separators of lines and paragraphs are not control characters.
+            _ if letter.is_control() || matches!(letter, '\u{2028}' | '\u{2029}') => {
+                write!(out, "{}", letter.escape_default())?
+            }
             _ => out.write_char(letter)?,
         }
     }
@@ -156,6 +160,13 @@ mod tests {
         let mut written = String::new();
         write_message(&mut written, "group ü\n[1] ERROR x\r\u{1b}[2J\n\tkey = 1").unwrap();
         assert_eq!(written, "group ü\n\t[1] ERROR x\\r\\u{1b}[2J\n\tkey = 1");
+    }
+
+    #[test]
+    fn every_continuation_is_indented_and_other_line_breaks_are_escaped() {
+        let mut written = String::new();
+        write_message(&mut written, "a\n [1]\n\u{200b}[2]\n\nb\u{b}\u{c}\u{85}\u{2028}\u{2029}\n").unwrap();
+        assert_eq!(written, "a\n\t [1]\n\t\u{200b}[2]\n\t\n\tb\\u{b}\\u{c}\\u{85}\\u{2028}\\u{2029}\n\t");
     }
 
     #[test]
