@@ -42,6 +42,30 @@ fn the_limit_defaults_to_a_share_of_the_container_and_is_shown() {
 }
 
 #[test]
+fn the_limit_is_the_machines_memory_unless_a_container_has_less() {
+    let root = tempfile::tempdir().unwrap();
+    std::fs::create_dir_all(root.path().join("proc/self")).unwrap();
+    let mounts = "2 1 0:2 / / rw - cgroup2 cgroup2 rw";
+    for (path, text) in
+        [("proc/self/cgroup", "0::/"), ("proc/self/mountinfo", mounts), ("proc/meminfo", "MemTotal: 524288 kB")]
+    {
+        std::fs::write(root.path().join(path), text).unwrap();
+    }
+    let of_machine = "memory.limit.bytes=536870912  # by default; the machine's physical memory";
+    for (cgroup_limit, expected) in [
+        ("max", of_machine),
+        ("max", "queued.max.request.bytes=67108864  # by default; lowered to fit"),
+        ("1073741824", of_machine),
+        ("268435456", "memory.limit.bytes=268435456  # by default; the container's limit in "),
+    ] {
+        std::fs::write(root.path().join("memory.max"), cgroup_limit).unwrap();
+        let environment = vec![("OTTLA_TEST_CGROUP_ROOT".to_owned(), root.path().to_str().unwrap().to_owned())];
+        let (values, _) = explain_config(&Options { environment, ..Options::default() }).unwrap();
+        assert!(values.iter().any(|value| value.to_string().contains(expected)), "no {expected} with {cgroup_limit}");
+    }
+}
+
+#[test]
 fn a_request_of_the_largest_legal_size_works_under_the_smallest_limit() {
     let mut body = vec![2, b'a', 2, b'b', 1, 99, 0x80, 0x80, 0x80, 10];
     body.put_bytes(0, 20 << 20);

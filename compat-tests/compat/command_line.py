@@ -48,7 +48,9 @@ def help_screens(report: summary.Report) -> None:
             is_good = limit - 10 < widest <= limit and "\nTesting:\n" in text and "\x1b" not in text
             report.check(f"{command} has headings, and wraps at {limit} of {columns} columns", is_good, text)
     done = shell("ottla version")
-    report.check("ottla version", (done.returncode, done.stdout) == (0, shell("ottla --version").stdout), done)
+    report.check(
+        "ottla version", (done.returncode, done.stdout, done.stderr) == (0, shell("ottla --version").stdout, ""), done
+    )
 
 
 def mistyped_commands(report: summary.Report) -> None:

@@ -10,6 +10,7 @@ import pty
 import re
 import select
 import shlex
+import shutil
 import signal
 import socket
 import subprocess
@@ -283,6 +284,27 @@ def a_second_ephemeral_node_with_the_same_id_leaves_the_first_alone(job: Job) ->
         assert first.wait(PATIENCE) == 0
 
 
+def temporary_data_is_private_and_a_configured_directory_follows_the_umask(job: Job) -> None:
+    for count in (1, 3):
+        done = job.shell(f"umask 022; ottla run --nodes {count} -- sh -c 'ls -ld $TMPDIR/ottla-*'")
+        assert {line[:10] for line in done.stdout.splitlines()} == {"drwx------"}, done
+    for arguments, directory, permissions in (
+        ("--port 0", job.temporary / "ottla-logs", 0o700),
+        ("cluster --nodes 1 --port 0", job.temporary / "ottla-cluster", 0o700),
+        ("--port 0 --override log.dirs=data", job.path / "data", 0o755),
+    ):
+        waits = "until [ -e ready ]; do sleep 0.05; echo || exit; done"
+        done = job.shell(f"umask 022; rm -f ready; {waits} | ottla {arguments} --stop-with-stdin --ready-file ready")
+        assert (done.returncode, directory.stat().st_mode & 0o777) == (0, permissions), done
+        shutil.rmtree(directory)
+
+
+def the_doctor_prints_no_password_of_a_rejected_address(job: Job) -> None:
+    (job.path / "client.properties").write_text("bootstrap.servers=SASL_SSL://u:hunter2@localhost:1\n")
+    done = job.shell("ottla doctor --command-config client.properties")
+    assert "[hidden]@localhost:1" in done.stderr and "hunter2" not in done.stdout + done.stderr, done
+
+
 def the_version_names_the_commit_as_the_metrics_do(job: Job) -> None:
     port = nodes.free_ports(1)[0]
     scrape = f"import http.client as h; c = h.HTTPConnection('127.0.0.1', {port}); c.request('GET', '/metrics'); "
@@ -493,6 +515,8 @@ def main() -> int:
         stop_returns_when_the_cluster_has_stopped_and_keeps_its_data,
         a_second_ephemeral_cluster_with_the_same_id_leaves_the_first_alone,
         a_second_ephemeral_node_with_the_same_id_leaves_the_first_alone,
+        temporary_data_is_private_and_a_configured_directory_follows_the_umask,
+        the_doctor_prints_no_password_of_a_rejected_address,
         the_version_names_the_commit_as_the_metrics_do,
         a_port_in_listeners_is_taken_unless_it_is_the_default,
         seeded_records_that_will_expire_are_announced_also_after_a_success,

@@ -133,7 +133,10 @@ pub fn parse(words: &[String]) -> Result<Arguments, ExitCode> {
     let mut line: Vec<OsString> = std::env::args_os().collect();
     // Earlier releases read a properties file named `version` or `completions`, so such a file takes precedence.
     match words {
-        [word] if word == "version" && !is_file(word) => line[1] = "--version".into(),
+        [word] if word == "version" && !is_file(word) => {
+            line[1] = "--version".into();
+            return try_parse(line, &[]).map_err(|error| report(&error, &[]));
+        }
         [word, rest @ ..]
             if word == "completions" && is_file(word) && rest.first().is_none_or(|it| it.starts_with('-')) =>
         {
@@ -168,6 +171,7 @@ fn try_parse(line: Vec<OsString>, words: &[String]) -> Result<Arguments, clap::E
 /// Keeps only the nearest of clap's suggested commands, which is its last. Also rewords the error for a second file
 /// argument, which clap reports as a subcommand.
 fn clarify_error(mut error: clap::Error, command: &mut clap::Command) -> clap::Error {
+    hide_logins(&mut error);
     if let Some(ContextValue::Strings(names)) = error.get(ContextKind::SuggestedSubcommand)
         && let Some(nearest) = names.last().cloned()
     {
@@ -185,6 +189,18 @@ fn clarify_error(mut error: clap::Error, command: &mut clap::Command) -> clap::E
             }
         }
         _ => error,
+    }
+}
+
+/// Removes the password from an address that clap quotes, because errors end up in the logs of CI.
+fn hide_logins(error: &mut clap::Error) {
+    for kind in [ContextKind::InvalidValue, ContextKind::InvalidArg, ContextKind::InvalidSubcommand] {
+        if let Some(ContextValue::String(text)) = error.get(kind)
+            && text.rsplit_once('@').is_some_and(|(login, _)| login.contains(':'))
+        {
+            let shown = ottla_base::config::secrets::shown_address(text);
+            error.insert(kind, ContextValue::String(shown));
+        }
     }
 }
 
@@ -239,6 +255,14 @@ mod tests {
         ] {
             let text = parsed(line).unwrap_err().to_string();
             assert!(text.contains(expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_rejected_address_is_quoted_without_its_login() {
+        for arguments in ["--admin-url http://u:hunter2#1@h:1", "--admin-url=u:1#hunter2@h:1", "u:hunter2@h:1"] {
+            let text = parsed(&format!("ottla doctor {arguments}")).unwrap_err().to_string();
+            assert!(text.contains("[hidden]@h:1") && !text.contains("hunter2"), "{text}");
         }
     }
 }

@@ -4,6 +4,7 @@ use crate::arguments::USAGE_ERROR;
 use crate::environment::BOOTSTRAP_SERVERS_VARIABLE;
 use crate::help;
 use clap::{Args, value_parser};
+use ottla_base::config::secrets::shown_address;
 use ottla_tools::doctor::{self, AdminUrl, Format, Options};
 use ottla_tools::{errln, properties};
 use std::process::ExitCode;
@@ -93,7 +94,7 @@ fn find_address(command_config: Option<&str>) -> Result<String, NotRegularFile> 
     let in_file = properties::load_if(command_config).unwrap_or_default().remove("bootstrap.servers");
     let (address, source) =
         choose_address(in_file.as_deref(), std::env::var(BOOTSTRAP_SERVERS_VARIABLE).ok().as_deref());
-    errln!("Checking {address} ({source}). Use --bootstrap-server for another cluster.");
+    errln!("Checking {} ({source}). Use --bootstrap-server for another cluster.", shown_address(&address));
     Ok(address)
 }
 

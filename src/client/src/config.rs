@@ -184,10 +184,16 @@ impl<'a> Keys<'a> {
 
     /// Parses a list of addresses. As in Kafka, errors name `bootstrap.servers` regardless of `key`.
     pub fn nodes(self, key: &str) -> Result<Vec<Node>> {
+        // A password may contain a comma, so a list with secrets is quoted as a whole, without them.
+        let text = self.text(key).unwrap_or_default();
+        let hidden = Some(ottla_base::config::secrets::shown_address(text)).filter(|shown| shown != text);
+        let invalid = |part: &str, url: &str| {
+            Error::config(format!("Invalid {part} in bootstrap.servers: {}", hidden.as_deref().unwrap_or(url)))
+        };
         let node = |(url, number): (&String, i32)| match parse_host_port(url) {
             Some((host, Ok(port))) => Ok(Node::new(-number, &host, port.into(), None)),
-            Some((_, Err(_))) => Err(Error::config(format!("Invalid port in bootstrap.servers: {url}"))),
-            None => Err(Error::config(format!("Invalid url in bootstrap.servers: {url}"))),
+            Some((_, Err(_))) => Err(invalid("port", url)),
+            None => Err(invalid("url", url)),
         };
         self.list(key).iter().filter(|url| !url.is_empty()).zip(1..).map(node).collect()
     }

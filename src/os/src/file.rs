@@ -143,6 +143,19 @@ pub fn create_private_dir(path: &Path) -> io::Result<()> {
     system::create_private_dir(path)
 }
 
+/// Makes or reuses a private directory in a place where other users may create files too.
+///
+/// On Unix, an existing one is made private, and is rejected if another user owns it. What root has created or mounted
+/// there is used as it is. Windows has a temporary directory for each user.
+#[doc(hidden)]
+pub fn claim_private_dir(path: &Path) -> io::Result<()> {
+    path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+    match create_private_dir(path) {
+        Err(_) if path.is_dir() => system::reuse_private_dir(path),
+        result => result,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,4 +1,7 @@
 //! Returns the allocator's free memory to the system. The allocator depends on the C library.
+//! Also measures the memory of the process and of the machine.
+
+use std::path::Path;
 
 /// Whether [`release`] reaches only the memory of the calling thread, so that each thread has to call it.
 pub const IS_PER_THREAD: bool = cfg!(target_env = "musl");
@@ -49,7 +52,41 @@ pub fn anonymous_bytes() -> Option<u64> {
     if !cfg!(target_os = "linux") {
         return None;
     }
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let kib = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?.split_whitespace().next()?;
-    kib.parse::<u64>().ok().map(|kib| kib * 1024)
+    bytes_in(Path::new("/proc/self/status"), "RssAnon:")
+}
+
+/// Returns the machine's memory, without swap. `root` is `/`, except in tests, which get only what their files say.
+#[doc(hidden)]
+pub fn physical_bytes(root: &Path) -> Option<u64> {
+    // The file comes first, because a system container such as LXC reports its own size only there.
+    let in_file = cfg!(unix) || root != Path::new("/");
+    let of_file = in_file.then(|| bytes_in(&root.join("proc/meminfo"), "MemTotal:")).flatten();
+    let of_system = || (root == Path::new("/")).then(crate::system::host::physical_memory_bytes).flatten();
+    of_file.or_else(of_system).filter(|bytes| *bytes > 0)
+}
+
+/// Reads a line such as `MemTotal: 1024 kB`.
+fn bytes_in(file: &Path, label: &str) -> Option<u64> {
+    let text = std::fs::read_to_string(file).ok()?;
+    let kib = text.lines().find_map(|line| line.strip_prefix(label))?.split_whitespace().next()?;
+    kib.parse::<u64>().ok()?.checked_mul(1024)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn physical_memory_comes_from_the_system_unless_another_root_is_given() {
+        assert!(physical_bytes(Path::new("/")) > Some(16 << 20));
+        assert!(crate::system::host::physical_memory_bytes() > Some(16 << 20));
+        let root = tempfile::tempdir().unwrap();
+        assert_eq!(physical_bytes(root.path()), None);
+        std::fs::create_dir(root.path().join("proc")).unwrap();
+        for (total, expected) in [("524288", Some(512 << 20)), ("0", None), ("many", None)] {
+            std::fs::write(root.path().join("proc/meminfo"), format!("MemFree: 1 kB\nMemTotal:  {total} kB\n"))
+                .unwrap();
+            assert_eq!(physical_bytes(root.path()), expected, "{total}");
+        }
+    }
 }

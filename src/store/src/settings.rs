@@ -87,6 +87,7 @@ impl Settings {
     pub fn invalid(&self, key: &str, why: impl Display) -> ConfigError {
         let is_secret = key.strip_prefix("storage.").is_some_and(ottla_base::config::secrets::is_secret_of_store);
         let shown = self.get(key).map_or("not set", |value| if is_secret { "[hidden]" } else { value });
+        let shown = ottla_base::config::secrets::shown(key, shown);
         ConfigError(format!("{}{key} is {shown}: {why}", self.prefix))
     }
 }

@@ -6,12 +6,13 @@ use super::broker::BrokerConfig;
 use super::def::{ConfigDef, Scope};
 use super::effect::Effect;
 use super::layers::{LOG_DIR_MARGIN, MEMORY_LIMIT, Origin, is_known, listener_base_key};
+use super::layers::{REGISTRY_GROUP, REGISTRY_GROUP_DEFAULT, REGISTRY_LISTENER};
 use super::properties;
 use super::table;
 use std::fmt;
 
 /// The settings that Kafka does not have.
-const OWN_SETTINGS: [&str; 2] = [LOG_DIR_MARGIN, MEMORY_LIMIT];
+const OWN_SETTINGS: [&str; 4] = [LOG_DIR_MARGIN, MEMORY_LIMIT, REGISTRY_GROUP, REGISTRY_LISTENER];
 
 /// One key with its value and origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,8 +67,17 @@ fn explain_with(config: &BrokerConfig, defs: &mut dyn Iterator<Item = &'static C
         .collect();
     all.extend(defs.map(|def| of_table(config, def)));
     all.extend(OWN_SETTINGS.map(|key| of_own(config, key)));
+    all.iter_mut().for_each(hide_logins);
     all.sort_by(|a, b| a.key.cmp(&b.key));
     all
+}
+
+fn hide_logins(explained: &mut Explained) {
+    let shown = explained.value.as_deref().map(|value| super::secrets::shown(&explained.key, value));
+    if shown != explained.value {
+        explained.value = shown;
+        explained.origin = explained.origin.without_value();
+    }
 }
 
 /// Formats the explicitly configured settings as one log line.
@@ -83,6 +93,7 @@ fn of_own(config: &BrokerConfig, key: &str) -> Explained {
     let container = config.settings.container_memory().filter(|_| key == MEMORY_LIMIT);
     let (value, note) = match config.settings.get(key) {
         Some(setting) => (Some(setting.value.clone()), None),
+        None if key == REGISTRY_GROUP => (Some(REGISTRY_GROUP_DEFAULT.to_owned()), None),
         None => container.map(|container| (container.bytes.to_string(), container.source.clone())).unzip(),
     };
     Explained { key: key.to_owned(), value, origin: config.settings.origin(key).clone(), note }
@@ -173,5 +184,16 @@ mod tests {
             assert_eq!(line(key), expected);
         }
         assert!(!all.iter().any(|e| e.to_string().contains("hunter")));
+    }
+
+    #[test]
+    fn the_login_in_a_url_is_neither_listed_nor_logged() {
+        let overrides = vec!["sasl.oauthbearer.jwks.endpoint.url=https://u:hunter2@idp/keys".into()];
+        let loaded = Settings::load(Sources { overrides, default_log_dir: "/d".into(), ..Sources::default() });
+        let config = BrokerConfig::new(loaded.unwrap()).unwrap();
+        let listed = String::from_iter(explain(&config).iter().map(ToString::to_string));
+        for text in [listed, settings(&config)] {
+            assert!(text.contains("[hidden]@idp/keys") && !text.contains("hunter2"), "{text}");
+        }
     }
 }

@@ -132,13 +132,15 @@ pub struct Settings {
     container_memory: Option<ContainerMemory>,
 }
 
-/// This node's part of its container's memory limit, which is the default of [`MEMORY_LIMIT`].
+/// This node's part of its container's memory limit or of the machine's memory: the default of [`MEMORY_LIMIT`].
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContainerMemory {
     pub bytes: u64,
     /// Where the limit was found, as a phrase for the log.
     pub source: String,
+    /// Whether this is the machine's memory, because no cgroup has a lower limit.
+    pub is_physical: bool,
 }
 
 /// What [`Settings::load`] reads.
@@ -383,10 +385,21 @@ pub const LOG_DIR_MARGIN: &str = "log.dir.margin.bytes";
 #[doc(hidden)]
 pub const MEMORY_LIMIT: &str = "memory.limit.bytes";
 
+/// Ottla's own setting for the listener whose TLS and logins the schema registry uses.
+#[doc(hidden)]
+pub const REGISTRY_LISTENER: &str = "schema.registry.listener.name";
+
+/// Ottla's own setting for the group of another schema registry. Its name and its default are Confluent's.
+#[doc(hidden)]
+pub const REGISTRY_GROUP: &str = "schema.registry.group.id";
+#[doc(hidden)]
+pub const REGISTRY_GROUP_DEFAULT: &str = "schema-registry";
+
 /// Whether `key` is valid in a broker's properties file, as a broker, per-listener or plugin setting.
 pub fn is_known(key: &str) -> bool {
     table::find(Scope::Broker, key).is_some()
         || ["super.users", "allow.everyone.if.no.acl.found", LOG_DIR_MARGIN, MEMORY_LIMIT].contains(&key)
+        || [REGISTRY_LISTENER, REGISTRY_GROUP].contains(&key)
         || listener_base_key(key).is_some()
         || ["config.providers.", "rsm.config.", "rlmm.config."].iter().any(|prefix| key.starts_with(prefix))
 }
@@ -421,10 +434,9 @@ pub(super) fn locate<'a>(
         .into_iter()
         .filter_map(|key| {
             let setting = settings.get(key).filter(|setting| setting.origin != Origin::Default)?;
-            Some(match is_secret(key) {
-                true => format!("{key}=[hidden] was set {}", setting.origin.without_value()),
-                false => format!("{key}={} was set {}", setting.value, setting.origin),
-            })
+            let value = if is_secret(key) { "[hidden]".to_owned() } else { super::secrets::shown(key, &setting.value) };
+            let origin = if value == setting.value { setting.origin.clone() } else { setting.origin.without_value() };
+            Some(format!("{key}={value} was set {origin}"))
         })
         .collect();
     if places.is_empty() || !settings.has_error_details() {

@@ -96,7 +96,8 @@ pub fn parse_listeners(uris: &[String], protocols: &ProtocolMap, ports: Ports) -
 }
 
 fn parse_listener(uri: &str, protocols: &ProtocolMap) -> Result<Endpoint, String> {
-    let [name, host, port] = split_uri(uri).ok_or_else(|| format!("Unable to parse {uri} to a broker endpoint"))?;
+    let [name, host, port] = split_uri(uri)
+        .ok_or_else(|| format!("Unable to parse {} to a broker endpoint", super::secrets::shown_address(uri)))?;
     let listener = name.to_uppercase();
     let host = Some(host.to_owned()).filter(|host| !host.is_empty());
     let protocol =

@@ -1,6 +1,6 @@
 //! Divides a node's memory limit among its budgets.
 //!
-//! Pure: the container's limit is handed in through [`Settings::with_container_memory`].
+//! Pure: the container's limit or the machine's memory is handed in through [`Settings::with_container_memory`].
 //!
 //! Invariants:
 //! - An explicit setting wins over the limit.
@@ -18,11 +18,15 @@ pub const NODES_VARIABLE: &str = "OTTLA_NODES_IN_CONTAINER";
 const MIB: usize = 1 << 20;
 /// The smallest limit that can be set. A smaller number is probably meant in another unit.
 const LIMIT_BYTES_MIN: u64 = 16 << 20;
+/// With this much physical memory, the default budgets fit.
+const LARGE_MACHINE_BYTES: u64 = 2 << 30;
 
 /// The size of each of a node's memory budgets, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryPlan {
     limit: Option<u64>,
+    /// Whether `limit` is only the size of the machine.
+    is_physical: bool,
     requests: Configured,
     replica_fetch_response: Configured,
     compaction: Configured,
@@ -46,6 +50,8 @@ impl BrokerConfig {
         MemoryPlan {
             // An invalid value was rejected when the configuration was parsed.
             limit: limit_bytes(&self.settings).unwrap_or_default(),
+            is_physical: self.settings.get(MEMORY_LIMIT).is_none()
+                && self.settings.container_memory().is_some_and(|it| it.is_physical),
             requests: Configured {
                 bytes: usize::try_from(self.sockets.memory_budget_bytes).unwrap_or(usize::MAX),
                 is_explicit: self.values.of(keys::QUEUED_MAX_REQUEST_BYTES) > 0,
@@ -56,24 +62,37 @@ impl BrokerConfig {
     }
 }
 
-/// Returns `memory.limit.bytes`, or the container's limit if it is not set.
+/// Returns `memory.limit.bytes`, or the detected default if it is not set.
 pub(super) fn limit_bytes(settings: &Settings) -> Result<Option<u64>, ConfigError> {
     match settings.get(MEMORY_LIMIT).map(|setting| setting.value.trim()) {
         None => Ok(settings.container_memory().map(|container| container.bytes)),
         Some("-1") => Ok(None),
         Some(value) => match value.parse() {
             Ok(bytes) if bytes >= LIMIT_BYTES_MIN => Ok(Some(bytes)),
-            _ => Err(ConfigError(format!(
-                "Invalid value {value} for configuration {MEMORY_LIMIT}: it must be a number of bytes, at least \
-                 {LIMIT_BYTES_MIN} (16 MiB), or -1 for no limit"
-            ))),
+            _ => Err(ConfigError::invalid(
+                MEMORY_LIMIT,
+                value,
+                format!("it must be a number of bytes, at least {LIMIT_BYTES_MIN} (16 MiB), or -1 for no limit"),
+            )),
         },
     }
 }
 
 impl MemoryPlan {
-    pub fn limit_bytes(self) -> Option<u64> {
+    /// The memory that sizes the budgets, wherever it comes from.
+    pub fn available_bytes(self) -> Option<u64> {
         self.limit
+    }
+
+    /// The limit that the node must make an effort to stay within. The memory of a large machine is none, so that the
+    /// node there spends no time on saving memory.
+    pub fn limit_bytes(self) -> Option<u64> {
+        self.limit.filter(|bytes| !self.is_physical || *bytes < LARGE_MACHINE_BYTES)
+    }
+
+    /// Whether the limit is the machine's memory, and not a container's limit or a setting.
+    pub fn is_physical(self) -> bool {
+        self.is_physical
     }
 
     /// Requests of clients. Unsent responses may take as much again.
@@ -177,7 +196,8 @@ mod tests {
     fn plan(container_mib: Option<u64>, overrides: &[&str]) -> Result<MemoryPlan, ConfigError> {
         let overrides = overrides.iter().map(ToString::to_string).collect();
         let settings = Settings::load(Sources { overrides, default_log_dir: "/d".into(), ..Sources::default() })?;
-        let container = container_mib.map(|mib| ContainerMemory { bytes: mib << 20, source: String::new() });
+        let container =
+            container_mib.map(|mib| ContainerMemory { bytes: mib << 20, source: String::new(), is_physical: false });
         Ok(BrokerConfig::new(settings.with_container_memory(container))?.memory_plan())
     }
 
@@ -206,6 +226,23 @@ mod tests {
         assert_eq!(sizes_mib(Some(1), &[]), [2, 2, 1, 1, 1, 2, 24, 256]);
         let threads = |mib| plan(mib, &[]).map(|it| (it.cores_max().min(64), it.blocking_threads_max())).unwrap();
         assert_eq!([None, Some(128), Some(1)].map(threads), [(64, 512), (4, 64), (2, 32)]);
+    }
+
+    #[test]
+    fn a_small_machine_is_a_limit_and_a_large_one_only_sizes_the_budgets() {
+        let on_machine = |mib: u64, overrides: &[&str]| {
+            let overrides = overrides.iter().map(ToString::to_string).collect();
+            let settings = Settings::load(Sources { overrides, default_log_dir: "/d".into(), ..Sources::default() });
+            let machine = ContainerMemory { bytes: mib << 20, source: String::new(), is_physical: true };
+            let plan = BrokerConfig::new(settings.unwrap().with_container_memory(Some(machine))).unwrap().memory_plan();
+            let mib = |bytes: Option<u64>| bytes.map(|bytes| bytes >> 20);
+            (mib(plan.available_bytes()), mib(plan.limit_bytes()), plan.request_bytes() / MIB)
+        };
+        assert_eq!(on_machine(512, &[]), (Some(512), Some(512), 64));
+        assert_eq!(on_machine(2048, &[]), (Some(2048), None, 256));
+        assert_eq!(on_machine(512, &["memory.limit.bytes=-1"]), (None, None, 256));
+        assert_eq!(on_machine(512, &["memory.limit.bytes=4294967296"]), (Some(4096), Some(4096), 256));
+        assert_eq!(plan(Some(4096), &[]).unwrap().limit_bytes(), Some(4 << 30));
     }
 
     #[test]

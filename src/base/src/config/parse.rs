@@ -178,6 +178,7 @@ impl BrokerConfig {
 fn margin_bytes(settings: &Settings) -> Result<Option<u64>, ConfigError> {
     let Some(value) = settings.get(LOG_DIR_MARGIN).map(|setting| setting.value.trim()) else { return Ok(None) };
     let invalid = |_| {
+        let value = super::secrets::shown(LOG_DIR_MARGIN, value);
         format!("Invalid value {value} for configuration {LOG_DIR_MARGIN}: it must be a number of bytes, 0 or more")
     };
     value.parse().map(Some).map_err(invalid).map_err(ConfigError)
@@ -201,7 +202,9 @@ pub(super) fn explain(def: &'static ConfigDef, error: ConfigError, settings: &Se
     let rule = if def.valid_values.is_empty() { String::new() } else { format!(", {}", def.valid_values) };
     let ConfigError(text) = error;
     let text = text.trim_end_matches('.');
-    ConfigError(format!("{text} (allowed: {}{rule}; set {})", def.ty.kafka_name(), setting.origin))
+    let has_secret = def.sensitive() || super::secrets::shown(def.name, &setting.value) != setting.value;
+    let origin = if has_secret { setting.origin.without_value() } else { setting.origin.clone() };
+    ConfigError(format!("{text} (allowed: {}{rule}; set {origin})", def.ty.kafka_name()))
 }
 
 fn parse_roles(roles: &[String]) -> Result<Roles, ConfigError> {
@@ -231,7 +234,10 @@ fn protocol_map(values: &Values, settings: &Settings, controller_names: &[String
     }
     if settings.get(KEY).is_none() {
         if let Some(uri) = values.list("listeners").iter().find(|uri| !uri.contains(':')) {
-            return Err(ConfigError(format!("Unable to parse a listener name from {uri}")));
+            return Err(ConfigError(format!(
+                "Unable to parse a listener name from {}",
+                super::secrets::shown_address(uri)
+            )));
         }
         let secure = |name: &str| {
             SecurityProtocol::for_name(name).is_some_and(|p| p != SecurityProtocol::Plaintext && p.name() == name)

@@ -227,4 +227,17 @@ To use the file for a single node, set these, in place of any earlier values:
         assert!(two.starts_with(&format!("{one}. Also: requirement failed: log.roll.ms")), "{two}");
         assert_eq!(two.lines().count(), 1);
     }
+
+    #[test]
+    fn a_rejected_value_is_quoted_without_its_secrets() {
+        for setting in ["num.partitions=3 ssl.key.password=hunter2", "listeners=PLAINTEXT://u:hunter2@h:1"] {
+            let sources = crate::config::Sources {
+                overrides: vec![setting.into()],
+                default_log_dir: "/d".into(),
+                ..Default::default()
+            };
+            let ConfigError(text) = BrokerConfig::with_all_problems(Settings::load(sources).unwrap()).unwrap_err();
+            assert!(text.contains("[hidden]") && !text.contains("hunter2"), "{text}");
+        }
+    }
 }

@@ -107,6 +107,21 @@ impl Directories {
     }
 }
 
+/// Makes a directory that Ottla has chosen private, because all users share the temporary directory. A configured one
+/// follows the umask, as in Kafka.
+pub(super) fn claim_temporary(config: &NodeConfig, ephemeral: Option<&Path>) -> Result<(), StartError> {
+    let usual = super::volume::temporary_log_dir();
+    let is_default = config.settings.origin(keys::LOG_DIRS.name) == &Origin::Sample;
+    let is_used = is_default && config.log_dirs.iter().any(|dir| Path::new(dir) == usual);
+    let Some(dir) = ephemeral.or(is_used.then_some(usual.as_path())) else { return Ok(()) };
+    ottla_os::file::claim_private_dir(dir).map_err(|error| {
+        if dir == Path::new(&config.metadata_log_dir) {
+            return metadata_dir_failed(config, &error.to_string());
+        }
+        failed(format!("{} cannot be used: {error}. Choose another one: --override log.dirs=DIRECTORY", dir.display()))
+    })
+}
+
 /// Creates and locks `paths`. Startup fails if another process has locked one of them.
 fn lock_all(storage: &dyn Storage, paths: &[PathBuf]) -> Result<(Vec<DirLock>, Unusable), StartError> {
     let mut locks = Vec::new();

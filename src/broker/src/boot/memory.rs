@@ -12,6 +12,7 @@ use crate::node::Node;
 use crate::node::memory::budgets;
 use crate::time::{self, Instant};
 use ottla_base::config::layers::MEMORY_LIMIT;
+use ottla_base::config::memory::MemoryPlan;
 use ottla_os::memory;
 use ottla_os::usage::{self, ThreadClock};
 use std::cell::Cell;
@@ -27,8 +28,8 @@ const BURST_BYTES: usize = 4 << 20;
 
 /// Runs until dropped.
 pub(super) async fn run(node: Arc<Node>, control_woke: Arc<Notify>, data: Handle, rounds: Arc<ReleaseRounds>) {
-    let limit_bytes = node.config.memory_plan().limit_bytes();
-    let mut policy = Policy::new(limit_bytes);
+    let plan = node.config.memory_plan();
+    let mut policy = Policy::new(plan.limit_bytes());
     let start = Instant::now();
     loop {
         let now = start.elapsed();
@@ -56,7 +57,7 @@ pub(super) async fn run(node: Arc<Node>, control_woke: Arc<Notify>, data: Handle
                 }
                 let state_bytes = if policy.is_near_limit(bytes) { outside_budgets(&node, bytes).await } else { 0 };
                 if policy.should_warn(now, state_bytes) {
-                    warn_of_state(state_bytes, limit_bytes.unwrap_or(0));
+                    warn_of_state(state_bytes, plan);
                 }
                 time::sleep(CHECK_INTERVAL_MIN).await;
             }
@@ -88,14 +89,19 @@ async fn outside_budgets(node: &Arc<Node>, bytes: u64) -> u64 {
     counted.await.map_or(0, |counted| bytes.saturating_sub(counted))
 }
 
-fn warn_of_state(state_bytes: u64, limit_bytes: u64) {
+fn warn_of_state(state_bytes: u64, plan: MemoryPlan) {
+    let advice = if plan.is_physical() {
+        "Give the machine more memory".to_owned()
+    } else {
+        format!("Raise the container's limit, and {MEMORY_LIMIT} if it is set")
+    };
     tracing::warn!(
         target: "kafka.server.KafkaRaftServer",
         "The node's state takes {} MiB of its memory limit of {} MiB, which leaves too little for requests and caches. \
-         Under load, the node may exceed the limit and be killed. Raise the container's limit, and {MEMORY_LIMIT} if it \
-         is set, or reduce the number of partitions, connections, groups or producers.",
+         Under load, the node may exceed the limit and be killed. {advice}, or reduce the number of partitions, \
+         connections, groups or producers.",
         state_bytes >> 20,
-        limit_bytes >> 20
+        plan.limit_bytes().unwrap_or(0) >> 20
     );
 }
 

@@ -18,7 +18,7 @@
 use super::binding::{advertise, bind};
 use super::config::{load_config, remote_store};
 use super::declared;
-use super::directories::Directories;
+use super::directories::{self, Directories};
 use super::directory_checks;
 use super::ephemeral;
 use super::error::{StartError, failed};
@@ -211,6 +211,7 @@ fn start_with(
         now: clock.now(),
     };
     let agent = pod.map(|pod| pod.prepare(&starting, &mut rng)).transpose()?;
+    directories::claim_temporary(&config, ephemeral.as_deref())?;
     let dirs = Directories::open(&config, options.variable("CLUSTER_ID"), &storage, &*clock, &mut rng)?;
     // The unverified storage must not be used from here on.
     let storage: Arc<dyn Storage> = dirs.storage.clone();

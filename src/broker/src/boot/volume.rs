@@ -7,11 +7,15 @@ use std::path::{Path, PathBuf};
 /// Returns the default of `log.dirs`. The image's `volume` is not used if the usual directory has data or is a mount,
 /// if another temporary directory was chosen, or if the volume is not writable.
 pub fn default_log_dir(volume: Option<&str>) -> PathBuf {
-    let usual = std::env::temp_dir().join("ottla-logs");
+    let usual = temporary_log_dir();
     let is_wanted = |volume: &str| {
         let has_data = Path::new(volume).join("meta.properties").exists();
         usual.exists() || usual.parent() != Some(Path::new("/tmp")) || (is_lasting_mount("/tmp") && !has_data)
     };
     let volume = volume.filter(|volume| !is_wanted(volume) && is_writable(Path::new(volume)));
     volume.map_or(usual, PathBuf::from)
+}
+
+pub(super) fn temporary_log_dir() -> PathBuf {
+    std::env::temp_dir().join("ottla-logs")
 }

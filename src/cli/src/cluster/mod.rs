@@ -171,7 +171,11 @@ struct Target {
 
 fn default_dir() -> PathBuf {
     let named = std::env::var_os(DIR_VARIABLE).filter(|dir| !dir.is_empty());
-    named.map_or_else(|| std::env::temp_dir().join("ottla-cluster"), PathBuf::from)
+    named.map_or_else(temporary_dir, PathBuf::from)
+}
+
+fn temporary_dir() -> PathBuf {
+    std::env::temp_dir().join("ottla-cluster")
 }
 
 /// Runs the command.
@@ -231,7 +235,12 @@ async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
     let place = if arguments.ephemeral { shell::TEMP_DIR_VARIABLE } else { "--dir" };
     let unusable =
         |e| io::Error::other(format!("{} cannot be used: {e}; choose another {place}", arguments.dir.display()));
-    std::fs::create_dir_all(&arguments.dir).map_err(unusable)?;
+    // All users share the temporary directory. Any other follows the umask.
+    if arguments.ephemeral || std::path::absolute(temporary_dir()).is_ok_and(|dir| dir == arguments.dir) {
+        ottla_os::file::claim_private_dir(&arguments.dir).map_err(unusable)?;
+    } else {
+        std::fs::create_dir_all(&arguments.dir).map_err(unusable)?;
+    }
     let socket = arguments.dir.join(SOCKET);
     if channel::connect(&arguments.dir, SOCKET).await.is_ok() {
         let text = format!("a cluster is already running in {}", arguments.dir.display());

@@ -61,7 +61,7 @@ impl Collector {
 
     /// Makes the nodes write their observations when they stop.
     pub fn request(&self) -> io::Result<()> {
-        std::fs::create_dir(&self.dir)
+        ottla_os::file::create_private_dir(&self.dir)
     }
 
     /// Reads and removes the observations that the stopped nodes have written, and derives the diagnoses.

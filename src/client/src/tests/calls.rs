@@ -25,6 +25,7 @@ fn invalid_or_unsupported_properties_are_rejected_with_a_reason() {
         (admin("security.protocol=sasl_ssl"), "Could not find a 'KafkaClient' entry in the JAAS configuration"),
         (admin("bootstrap.controllers=localhost:2"), "You cannot set both"),
         (admin("bootstrap.servers=localhost:65536"), "Invalid port"),
+        (admin("bootstrap.servers=u:pass,word@localhost:1"), "Invalid url in bootstrap.servers: [hidden]@localhost:1"),
         (admin("retries=-1"), "Value must be at least 0"),
         (admin("default.api.timeout.ms=1"), "no smaller than"),
         (producer("security.protocol=SSL ssl.truststore.location=absent.jks"), "absent.jks"),

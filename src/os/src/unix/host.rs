@@ -1,4 +1,4 @@
-//! The sources of this machine's names.
+//! The sources of this machine's names, and its size.
 
 use std::path::PathBuf;
 
@@ -8,4 +8,11 @@ pub fn node_name() -> String {
 
 pub fn hosts_file() -> PathBuf {
     "/etc/hosts".into()
+}
+
+#[allow(unsafe_code)]
+pub fn physical_memory_bytes() -> Option<u64> {
+    // SAFETY: the call takes no pointer, and returns -1 for a name that it does not know.
+    let value = |name| u64::try_from(unsafe { libc::sysconf(name) }).ok();
+    value(libc::_SC_PHYS_PAGES)?.checked_mul(value(libc::_SC_PAGESIZE)?)
 }

@@ -206,6 +206,10 @@ pub fn create_private_dir(path: &Path) -> io::Result<()> {
     with_private_access("OICI", |access| check(unsafe { CreateDirectoryW(name.as_ptr(), access) }))
 }
 
+pub fn reuse_private_dir(_: &Path) -> io::Result<()> {
+    Ok(())
+}
+
 /// Memory that a system call has allocated for its caller.
 struct LocalMemory(*mut c_void);
 

@@ -67,6 +67,7 @@ pub(super) fn build(
     builder = with_metadata_endpoint(builder, &environment);
     if let Some(endpoint) = endpoint {
         let Some((scheme @ ("http" | "https"), host)) = endpoint.split_once("://") else {
+            let endpoint = ottla_base::config::secrets::shown_address(&endpoint);
             return Err(ConfigError(format!(
                 "the endpoint of S3 is {endpoint}: it has to begin with http:// or https://"
             )));

@@ -41,6 +41,10 @@ impl FromStr for AdminUrl {
         const EXPECTED: &str = "expected one URL such as http://localhost:9404";
         let url = if text.contains("://") { Url::parse(text) } else { Url::parse(&format!("http://{text}")) };
         let mut url = url.ok().filter(|url| matches!(url.scheme(), "http" | "https")).ok_or(EXPECTED)?;
+        // Such a character ends the host, so the user name and a part of the password would be taken for the address.
+        if text.contains('@') && url.username().is_empty() && url.password().is_none() {
+            return Err("the login in the URL must be percent-encoded, such as %2F for a slash");
+        }
         url.path_segments_mut().map_err(|()| EXPECTED)?.pop_if_empty().push("diagnoses");
         Ok(AdminUrl(url))
     }

@@ -6,7 +6,7 @@ use crate::node::memory::{BudgetUse, budgets};
 use std::fmt;
 
 pub(super) fn write(page: &mut Page<'_>, node: &Node) -> fmt::Result {
-    if let Some(bytes) = node.config.memory_plan().limit_bytes() {
+    if let Some(bytes) = node.config.memory_plan().available_bytes() {
         page.gauge("ottla_memory_limit_bytes", "The memory limit that sizes the budgets, in bytes.", bytes as f64)?;
     }
     if let Some(bytes) = ottla_os::memory::anonymous_bytes() {

@@ -73,5 +73,5 @@ pub fn send<R: Request<Response: Send> + Sync>(servers: &str, request: &R) -> Re
 }
 
 fn request_failed(servers: &str, error: ottla_client::Error) -> Error {
-    Error::Request { servers: servers.to_owned(), reason: error.message }
+    Error::Request { servers: ottla_base::config::secrets::shown_address(servers), reason: error.message }
 }

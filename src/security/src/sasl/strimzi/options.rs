@@ -177,6 +177,7 @@ impl<'a> Options<'a> {
         if !is_from_network || provider::is_allowed(self.keys, url) {
             return Ok(());
         }
+        let url = ottla_base::config::secrets::shown_address(url);
         Err(self.invalid(name, format!("is in a dynamic value, so -D{} has to list {url}", provider::ALLOWED)))
     }
 

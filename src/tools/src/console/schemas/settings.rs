@@ -98,6 +98,7 @@ impl<'a> Settings<'a> {
 
     /// Creates an error that includes the property's value. Precondition: the value is not a secret.
     pub fn invalid(self, key: &str, why: &str) -> Exception {
-        config_error(format!("Invalid value {} for configuration {key}: {why}", self.get(key).unwrap_or_default()))
+        let value = ottla_base::config::secrets::shown(key, self.get(key).unwrap_or_default());
+        config_error(format!("Invalid value {value} for configuration {key}: {why}"))
     }
 }
