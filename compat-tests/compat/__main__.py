@@ -158,6 +158,10 @@ def main():
     lost = suite("volumes", "volumes are unmounted, swapped or made read-only under running nodes; healthy ones raise no alarm")
     lost.add_argument("--only", default="", metavar="REGEX", help="the cases whose names match; default: all")
     lost.add_argument("--record", action="store_true", help="instead: run the rows on Apache Kafka, and store its results")
+    tight = suites.add_parser("memory-limit", help="three nodes in small cgroups get the inputs that need the most memory, all at once")
+    tight.add_argument("--only", default="", metavar="REGEX", help="the codecs whose names match; default: all")
+    tight.add_argument("--without", default="", metavar="REGEX", help="leave out the inputs whose names match")
+    tight.add_argument("--limit-mib", type=int, default=128, metavar="MIB", help="each node's limit; default: 128")
     soak = suites.add_parser("soak", help="three nodes under churn and restarts: checks every record, and samples memory, descriptors and disk")
     form = soak.add_mutually_exclusive_group()
     form.add_argument("--minutes", type=float, help="run this long, to find slow growth; default: a short, fixed amount of work")
@@ -379,6 +383,9 @@ def main():
     if args.suite == "volumes":
         from . import volumes
         return volumes.main(args.target, args.only, args.record)
+    if args.suite == "memory-limit":
+        from . import memory_limit
+        return memory_limit.main(args.only, args.without, args.limit_mib)
     if args.suite == "soak":
         from .soak import suite as soaking
         return soaking.main(args.minutes, args.sizing)
