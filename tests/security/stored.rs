@@ -18,7 +18,7 @@ fn users(options: &str) -> String {
 }
 
 /// Writes a key store with a new key, and returns its path.
-fn write_store(dir: &Path, name: &str) -> String {
+pub(super) fn write_store(dir: &Path, name: &str) -> String {
     let (own, path) = (rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap(), dir.join(name));
     std::fs::write(&path, own.signing_key.serialize_pem() + &own.cert.pem()).unwrap();
     path.display().to_string()
@@ -65,7 +65,7 @@ fn logs_in(address: SocketAddr, user: &str, password: &str) -> bool {
 }
 
 /// Whether a client without a certificate that trusts the certificate in `store` is answered.
-fn is_served_with(address: SocketAddr, store: &str) -> bool {
+pub(super) fn is_served_with(address: SocketAddr, store: &str) -> bool {
     let trust = [("ssl.truststore.type", "PEM"), ("ssl.truststore.certificates", store)];
     let keys = Keys::new(trust.map(|(key, value)| (key.to_owned(), value.to_owned())).into(), JavaOptions::default());
     let config = tls::Client::new(&keys).unwrap().config();
@@ -74,9 +74,42 @@ fn is_served_with(address: SocketAddr, store: &str) -> bool {
     stream.write_all(&crate::client::frame(18, 0, 1, &[])).and_then(|()| stream.read_exact(&mut [0; 4])).is_ok()
 }
 
-fn certificate(path: &str) -> String {
+pub(super) fn certificate(path: &str) -> String {
     let text = std::fs::read_to_string(path).unwrap();
     text[text.find("-----BEGIN CERTIFICATE").unwrap()..].to_owned()
+}
+
+#[test]
+fn a_login_on_an_open_connection_is_checked_against_the_current_settings() {
+    const MECHANISMS: &str = "listener.name.login.sasl.enabled.mechanisms";
+    let dir = tempfile::tempdir().unwrap();
+    write_store(dir.path(), "store.pem");
+    let scram = "listener.name.login.scram-sha-256.sasl.jaas.config=\
+                 org.apache.kafka.common.security.scram.ScramLoginModule required;";
+    let broker = Broker::of(options(dir.path(), &["connections.max.reauth.ms=3600000", scram]));
+    let login = address(&broker, "LOGIN");
+    let [mut removed, mut waiting] = [(); 2].map(|()| connect_at(login, "gone"));
+    let [mut old_password, mut new_password, mut disabled] = [(); 3].map(|()| connect_at(login, "alice"));
+    for client in [&mut waiting, &mut new_password] {
+        assert_eq!(handshake(client, "PLAIN", 1).error_code, 0);
+    }
+
+    set(&broker, &[(JAAS, &users("user_alice=new"))]);
+    wait_for("the new password", || logs_in(login, "alice", "new"));
+    assert!(is_served(&mut removed), "the current session continues");
+    assert_eq!((plain(&mut removed, "gone").error_code, removed.is_closed()), (58, true));
+    assert_eq!((authenticate(&mut waiting, "\0gone\0gone").error_code, waiting.is_closed()), (58, true));
+    assert_eq!(plain(&mut old_password, "alice").error_code, 58);
+    assert_eq!(authenticate(&mut new_password, "\0alice\0new").error_code, 0);
+    assert!(is_served(&mut new_password));
+
+    let mut interrupted = Client::connect(login);
+    assert_eq!(handshake(&mut interrupted, "PLAIN", 1).error_code, 0);
+    set(&broker, &[(MECHANISMS, "SCRAM-SHA-256")]);
+    wait_for("the new mechanism", || handshake(&mut Client::connect(login), "PLAIN", 1).error_code == 33);
+    assert_eq!((handshake(&mut disabled, "PLAIN", 1).error_code, disabled.is_closed()), (33, true));
+    interrupted.send(&SaslAuthenticateRequest::default().with_auth_bytes("\0alice\0new".into()), 2);
+    assert!(interrupted.is_closed());
 }
 
 #[test]

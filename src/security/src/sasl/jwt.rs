@@ -132,6 +132,10 @@ impl Validator {
         }
     }
 
+    pub fn is_unsecured(&self) -> bool {
+        matches!(self.kind, Kind::Unsecured { .. })
+    }
+
     fn unsecured(keys: &Keys, module: &Module) -> Result<Validator> {
         tracing::warn!(
             target: LOGGER,

@@ -10,11 +10,14 @@ use ottla_protocol::audit::error_message;
 use ottla_protocol::messages::ApiKey;
 
 pub fn wrong_protocol(connection: &ConnectionInfo, spoken: Spoken) -> Cause {
+    // The mechanisms may have changed since the connection was accepted.
+    let current = connection.node.security.of_listener(&connection.listener);
+    let sasl = &current.as_ref().unwrap_or(&connection.guard).sasl;
     Cause::WrongProtocol {
         spoken,
         listener: connection.listener.to_string(),
         protocol: connection.guard.protocol.name(),
-        mechanisms: connection.guard.sasl.iter().flat_map(|sasl| sasl.mechanisms()).collect(),
+        mechanisms: sasl.iter().flat_map(|sasl| sasl.mechanisms()).collect(),
     }
 }
 

@@ -5,6 +5,7 @@
 //! Invariants
 //! - No request is served during authentication or re-authentication, except for one initial ApiVersions.
 //! - A connection keeps its principal and its mechanism. After its session's end it can only log in again (KIP-368).
+//! - Every frame of a login is checked against the listener's current settings, so revoked credentials renew no session.
 //! - A failure ends the connection. There is no second try on it.
 
 use super::context::{API_VERSIONS_KEY, ConnectionInfo, RequestContext};
@@ -83,6 +84,7 @@ impl From<String> for Failure {
 
 #[derive(Debug)]
 pub struct Login {
+    /// The listener's settings at the last handshake.
     server: Arc<sasl::Server>,
     stage: Stage,
     /// The mechanism of the last successful login.
@@ -110,6 +112,16 @@ const UNEXPECTED: &str = "Unexpected Kafka request during SASL authentication";
 
 fn unexpected() -> Taken {
     Taken::Failure(Reply::Nothing, UNEXPECTED.into())
+}
+
+/// Returns the listener's current SASL settings, or `None` if it no longer accepts logins.
+fn current_server(info: &ConnectionInfo) -> Option<Arc<sasl::Server>> {
+    info.node.security.of_listener(&info.listener)?.sasl.clone()
+}
+
+/// Closes the connection without an error, which clients treat as fatal. They then log in on a new connection.
+fn reconfigured() -> Taken {
+    Taken::Failure(Reply::Nothing, "The listener was closed, or its SASL settings changed during the login".into())
 }
 
 /// Returns ILLEGAL_SASL_STATE for a request during authentication. Kafka does so for every API. Ottla decodes only the
@@ -174,14 +186,19 @@ impl Login {
         if self.postponed.is_some() {
             return unexpected();
         }
-        if let Stage::Messages { exchange, are_bare } = &mut self.stage
-            && exchange.may_inquire()
-            && let Some(message) = message_of(frame, *are_bare, info)
-            && let Some(inquiry) = exchange.inquire(&message)
-        {
-            // Copy the frame, so that it does not pin the connection's buffer.
-            self.postponed = Some(Bytes::copy_from_slice(frame));
-            return Taken::Later(inquiry);
+        if let Stage::Messages { exchange, are_bare } = &mut self.stage {
+            // A client can wait for minutes after its handshake.
+            if !current_server(info).is_some_and(|server| server.adopt(exchange)) {
+                return reconfigured();
+            }
+            if exchange.may_inquire()
+                && let Some(message) = message_of(frame, *are_bare, info)
+                && let Some(inquiry) = exchange.inquire(&message)
+            {
+                // Copy the frame, so that it does not pin the connection's buffer.
+                self.postponed = Some(Bytes::copy_from_slice(frame));
+                return Taken::Later(inquiry);
+            }
         }
         match &mut self.stage {
             Stage::Done => {
@@ -253,6 +270,8 @@ impl Login {
                 unexpected()
             };
         };
+        let Some(server) = current_server(info) else { return reconfigured() };
+        self.server = server;
         let response = SaslHandshakeResponse::default()
             .with_mechanisms(self.server.mechanisms().map(StrBytes::from_static_str).collect());
         let Some(exchange) = self.server.begin(&asked.mechanism) else {
