@@ -5,9 +5,11 @@ mod keytabs;
 mod logins;
 mod oracle;
 mod provider;
+mod registry;
 mod rights;
 mod stored;
 mod tokens;
+mod unauthorized;
 
 use crate::client::Client;
 use crate::fixture::*;

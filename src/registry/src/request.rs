@@ -187,7 +187,20 @@ impl Request {
                 Some((Operation::AlterConfigs, Resource::Cluster))
             }
             Route::DeleteContext(_) | Route::Seed(_) => Some((Operation::AlterConfigs, Resource::Cluster)),
-            _ => None,
+            // There is no catch-all arm, so that a new route cannot be open to everybody by default.
+            Route::Fixed(_)
+            | Route::ClusterId
+            | Route::ServerVersion
+            | Route::Contexts
+            | Route::Subjects
+            | Route::Schemas
+            | Route::Schema(..)
+            | Route::Versions(_)
+            | Route::Version(..)
+            | Route::LookUp(_)
+            | Route::Check(..)
+            | Route::Config(_)
+            | Route::Mode(_) => None,
         }
     }
 

@@ -90,7 +90,7 @@ pub fn validate(props: &BTreeMap<String, String>, resource: BrokerResource) -> R
     };
     refuse(
         names(&|n| {
-            n == super::layers::MEMORY_LIMIT
+            [super::layers::MEMORY_LIMIT, super::layers::REGISTRY_GROUP, super::layers::REGISTRY_LISTENER].contains(&n)
                 || table::find(Scope::Broker, n).is_some_and(|d| d.dynamic == DynamicMode::ReadOnly)
         }),
         "Cannot update these configs dynamically",

@@ -113,6 +113,8 @@ pub(super) struct Outbound {
 #[derive(Debug, Default)]
 pub(super) struct ChannelBuilders {
     listeners: HashMap<String, Inbound>,
+    /// The names of the listeners, in the order of the setting `listeners`.
+    order: Vec<String>,
     pub to_brokers: Outbound,
     pub to_controllers: Outbound,
 }
@@ -123,7 +125,9 @@ impl ChannelBuilders {
         let config = resolved.config;
         let mut change = Change { resolved, phase, faults: Vec::new() };
         let clear = Outbound { tls: Slot::Unused, sasl: Slot::Unused };
-        let mut next = ChannelBuilders { listeners: HashMap::new(), to_brokers: clear.clone(), to_controllers: clear };
+        let order = config.listeners.iter().map(|endpoint| endpoint.listener.clone()).collect();
+        let mut next =
+            ChannelBuilders { listeners: HashMap::new(), order, to_brokers: clear.clone(), to_controllers: clear };
         for endpoint in &config.listeners {
             let name = &endpoint.listener;
             let protocol = endpoint.protocol;
@@ -151,7 +155,7 @@ impl ChannelBuilders {
 
     /// The names of all listeners, also those that take no connections.
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        self.listeners.keys().map(String::as_str)
+        self.order.iter().map(String::as_str)
     }
 
     /// The guards of the listeners that take connections.

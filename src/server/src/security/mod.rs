@@ -125,6 +125,12 @@ impl Security {
 
     /// Returns [`Security::of_listener`] for each listener of the broker.
     pub fn of_broker(&self, config: &BrokerConfig) -> BTreeMap<String, Option<Arc<Guard>>> {
+        self.of_broker_in_order(config).into_iter().collect()
+    }
+
+    /// As [`Security::of_broker`], in the order of the setting `listeners`.
+    #[doc(hidden)]
+    pub fn of_broker_in_order(&self, config: &BrokerConfig) -> Vec<(String, Option<Arc<Guard>>)> {
         let builders = self.builders.load();
         builders
             .names()

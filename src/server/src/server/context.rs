@@ -136,15 +136,17 @@ impl ConnectionInfo {
     /// Every connection of a `Dialer` announces itself. The brokers of Kafka and of earlier releases do not, and are
     /// known once they have fetched as followers. With an authorizer, both ways need CLUSTER_ACTION.
     pub fn is_of_node(&self) -> bool {
-        let may_act_as_node = || {
-            let Some(authorization) = &self.node.security.authorization else { return true };
-            self.caller().is_some_and(|caller| {
-                authorization.authorize(caller, PEER, Operation::ClusterAction, Resource::Cluster, Audit::Quiet).is_ok()
-            })
-        };
         self.is_controller
             || self.follower.load(Ordering::Relaxed) >= 0
-            || self.announced_node.load(Ordering::Relaxed) && may_act_as_node()
+            || self.announced_node.load(Ordering::Relaxed) && self.may_act_as_node()
+    }
+
+    /// Whether the peer has CLUSTER_ACTION. Any client can claim to be a node, so a claim alone must grant nothing.
+    pub(crate) fn may_act_as_node(&self) -> bool {
+        let Some(authorization) = &self.node.security.authorization else { return true };
+        self.caller().is_some_and(|caller| {
+            authorization.authorize(caller, PEER, Operation::ClusterAction, Resource::Cluster, Audit::Quiet).is_ok()
+        })
     }
 
     pub fn caller(&self) -> Option<&Caller> {

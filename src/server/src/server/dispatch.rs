@@ -94,7 +94,7 @@ impl Api {
         let own = context.connection.is_controller.then(|| Exchange::of(&context.header, &body)).flatten();
         let Some(own) = own.map(Arc::new) else { return self.start_here(context, body) };
         // Quotas do not apply between nodes.
-        context.spent.as_deref().into_iter().for_each(Spent::exempt);
+        context.spent.as_deref().filter(|_| context.connection.may_act_as_node()).into_iter().for_each(Spent::exempt);
         context.own = Some(Arc::clone(&own));
         let header = context.header.clone();
         let answer = self.start_here(context, body);

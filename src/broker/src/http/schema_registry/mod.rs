@@ -1,12 +1,15 @@
 //! The schema registry's REST API. This file authenticates and authorizes calls at a node's port, `port` serves HTTP,
-//! and [`front`] is the same port without a node. Everything runs on the data runtime.
+//! `listener` chooses its TLS and logins, and [`front`] is the same port without a node. Everything runs on the data
+//! runtime.
 //!
 //! The crate `ottla_registry` has the routes, and [`calls`] takes each call to the leader of `_schemas`.
 
 pub mod front;
+mod listener;
 mod port;
 mod timer;
 
+use self::listener::Choice;
 use self::port::{Peer, Service, refused};
 use super::login::{Logins, User};
 use crate::http::binding::Acceptor;
@@ -15,6 +18,8 @@ use crate::node::Node;
 use crate::security::listeners::Guard;
 use crate::server::schema_registry::calls;
 use hyper::{HeaderMap, StatusCode};
+use ottla_base::config::layers::REGISTRY_LISTENER;
+use ottla_base::sync::Mutex;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_net::task::boxed;
 use ottla_registry::call::{Call, Reply};
@@ -22,7 +27,6 @@ use ottla_registry::errors::{Code, Error};
 use ottla_registry::request::Request;
 use ottla_security::tls;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
@@ -37,38 +41,49 @@ pub fn bind(address: &str) -> Result<Bound, BindError> {
 
 /// Starts serving on the current runtime. Returns the URL.
 pub fn open(Bound { sockets, address, hosts, url }: Bound, node: &Arc<Node>) -> io::Result<String> {
-    let (name, guard) = guard_of(node).unzip();
+    let chosen = listener::choose(node);
     // Use `localhost` with TLS, because certificates usually list host names and rarely IP addresses.
     let secured = || url.replace("http://", "https://").replace("//127.0.0.1:", "//localhost:");
-    let url = if guard.as_ref().is_some_and(|guard| guard.tls.is_some()) { secured() } else { url };
-    let name = name.unwrap_or_default();
-    tracing::info!("Schema registry on {address}, at {url}, with the TLS and logins of the listener {name}");
-    if guard.is_some_and(|guard| !guard.takes_http_logins()) {
-        tracing::warn!("The schema registry rejects all requests: {}.", http::login::ONLY_KERBEROS);
+    let url = if chosen.as_ref().is_ok_and(|it| it.guard.tls.is_some()) { secured() } else { url };
+    match &chosen {
+        Ok(choice) => {
+            let name = &choice.name;
+            tracing::info!("Schema registry on {address}, at {url}, with the TLS and logins of the listener {name}");
+            warn_about(choice);
+        }
+        Err(why) => {
+            tracing::warn!("The schema registry on {address} rejects all requests. {why}. Correct the configuration.");
+        }
     }
-    let service = NodeService { node: Arc::clone(node), logins: Logins::default() };
+    let listener = Mutex::new(chosen.ok().map(|it| it.name));
+    let service = NodeService { node: Arc::clone(node), logins: Logins::default(), listener };
     tokio::spawn(boxed(port::accept(Acceptor::new(sockets)?, hosts, node.config.strictness(), service)));
     Ok(url)
 }
 
-/// Returns the strictest client listener, whose TLS and logins the port uses. Returns `None` while some listener
-/// rejects all clients, because that may be the strictest.
-fn guard_of(node: &Node) -> Option<(String, Arc<Guard>)> {
-    let all = node.security.of_broker(&node.config).into_iter().map(|(name, guard)| Some((name, guard?)));
-    let mut all: BTreeMap<_, _> = all.collect::<Option<_>>()?;
-    // Prefer another secured listener, because the inter-broker listener may have credentials only for brokers. If the
-    // others are unsecured, assume that they serve local tools and that clients use the inter-broker listener.
-    if let Some((name, own)) = all.remove_entry(&node.config.inter_broker_listener)
-        && !all.values().any(|other| !other.is_open() || other.tls.is_some() && own.sasl.is_none())
-    {
-        all.insert(name, own);
+fn warn_about(Choice { name, guard, tied_with }: &Choice) {
+    if !guard.takes_http_logins() {
+        tracing::warn!("The schema registry rejects all requests: {}.", http::login::ONLY_KERBEROS);
     }
-    all.into_iter().rev().max_by_key(|(_, guard)| (!guard.is_open(), guard.tls.is_some(), guard.takes_http_logins()))
+    if guard.sasl.as_ref().is_some_and(|sasl| sasl.accepts_unsigned_tokens()) {
+        tracing::warn!(
+            "The schema registry accepts unsigned tokens, as the listener {name} does, so its clients can act as any \
+             user. Configure a validator for OAUTHBEARER, or select another listener with {REGISTRY_LISTENER}."
+        );
+    }
+    if let Some(other) = tied_with {
+        tracing::warn!(
+            "The listeners {name} and {other} are equally strict. The schema registry uses {name}, which comes first in \
+             listeners, so the credentials of {other} may not work there. Select one with {REGISTRY_LISTENER}."
+        );
+    }
 }
 
 struct NodeService {
     node: Arc<Node>,
     logins: Logins,
+    /// The listener that the log has last named.
+    listener: Mutex<Option<String>>,
 }
 
 impl Service for NodeService {
@@ -91,12 +106,17 @@ impl Service for NodeService {
 
 impl NodeService {
     fn guard(&self) -> Result<Arc<Guard>, Error> {
-        let guard = guard_of(&self.node).map(|(_, guard)| guard);
-        guard.ok_or_else(|| {
-            Code::Unavailable.says(
-                "A listener of this node rejects all connections, because its security settings cannot be applied",
-            )
-        })
+        let choice = listener::choose(&self.node).map_err(|why| Code::Unavailable.says(why.to_string()))?;
+        let before = self.listener.lock().replace(choice.name.clone());
+        if before.as_ref() != Some(&choice.name) {
+            tracing::warn!(
+                "After a change of dynamic settings, the schema registry uses the TLS and logins of the listener {}. \
+                 Its clients need that listener's credentials. To select a listener, set {REGISTRY_LISTENER}.",
+                choice.name
+            );
+            warn_about(&choice);
+        }
+        Ok(choice.guard)
     }
 }
 

@@ -12,6 +12,7 @@ use crate::telemetry::loggers::{PROCESS, Refused};
 use ottla_base::config::BrokerConfig;
 use ottla_base::config::dynamic::{self, BrokerResource, Change};
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_controller::duplicates;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::image::ConfigResource;
 use ottla_metadata::requests::{AlterConfigOp, AlterConfigs, IncrementalAlterConfigs, OpType, Request, Response, Via};
@@ -72,9 +73,20 @@ async fn alter_at_controller(
     let mut asked = Vec::with_capacity(alterations.len());
     let node = context.node();
     let mut answered = Vec::new();
+    let topics = alterations.iter().map(|it| &it.resource).filter(|it| it.resource_type == ConfigResource::TOPIC);
+    let repeated = duplicates(topics.map(|topic| topic.name.as_str()));
+    let mut reported = BTreeSet::new();
     for alteration in alterations {
         let resource = &alteration.resource;
         match form {
+            // Strict mode could reject just one of the entries, and the controller would then see no duplicate.
+            _ if resource.resource_type == ConfigResource::TOPIC && repeated.contains(resource.name.as_str()) => {
+                match authorize(context, resource) {
+                    Ok(()) if !reported.insert(resource) => {}
+                    Ok(()) => answered.push((resource.clone(), invalid("Duplicate resource."))),
+                    Err(error) => answered.push((resource.clone(), error)),
+                }
+            }
             _ if resource.resource_type != ConfigResource::BROKER_LOGGER => match admit(context, alteration) {
                 Ok(()) => asked.push(alteration),
                 Err(error) => answered.push((resource.clone(), error)),

@@ -25,17 +25,21 @@ typed_api!("DeleteRecords", 0..=2, DeleteRecordsRequest, handle; Delete Topic);
 async fn handle(context: RequestContext, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let mut response = DeleteRecordsResponse::default();
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
-    let of_metadata = check_metadata_topic(&context, &request).await;
-    let raise = |topic: &DeleteRecordsTopic| -> Vec<_> {
+    // Authorize each topic only once. The ACLs may change, and a second check could allow an unguarded deletion.
+    let topics = request.topics.iter().filter(|topic| !topic.partitions.is_empty());
+    let topics: Vec<_> =
+        topics.map(|topic| (topic, context.authorize(Operation::Delete, Resource::Topic(&topic.name)))).collect();
+    let needs_guard =
+        topics.iter().any(|(topic, allowed)| allowed.is_ok() && &*topic.name == REMOTE_LOG_METADATA_TOPIC);
+    let of_metadata = if needs_guard { check_metadata_topic(&context).await } else { Ok(()) };
+    let raise = |topic: &DeleteRecordsTopic, allowed: Result<(), KafkaError>| -> Vec<_> {
         let each = topic.partitions.iter();
-        let allowed = context.authorize(Operation::Delete, Resource::Topic(&topic.name));
         let allowed = allowed.and(if &*topic.name == REMOTE_LOG_METADATA_TOPIC { of_metadata } else { Ok(()) });
         each.map(|asked| (asked.partition_index, allowed.and_then(|()| raise_log_start(&context, &topic.name, asked))))
             .collect()
     };
     // Raise all log start offsets before waiting for any, so that followers learn them in the same fetches.
-    let topics = request.topics.iter().filter(|topic| !topic.partitions.is_empty());
-    let raised: Vec<_> = topics.map(|topic| (topic, raise(topic))).collect();
+    let raised: Vec<_> = topics.into_iter().map(|(topic, allowed)| (topic, raise(topic, allowed))).collect();
     for (topic, partitions) in raised {
         let mut out = DeleteRecordsTopicResult::default().with_name(topic_name(topic.name.to_string()));
         for (index, started) in partitions {
@@ -59,12 +63,9 @@ async fn handle(context: RequestContext, request: DeleteRecordsRequest) -> Delet
 
 /// Rejects the deletion of records that `__remote_log_metadata` must keep. The reason is logged, because the response
 /// has no field for it.
-async fn check_metadata_topic(context: &RequestContext, request: &DeleteRecordsRequest) -> Result<(), KafkaError> {
+async fn check_metadata_topic(context: &RequestContext) -> Result<(), KafkaError> {
     let node = context.node();
-    if request.topics.iter().any(|topic| &*topic.name == REMOTE_LOG_METADATA_TOPIC)
-        && context.may(Operation::Delete, Resource::Topic(REMOTE_LOG_METADATA_TOPIC))
-        && let Some(why) = metadata_refusal(&node.metadata.latest(), node.remote.as_ref()).await
-    {
+    if let Some(why) = metadata_refusal(&node.metadata.latest(), node.remote.as_ref()).await {
         // Write the reason only to the log, because it may name a topic that a web UI user must not see.
         if node.rejections.admit_warning(None, "DeleteRecords", &why) {
             tracing::warn!("Rejected a DeleteRecords request, and nothing was deleted. {why}");

@@ -19,6 +19,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::requests::{DeleteTopics, Request, Response};
 use ottla_protocol::messages::delete_topics_response::DeletableTopicResult;
 use ottla_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
+use std::collections::BTreeSet;
 
 typed_api!("DeleteTopics", 1..=6, DeleteTopicsRequest, handle, FORWARDING; Delete Cluster, Delete Topic, Describe Topic);
 
@@ -56,6 +57,7 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
         request.topic_names.iter().map(|n| (Some(n.to_string()), ZERO_UUID)).collect()
     };
     let mut response = DeleteTopicsResponse::default();
+    let mut invalid = take_invalid(&mut topics);
     let mut refused = Vec::new();
     if !context.may(Operation::Delete, Resource::Cluster) {
         topics.retain(|(name, id)| {
@@ -103,9 +105,13 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
     };
     let results: Vec<(Option<String>, Uuid, ApiError)> = match answer {
         Ok(results) => results.into_iter().map(|r| (r.name, r.topic_id, r.error)).collect(),
-        Err(error) => topics.into_iter().map(|(name, id)| (name, id, error.clone())).collect(),
+        Err(error) => {
+            // An error of the entire request, such as disabled deletion, takes precedence.
+            invalid.iter_mut().for_each(|(.., own)| *own = error.clone());
+            topics.into_iter().map(|(name, id)| (name, id, error.clone())).collect()
+        }
     };
-    let responses = results.into_iter().chain(refused).map(|(name, id, error)| {
+    let responses = invalid.into_iter().chain(results).chain(refused).map(|(name, id, error)| {
         let mut out = DeletableTopicResult::default();
         out.name = match name {
             Some(name) => Some(topic_name(name)),
@@ -121,6 +127,34 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
     response.with_responses(responses.collect())
 }
 
+/// Removes the duplicates, and the entries that do not have exactly one of name and id. Returns their results, one for
+/// all copies of a duplicate. Kafka rejects them before it checks permissions, so they must not reach the controller.
+fn take_invalid(topics: &mut Vec<(Option<String>, Uuid)>) -> Vec<(Option<String>, Uuid, ApiError)> {
+    let mut seen = BTreeSet::new();
+    let repeated: BTreeSet<_> = topics.iter().filter(|topic| !seen.insert(*topic)).cloned().collect();
+    let mut reported = BTreeSet::new();
+    let mut results = Vec::new();
+    topics.retain(|topic| {
+        let why = match topic {
+            (None, ZERO_UUID) => "Neither topic name nor id were specified.",
+            (Some(_), id) if *id != ZERO_UUID => "You may not specify both topic name and topic id.",
+            _ if !repeated.contains(topic) => return true,
+            _ if !reported.insert(topic.clone()) => return false,
+            (Some(_), _) => "Duplicate topic name.",
+            (None, _) => "Duplicate topic id.",
+        };
+        results.push((topic.0.clone(), topic.1, ApiError::new(KafkaError::InvalidRequest, why)));
+        false
+    });
+    // Kafka lists the malformed entries first, then the duplicate names, then the duplicate ids.
+    results.sort_by_key(|(name, id, _)| match (name, *id == ZERO_UUID) {
+        (None, true) | (Some(_), false) => 0,
+        (Some(_), true) => 1,
+        (None, false) => 2,
+    });
+    results
+}
+
 /// Checks that the caller may delete a topic. A rejection names the topic only to a caller that may describe it. Others
 /// do not learn whether it exists.
 fn authorize(context: &RequestContext, name: Option<&str>, id: Uuid) -> Result<(), (Option<String>, KafkaError)> {
@@ -128,7 +162,7 @@ fn authorize(context: &RequestContext, name: Option<&str>, id: Uuid) -> Result<(
     let Some(known) = name.or(image.topic_name(id).map(|name| &**name)) else {
         // Reject an unknown id here: the controller may already know the topic, and would delete it without a
         // permission check.
-        return if id == ZERO_UUID { Ok(()) } else { Err((None, KafkaError::UnknownTopicId)) };
+        return Err((None, KafkaError::UnknownTopicId));
     };
     let may_describe = context.may(Operation::Describe, Resource::Topic(known));
     let told = (may_describe || name.is_some()).then(|| known.to_owned());

@@ -13,7 +13,7 @@
 //!   CORRUPT_MESSAGE. A consumer gets KAFKA_STORAGE_ERROR if another replica is in sync, else CORRUPT_MESSAGE.
 //! - A throttled replica that is not in sync gets no records while the leader's replication quota is exceeded.
 //! - A replica id that is not among a partition's replicas is NOT_LEADER_OR_FOLLOWER: nobody becomes a follower by
-//!   saying so (CVE-2018-1288). A follower needs CLUSTER_ACTION.
+//!   saying so (CVE-2018-1288). A follower needs CLUSTER_ACTION, also to be exempt from the request quota.
 //! - Leaders and followers tell each other what DeleteRecords has removed, in a tagged field that Kafka skips.
 //! - Permissions are checked whenever a partition is read. All partitions of a session are read again when the ACLs
 //!   change, or when a consumer uses another connection.
@@ -196,7 +196,9 @@ fn report_paused(context: &RequestContext, fetch: &FetchPartitions) {
     let Some(controls) = &context.node().controls else { return };
     for FetchPartition { topic, partition, .. } in fetch.partitions.iter().map(|wanted| &wanted.partition) {
         let topic = topic.as_deref().unwrap_or_default();
-        if context.node().find_replica(topic, *partition).is_ok_and(|replica| replica.is_leader()) {
+        if context.may(Operation::Read, Resource::Topic(topic))
+            && context.node().find_replica(topic, *partition).is_ok_and(|replica| replica.is_leader())
+        {
             controls.consumers.on_paused_fetch(context.client_id(), topic, *partition, context.connection.number);
         }
     }

@@ -37,15 +37,13 @@ async fn handle(context: RequestContext, request: FindCoordinatorRequest) -> Fin
     let version = context.version();
     let strict = StrictFirstUse::of(&context, Leniency::FirstCoordinator);
     let mut response = FindCoordinatorResponse::default();
-    // Check this once for all keys, because it may send requests to other brokers.
-    let served =
-        if request.key_type == TRANSACTION { context.node().transactions.check_served().await } else { Ok(()) };
+    let mut support = None;
     let mut has_caught_up = false;
     if version >= 4 {
         for key in &request.coordinator_keys {
             let allowed = authorize(&context, request.key_type, key);
-            let (error, found) =
-                find(&context, strict, &mut has_caught_up, request.key_type, key, allowed.and(served)).await;
+            let served = check_served(&context, request.key_type, allowed, &mut support).await;
+            let (error, found) = find(&context, strict, &mut has_caught_up, request.key_type, key, served).await;
             let mut coordinator = Coordinator::default().with_key(text(key.to_string())).with_error_code(error.code());
             // Kafka throws at a kind that it does not know, and only then gives a text.
             let is_known =
@@ -60,7 +58,8 @@ async fn handle(context: RequestContext, request: FindCoordinatorRequest) -> Fin
     }
     let key_type = if version >= 1 { request.key_type } else { GROUP };
     let allowed = authorize(&context, key_type, &request.key);
-    let (error, found) = find(&context, strict, &mut has_caught_up, key_type, &request.key, allowed.and(served)).await;
+    let served = check_served(&context, key_type, allowed, &mut support).await;
+    let (error, found) = find(&context, strict, &mut has_caught_up, key_type, &request.key, served).await;
     response.error_code = error.code();
     if version >= 1 {
         response.error_message = Some(text(error_text(error, allowed)));
@@ -76,6 +75,22 @@ fn authorize(context: &RequestContext, key_type: i8, key: &str) -> Result<(), Ka
         TRANSACTION => context.authorize(Operation::Describe, Resource::TransactionalId(key)),
         SHARE if context.version() >= 6 => context.authorize(Operation::ClusterAction, Resource::Cluster),
         _ => Ok(()),
+    }
+}
+
+/// Checks that all brokers support transactions. That may send requests to them, so it is done only for an authorized
+/// key, and `support` keeps the result for the other keys.
+async fn check_served(
+    context: &RequestContext,
+    key_type: i8,
+    allowed: Result<(), KafkaError>,
+    support: &mut Option<Result<(), KafkaError>>,
+) -> Result<(), KafkaError> {
+    allowed?;
+    match *support {
+        _ if key_type != TRANSACTION => Ok(()),
+        Some(known) => known,
+        None => *support.insert(context.node().transactions.check_served().await),
     }
 }
 

@@ -44,11 +44,12 @@ fn list(context: &RequestContext, request: &ListTransactionsRequest) -> Result<L
             && (states.is_empty() || states.contains(transaction.state.name()))
             && (duration_filter < 0 || age_ms > duration_filter)
     })?;
+    // Authorize first, so that a caller cannot run a costly pattern on ids that it may not see.
+    listed.retain(|(id, ..)| context.may(Operation::Describe, Resource::TransactionalId(id)));
     if let Some(pattern) = request.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty()) {
         let pattern = re2::whole(pattern).map_err(|_| KafkaError::InvalidRegularExpression)?;
         listed.retain(|(id, ..)| pattern.is_match(id));
     }
-    listed.retain(|(id, ..)| context.may(Operation::Describe, Resource::TransactionalId(id)));
     let listed = listed.into_iter().map(|(id, producer_id, state)| {
         TransactionState::default()
             .with_transactional_id(TransactionalId(text(&*id)))

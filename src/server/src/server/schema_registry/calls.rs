@@ -11,20 +11,18 @@
 //! Between nodes a call travels as HTTP's method, target and body, in Ottla's own API on broker listeners. So it has
 //! the TLS and authentication that brokers have anyway, and the leader needs no registry port.
 
+use super::others::{GroupsUnknown, other_registry};
 use crate::node::Node;
 use crate::node::controls::Controls;
 use crate::time::{self, Instant};
 use ottla_base::errors::KafkaError;
-use ottla_net::task::boxed;
 use ottla_protocol::api::PEER;
-use ottla_protocol::messages::ListGroupsRequest;
 use ottla_registry::TOPIC;
 use ottla_registry::call::{Call, REPLY_BYTES_MAX, Reply, Sender};
 use ottla_registry::errors::{Code, Error};
 use ottla_registry::request::{Request, Route};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::JoinSet;
 
 /// The timeout of a call. It exceeds the time that the controller takes to replace a frozen leader.
 pub const TIME_MAX: Duration = Duration::from_secs(15);
@@ -32,10 +30,6 @@ const BACKOFF_MIN: Duration = Duration::from_millis(2);
 const BACKOFF_MAX: Duration = Duration::from_millis(100);
 /// How long a call by id waits for a leader before the node reads its own replica.
 const LOCAL_READ_DELAY: Duration = Duration::from_secs(1);
-/// The timeout for listing a broker's groups. It is needed because a frozen broker is not fenced immediately.
-const LIST_GROUPS_TIMEOUT: Duration = Duration::from_secs(5);
-/// The protocol type of the group in which Confluent's registries, and Karapace's, elect their writer.
-const OTHER_REGISTRIES: &str = "sr";
 
 enum Attempt {
     Answered(Reply),
@@ -197,11 +191,6 @@ async fn without_topic(node: &Arc<Node>, mut request: Request) -> Attempt {
     }
 }
 
-/// A broker has not listed its groups, so another registry may be running.
-#[derive(Debug, thiserror::Error)]
-#[error("groups cannot be listed: {}", .0.name())]
-struct GroupsUnknown(KafkaError);
-
 /// Returns why nothing may be written now, if there is a reason.
 async fn write_refusal(node: &Arc<Node>, request: &Request) -> Result<Option<String>, GroupsUnknown> {
     match other_registry(node).await? {
@@ -224,45 +213,6 @@ async fn broker_without_contexts(node: &Node) -> Option<i32> {
         }
     }
     None
-}
-
-async fn other_registry(node: &Arc<Node>) -> Result<Option<String>, GroupsUnknown> {
-    let mut listings = JoinSet::new();
-    for broker in node.metadata.image().alive_brokers() {
-        listings.spawn(boxed(registry_group(Arc::clone(node), broker.id)));
-    }
-    let mut groups = Vec::new();
-    let mut failure = None;
-    while let Some(listed) = listings.join_next().await {
-        match listed.unwrap_or(Err(KafkaError::UnknownServerError)) {
-            Ok(group) => groups.extend(group),
-            Err(error) => failure = Some(error),
-        }
-    }
-    match (groups.into_iter().min(), failure) {
-        (Some(group), _) => Ok(Some(format!(
-            "Another schema registry runs on this cluster, as the group {group:?}. Nothing is changed here until it has stopped"
-        ))),
-        (None, Some(error)) => Err(GroupsUnknown(error)),
-        (None, None) => Ok(None),
-    }
-}
-
-/// Returns the first running group of another registry that `broker` coordinates.
-async fn registry_group(node: Arc<Node>, broker: i32) -> Result<Option<String>, KafkaError> {
-    let is_running = |protocol: &str, state: &str| protocol == OTHER_REGISTRIES && !["Empty", "Dead"].contains(&state);
-    if broker == node.id {
-        let groups = node.groups.list(Vec::new(), Vec::new()).await?.into_iter().flatten();
-        return Ok(groups.filter(|it| is_running(&it.protocol_type, it.group_state)).map(|it| it.group_id).min());
-    }
-    let request = ListGroupsRequest::default();
-    let response = time::timeout(LIST_GROUPS_TIMEOUT, Box::pin(node.admin_brokers.ask(broker, &request, 5..=5))).await;
-    let response = response.unwrap_or(Err(KafkaError::RequestTimedOut))?;
-    if response.error_code != 0 {
-        return Err(KafkaError::from_code(response.error_code).unwrap_or(KafkaError::UnknownServerError));
-    }
-    let running = response.groups.iter().filter(|it| is_running(&it.protocol_type, &it.group_state));
-    Ok(running.map(|it| it.group_id.to_string()).min())
 }
 
 async fn forward(node: &Node, leader: i32, call: &Call) -> Attempt {

@@ -22,7 +22,7 @@ pub(super) fn respond(context: &RequestContext, params: &Params, fetch: &FetchPa
     let mut outcomes = Vec::with_capacity(reads.order.len());
     outcomes.extend(reads.iter().map(|(at, read)| (at, outcome(read))));
     if params.replica_id >= 0 {
-        if let Some(spent) = &context.spent {
+        if let Some(spent) = context.spent.as_ref().filter(|_| context.connection.may_act_as_node()) {
             spent.exempt();
         }
         count_throttled(context, reads);
