@@ -56,6 +56,10 @@ fn a_reader_gets_only_the_activity_that_it_may_describe() {
     let shown = node.call("GET", "/activity", json!({})).to_string();
     assert!(shown.contains("mine") && !shown.contains("secret"), "{shown}");
     assert_eq!(topics(&node, "?topic=secret"), json!([]));
+    let writer = |node: &Controlled| topics(node, "?topic=mine")[0]["writers"][0]["text"].as_str().unwrap().to_owned();
+    assert_eq!(writer(&node), "a client wrote 1 record to partition 0");
+    node.allow_alice(Operation::Describe, ResourceType::Cluster, "kafka-cluster");
+    assert!(writer(&node).starts_with("client \""));
 }
 
 #[test]

@@ -115,9 +115,11 @@ fn a_reader_gets_only_the_diagnoses_whose_resources_it_may_describe() {
     let shown = diagnoses(&node).to_string();
     assert!(!shown.contains("secret") && !shown.contains("more case"), "{shown}");
     assert_eq!(each(&each(&diagnoses(&node), "subject"), "topics"), json!([["mine"]]));
+    assert!(shown.contains("A client writes to topic"), "{shown}");
     node.allow_alice(Operation::Describe, ResourceType::Cluster, "kafka-cluster");
     wait_for("the stranger", || each(&diagnoses(&node), "id") == json!(["wrong-protocol", "unsafe-producer"]));
     assert!(diagnoses(&node)[0]["advice"].as_str().unwrap().contains("security.protocol=SASL_PLAINTEXT"));
+    assert!(diagnoses(&node)[1]["evidence"].as_str().unwrap().starts_with("Client \""));
 }
 
 #[test]

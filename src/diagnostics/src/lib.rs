@@ -34,7 +34,7 @@ pub use groups::Rebalance;
 pub use observations::Observations;
 pub use repeats::{Repeats, Summary};
 #[doc(hidden)]
-pub use rules::Cases;
+pub use rules::{Cases, ClientIds};
 pub use rules::{Coverage, diagnose, rebalances};
 #[doc(hidden)]
 pub use table::Table;

@@ -532,7 +532,43 @@ fn a_hidden_case_leaves_no_trace_in_a_merged_diagnosis() {
     begin_writing(&mut cluster, "shop-2", "secret", 1);
     cluster.has("unsafe-producer", &["mine", "secret"]);
     let is_visible = |it: &Diagnosis| !it.subject.topics.contains("secret");
-    assert_eq!(Cases::find(&cluster.snapshots(), Coverage::AllBrokers).merge_visible(is_visible), alone);
+    assert_eq!(
+        Cases::find(&cluster.snapshots(), Coverage::AllBrokers, ClientIds::All).merge_visible(is_visible),
+        alone
+    );
+}
+
+#[test]
+fn a_client_id_without_a_known_group_can_be_hidden_in_every_diagnosis() {
+    let mut cluster = Cluster::new();
+    for (id, topic) in [("producer-secret", "a"), ("secret-StreamThread-1-producer", "b")] {
+        begin_writing(&mut cluster, id, topic, 1);
+    }
+    let [mut writer, mut reader] = ["producer-secret", "consumer-secret-1"].map(|id| cluster.connect(LEADER, id));
+    let cause = Cause::BatchTooLarge { topic: "a".into(), bytes: 2_000, limit: 1_000 };
+    cluster.see(&writer, Event::Rejected { cause: &cause, subject: Subject::default().topic("a") });
+    cluster.logs.push(("payments", true));
+    cluster.see(&reader, Event::TopicMissing("paymnets"));
+    cluster.produce(&mut writer, -1, 7, Some("transfers"));
+    for _ in 0..5 {
+        cluster.now_ms += 1_000;
+        cluster.fetch(&mut reader, 4, 4);
+    }
+    let member = cluster.connect(LEADER, "consumer-billing-1");
+    let partition = TopicPartition::new("bills", 0);
+    cluster.see(&member, Event::GotCommittedOffsets { group: "billing", offsets: vec![(partition.clone(), None)] });
+    cluster.see(&member, Event::GotEndOffset { partition: partition.clone(), offset: 10, records: 10 });
+    cluster.see(&member, Event::BeganReading { partition, offset: 10 });
+
+    let [all, hidden] = [ClientIds::All, ClientIds::OfGroups]
+        .map(|ids| Cases::find(&cluster.snapshots(), Coverage::AllBrokers, ids).merge_visible(|_| true));
+    for id in [Id::RecordTooLarge, Id::TopicNobodyWrites, Id::OpenTransaction, Id::UnsafeProducer] {
+        assert!(all.iter().any(|it| it.id == id && it.evidence.contains("secret")), "{id:?} in {all:?}");
+        assert!(hidden.iter().any(|it| it.id == id), "{id:?} in {hidden:?}");
+    }
+    let text = format!("{hidden:?}");
+    assert!(!text.contains("secret") && text.contains("consumer-billing-1"), "{text}");
+    assert!(text.contains("A client writes to topic") && text.contains("1 more case"), "{text}");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! `/activity`: what happened to the records. Each call gathers the facts of all brokers.
 //!
-//! Invariant: a reader sees only the topics and groups that it may describe.
+//! Invariant: a reader sees only the topics and groups that it may describe. It sees a client id only if it may
+//! describe the client's group or the cluster.
 
 use super::diagnoses::gather_part;
 use super::{Answer, Refusal, User};
@@ -40,6 +41,7 @@ pub async fn list(node: &Arc<Node>, user: &User, since: Option<i64>, topic: Opti
             topic.as_ref().is_none_or(|only| only == name) && user.may(Operation::Describe, Resource::Topic(name))
         }
         Visible::Group(name) => user.may(Operation::Describe, Resource::Group(name)),
+        Visible::ClientIds => user.may(Operation::Describe, Resource::Cluster),
         Visible::Clients => topic.is_none() && user.may(Operation::Describe, Resource::Cluster),
     };
     let summarizing = tokio::task::spawn_blocking(move || json!(summarize(&nodes, scope, &may_see)));

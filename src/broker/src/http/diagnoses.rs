@@ -1,13 +1,14 @@
 //! `/diagnoses`, and what the web UI shows of clients and rebalances. Each call gathers the observations of all brokers.
 //!
-//! Invariant: a reader gets a diagnosis only if it may describe every resource that the diagnosis names.
+//! Invariant: a reader gets a diagnosis only if it may describe every resource that the diagnosis names. It sees a
+//! client id only if it may describe the client's group or the cluster.
 
 use super::{Answer, Refusal, User};
 use crate::node::Node;
 use crate::node::observer::ClientConnections;
 use crate::server::handlers::observations::{self, Part};
 use crate::time;
-use ottla_diagnostics::{Cases, Coverage, Diagnosis, Id, Observations, Subject};
+use ottla_diagnostics::{Cases, ClientIds, Coverage, Diagnosis, Id, Observations, Subject};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_net::task::boxed;
 use ottla_protocol::api::PEER;
@@ -26,8 +27,10 @@ pub async fn list(node: &Arc<Node>, user: &User) -> Answer {
     let (nodes, unreached) = gather::<Observations>(node, Part::Observations).await?;
     let coverage = if unreached.is_empty() { Coverage::AllBrokers } else { Coverage::SomeBrokers };
     let since_ms = node.clock.now().wall_ms - AGE_MS_MAX;
-    let cases =
-        tokio::task::spawn_blocking(move || Cases::find(&nodes, coverage)).await.map_err(|_| Refusal::stopping())?;
+    let ids = if user.may(Operation::Describe, Resource::Cluster) { ClientIds::All } else { ClientIds::OfGroups };
+    let cases = tokio::task::spawn_blocking(move || Cases::find(&nodes, coverage, ids))
+        .await
+        .map_err(|_| Refusal::stopping())?;
     let all = cases.merge_visible(|it| it.time_ms >= since_ms && may_read(user, it));
     let describe = |it: &Diagnosis| {
         let mut value = json!(it);

@@ -4,7 +4,8 @@ use super::consumers::Consumer;
 use super::facts::{Entry, ShareCounts};
 use super::history::merged;
 use super::rows::{LIKE_SECONDS, View};
-use super::words::{partitions, quoted, records};
+use super::words::{client_name, partitions, quoted, records, shown};
+use crate::rules::capitalized;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The kinds of notes. One that is more likely to explain a failure comes first.
@@ -101,7 +102,7 @@ fn started_at_end(view: &View<'_>, consumer: &Consumer<'_>) -> Option<Note> {
     let count: i64 = earlier.iter().map(|(index, offsets)| view.history.log(*index).valid(offsets)).sum();
     let start = if consumer.has_resumed { "resumed at its committed offset" } else { "started at the end" };
     (count > 0 && view.records_of(consumer) == 0).then(|| {
-        (Kind::StartedAtEnd, format!("{} {start}, after {}, and got nothing.", name(consumer), records(count)))
+        (Kind::StartedAtEnd, format!("{} {start}, after {}, and got nothing.", name(view, consumer), records(count)))
     })
 }
 
@@ -109,7 +110,7 @@ fn read_aborted(view: &View<'_>, consumer: &Consumer<'_>) -> Option<Note> {
     let reads = consumer.reads.iter().map(|it| &it.fact).filter(|it| !it.is_read_committed);
     let count: i64 = reads.map(|it| view.history.log(it.partition.index).aborted(&it.offsets)).sum();
     let what = "of aborted transactions, with isolation.level=read_uncommitted";
-    (count > 0).then(|| (Kind::ReadAborted, format!("{} read {} {what}.", name(consumer), records(count))))
+    (count > 0).then(|| (Kind::ReadAborted, format!("{} read {} {what}.", name(view, consumer), records(count))))
 }
 
 /// `consumers` are those of the group that got records.
@@ -167,9 +168,9 @@ fn of_share_group(view: &View<'_>, group: &str, counts: &ShareCounts) -> Option<
     }
 }
 
-fn name(consumer: &Consumer<'_>) -> String {
+fn name(view: &View<'_>, consumer: &Consumer<'_>) -> String {
     match consumer.group {
         Some(group) => format!("A consumer of group {}", quoted(group)),
-        None => format!("Client {}", quoted(&consumer.client.id)),
+        None => capitalized(client_name(shown(view.ids, &consumer.client.id))),
     }
 }

@@ -3,7 +3,8 @@
 use super::consumers::Consumer;
 use super::facts::{Entry, ShareCounts, Write, widen};
 use super::history::{History, merged};
-use super::words::{by_partition, partitions, quoted, records};
+use super::words::{by_partition, client_name, partitions, quoted, records, shown};
+use crate::rules::ClientIds;
 use ottla_base::words::counted;
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -86,6 +87,7 @@ struct Position {
 pub(super) struct View<'a> {
     pub history: &'a History<'a>,
     pub since: i64,
+    pub ids: ClientIds,
     pub consumers: Vec<Consumer<'a>>,
     /// The consumer groups that have read or committed.
     pub groups: BTreeSet<&'a str>,
@@ -138,6 +140,7 @@ impl<'a> View<'a> {
         history: &'a History<'a>,
         mut consumers: Vec<Consumer<'a>>,
         since: i64,
+        ids: ClientIds,
         may_see_group: impl Fn(&str) -> bool,
     ) -> View<'a> {
         // The whole row is hidden, because the Java client's default id contains the name of the group.
@@ -148,7 +151,7 @@ impl<'a> View<'a> {
         let mut share_groups = BTreeMap::<_, ShareCounts>::new();
         history.shares.iter().for_each(|it| share_groups.entry(&*it.fact.group).or_default().add(&it.fact.counts));
         share_groups.retain(|group, _| may_see_group(group));
-        View { history, since, consumers, groups, share_groups, unread: unread(history) }
+        View { history, since, ids, consumers, groups, share_groups, unread: unread(history) }
     }
 
     /// Returns the counts and rows of the topic.
@@ -192,13 +195,13 @@ impl<'a> View<'a> {
         }
         // A retried batch was counted again, but has no offsets of its own.
         let count = written.iter().map(|(index, it)| it.0.min(self.history.log(*index).records(&it.1))).sum();
-        let who = client.map_or("the broker".to_owned(), |id| format!("client {}", quoted(id)));
+        let who = client.map_or("the broker".to_owned(), |id| client_name(shown(self.ids, id)));
         let mut text = format!("{who} wrote {} to {}", records(count), partitions(written.keys().copied()));
         let ages = writes.iter().filter_map(|it| Some(it.time_ms.saturating_sub(it.fact.timestamp_min?) / DAY_MS));
         if let Some(days) = ages.max().filter(|days| *days > 0) {
             text += &format!(", with timestamps up to {} old", counted(days, "day"));
         }
-        let client = client.unwrap_or("ottla").to_owned();
+        let client = client.map_or("ottla", |id| shown(self.ids, id).unwrap_or_default()).to_owned();
         Writer { client, records: count, partitions: written.into_keys().collect(), text }
     }
 
@@ -207,7 +210,9 @@ impl<'a> View<'a> {
         for Entry { fact, .. } in &consumer.reads {
             widen(offsets.entry(fact.partition.index).or_default(), &fact.offsets);
         }
-        reader(&consumer.client.id, consumer.group, self.records_of(consumer), &offsets)
+        let id = &*consumer.client.id;
+        let id = if consumer.group.is_some() { Some(id) } else { shown(self.ids, id) };
+        reader(id, consumer.group, self.records_of(consumer), &offsets)
     }
 
     fn share_readers(&self) -> impl Iterator<Item = Reader> {
@@ -221,7 +226,9 @@ impl<'a> View<'a> {
                 widen(offsets.entry(fact.partition.index).or_default(), &fact.counts.offsets);
             }
         }
-        readers.into_iter().map(|((group, client), (count, offsets))| reader(client, Some(group), count, &offsets))
+        readers
+            .into_iter()
+            .map(|((group, client), (count, offsets))| reader(Some(client), Some(group), count, &offsets))
     }
 
     fn group(&self, group: &str) -> Group {
@@ -246,9 +253,9 @@ fn group_in(client_id: &str) -> Option<&str> {
     Some(client_id.strip_prefix("consumer-")?.rsplit_once('-')?.0).filter(|group| *group != "null")
 }
 
-fn reader(client: &str, group: Option<&str>, count: i64, offsets: &BTreeMap<i32, Range<i64>>) -> Reader {
+fn reader(client: Option<&str>, group: Option<&str>, count: i64, offsets: &BTreeMap<i32, Range<i64>>) -> Reader {
     let of_group = group.map(|group| format!(" of group {}", quoted(group))).unwrap_or_default();
-    let mut text = format!("client {}{of_group} read {}", quoted(client), records(count));
+    let mut text = format!("{}{of_group} read {}", client_name(client), records(count));
     let (idle, read): (Vec<_>, Vec<_>) = offsets.iter().partition(|(_, it)| count > 0 && it.is_empty());
     if !read.is_empty() {
         let starts = read.into_iter().map(|(index, it)| (*index, it.start.to_string()));
@@ -258,7 +265,13 @@ fn reader(client: &str, group: Option<&str>, count: i64, offsets: &BTreeMap<i32,
         text += &format!(", and none in {}", partitions(idle.into_iter().map(|(index, _)| *index)));
     }
     let partitions = offsets.iter().map(|(&partition, it)| Span { partition, from: it.start, to: it.end }).collect();
-    Reader { client: client.to_owned(), group: group.map(str::to_owned), records: count, partitions, text }
+    Reader {
+        client: client.unwrap_or_default().to_owned(),
+        group: group.map(str::to_owned),
+        records: count,
+        partitions,
+        text,
+    }
 }
 
 fn share_group(group: &str, counts: &ShareCounts) -> Group {

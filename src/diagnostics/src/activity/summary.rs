@@ -4,9 +4,9 @@ use super::facts::{Entry, Facts, Role};
 use super::history::{self, History};
 use super::notes::{self, Kind, Note};
 use super::rows::{State, Topic, View};
-use super::words::{listed, quoted};
+use super::words::{client_name, listed, quoted, shown};
 use super::{consumers, screen};
-use crate::rules::Coverage;
+use crate::rules::{ClientIds, Coverage, capitalized};
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +27,8 @@ pub enum Visible<'a> {
     Group(&'a str),
     /// The clients that have used no topic.
     Clients,
+    /// The ids of clients without a known group. They may contain a group id or a transactional id.
+    ClientIds,
 }
 
 #[derive(Debug, Serialize)]
@@ -83,11 +85,13 @@ fn candidates(nodes: &[Facts], since: i64, may_see: &dyn Fn(Visible<'_>) -> bool
         facts.connections.iter().filter_map(move |((number, _), it)| Some(((node, *number), it.fact.closed_ms?)))
     }));
     let histories = history::by_topic(nodes, since);
+    let ids = if may_see(Visible::ClientIds) { ClientIds::All } else { ClientIds::OfGroups };
     let mut candidates = Vec::new();
     for (key @ (name, _), history) in &histories {
         let state = if existing.contains_key(key) { State::Exists } else { State::Deleted };
         let Some(time_ms) = last_use(history, state, since).filter(|_| may_see(Visible::Topic(name))) else { continue };
-        let view = View::new(history, consumers::of(history, &closed, since), since, |it| may_see(Visible::Group(it)));
+        let view =
+            View::new(history, consumers::of(history, &closed, since), since, ids, |it| may_see(Visible::Group(it)));
         let used = history.logs.keys().last().map_or(0, |index| index.unsigned_abs() as usize + 1);
         let partitions = existing.get(key).copied().unwrap_or(used);
         let topic = Topic { topic: (*name).to_owned(), partitions, state, ..view.rows() };
@@ -97,7 +101,8 @@ fn candidates(nodes: &[Facts], since: i64, may_see: &dyn Fn(Visible<'_>) -> bool
     let mut known = BTreeSet::from_iter(existing.keys().chain(histories.keys()).map(|(name, _)| *name));
     for (name, entry) in nodes.iter().flat_map(|it| it.missing.iter()) {
         if entry.mark >= since && known.insert(name) && may_see(Visible::Topic(name)) {
-            let notes = vec![(Kind::Missing, format!("Client {} asked for this topic.", quoted(&entry.fact)))];
+            let who = capitalized(client_name(shown(ids, &entry.fact)));
+            let notes = vec![(Kind::Missing, format!("{who} asked for this topic."))];
             let topic = Topic { topic: name.clone(), ..Topic::default() };
             candidates.push(Candidate { topic, notes, time_ms: entry.time_ms });
         }

@@ -296,9 +296,30 @@ fn a_client_id_reveals_no_hidden_group_while_the_coordinator_is_down() {
         cluster.fetch(&reader, at("t", 0), 0..1);
     }
     let scope = Scope { since: 0, coverage: Coverage::AllBrokers };
-    let text = cluster.report(scope, &|it| it == Visible::Topic("t")).text;
+    let text = cluster.report(scope, &|it| matches!(it, Visible::Topic("t") | Visible::ClientIds)).text;
     assert!(text.contains("consumer-null-2") && !text.contains("secret"), "{text}");
     assert_eq!(cluster.report(scope, &|_| false).text, "There is no activity to show.\n");
+}
+
+#[test]
+fn a_client_id_without_a_known_group_can_be_hidden_in_every_row_and_note() {
+    let (cluster, place) = (Cluster::new(), at("t", 0));
+    let connect = |id: &str| cluster.nodes[0].track(cluster.tick() as u64, Some(Client { id: id.into(), ..client() }));
+    let append = Append { offsets: 0..3, max_timestamp: -1, transaction: None };
+    connect("producer-secret").on_append(place, &append, cluster.tick());
+    cluster.fetch(&connect("secret-StreamThread-1-restore-consumer"), place, 3..3);
+    cluster.nodes[0].on_topic_missing("gone", "consumer-secret-1", cluster.tick());
+    cluster.look_up("g", place);
+    cluster.fetch(&cluster.connect(0), place, 0..3);
+    cluster.expect(0, &[r#""producer-secret" wrote"#, r#"consumer" started at the end"#, r#"secret-1" asked for"#]);
+
+    let scope = Scope { since: 0, coverage: Coverage::AllBrokers };
+    let report = cluster.report(scope, &|it| matches!(it, Visible::Topic(_) | Visible::Group("g")));
+    let json = serde_json::to_string(&report).unwrap();
+    assert!(!json.contains("secret"), "{json}");
+    for part in ["a client wrote 3", "a client read 0", "A client started", "A client asked", r#""app" of group "g""#] {
+        assert!(report.text.contains(part), "{part} in {}", report.text);
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Formats names and lists so that a row stays short.
 
 use super::history::merged;
+use crate::rules::ClientIds;
 use ottla_base::words::counted;
 
 const NAME_CHARS_MAX: usize = 48;
@@ -17,6 +18,16 @@ pub(super) fn quoted(name: &str) -> String {
         chars.splice(NAME_CHARS_MAX * 2 / 3..chars.len() - NAME_CHARS_MAX / 4, "...".chars());
     }
     format!("{:?}", String::from_iter(chars))
+}
+
+/// Returns the id of a client without a known group, if it may be shown.
+pub(super) fn shown(ids: ClientIds, id: &str) -> Option<&str> {
+    (ids == ClientIds::All).then_some(id)
+}
+
+/// Formats `client "app"`, or `a client` if the id is hidden.
+pub(super) fn client_name(id: Option<&str>) -> String {
+    id.map_or_else(|| "a client".to_owned(), |id| format!("client {}", quoted(id)))
 }
 
 /// Joins the first items, and counts the others.

@@ -1,7 +1,7 @@
 //! `unreachable-address`, and the diagnoses that rejections give.
 
-use super::merge::Case;
-use super::words::counted;
+use super::merge::{Case, ClientIds};
+use super::words::{capitalized, counted};
 use crate::diagnosis::{Diagnosis, Id, Subject};
 use crate::observations::{AddressLookups, Observations};
 use std::collections::BTreeMap;
@@ -11,13 +11,13 @@ use std::net::{IpAddr, Ipv4Addr};
 /// sooner.
 const RETRYING_MS_MIN: i64 = 1_000;
 
-pub fn rejections(nodes: &[Observations]) -> Vec<Case> {
+pub fn rejections(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
     let mut found = BTreeMap::<_, Case>::new();
     for (key @ (id, subject, _), it) in nodes.iter().flat_map(|node| node.rejections.iter()) {
         let count = found.get(key).map_or(0, |earlier| earlier.diagnosis.count) + it.count;
         let who = match it.client.id.is_empty() {
             true => "a client".to_owned(),
-            false => it.client.to_string(),
+            false => ids.name(&it.client),
         };
         let place = match subject.topics.first() {
             Some(topic) => format!("for topic {topic:?}"),
@@ -32,12 +32,12 @@ pub fn rejections(nodes: &[Observations]) -> Vec<Case> {
         };
         let (subject, advice) = (subject.clone(), it.advice.clone());
         let diagnosis = Diagnosis { id: *id, subject, count, time_ms: it.time_ms, evidence, advice };
-        found.insert(key, Case::new(&it.client, diagnosis).with_cause(cause));
+        found.insert(key, Case::new(ids.id(&it.client), diagnosis).with_cause(cause));
     }
     found.into_values().collect()
 }
 
-pub fn unreachable_addresses(nodes: &[Observations]) -> Vec<Case> {
+pub fn unreachable_addresses(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
     if nodes.iter().any(|node| node.address_users.is_partial) {
         return Vec::new();
     }
@@ -59,9 +59,9 @@ pub fn unreachable_addresses(nodes: &[Observations]) -> Vec<Case> {
                 false => String::new(),
             };
             let evidence = format!(
-                "Client {:?} at {} reached broker {} at {}, and was given the advertised address {advertised} in {}. No \
+                "{} at {} reached broker {} at {}, and was given the advertised address {advertised} in {}. No \
                  client at that address has produced or fetched.{unresolved}",
-                client.id,
+                capitalized(ids.name(client)),
                 client.address,
                 node.node_id,
                 it.reached,
@@ -73,7 +73,10 @@ pub fn unreachable_addresses(nodes: &[Observations]) -> Vec<Case> {
             );
             let (id, subject) = (Id::UnreachableAddress, Subject::default());
             let diagnosis = Diagnosis { id, subject, count: it.count, time_ms: it.last_ms, evidence, advice };
-            found.insert(user, Case::new(client, diagnosis).with_cause(format!("{listener} {}", client.address)));
+            found.insert(
+                user,
+                Case::new(ids.id(client), diagnosis).with_cause(format!("{listener} {}", client.address)),
+            );
         }
     }
     found.into_values().collect()

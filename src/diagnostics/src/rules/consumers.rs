@@ -1,6 +1,6 @@
 //! `started-at-end`, `stuck-at-offset` and `open-transaction`.
 
-use super::merge::{Case, stem};
+use super::merge::{Case, ClientIds, stem};
 use super::words::{capitalized, counted, seconds};
 use crate::diagnosis::{Diagnosis, Id, Subject};
 use crate::event::{Client, TopicPartition};
@@ -39,7 +39,7 @@ pub fn starts_at_end(nodes: &[Observations]) -> Vec<Case> {
                 .to_owned(),
             subject: Subject { groups, ..Subject::default() }.topic(topic),
         };
-        Some(Case::new(client, diagnosis))
+        Some(Case::of_member(client, diagnosis))
     };
     found.into_iter().filter_map(diagnose).collect()
 }
@@ -91,15 +91,17 @@ pub fn stuck_at_offset(nodes: &[Observations]) -> Vec<Case> {
                     .to_owned();
             let subject = Subject::default().topic(&partition.topic).group(group);
             let diagnosis = Diagnosis { id: Id::StuckAtOffset, subject, count, time_ms: it.time_ms, evidence, advice };
-            found.entry((partition, group)).or_insert_with(|| Case::new(&it.client, diagnosis).with_cause(how));
+            found.entry((partition, group)).or_insert_with(|| Case::of_member(&it.client, diagnosis).with_cause(how));
         }
     }
     found.into_values().collect()
 }
 
-pub fn open_transactions(nodes: &[Observations]) -> Vec<Case> {
+pub fn open_transactions(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
     let mut found = BTreeMap::<_, Case>::new();
     for (partition, it) in nodes.iter().flat_map(|node| node.blocked.iter()) {
+        let positions = positions_of(nodes, partition, &it.client);
+        let ids = if positions.is_empty() { ids } else { ClientIds::All };
         let (which, command) = match &it.transactional_id {
             Some(id) => (
                 format!("The transaction of {id:?}"),
@@ -112,7 +114,7 @@ pub fn open_transactions(nodes: &[Observations]) -> Vec<Case> {
              {}, with {} after it.",
             if it.has_ended { "was" } else { "is" },
             it.offset,
-            capitalized(&it.client),
+            capitalized(ids.name(&it.client)),
             seconds(it.time_ms - it.since_ms),
             counted(it.records, "record")
         );
@@ -127,10 +129,10 @@ pub fn open_transactions(nodes: &[Observations]) -> Vec<Case> {
         };
         let transactional_ids = it.transactional_id.iter().cloned().collect();
         let mut subject = Subject { transactional_ids, ..Subject::default() }.topic(&partition.topic);
-        subject.groups.extend(positions_of(nodes, partition, &it.client).into_iter().map(|(group, _)| group.clone()));
+        subject.groups.extend(positions.into_iter().map(|(group, _)| group.clone()));
         let diagnosis = Diagnosis { id: Id::OpenTransaction, subject, count: 0, time_ms: it.time_ms, evidence, advice };
         let cause = format!("{} {}", stem(&which), it.has_ended);
-        let case = Case::new(&it.client, diagnosis).with_cause(cause);
+        let case = Case::new(ids.id(&it.client), diagnosis).with_cause(cause);
         found.entry((&partition.topic, &it.transactional_id)).or_insert(case).diagnosis.count += 1;
     }
     found.into_values().collect()

@@ -48,7 +48,7 @@ pub fn ghost_members(nodes: &[Observations]) -> impl Iterator<Item = Case> {
                 ghost.session_timeout_ms
             ),
         };
-        Some(Case::new(&ghost.client, diagnosis).with_cause(format!("{remedy} {setting}")))
+        Some(Case::of_member(&ghost.client, diagnosis).with_cause(format!("{remedy} {setting}")))
     })
 }
 
@@ -71,7 +71,7 @@ pub fn idle_members(nodes: &[Observations]) -> impl Iterator<Item = Case> {
                      --partitions N), or give it its own group.id if it needs every record."
                 .to_owned(),
         };
-        Some(Case::new(&idle.client, diagnosis))
+        Some(Case::of_member(&idle.client, diagnosis))
     })
 }
 
@@ -99,7 +99,7 @@ pub fn rebalance_loops(nodes: &[Observations]) -> Vec<Case> {
                 it.rebalance_timeout_ms
             ),
         };
-        Case::new(&it.client, diagnosis)
+        Case::of_member(&it.client, diagnosis)
     });
     cases.collect()
 }

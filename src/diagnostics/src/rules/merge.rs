@@ -17,18 +17,46 @@ const LIST_BYTES_MAX: usize = 60;
 const SEPARATE_CLIENTS_MAX: usize = 3;
 const UUID_LENGTHS: [usize; 5] = [8, 4, 4, 4, 12];
 
+/// The client ids that a reader may see. Libraries derive them from group ids, transactional ids and application ids, in
+/// too many ways to recognise them.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientIds {
+    All,
+    /// Only those of consumers whose groups are in the subject of their diagnosis.
+    OfGroups,
+}
+
+impl ClientIds {
+    /// Returns the id of a client without a known group, if it may be shown.
+    pub(super) fn id(self, client: &Client) -> Option<&str> {
+        (self == ClientIds::All).then_some(&client.id)
+    }
+
+    /// Returns the words for a client without a known group.
+    pub(super) fn name(self, client: &Client) -> String {
+        self.id(client).map_or_else(|| "a client".to_owned(), |_| client.to_string())
+    }
+}
+
 /// One occurrence of a mistake, typically in one topic or group.
 #[derive(Debug)]
 pub struct Case {
     pub diagnosis: Diagnosis,
-    client_id: String,
+    /// `None` if it is hidden, so that not even the merging of cases depends on it.
+    client_id: Option<String>,
     /// Separates the cases of one id and client that need different fixes. It is never shown.
     cause: String,
 }
 
 impl Case {
-    pub fn new(client: &Client, diagnosis: Diagnosis) -> Case {
-        Case { diagnosis, client_id: client.id.clone(), cause: String::new() }
+    pub fn new(client_id: Option<&str>, diagnosis: Diagnosis) -> Case {
+        Case { diagnosis, client_id: client_id.map(str::to_owned), cause: String::new() }
+    }
+
+    /// Creates the case of a consumer whose groups are in the subject.
+    pub fn of_member(client: &Client, diagnosis: Diagnosis) -> Case {
+        Case::new(Some(&client.id), diagnosis)
     }
 
     pub fn with_cause(self, cause: impl Into<String>) -> Case {
@@ -36,9 +64,10 @@ impl Case {
     }
 
     fn client_stem(&self) -> String {
+        let id = self.client_id.as_deref().unwrap_or_default();
         // Java derives a consumer's default client id from its group id.
-        let is_derived = |group: &String| self.client_id.starts_with(&format!("consumer-{group}-"));
-        stem(if self.diagnosis.subject.groups.iter().any(is_derived) { "consumer" } else { &self.client_id })
+        let is_derived = |group: &String| id.starts_with(&format!("consumer-{group}-"));
+        stem(if self.diagnosis.subject.groups.iter().any(is_derived) { "consumer" } else { id })
     }
 }
 
@@ -95,7 +124,11 @@ fn summarize(newest: &Case, older: &[&Case]) -> Diagnosis {
         add_names("topic", topics, subjects().flat_map(|it| &it.topics)),
         add_names("group", groups, subjects().flat_map(|it| &it.groups)),
         add_names("transactional id", transactional_ids, subjects().flat_map(|it| &it.transactional_ids)),
-        add_names("client", &mut BTreeSet::from([newest.client_id.clone()]), older.iter().map(|case| &case.client_id)),
+        add_names(
+            "client",
+            &mut BTreeSet::from_iter(newest.client_id.clone()),
+            older.iter().flat_map(|case| &case.client_id),
+        ),
     ];
     let names = Vec::from_iter(lists.into_iter().flatten()).join("; ");
     let details = if names.is_empty() { names } else { format!(" ({names})") };

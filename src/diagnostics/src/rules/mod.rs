@@ -11,6 +11,8 @@ mod words;
 use crate::diagnosis::Diagnosis;
 use crate::groups::{REBALANCES_MAX, Rebalance};
 use crate::observations::Observations;
+pub use merge::ClientIds;
+pub(crate) use words::capitalized;
 
 /// Whether the observations are those of every broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,7 +24,7 @@ pub enum Coverage {
 /// Runs all rules on the nodes' snapshots, and returns one diagnosis for each client and cause. They are sorted by
 /// severity, and newest first within each kind.
 pub fn diagnose(nodes: &[Observations], coverage: Coverage) -> Vec<Diagnosis> {
-    Cases::find(nodes, coverage).merge_visible(|_| true)
+    Cases::find(nodes, coverage, ClientIds::All).merge_visible(|_| true)
 }
 
 /// What the rules have found in each topic and group.
@@ -31,22 +33,23 @@ pub fn diagnose(nodes: &[Observations], coverage: Coverage) -> Vec<Diagnosis> {
 pub struct Cases(Vec<merge::Case>);
 
 impl Cases {
-    pub fn find(nodes: &[Observations], coverage: Coverage) -> Cases {
+    pub fn find(nodes: &[Observations], coverage: Coverage, ids: ClientIds) -> Cases {
         let mut all = Vec::new();
-        all.extend(connections::rejections(nodes));
-        all.extend(consumers::open_transactions(nodes));
+        all.extend(connections::rejections(nodes, ids));
+        all.extend(consumers::open_transactions(nodes, ids));
         all.extend(consumers::starts_at_end(nodes));
         all.extend(consumers::stuck_at_offset(nodes));
         all.extend(groups::ghost_members(nodes));
         all.extend(groups::idle_members(nodes));
         all.extend(groups::rebalance_loops(nodes));
-        all.extend(producers::mixed_partitioners(nodes));
-        all.extend(producers::unsafe_settings(nodes));
-        all.extend(producers::short_lived(nodes));
+        all.extend(producers::mixed_partitioners(nodes, ids));
+        all.extend(producers::unsafe_settings(nodes, ids));
+        all.extend(producers::short_lived(nodes, ids));
         if coverage == Coverage::AllBrokers {
             // A restarted node has lost its observations, so ignore findings from before the latest restart.
             let since_ms = nodes.iter().map(|node| node.since_ms).max().unwrap_or(0);
-            let by_absence = connections::unreachable_addresses(nodes).into_iter().chain(topics::mistyped(nodes));
+            let by_absence =
+                connections::unreachable_addresses(nodes, ids).into_iter().chain(topics::mistyped(nodes, ids));
             all.extend(by_absence.filter(|it| it.diagnosis.time_ms >= since_ms));
         }
         Cases(all)

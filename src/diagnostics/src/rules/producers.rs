@@ -1,6 +1,6 @@
 //! `mixed-partitioners` and `unsafe-producer`.
 
-use super::merge::{Case, stem};
+use super::merge::{Case, ClientIds, stem};
 use super::words::{capitalized, counted, seconds};
 use crate::diagnosis::{Diagnosis, Id, Subject};
 use crate::event::Partitioner;
@@ -12,7 +12,7 @@ const CERTAIN_BITS: f64 = 16.0;
 /// The most connections with the same partitioners that are compared. Those with the most keys are taken.
 const COMPARED_MAX: usize = 4;
 
-pub fn mixed_partitioners(nodes: &[Observations]) -> Vec<Case> {
+pub fn mixed_partitioners(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
     let mut topics = BTreeMap::<_, BTreeMap<_, Vec<&Keys>>>::new();
     for ((topic_id, _), keys) in nodes.iter().flat_map(|node| node.keys.iter()) {
         if !keys.partitioners.is_empty() {
@@ -30,12 +30,12 @@ pub fn mixed_partitioners(nodes: &[Observations]) -> Vec<Case> {
             alike.into_iter().take(COMPARED_MAX)
         }));
         let pairs = writers.iter().enumerate().flat_map(|(at, a)| writers[at + 1..].iter().map(move |b| (*a, *b)));
-        pairs.filter_map(|(a, b)| compare(a, b)).max_by_key(|case| case.diagnosis.count)
+        pairs.filter_map(|(a, b)| compare(a, b, ids)).max_by_key(|case| case.diagnosis.count)
     };
     topics.into_values().filter_map(diagnose).collect()
 }
 
-fn compare(a: &Keys, b: &Keys) -> Option<Case> {
+fn compare(a: &Keys, b: &Keys, ids: ClientIds) -> Option<Case> {
     if a.partitioners.iter().any(|it| b.partitioners.contains(it)) {
         return None;
     }
@@ -52,7 +52,8 @@ fn compare(a: &Keys, b: &Keys) -> Option<Case> {
         _ if is_certain(a) && is_certain(b) => format!("Two producers partition topic {:?} differently.", a.topic),
         _ => return None,
     };
-    let of = |keys: &Keys| format!("{} match {}", keys.client, keys.partitioners.first().map_or("", name_of));
+    let of =
+        |keys: &Keys| format!("{} match {}", ids.name(&keys.client), keys.partitioners.first().map_or("", name_of));
     let diagnosis = Diagnosis {
         id: Id::MixedPartitioners,
         subject: Subject::default().topic(&a.topic),
@@ -64,7 +65,7 @@ fn compare(a: &Keys, b: &Keys) -> Option<Case> {
                  producers: partitioner=murmur2_random makes librdkafka agree with Java."
                 .to_owned(),
     };
-    Some(Case::new(&a.client, diagnosis).with_cause(stem(&of(b))))
+    Some(Case::new(ids.id(&a.client), diagnosis).with_cause(stem(&of(b))))
 }
 
 fn name_of(partitioner: &Partitioner) -> &'static str {
@@ -75,7 +76,7 @@ fn name_of(partitioner: &Partitioner) -> &'static str {
     }
 }
 
-pub fn unsafe_settings(nodes: &[Observations]) -> Vec<Case> {
+pub fn unsafe_settings(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
     let mut found = BTreeMap::<_, Case>::new();
     for ((topic, risk, client), time_ms) in nodes.iter().flat_map(|node| node.unsafe_producers.iter()) {
         let (how, advice) = match risk {
@@ -91,17 +92,17 @@ pub fn unsafe_settings(nodes: &[Observations]) -> Vec<Case> {
             subject: Subject::default().topic(topic),
             count: 0,
             time_ms: *time_ms,
-            evidence: format!("{} writes to topic {topic:?} {how}.", capitalized(client)),
+            evidence: format!("{} writes to topic {topic:?} {how}.", capitalized(ids.name(client))),
             advice: advice.to_owned(),
         };
-        let case = Case::new(client, diagnosis).with_cause(how);
-        let diagnosis = &mut found.entry((topic, risk, &client.id)).or_insert(case).diagnosis;
+        let case = Case::new(ids.id(client), diagnosis).with_cause(how);
+        let diagnosis = &mut found.entry((topic, risk, ids.id(client))).or_insert(case).diagnosis;
         (diagnosis.count, diagnosis.time_ms) = (diagnosis.count + 1, diagnosis.time_ms.max(*time_ms));
     }
     found.into_values().collect()
 }
 
-pub fn short_lived(nodes: &[Observations]) -> Vec<Case> {
+pub fn short_lived(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
     let all = nodes.iter().flat_map(|node| node.short_lived.iter()).filter(|(_, it)| it.count >= SHORT_LIVED_MIN);
     let cases = BTreeMap::from_iter(all).into_iter().map(|((topic, _), it)| {
         let diagnosis = Diagnosis {
@@ -113,13 +114,13 @@ pub fn short_lived(nodes: &[Observations]) -> Vec<Case> {
                 "Within {}, {} connections each wrote one record to topic {topic:?} and closed, first that of {}.",
                 seconds((it.time_ms - it.first_ms).max(1_000)),
                 it.count,
-                it.client
+                ids.name(&it.client)
             ),
             advice: "A new producer for each record cannot batch, and the broker keeps the state of each idempotent \
                      one for a day. Create one producer, and reuse it."
                 .to_owned(),
         };
-        Case::new(&it.client, diagnosis)
+        Case::new(ids.id(&it.client), diagnosis)
     });
     cases.collect()
 }

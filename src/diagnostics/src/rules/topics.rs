@@ -1,7 +1,7 @@
 //! `topic-nobody-writes` and `topic-nobody-reads`: a mistyped name leaves a producer and its consumer on different
 //! topics.
 
-use super::merge::{Case, stem};
+use super::merge::{Case, ClientIds, stem};
 use super::words::capitalized;
 use crate::diagnosis::{Diagnosis, Id, Subject};
 use crate::observations::{Observations, TopicUse};
@@ -36,7 +36,7 @@ impl Topic {
     }
 }
 
-pub fn mistyped(nodes: &[Observations]) -> Vec<Case> {
+pub fn mistyped(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
     if nodes.iter().any(|node| node.topics.is_partial || node.logs.is_partial) {
         return Vec::new();
     }
@@ -45,7 +45,7 @@ pub fn mistyped(nodes: &[Observations]) -> Vec<Case> {
     suspects.sort_by_key(|(_, topic)| std::cmp::Reverse(topic.used.time_ms));
     let diagnose = |(name, topic): (&&str, &Topic)| {
         let mut similar = topics.iter().filter(|(other, it)| it.has_records.is_some() && is_typo(name, other));
-        similar.find_map(|(other, it)| explain((name, topic), (other, it)))
+        similar.find_map(|(other, it)| explain((name, topic), (other, it), ids))
     };
     suspects.into_iter().take(SUSPECTS_MAX).filter_map(diagnose).collect()
 }
@@ -69,7 +69,7 @@ fn merged(nodes: &[Observations]) -> BTreeMap<&str, Topic> {
     topics
 }
 
-fn explain((name, suspect): (&str, &Topic), (other, similar): (&str, &Topic)) -> Option<Case> {
+fn explain((name, suspect): (&str, &Topic), (other, similar): (&str, &Topic), ids: ClientIds) -> Option<Case> {
     let used = &suspect.used;
     let is_starved = similar.has_records == Some(false) && similar.used.read_by.is_some();
     let (client, action, remark) = match suspect.has_records {
@@ -77,7 +77,7 @@ fn explain((name, suspect): (&str, &Topic), (other, similar): (&str, &Topic)) ->
         Some(false) => (used.read_by.as_ref()?, "reads", "was created automatically and has no records"),
         Some(true) => (used.written_by.as_ref()?, "writes to", "was created automatically and which nobody reads"),
     };
-    let fact = format!("{} {action} topic {name:?}, which {remark}", capitalized(client));
+    let fact = format!("{} {action} topic {name:?}, which {remark}", capitalized(ids.name(client)));
     let is_unwritten = similar.used.created_by.is_none() && similar.used.written_by.is_none();
     let (id, state) = match suspect.has_records {
         None | Some(false) if similar.is_unread() => (Id::TopicNobodyWrites, "has records that nobody reads"),
@@ -98,7 +98,7 @@ fn explain((name, suspect): (&str, &Topic), (other, similar): (&str, &Topic)) ->
         advice: format!("One of the two names is probably mistyped.{prevention}"),
     };
     // Each mistyped name is a mistake of its own.
-    Some(Case::new(client, diagnosis).with_cause(stem(name)))
+    Some(Case::new(ids.id(client), diagnosis).with_cause(stem(name)))
 }
 
 /// Whether two names differ only in case and separators, or in one letter. Names that are numbered or lettered differ on purpose.
