@@ -44,5 +44,7 @@ mod version_property;
 
 /// The error type of [`parsed::Parsed`].
 pub use ottla_schema::Invalid;
+#[doc(hidden)]
+pub use ottla_schema::{DecodedText, Extent};
 
 pub const TOPIC: &str = ottla_base::ids::SCHEMAS_TOPIC;

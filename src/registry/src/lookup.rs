@@ -57,6 +57,7 @@ pub fn by_meaning<'a>(
                 Err(error) if error.code == Code::TooLarge && referenced(content, state).is_ok() => {
                     return Err(Code::Unavailable.says("The subject's old versions are being read: try again"));
                 }
+                Err(error) if error.code == Code::Unavailable => return Err(error),
                 parsed => parsed.ok(),
             };
             content.identity.get_or_init(|| parsed.map(|it| it.identity()));

@@ -5,7 +5,10 @@ use crate::errors::{Code, Error, Result};
 use crate::names;
 use crate::state::State;
 use ottla_base::strict::{Leniency, Strictness};
-use ottla_schema::{Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work, avro, json, protobuf};
+use ottla_base::work_memory::{self, Denied};
+use ottla_schema::{
+    DecodedText, Difference, Extent, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work, avro, json, protobuf,
+};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -55,7 +58,8 @@ impl Parsed {
         let references = referenced(content, state)?;
         let bytes = content.text.len() + references.iter().map(|it| it.text.len()).sum::<usize>();
         work.spend(bytes / BYTES_PER_STEP).map_err(over_budget)?;
-        Parsed::new(&content.schema_type, &content.text, &references).map_err(invalid)
+        let parsed = work_memory::for_request(|| Parsed::new(&content.schema_type, &content.text, &references));
+        parsed.map_err(without_memory)?.map_err(invalid)
     }
 
     /// Returns the schema that a client means if it has asked for normalization itself. See
@@ -116,15 +120,35 @@ impl Parsed {
 
     /// Like [`Parsed::decode`], but includes Protobuf fields at their default values, unless that exceeds a limit.
     pub fn decode_with_defaults(&self, payload: &[u8]) -> Result<String, Invalid> {
-        let Parsed::Protobuf(schema) = self else { return self.decode(payload) };
-        schema.decode_as(payload, protobuf::Style::Defaults).or_else(|_| schema.decode(payload))
+        self.decode_to(payload, Extent::ALL).map(|decoded| decoded.text)
+    }
+
+    /// Like [`Parsed::decode_with_defaults`], for a part of the record or with a lower limit.
+    #[doc(hidden)]
+    pub fn decode_to(&self, payload: &[u8], extent: Extent) -> Result<DecodedText, Invalid> {
+        match self {
+            Parsed::Avro(schema) => schema.decode_to(payload, extent),
+            Parsed::Json(schema) => schema.decode_to(payload, extent),
+            Parsed::Protobuf(schema) => {
+                match work_memory::for_request(|| schema.decode_to(payload, protobuf::Style::Defaults, extent)) {
+                    Ok(Ok(decoded)) => Ok(decoded),
+                    _ => schema.decode_to(payload, protobuf::Style::Brief, extent),
+                }
+            }
+        }
     }
 
     /// Decodes Protobuf with defaults, and with the field names of the `.proto` file. Returns `None` for other schema
     /// types, whose fields have only one name.
     pub fn decode_with_field_names(&self, payload: &[u8]) -> Option<String> {
+        self.decode_to_field_names(payload).map(|decoded| decoded.text)
+    }
+
+    /// Like [`Parsed::decode_with_field_names`], but keeps the reservation.
+    #[doc(hidden)]
+    pub fn decode_to_field_names(&self, payload: &[u8]) -> Option<DecodedText> {
         let Parsed::Protobuf(schema) = self else { return None };
-        schema.decode_as(payload, protobuf::Style::DefaultsWithFieldNames).ok()
+        schema.decode_to(payload, protobuf::Style::DefaultsWithFieldNames, Extent::ALL).ok()
     }
 
     /// Reverses [`Parsed::decode`]. `message` selects the Protobuf message type, and defaults to the first. Returns
@@ -163,7 +187,7 @@ impl Parsed {
 
     /// Returns the reasons why this schema cannot read data of `writer`.
     pub(crate) fn differences(&self, writer: &Parsed, is_lenient: bool, work: &mut Work) -> Result<Vec<Difference>> {
-        let found = match (self, writer) {
+        let compare = || match (self, writer) {
             (Parsed::Avro(reader), Parsed::Avro(writer)) => reader.differences(writer, work),
             (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) => reader.differences(writer, work),
             (Parsed::Json(reader), Parsed::Json(writer)) if is_lenient => reader.lenient_differences(writer, work),
@@ -173,12 +197,17 @@ impl Parsed {
                 Ok(vec![Difference { rule: "SCHEMA_TYPE_CHANGED", path: "/".to_owned(), text }])
             }
         };
-        found.map_err(over_budget)
+        work_memory::for_request(compare).map_err(without_memory)?.map_err(over_budget)
     }
 }
 
 pub(crate) fn invalid(why: impl std::fmt::Display) -> Error {
     Code::InvalidSchema.says(format!("Invalid schema: {why}"))
+}
+
+/// The schema itself may be valid, so no verdict on it must be cached.
+fn without_memory(denied: Denied) -> Error {
+    Code::Unavailable.says(format!("The schema cannot be checked: {denied}"))
 }
 
 fn over_budget(why: Invalid) -> Error {

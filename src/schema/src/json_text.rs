@@ -323,6 +323,17 @@ impl Json {
         self.as_number()?.parse().ok()
     }
 
+    /// Estimates the memory of a copy.
+    pub fn memory_bytes(&self) -> usize {
+        let inside = match self {
+            Json::Null | Json::Bool(_) => 0,
+            Json::Number(text) | Json::String(text) => text.len(),
+            Json::Array(items) => items.iter().map(Json::memory_bytes).sum(),
+            Json::Object(members) => members.iter().map(|(name, value)| name.len() + value.memory_bytes()).sum(),
+        };
+        2 * size_of::<Json>() + inside
+    }
+
     /// Prints without spaces. The escapes and the order of sorted keys are Java's.
     pub fn print(&self, keys: Keys) -> String {
         let mut out = String::new();

@@ -4,6 +4,7 @@
 //! Each also has `encode`, which turns JSON text into a record as Confluent's console producers do.
 //!
 //! Invariant: no text and no record causes a panic, a stack of more than 512 KiB, or more work than [`Work`] allows.
+//! Parsing, comparing, encoding and decoding reserve their memory, so in a node they may block the thread, or be denied.
 //!
 //! Avro and JSON Schema are parsed here, because stored texts and verdicts must be Java's, and the work bounded.
 //! Protobuf text is parsed by `protox-parse`.
@@ -14,8 +15,12 @@ mod decimal;
 mod encoding_tests;
 pub mod json;
 mod json_text;
+mod memory;
 pub mod protobuf;
 pub mod rewrite;
+
+#[doc(hidden)]
+pub use memory::{DecodedText, Extent};
 
 /// The largest text of a schema. Together with its references it may be sixteen times as large.
 pub const TEXT_BYTES_MAX: usize = 1 << 20;

@@ -5,11 +5,15 @@
 //! Invariant: a search that exceeds the backtracking limit is an error, never "no match". Otherwise a name could bypass
 //! a rule that excludes it.
 
+mod searches;
 mod syntax;
 
 use fancy_regex::{Regex, RegexBuilder};
 use std::ops::Range;
 use std::sync::Arc;
+
+#[doc(hidden)]
+pub use searches::{SearchError, Searches};
 
 /// The maximum number of backtracking steps in one search.
 const STEPS_MAX: usize = 1_000_000;
@@ -50,17 +54,7 @@ impl Pattern {
     /// `Pattern.compile`.
     pub fn new(text: &str) -> Result<Pattern, PatternError> {
         let translation = syntax::translate(text)?;
-        let fold: fn(char) -> char = |letter| letter.to_ascii_lowercase();
-        let compile = |expression: &str| {
-            RegexBuilder::new(expression)
-                .backtrack_limit(STEPS_MAX)
-                // The crate's rewriting of repeats changes what matches: `(?:a+(?:ba*)?)*` would take `abb`.
-                .optimize(false)
-                .backref_fold((!translation.has_unicode_case).then_some(fold))
-                .build()
-                .map(Arc::new)
-                .map_err(|error| PatternError::Unsupported(format!("this pattern ({error})")))
-        };
+        let compile = |expression: &str| builder(expression, &translation).build().map(Arc::new).map_err(unsupported);
         Ok(Pattern {
             text: text.to_owned(),
             whole: compile(&format!(r"\A(?:{})\z", translation.expression))?,
@@ -123,6 +117,21 @@ impl Pattern {
     }
 }
 
+fn builder(expression: &str, translation: &syntax::Translation) -> RegexBuilder {
+    let fold: fn(char) -> char = |letter| letter.to_ascii_lowercase();
+    let mut builder = RegexBuilder::new(expression);
+    builder
+        .backtrack_limit(STEPS_MAX)
+        // The crate's rewriting of repeats changes what matches: `(?:a+(?:ba*)?)*` would take `abb`.
+        .optimize(false)
+        .backref_fold((!translation.has_unicode_case).then_some(fold));
+    builder
+}
+
+fn unsupported(error: fancy_regex::Error) -> PatternError {
+    PatternError::Unsupported(format!("this pattern ({error})"))
+}
+
 impl<'t> Groups<'t> {
     /// `None` for a group that has no part in the match.
     pub fn get(&self, number: usize) -> Option<&'t str> {
@@ -163,6 +172,10 @@ mod tests {
             let [pattern, text, expected] = row.split('\t').collect::<Vec<_>>()[..] else { panic!("{row}") };
             count += 1;
             let own = outcome(pattern, text);
+            if expected != "invalid" {
+                let is_found = Searches::default().is_found(pattern, text, &mut 0);
+                assert_eq!(is_found, Ok(expected.contains('<')), "{pattern:?} in {text:?}");
+            }
             if own != expected {
                 wrong.push(format!("{pattern:?} on {text:?}: {own:?}, in Java {expected:?}"));
             }

@@ -54,15 +54,37 @@ pub struct Translation {
     pub names: Vec<(String, usize)>,
     /// Whether a back reference stands under `(?iu)`.
     pub has_unicode_case: bool,
+    /// The size, as [`SIZE_MAX`] counts it.
+    pub size: usize,
+    /// The number of characters, classes, assertions and groups as they are written.
+    pub atoms: usize,
+    /// The number of capturing groups in `expression`.
+    pub captures: usize,
+    /// An upper bound for the alternatives that a backtracking search can remember at one position of the text.
+    pub choices: usize,
 }
 
 pub fn translate(pattern: &str) -> Result<Translation> {
-    let mut reader = Reader { letters: unquoted(pattern), ..Reader::default() };
+    read(Reader { letters: unquoted(pattern), ..Reader::default() }).map(|(translation, _)| translation)
+}
+
+/// Translates a pattern whose groups nobody reads. They capture only for back references, because an automaton needs
+/// memory for each group in each of its states.
+pub fn translate_for_search(pattern: &str) -> Result<Translation> {
+    match read(Reader { letters: unquoted(pattern), omits_captures: true, ..Reader::default() })? {
+        (_, true) => translate(pattern),
+        (translation, false) => Ok(translation),
+    }
+}
+
+/// Also returns whether the pattern has a back reference.
+fn read(mut reader: Reader) -> Result<(Translation, bool)> {
     let expression = reader.alternatives()?;
     if reader.peek().is_some() {
         return Err(Syntax("a ) closes no group"));
     }
-    Ok(Translation { expression, names: reader.names, has_unicode_case: reader.has_unicode_case })
+    let Reader { names, has_unicode_case, size, atoms, captures, choices, .. } = reader;
+    Ok((Translation { expression, names, has_unicode_case, size, atoms, captures, choices }, reader.has_back_reference))
 }
 
 /// Replaces `\Q...\E` with individual escapes.
@@ -110,6 +132,11 @@ struct Reader {
     groups: usize,
     names: Vec<(String, usize)>,
     has_unicode_case: bool,
+    has_back_reference: bool,
+    omits_captures: bool,
+    captures: usize,
+    atoms: usize,
+    choices: usize,
 }
 
 impl Reader {
@@ -119,15 +146,23 @@ impl Reader {
         while let Some(letter) = self.peek().filter(|letter| *letter != ')') {
             if self.eat('|') {
                 out.push('|');
+                self.choices = self.choices.saturating_add(1);
                 self.grow(1)?;
             } else if letter == '{' {
                 // Java applies a `{n}` without an operand to the empty string, so it has no effect.
                 self.quantifier()?;
             } else {
-                let before = self.size;
+                let (before, choices_before) = (self.size, self.choices);
                 let Some(atom) = self.atom(letter)? else { continue };
                 let (quantifier, copies) = self.quantifier()?;
                 self.grow((self.size - before).saturating_mul(copies.saturating_sub(1)))?;
+                self.atoms += 1;
+                if !quantifier.is_empty() {
+                    // Only a group or an assertion can be repeated without consuming a character.
+                    let rounds = if atom.starts_with('(') || atom == r"\A" { copies.max(1) } else { 1 };
+                    let own = (self.choices - choices_before).saturating_add(1).saturating_mul(rounds);
+                    self.choices = choices_before.saturating_add(own);
+                }
                 out.extend([atom, quantifier]);
             }
         }
@@ -223,6 +258,11 @@ impl Reader {
         }
         self.flags = outer;
         self.grow(SIZE_OF_CLASS)?;
+        // The matcher repeats an empty group or a lookaround only if it is captured.
+        if opening == "(" && self.omits_captures && !inner.is_empty() && !inner.starts_with("(?") {
+            return Ok(Some(format!("(?:{inner})")));
+        }
+        self.captures += usize::from(opening == "(");
         Ok(Some(format!("{opening}{inner})")))
     }
 
@@ -287,6 +327,7 @@ impl Reader {
     }
 
     fn back_reference(&mut self, number: usize) -> String {
+        self.has_back_reference = true;
         self.has_unicode_case |= self.flags.ignores_case && self.flags.unicode_case;
         format!(r"(?{}:\k<{number}>)", if self.flags.ignores_case { "i" } else { "" })
     }

@@ -9,6 +9,7 @@ use indexmap::IndexMap;
 
 use super::types::{Field, Id, Kind, Named, Primitive, Type, Types};
 use super::{Schema, quoted};
+use crate::memory::Memory;
 use crate::{DEPTH_MAX, DIFFERENCES_MAX, Difference, Invalid, Work};
 
 /// Java tries every branch of a reader's union, also records of other names, and in rare cases its verdict depends on
@@ -88,7 +89,9 @@ impl<'a> Comparison<'a> {
         }
         let mut open: Vec<Open<'a>> = Vec::new();
         let mut pair = root;
+        let mut memory = Memory::default();
         loop {
+            memory.add_buffer((self.verdicts.len() + open.len()) * size_of::<Open<'_>>())?;
             let mut verdict = self.verdict(pair);
             if verdict.is_none() {
                 let Requirements { mismatches, parts, one_part_suffices } = self.requirements(pair)?;

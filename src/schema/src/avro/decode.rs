@@ -7,7 +7,8 @@ use super::logical::LogicalType;
 use super::quoted;
 use super::types::{Id, Kind, Primitive, Type, Types};
 use crate::json_text::{self, Json, Keys};
-use crate::{DECODED_BYTES_MAX, DEPTH_MAX, Invalid};
+use crate::memory::{Memory, quoted_bytes};
+use crate::{DEPTH_MAX, DecodedText, Extent, Invalid};
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Style {
@@ -18,8 +19,9 @@ pub enum Style {
     Java,
 }
 
-pub fn record(types: &Types, root: Id, payload: &[u8], style: Style) -> Result<String, Invalid> {
-    let mut decoder = Decoder { types, style, rest: payload, field: None, out: String::new() };
+pub fn record(types: &Types, root: Id, payload: &[u8], style: Style, extent: Extent) -> Result<DecodedText, Invalid> {
+    let memory = Memory::default();
+    let mut decoder = Decoder { types, style, extent, rest: payload, field: None, out: String::new(), memory };
     let decoded = match types[root].kind {
         // Confluent's serializers write the bytes of this schema without their length.
         Kind::Primitive(Primitive::Bytes) => decoder.bytes(&types[root], payload.len()),
@@ -27,12 +29,14 @@ pub fn record(types: &Types, root: Id, payload: &[u8], style: Style) -> Result<S
     };
     let field = decoder.field.map(|name| format!(", in the field {}", quoted(name))).unwrap_or_default();
     let at = payload.len() - decoder.rest.len();
-    match decoded.and_then(|()| decoder.check_size(0)) {
+    let text = match decoded.and_then(|()| decoder.check_size(0)) {
+        _ if extent.is_reached(decoder.out.len()) => Ok(decoder.out),
         Err(why) => Err(Invalid(format!("{why} (at byte {at}{field})"))),
         Ok(()) if style == Style::Java => Ok(with_escaped_surrogates(&decoder.out)),
         Ok(()) if at < payload.len() => Err(Invalid(format!("the record ends after {at} of {} bytes", payload.len()))),
         Ok(()) => Ok(decoder.out),
-    }
+    }?;
+    Ok(DecodedText { text, _memory: decoder.memory })
 }
 
 /// Escapes characters outside the Basic Multilingual Plane as surrogate pairs, as Jackson does.
@@ -50,10 +54,12 @@ fn with_escaped_surrogates(text: &str) -> String {
 struct Decoder<'a> {
     types: &'a Types,
     style: Style,
+    extent: Extent,
     rest: &'a [u8],
     /// The innermost field that is being read.
     field: Option<&'a str>,
     out: String,
+    memory: Memory,
 }
 
 impl<'a> Decoder<'a> {
@@ -202,14 +208,15 @@ impl<'a> Decoder<'a> {
         let too_short = || format!("the record is too short: it has {} of the next {length} bytes", self.rest.len());
         let (bytes, rest) = self.rest.split_at_checked(length).ok_or_else(too_short)?;
         self.check_size(length)?;
+        self.memory.add_buffer(self.out.len() + quoted_bytes(bytes)).map_err(|why| why.0)?;
         self.rest = rest;
         Ok(bytes)
     }
 
-    fn check_size(&self, coming: usize) -> Result<(), String> {
-        if self.out.len() + coming > DECODED_BYTES_MAX {
-            return Err(format!("as JSON the record has more than {DECODED_BYTES_MAX} bytes"));
+    fn check_size(&mut self, coming: usize) -> Result<(), String> {
+        if self.extent.stops(self.out.len(), coming) {
+            return Err(format!("as JSON the record has more than {} bytes", self.extent.bytes_max()));
         }
-        Ok(())
+        self.memory.add_buffer(self.out.len()).map_err(|why| why.0)
     }
 }

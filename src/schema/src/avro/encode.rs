@@ -8,10 +8,12 @@ use prost::encoding::encode_varint;
 use super::types::{Id, Kind, Primitive, Type, Types};
 use super::{excerpt, quoted};
 use crate::json_text::{self, Dialect, Json};
+use crate::memory::Memory;
 use crate::{DEPTH_MAX, Invalid};
 
 /// Encodes a record. Returns `None` for a null, which serializers send as a record without a value.
 pub fn record(types: &Types, root: Id, text: &str) -> Result<Option<Vec<u8>>, Invalid> {
+    let _memory = Memory::for_json(text)?;
     let json = json_text::parse(text, "the record", Dialect::Avro)?;
     let mut encoder = Encoder { types, path: Vec::new(), out: Vec::new() };
     let encoded = match types[root].kind {

@@ -25,8 +25,9 @@ use self::parse::Parser;
 use self::print::Form;
 use self::types::{Id, Types};
 use crate::json_text::{Json, Keys};
+use crate::memory::Memory;
 use crate::rewrite::{Rewriter, Unreadable};
-use crate::{Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
+use crate::{DecodedText, Difference, Extent, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
 
 #[derive(Debug)]
 pub struct Schema {
@@ -39,6 +40,7 @@ pub struct Schema {
     normalized: Option<String>,
     /// The text with the referenced types written out, if it differs from `stored`.
     resolved: Option<String>,
+    _memory: Memory,
 }
 
 impl Language for Schema {
@@ -50,22 +52,26 @@ impl Language for Schema {
         }
         // Java's printer loses a little, such as the empty namespace of an alias. A schema must mean the same before
         // and after it is stored, so the stored form is parsed again.
-        let (mut types, mut root, mut first_own, mut by_name) = read(text, references)?;
+        let (mut types, mut root, mut first_own, mut by_name, mut memory) = read(text, references)?;
         let mut stored = print::text(&types, root, by_name.clone(), Form::AsWritten)?;
         if stored != text {
+            drop(types);
+            drop(memory);
             let again = read(&stored, references);
-            (types, root, first_own, by_name) =
+            (types, root, first_own, by_name, memory) =
                 again.map_err(|why| Invalid(format!("in the form that is stored, {why}")))?;
             stored = print::text(&types, root, by_name.clone(), Form::AsWritten)?;
         }
+        memory.add(stored.len())?;
         let if_other = |text: String| (text != stored).then_some(text);
         let resolved = match references {
             [] => None,
             _ => if_other(print::text(&types, root, HashSet::new(), Form::AsWritten)?),
         };
+        memory.add(resolved.as_ref().map_or(0, String::len))?;
         let normalized = print::text(&types, root, by_name, Form::Normalized)?;
         check_size(&normalized).map_err(|why| Invalid(format!("in the normalized form, {why}")))?;
-        Ok(Schema { normalized: if_other(normalized), resolved, types, root, first_own, stored })
+        Ok(Schema { normalized: if_other(normalized), resolved, types, root, first_own, stored, _memory: memory })
     }
 
     fn stored(&self, normalizes: bool) -> String {
@@ -87,11 +93,17 @@ impl Language for Schema {
     }
 
     fn decode(&self, payload: &[u8]) -> Result<String, Invalid> {
-        decode::record(&self.types, self.root, payload, Style::Readable)
+        self.decode_to(payload, Extent::ALL).map(|decoded| decoded.text)
     }
 }
 
 impl Schema {
+    /// Like [`Language::decode`], for a part of the record or with a lower limit.
+    #[doc(hidden)]
+    pub fn decode_to(&self, payload: &[u8], extent: Extent) -> Result<DecodedText, Invalid> {
+        decode::record(&self.types, self.root, payload, Style::Readable, extent)
+    }
+
     /// Rejects a field whose default does not match its type. The references are not checked.
     pub fn check_defaults(&self) -> Result<(), Invalid> {
         defaults::check(&self.types, self.first_own, &mut Work::default())
@@ -144,7 +156,7 @@ impl Schema {
 
     /// Decodes a record to Avro's JSON encoding, as Confluent's console consumer prints it.
     pub fn decode_as_java(&self, payload: &[u8]) -> Result<String, Invalid> {
-        decode::record(&self.types, self.root, payload, Style::Java)
+        decode::record(&self.types, self.root, payload, Style::Java, Extent::ALL).map(|decoded| decoded.text)
     }
 
     /// Returns the field names, if the schema is a record.
@@ -163,8 +175,8 @@ impl Schema {
     }
 }
 
-/// Returns all types, the root and the first type of `text`, and the full names of the references' roots.
-fn read(text: &str, references: &[Referenced<'_>]) -> Result<(Types, Id, Id, HashSet<String>), Invalid> {
+/// Returns all types, the root and the first type of `text`, the full names of the references' roots, and the memory.
+fn read(text: &str, references: &[Referenced<'_>]) -> Result<(Types, Id, Id, HashSet<String>, Memory), Invalid> {
     check_size(text)?;
     let mut parser = Parser::default();
     let mut roots = Vec::new();
@@ -174,10 +186,10 @@ fn read(text: &str, references: &[Referenced<'_>]) -> Result<(Types, Id, Id, Has
     }
     let first_own = parser.next_id();
     let root = parser.add(text)?;
-    let types = parser.finish();
+    let (types, memory) = parser.finish();
     let names = roots.iter().filter_map(|&root| types[root].named.as_ref()).map(|named| named.name.full().to_owned());
     let names = names.collect();
-    Ok((types, root, first_own, names))
+    Ok((types, root, first_own, names, memory))
 }
 
 fn check_size(text: &str) -> Result<(), Invalid> {

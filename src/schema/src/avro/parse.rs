@@ -10,6 +10,7 @@ use super::logical::LogicalType;
 use super::types::{Field, Id, Kind, Name, Named, Primitive, Type, Types};
 use super::{excerpt, quoted};
 use crate::json_text::{self, Dialect, Json, Members};
+use crate::memory::Memory;
 use crate::{DEPTH_MAX, Invalid, TEXT_BYTES_MAX};
 
 /// Bounds the sum of all uses of full names. A long namespace is written once, but is copied into every name in it.
@@ -25,6 +26,7 @@ pub struct Parser {
     /// The first definition of each full name. A record is here only once its definition has ended.
     defined: HashMap<String, Id>,
     name_bytes: usize,
+    memory: Memory,
 }
 
 /// The location of a type, for error messages and the enclosing namespace.
@@ -39,6 +41,7 @@ impl Parser {
     /// Parses `text`, which may use the names of earlier texts, and returns its outermost type.
     pub fn add(&mut self, text: &str) -> Result<Id, Invalid> {
         let first = self.types.len();
+        self.memory.add_json(text)?;
         let root = self.any(json_text::parse(text, "the schema", Dialect::Avro)?, Location::default())?;
         for id in first..self.types.len() {
             self.link(id)?;
@@ -51,15 +54,16 @@ impl Parser {
         self.types.len()
     }
 
-    pub fn finish(mut self) -> Types {
+    pub fn finish(mut self) -> (Types, Memory) {
         self.types.shrink_to_fit();
-        self.types
+        (self.types, self.memory)
     }
 
     fn any(&mut self, json: Json, place: Location<'_>) -> Result<Id, Invalid> {
         if place.depth > DEPTH_MAX {
             return Err(place.invalid(format_args!("types are nested more than {DEPTH_MAX} levels deep")));
         }
+        self.memory.add(2 * size_of::<Type>())?;
         let place = Location { depth: place.depth + 1, ..place };
         match json {
             Json::String(name) => self.by_name(&name, place),
@@ -301,6 +305,8 @@ impl Parser {
         if self.name_bytes > NAME_BYTES_MAX {
             return Err(Invalid(format!("with their namespaces, the names have more than {NAME_BYTES_MAX} bytes")));
         }
+        // The type, the map of definitions and the printer each have a copy.
+        self.memory.add(3 * name.full().len())?;
         Ok(name)
     }
 

@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use super::logical::LogicalType;
 use super::types::{Field, Id, Kind, Name, Named, Primitive, Type, Types};
 use crate::json_text::{self, Json, Keys, Members, java_order};
+use crate::memory::Memory;
 use crate::{DEPTH_MAX, Invalid, TEXT_BYTES_MAX};
 
 /// The size limit of the output. It exceeds the input limit, because printing can add namespaces to names.
@@ -20,7 +21,7 @@ pub enum Form {
 
 /// Prints a schema. The types in `by_name` are printed by name only.
 pub fn text(types: &Types, root: Id, by_name: HashSet<String>, form: Form) -> Result<String, Invalid> {
-    let mut printer = Printer { types, by_name, form, out: String::new() };
+    let mut printer = Printer { types, by_name, form, out: String::new(), memory: Memory::default() };
     printer.any(root, "", 0)?;
     printer.out.shrink_to_fit();
     Ok(printer.out)
@@ -31,6 +32,7 @@ struct Printer<'a> {
     by_name: HashSet<String>,
     form: Form,
     out: String,
+    memory: Memory,
 }
 
 impl Printer<'_> {
@@ -57,10 +59,10 @@ impl Printer<'_> {
         Ok(())
     }
 
-    fn check_limits(&self, depth: usize) -> Result<(), Invalid> {
+    fn check_limits(&mut self, depth: usize) -> Result<(), Invalid> {
         let excess = match self.out.len() {
             _ if depth > DEPTH_MAX => format!("types are nested more than {DEPTH_MAX} levels deep"),
-            ..=PRINTED_BYTES_MAX => return Ok(()),
+            length @ ..=PRINTED_BYTES_MAX => return self.memory.add_buffer(length),
             _ => format!("the schema has more than {PRINTED_BYTES_MAX} bytes"),
         };
         Err(Invalid(format!("with each named type written out where it is first used, {excess}")))

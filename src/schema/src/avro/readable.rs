@@ -8,6 +8,7 @@ use super::logical::LogicalType;
 use super::types::{Id, Kind, Primitive, Type, Types};
 use super::{excerpt, quoted};
 use crate::json_text::{self, Dialect, Json, Members};
+use crate::memory::Memory;
 use crate::{DECODED_BYTES_MAX, DEPTH_MAX, Invalid, Work};
 
 /// Reading this many bytes of a name or a value counts as one step.
@@ -17,9 +18,10 @@ const STEPS_PER_FAILURE: usize = 16;
 
 /// Encodes a record. Returns `None` for a null, which serializers send as a record without a value.
 pub fn record(types: &Types, root: Id, text: &str) -> Result<Option<Vec<u8>>, Invalid> {
+    let memory = Memory::for_json(text)?;
     let json = json_text::parse(text, "the record", Dialect::Strict)?;
     let encoder = Encoder { types, path: Vec::new(), out: Vec::new() };
-    let mut reader = Reader { encoder, work: Work::default(), is_in_default: false };
+    let mut reader = Reader { encoder, work: Work::default(), memory, is_in_default: false };
     let encoded = match types[root].kind {
         // Confluent's serializers write the bytes of this schema without their length.
         Kind::Primitive(Primitive::Bytes) => reader.bytes(&types[root], &json).map(|all| reader.encoder.out = all),
@@ -37,6 +39,7 @@ struct Reader<'a> {
     encoder: Encoder<'a>,
     /// The work budget. Without it, trying the branches of nested unions could take exponential time.
     work: Work,
+    memory: Memory,
     /// Whether a field's default is being encoded. In a default, a decimal is given as raw bytes instead of digits.
     is_in_default: bool,
 }
@@ -56,6 +59,7 @@ impl<'a> Reader<'a> {
         } else if self.encoder.out.len() > DECODED_BYTES_MAX {
             return Err(format!("the record has more than {DECODED_BYTES_MAX} bytes"));
         }
+        self.memory.add_buffer(self.encoder.out.len() + text_bytes).map_err(|why| why.0)?;
         match (&this.kind, json) {
             (Kind::Union(branches), _) => self.union(branches, json, depth)?,
             (Kind::Record { .. }, Json::Object(members)) => self.fields(this, members, depth)?,

@@ -8,9 +8,12 @@ use super::resolve::{self, Resource, Resources, Target, URI_BYTES_MAX};
 use super::{clipped, pattern, quoted, unevaluated};
 use crate::Invalid;
 use crate::json_text::{Json, Keys};
+use crate::memory::Memory;
 
 /// Bounds the memory of a schema with its references.
 const SUBSCHEMAS_MAX: usize = 100_000;
+/// The memory of a subschema in the growing graph, and in the compiler's maps and queues.
+const SUBSCHEMA_BYTES: usize = 2 * size_of::<Node>() + 256;
 
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 pub(super) enum Draft {
@@ -40,15 +43,17 @@ impl Draft {
 pub(super) fn compile<'a>(
     root: &'a Json,
     references: &'a [(&'a str, Json)],
+    memory: &mut Memory,
 ) -> Result<(Graph, Option<&'static str>), Invalid> {
     let nodes = vec![Node::default(), Node::nothing()];
     let graph = Graph { nodes, places: vec![(None, "#".to_owned()); ROOT] };
-    let mut compiler = Compiler { graph, ..Compiler::default() };
+    let mut compiler = Compiler { graph, memory: std::mem::take(memory), ..Compiler::default() };
     compiler.document("", root, Draft::Seven)?;
     for (name, json) in references {
         compiler.document(resolve::split(name).0, json, Draft::of(root).unwrap_or(Draft::Seven))?;
     }
     let dynamic = compiler.resolve()?;
+    *memory = compiler.memory;
     let mut graph = compiler.graph;
     reject_loops(&graph)?;
     unevaluated::rewrite(&mut graph);
@@ -59,6 +64,7 @@ pub(super) fn compile<'a>(
 #[derive(Default)]
 struct Compiler<'a> {
     graph: Graph,
+    memory: Memory,
     resources: Resources<'a>,
     /// Nodes by the address of their JSON value, so that all references to a value lead to one node.
     ids: HashMap<*const Json, Id>,
@@ -150,6 +156,9 @@ impl<'a> Compiler<'a> {
         self.map(at, keywords, "$defs")?;
         let mut node = Node { has_default: members.contains_key("default"), ..Node::default() };
         if !is_only_reference {
+            // A `$ref` can lead into such a value, so that a part of the text is copied once for each level.
+            let copied = ["default", "enum", "const", "required"].iter().filter_map(|keyword| members.get(*keyword));
+            self.memory.add(copied.map(Json::memory_bytes).sum()).map_err(|why| KeywordError(why.0))?;
             node.limits = keywords.limits()?;
             if keywords.draft <= Draft::Seven {
                 let is_known = |format: &&str| keywords.draft == Draft::Seven || !matches!(*format, "date" | "time");
@@ -282,6 +291,7 @@ impl<'a> Compiler<'a> {
                 "the schema and its references have more than {SUBSCHEMAS_MAX} subschemas"
             )));
         }
+        self.memory.add(SUBSCHEMA_BYTES + way.len()).map_err(|why| KeywordError(why.0))?;
         self.graph.nodes.push(Node::default());
         self.graph.places.push((parent, way));
         Ok(self.graph.nodes.len() - 1)

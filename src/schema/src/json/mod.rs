@@ -28,7 +28,9 @@ mod unions;
 mod validate;
 
 use std::str::Utf8Error;
-use std::sync::OnceLock;
+use std::sync::{Mutex, PoisonError};
+
+use ottla_base::pattern::Searches;
 
 use self::compare::Policy;
 use self::node::Graph;
@@ -36,7 +38,8 @@ pub use self::rewrite::rewrite;
 #[doc(hidden)]
 pub use self::rewrite::rewrite_connect;
 use crate::json_text::{self, Dialect, Json, Keys};
-use crate::{DECODED_BYTES_MAX, Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
+use crate::memory::Memory;
+use crate::{DECODED_BYTES_MAX, DecodedText, Difference, Extent, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
 
 #[derive(Debug)]
 pub struct Schema {
@@ -44,8 +47,9 @@ pub struct Schema {
     graph: Graph,
     /// The keyword and the text of all documents, if a dynamic reference has several possible targets.
     dynamic: Option<(&'static str, String)>,
-    /// The patterns, compiled when the first record is checked.
-    expressions: OnceLock<Result<validate::Expressions, Invalid>>,
+    /// The compiled patterns, or `None` until their syntax has been checked for the first record.
+    searches: Mutex<Option<Searches>>,
+    _memory: Memory,
 }
 
 impl Language for Schema {
@@ -61,6 +65,7 @@ impl Language for Schema {
             )));
         }
         let mut values = 0;
+        let mut memory = Memory::for_json(text)?;
         let document = json_text::parse_schema(text, "the schema", &mut values)?;
         // Printing lengthens some numbers, and the stored form must stay within the limit to be parsed again.
         if document.print(Keys::AsWritten).len() > TEXT_BYTES_MAX {
@@ -69,14 +74,15 @@ impl Language for Schema {
         let mut others = Vec::new();
         for Referenced { name, text } in references {
             let what = format!("the reference {}", quoted(name));
+            memory.add_json(text)?;
             others.push((*name, json_text::parse_schema(text, &what, &mut values)?));
         }
-        let (graph, dynamic) = compile::compile(&document, &others)?;
+        let (graph, dynamic) = compile::compile(&document, &others, &mut memory)?;
         let dynamic = dynamic.map(|keyword| {
             let others = others.iter().map(|(name, other)| format!("{name:?}{}", other.print(Keys::Sorted)));
             (keyword, document.print(Keys::Sorted) + &others.collect::<String>())
         });
-        Ok(Schema { document, graph, dynamic, expressions: OnceLock::new() })
+        Ok(Schema { document, graph, dynamic, searches: Mutex::default(), _memory: memory })
     }
 
     fn stored(&self, normalizes: bool) -> String {
@@ -88,24 +94,38 @@ impl Language for Schema {
     }
 
     fn decode(&self, payload: &[u8]) -> Result<String, Invalid> {
-        if payload.len() > DECODED_BYTES_MAX {
-            return Err(Invalid(format!("the record has more than {DECODED_BYTES_MAX} bytes")));
-        }
-        let not_text = |error: Utf8Error| Invalid(format!("the record is not UTF-8 at byte {}", error.valid_up_to()));
-        let text = str::from_utf8(payload).map_err(not_text)?;
-        json_text::check(text, "the record")?;
-        Ok(text.trim().to_owned())
+        self.decode_to(payload, Extent::ALL).map(|decoded| decoded.text)
     }
 }
 
 impl Schema {
+    /// Like [`Language::decode`], for a part of the record or with a lower limit.
+    #[doc(hidden)]
+    pub fn decode_to(&self, payload: &[u8], extent: Extent) -> Result<DecodedText, Invalid> {
+        let bytes_max = if let Extent::Whole(bytes) = extent { bytes } else { DECODED_BYTES_MAX };
+        if payload.len() > bytes_max {
+            return Err(Invalid(format!("the record has more than {bytes_max} bytes")));
+        }
+        let not_text = |error: Utf8Error| Invalid(format!("the record is not UTF-8 at byte {}", error.valid_up_to()));
+        let text = str::from_utf8(payload).map_err(not_text)?;
+        let mut memory = Memory::default();
+        memory.add_buffer(text.len())?;
+        json_text::check(text, "the record")?;
+        let text = text.trim();
+        Ok(DecodedText { text: text[..text.floor_char_boundary(extent.bytes_max())].to_owned(), _memory: memory })
+    }
+
     /// Validates a record and returns it as compact text, with defaults for its missing properties.
     pub fn encode(&self, json: &str) -> Result<String, Invalid> {
         if let Some((keyword, _)) = &self.dynamic {
             return Err(Invalid(format!("records cannot be checked: a `{keyword}` has several possible targets")));
         }
-        let expressions = self.expressions.get_or_init(|| validate::compile(&self.graph));
-        validate::record(&self.graph, expressions.as_ref().map_err(Invalid::clone)?, read_record(json)?)
+        let mut searches = self.searches.lock().unwrap_or_else(PoisonError::into_inner);
+        if searches.is_none() {
+            validate::check_patterns(&self.graph)?;
+        }
+        let memory = Memory::for_json(json)?;
+        validate::record(&self.graph, searches.get_or_insert_default(), read_record(json)?, memory)
     }
 
     /// Returns the names in the root schema's `properties`.
@@ -140,6 +160,7 @@ impl Schema {
 
 /// Returns a record as compact text, without validating it.
 pub fn compact(json: &str) -> Result<String, Invalid> {
+    let _memory = Memory::for_json(json)?;
     Ok(read_record(json)?.print(Keys::AsWritten))
 }
 

@@ -5,16 +5,21 @@ use std::collections::HashMap;
 
 use regex::bytes::{Regex, RegexBuilder};
 
+use crate::memory::Memory;
 use crate::{Invalid, Work};
 
 const PATTERN_BYTES_MAX: usize = 1024;
-const COMPILED_BYTES_MAX: usize = 64 << 10;
+/// The size limits of an automaton. The second one is tried, and reserved, only if the first one is too low.
+const COMPILED_BYTES_MAX: [usize; 2] = [4 << 10, 64 << 10];
 /// The cost of compiling a pattern, which also bounds the cache to 500 patterns.
 const COMPILING_STEPS: usize = 10_000;
 
 /// The patterns that one comparison has compiled.
 #[derive(Default)]
-pub(super) struct Patterns<'a>(HashMap<&'a str, Option<Regex>>);
+pub(super) struct Patterns<'a> {
+    compiled: HashMap<&'a str, Option<Regex>>,
+    memory: Memory,
+}
 
 impl<'a> Patterns<'a> {
     /// Returns whether `text` matches `pattern`, or `None` if that cannot be determined.
@@ -27,20 +32,31 @@ impl<'a> Patterns<'a> {
         if !text.starts_with(prefix(pattern)) {
             return Ok(Some(false));
         }
-        if !self.0.contains_key(pattern) {
+        if !self.compiled.contains_key(pattern) {
             work.spend(COMPILING_STEPS)?;
-            self.0.insert(pattern, compiled(pattern));
+            self.compiled.insert(pattern, compiled(pattern, &mut self.memory)?);
         }
-        Ok(self.0[pattern].as_ref().map(|regex| regex.is_match(text.as_bytes())))
+        Ok(self.compiled[pattern].as_ref().map(|regex| regex.is_match(text.as_bytes())))
     }
 }
 
-fn compiled(pattern: &str) -> Option<Regex> {
+fn compiled(pattern: &str, memory: &mut Memory) -> Result<Option<Regex>, Invalid> {
     if ["[[", "[:", "[]", "[^]", "&&", "--", "~~", "\\<", "\\>"].iter().any(|differs| pattern.contains(differs)) {
-        return None;
+        return Ok(None);
     }
     let mut builder = RegexBuilder::new(pattern);
-    builder.unicode(false).nest_limit(16).size_limit(COMPILED_BYTES_MAX).dfa_size_limit(COMPILED_BYTES_MAX).build().ok()
+    builder.unicode(false).nest_limit(16);
+    // There are automata and caches for both directions, and a search keeps each group's position for each state.
+    let copies = 8 + 2 * pattern.matches('(').count();
+    let before = memory.bytes;
+    for bytes_max in COMPILED_BYTES_MAX {
+        memory.add(copies * bytes_max)?;
+        if let Ok(regex) = builder.size_limit(bytes_max).dfa_size_limit(bytes_max).build() {
+            return Ok(Some(regex));
+        }
+        memory.bytes = before;
+    }
+    Ok(None)
 }
 
 /// Whether the prefixes alone prove that no text matches both patterns.

@@ -7,10 +7,14 @@
 use std::collections::HashMap;
 use std::hash::Hash;
 
+use crate::memory::Memory;
 use crate::{Invalid, Work};
 
 /// The cost of a stored claim, which bounds the memory of a comparison.
 pub(super) const CLAIM_STEPS: usize = 8;
+/// The memory of a vertex with its goal and its reason. A step may also add a subschema to a goal.
+const VERTEX_BYTES: usize = 256;
+const STEP_BYTES: usize = 4;
 
 pub(super) enum Claim<'a, Goal, Reason> {
     Goal(Goal),
@@ -68,7 +72,9 @@ pub(super) fn refute<'a, Goal: Clone + Eq + Hash, Reason: PartialEq>(
     let mut proof = Proof { vertices: Vec::new(), goals: HashMap::new(), unopened: Vec::new(), to_recheck: Vec::new() };
     let root = proof.vertex();
     proof.depend(root, Claim::Goal(goal), work)?;
+    let mut memory = Memory::default();
     loop {
+        memory.add_buffer(proof.vertices.len() * VERTEX_BYTES + work.spent() as usize * STEP_BYTES)?;
         let outcome = if let Some(id) = proof.to_recheck.pop() {
             proof.recheck(id, work)
         } else if let Some((id, goal)) = proof.unopened.pop() {

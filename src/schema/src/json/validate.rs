@@ -3,41 +3,50 @@
 //! Patterns are Java's, and `format` and `default` count up to draft 7 only, as in Confluent's Java serializers.
 
 use std::cmp::Ordering;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use chrono::DateTime;
-use ottla_base::pattern::Pattern;
+use ottla_base::pattern::{SearchError, Searches};
 
 use super::node::{Bound, Constant, Constraints, Counts, Graph, Id, Kinds, Node, ROOT, Union, steps};
 use super::{clipped, quoted};
 use crate::decimal::Decimal;
 use crate::json_text::{self, Dialect, Json, Keys, Members};
+use crate::memory::Memory;
 use crate::{DEPTH_MAX, Invalid, Work};
 
 /// The depth to which subschemas may apply inside each other. Each `$ref`, `allOf` and branch adds a level.
 const APPLIED_MAX: usize = 3 * DEPTH_MAX;
 const PATTERNS_MAX: usize = 1000;
+/// Applying a subschema may add a position to a growing list of those that were evaluated.
+const APPLIED_BYTES: usize = 2 * size_of::<usize>();
 
-pub(super) type Expressions = HashMap<String, Pattern>;
-
-/// Compiles all patterns of a schema.
-pub(super) fn compile(graph: &Graph) -> Result<Expressions, Invalid> {
+/// Checks the syntax of all patterns of a schema. A pattern is compiled only when a record needs it.
+pub(super) fn check_patterns(graph: &Graph) -> Result<(), Invalid> {
     let texts = graph.nodes.iter().flat_map(|node| node.limits.pattern.iter().chain(node.pattern_properties.keys()));
     let texts: HashSet<&String> = texts.collect();
     if texts.len() > PATTERNS_MAX {
         return Err(Invalid(format!("records cannot be checked by a schema with more than {PATTERNS_MAX} patterns")));
     }
-    let compiled = |text: &String| match Pattern::new(text) {
-        Ok(pattern) => Ok((text.clone(), pattern)),
-        Err(error) => Err(Invalid(format!("the schema's pattern {} cannot be used: {error}", quoted(text)))),
-    };
-    texts.into_iter().map(compiled).collect()
+    texts.into_iter().try_for_each(|text| Searches::check(text).map_err(|error| unusable(text, &error)))
+}
+
+fn unusable(pattern: &str, error: &SearchError) -> Invalid {
+    Invalid(match error {
+        SearchError::TooManySteps(why) => why.to_string(),
+        _ => format!("the schema's pattern {} cannot be used: {error}", quoted(pattern)),
+    })
 }
 
 /// Returns the value as compact text, with its defaults. They are left out if they would make the value invalid.
-pub(super) fn record(graph: &Graph, expressions: &Expressions, mut value: Json) -> Result<String, Invalid> {
-    let mut checker = Checker { graph, expressions, work: Work::default() };
+pub(super) fn record(
+    graph: &Graph,
+    searches: &mut Searches,
+    mut value: Json,
+    memory: Memory,
+) -> Result<String, Invalid> {
+    let mut checker = Checker { graph, searches, work: Work::default(), memory };
     checker.check(ROOT, &value, 0)?;
     let as_given = value.print(Keys::AsWritten);
     if checker.fill(ROOT, &mut value, 0)? && checker.fits(ROOT, &value, 0)?.is_some() {
@@ -62,6 +71,12 @@ impl Failure {
     }
 }
 
+impl From<Invalid> for Failure {
+    fn from(limit: Invalid) -> Failure {
+        Failure::Limit(limit.0)
+    }
+}
+
 impl From<Failure> for Invalid {
     fn from(stop: Failure) -> Invalid {
         Invalid(match stop {
@@ -82,8 +97,9 @@ type Checked = Result<Vec<usize>, Failure>;
 
 struct Checker<'a> {
     graph: &'a Graph,
-    expressions: &'a Expressions,
+    searches: &'a mut Searches,
     work: Work,
+    memory: Memory,
 }
 
 impl<'a> Checker<'a> {
@@ -295,6 +311,8 @@ impl<'a> Checker<'a> {
                         has_added |= self.fill(id, member, depth)?;
                     } else if let Some(default) = &self.graph.nodes[id].default {
                         self.spend(name.len() + default.len())?;
+                        self.memory.add(size_of::<Members>() + 4 * (name.len() + size_of::<Json>()))?;
+                        self.memory.add_json(default)?;
                         let default = json_text::parse(default, "the default", Dialect::Strict);
                         members.insert(name.clone(), default.map_err(|why| Failure::Limit(why.0))?);
                         has_added = true;
@@ -317,6 +335,7 @@ impl<'a> Checker<'a> {
             return Err(Failure::Limit(format!("more than {APPLIED_MAX} schemas apply inside each other")));
         }
         self.spend(1)?;
+        self.memory.add(APPLIED_BYTES)?;
         Ok(&self.graph.nodes[id])
     }
 
@@ -328,8 +347,11 @@ impl<'a> Checker<'a> {
 
     fn matches(&mut self, pattern: &str, text: &str) -> Result<bool, Failure> {
         self.spend(steps(text))?;
-        let found = self.expressions[pattern].find_all(text).map_err(|error| Failure::Limit(error.to_string()))?;
-        Ok(!found.is_empty())
+        let before = self.work.spent() as usize;
+        let mut after = before;
+        let is_found = self.searches.is_found(pattern, text, &mut after).map_err(|error| unusable(pattern, &error))?;
+        self.spend(after - before)?;
+        Ok(is_found)
     }
 
     fn spend(&mut self, steps: usize) -> Result<(), Failure> {

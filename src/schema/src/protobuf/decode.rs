@@ -14,7 +14,8 @@ use super::options::float;
 use super::pool::{Field, Label, Message, Pool, Type, camel_case};
 use super::values::{self, Scalar, Values};
 use super::wire::{self, Raw};
-use crate::{DECODED_BYTES_MAX, DEPTH_MAX, Invalid, Work};
+use crate::memory::{Memory, quoted_bytes};
+use crate::{DEPTH_MAX, DecodedText, Extent, Invalid, Work};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
@@ -40,11 +41,14 @@ impl Style {
     }
 }
 
-pub fn record(pool: &Pool, mut payload: &[u8], style: Style) -> Result<String, Invalid> {
+pub fn record(pool: &Pool, mut payload: &[u8], style: Style, extent: Extent) -> Result<DecodedText, Invalid> {
     let candidates = indexes::messages(pool, &mut payload)?;
     let message = candidates[0];
-    let decoded = as_json(pool, message, payload, style);
-    match candidates[1..].iter().find(|other| as_json(pool, other, payload, style) != decoded) {
+    let decoded = as_json(pool, message, payload, style, extent);
+    let differs = |other: &Message| {
+        as_json(pool, other, payload, style, extent).as_ref().map(|it| &it.text) != decoded.as_ref().map(|it| &it.text)
+    };
+    match candidates[1..].iter().find(|other| differs(other)) {
         Some(other) => Err(Invalid(format!(
             "the record may be a `{}` or a `{}`: some writers count maps and groups as messages, and Java does not",
             message.name, other.name
@@ -53,11 +57,20 @@ pub fn record(pool: &Pool, mut payload: &[u8], style: Style) -> Result<String, I
     }
 }
 
-fn as_json(pool: &Pool, message: &Message, payload: &[u8], style: Style) -> Result<String, Invalid> {
-    let mut decoder = Decoder { pool, style, out: String::new(), work: Work::default(), depth: 0 };
-    decoder.message(message, &[Raw::Bytes(payload)])?;
-    decoder.check_size(0)?;
-    Ok(decoder.out)
+fn as_json(
+    pool: &Pool,
+    message: &Message,
+    payload: &[u8],
+    style: Style,
+    extent: Extent,
+) -> Result<DecodedText, Invalid> {
+    let (out, memory) = (String::new(), Memory::default());
+    let mut decoder = Decoder { pool, style, extent, out, memory, work: Work::default(), depth: 0 };
+    let decoded = decoder.message(message, &[Raw::Bytes(payload)]).and_then(|()| decoder.check_size(0));
+    if !extent.is_reached(decoder.out.len()) {
+        decoded?;
+    }
+    Ok(DecodedText { text: decoder.out, _memory: decoder.memory })
 }
 
 type Decoded = Result<(), Invalid>;
@@ -65,7 +78,10 @@ type Decoded = Result<(), Invalid>;
 struct Decoder<'a> {
     pool: &'a Pool,
     style: Style,
+    extent: Extent,
     out: String,
+    /// Covers `out`, and the values of the messages that are being written.
+    memory: Memory,
     work: Work,
     depth: usize,
 }
@@ -96,15 +112,16 @@ pub fn well_known_type(message: &Message) -> Option<WellKnown> {
 }
 
 impl<'a> Decoder<'a> {
-    fn check_size(&self, more_bytes: usize) -> Decoded {
-        if self.out.len() + more_bytes > DECODED_BYTES_MAX {
-            return Err(Invalid(format!("the record has more than {DECODED_BYTES_MAX} bytes as JSON")));
+    fn check_size(&mut self, more_bytes: usize) -> Decoded {
+        if self.extent.stops(self.out.len(), more_bytes) {
+            return Err(Invalid(format!("the record has more than {} bytes as JSON", self.extent.bytes_max())));
         }
-        Ok(())
+        self.memory.add_buffer(self.out.len())
     }
 
     fn read<'r>(&mut self, message: &Message, parts: &[Raw<'r>]) -> Result<Values<'r>, Invalid> {
-        values::read(message, parts, &mut self.work).map_err(|why| Invalid(format!("in `{}`: {why}", message.name)))
+        values::read(message, parts, &mut self.work, &mut self.memory)
+            .map_err(|why| Invalid(format!("in `{}`: {why}", message.name)))
     }
 
     fn message(&mut self, message: &Message, parts: &[Raw<'_>]) -> Decoded {
@@ -112,6 +129,7 @@ impl<'a> Decoder<'a> {
             return Err(Invalid(format!("the record is nested more than {DEPTH_MAX} deep")));
         }
         self.depth += 1;
+        let outer_bytes = self.memory.bytes;
         let values = self.read(message, parts)?;
         let raws = |number| values.get(&number).map_or(&[][..], Vec::as_slice);
         match well_known_type(message) {
@@ -130,6 +148,7 @@ impl<'a> Decoder<'a> {
             }
         }
         self.depth -= 1;
+        self.memory.bytes = outer_bytes;
         Ok(())
     }
 
@@ -209,6 +228,7 @@ impl<'a> Decoder<'a> {
                 Scalar::Integer(number) => number.to_string(),
                 truth => (!truth.is_zero()).to_string(),
             };
+            self.memory.add(name.len())?;
             entries.insert(name, values.remove(&2).unwrap_or_default());
             self.check_size(entries.len() * "\"\":0,".len())?;
         }
@@ -238,6 +258,7 @@ impl<'a> Decoder<'a> {
             (Scalar::Bytes(bytes), Type::String) => return self.string(utf8(field, bytes)?),
             (Scalar::Bytes(bytes), _) => {
                 self.check_size(bytes.len())?;
+                self.memory.add_buffer(self.out.len() + 2 * bytes.len())?;
                 format!("\"{}\"", STANDARD.encode(bytes))
             }
             (Scalar::Integer(number), Type::Enum) => match &self.pool.enums[field.target] {
@@ -269,6 +290,7 @@ impl<'a> Decoder<'a> {
 
     fn string(&mut self, text: &str) -> Decoded {
         self.check_size(text.len())?;
+        self.memory.add_buffer(self.out.len() + quoted_bytes(text.as_bytes()))?;
         for letter in serde_json::to_string(text).unwrap_or_default().chars() {
             match letter {
                 // Java's Gson escapes these characters to make its output safe for HTML.

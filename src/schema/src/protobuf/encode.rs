@@ -14,6 +14,7 @@ use super::tokens::unescaped;
 use super::values;
 use super::wire::{self, Raw};
 use crate::json_text::{self, Dialect, Json, Keys, Members, integer};
+use crate::memory::Memory;
 use crate::{DEPTH_MAX, Invalid, Work};
 
 const DURATION_SECONDS_MAX: i64 = 315_576_000_000;
@@ -24,6 +25,7 @@ const MESSAGE_DEPTH_MAX: usize = 2 * DEPTH_MAX + 1;
 /// Encodes a record of the message `name`, in which the package is optional. The default is the first message.
 pub fn record(pool: &Pool, name: Option<&str>, text: &str) -> Result<Vec<u8>, Invalid> {
     let (indexes, message) = find(pool, name)?;
+    let _memory = Memory::for_json(text)?;
     let json = json_text::parse(text, "the record", Dialect::Strict)?;
     let mut out = Vec::new();
     if indexes == [0] {

@@ -38,8 +38,9 @@ use self::descriptor::Unresolved;
 use self::indexes::Positions;
 use self::pool::Pool;
 use self::print::Layout;
+use crate::memory::Memory;
 use crate::rewrite::{Rewriter, Unreadable};
-use crate::{Difference, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
+use crate::{DecodedText, Difference, Extent, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
 
 /// The longest full name. Every declaration holds a copy of the enclosing names.
 const NAME_BYTES_MAX: usize = 512;
@@ -47,6 +48,8 @@ const NAME_BYTES_MAX: usize = 512;
 const DECLARATIONS_MAX: usize = 100_000;
 /// The deepest nesting of messages, which is protoc's limit, and of the values in an option.
 const NESTING_MAX: usize = 31;
+/// The peak memory for each byte of a descriptor, in which a declaration may take two bytes.
+const BYTES_PER_DESCRIPTOR_BYTE: usize = 160;
 const EDITIONS: &str = "Protobuf editions are not supported: the syntax must be \"proto2\" or \"proto3\"";
 
 #[derive(Debug)]
@@ -59,6 +62,7 @@ pub struct Schema {
     positions: Positions,
     is_from_descriptor: bool,
     normalized_for_java: Option<String>,
+    _memory: Memory,
 }
 
 impl Language for Schema {
@@ -71,6 +75,10 @@ impl Language for Schema {
             return Err(Invalid(format!("the references have more than {DECLARATIONS_MAX} declarations")));
         }
         let bytes = as_descriptor(text);
+        let mut memory = Memory::default();
+        memory
+            .add(bytes.as_ref().map_or_else(|| text::memory_bytes(text), |it| it.len() * BYTES_PER_DESCRIPTOR_BYTE))?;
+        memory.add(references.iter().map(|reference| text::memory_bytes(reference.text)).sum())?;
         let mut file = bytes.as_ref().map_or_else(|| text::parse(text), |bytes| read(bytes, references))?;
         let as_written = file.clone();
         let positions = Positions::of(&as_written);
@@ -102,6 +110,7 @@ impl Language for Schema {
             positions,
             is_from_descriptor,
             normalized_for_java,
+            _memory: memory,
         })
     }
 
@@ -122,7 +131,7 @@ impl Language for Schema {
     }
 
     fn decode(&self, payload: &[u8]) -> Result<String, Invalid> {
-        decode::record(&self.pool, payload, Style::Brief)
+        self.decode_as(payload, Style::Brief)
     }
 }
 
@@ -174,7 +183,13 @@ impl Schema {
     }
 
     pub fn decode_as(&self, payload: &[u8], style: Style) -> Result<String, Invalid> {
-        decode::record(&self.pool, payload, style)
+        self.decode_to(payload, style, Extent::ALL).map(|decoded| decoded.text)
+    }
+
+    /// Like [`Schema::decode_as`], for a part of the record or with a lower limit.
+    #[doc(hidden)]
+    pub fn decode_to(&self, payload: &[u8], style: Style, extent: Extent) -> Result<DecodedText, Invalid> {
+        decode::record(&self.pool, payload, style, extent)
     }
 
     /// Returns the full names of the outermost messages.

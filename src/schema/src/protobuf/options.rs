@@ -13,6 +13,7 @@ use super::pool::{Field, Kind, Label, Message, Pool, Type};
 use super::values::{self, Scalar};
 use super::wire::{self, Raw};
 use super::{NAME_BYTES_MAX, NESTING_MAX, well_known};
+use crate::memory::Memory;
 use crate::{Invalid, Work};
 
 /// Returns the options of any declaration.
@@ -137,7 +138,7 @@ pub fn decode(pool: &Pool, holder: &str, bytes: &[u8], work: &mut Work) -> Resul
     let mut options = Vec::new();
     for (pool, is_extension) in [(well_known::descriptors(), false), (pool, true)] {
         let Some(message) = pool.message(holder) else { continue };
-        for (number, raws) in values::read(message, &[Raw::Bytes(bytes)], work)? {
+        for (number, raws) in values::read(message, &[Raw::Bytes(bytes)], work, &mut Memory::default())? {
             let field = &message.fields[&number];
             if field.name.starts_with('[') != is_extension || number == super::descriptor::UNINTERPRETED {
                 continue;
@@ -184,7 +185,7 @@ fn message_constant(
         return Err(Invalid(format!("the value of an option is nested more than {NESTING_MAX} deep")));
     }
     let mut fields = Vec::new();
-    for (number, raws) in values::read(message, parts, work)? {
+    for (number, raws) in values::read(message, parts, work, &mut Memory::default())? {
         let field = &message.fields[&number];
         let is_repeated = field.label == Label::Repeated;
         if !is_repeated && !field.has_presence && values::scalar(field.kind, raws.last()).is_zero() {

@@ -93,6 +93,17 @@ pub fn check_limits(text: &str) -> Result<(), Invalid> {
     Ok(())
 }
 
+/// Estimates the peak memory of parsing, linking and printing a text. A declaration has its full name, and a number in
+/// an option may be expanded to 300 digits.
+pub fn memory_bytes(text: &str) -> usize {
+    let weight = |token: &str| match token {
+        ";" | "," | "{" => 1536,
+        _ if is_number(token) && token.contains(['e', 'E']) => 1536,
+        _ => 128,
+    };
+    8 * text.len() + tokens(text).map(weight).sum::<usize>()
+}
+
 /// Returns an upper bound for the number of declarations.
 pub fn declarations(text: &str) -> usize {
     tokens(text).filter(|token| matches!(*token, ";" | "," | "{")).count()

@@ -4,13 +4,23 @@ use std::collections::BTreeMap;
 
 use super::pool::{Field, Label, Message, Type};
 use super::wire::{self, Raw};
+use crate::memory::Memory;
 use crate::{Invalid, Work};
 
 /// The values by field number. A singular field has one value, except that a message has the parts to be merged.
 pub type Values<'a> = BTreeMap<i32, Vec<Raw<'a>>>;
 
+/// The memory of a value in a growing list, and of a field's entry with its shortest list.
+const VALUE_BYTES: usize = 2 * size_of::<Raw<'_>>();
+const FIELD_BYTES: usize = 4 * VALUE_BYTES;
+
 /// Parses a message's fields. Unknown fields and fields with the wrong wire type are skipped.
-pub fn read<'a>(message: &Message, parts: &[Raw<'a>], work: &mut Work) -> Result<Values<'a>, Invalid> {
+pub fn read<'a>(
+    message: &Message,
+    parts: &[Raw<'a>],
+    work: &mut Work,
+    memory: &mut Memory,
+) -> Result<Values<'a>, Invalid> {
     let mut values = Values::new();
     let mut chosen = BTreeMap::new();
     let mut spend =
@@ -33,10 +43,12 @@ pub fn read<'a>(message: &Message, parts: &[Raw<'a>], work: &mut Work) -> Result
                 if !is_repeated && !field.is_message() {
                     held.clear();
                 }
+                memory.add(if held.capacity() == 0 { FIELD_BYTES } else { VALUE_BYTES })?;
                 held.push(raw);
             } else if let Raw::Bytes(mut packed) = raw {
                 while is_repeated && field.is_number() && !packed.is_empty() {
                     spend(1)?;
+                    memory.add(VALUE_BYTES)?;
                     values.entry(number).or_default().push(wire::value(&mut packed, wire_type(field))?);
                 }
             }

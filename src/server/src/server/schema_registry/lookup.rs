@@ -102,8 +102,10 @@ async fn record_subjects(
     prefix: &str,
 ) -> Result<Vec<String>, Unavailable> {
     let answer = get(node, format!("{}?subject={}&withReferenced=true", path(schema), encoded(context))).await?;
-    let records = tokio::task::spawn_blocking(move || record_names(&answer)).await;
+    let reading = move || ottla_base::work_memory::for_request(|| record_names(&answer));
+    let records = tokio::task::spawn_blocking(reading).await;
     let records = records.map_err(|_| Unavailable("the node is shutting down".to_owned()))?;
+    let records = records.map_err(|denied| Unavailable(format!("the {schema} cannot be read: {denied}")))?;
     Ok(records.iter().map(|name| format!("{context}{prefix}{name}")).collect())
 }
 
