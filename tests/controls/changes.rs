@@ -217,6 +217,10 @@ fn the_users_permissions_decide_at_the_node_that_acts() {
     assert_eq!(node.write("may", json!({ "group": "mine" }))["may"], json!(["reset_offsets", "delete_group"]));
     node.refuses("create_topic", json!({ "topic": "new" }), 403, "TOPIC_AUTHORIZATION_FAILED");
     node.refuses("register_schema", json!({ "subject": "theirs-value", "schema": "\"int\"" }), 403, "WRITE");
+    // The subject does not exist, so any use of the schema would fail with another status.
+    let by_schema = json!({ "topic": "theirs", "value": "1", "value_schema": { "subject": "absent" } });
+    node.refuses("produce", by_schema, 403, "WRITE");
+    node.refuses("serializer", json!({ "topic": "theirs", "field": "value" }), 403, "WRITE");
     for (name, id, status) in [("theirs", &ids[1], 403), ("mine", &ids[0], 200)] {
         for (route, body) in [
             ("produce", json!({ "topic": name, "value": "v" })),

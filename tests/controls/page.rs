@@ -93,3 +93,70 @@ fn a_record_is_marked_by_its_transaction_wherever_reading_begins() {
         (&json!("Ongoing"), &json!([{ "topic": "t", "partitions": [0] }]))
     );
 }
+
+fn with_schemas(schemas: &[&str]) -> Controlled {
+    let node = Controlled::of(&[], |options| options.schema_registry = Some("0".into()));
+    create(&mut node.broker.connect(), "t", 1, &[]);
+    for (at, schema) in schemas.iter().enumerate() {
+        let registered = node.ask("write/register_schema", json!({ "subject": format!("s{at}"), "schema": schema }));
+        assert_eq!(registered["id"], at + 1);
+    }
+    node
+}
+
+#[test]
+fn a_list_decodes_only_what_it_shows() {
+    let node = with_schemas(&[r#"{"type":"array","items":"null"}"#]);
+    // Each record announces 2^34 items, so that decoding all of it can only end in an error.
+    let value = b"\0\0\0\0\x01\x80\x80\x80\x80\x80\x01\0";
+    let records = build(|b| (0..20).for_each(|_| _ = b.append_kv(now_ms(), None, Some(value))));
+    assert_eq!(produce(&mut node.broker.connect(), "t", records).error_code, 0);
+    for from in ["earliest", "latest"] {
+        let page = node.ask("records", json!({ "topic": "t", "from": from }));
+        let shown = page["records"][0]["value"]["decoded"].as_str().unwrap();
+        assert!(shown.starts_with("[null,null,") && shown.len() == 1024, "{shown}");
+    }
+}
+
+#[test]
+fn a_compressed_batch_with_many_schema_ids_is_read_completely_in_both_directions() {
+    let node = with_schemas(&[r#""int""#, r#""string""#]);
+    // Only the first two ids exist, and there are more than one round looks up.
+    let records = build(|b| {
+        b.compression(Compression::Snappy);
+        for id in 1..=1200_i32 {
+            b.append_kv(now_ms(), None, Some(&[&[0][..], &id.to_be_bytes(), &[0]].concat()));
+        }
+    });
+    assert_eq!(produce(&mut node.broker.connect(), "t", records).error_code, 0);
+    for (start, edge, left) in [("earliest", "cursor", "newer"), ("latest", "before", "older")] {
+        let (mut from, mut decoded) = (json!(start), std::collections::BTreeMap::new());
+        loop {
+            let page = node.ask("records", json!({ "topic": "t", "from": from, "limit": 5000 }));
+            assert_eq!(page["unavailable"], json!([]));
+            for record in page["records"].as_array().unwrap() {
+                let before = decoded.insert(record["offset"].as_i64().unwrap(), record["value"]["decoded"].clone());
+                assert_eq!(before, None);
+            }
+            if page[left] == 0 {
+                break;
+            }
+            from = json!({ edge: page[edge] });
+        }
+        assert_eq!((decoded.len(), &decoded[&0], &decoded[&1]), (1200, &json!("0"), &json!("\"\"")), "{start}");
+    }
+}
+
+#[test]
+fn a_batch_beyond_the_memory_of_a_query_fails_only_its_partition() {
+    let node = Controlled::with(&["memory.limit.bytes=67108864"]);
+    let mut client = node.broker.connect();
+    create(&mut client, "t", 2, &[("max.message.bytes", "20000000")]);
+    assert_eq!(produce_to(&mut client, "t", 0, batch(&[&"v".repeat(9 << 20)])).error_code, 0);
+    assert_eq!(produce_to(&mut client, "t", 1, batch(&["small"])).error_code, 0);
+    let page = node.ask("records", json!({ "topic": "t" }));
+    assert_eq!((&page["unavailable"], each(&page["records"], "partition")), (&json!([0]), json!([1])));
+    let (status, why) = node.refusal("/api/record", json!({ "topic": "t", "partition": 0, "offset": 0 }));
+    assert!(status == 503 && why.starts_with("t-0 cannot be read: it has a batch of more than 8 MiB"), "{why}");
+    assert_eq!(page["failure"], why);
+}

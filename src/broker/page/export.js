@@ -105,13 +105,14 @@ export function openExport(selected, begin, beginning, viewSignal) {
 async function readOn(selected, state, write, signal) {
   const { from, until } = state;
   const answer = await ask("records", { ...selected, from, until, whole: true, limit: RECORDS_PER_CALL }, signal);
+  if (answer.failure) throw new Failure(503, answer.failure);
   if (answer.unavailable.length) throw new Failure(503, `Partition ${answer.unavailable[0]} cannot be read now.`);
   const records = answer.records.filter((it) => !it.marker);
   const committed = records.filter((it) => it.transaction === null || it.transaction === "committed");
   const cut = committed.find(isCut);
   if (cut) {
-    throw new Failure(413, `Offset ${cut.offset} of partition ${cut.partition} has a field of more than 16 MiB, `
-      + "or more than 1,000 headers. Leave it out with a filter.");
+    throw new Failure(413, `Offset ${cut.offset} of partition ${cut.partition} has a field of more than 16 MiB `
+      + "(less on a node with under 1 GiB of memory), or too many headers. Leave it out with a filter.");
   }
   const part = new Blob([committed.map((record) => write(record, selected.topic)).join("")]);
   state.from = { cursor: answer.cursor };

@@ -23,6 +23,8 @@ export class Reader {
   left = { older: 0, newer: 0 };
   /** The partitions that the last call on each side could not read. @type {Record<"older" | "newer", number[]>} */
   failed = { older: [], newer: [] };
+  /** Why the last call could not read a partition, if its data is the reason. */
+  failure = "";
   scanned = 0;
   /** Whether the next step should come at once. */
   isBusy = false;
@@ -119,6 +121,7 @@ export class Reader {
       this.left.newer = newer;
     }
     this.failed[side] = answer.unavailable;
+    this.failure = answer.failure ?? "";
     this.scanned += answer.scanned;
     return answer.scanned;
   }

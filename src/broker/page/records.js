@@ -39,6 +39,7 @@ export function recordsView(scope, topic) {
     const missed = reader.unplaced.filter((it) => !reader.unavailable.includes(it));
     return [
       reader.unavailable.length > 0 && problem(`These partitions cannot be read now: ${ranges(reader.unavailable)}.`),
+      reader.failure !== "" && problem(reader.failure),
       missed.length > 0 && problem(`These partitions could not be read for an earlier page: ${ranges(missed)}. `
         + "Load the page again to have their records in place."),
       reader.isSearch && (reader.isFilling || reader.isPaused) && progress(reader, list.refresh),

@@ -93,7 +93,7 @@ interface Selected { topic: string; partition?: number; search?: string; filter?
 /** `older` and `newer` count the offsets beyond the edges `before` and `cursor`. */
 interface Records {
   records: KafkaRecord[]; before: Cursor; cursor: Cursor; ends: Cursor; older: number; newer: number; scanned: number;
-  unavailable: number[];
+  unavailable: number[]; failure?: string | null;
 }
 interface ExportState {
   from: From; until: Cursor | undefined; files: number; scanned: number; left: number; written: number;

@@ -99,6 +99,24 @@ impl Session {
         let body = encode(request, version)?;
         decode::<R>(self.connection.call(R::KEY, version, &body, RESPONSE_BYTES_MAX, limit).await?, version)
     }
+
+    /// Like [`Session::ask`], but fails with MESSAGE_TOO_LARGE before it reads a response of more than `bytes_max`.
+    #[doc(hidden)]
+    pub async fn ask_within<R: Request>(
+        &mut self,
+        request: &R,
+        version: i16,
+        bytes_max: usize,
+        limit: Duration,
+    ) -> Result<R::Response> {
+        let body = encode(request, version)?;
+        match self.connection.call(R::KEY, version, &body, bytes_max.min(RESPONSE_BYTES_MAX), limit).await {
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                Err(Error::with(codes::MESSAGE_TOO_LARGE, format!("The response has more than {bytes_max} bytes")))
+            }
+            response => decode::<R>(response?, version),
+        }
+    }
 }
 
 async fn fetch_api_versions(connection: &mut Connection, deadline: Instant) -> Result<ApiVersionsResponse> {

@@ -13,7 +13,7 @@ use super::{activity, controls, diagnoses, metrics, pandaproxy, probes, redpanda
 use crate::http::{self, Answer, BindError, Bound, Refusal, Response};
 use crate::node::{Node, redpanda};
 use crate::time;
-use hyper::body::Incoming;
+use hyper::body::{Body, Incoming};
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use ottla_net::task::boxed;
@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinHandle;
 
 /// The variable that sets the address if the command line does not.
@@ -38,11 +38,16 @@ const DIAGNOSES_PATH: &str = "/diagnoses";
 const ACTIVITY_PATH: &str = "/activity";
 const CONNECTIONS_MAX: usize = 64;
 const HEAD_BYTES_MAX: usize = 16 << 10;
+/// The most that is read of a rejected control's body.
+const DISCARDED_BYTES_MAX: usize = 64 << 10;
 /// Bounds reading a request and writing its response. The time that a control runs does not count.
 const CONNECTION_TIME_MAX: Duration = Duration::from_secs(30);
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// The maximum number of UI queries that are running, or whose responses are still in memory.
 const QUERIES_MAX: usize = 8;
+/// The maximum number of UI queries with a large body, from before it is read until they have been handled.
+const LARGE_BODIES_MAX: usize = 2;
+const SMALL_BODY_BYTES: u64 = 64 << 10;
 
 /// Binds `PORT` on loopback, or `HOST:PORT`.
 pub fn bind(address: &str) -> Result<Bound, BindError> {
@@ -81,7 +86,8 @@ pub fn open(
     let metrics = Arc::new(metrics::Exporter::new(node, data.clone(), commit));
     let logins = login::Logins::default();
     let queries = Arc::new(Semaphore::new(QUERIES_MAX));
-    let admin = Admin { node: Arc::clone(node), hosts, data, metrics, controls, ui, logins, queries };
+    let large_bodies = Arc::new(Semaphore::new(LARGE_BODIES_MAX));
+    let admin = Admin { node: Arc::clone(node), hosts, data, metrics, controls, ui, logins, queries, large_bodies };
     tokio::spawn(boxed(accept(Acceptor::new(sockets)?, Arc::new(admin))));
     Ok(())
 }
@@ -96,6 +102,7 @@ struct Admin {
     ui: Option<Arc<ui::Ui>>,
     logins: login::Logins,
     queries: Arc<Semaphore>,
+    large_bodies: Arc<Semaphore>,
 }
 
 #[derive(Debug)]
@@ -198,14 +205,21 @@ impl Admin {
         } else if !node.serves.load(Ordering::Acquire) {
             return Err(Refusal::unavailable("the node is starting"));
         }
-        let (head, body) = request.into_parts();
+        let (head, mut body) = request.into_parts();
         let path = head.uri.path().to_owned();
         let endpoint = if path.starts_with("/control") { Endpoint::Controls } else { Endpoint::Page };
         let user = self.logins.user(node, &head.headers, connection.peer, endpoint).await?;
-        let body = http::read_json(body).await?;
         let stops = |_| Refusal::stopping();
         if let Some(controls) = self.controls.clone().filter(|_| endpoint == Endpoint::Controls) {
-            let permit = controls.admit(&user)?;
+            let permit = match controls.admit(&user) {
+                Ok(permit) => permit,
+                Err(refusal) => {
+                    // Closing a socket with unread data resets the connection, and the client could lose the response.
+                    let _ = http::read_body(&mut body, DISCARDED_BYTES_MAX).await;
+                    return Err(refusal);
+                }
+            };
+            let body = http::read_json(body).await?;
             connection.runs_control.store(true, Ordering::Relaxed);
             let working = async move {
                 let _permit = permit;
@@ -215,6 +229,9 @@ impl Admin {
             connection.runs_control.store(false, Ordering::Relaxed);
             return Ok(http::json(StatusCode::OK, format!("{}\n", done.map_err(stops)??).into()));
         }
+        let is_large = body.size_hint().upper().is_none_or(|bytes| bytes > SMALL_BODY_BYTES);
+        let large_body = if is_large { Arc::clone(&self.large_bodies).acquire_owned().await.ok() } else { None };
+        let body = http::read_json(body).await?;
         if path == DIAGNOSES_PATH || path == ACTIVITY_PATH {
             if head.method != Method::GET {
                 return Err(Refusal::method("GET"));
@@ -233,9 +250,11 @@ impl Admin {
         // Small responses need no permit, so the UI's navigation loads even while slow clients are reading records.
         let is_small = ["/api/node", "/api/brokers"].contains(&path.as_str());
         let slot = if is_small { None } else { Arc::clone(&self.queries).acquire_owned().await.ok() };
+        let (caller, _waiting) = oneshot::channel();
         let answering = async move {
-            let answer = ui.answer(&user, path.trim_start_matches("/api/"), body).await?;
-            Ok(http::json(StatusCode::OK, http::with_slot(answer.to_string(), slot)))
+            let _large_body = large_body;
+            let answer = ui.answer(&user, path.trim_start_matches("/api/"), body, caller).await?;
+            Ok(http::json(StatusCode::OK, http::with_slot(answer, slot)))
         };
         self.data.spawn(boxed(answering)).await.map_err(stops)?
     }

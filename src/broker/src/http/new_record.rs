@@ -115,6 +115,9 @@ async fn serialize(
     let id_header = format!("__{field}_schema_id");
     headers.retain(|(name, _)| *name != id_header);
     schema.encode(choice.name("message")?, given).await.map_err(|refusal| {
+        if refusal.status.is_server_error() {
+            return refusal;
+        }
         let hint =
             if format.is_none() { format!("; \"{field}_format\": \"text\" writes it as it is") } else { String::new() };
         Refusal::new(refusal.status, format!("the {field} does not match schema {}: {}{hint}", schema.id, refusal.text))

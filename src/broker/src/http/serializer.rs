@@ -3,6 +3,7 @@
 use super::{Answer, Fields, Refusal};
 use crate::node::Node;
 use crate::server::schema_registry::calls;
+use ottla_base::work_memory::{self, Reservation};
 use ottla_registry::Invalid;
 use ottla_registry::call::Call;
 use ottla_registry::parsed::Parsed;
@@ -12,6 +13,8 @@ use std::sync::Arc;
 
 /// The fields that choose a schema. Without `id` and `subject` it is the latest of `TOPIC-key` or `TOPIC-value`.
 pub const CHOICE: [&str; 3] = ["id", "subject", "message"];
+/// An encoded record is copied into its wire format, its batch and its request.
+const COPIES: usize = 4;
 
 #[derive(Debug)]
 pub struct Schema {
@@ -19,7 +22,7 @@ pub struct Schema {
     /// The subject and its version, unless the schema was chosen by its id.
     pub version: Option<(String, i64)>,
     /// The registry's response, including the referenced schemas.
-    pub answer: Value,
+    pub answer: Arc<Value>,
 }
 
 /// Looks up the schema for `field`, which is `key` or `value`. Returns `None` if `choice` names no schema and the topic
@@ -42,7 +45,7 @@ pub async fn find(node: &Arc<Node>, topic: &str, field: &str, choice: &Fields) -
         }
     };
     let answer = get(node, format!("/schemas/ids/{id}?withReferenced=true&subject={}", escaped(&subject))).await?;
-    Ok(Some(Schema { id, version: version.map(|version| (subject, version)), answer }))
+    Ok(Some(Schema { id, version: version.map(|version| (subject, version)), answer: Arc::new(answer) }))
 }
 
 pub fn escaped(name: &str) -> String {
@@ -58,22 +61,31 @@ async fn get(node: &Arc<Node>, target: String) -> Answer {
 }
 
 impl Schema {
-    /// Runs `work` on the parsed schema, off the data runtime. Its error becomes a 400 response.
+    /// Runs `work` on the parsed schema, off the data runtime. Its error becomes a 400 response, and missing
+    /// memory a 503.
     pub async fn with<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Parsed) -> Result<T, Invalid> + Send + 'static,
     ) -> Answer<T> {
-        let answer = self.answer.clone();
-        let working = tokio::task::spawn_blocking(move || work(&Parsed::of_answer(&answer)?));
-        working.await.map_err(|_| Refusal::stopping())?.map_err(|invalid| Refusal::bad(invalid.0))
+        let answer = Arc::clone(&self.answer);
+        let working = move || work_memory::for_request(|| work(&Parsed::of_answer(&answer)?));
+        match tokio::task::spawn_blocking(working).await.map_err(|_| Refusal::stopping())? {
+            Ok(result) => result.map_err(|invalid| Refusal::bad(invalid.0)),
+            Err(denied) => Err(Refusal::unavailable(format!("schema {} cannot be applied: {denied}", self.id))),
+        }
     }
 
     /// Encodes `json` in the wire format, or returns `None` for an Avro null. `message` selects the Protobuf message
     /// type, and defaults to the first.
     pub async fn encode(&self, message: Option<&str>, json: &str) -> Answer<Option<Vec<u8>>> {
         let (message, json) = (message.map(str::to_owned), json.to_owned());
-        let encode = move |parsed: &Parsed| parsed.encode_readable(message.as_deref(), &json);
-        let payload = self.with(encode).await?;
-        Ok(payload.map(|payload| [&[0][..], &self.id.to_be_bytes(), &payload].concat()))
+        let id = self.id.to_be_bytes();
+        let encode = move |parsed: &Parsed| {
+            let Some(payload) = parsed.encode_readable(message.as_deref(), &json)? else { return Ok(None) };
+            // Defaults can expand a record. One whose copies would not fit is rejected here.
+            let _memory = Reservation::new(COPIES * payload.len()).map_err(|denied| Invalid(denied.to_string()))?;
+            Ok(Some([&[0][..], &id, &payload].concat()))
+        };
+        self.with(encode).await
     }
 }

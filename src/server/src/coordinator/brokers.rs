@@ -16,6 +16,7 @@ use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
@@ -58,6 +59,31 @@ impl Brokers {
         let exchange =
             async |session: &mut Session, limit| session.ask(request, session.version(R::KEY, &versions)?, limit).await;
         self.exchange(broker, R::KEY, exchange).await.map_err(|_| KafkaError::NetworkException)
+    }
+
+    /// Like [`Brokers::ask`], but fails with MESSAGE_TOO_LARGE before it reads a response of more than `bytes_max`.
+    #[doc(hidden)]
+    pub async fn ask_within<R: Request>(
+        &self,
+        broker: i32,
+        request: &R,
+        version: i16,
+        bytes_max: usize,
+    ) -> Result<R::Response, KafkaError> {
+        let is_too_large = AtomicBool::new(false);
+        let exchange = async |session: &mut Session, limit| {
+            let version = session.version(R::KEY, &(version..=version))?;
+            let response = session.ask_within(request, version, bytes_max, limit).await;
+            response
+                .inspect_err(|it| is_too_large.store(it.code == KafkaError::MessageTooLarge.code(), Ordering::Relaxed))
+        };
+        self.exchange(broker, R::KEY, exchange).await.map_err(|_| {
+            if is_too_large.load(Ordering::Relaxed) {
+                KafkaError::MessageTooLarge
+            } else {
+                KafkaError::NetworkException
+            }
+        })
     }
 
     /// Sends an encoded request of Ottla's own API. BROKER_NOT_AVAILABLE says that it was not sent.

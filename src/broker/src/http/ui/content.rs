@@ -1,10 +1,12 @@
 //! Decides whether a query selects a record, and writes the record for the UI. Both see the same decoded text.
 
-use super::batches::Stored;
+use super::batches::{Readable, Stored};
 use super::decoder::{Decoded, Decoder, Part, number};
 use super::filter::{Filter, Source, Texts, has_escaped};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use ottla_base::work_memory::{Denied, Reservation};
+use ottla_registry::{DecodedText, Extent};
 use regex::bytes::Regex;
 use serde_json::{Value, json};
 use std::borrow::Cow;
@@ -15,11 +17,16 @@ const DECODED_BYTES_MAX: usize = 64 << 10;
 const REPEATED_HEADERS_MAX: usize = 1000;
 /// The approximate memory overhead of a field's JSON, in addition to its bytes.
 const FIELD_OVERHEAD_BYTES: usize = 256;
+/// Further headers are omitted above this size, or above that of a field if it is larger.
+const HEADERS_BYTES_MAX: usize = 1 << 20;
+/// A filter may copy a record as text, in which an invalid byte takes three, and that text in lower case.
+const FILTER_BYTES_PER_BYTE: usize = 6;
 
 /// How much of a record is shown. A field is a key, a value, or the name or value of a header.
 #[derive(Clone, Copy, Debug)]
 pub struct Truncation {
-    pub field_bytes_max: usize,
+    /// The limit of a field, and whether decoded JSON may be truncated to it.
+    pub field: Extent,
     pub headers_max: usize,
 }
 
@@ -36,38 +43,59 @@ impl Content {
         self.search.is_none() && self.filter.is_none()
     }
 
-    pub fn selects(&mut self, stored: &Stored<'_>) -> bool {
-        if stored.batch.header.is_control() {
-            return self.selects_all();
+    pub fn selects(&mut self, stored: &Stored<'_>) -> Readable<bool> {
+        if stored.batch.header.is_control() || self.selects_all() {
+            return Ok(self.selects_all());
         }
         let Content { search, filter, decoder, .. } = self;
-        filter.as_ref().is_none_or(|filter| filter.matches(|source| texts(decoder, stored, source)))
-            && search.as_ref().is_none_or(|search| has_text(decoder, stored, search))
+        let copies = if filter.is_some() { FILTER_BYTES_PER_BYTE } else { 1 };
+        let _memory = Reservation::new(copies * stored.record.size_in_bytes)?;
+        let is_selected = filter.as_ref().is_none_or(|filter| {
+            let mut held = Vec::new();
+            filter.matches(|source| texts(decoder, stored, source, &mut held))
+        }) && search.as_ref().is_none_or(|search| has_text(decoder, stored, search));
+        // A record that could not be examined must not pass for one that does not match.
+        decoder.denied.take().map_or(Ok(is_selected), |denied| Err(denied.into()))
     }
 
     /// Returns the record as JSON for the UI, and its approximate memory use.
-    pub fn show(&mut self, stored: &Stored<'_>) -> (Value, usize) {
+    pub fn show(&mut self, stored: &Stored<'_>) -> Readable<(Value, usize)> {
         let Stored { batch, record, .. } = stored;
-        let Truncation { field_bytes_max: bytes_max, headers_max } = self.truncation;
+        let Truncation { field: extent, headers_max } = self.truncation;
+        let bytes_max = extent.bytes_max();
         let mut weight = 0;
         let [key, value] = [Part::Key, Part::Value].map(|part| {
             let bytes = part.of(record).filter(|_| !batch.header.is_control())?;
             let is_decodable = bytes.len() <= bytes_max.max(DECODED_BYTES_MAX);
-            let decoded = if is_decodable { self.decoder.decode(record, part) } else { None };
+            let decoded = if is_decodable { self.decoder.decode(record, part, extent) } else { None };
             Some(field(bytes, b"", decoded, bytes_max, &mut weight))
         });
-        let headers = record.headers().take(headers_max).map(|(name, value)| {
+        // Without a lasting reason, an export must not get bytes in place of JSON.
+        if self.decoder.denied.take() == Some(Denied::Busy) {
+            return Err(Denied::Busy.into());
+        }
+        let weight_max = weight + bytes_max.max(HEADERS_BYTES_MAX);
+        let mut headers = Vec::new();
+        for (name, value) in record.headers().take(headers_max) {
+            if weight > weight_max {
+                break;
+            }
             let shown = String::from_utf8_lossy(&name[..name.len().min(bytes_max)]);
             weight += FIELD_OVERHEAD_BYTES + shown.len();
-            json!({ "name": shown, "value": value.map(|bytes| field(bytes, name, None, bytes_max, &mut weight)) })
-        });
-        let headers: Vec<_> = headers.collect();
-        let shown = json!({
+            let mut header = json!({ "name": shown });
+            header["value"] = value.map(|bytes| field(bytes, name, None, bytes_max, &mut weight)).into();
+            headers.push(header);
+        }
+        let mut shown = json!({
             "partition": stored.partition, "offset": stored.offset, "timestamp": stored.timestamp,
-            "key": key, "value": value, "headers": headers, "header_count": record.header_count,
-            "producer_id": batch.header.producer_id, "transaction": batch.transaction, "marker": batch.marker,
+            "header_count": record.header_count, "producer_id": batch.header.producer_id,
+            "transaction": batch.transaction, "marker": batch.marker,
         });
-        (shown, weight + FIELD_OVERHEAD_BYTES)
+        // The macro would copy these.
+        shown["key"] = key.into();
+        shown["value"] = value.into();
+        shown["headers"] = headers.into();
+        Ok((shown, weight + FIELD_OVERHEAD_BYTES))
     }
 }
 
@@ -77,7 +105,7 @@ fn field(bytes: &[u8], header: &[u8], decoded: Option<Decoded>, bytes_max: usize
     let mut shown = json!({ "size": bytes.len(), "base64": STANDARD.encode(kept) });
     if let Some(Decoded { id, context, text }) = decoded {
         let (name, text) = match &text {
-            Ok(text) => ("decoded", text[..text.floor_char_boundary(bytes_max)].to_owned()),
+            Ok(DecodedText { text, .. }) => ("decoded", text[..text.floor_char_boundary(bytes_max)].to_owned()),
             Err(why) => ("decode_error", why.to_string()),
         };
         *weight += text.len();
@@ -95,10 +123,15 @@ fn field(bytes: &[u8], header: &[u8], decoded: Option<Decoded>, bytes_max: usize
     shown
 }
 
-fn texts<'a>(decoder: &mut Decoder, stored: &Stored<'a>, source: &Source) -> Texts<'a> {
+/// `held` receives the reservations of decoded texts.
+fn texts<'a>(decoder: &mut Decoder, stored: &Stored<'a>, source: &Source, held: &mut Vec<DecodedText>) -> Texts<'a> {
     let record = &stored.record;
     let mut of_part = |part: Part| match decoder.spellings(record, part) {
-        Some(texts) => texts.into_iter().map(|text| Some(Cow::Owned(text))).collect(),
+        Some(mut decoded) => {
+            let texts = decoded.iter_mut().map(|it| Some(Cow::Owned(std::mem::take(&mut it.text)))).collect();
+            held.append(&mut decoded);
+            texts
+        }
         None => vec![part.of(record).map(|bytes| plain(bytes, b""))],
     };
     match source {
@@ -125,8 +158,8 @@ fn has_text(decoder: &mut Decoder, stored: &Stored<'_>, search: &Regex) -> bool 
     let has = |bytes: &[u8], header: &[u8]| {
         is_in(bytes) || number(bytes, header).is_some_and(|(_, digits)| search.is_match(digits.as_bytes()))
     };
-    let is_in_part = |part: Part| match decoder.decode(record, part).map(|decoded| decoded.text) {
-        Some(Ok(text)) => is_in(text.as_bytes()) || part.of(record).is_some_and(|it| search.is_match(it)),
+    let is_in_part = |part: Part| match decoder.decode(record, part, Extent::ALL).map(|decoded| decoded.text) {
+        Some(Ok(decoded)) => is_in(decoded.text.as_bytes()) || part.of(record).is_some_and(|it| search.is_match(it)),
         _ => part.of(record).is_some_and(|bytes| has(bytes, b"")),
     };
     record.headers().any(|(name, value)| search.is_match(name) || value.is_some_and(|bytes| has(bytes, name)))

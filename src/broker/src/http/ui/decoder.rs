@@ -1,22 +1,35 @@
 //! Interprets the bytes of a key, value or header as schema-encoded data or as a number.
 //!
 //! A decoder belongs to one query, and runs on the blocking pool. A separate task performs its registry lookups.
+//!
+//! Invariant: no memory is reserved during a lookup, because the registry may be waiting for memory itself. So a scan
+//! notes the schemas that it is missing, stops, and continues after [`Decoder::look_up`].
 
 use super::schemas;
 use crate::node::Node;
+use crate::time::Instant;
 use ottla_base::ids::Uuid;
+use ottla_base::json::values_in;
+use ottla_base::work_memory::{self, Denied, Reservation};
 use ottla_net::task::boxed;
 use ottla_record::batch::RecordView;
-use ottla_registry::Invalid;
 use ottla_registry::call::Reply;
 use ottla_registry::errors::Code;
 use ottla_registry::parsed::Parsed;
+use ottla_registry::{DecodedText, Extent, Invalid};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 
-const SCHEMAS_MAX: usize = 64;
+/// The parsed schemas are dropped when their texts exceed this size together.
+const PARSED_TEXT_BYTES_MAX: usize = 256 << 10;
+/// The memory of a value in the registry's response.
+const VALUE_BYTES: usize = 128;
+/// The most lookups between two attempts of a scan.
+const WANTED_MAX: usize = 1000;
+/// The size of the longest schema id, a GUID, with its version byte.
+const ID_BYTES_MAX: usize = 17;
 /// The cache limit including unknown ids. Many payloads only look like a schema id, and a miss is cheap to cache.
 const UNKNOWN_MAX: usize = 10_000;
 
@@ -25,6 +38,8 @@ pub enum Part {
     Key,
     Value,
 }
+
+const PARTS: [Part; 2] = [Part::Key, Part::Value];
 
 impl Part {
     pub fn of<'a>(self, record: &RecordView<'a>) -> Option<&'a [u8]> {
@@ -51,7 +66,7 @@ pub struct Decoded {
     pub id: Value,
     pub context: Option<Value>,
     /// The data as JSON.
-    pub text: Result<String, DecodeError>,
+    pub text: Result<DecodedText, DecodeError>,
 }
 
 /// Why bytes that carry a known schema id cannot be decoded.
@@ -64,6 +79,10 @@ pub enum DecodeError {
     InvalidSchema(Invalid),
     #[error(transparent)]
     InvalidPayload(Invalid),
+    #[error("The schema and its references have more than {0} bytes, which is too much for the node's memory limit.")]
+    LargeSchema(usize),
+    #[error(transparent)]
+    Memory(Denied),
 }
 
 #[derive(Debug)]
@@ -81,14 +100,22 @@ pub struct Decoder {
     /// The channel for lookups, or `None` if there is no registry or it has failed to respond.
     registry: Option<mpsc::Sender<Lookup>>,
     /// The cached lookups, by request path. `None` means that the registry does not know the id.
-    known: BTreeMap<String, Option<Schema>>,
-    schema_count: usize,
+    known: BTreeMap<String, Option<Result<Reply, DecodeError>>>,
+    known_bytes: usize,
+    known_bytes_max: usize,
+    /// The paths for the next lookups. The first two are looked up in any case, so that a scan always advances.
+    wanted: Vec<String>,
+    parsed: BTreeMap<String, Schema>,
+    parsed_text_bytes: usize,
+    /// The latest denial of memory, until the caller takes it.
+    pub denied: Option<Denied>,
     /// Whether the registry failed to respond, in which case some records may not have been decoded.
     pub has_failed: bool,
 }
 
 impl Decoder {
-    pub fn start(node: &Arc<Node>, topic: &Arc<str>) -> Decoder {
+    /// `known_bytes_max` limits the registry's responses that are kept.
+    pub fn start(node: &Arc<Node>, topic: &Arc<str>, known_bytes_max: usize) -> Decoder {
         let has_registry = node.metadata.image().topic(ottla_registry::TOPIC).is_some();
         let registry = has_registry.then(|| {
             let (registry, mut lookups) = mpsc::channel::<Lookup>(1);
@@ -100,68 +127,156 @@ impl Decoder {
             }));
             registry
         });
-        Decoder { topic: Arc::clone(topic), registry, known: BTreeMap::new(), schema_count: 0, has_failed: false }
+        Decoder {
+            topic: Arc::clone(topic),
+            registry,
+            known: BTreeMap::new(),
+            known_bytes: 0,
+            known_bytes_max,
+            wanted: Vec::new(),
+            parsed: BTreeMap::new(),
+            parsed_text_bytes: 0,
+            denied: None,
+            has_failed: false,
+        }
+    }
+
+    /// Whether the record can be decoded without a lookup.
+    pub fn knows(&self, record: &RecordView<'_>) -> bool {
+        PARTS.iter().filter_map(|part| self.route(record, *part)).all(|(route, _)| self.known.contains_key(&route))
+    }
+
+    /// Notes the record's schemas for [`Decoder::look_up`], after which the first such record is known.
+    pub fn want(&mut self, record: &RecordView<'_>) {
+        let is_first = self.wanted.is_empty();
+        for part in PARTS {
+            let Some((route, _)) = self.route(record, part) else { continue };
+            let is_missing = !self.known.contains_key(&route) && self.wanted.len() < WANTED_MAX;
+            if is_first || (is_missing && !self.wanted.contains(&route)) {
+                self.wanted.push(route);
+            }
+        }
+    }
+
+    /// Looks up the wanted schemas, and returns whether there were any. Precondition: the caller holds no reservation.
+    pub fn look_up(&mut self, deadline: Instant) -> bool {
+        let wanted = std::mem::take(&mut self.wanted);
+        if wanted.is_empty() {
+            return false;
+        }
+        self.release();
+        if self.is_full() {
+            self.known.clear();
+            self.known_bytes = 0;
+        }
+        for (at, route) in wanted.into_iter().enumerate() {
+            if at >= PARTS.len() && (self.is_full() || Instant::now() >= deadline) {
+                break;
+            } else if self.known.contains_key(&route) {
+                continue;
+            }
+            let Some(reply) = self.ask(&route).filter(|reply| reply.status < 500) else {
+                (self.registry, self.has_failed) = (None, true);
+                break;
+            };
+            let is_schema = reply.status == 200 || reply.json()["error_code"] == Code::Ambiguous as u32;
+            let fits = reply.body.len() <= self.known_bytes_max;
+            self.known_bytes += route.len() + if is_schema && fits { reply.body.len() } else { 0 };
+            let reply = if fits { Ok(reply) } else { Err(DecodeError::LargeSchema(self.known_bytes_max)) };
+            self.known.insert(route, is_schema.then_some(reply));
+        }
+        true
+    }
+
+    /// Drops the parsed schemas, and with them all reservations.
+    pub fn release(&mut self) {
+        self.parsed.clear();
+        self.parsed_text_bytes = 0;
     }
 
     /// Decodes a key or value with its schema. Returns `None` if neither its prefix nor a header has a known schema id.
-    pub fn decode(&mut self, record: &RecordView<'_>, part: Part) -> Option<Decoded> {
-        self.with_schema(record, part, |schema, payload| {
-            let parsed = schema.parsed.as_ref().map_err(Clone::clone);
-            let text =
-                parsed.and_then(|parsed| parsed.decode_with_defaults(payload).map_err(DecodeError::InvalidPayload));
-            // Treat eight undecodable bytes as a long. Every long below 2^56 starts with a zero byte, as the wire
-            // format does.
-            let is_long = text.is_err() && part.id_header(record).is_none() && part.of(record)?.len() == 8;
-            (!is_long).then(|| Decoded { id: schema.id.clone(), context: schema.context.clone(), text })
-        })
+    pub fn decode(&mut self, record: &RecordView<'_>, part: Part, extent: Extent) -> Option<Decoded> {
+        let (id, context, text) =
+            self.with_schema(record, part, |parsed, payload| parsed.decode_to(payload, extent))?;
+        // Treat eight undecodable bytes as a long. Every long below 2^56 starts with a zero byte, as the wire format
+        // does.
+        let is_long = text.is_err() && part.id_header(record).is_none() && part.of(record)?.len() == 8;
+        (!is_long).then_some(Decoded { id, context, text })
     }
 
     /// Returns the JSON once for each spelling of its field names. Protobuf has two: `orderId` and `order_id`.
-    pub fn spellings(&mut self, record: &RecordView<'_>, part: Part) -> Option<Vec<String>> {
-        self.with_schema(record, part, |schema, payload| {
-            let parsed = schema.parsed.as_ref().ok()?;
-            let mut texts = vec![parsed.decode_with_defaults(payload).ok()?];
-            texts.extend(parsed.decode_with_field_names(payload));
-            texts.dedup();
-            Some(texts)
-        })
+    pub fn spellings(&mut self, record: &RecordView<'_>, part: Part) -> Option<Vec<DecodedText>> {
+        let (.., texts) = self.with_schema(record, part, |parsed, payload| {
+            let first = parsed.decode_to(payload, Extent::ALL)?;
+            let second = parsed.decode_to_field_names(payload).filter(|second| second.text != first.text);
+            Ok(std::iter::once(first).chain(second).collect())
+        })?;
+        texts.ok()
     }
 
-    /// Calls `read` with the schema of a key or value, and with the bytes after the schema id.
-    ///
-    /// A record does not name its context. The lookup therefore asks for the topic's subject in any context, and the
-    /// registry rejects it if the id refers to different schemas.
+    /// Calls `read` with the schema of a key or value, and with the bytes after the schema id. Returns the schema's id
+    /// and context with the result.
     fn with_schema<T>(
         &mut self,
         record: &RecordView<'_>,
         part: Part,
-        read: impl FnOnce(&Schema, &[u8]) -> Option<T>,
-    ) -> Option<T> {
+        read: impl FnOnce(&Parsed, &[u8]) -> Result<T, Invalid>,
+    ) -> Option<(Value, Option<Value>, Result<T, DecodeError>)> {
+        let (route, id_bytes) = self.route(record, part)?;
+        let (header, bytes) = (part.id_header(record).unwrap_or_default(), part.of(record)?);
+        let Schema { id, context, parsed } = self.schema(route)?;
+        let result = parsed.as_ref().map_err(Clone::clone).and_then(|parsed| {
+            let reading = work_memory::for_request(|| match id_bytes.checked_sub(header.len()) {
+                Some(skipped) => read(parsed, &bytes[skipped..]),
+                // The header also has Protobuf's message indexes.
+                None => {
+                    let _memory = Reservation::new(header.len() + bytes.len()).map_err(|it| Invalid(it.to_string()))?;
+                    read(parsed, &[&header[id_bytes..], bytes].concat())
+                }
+            });
+            reading.map_err(DecodeError::Memory)?.map_err(DecodeError::InvalidPayload)
+        });
+        let (id, context) = (id.clone(), context.clone());
+        if let Err(DecodeError::Memory(denied)) = &result {
+            self.denied = Some(*denied);
+        }
+        Some((id, context, result))
+    }
+
+    /// Reads Confluent's wire format. Returns the registry's path for the schema, and the size of the id.
+    ///
+    /// A record does not name its context. The lookup therefore asks for the topic's subject in any context, and the
+    /// registry rejects it if the id refers to different schemas.
+    fn route(&self, record: &RecordView<'_>, part: Part) -> Option<(String, usize)> {
         self.registry.as_ref()?;
-        let bytes = part.of(record)?;
+        let framed = part.id_header(record).unwrap_or_default().iter().chain(part.of(record)?);
+        let start = Vec::from_iter(framed.take(ID_BYTES_MAX).copied());
+        let (path, id_bytes) = match start.split_first()? {
+            (0, rest) => (format!("ids/{}", i32::from_be_bytes(*rest.first_chunk()?)), 5),
+            (1, rest) => (format!("guids/{}", Uuid::from_bytes(*rest.first_chunk()?)), ID_BYTES_MAX),
+            _ => return None,
+        };
         let name = if part == Part::Key { "key" } else { "value" };
-        let id = part.id_header(record);
-        let joined = id.map(|id| [id, bytes].concat());
-        let (route, payload) = framing(joined.as_deref().unwrap_or(bytes))?;
-        let route = format!("{route}?withReferenced=true&subject=:*:{}-{name}", self.topic);
-        read(self.schema(route)?, payload)
+        Some((format!("/schemas/{path}?withReferenced=true&subject=:*:{}-{name}", self.topic), id_bytes))
     }
 
     fn schema(&mut self, route: String) -> Option<&Schema> {
-        if !self.known.contains_key(&route) {
-            let Some(reply) = self.ask(&route).filter(|reply| reply.status < 500) else {
-                (self.registry, self.has_failed) = (None, true);
-                return None;
-            };
-            if self.schema_count == SCHEMAS_MAX || self.known.len() == UNKNOWN_MAX {
-                self.known.clear();
-                self.schema_count = 0;
+        if !self.parsed.contains_key(&route) {
+            let reply = self.known.get(&route)?.clone()?;
+            // The schemas of a key and a value must not displace each other.
+            if self.parsed.len() >= PARTS.len() && self.parsed_text_bytes > PARSED_TEXT_BYTES_MAX {
+                self.release();
             }
-            let schema = schema_of(&reply);
-            self.schema_count += usize::from(schema.is_some());
-            self.known.insert(route.clone(), schema);
+            self.parsed_text_bytes += reply.as_ref().map_or(0, |reply| reply.body.len());
+            let schema = reply.and_then(|reply| schema_of(&reply));
+            let schema = schema.unwrap_or_else(|why| Schema { id: Value::Null, context: None, parsed: Err(why) });
+            self.parsed.insert(route.clone(), schema);
         }
-        self.known.get(&route)?.as_ref()
+        self.parsed.get(&route)
+    }
+
+    fn is_full(&self) -> bool {
+        self.known_bytes >= self.known_bytes_max || self.known.len() >= UNKNOWN_MAX
     }
 
     fn ask(&self, route: &str) -> Option<Reply> {
@@ -171,30 +286,21 @@ impl Decoder {
     }
 }
 
-fn schema_of(reply: &Reply) -> Option<Schema> {
-    let response = reply.json();
-    if response["error_code"] == Code::Ambiguous as u32 {
-        let why = response["message"].as_str().unwrap_or_default().to_owned();
-        return Some(Schema { id: Value::Null, context: None, parsed: Err(DecodeError::AmbiguousId(why)) });
-    }
-    (reply.status == 200).then(|| Schema {
-        id: response["id"].clone(),
-        context: response.get("context").filter(|context| *context != ".").cloned(),
-        parsed: Parsed::of_answer(&response).map_err(DecodeError::InvalidSchema),
-    })
-}
-
-/// Splits Confluent's wire format into the registry's route for the schema, and the payload.
-fn framing(bytes: &[u8]) -> Option<(String, &[u8])> {
-    match bytes.split_first()? {
-        (0, rest) => {
-            rest.split_first_chunk().map(|(id, rest)| (format!("/schemas/ids/{}", i32::from_be_bytes(*id)), rest))
+fn schema_of(reply: &Reply) -> Result<Schema, DecodeError> {
+    let parsing = work_memory::for_request(|| {
+        let bytes = 2 * reply.body.len() + values_in(&reply.body) * VALUE_BYTES;
+        let _memory = Reservation::new(bytes).map_err(DecodeError::Memory)?;
+        let response = reply.json();
+        if reply.status != 200 {
+            return Err(DecodeError::AmbiguousId(response["message"].as_str().unwrap_or_default().to_owned()));
         }
-        (1, rest) => {
-            rest.split_first_chunk().map(|(guid, rest)| (format!("/schemas/guids/{}", Uuid::from_bytes(*guid)), rest))
-        }
-        _ => None,
-    }
+        Ok(Schema {
+            id: response["id"].clone(),
+            context: response.get("context").filter(|context| *context != ".").cloned(),
+            parsed: Parsed::of_answer(&response).map_err(DecodeError::InvalidSchema),
+        })
+    });
+    parsing.map_err(DecodeError::Memory)?
 }
 
 /// Interprets bytes that are not text as the output of one of Java's number serializers, and returns the type and the

@@ -7,9 +7,11 @@
 //!   permission, so each query does its own authorization and filtering.
 //! - An incomplete response says what is missing, whether a broker did not respond, no broker was available to ask, or
 //!   a limit truncated a list.
+//! - A query is authorized first, then takes its [`allowance`], and then reads, decodes or encodes records.
 //! - No query changes anything, except those of [`changes`].
 
 mod acls;
+mod allowance;
 mod batches;
 mod blockers;
 mod changes;
@@ -37,11 +39,14 @@ mod transactions;
 
 use super::{Answer, Fields, Refusal, User, activity, diagnoses};
 use crate::node::Node;
+use allowance::{Allowances, Lease};
+use bytes::Bytes;
 use ottla_base::sync::Mutex;
 use ottla_net::task::boxed;
 use serde_json::Value;
 use std::sync::Arc;
 use tokio::runtime::Handle;
+use tokio::sync::oneshot;
 
 pub use files::file;
 
@@ -49,12 +54,14 @@ pub use files::file;
 pub struct Ui {
     node: Arc<Node>,
     history: Mutex<history::History>,
+    allowances: Allowances,
 }
 
 impl Ui {
     /// Creates the UI's state, and starts sampling the lag of groups.
     pub fn start(node: &Arc<Node>, data: &Handle) -> Arc<Ui> {
-        let ui = Arc::new(Ui { node: Arc::clone(node), history: Mutex::default() });
+        let allowances = Allowances::new(node.config.memory_plan().available_bytes());
+        let ui = Arc::new(Ui { node: Arc::clone(node), history: Mutex::default(), allowances });
         let sampler = Arc::clone(&ui);
         if node.config.roles.broker {
             data.spawn(boxed(async move { history::sample(&sampler.node, &sampler.history).await }));
@@ -62,10 +69,17 @@ impl Ui {
         ui
     }
 
-    pub async fn answer(&self, user: &User, query: &str, body: Value) -> Answer {
+    /// Returns the body of the response. Reading records stops once `caller` is closed.
+    pub async fn answer(&self, user: &User, query: &str, body: Value, caller: oneshot::Sender<()>) -> Answer<Bytes> {
+        let mut lease = self.allowances.lease(caller);
+        let text = self.run(user, query, body, &mut lease).await?.to_string();
+        Ok(lease.into_body(text))
+    }
+
+    async fn run(&self, user: &User, query: &str, body: Value, lease: &mut Lease<'_>) -> Answer {
         let node = &self.node;
         if let Some(route) = query.strip_prefix("write/") {
-            return Box::pin(changes::answer(node, user, route, body)).await;
+            return Box::pin(changes::answer(node, user, route, body, lease)).await;
         }
         match query {
             "node" => Ok(cluster::describe_node(node, user)),
@@ -81,8 +95,8 @@ impl Ui {
             "topics" => topics::list(node, user, body).await,
             "topic" => topics::describe(node, user, body).await,
             "consumers" => groups::of_topic(node, user, body).await,
-            "records" => records::list(node, user, body).await,
-            "record" => records::one(node, user, body).await,
+            "records" => records::list(node, user, body, lease).await,
+            "record" => records::one(node, user, body, lease).await,
             "groups" => groups::list(node, user, body).await,
             "group" => groups::describe(node, user, body, &self.history).await,
             "rebalances" => groups::rebalances(node, user, body).await,

@@ -3,22 +3,27 @@
 //! Queries are stateless. A response contains the offsets at both ends of the range that was read, from which the next
 //! query continues. A long search or export is therefore a series of short queries.
 
+use super::allowance::{Allowance, Lease, Need};
+use super::batches::Unreadable;
 use super::content::{Content, Truncation};
 use super::decoder::Decoder;
 use super::filter::Filter;
 use super::scan::{Cursor, Direction, Scan};
-use super::topics;
+use super::{fan_out, topics};
 use crate::http::fields::invalid;
 use crate::http::{Answer, Fields, Refusal, User};
 use crate::node::Node;
-use crate::server::admin_client::ask_each;
+use crate::server::admin_client::ask_within;
 use crate::server::admin_client::offsets::{self, OffsetSpec};
 use crate::time::{self, Instant};
+use ottla_base::errors::KafkaError;
 use ottla_client::text;
 use ottla_metadata::TopicImage;
 use ottla_metadata::acl::Operation;
 use ottla_protocol::messages::FetchRequest;
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use ottla_protocol::messages::fetch_response::PartitionData;
+use ottla_registry::Extent;
 use regex::bytes::{Regex, RegexBuilder};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -32,10 +37,13 @@ const EMPTY_PAUSE: Duration = Duration::from_millis(20);
 const RECORDS_MAX: i64 = 5000;
 const TEXT_BYTES_MAX: usize = 1000;
 /// The size limits of a Fetch response, and of one partition in it. The first batch is returned regardless of its size.
-const FETCH_BYTES: i32 = 8 << 20;
+const FETCH_BYTES: usize = 8 << 20;
 const PARTITION_BYTES: i32 = 2 << 20;
-const IN_LIST: Truncation = Truncation { field_bytes_max: 1 << 10, headers_max: 20 };
-const WHOLE: Truncation = Truncation { field_bytes_max: 16 << 20, headers_max: 1000 };
+const IN_LIST: Truncation = Truncation { field: Extent::Start(1 << 10), headers_max: 20 };
+const WHOLE_FIELD_BYTES_MAX: usize = 16 << 20;
+const WHOLE_HEADERS_MAX: usize = 1000;
+/// A query's time includes the wait for its allowance, but it gets at least this fraction of it for reading.
+const READING_TIME_DIVISOR: u32 = 5;
 
 /// An offset for each partition. A partition without an entry is new, and is read from its start.
 type Offsets = BTreeMap<i32, i64>;
@@ -82,7 +90,27 @@ fn parse_search(text: &str) -> Answer<Regex> {
     pattern.map_err(|_| invalid("search", &text.into(), "a shorter text"))
 }
 
-pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
+/// Returns what a query shows of records when it has neither a search nor a filter.
+fn content(node: &Arc<Node>, topic: &TopicImage, need: Need, allowance: Allowance) -> Content {
+    let field = Extent::Whole(WHOLE_FIELD_BYTES_MAX.min(allowance.shown_bytes_max()));
+    let truncation = if need == Need::Whole { Truncation { field, headers_max: WHOLE_HEADERS_MAX } } else { IN_LIST };
+    let decoder = Decoder::start(node, &topic.name, allowance.schema_bytes_max());
+    Content { search: None, filter: None, truncation, decoder }
+}
+
+/// Waits for the allowance. Also returns how long the query may then read.
+async fn admit(node: &Node, lease: &mut Lease<'_>, need: Need) -> Answer<(Allowance, Duration)> {
+    let arrived = Instant::now();
+    let allowance = lease.take(need).await?;
+    let time = node.config.waits.records_query;
+    Ok((allowance, time.saturating_sub(Instant::now().duration_since(arrived)).max(time / READING_TIME_DIVISOR)))
+}
+
+fn failure(topic: &TopicImage, scan: &Scan) -> Option<String> {
+    scan.failure.as_ref().map(|(index, why)| format!("{}-{index} cannot be read: {why}", topic.name))
+}
+
+pub async fn list(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<'_>) -> Answer {
     let fields = Fields::parse(body, &["topic", "partition", "from", "until", "search", "filter", "limit", "whole"])?;
     let topic = topics::find(node, user, &fields, Operation::Read)?;
     let allowed = r#""earliest", "latest", {"offset":N}, {"time":MS}, {"cursor":{…}} or {"before":{…}}"#;
@@ -100,9 +128,11 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
         Start::Latest => (Offsets::new(), Direction::Older),
         _ => (Offsets::new(), Direction::Newer),
     };
-    let truncation = if is_whole { WHOLE } else { IN_LIST };
-    let content = Content { search, filter, truncation, decoder: Decoder::start(node, &topic.name) };
-    let mut scan = read(node, &topic, Scan::new(begun.clone(), direction, content, limit)).await?;
+    let need = if is_whole { Need::Whole } else { Need::List };
+    let (allowance, time_max) = admit(node, lease, need).await?;
+    let content = Content { search, filter, ..content(node, &topic, need, allowance) };
+    let scan = Scan::new(begun.clone(), direction, content, limit, allowance);
+    let mut scan = read(node, &topic, scan, time_max, lease).await?;
     if scan.content.decoder.has_failed && (is_whole || !scan.content.selects_all()) {
         return Err(Refusal::unavailable("the schema registry does not respond, so the records cannot be decoded"));
     }
@@ -121,23 +151,28 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     let scanned: i64 = newer.values().zip(older.values()).map(|(newer, older)| newer.at - older.at).sum();
     let ends: Offsets = begun.iter().map(|(index, it)| (*index, it.end)).collect();
     let unavailable: Vec<_> = indexes.iter().filter(|index| !is_readable(index)).collect();
-    Ok(json!({
-        "records": records, "before": offsets(older), "cursor": offsets(newer), "ends": ends, "scanned": scanned,
+    let mut page = json!({
+        "before": offsets(older), "cursor": offsets(newer), "ends": ends, "scanned": scanned,
         "older": left(older, Direction::Older), "newer": left(newer, Direction::Newer),
-        "more": left(newer, Direction::Newer) > 0, "unavailable": unavailable,
-    }))
+        "more": left(newer, Direction::Newer) > 0, "unavailable": unavailable, "failure": failure(&topic, &scan),
+    });
+    // The macro would copy the records.
+    page["records"] = records.into();
+    Ok(page)
 }
 
-pub async fn one(node: &Arc<Node>, user: &User, body: Value) -> Answer {
+pub async fn one(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<'_>) -> Answer {
     let fields = Fields::parse(body, &["topic", "partition", "offset"])?;
     let topic = topics::find(node, user, &fields, Operation::Read)?;
     let index = fields.required_index("partition")?;
     let offset = fields.required_number("offset", 0..=i64::MAX)?;
     let cursors = cursors(node, &topic, &indexes(&topic, Some(index))?, &Start::Offset(offset), None).await;
-    let content = Content { search: None, filter: None, truncation: WHOLE, decoder: Decoder::start(node, &topic.name) };
-    let mut scan = read(node, &topic, Scan::new(cursors, Direction::Newer, content, 1)).await?;
+    let (allowance, time_max) = admit(node, lease, Need::Whole).await?;
+    let scan = Scan::new(cursors, Direction::Newer, content(node, &topic, Need::Whole, allowance), 1, allowance);
+    let mut scan = read(node, &topic, scan, time_max, lease).await?;
     if scan.cursors.get(&index).is_none_or(|it| it.has_failed) {
-        return Err(Refusal::unavailable(format!("{}-{index} cannot be read", topic.name)));
+        let why = failure(&topic, &scan).unwrap_or_else(|| format!("{}-{index} cannot be read", topic.name));
+        return Err(Refusal::unavailable(why));
     }
     let found = scan.finish().pop().filter(|record| record["offset"] == offset);
     found.ok_or_else(|| Refusal::missing(format!("{}-{index} has no record at offset {offset}", topic.name)))
@@ -181,18 +216,35 @@ async fn cursors(
     cursors.collect()
 }
 
-async fn read(node: &Arc<Node>, topic: &TopicImage, mut scan: Scan) -> Answer<Scan> {
-    let time_max = node.config.waits.records_query;
+async fn read(
+    node: &Arc<Node>,
+    topic: &TopicImage,
+    mut scan: Scan,
+    time_max: Duration,
+    lease: &Lease<'_>,
+) -> Answer<Scan> {
     let time = if scan.content.selects_all() { time_max } else { SEARCH_TIME };
     let begun = Instant::now();
     let mut moved = begun;
+    let mut partitions_max = usize::MAX;
     loop {
-        let wanted = scan.wanted();
+        lease.check_caller()?;
+        let mut wanted = scan.wanted();
+        wanted.truncate(partitions_max);
         if wanted.is_empty() {
             return Ok(scan);
         }
-        let responses = ask_each(node, requests(topic, &scan, &wanted), 12).await.into_iter().flatten();
-        let fetched: Vec<_> = responses.flat_map(|it| it.responses).flat_map(|topic| topic.partitions).collect();
+        let Some(fetched) = fetch(node, requests(topic, &scan, &wanted), scan.allowance).await else {
+            // Alone, a partition gets all of the memory for its batch, and its failure affects no other.
+            if let [index] = wanted[..] {
+                scan.fail(index, Unreadable::LargeBatch(scan.allowance.fetched_bytes_max()));
+            }
+            partitions_max = 1;
+            if Instant::now() >= begun + time_max {
+                return Ok(scan);
+            }
+            continue;
+        };
         let scanning = tokio::task::spawn_blocking(move || {
             let has_moved = scan.consume(&wanted, fetched, time, begun + time_max);
             (scan, wanted, has_moved)
@@ -212,8 +264,27 @@ async fn read(node: &Arc<Node>, topic: &TopicImage, mut scan: Scan) -> Answer<Sc
     }
 }
 
+/// Returns `None` if a response exceeds its share of the allowance.
+async fn fetch(
+    node: &Arc<Node>,
+    requests: Vec<(i32, FetchRequest)>,
+    allowance: Allowance,
+) -> Option<Vec<PartitionData>> {
+    let bytes_max = allowance.fetched_bytes_max() / requests.len();
+    let job = |(at, (leader, request)): (i32, (i32, FetchRequest))| {
+        let node = Arc::clone(node);
+        (at, async move { ask_within(&node, leader, &request, 12, bytes_max).await })
+    };
+    let jobs: Vec<_> = (0..).zip(requests).map(job).collect();
+    let responses = fan_out::join(jobs).await;
+    if responses.values().any(|it| matches!(it, Err(KafkaError::MessageTooLarge))) {
+        return None;
+    }
+    Some(responses.into_values().flatten().flat_map(|it| it.responses).flat_map(|topic| topic.partitions).collect())
+}
+
 fn requests(topic: &TopicImage, scan: &Scan, wanted: &[i32]) -> Vec<(i32, FetchRequest)> {
-    let share = (FETCH_BYTES / wanted.len() as i32).min(PARTITION_BYTES);
+    let share = ((FETCH_BYTES.min(scan.allowance.fetch_bytes()) / wanted.len()) as i32).min(PARTITION_BYTES);
     let mut asked = BTreeMap::<(i32, bool), Vec<FetchPartition>>::new();
     for index in wanted {
         let cursor = &scan.cursors[index];
@@ -224,9 +295,10 @@ fn requests(topic: &TopicImage, scan: &Scan, wanted: &[i32]) -> Vec<(i32, FetchR
             .with_partition_max_bytes(if cursor.needs_larger_fetch { PARTITION_BYTES } else { share });
         asked.entry((leader, cursor.is_decided(scan.direction))).or_default().push(partition);
     }
+    let bytes_max = FETCH_BYTES.min(scan.allowance.fetch_bytes() / asked.len()) as i32;
     let requests = asked.into_iter().map(|((leader, is_committed), partitions)| {
         let topic = FetchTopic::default().with_topic(text(&topic.name).into()).with_partitions(partitions);
-        let request = FetchRequest::default().with_max_bytes(FETCH_BYTES).with_isolation_level(is_committed.into());
+        let request = FetchRequest::default().with_max_bytes(bytes_max).with_isolation_level(is_committed.into());
         (leader, request.with_topics(vec![topic]))
     });
     requests.collect()

@@ -7,24 +7,29 @@
 //! Invariant: a cursor passes a record only once the record is shown, or is not selected. So the pages on either side
 //! of a cursor neither skip nor repeat a record, whatever the timestamps are.
 
-use super::batches::{Batch, DECOMPRESSED_BYTES_MAX, Readable, Stored, batches};
+use super::allowance::Allowance;
+use super::batches::{Copied, DECOMPRESSED_BYTES_MAX, Readable, Stored, Unreadable, batches};
 use super::content::Content;
 use crate::time::Instant;
+use ottla_base::work_memory::{self, Reservation};
 use ottla_protocol::messages::fetch_response::PartitionData;
 use serde_json::Value;
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
 
-/// No more records are added to a response once it uses this much memory.
+/// No more records are added to a response once it uses this much memory, or less on a small node.
 const SHOWN_BYTES_MAX: usize = 4 << 20;
 /// The maximum number of partitions in one round of fetches.
 const PARTITIONS_PER_ROUND_MAX: usize = 128;
 /// How many records of a window a search keeps. The others are left to the next window.
 const WINDOW_RECORDS_MAX: usize = 20_000;
+/// How much memory those records may take, unless there is only one.
+const WINDOW_KEPT_BYTES_MAX: usize = 4 << 20;
 /// The next window is made larger if the last one had fewer bytes than this.
 const WINDOW_BYTES: usize = 256 << 10;
-/// The elapsed time is checked after this many records.
-const RECORDS_PER_TIME_CHECK: usize = 64;
+/// After a record with an unknown schema, this many more are read, so that their schemas are looked up together.
+const LOOKAHEAD_RECORDS: usize = 1000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Direction {
@@ -106,11 +111,70 @@ struct Found {
     weight: usize,
 }
 
+/// The time for one partition in one round. It is checked after each record, because decoding one can be slow.
+struct Timer {
+    share: Duration,
+    /// The end of the query.
+    deadline: Instant,
+    /// The end of the share, which begins with the first check. Skipping to the cursor does not count.
+    until: Option<Instant>,
+}
+
+impl Timer {
+    fn is_over(&mut self) -> bool {
+        let now = Instant::now();
+        now >= self.deadline.min(*self.until.get_or_insert(now + self.share))
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Attempt {
+    First,
+    AfterLookups,
+}
+
+/// The newest records of a window, oldest first.
+struct Window {
+    records: VecDeque<Copied>,
+    /// The offset from which on no record of the window is missing in `records`.
+    lowest: i64,
+    memory: Reservation,
+    bytes: usize,
+}
+
+impl Window {
+    fn push(&mut self, stored: &Stored<'_>, count_max: usize) -> Readable<()> {
+        let bytes = Copied::bytes_for(stored);
+        while !self.records.is_empty()
+            && (self.records.len() >= count_max || self.bytes + bytes > WINDOW_KEPT_BYTES_MAX)
+        {
+            self.drop_oldest();
+        }
+        if self.bytes + bytes > self.memory.bytes() {
+            self.memory.grow_to((self.bytes + bytes).next_multiple_of(64 << 10))?;
+        }
+        let copied = Copied::new(stored);
+        self.bytes += copied.bytes();
+        self.records.push_back(copied);
+        Ok(())
+    }
+
+    fn drop_oldest(&mut self) {
+        if let Some(dropped) = self.records.pop_front() {
+            self.bytes -= dropped.bytes();
+            self.lowest = dropped.offset + 1;
+        }
+    }
+}
+
 #[derive(Debug)]
 pub struct Scan {
     pub cursors: BTreeMap<i32, Cursor>,
     pub direction: Direction,
     pub content: Content,
+    pub allowance: Allowance,
+    /// The first partition that has failed for its data, and the reason.
+    pub failure: Option<(i32, Unreadable)>,
     limit: usize,
     found: BTreeMap<SortKey, Found>,
     weight: usize,
@@ -119,9 +183,25 @@ pub struct Scan {
 }
 
 impl Scan {
-    pub fn new(mut cursors: BTreeMap<i32, Cursor>, direction: Direction, content: Content, limit: usize) -> Scan {
+    pub fn new(
+        mut cursors: BTreeMap<i32, Cursor>,
+        direction: Direction,
+        content: Content,
+        limit: usize,
+        allowance: Allowance,
+    ) -> Scan {
         cursors.values_mut().for_each(|cursor| cursor.span = limit as i64);
-        Scan { cursors, direction, content, limit, found: BTreeMap::new(), weight: 0, bound: None }
+        Scan {
+            cursors,
+            direction,
+            content,
+            allowance,
+            failure: None,
+            limit,
+            found: BTreeMap::new(),
+            weight: 0,
+            bound: None,
+        }
     }
 
     /// Returns the partitions that may still contribute a record, with the ranks of their frontier and their index.
@@ -175,16 +255,22 @@ impl Scan {
                 continue;
             }
             let data = fetched.remove(index).filter(|data| data.error_code == 0);
-            let walked = data.and_then(|data| match self.direction {
-                Direction::Newer => self.walk_forward(&data, share).ok(),
-                Direction::Older => self.walk_back(&data, share).ok(),
+            let walked = data.and_then(|data| {
+                let walked = self.walk(&data, &mut Timer { share, deadline, until: None });
+                walked.map_err(|why| self.fail(*index, why)).ok()
             });
             let cursor = self.cursor(*index);
             cursor.has_failed = walked.is_none();
             cursor.needs_larger_fetch |= walked == Some(false);
             has_moved |= walked != Some(false);
         }
+        self.content.decoder.release();
         has_moved
+    }
+
+    pub fn fail(&mut self, index: i32, why: Unreadable) {
+        self.cursor(index).has_failed = true;
+        self.failure.get_or_insert((index, why));
     }
 
     pub fn give_up(&mut self, indexes: &[i32]) {
@@ -195,35 +281,60 @@ impl Scan {
         self.cursors.entry(index).or_default()
     }
 
-    /// Scans a fetch response towards newer records. Returns whether the cursor has advanced.
-    fn walk_forward(&mut self, data: &PartitionData, share: Duration) -> Readable<bool> {
+    /// Scans a fetch response, and looks up the schemas that its records need. Returns whether it had anything to scan.
+    fn walk(&mut self, data: &PartitionData, timer: &mut Timer) -> Readable<bool> {
+        let mut attempt = Attempt::First;
+        loop {
+            let walked = work_memory::for_request(|| match self.direction {
+                Direction::Newer => self.walk_forward(data, timer),
+                Direction::Older => self.walk_back(data, timer, attempt),
+            });
+            // A walk that has failed may have noted schemas too, which must not precede those of the next partition.
+            let has_looked_up = self.content.decoder.look_up(timer.deadline);
+            let has_moved = walked??;
+            if !has_looked_up {
+                return Ok(has_moved);
+            }
+            attempt = Attempt::AfterLookups;
+        }
+    }
+
+    /// Scans towards newer records, up to one with an unknown schema. Returns whether the cursor has advanced. A
+    /// `read_committed` fetch ends at the last stable offset, so the cursor stays on its side of it between attempts.
+    fn walk_forward(&mut self, data: &PartitionData, timer: &mut Timer) -> Readable<bool> {
         let index = data.partition_index;
         let before = *self.cursor(index);
-        let deadline = Instant::now() + share;
-        let mut count = 0_usize;
         let mut bytes = 0;
+        let mut unscanned = 0;
         for batch in batches(data, before.is_decided(Direction::Newer)) {
             let batch = batch?;
-            for stored in batch.records(index) {
-                let stored = stored?;
-                if stored.offset < before.at {
-                    continue;
-                } else if stored.offset >= before.end {
-                    break;
+            let next_offset = batch.info.header.next_offset();
+            if next_offset <= before.at {
+                continue;
+            }
+            let flow = batch.for_each(index, |stored| {
+                bytes += stored.record.size_in_bytes;
+                if !(before.at..before.end).contains(&stored.offset) {
+                    return Ok(Continue(()));
+                } else if unscanned > 0 || !self.content.decoder.knows(&stored.record) {
+                    self.content.decoder.want(&stored.record);
+                    unscanned += 1;
+                    return Ok(if unscanned > LOOKAHEAD_RECORDS { Break(()) } else { Continue(()) });
                 }
+                let is_selected = self.content.selects(stored)?;
                 let cursor = self.cursor(index);
                 let rank = cursor.reach(stored.timestamp);
                 cursor.at = stored.offset + 1;
-                count += 1;
-                let is_refused = self.content.selects(&stored) && !self.offer(rank, &stored);
-                if is_refused || (count.is_multiple_of(RECORDS_PER_TIME_CHECK) && Instant::now() >= deadline) {
-                    return Ok(true);
-                }
+                let is_last = cursor.at == before.end;
+                let is_refused = is_selected && !self.offer(rank, stored)?;
+                Ok(if is_last || is_refused || timer.is_over() { Break(()) } else { Continue(()) })
+            })?;
+            if flow.is_break() || unscanned > 0 {
+                return Ok(true);
             }
             // Compaction may have removed the last records of the batch.
             let cursor = self.cursor(index);
-            cursor.at = cursor.at.max(batch.header.next_offset().min(before.end));
-            bytes += batch.payload.len();
+            cursor.at = cursor.at.max(next_offset.min(before.end));
             if cursor.at == before.end || bytes >= DECOMPRESSED_BYTES_MAX {
                 break;
             }
@@ -231,61 +342,82 @@ impl Scan {
         Ok(self.cursor(index).at > before.at)
     }
 
-    /// Scans a fetch response towards older records. Returns whether the response contained a batch.
-    fn walk_back(&mut self, data: &PartitionData, share: Duration) -> Readable<bool> {
+    /// Scans towards older records. Returns whether the response contained a batch.
+    fn walk_back(&mut self, data: &PartitionData, timer: &mut Timer, attempt: Attempt) -> Readable<bool> {
         let index = data.partition_index;
         let before = *self.cursor(index);
         let from = before.fetch_offset(Direction::Older);
-        let mut window = Vec::new();
-        let mut bytes = 0;
+        let count_max = if self.content.selects_all() { self.limit } else { WINDOW_RECORDS_MAX };
+        let mut window = Window { records: VecDeque::new(), lowest: from, memory: Reservation::default(), bytes: 0 };
+        let (mut first_offset, mut reached, mut bytes) = (None, from, 0);
         for batch in batches(data, before.is_decided(Direction::Older)) {
             let batch = batch?;
-            bytes += batch.payload.len();
-            let is_last = batch.header.next_offset() >= before.at || bytes >= DECOMPRESSED_BYTES_MAX;
-            window.push(batch);
-            if is_last {
+            let header = batch.info.header;
+            if first_offset.is_none() {
+                // The entire first batch is unpacked anyway, so including its earlier records is free.
+                window.lowest = from.min(header.base_offset).max(before.start);
+                first_offset = Some(header.base_offset);
+            }
+            _ = batch.for_each(index, |stored| {
+                bytes += stored.record.size_in_bytes;
+                if (before.start..before.at).contains(&stored.offset) {
+                    window.push(stored, count_max)?;
+                }
+                Ok(if stored.offset + 1 >= before.at { Break(()) } else { Continue(()) })
+            })?;
+            reached = header.next_offset();
+            if reached >= before.at || bytes >= DECOMPRESSED_BYTES_MAX {
                 break;
             }
         }
-        let Some(reached) = window.last().map(|batch| batch.header.next_offset()).filter(|next| *next > from) else {
-            return Ok(false);
-        };
+        let Some(first_offset) = first_offset.filter(|_| reached > from) else { return Ok(false) };
         let span = before.at - from;
         if reached < before.at {
             self.cursor(index).span = (reached - from).min(span / 2).max(1);
             return Ok(true);
         }
-        // The entire first batch is unpacked anyway, so including its earlier records is free.
-        let lowest = from.min(window[0].header.base_offset).max(before.start);
-        let is_light = bytes < WINDOW_BYTES || window[0].header.base_offset >= before.at;
-        self.cursor(index).span = if is_light { before.span.saturating_mul(4) } else { before.span };
-        self.take_window(index, &window, lowest, share)?;
+        if self.keep_known(index, &mut window, attempt)? {
+            let is_light = bytes < WINDOW_BYTES || first_offset >= before.at;
+            self.cursor(index).span = if is_light { before.span.saturating_mul(4) } else { before.span };
+            self.take_window(index, &window, timer)?;
+        }
         Ok(true)
     }
 
-    /// Scans backwards from the cursor to the offset `lowest`, until time runs out or the response is full.
-    fn take_window(&mut self, index: i32, window: &[Batch], mut lowest: i64, share: Duration) -> Readable<()> {
-        let offsets = lowest..self.cursor(index).at;
-        let kept_max = if self.content.selects_all() { self.limit } else { WINDOW_RECORDS_MAX };
-        let mut kept = VecDeque::new();
-        for stored in window.iter().flat_map(|batch| batch.records(index)) {
-            kept.extend(Some(stored?).filter(|stored| offsets.contains(&stored.offset)));
-            if kept.len() > kept_max {
-                lowest = kept.pop_front().map_or(lowest, |dropped| dropped.offset + 1);
+    /// Returns whether the window can be scanned now. If it has unknown schemas, the first attempt only notes them. The
+    /// next one keeps the newest records whose schemas are known by then.
+    fn keep_known(&mut self, index: i32, window: &mut Window, attempt: Attempt) -> Readable<bool> {
+        let decoder = &mut self.content.decoder;
+        let mut known = 0;
+        for copied in window.records.iter().rev() {
+            if !decoder.knows(&copied.stored(index)?.record) {
+                break;
             }
+            known += 1;
         }
-        let deadline = Instant::now() + share;
+        if known < window.records.len() && attempt == Attempt::First {
+            for copied in window.records.iter().rev() {
+                decoder.want(&copied.stored(index)?.record);
+            }
+            return Ok(false);
+        }
+        (known..window.records.len()).for_each(|_| window.drop_oldest());
+        Ok(true)
+    }
+
+    /// Scans backwards from the cursor, until time runs out or the response is full.
+    fn take_window(&mut self, index: i32, window: &Window, timer: &mut Timer) -> Readable<()> {
+        let mut lowest = window.lowest;
         let mut selected = Vec::new();
         let mut oldest = None;
-        for (count, stored) in (1_usize..).zip(kept.iter().rev()) {
+        for copied in window.records.iter().rev() {
+            let stored = copied.stored(index)?;
             oldest = Some(stored.timestamp);
-            if self.content.selects(stored) {
+            if self.content.selects(&stored)? {
                 selected.push((stored.timestamp, stored));
             }
-            if selected.len() == self.limit
-                || (count.is_multiple_of(RECORDS_PER_TIME_CHECK) && Instant::now() >= deadline)
-            {
-                lowest = stored.offset;
+            if selected.len() == self.limit || (!self.content.selects_all() && timer.is_over()) {
+                lowest = copied.offset;
                 break;
             }
         }
@@ -298,7 +430,7 @@ impl Scan {
             let cursor = self.cursor(index);
             let rank = cursor.reach(Direction::Older.rank(time));
             cursor.at = stored.offset;
-            if !self.offer(rank, stored) {
+            if !self.offer(rank, &stored)? || Instant::now() >= timer.deadline {
                 return Ok(());
             }
         }
@@ -311,25 +443,26 @@ impl Scan {
     }
 
     /// Adds a record that its cursor has just passed. Returns whether the partition may contribute more.
-    fn offer(&mut self, rank: i64, stored: &Stored<'_>) -> bool {
+    fn offer(&mut self, rank: i64, stored: &Stored<'_>) -> Readable<bool> {
         let Stored { partition, offset, .. } = *stored;
         let place = (rank, self.direction.rank(partition.into()), self.direction.rank(offset));
         if self.bound.is_some_and(|bound| place > bound) {
             self.stop_at(partition, offset);
-            return false;
+            return Ok(false);
         }
-        let (record, weight) = self.content.show(stored);
+        let (record, weight) = self.content.show(stored).inspect_err(|_| self.stop_at(partition, offset))?;
         self.found.insert(place, Found { partition, offset, record, weight });
         self.weight += weight;
         self.cursor(partition).last_found = Some(rank);
-        let is_full = self.bound.is_some() || self.found.len() >= self.limit || self.weight > SHOWN_BYTES_MAX;
-        while self.found.len() > self.limit || (self.weight > SHOWN_BYTES_MAX && self.found.len() > 1) {
+        let weight_max = SHOWN_BYTES_MAX.min(self.allowance.shown_bytes_max());
+        let is_full = self.bound.is_some() || self.found.len() >= self.limit || self.weight > weight_max;
+        while self.found.len() > self.limit || (self.weight > weight_max && self.found.len() > 1) {
             self.discard_last_and_rewind();
         }
         if is_full {
             self.bound = self.found.last_key_value().map(|(place, _)| *place);
         }
-        !self.cursor(partition).is_done
+        Ok(!self.cursor(partition).is_done)
     }
 
     fn discard_last_and_rewind(&mut self) {

@@ -36,9 +36,33 @@ pub async fn ask<R: Request>(
         let asking = time::timeout(wait, Box::pin(node.admin_brokers.ask(broker, request, version..=version)));
         return asking.await.unwrap_or(Err(KafkaError::RequestTimedOut));
     }
+    ask_here(node, request, version, usize::MAX).await
+}
+
+/// Like [`ask`], but fails with MESSAGE_TOO_LARGE before it reads more than `bytes_max` from a socket or from segments.
+pub(crate) async fn ask_within<R: Request>(
+    node: &Arc<Node>,
+    broker: i32,
+    request: &R,
+    version: i16,
+    bytes_max: usize,
+) -> Result<R::Response, KafkaError> {
+    if broker == node.id {
+        return ask_here(node, request, version, bytes_max).await;
+    }
+    let asking = Box::pin(node.admin_brokers.ask_within(broker, request, version, bytes_max));
+    time::timeout(node.config.waits.admin_request, asking).await.unwrap_or(Err(KafkaError::RequestTimedOut))
+}
+
+async fn ask_here<R: Request>(
+    node: &Arc<Node>,
+    request: &R,
+    version: i16,
+    bytes_max: usize,
+) -> Result<R::Response, KafkaError> {
     let mut body = BytesMut::new();
     request.encode(&mut body, version).map_err(|_| KafkaError::InvalidRequest)?;
-    let mut response = call(node, R::KEY, version, body.freeze()).await.ok_or(KafkaError::UnknownServerError)?;
+    let mut response = call(node, R::KEY, version, body.freeze(), bytes_max).await?;
     R::Response::decode(&mut response, version).map_err(|_| KafkaError::UnknownServerError)
 }
 
@@ -74,7 +98,14 @@ pub fn checked(code: i16) -> Result<(), KafkaError> {
 }
 
 /// Calls this node's handler, and returns the body of its response.
-async fn call(node: &Arc<Node>, api_key: i16, api_version: i16, body: Bytes) -> Option<Bytes> {
+async fn call(
+    node: &Arc<Node>,
+    api_key: i16,
+    api_version: i16,
+    body: Bytes,
+    bytes_max: usize,
+) -> Result<Bytes, KafkaError> {
+    const FAILED: KafkaError = KafkaError::UnknownServerError;
     let guard = Guard { protocol: SecurityProtocol::Plaintext, tls: None, sasl: None, failure_delay: Duration::ZERO };
     let listener = node.config.inter_broker_listener.as_str().into();
     let peer = (Ipv4Addr::LOCALHOST, 0).into();
@@ -82,14 +113,22 @@ async fn call(node: &Arc<Node>, api_key: i16, api_version: i16, body: Bytes) -> 
     let connection = Arc::new(ConnectionInfo { apis: registry::APIS, is_own: true, ..connection });
     let client_id = Some(StrBytes::from_string(format!("broker-{}-admin-listener", node.id)));
     let header = RequestHeader { api_key, api_version, correlation_id: 0, client_id };
-    let mut frame =
-        match registry::by_key(api_key)?.start(RequestContext::new(&connection, header, body.len()), body).await {
-            Reply::Frame(frame) => frame,
-            Reply::Parts(parts) => tokio::task::spawn_blocking(move || concatenate(&parts)).await.ok()?.ok()?,
-            Reply::Nothing | Reply::Close(_) => return None,
-        };
+    let mut frame = match registry::by_key(api_key)
+        .ok_or(FAILED)?
+        .start(RequestContext::new(&connection, header, body.len()), body)
+        .await
+    {
+        Reply::Frame(frame) => frame,
+        Reply::Parts(parts) if parts.iter().map(Part::len).sum::<usize>() > bytes_max => {
+            return Err(KafkaError::MessageTooLarge);
+        }
+        Reply::Parts(parts) => {
+            tokio::task::spawn_blocking(move || concatenate(&parts).ok()).await.ok().flatten().ok_or(FAILED)?
+        }
+        Reply::Nothing | Reply::Close(_) => return Err(FAILED),
+    };
     frame.advance(body_position(api_key, api_version).min(frame.len()));
-    Some(frame)
+    Ok(frame)
 }
 
 fn concatenate(parts: &[Part]) -> io::Result<Bytes> {

@@ -10,22 +10,23 @@ mod topics;
 mod writer;
 
 use self::writer::{IN_DOUBT, Writer};
+use super::allowance::Lease;
 use crate::http::{Answer, Refusal, User};
 use crate::node::Node;
 use serde_json::Value;
 use std::sync::Arc;
 
-pub async fn answer(node: &Arc<Node>, user: &User, route: &str, body: Value) -> Answer {
+pub async fn answer(node: &Arc<Node>, user: &User, route: &str, body: Value, lease: &mut Lease<'_>) -> Answer {
     let writer = &Writer::admit(node, user).await?;
     let name = ["topic", "group", "subject"].iter().find_map(|field| body[field].as_str()).map(str::to_owned);
-    let answer = run(writer, route, body).await;
+    let answer = run(writer, route, body, lease).await;
     if let Some(refusal) = answer.as_ref().err().filter(|refusal| refusal.status == IN_DOUBT) {
         writer.log(&format!("try {route} on {}: {}", name.unwrap_or_default(), refusal.text));
     }
     answer
 }
 
-async fn run(writer: &Writer<'_>, route: &str, body: Value) -> Answer {
+async fn run(writer: &Writer<'_>, route: &str, body: Value, lease: &mut Lease<'_>) -> Answer {
     match route {
         "may" => forms::permissions(writer, body),
         "settings" => forms::settings(writer, body),
@@ -34,8 +35,8 @@ async fn run(writer: &Writer<'_>, route: &str, body: Value) -> Answer {
         "add_partitions" => topics::add_partitions(writer, body).await,
         "empty_topic" => topics::empty(writer, body).await,
         "delete_topic" => topics::delete(writer, body).await,
-        "serializer" => records::serializer(writer, body).await,
-        "produce" => records::produce(writer, body).await,
+        "serializer" => records::serializer(writer, body, lease).await,
+        "produce" => records::produce(writer, body, lease).await,
         "preview_offsets" => groups::preview(writer, body).await,
         "reset_offsets" => groups::reset(writer, body).await,
         "delete_group" => groups::delete(writer, body).await,

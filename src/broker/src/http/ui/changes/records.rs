@@ -2,19 +2,28 @@
 
 use super::writer::{Writer, rejected};
 use crate::http::new_record::{self, NewRecord, PRODUCE_VERSION};
+use crate::http::ui::allowance::{Lease, Need};
 use crate::http::{Answer, Fields, Refusal, serializer};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_registry::parsed::Parsed;
 use serde_json::{Value, json};
 
-pub async fn produce(writer: &Writer<'_>, body: Value) -> Answer {
+pub async fn produce(writer: &Writer<'_>, body: Value, lease: &mut Lease<'_>) -> Answer {
     const WHAT: &str = "The record was not acknowledged";
     let fields = Fields::parse(body, &new_record::FIELDS)?;
     let name = fields.required_name("topic")?;
     writer.user.authorize(Operation::Describe, Resource::Topic(name))?;
+    // The leader checks this too, but only after the record has been encoded.
+    writer.user.authorize(Operation::Write, Resource::Topic(name)).map_err(|refusal| {
+        rejected(WHAT, &ApiError { error: KafkaError::TopicAuthorizationFailed, message: Some(refusal.text) })
+    })?;
+    lease.take(Need::List).await?;
     let NewRecord { partition, leader, request } = NewRecord::of(writer.node, &fields).await?;
+    let batches = request.topic_data.iter().flat_map(|it| &it.partition_data).flat_map(|it| &it.records);
+    lease.keep_for(batches.map(bytes::Bytes::len).sum());
     let response = writer.send(WHAT, leader, &request, PRODUCE_VERSION).await?;
     let offset = new_record::offset_in(&response).map_err(|error| rejected(WHAT, &error))?;
     writer.log(&format!("write a record to {name}-{partition} at offset {offset}"));
@@ -24,13 +33,16 @@ pub async fn produce(writer: &Writer<'_>, body: Value) -> Answer {
 /// Describes the schema that the field `schema` selects for a key or value, with an example record.
 ///
 /// `like` holds the first bytes of an existing record in Base64, and selects that record's Protobuf message type.
-pub async fn serializer(writer: &Writer<'_>, body: Value) -> Answer {
+pub async fn serializer(writer: &Writer<'_>, body: Value, lease: &mut Lease<'_>) -> Answer {
     let fields = Fields::parse(body, &["topic", "field", "schema", "like"])?;
+    let topic = fields.required_name("topic")?;
+    writer.user.authorize(Operation::Write, Resource::Topic(topic))?;
     let field = fields.read("field", |it| it.as_str().filter(|it| ["key", "value"].contains(it)), "key or value")?;
     let field = field.ok_or_else(|| Refusal::bad("the field field is required"))?;
     let choice = Fields::parse(fields.get("schema").cloned().unwrap_or_else(|| json!({})), &serializer::CHOICE)?;
     let like = fields.read("like", |it| STANDARD.decode(it.as_str()?).ok(), "base64")?.unwrap_or_default();
-    let Some(schema) = serializer::find(writer.node, fields.required_name("topic")?, field, &choice).await? else {
+    lease.take(Need::List).await?;
+    let Some(schema) = serializer::find(writer.node, topic, field, &choice).await? else {
         return Ok(json!({ "schema": null }));
     };
     let named = choice.name("message")?.map(str::to_owned);
