@@ -41,7 +41,7 @@ thread_local! {
 pub enum Denied {
     #[error(
         "it needs more than {} MiB of memory, which is the most that the node's memory limit leaves for one batch or \
-         query. Raise the container's limit, and memory.limit.bytes if it is set",
+         query. Give the container or machine more memory, and raise memory.limit.bytes if it is set",
         limit_bytes >> 20
     )]
     TooLarge { limit_bytes: usize },

@@ -5,10 +5,15 @@
 use crate::parsed::Parsed;
 use ottla_base::config::schema_validation::{SchemaValidation, SubjectNameStrategy};
 use ottla_base::ids::Uuid;
+use ottla_base::json::values_in;
+use ottla_base::work_memory::Reservation;
 use ottla_record::batch::{BatchError, BatchHeader, RecordStream, RecordView, records};
 use ottla_record::compression::CompressionType;
 use serde_json::Value;
 use std::fmt;
+
+/// About the memory of one parsed JSON value.
+const PARSED_VALUE_BYTES: usize = 128;
 
 /// The part of a record that has a schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -102,7 +107,12 @@ pub fn for_each_id(
 /// Returns the names that serializers give to a schema's records: the full name in Avro, the `title` in JSON Schema,
 /// and each message's full name in Protobuf. `response` must come from a request with `withReferenced=true`.
 pub fn record_names(response: &Value) -> Vec<String> {
-    let document = || serde_json::from_str::<Value>(response["schema"].as_str()?).ok();
+    let mut memory = Reservation::default();
+    let mut document = || {
+        let text = response["schema"].as_str()?;
+        memory.grow_to(text.len() + values_in(text.as_bytes()) * PARSED_VALUE_BYTES).ok()?;
+        serde_json::from_str::<Value>(text).ok()
+    };
     match response["schemaType"].as_str() {
         Some("PROTOBUF") => match Parsed::of_answer(response) {
             Ok(Parsed::Protobuf(schema)) => schema.message_names().map(str::to_owned).collect(),

@@ -55,7 +55,7 @@ pub async fn validate(
 }
 
 fn too_large(denied: Denied) -> ProduceError {
-    let message = format!("The batch cannot be validated: {denied}, or send smaller batches");
+    let message = format!("The batch cannot be validated: {denied}. Otherwise send smaller batches.");
     let error = ProduceError::invalid_batch(message);
     ProduceError { code: ProduceErrorCode::MessageTooLarge, with_log_start_offset: false, ..error }
 }

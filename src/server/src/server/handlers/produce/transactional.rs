@@ -26,7 +26,6 @@ fn protocol(context: &RequestContext) -> ClientProtocol {
 /// Returns a verdict for each partition, in the request's order. `None` if it has batches of several producers.
 pub async fn verify(context: &RequestContext, request: &ProduceRequest, id: &str) -> Option<Vec<Verdict>> {
     let node = context.node();
-    node.revive_transactions().await;
     let mut verdicts = Vec::new();
     let mut places = Vec::new();
     let mut batches = Vec::new();
@@ -42,6 +41,10 @@ pub async fn verify(context: &RequestContext, request: &ProduceRequest, id: &str
                 continue;
             };
             let own = Producer::of(&header);
+            // Only a transactional batch on a permitted topic shows that the transactional id was authorized.
+            if producer.is_none() {
+                node.revive_transactions().await;
+            }
             if *producer.get_or_insert(own) != own {
                 return None;
             }
