@@ -410,6 +410,10 @@ fn topics_are_deleted_by_name_and_by_id() {
         assert_eq!(texts, [text]);
         assert!(response.responses.iter().all(|r| r.error_code == 42));
     }
+    let by_id = || state().with_name(None).with_topic_id(id);
+    let topics = vec![by_id(), by_id(), state().with_name(Some(name(&third)))];
+    let response = client.call(&DeleteTopicsRequest::default().with_timeout_ms(10_000).with_topics(topics), 6);
+    assert_eq!(Vec::from_iter(response.responses.iter().map(|r| r.error_code)), [42, 42]);
     assert_eq!(metadata(&mut client, &[&third], false)[0].error_code, 0);
 }
 

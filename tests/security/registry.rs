@@ -99,6 +99,9 @@ fn a_group_stops_changes_only_if_all_who_may_join_it_may_write_the_schemas() {
     registry.join_as_registry("alice", "tenant-app");
     // The first change creates the topic, and takes another path than later ones.
     assert_eq!([registry.register().0, registry.register().0], [200, 200]);
+    // No ACL lets anyone join this group, as after a member's ACL was removed.
+    registry.join_as_registry("admin", "revoked");
+    assert_eq!(registry.register().0, 200);
 
     registry.allow("bob", Operation::Read, ResourceType::Group, "their-registry");
     registry.allow("bob", Operation::Write, ResourceType::Topic, "_schemas");
@@ -176,4 +179,22 @@ fn a_required_certificate_outranks_an_earlier_listener_with_passwords_and_tls() 
     assert!(is_served(registry.broker.node().unwrap().addresses_of("A")[0]));
     // Without the need for a certificate, the port would respond to this request with an HTTP error.
     assert!(!is_served(address));
+}
+
+#[test]
+fn unsigned_tokens_with_a_certificate_do_not_outrank_passwords() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = write_store(dir.path(), "store.pem");
+    let trusted = dir.path().join("trusted.pem");
+    std::fs::write(&trusted, certificate(&store)).unwrap();
+    let settings = [
+        "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,A:SASL_SSL,B:SASL_PLAINTEXT",
+        "ssl.keystore.type=PEM",
+        &format!("ssl.keystore.location={store}"),
+        "ssl.truststore.type=PEM",
+        &format!("ssl.truststore.location={}", trusted.display()),
+        "listener.name.a.ssl.client.auth=required",
+    ];
+    let registry = Registry::with_listeners(&[("A", "OAUTHBEARER"), ("B", "PLAIN")], &settings);
+    assert_eq!([password("b"), unsigned_token()].map(|it| registry.status(&it)), [200, 401]);
 }

@@ -94,7 +94,7 @@ fn delete_topics_rejects_invalid_entries_before_it_checks_permissions() {
     let response = connect_as(&node.broker, "alice").call(&request.with_timeout_ms(60_000), 6);
     let results = response.responses.iter().map(|it| (it.error_code, it.error_message.as_deref().unwrap()));
     let messages =
-        ["You may not specify both topic name and topic id.", "Duplicate topic name.", "Duplicate topic id."];
+        ["Duplicate topic name.", "Duplicate topic id.", "You may not specify both topic name and topic id."];
     assert_eq!(Vec::from_iter(results), messages.map(|message| (INVALID_REQUEST, message)));
 }
 

@@ -127,7 +127,8 @@ async function readOn(selected, state, write, signal) {
 /** @param {KafkaRecord} record */
 function isCut({ key, value, headers, header_count }) {
   const fields = [key, value, ...headers.map((it) => it.value)];
-  return header_count > headers.length || fields.some((it) => it && it.base64.length < Math.ceil(it.size / 3) * 4);
+  return header_count > headers.length
+    || fields.some((it) => it && (it.too_large_to_decode || it.base64.length < Math.ceil(it.size / 3) * 4));
 }
 
 /** @param {number} count @param {ExportState} state */

@@ -80,6 +80,7 @@ interface Topic { name: string; id: string; configs: Setting[]; partitions: Part
  */
 interface Bytes {
   size: number; base64: string; schema_id?: number; schema_context?: string; decoded?: string; decode_error?: string;
+  too_large_to_decode?: boolean;
   number?: { type: "int" | "long" | "double"; digits: string };
 }
 interface KafkaRecord {

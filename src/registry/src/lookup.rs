@@ -10,6 +10,7 @@ use crate::names;
 use crate::parsed::{Parsed, referenced};
 use crate::records::Stored;
 use crate::state::State;
+use ottla_base::work_memory::Denied;
 use ottla_schema::Work;
 
 type Found<'a> = Option<(i32, &'a Stored)>;
@@ -52,13 +53,15 @@ pub fn by_meaning<'a>(
     for (version, stored) in alike {
         let content = &*stored.content;
         if content.identity.get().is_none() {
-            let parsed = match Parsed::of(content, state, work) {
+            let parsed = match Parsed::within_memory(content, state, work) {
                 // The identities that were computed so far are cached, so the next attempt gets further.
                 Err(error) if error.code == Code::TooLarge && referenced(content, state).is_ok() => {
                     return Err(Code::Unavailable.says("The subject's old versions are being read: try again"));
                 }
-                Err(error) if error.code == Code::Unavailable => return Err(error),
-                parsed => parsed.ok(),
+                // The sent schema did fit into memory. One old version must not block all later ones.
+                Ok(Err(Denied::TooLarge { .. })) => continue,
+                Ok(parsed) => Some(parsed.map_err(crate::parsed::without_memory)?),
+                Err(_) => None,
             };
             content.identity.get_or_init(|| parsed.map(|it| it.identity()));
         }

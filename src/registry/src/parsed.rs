@@ -55,11 +55,20 @@ impl Parsed {
     }
 
     pub(crate) fn of(content: &Content, state: &State, work: &mut Work) -> Result<Parsed> {
+        Parsed::within_memory(content, state, work)?.map_err(without_memory)
+    }
+
+    /// As [`Parsed::of`], but returns a denial of memory as it is.
+    pub(crate) fn within_memory(
+        content: &Content,
+        state: &State,
+        work: &mut Work,
+    ) -> Result<std::result::Result<Parsed, Denied>> {
         let references = referenced(content, state)?;
         let bytes = content.text.len() + references.iter().map(|it| it.text.len()).sum::<usize>();
         work.spend(bytes / BYTES_PER_STEP).map_err(over_budget)?;
         let parsed = work_memory::for_request(|| Parsed::new(&content.schema_type, &content.text, &references));
-        parsed.map_err(without_memory)?.map_err(invalid)
+        parsed.map_or_else(|denied| Ok(Err(denied)), |parsed| parsed.map(Ok).map_err(invalid))
     }
 
     /// Returns the schema that a client means if it has asked for normalization itself. See
@@ -130,10 +139,8 @@ impl Parsed {
             Parsed::Avro(schema) => schema.decode_to(payload, extent),
             Parsed::Json(schema) => schema.decode_to(payload, extent),
             Parsed::Protobuf(schema) => {
-                match work_memory::for_request(|| schema.decode_to(payload, protobuf::Style::Defaults, extent)) {
-                    Ok(Ok(decoded)) => Ok(decoded),
-                    _ => schema.decode_to(payload, protobuf::Style::Brief, extent),
-                }
+                let decode = |style| schema.decode_to(payload, style, extent);
+                decode(protobuf::Style::Defaults).or_else(|_| decode(protobuf::Style::Brief))
             }
         }
     }
@@ -206,7 +213,7 @@ pub(crate) fn invalid(why: impl std::fmt::Display) -> Error {
 }
 
 /// The schema itself may be valid, so no verdict on it must be cached.
-fn without_memory(denied: Denied) -> Error {
+pub(crate) fn without_memory(denied: Denied) -> Error {
     Code::Unavailable.says(format!("The schema cannot be checked: {denied}"))
 }
 

@@ -153,8 +153,10 @@ impl SchemaRequest {
         {
             let mut merged = self.clone();
             merged.content.metadata = Some(metadata);
-            if let Ok(found @ Lookup::Found(..)) = merged.find_in(state, subject, with_deleted) {
-                return Ok(found);
+            match merged.find_in(state, subject, with_deleted) {
+                Ok(found @ Lookup::Found(..)) => return Ok(found),
+                Err(error) if error.code == Code::Unavailable => return Err(error),
+                _ => {}
             }
         }
         self.find_in(state, subject, with_deleted)

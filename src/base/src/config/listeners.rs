@@ -89,6 +89,14 @@ pub enum Ports {
 
 /// Parses a list of listener URIs.
 pub fn parse_listeners(uris: &[String], protocols: &ProtocolMap, ports: Ports) -> Result<Vec<Endpoint>, ConfigError> {
+    let list = uris.join(",");
+    if list.contains('@') && uris.iter().any(|uri| split_uri(uri).is_none()) {
+        // A password may contain a comma, so the entries must not be quoted one by one.
+        let shown = super::secrets::shown_address(&list);
+        return Err(ConfigError(format!(
+            "Error creating broker listeners: Unable to parse {shown} to a broker endpoint"
+        )));
+    }
     let parsed: Result<Vec<Endpoint>, String> = uris.iter().map(|uri| parse_listener(uri, protocols)).collect();
     parsed.and_then(|endpoints| check(&endpoints, uris, ports).map(|()| endpoints)).map_err(|reason| {
         ConfigError(format!("Error creating broker listeners from '{}': {reason}", java::list_text(uris)))
@@ -96,8 +104,7 @@ pub fn parse_listeners(uris: &[String], protocols: &ProtocolMap, ports: Ports) -
 }
 
 fn parse_listener(uri: &str, protocols: &ProtocolMap) -> Result<Endpoint, String> {
-    let [name, host, port] = split_uri(uri)
-        .ok_or_else(|| format!("Unable to parse {} to a broker endpoint", super::secrets::shown_address(uri)))?;
+    let [name, host, port] = split_uri(uri).ok_or_else(|| format!("Unable to parse {uri} to a broker endpoint"))?;
     let listener = name.to_uppercase();
     let host = Some(host.to_owned()).filter(|host| !host.is_empty());
     let protocol =

@@ -109,10 +109,15 @@ impl Directories {
 
 /// Makes a directory that Ottla has chosen private, because all users share the temporary directory. A configured one
 /// follows the umask, as in Kafka.
-pub(super) fn claim_temporary(config: &NodeConfig, ephemeral: Option<&Path>) -> Result<(), StartError> {
+pub(super) fn claim_temporary(
+    config: &NodeConfig,
+    ephemeral: Option<&Path>,
+    is_in_image: bool,
+) -> Result<(), StartError> {
     let usual = super::volume::temporary_log_dir();
     let is_default = config.settings.origin(keys::LOG_DIRS.name) == &Origin::Sample;
-    let is_used = is_default && config.log_dirs.iter().any(|dir| Path::new(dir) == usual);
+    // A container shares its temporary directory with nobody, and its data may be opened under another user id later.
+    let is_used = is_default && !is_in_image && config.log_dirs.iter().any(|dir| Path::new(dir) == usual);
     let Some(dir) = ephemeral.or(is_used.then_some(usual.as_path())) else { return Ok(()) };
     ottla_os::file::claim_private_dir(dir).map_err(|error| {
         if dir == Path::new(&config.metadata_log_dir) {

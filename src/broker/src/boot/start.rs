@@ -211,7 +211,8 @@ fn start_with(
         now: clock.now(),
     };
     let agent = pod.map(|pod| pod.prepare(&starting, &mut rng)).transpose()?;
-    directories::claim_temporary(&config, ephemeral.as_deref())?;
+    let is_in_image = options.variable(ottla_base::config::VOLUME_VARIABLE).is_some();
+    directories::claim_temporary(&config, ephemeral.as_deref(), is_in_image)?;
     let dirs = Directories::open(&config, options.variable("CLUSTER_ID"), &storage, &*clock, &mut rng)?;
     // The unverified storage must not be used from here on.
     let storage: Arc<dyn Storage> = dirs.storage.clone();

@@ -42,7 +42,7 @@ impl FromStr for AdminUrl {
         let url = if text.contains("://") { Url::parse(text) } else { Url::parse(&format!("http://{text}")) };
         let mut url = url.ok().filter(|url| matches!(url.scheme(), "http" | "https")).ok_or(EXPECTED)?;
         // Such a character ends the host, so the user name and a part of the password would be taken for the address.
-        if text.contains('@') && url.username().is_empty() && url.password().is_none() {
+        if [Some(url.path()), url.query(), url.fragment()].into_iter().flatten().any(|part| part.contains('@')) {
             return Err("the login in the URL must be percent-encoded, such as %2F for a slash");
         }
         url.path_segments_mut().map_err(|()| EXPECTED)?.pop_if_empty().push("diagnoses");
@@ -154,7 +154,7 @@ mod tests {
         assert_eq!(url("localhost:9404").unwrap().0.as_str(), "http://localhost:9404/diagnoses");
         assert_eq!(url("https://a/ottla/").unwrap().0.as_str(), "https://a/ottla/diagnoses");
         assert_eq!(url("http://alice:secret@a:1").unwrap().to_string(), "http://a:1");
-        assert!(url("ftp://a").is_err());
+        assert!(url("ftp://a").is_err() && url("http://u:pa@ss#word@h:1").is_err());
     }
 
     #[test]

@@ -53,16 +53,23 @@ pub fn choose(node: &Node) -> Result<Choice, NoListener> {
 /// Whether `other` is preferred to the inter-broker listener, which may have credentials only for brokers. An unsecured
 /// listener is assumed to serve local tools, while clients use the inter-broker listener.
 fn replaces_inter_broker(other: &Guard, own: &Guard) -> bool {
+    if verifies_users(own) && accepts_unsigned_tokens(other) {
+        return false;
+    }
     verifies_users(other) || !other.is_open() && !verifies_users(own) || other.tls.is_some() && own.sasl.is_none()
 }
 
-/// Whether a client has to prove anything. Anyone can make an unsigned token.
+/// Whether a client has to prove who it is. An unsigned token names any user, whatever the client's certificate says.
 fn verifies_users(guard: &Guard) -> bool {
-    guard.requires_certificates() || verifies_logins(guard)
+    !accepts_unsigned_tokens(guard) && (guard.requires_certificates() || guard.sasl.is_some())
+}
+
+fn accepts_unsigned_tokens(guard: &Guard) -> bool {
+    guard.sasl.as_ref().is_some_and(|sasl| sasl.accepts_unsigned_tokens())
 }
 
 fn verifies_logins(guard: &Guard) -> bool {
-    guard.sasl.as_ref().is_some_and(|sasl| !sasl.accepts_unsigned_tokens())
+    guard.sasl.is_some() && !accepts_unsigned_tokens(guard)
 }
 
 /// How strict a listener is. The fields are compared in this order.

@@ -1,7 +1,7 @@
 //! Decides whether a query selects a record, and writes the record for the UI. Both see the same decoded text.
 
 use super::batches::{Readable, Stored};
-use super::decoder::{Decoded, Decoder, Part, number};
+use super::decoder::{DecodeError, Decoded, Decoder, Part, number};
 use super::filter::{Filter, Source, Texts, has_escaped};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -68,7 +68,21 @@ impl Content {
             let bytes = part.of(record).filter(|_| !batch.header.is_control())?;
             let is_decodable = bytes.len() <= bytes_max.max(DECODED_BYTES_MAX);
             let decoded = if is_decodable { self.decoder.decode(record, part, extent) } else { None };
-            Some(field(bytes, b"", decoded, bytes_max, &mut weight))
+            // An export must not get bytes in place of JSON because of a limit, without saying so.
+            let is_limited = matches!(extent, Extent::Whole(_))
+                && match decoded.as_ref().map(|decoded| &decoded.text) {
+                    Some(Err(DecodeError::Memory(_) | DecodeError::LargeSchema(_))) => true,
+                    Some(Err(DecodeError::InvalidPayload(_))) => {
+                        let start = self.decoder.decode(record, part, Extent::Start(bytes_max));
+                        start.is_some_and(|start| !matches!(start.text, Err(DecodeError::InvalidPayload(_))))
+                    }
+                    _ => false,
+                };
+            let mut shown = field(bytes, b"", decoded, bytes_max, &mut weight);
+            if is_limited {
+                shown["too_large_to_decode"] = true.into();
+            }
+            Some(shown)
         });
         // Without a lasting reason, an export must not get bytes in place of JSON.
         if self.decoder.denied.take() == Some(Denied::Busy) {

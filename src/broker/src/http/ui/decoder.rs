@@ -220,6 +220,26 @@ impl Decoder {
         &mut self,
         record: &RecordView<'_>,
         part: Part,
+        read: impl Fn(&Parsed, &[u8]) -> Result<T, Invalid>,
+    ) -> Option<(Value, Option<Value>, Result<T, DecodeError>)> {
+        let mut found = self.try_with_schema(record, part, &read)?;
+        if matches!(found.2, Err(DecodeError::Memory(Denied::TooLarge { .. }))) && self.parsed.len() > 1 {
+            // The other schemas may have taken the memory.
+            self.release();
+            found = self.try_with_schema(record, part, &read)?;
+        }
+        match found.2 {
+            Err(DecodeError::Memory(denied)) => self.denied = Some(denied),
+            Err(DecodeError::LargeSchema(limit_bytes)) => self.denied = Some(Denied::TooLarge { limit_bytes }),
+            _ => {}
+        }
+        Some(found)
+    }
+
+    fn try_with_schema<T>(
+        &mut self,
+        record: &RecordView<'_>,
+        part: Part,
         read: impl FnOnce(&Parsed, &[u8]) -> Result<T, Invalid>,
     ) -> Option<(Value, Option<Value>, Result<T, DecodeError>)> {
         let (route, id_bytes) = self.route(record, part)?;
@@ -236,11 +256,7 @@ impl Decoder {
             });
             reading.map_err(DecodeError::Memory)?.map_err(DecodeError::InvalidPayload)
         });
-        let (id, context) = (id.clone(), context.clone());
-        if let Err(DecodeError::Memory(denied)) = &result {
-            self.denied = Some(*denied);
-        }
-        Some((id, context, result))
+        Some((id.clone(), context.clone(), result))
     }
 
     /// Reads Confluent's wire format. Returns the registry's path for the schema, and the size of the id.

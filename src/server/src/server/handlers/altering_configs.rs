@@ -81,10 +81,8 @@ async fn alter_at_controller(
         match form {
             // Strict mode could reject just one of the entries, and the controller would then see no duplicate.
             _ if resource.resource_type == ConfigResource::TOPIC && repeated.contains(resource.name.as_str()) => {
-                match authorize(context, resource) {
-                    Ok(()) if !reported.insert(resource) => {}
-                    Ok(()) => answered.push((resource.clone(), invalid("Duplicate resource."))),
-                    Err(error) => answered.push((resource.clone(), error)),
+                if reported.insert(resource) {
+                    answered.push((resource.clone(), invalid("Duplicate resource.")));
                 }
             }
             _ if resource.resource_type != ConfigResource::BROKER_LOGGER => match admit(context, alteration) {

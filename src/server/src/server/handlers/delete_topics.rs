@@ -15,11 +15,12 @@ use crate::server::dispatch::{peek, refused};
 use crate::server::faults::FaultTarget;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, Uuid, ZERO_UUID};
+use ottla_metadata::MetadataImage;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::requests::{DeleteTopics, Request, Response};
 use ottla_protocol::messages::delete_topics_response::DeletableTopicResult;
 use ottla_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 typed_api!("DeleteTopics", 1..=6, DeleteTopicsRequest, handle, FORWARDING; Delete Cluster, Delete Topic, Describe Topic);
 
@@ -57,6 +58,7 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
         request.topic_names.iter().map(|n| (Some(n.to_string()), ZERO_UUID)).collect()
     };
     let mut response = DeleteTopicsResponse::default();
+    let supplied_ids: BTreeSet<Uuid> = topics.iter().filter(|(name, _)| name.is_none()).map(|(_, id)| *id).collect();
     let mut invalid = take_invalid(&mut topics);
     let mut refused = Vec::new();
     if !context.may(Operation::Delete, Resource::Cluster) {
@@ -66,6 +68,7 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
                 .is_ok()
         });
     }
+    invalid.extend(take_named_twice(&mut topics, &supplied_ids, &node.metadata.latest()));
     topics.retain(|(name, id)| {
         let image = node.metadata.image();
         let known = name.as_deref().or(image.topic_name(*id).map(|name| &**name)).unwrap_or_default();
@@ -108,6 +111,9 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
         Err(error) => {
             // An error of the entire request, such as disabled deletion, takes precedence.
             invalid.iter_mut().for_each(|(.., own)| *own = error.clone());
+            if matches!(error.error, KafkaError::TopicDeletionDisabled | KafkaError::InvalidRequest) {
+                refused.iter_mut().for_each(|(.., own)| *own = error.clone());
+            }
             topics.into_iter().map(|(name, id)| (name, id, error.clone())).collect()
         }
     };
@@ -146,13 +152,23 @@ fn take_invalid(topics: &mut Vec<(Option<String>, Uuid)>) -> Vec<(Option<String>
         results.push((topic.0.clone(), topic.1, ApiError::new(KafkaError::InvalidRequest, why)));
         false
     });
-    // Kafka lists the malformed entries first, then the duplicate names, then the duplicate ids.
-    results.sort_by_key(|(name, id, _)| match (name, *id == ZERO_UUID) {
-        (None, true) | (Some(_), false) => 0,
-        (Some(_), true) => 1,
-        (None, false) => 2,
-    });
     results
+}
+
+/// Removes both entries of each topic that is given by its name and by one of `supplied_ids`, and returns its result.
+/// The controller would not notice that if another check had removed one of them.
+fn take_named_twice(
+    topics: &mut Vec<(Option<String>, Uuid)>,
+    supplied_ids: &BTreeSet<Uuid>,
+    image: &MetadataImage,
+) -> Vec<(Option<String>, Uuid, ApiError)> {
+    let named = topics.iter().filter_map(|(name, _)| Some((image.topic_id(name.as_ref()?)?, name.clone())));
+    let twice: BTreeMap<_, _> = named.filter(|(id, _)| supplied_ids.contains(id)).collect();
+    topics
+        .retain(|(name, id)| !twice.contains_key(&name.as_ref().and_then(|name| image.topic_id(name)).unwrap_or(*id)));
+    let error =
+        ApiError::new(KafkaError::InvalidRequest, "The provided topic name maps to an ID that was already supplied.");
+    twice.into_iter().map(|(id, name)| (name, id, error.clone())).collect()
 }
 
 /// Checks that the caller may delete a topic. A rejection names the topic only to a caller that may describe it. Others

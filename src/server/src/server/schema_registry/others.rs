@@ -87,17 +87,19 @@ fn refusal(node: &Node, groups: &BTreeSet<String>) -> Option<String> {
     let configured = node.config.settings.get(REGISTRY_GROUP).map_or(REGISTRY_GROUP_DEFAULT, |it| it.value.trim());
     let counted = groups.get(configured).or_else(|| {
         let image = node.metadata.image_full();
-        let outsiders = authorization.with(|acls| outsiders(acls, &image));
-        let may_join = |group: &str, (user, host): &(Principal, IpAddr)| {
+        let (writers, outsiders) = authorization.with(|acls| writers_and_outsiders(acls, &image));
+        let may_join = |group: &str, (user, host): &User| {
             authorization.with(|acls| acls.decide(user, *host, Operation::Read, Resource::Group(group)).allows())
         };
-        groups.iter().find(|group| !outsiders.iter().any(|it| may_join(group, it)))
+        // A member stays in its group after its ACL is removed, so it is not enough that no outsider may join.
+        let is_joined_by = |group: &str, users: &[User]| users.iter().any(|it| may_join(group, it));
+        groups.iter().find(|group| is_joined_by(group, &writers) && !is_joined_by(group, &outsiders))
     });
     let Some(group) = counted else {
         let what = format!("The group {first:?} claims to be a schema registry");
         if node.rejections.admit_warning(None, REGISTRY_GROUP, &what) {
             warn!(
-                "{what}, but is ignored, because users who may not write to {TOPIC} can join it. Two registries on \
+                "{what}, but is ignored, because the ACLs do not reserve it for writers of {TOPIC}. Two registries on \
                  that topic would assign the same ids. If it uses that topic, stop it, or set {REGISTRY_GROUP} to \
                  its name."
             );
@@ -115,8 +117,11 @@ fn refusal(node: &Node, groups: &BTreeSet<String>) -> Option<String> {
     Some(format!("{RUNS}. {STOPPED}. The log of broker {} names its group", node.id))
 }
 
-/// Returns the users that may not write to `_schemas`, with their hosts. `User:*` stands for those that no ACL names.
-fn outsiders(acls: &Authorizer, image: &MetadataImage) -> Vec<(Principal, IpAddr)> {
+/// A principal and the host that it connects from.
+type User = (Principal, IpAddr);
+
+/// Returns the users that may write to `_schemas`, and the others. `User:*` stands for those that no ACL names.
+fn writers_and_outsiders(acls: &Authorizer, image: &MetadataImage) -> (Vec<User>, Vec<User>) {
     let is_relevant = |acl: &Acl<&str>| match acl.resource_type {
         ResourceType::Group => true,
         ResourceType::Topic => acl.name == "*" || TOPIC.starts_with(acl.name),
@@ -127,5 +132,5 @@ fn outsiders(acls: &Authorizer, image: &MetadataImage) -> Vec<(Principal, IpAddr
     let named = image.acls().map(|record| Acl::of(record)).filter(is_relevant);
     let users = BTreeSet::from_iter(named.map(|acl| (acl.principal, address(acl.host))).chain([("User:*", ANY_HOST)]));
     let users = users.into_iter().filter_map(|(user, host)| Some((Principal::parse(user)?, host)));
-    users.filter(|(user, host)| !acls.decide(user, *host, Operation::Write, Resource::Topic(TOPIC)).allows()).collect()
+    users.partition(|(user, host)| acls.decide(user, *host, Operation::Write, Resource::Topic(TOPIC)).allows())
 }
