@@ -162,7 +162,7 @@ fn the_inbox_of_a_partition_is_full_with_two_mebibytes() {
 
 #[test]
 fn batches_that_recompression_enlarges_wait_for_their_own_budget() {
-    let f = Fixture::new(&["queued.max.request.bytes=16777216", "compression.type=uncompressed"]);
+    let f = Fixture::new(&["memory.limit.bytes=134217728", "compression.type=uncompressed"]);
     let held = f.hold();
     let records = build(|b| {
         b.compression(Compression::Zstd(3)).append_kv(now_ms(), None, Some(&vec![b'x'; 900_000]));

@@ -43,6 +43,7 @@ mod problems;
 pub mod properties;
 pub mod providers;
 mod reconfiguration;
+mod redaction;
 #[doc(hidden)]
 pub mod releases;
 pub mod schema_validation;

@@ -19,7 +19,7 @@ impl ConfigError {
     /// `new ConfigException(name, value, message)`.
     pub fn invalid(name: &str, value: impl fmt::Display, message: impl fmt::Display) -> ConfigError {
         let value = value.to_string();
-        let shown = super::secrets::shown(name, &value);
+        let shown = super::redaction::shown(name, &value);
         let message = if shown == value { message.to_string() } else { message.to_string().replace(&value, &shown) };
         ConfigError(format!("Invalid value {shown} for configuration {name}: {message}"))
     }
