@@ -94,3 +94,19 @@ fn simultaneous_lookups_by_timestamp_take_turns() {
     }
     node.stop();
 }
+
+#[test]
+fn a_compacted_topic_accepts_only_what_compaction_can_rewrite() {
+    let sizes =
+        ["socket.request.max.bytes=16777216", "queued.max.request.bytes=16777216", "message.max.bytes=16000000"];
+    let mut node = Node::start(&[&sizes[..], &["memory.limit.bytes=67108864"]].concat());
+    node.peak_max_kib = node.peak_kib().unwrap_or(0) + 80 * 1024;
+    let mut client = Client::connect(node.address);
+    let compact = ("cleanup.policy", "compact");
+    create(&mut client, "plain", 1, &[compact]);
+    create(&mut client, "zstd", 1, &[compact, ("compression.type", "zstd"), ("compression.zstd.level", "9")]);
+    let codes = [("plain", 6 << 20), ("plain", 9 << 20), ("zstd", 1 << 20)]
+        .map(|(topic, bytes)| produce(&mut client, topic, keyed("k", &"x".repeat(bytes))).error_code);
+    assert_eq!(codes, [0, MESSAGE_TOO_LARGE, 0]);
+    node.stop();
+}

@@ -58,8 +58,8 @@ pub fn by_meaning<'a>(
                 Err(error) if error.code == Code::TooLarge && referenced(content, state).is_ok() => {
                     return Err(Code::Unavailable.says("The subject's old versions are being read: try again"));
                 }
-                // The sent schema did fit into memory. One old version must not block all later ones.
-                Ok(Err(Denied::TooLarge { .. })) => continue,
+                // A small schema cannot equal one that does not fit into memory, which must not block all later ones.
+                Ok(Err(Denied::TooLarge { .. })) if is_small(own, state) => continue,
                 Ok(parsed) => Some(parsed.map_err(crate::parsed::without_memory)?),
                 Err(_) => None,
             };
@@ -73,6 +73,13 @@ pub fn by_meaning<'a>(
         }
     }
     Ok(None)
+}
+
+/// Whether two such schemas fit into the smallest memory budget.
+fn is_small(content: &Content, state: &State) -> bool {
+    const BYTES_MAX: usize = 32 << 10;
+    referenced(content, state)
+        .is_ok_and(|all| content.text.len() + all.iter().map(|it| it.text.len()).sum::<usize>() <= BYTES_MAX)
 }
 
 /// Returns a predicate that compares everything but the text.

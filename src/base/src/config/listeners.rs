@@ -90,9 +90,9 @@ pub enum Ports {
 /// Parses a list of listener URIs.
 pub fn parse_listeners(uris: &[String], protocols: &ProtocolMap, ports: Ports) -> Result<Vec<Endpoint>, ConfigError> {
     let list = uris.join(",");
-    if list.contains('@') && uris.iter().any(|uri| split_uri(uri).is_none()) {
+    let shown = super::secrets::shown_address(&list);
+    if shown != list && uris.iter().any(|uri| split_uri(uri).is_none()) {
         // A password may contain a comma, so the entries must not be quoted one by one.
-        let shown = super::secrets::shown_address(&list);
         return Err(ConfigError(format!(
             "Error creating broker listeners: Unable to parse {shown} to a broker endpoint"
         )));

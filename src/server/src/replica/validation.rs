@@ -46,10 +46,19 @@ pub async fn validate(
     let settings = Arc::clone(settings);
     let records = records.clone();
     let work = move || {
-        // Accept no batch that compaction could then decompress, but not rewrite.
-        let rewrite_bytes = if settings.compact { REWRITE_BYTES + 3 * records.len() } else { 0 };
-        let _rewrite = Reservation::new(rewrite_bytes).map_err(too_large)?;
-        validate_for_produce(&records, &rules(&replica, &settings, version, now), now.wall_ms)
+        // Accept no batch that compaction could not rewrite. That needs the batch's decoder at the same time.
+        let reserve_rewrite = |stored_bytes: usize, is_compressed: bool| {
+            let bytes =
+                if is_compressed { REWRITE_BYTES + 3 * stored_bytes } else { stored_bytes / 8 + 2 * stored_bytes };
+            Reservation::new(if settings.compact { bytes } else { 0 }).map_err(too_large)
+        };
+        let is_kept = settings.compression == TopicCompression::Producer;
+        let _rewrite = is_kept.then(|| reserve_rewrite(records.len(), is_compressed(&records))).transpose()?;
+        let validated = validate_for_produce(&records, &rules(&replica, &settings, version, now), now.wall_ms)?;
+        if !is_kept {
+            reserve_rewrite(validated.size_in_bytes(), settings.compression != TopicCompression::Uncompressed)?;
+        }
+        Ok(validated)
     };
     Some(on_blocking_pool(work).await?.unwrap_or_else(|denied| Err(too_large(denied))))
 }
@@ -94,10 +103,10 @@ fn validate_at_once(
     version: i16,
     now: Now,
 ) -> Option<Result<ValidatedBatch, ProduceError>> {
-    let is_compressed = records.get(22).is_some_and(|attributes| attributes & CODEC_BITS != 0);
+    let is_compressed = is_compressed(records);
     let compresses = settings.compression != TopicCompression::Producer;
     let inline_max = if compresses { INLINE_COMPRESSED_BYTES } else { INLINE_BYTES };
-    if compresses && records.len() > inline_max {
+    if records.len() > inline_max && (compresses || settings.compact) {
         return None;
     }
     let mut rules = rules(replica, settings, version, now);
@@ -110,6 +119,10 @@ fn validate_at_once(
         Err(error) if is_compressed && error.code == ProduceErrorCode::MessageTooLarge => None,
         validated => Some(validated),
     }
+}
+
+fn is_compressed(batch: &[u8]) -> bool {
+    batch.get(22).is_some_and(|attributes| attributes & CODEC_BITS != 0)
 }
 
 fn rules<'a>(replica: &'a Replica, settings: &TopicSettings, api_version: i16, now: Now) -> ProduceRules<'a> {
