@@ -4,7 +4,6 @@ import contextlib
 import itertools
 import struct
 import threading
-import time
 import urllib.error
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
@@ -205,9 +204,8 @@ def repeating(step: Callable[[], None]) -> Iterator[None]:
 
     def repeat() -> None:
         try:
-            while not stopped.is_set():
+            while not stopped.wait(TICK_SECONDS):
                 step()
-                time.sleep(TICK_SECONDS)
         except Exception as failure:
             failures.append(failure)
 
