@@ -25,7 +25,8 @@ pub fn shown_address(address: &str) -> String {
 
 /// Hides everything after the name of a secret, as in `SASL_SSL sasl.jaas.config=…`.
 fn without_joined_secrets(value: &str) -> String {
-    const ENDS: [&str; 10] = [
+    const ENDS: [&str; 11] = [
+        "passphrase",
         "password",
         "secret",
         "token",

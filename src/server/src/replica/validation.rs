@@ -10,7 +10,7 @@ use ottla_record::batch::validate::{
     ProduceError, ProduceErrorCode, ProduceRules, ValidatedBatch, validate_for_produce,
 };
 use ottla_record::batch::{BatchError, MAX_DECOMPRESSED_BYTES};
-use ottla_record::compression::Compression;
+use ottla_record::compression::{Compression, CompressionType};
 use ottla_storage::log::AppendOrigin;
 use std::sync::{Arc, LazyLock};
 use tokio::sync::Semaphore;
@@ -20,9 +20,6 @@ const INLINE_BYTES: usize = 4 << 20;
 
 /// The same limit for a topic that recompresses batches, which takes far longer.
 const INLINE_COMPRESSED_BYTES: usize = 256 << 10;
-
-/// What compaction needs for a batch beside its decoder and its stored and rewritten bytes: an encoder, mostly.
-const REWRITE_BYTES: usize = 5 << 20;
 
 /// Limits the batches that are validated on the blocking pool at once.
 static LONG_VALIDATIONS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(long_computations_max()));
@@ -47,20 +44,28 @@ pub async fn validate(
     let records = records.clone();
     let work = move || {
         // Accept no batch that compaction could not rewrite. That needs the batch's decoder at the same time.
-        let reserve_rewrite = |stored_bytes: usize, is_compressed: bool| {
-            let bytes =
-                if is_compressed { REWRITE_BYTES + 3 * stored_bytes } else { stored_bytes / 8 + 2 * stored_bytes };
-            Reservation::new(if settings.compact { bytes } else { 0 }).map_err(too_large)
+        let reserve_rewrite = |stored_bytes, codec| {
+            Reservation::new(if settings.compact { rewrite_bytes(stored_bytes, codec) } else { 0 }).map_err(too_large)
         };
         let is_kept = settings.compression == TopicCompression::Producer;
-        let _rewrite = is_kept.then(|| reserve_rewrite(records.len(), is_compressed(&records))).transpose()?;
+        let _rewrite = is_kept.then(|| reserve_rewrite(records.len(), codec_id(&records))).transpose()?;
         let validated = validate_for_produce(&records, &rules(&replica, &settings, version, now), now.wall_ms)?;
         if !is_kept {
-            reserve_rewrite(validated.size_in_bytes(), settings.compression != TopicCompression::Uncompressed)?;
+            reserve_rewrite(validated.size_in_bytes(), validated.header.compression()?.id())?;
         }
         Ok(validated)
     };
     Some(on_blocking_pool(work).await?.unwrap_or_else(|denied| Err(too_large(denied))))
+}
+
+/// Estimates what compaction needs for a batch beside its decoder: the stored bytes, an encoder, and the new bytes. If
+/// those are compressed, their size is not known in advance, so their buffer is in memory twice while it grows.
+fn rewrite_bytes(stored_bytes: usize, codec_id: u8) -> usize {
+    match CompressionType::from_id(codec_id) {
+        Some(CompressionType::None) => 2 * stored_bytes + stored_bytes / 8,
+        Some(CompressionType::Zstd) => 3 * stored_bytes + (5 << 20),
+        _ => 3 * stored_bytes + (1 << 20),
+    }
 }
 
 fn too_large(denied: Denied) -> ProduceError {
@@ -103,7 +108,7 @@ fn validate_at_once(
     version: i16,
     now: Now,
 ) -> Option<Result<ValidatedBatch, ProduceError>> {
-    let is_compressed = is_compressed(records);
+    let is_compressed = codec_id(records) != CompressionType::None.id();
     let compresses = settings.compression != TopicCompression::Producer;
     let inline_max = if compresses { INLINE_COMPRESSED_BYTES } else { INLINE_BYTES };
     if records.len() > inline_max && (compresses || settings.compact) {
@@ -121,8 +126,8 @@ fn validate_at_once(
     }
 }
 
-fn is_compressed(batch: &[u8]) -> bool {
-    batch.get(22).is_some_and(|attributes| attributes & CODEC_BITS != 0)
+fn codec_id(batch: &[u8]) -> u8 {
+    batch.get(22).map_or(0, |attributes| attributes & CODEC_BITS)
 }
 
 fn rules<'a>(replica: &'a Replica, settings: &TopicSettings, api_version: i16, now: Now) -> ProduceRules<'a> {
