@@ -277,7 +277,7 @@ impl BatchBuilder {
 #[derive(Debug)]
 #[doc(hidden)]
 pub struct StreamingBuilder {
-    /// It counts the records, but does not hold them.
+    /// The builder of the header, which counts the records. Their bytes go to `writer`.
     pub(super) header: BatchBuilder,
     writer: RecordWriter,
 }

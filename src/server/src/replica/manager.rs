@@ -3,8 +3,8 @@
 //! The jobs are in `manager/`: `roles` (leader or follower), `opening` and `refusals` (logs), `placement` (which
 //! directory), `future_logs` (moves), `deletion` (deleted topics, strays), `failures` (failed and full disks),
 //! `log_events`, `settings`, `retention`, `hung` (directories that do not respond), `checks` and `repair` (of lost
-//! offsets), `checkpointing`, `cleaned` (the cleaner's checkpoint), `leftovers` (failed renames), `duplicates` (a
-//! partition in two directories).
+//! offsets), `checkpointing`, `cleaned` (the cleaner's checkpoint), `leftovers` (failed renames), `lookups` (by
+//! timestamp), `duplicates` (a partition in two directories).
 //!
 //! Owner: the node. Only the `metadata` thread creates and deletes replicas and changes their roles. Any thread looks
 //! them up.
