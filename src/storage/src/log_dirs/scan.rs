@@ -150,9 +150,12 @@ pub fn settle_replaced(storage: &dyn Storage, scans: &mut [LogDirScan], rng: &mu
         let [replaced, kept] = [REPLACED, KEPT].map(|note| (holds(first, note), holds(second, note)));
         // The marker of a rollback stays for good, so the other copy may be a later log and not that move's.
         let log = |(scan, index): (usize, usize)| &scans[scan].logs[index];
-        let is_unused = |copy| {
+        let is_unused = |copy: (usize, usize)| {
             let ids = [first, second].map(|place| read_topic_id(storage, &log(place).path));
-            log(copy).high_watermark.is_none() && !matches!(ids, [Some(one), Some(other)] if one != other)
+            log(copy).high_watermark.is_none()
+                && !matches!(ids, [Some(one), Some(other)] if one != other)
+                // The scan treats a corrupt checkpoint as empty, but it may have had an entry for this log.
+                && checkpoints::read(storage, &scans[copy.0].path, REPLICATION_OFFSET).is_ok()
         };
         let (scan, index) = match (replaced, kept) {
             ((true, false), _) => first,
@@ -235,6 +238,18 @@ mod tests {
             settle_replaced(&disk, &mut scans, &mut Rng::from_seed(1)).unwrap();
             assert_eq!(scans.map(|scan| scan.logs[0].name.kind), [DirKind::Live, kind]);
         }
+    }
+
+    #[test]
+    fn an_old_marker_of_a_rollback_deletes_no_log_whose_checkpoint_is_corrupt() {
+        let disk = SimStorage::new();
+        let dirs = ["/a", "/b"].map(Path::new);
+        dirs.iter().for_each(|dir| disk.create_dir_all(&dir.join("t-0")).unwrap());
+        disk.write_atomically(&dirs[0].join("t-0").join(KEPT), b"").unwrap();
+        disk.write_atomically(&dirs[1].join(REPLICATION_OFFSET), b"corrupt\n").unwrap();
+        let mut scans = dirs.map(|dir| scan_log_dir(&disk, dir).unwrap());
+        settle_replaced(&disk, &mut scans, &mut Rng::from_seed(1)).unwrap();
+        assert_eq!(scans.map(|scan| scan.logs[0].name.kind), [DirKind::Live; 2]);
     }
 
     #[test]
