@@ -139,6 +139,21 @@ pub fn keep_default_waits(options: &mut Options) {
     options.environment.insert(0, (WAIT_MS_MIN_VARIABLE.to_owned(), "0".to_owned()));
 }
 
+/// Runs `body` in a child process with its own temporary directory, so that it may change process-wide state. `test` is
+/// the full name of the calling test, which the child runs again.
+pub fn in_own_process(test: &str, body: impl FnOnce()) {
+    const IS_CHILD: &str = "OTTLA_TEST_IS_CHILD";
+    if std::env::var_os(IS_CHILD).is_some() {
+        return body();
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = std::process::Command::new(std::env::current_exe().unwrap());
+    command.args([test, "--exact", "--nocapture"]).env(IS_CHILD, "1");
+    let output = command.env(ottla_os::shell::TEMP_DIR_VARIABLE, dir.path()).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(String::from_utf8_lossy(&output.stdout).contains(" 1 passed"), "no test is named {test}");
+}
+
 /// Waits for a condition; fails after two minutes.
 pub fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
     wait_for_ok(what, || condition().then_some(()).ok_or_else(String::new));

@@ -15,6 +15,7 @@ use ottla_record::generated::metadata::{AccessControlEntryRecord, MetadataRecord
 use ottla_storage::log_dirs::meta_properties::MetaProperties;
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -445,6 +446,22 @@ fn a_signal_ends_a_node_that_is_still_starting() {
         // handlers.
         assert_eq!(process.wait().unwrap().code(), Some(code));
     }
+}
+
+#[test]
+fn the_default_directory_becomes_private_except_in_the_image() {
+    in_own_process("startup::the_default_directory_becomes_private_except_in_the_image", || {
+        let [dir, volume] = ["ottla-logs", "volume"].map(|name| std::env::temp_dir().join(name));
+        std::fs::create_dir(&dir).unwrap();
+        std::fs::set_permissions(&dir, std::fs::Permissions::from_mode(0o775)).unwrap();
+        let of_image = vec![(ottla_base::config::VOLUME_VARIABLE.to_owned(), volume.display().to_string())];
+        for (environment, mode) in [(of_image, 0o775), (Vec::new(), 0o700)] {
+            let overrides = vec!["listeners=PLAINTEXT://127.0.0.1:0".to_owned()];
+            Broker::of(Options { overrides, environment, ..Options::default() }).stop();
+            assert!(dir.join("meta.properties").exists());
+            assert_eq!(dir.metadata().unwrap().permissions().mode() & 0o777, mode);
+        }
+    });
 }
 
 fn options_with_port(dir: &Path, port: u16) -> Options {

@@ -6,14 +6,17 @@ use crate::fixture::*;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteTopicsRequest};
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC as METADATA, ZERO_UUID, uuid_to_text};
+use ottla_base::work_memory;
 use ottla_broker::boot::Options;
 use ottla_broker::telemetry::metrics::TopicMeter;
 use ottla_metadata::requests::{DeleteTopics, Request};
+use ottla_record::compression::Compression;
 use ottla_storage::log::LostOffsets;
 use std::path::{Path, PathBuf};
 
 const TOPIC: &str = "tiered";
 const RECORDS: i64 = 6;
+const MESSAGE_TOO_LARGE: i16 = 10;
 const POLICY_VIOLATION: i16 = 44;
 
 fn start(dir: &Path) -> Broker {
@@ -430,5 +433,60 @@ fn offsets_are_not_given_up_at_any_stage_of_their_upload() {
     std::fs::remove_dir(object("store", "rsm-manifest")).unwrap();
     wait_for_ok("the upload has finished", || {
         without_copy(&broker).map(|left| assert_eq!(left, [(RECORDS + 1, RECORDS + 3)]))
+    });
+}
+
+/// Creates the topic with one segment per batch, and waits until only the remote store has these segments.
+fn fill_with(client: &mut Client, batches: impl IntoIterator<Item = bytes::Bytes>) {
+    let configs = [
+        ("remote.storage.enable", "true"),
+        ("local.retention.bytes", "1"),
+        ("local.retention.ms", "1"),
+        ("retention.ms", "-1"),
+        ("max.message.bytes", "20000000"),
+    ];
+    create(client, TOPIC, 1, &configs);
+    for batch in batches {
+        assert_eq!(produce(client, TOPIC, batch).error_code, 0);
+        wait_for("the local segment is gone", || offset(client, -4) == end_offset(client, TOPIC));
+    }
+}
+
+#[test]
+fn a_large_remote_batch_is_loaded_only_within_the_memory_limit() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut options = options(dir.path(), "store");
+    // With this limit, a load may have 16 MiB.
+    options.overrides.push("memory.limit.bytes=67108864".to_owned());
+    let broker = Broker::of(options);
+    let client = &mut broker.connect();
+    let values = [17 << 20, 3 << 20].map(|bytes| "v".repeat(bytes));
+    fill_with(client, values.iter().map(|value| batch_at(1_000, &[value])));
+    wait_for("the smaller batch", || read(client, TOPIC, 1).first().is_some_and(|(_, value)| *value == values[1]));
+    let errors = || broker.node().unwrap().node().metrics.of_topics(TopicMeter::RemoteFetchErrors).0;
+    let before = errors();
+    wait_for("the load of the larger batch fails", || {
+        assert!(read(client, TOPIC, 0).is_empty());
+        errors() > before
+    });
+}
+
+#[test]
+fn a_remote_search_beyond_the_memory_limit_returns_message_too_large() {
+    in_own_process("tiered::a_remote_search_beyond_the_memory_limit_returns_message_too_large", || {
+        let dir = tempfile::tempdir().unwrap();
+        let broker = start(dir.path());
+        let client = &mut broker.connect();
+        // Skipping the first record fills the decoder's window of 2 MiB.
+        let records = build(|b| {
+            b.compression(Compression::Zstd(3)).append_kv(1_000, None, Some(&vec![0; 3 << 20]));
+            b.append_kv(1_001, None, Some(b"wanted"));
+        });
+        fill_with(client, [records]);
+        for (job_bytes, expected) in [(1 << 20, (MESSAGE_TOO_LARGE, -1)), (16 << 20, (0, 1))] {
+            work_memory::limit(0, job_bytes);
+            let found = list_offsets(client, TOPIC, &[(0, 1_001)]).remove(0);
+            assert_eq!((found.error_code, found.offset), expected);
+        }
     });
 }

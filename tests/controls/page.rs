@@ -94,8 +94,8 @@ fn a_record_is_marked_by_its_transaction_wherever_reading_begins() {
     );
 }
 
-fn with_schemas(schemas: &[&str]) -> Controlled {
-    let node = Controlled::of(&[], |options| options.schema_registry = Some("0".into()));
+fn with_schemas(settings: &[&str], schemas: &[&str]) -> Controlled {
+    let node = Controlled::of(settings, |options| options.schema_registry = Some("0".into()));
     create(&mut node.broker.connect(), "t", 1, &[]);
     for (at, schema) in schemas.iter().enumerate() {
         let registered = node.ask("write/register_schema", json!({ "subject": format!("s{at}"), "schema": schema }));
@@ -106,7 +106,7 @@ fn with_schemas(schemas: &[&str]) -> Controlled {
 
 #[test]
 fn a_list_decodes_only_what_it_shows() {
-    let node = with_schemas(&[r#"{"type":"array","items":"null"}"#]);
+    let node = with_schemas(&[], &[r#"{"type":"array","items":"null"}"#]);
     // Each record announces 2^34 items, so that decoding all of it can only end in an error.
     let value = b"\0\0\0\0\x01\x80\x80\x80\x80\x80\x01\0";
     let records = build(|b| (0..20).for_each(|_| _ = b.append_kv(now_ms(), None, Some(value))));
@@ -120,7 +120,7 @@ fn a_list_decodes_only_what_it_shows() {
 
 #[test]
 fn a_compressed_batch_with_many_schema_ids_is_read_completely_in_both_directions() {
-    let node = with_schemas(&[r#""int""#, r#""string""#]);
+    let node = with_schemas(&[], &[r#""int""#, r#""string""#]);
     // Only the first two ids exist, and there are more than one round looks up.
     let records = build(|b| {
         b.compression(Compression::Snappy);
@@ -159,4 +159,19 @@ fn a_batch_beyond_the_memory_of_a_query_fails_only_its_partition() {
     let (status, why) = node.refusal("/api/record", json!({ "topic": "t", "partition": 0, "offset": 0 }));
     assert!(status == 503 && why.starts_with("t-0 cannot be read: it has a batch of more than 8 MiB"), "{why}");
     assert_eq!(page["failure"], why);
+}
+
+#[test]
+fn an_export_flags_a_value_that_is_too_large_to_decode_but_not_a_corrupt_one() {
+    // With this limit, a field may have 1 MiB.
+    let node = with_schemas(&["memory.limit.bytes=67108864"], &[r#"{"type":"array","items":"null"}"#]);
+    // One item, 2^19 items, and a truncated count.
+    let values: [&[u8]; 3] = [b"\0\0\0\0\x01\x02\0", b"\0\0\0\0\x01\x80\x80\x40\0", b"\0\0\0\0\x01\x80"];
+    let records = build(|b| values.into_iter().for_each(|value| _ = b.append_kv(now_ms(), None, Some(value))));
+    assert_eq!(produce(&mut node.broker.connect(), "t", records).error_code, 0);
+    let shown = |whole: bool| each(&node.ask("records", json!({ "topic": "t", "whole": whole }))["records"], "value");
+    let exported = shown(true);
+    assert_eq!(each(&exported, "decoded"), json!(["[null]", null, null]));
+    assert_eq!(each(&exported, "too_large_to_decode"), json!([null, true, null]));
+    assert_eq!(each(&shown(false), "too_large_to_decode"), json!([null, null, null]));
 }

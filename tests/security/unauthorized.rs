@@ -10,7 +10,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
-use ottla_base::ids::Uuid;
+use ottla_base::ids::{TRANSACTION_STATE_TOPIC, Uuid};
 use ottla_broker::server::registry::{APIS, by_key};
 use ottla_protocol::api::{Listener, PEER};
 use ottla_protocol::messages as newest;
@@ -19,6 +19,7 @@ use ottla_registry::request::{Route, SEED_METHOD};
 use std::collections::{BTreeSet, HashSet};
 use std::fmt::Debug;
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 
 /// Every API must be either here or in [`requests`].
 const READ_ONLY: &[&str] = &[
@@ -142,6 +143,29 @@ fn only_a_peer_with_cluster_action_is_exempt_from_the_request_quota() {
 fn a_control_is_authorized_before_its_body_is_parsed() {
     let node = Guarded::of("0", |options| options.test_controls = true);
     assert_eq!(["alice", "admin"].map(|user| node.http("admin", user, "POST", "/control/reset", "{")), [403, 400]);
+}
+
+#[test]
+fn after_a_reset_only_an_authorized_transactional_batch_recreates_the_transaction_topic() {
+    let guarded = Guarded::of("0", |options| options.test_controls = true);
+    let node = guarded.broker.node().unwrap().node();
+    create(&mut guarded.admin(), "t", 1, &[]);
+    add(&guarded.broker, &[acl(Permission::Allow, "bob", Operation::Write, ResourceType::TransactionalId, "x")]);
+    // A reset leaves this flag set, and no transaction topic.
+    node.controls.as_ref().unwrap().has_forgotten_clients.store(true, Ordering::Relaxed);
+    let write = |user: &str, is_transactional: bool| {
+        let records =
+            build(|b| _ = b.producer(7, 0, 0).transactional(is_transactional).append_kv(now_ms(), None, Some(b"v")));
+        let request = produce_request("t", 0, records, -1).with_transactional_id(Some(TransactionalId(s("x"))));
+        connect_as(&guarded.broker, user).call(&request, 12).responses[0].partition_responses[0].error_code
+    };
+    let has_topic = || node.metadata.latest().topic(TRANSACTION_STATE_TOPIC).is_some();
+    for (user, is_transactional) in [("alice", false), ("alice", true), ("bob", true)] {
+        let code = write(user, is_transactional);
+        assert!(DENIALS.contains(&code) && !has_topic(), "{user}, transactional: {is_transactional}, error {code}");
+    }
+    write("admin", true);
+    wait_for("the transaction topic", has_topic);
 }
 
 const SCHEMA: &str = r#"{"schema":"\"string\""}"#;

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::errors::KafkaError;
 use ottla_base::rng::Rng;
+use ottla_base::work_memory::Budget;
 use ottla_coordinator::entries::Record as _;
 use ottla_coordinator::loading::replay_encoded;
 use ottla_coordinator::runtime::{Appended, Outcome, RequestToken, Shard};
@@ -376,4 +377,26 @@ fn a_soft_deleted_reference_is_not_taken_from_another_context() {
     let get = |query| shard.state().decide(&request("GET", format!("/subjects/common/versions/1{query}"), None)).reply;
     assert_eq!(get("").status, 404);
     assert_eq!(get("?deleted=true").json()["id"], 1);
+}
+
+#[test]
+fn an_old_version_beyond_the_memory_limit_is_skipped_only_for_a_small_schema() {
+    let schema = |bytes: usize| json!({ "description": "x".repeat(bytes) });
+    // The stored texts are indented, so they are found only by meaning.
+    let records = [(1, 400_000), (2, 1)].map(|(version, bytes)| {
+        let key = json!({ "keytype": "SCHEMA", "subject": "s", "version": version, "magic": 1 });
+        let value = json!({ "id": version, "schemaType": "JSON", "schema": format!("{:#}", schema(bytes)) });
+        (key.to_string().into(), Some(value.to_string().into()))
+    });
+    let shard = load(&(0..).zip(records).collect(), 2);
+    let register = |bytes: usize| {
+        let body = json!({ "schemaType": "JSON", "schema": schema(bytes).to_string() }).to_string().into();
+        let call = Call { method: "POST".to_owned(), target: "/subjects/s/versions".to_owned(), body };
+        let reply = shard.state().decide(&Request::of(&call).unwrap()).reply;
+        (reply.status, reply.json()["id"].as_i64())
+    };
+    // A parsed schema takes about four times its size, so the large one fits once, but not twice.
+    assert_eq!(Budget::new(0, 5 << 19).enter(|| register(400_000)), (503, None));
+    assert_eq!(Budget::new(0, 1 << 20).enter(|| register(2)), (200, Some(3)));
+    assert_eq!(register(400_000), (200, Some(1)), "the skipped version is not cached as invalid");
 }

@@ -217,4 +217,21 @@ mod tests {
             }
         }
     }
+
+    #[test]
+    fn the_error_for_a_malformed_listener_hides_logins_and_joined_secrets() {
+        let protocols = ProtocolMap::from([("A".to_owned(), SecurityProtocol::Plaintext)]);
+        for (list, shown) in [
+            ("A://user:private@h:1", "A://[hidden]@h:1"),
+            ("A://user:private,private@h:1", "A://[hidden]@h:1"),
+            ("A://h:1 ssl.key.password=private", "A://h:1 ssl.key.password=[hidden]"),
+            ("A://h:1 key.passphrase=private,private", "A://h:1 key.passphrase=[hidden]"),
+            ("A://h:1,A://h", "A://h"),
+        ] {
+            let uris = Vec::from_iter(list.split(',').map(str::to_owned));
+            let ConfigError(message) = parse_listeners(&uris, &protocols, Ports::Any).unwrap_err();
+            assert!(message.ends_with(&format!("Unable to parse {shown} to a broker endpoint")), "{message}");
+            assert!(!message.contains("private"), "{message}");
+        }
+    }
 }

@@ -343,6 +343,50 @@ pub fn number(bytes: &[u8], header: &[u8]) -> Option<(&'static str, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ottla_base::work_memory::Budget;
+    use serde_json::json;
+
+    /// Decodes the value `7` with this schema id, as if its lookup had returned `reply`.
+    fn decode_with(decoder: &mut Decoder, id: u8, reply: Result<Reply, DecodeError>) -> Option<String> {
+        // The attributes, two deltas, a null key, a value of six bytes, and no headers.
+        let body = [0, 0, 0, 1, 12, 0, 0, 0, 0, id, b'7', 0];
+        let record = RecordView::parse_body(&body, body.len() + 1).unwrap();
+        let (route, _) = decoder.route(&record, Part::Value).unwrap();
+        decoder.known.insert(route, Some(reply));
+        decoder.decode(&record, Part::Value, Extent::ALL).unwrap().text.ok().map(|decoded| decoded.text)
+    }
+
+    #[test]
+    fn a_schema_is_too_large_only_if_it_does_not_fit_without_the_cached_ones() {
+        // A schema takes about six times its size while it is parsed, and four times afterwards.
+        let limit_bytes = 800_000;
+        let schema = |bytes: usize| {
+            let text = json!({ "description": "x".repeat(bytes) }).to_string();
+            Ok(Reply::from(json!({ "schemaType": "JSON", "schema": text })))
+        };
+        let mut decoder = Decoder {
+            topic: "t".into(),
+            registry: Some(mpsc::channel(1).0),
+            known: BTreeMap::new(),
+            known_bytes: 0,
+            known_bytes_max: limit_bytes,
+            wanted: Vec::new(),
+            parsed: BTreeMap::new(),
+            parsed_text_bytes: 0,
+            denied: None,
+            has_failed: false,
+        };
+        Budget::new(0, limit_bytes).enter(|| {
+            for id in [1, 2, 1] {
+                assert_eq!(decode_with(&mut decoder, id, schema(100_000)).as_deref(), Some("7"), "schema {id}");
+                assert_eq!(decoder.denied, None);
+            }
+            for (id, reply) in [(3, schema(200_000)), (4, Err(DecodeError::LargeSchema(limit_bytes)))] {
+                assert_eq!(decode_with(&mut decoder, id, reply), None);
+                assert_eq!(decoder.denied.take(), Some(Denied::TooLarge { limit_bytes }), "schema {id}");
+            }
+        });
+    }
 
     #[test]
     fn the_bytes_of_javas_serializers_are_numbers_and_text_is_not() {
