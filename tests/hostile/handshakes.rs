@@ -5,17 +5,15 @@ use crate::client::Client;
 use crate::security::{PLAIN_USERS, authenticate, handshake};
 use kafka_protocol::messages::MetadataRequest;
 use ottla_security::{JavaOptions, Keys, tls};
+use ottla_seed_runner::size;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::time::{Duration, Instant};
 
 const CONNECTIONS: usize = 10_000;
 /// The memory for unauthenticated connections on two listeners, their sockets, and the node itself. Without a bound it
 /// would be a gigabyte.
 const PEAK_MAX_KIB: u64 = 228 * 1024;
-/// The time after which the node closes a connection that has not authenticated.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 #[cfg_attr(target_vendor = "apple", ignore = "macOS has no loopback address but 127.0.0.1")]
@@ -55,10 +53,14 @@ fn ten_thousand_unfinished_handshakes_take_bounded_memory_and_keep_nobody_out() 
     let long_hello: Vec<u8> =
         (0..3).flat_map(|_| [&[22, 3, 1, 64, 0, 1, 0, 255, 0][..], &[0; 16_380]].concat()).collect();
     let long_login = [&500_000_i32.to_be_bytes()[..], &[0, 17], &[0; 200_000]].concat();
-    let kinds: [(SocketAddr, &[u8]); 5] =
-        [(secured, &[]), (secured, &hello), (secured, &long_hello), (guarded, &[0, 0]), (guarded, &long_login)];
+    let kinds = |hello| -> [(SocketAddr, &[u8]); 5] {
+        [(secured, &[]), (secured, hello), (secured, &long_hello), (guarded, &[0, 0]), (guarded, &long_login)]
+    };
+    // A complete ClientHello costs the node a key exchange and a signature, which are slow in an unoptimised build. So
+    // in the gate, nine in ten are missing their last byte.
+    let hellos = (0..size(10, 1)).map(|n| if n == 0 { &hello[..] } else { &hello[..hello.len() - 1] });
     let mut unfinished = Vec::new();
-    for (address, bytes) in kinds.iter().cycle().take(CONNECTIONS) {
+    for (address, bytes) in hellos.flat_map(kinds).cycle().take(CONNECTIONS) {
         let mut stream = TcpStream::connect(address).unwrap();
         // The node may have closed the connection already.
         let _ = stream.write_all(bytes);
@@ -69,17 +71,10 @@ fn ten_thousand_unfinished_handshakes_take_bounded_memory_and_keep_nobody_out() 
     handshake(&mut client, "PLAIN", 1);
     assert_eq!(authenticate(&mut client, "\0alice\0alice").error_code, 0);
     assert_eq!(client.call(&MetadataRequest::default(), 12).brokers.len(), 1);
+    let mut stream = rustls::StreamOwned::new(session(), TcpStream::connect(secured).unwrap());
+    stream.write_all(&crate::client::frame(18, 0, 7, &[])).unwrap();
     let mut head = [0; 10];
-    let mut ask = || {
-        let mut stream = rustls::StreamOwned::new(session(), TcpStream::connect(secured).unwrap());
-        stream.write_all(&crate::client::frame(18, 0, 7, &[])).and_then(|()| stream.read_exact(&mut head))
-    };
-    let started = Instant::now();
-    if let Err(error) = ask() {
-        // On a busy machine, the handshakes that are queued before this one can outlast its timeout.
-        assert!(started.elapsed() >= HANDSHAKE_TIMEOUT, "the node closed the connection early: {error}");
-        ask().unwrap();
-    }
+    stream.read_exact(&mut head).unwrap();
     assert_eq!(head[4..], [0, 0, 0, 7, 0, 0]);
     node.check("unfinished handshakes");
     node.stop();
