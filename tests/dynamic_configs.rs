@@ -556,17 +556,20 @@ fn large_alterations_are_decided_quickly() {
     let broker = Broker::with(&[]);
     let mut client = broker.connect();
     create(&mut client, "t", 1, &[]);
-    // With quadratic complexity these requests would time out. The controller has only 30 seconds, so each
-    // resource has a change that it rejects before the slow validation of all settings.
-    let mut request = IncrementalAlterConfigsRequest::default();
-    for i in 0..20_000 {
-        request.resources.extend(alter_request(TOPIC, &format!("t{i}"), &[("key", APPEND, Some("x"))]).resources);
-    }
-    let responses = client.call(&request, 1).responses;
-    assert_eq!(responses.len(), request.resources.len());
-    for response in responses {
-        assert_eq!(response.error_code, 40, "{:?}", response.error_message);
-    }
+    // With quadratic complexity these requests would exceed the controller's timeout of 30 seconds.
+    let mut alter_absent_topics = |count: usize, changes: &[Change<'_>], error_code: i16| {
+        let resources = (0..count).flat_map(|i| alter_request(TOPIC, &format!("absent{i}"), changes).resources);
+        let request = IncrementalAlterConfigsRequest::default().with_resources(resources.collect());
+        let responses = client.call(&request, 1).responses;
+        assert_eq!(responses.len(), count);
+        for response in responses {
+            assert_eq!(response.error_code, error_code, "{:?}", response.error_message);
+        }
+    };
+    // All settings of a topic are validated before its existence is checked, which is slow in an unoptimised build.
+    alter_absent_topics(ottla_seed_runner::size(1_000, 20_000), &[], 3);
+    // This change is rejected before that validation, so the gate can afford the full count.
+    alter_absent_topics(20_000, &[("key", APPEND, Some("x"))], 40);
     let keys: Vec<String> = (0..20_000).map(|i| format!("key{i}")).collect();
     let changes: Vec<Change<'_>> = keys.iter().map(|key| (key.as_str(), DELETE, None)).collect();
     assert_eq!(alter(&mut client, TOPIC, "t", &changes).0, 0);
