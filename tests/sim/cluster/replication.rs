@@ -20,7 +20,9 @@ use ottla_replication::partition::{
     Partition, PartitionAppend, ProposalFate, ReadBound,
 };
 use ottla_storage::log::cleaner::Cleaning;
-use ottla_storage::log::{AppendBatch, AppendError, AppendOrigin, LogEffect, ReadError, Scrub, ScrubScope, TxnCheck};
+use ottla_storage::log::{
+    AppendBatch, AppendError, AppendOrigin, FetchPlan, LogEffect, LogSnapshot, ReadError, Scrub, ScrubScope, TxnCheck,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a fetch may wait at a leader.
@@ -672,7 +674,7 @@ impl World {
         is_stuck: bool,
     ) -> Run<Result<(FetchedPartition, i64), KafkaError>> {
         let history = self.machine(id).histories.get(&key).copied();
-        let is_careless = self.bug == Some(Bug::ResentUnchecked);
+        let bug = self.bug;
         let process = self.process(id)?;
         let is_replica = process.image.partition(key.0, key.1).is_some_and(|p| p.replicas.contains(&request.broker));
         let Some(replica) = process.replicas.get_mut(&key) else { return Ok(Err(KafkaError::NotLeaderOrFollower)) };
@@ -690,14 +692,7 @@ impl World {
             Err(error) => return Ok(Err(error)),
         };
         if parts_at.is_none() {
-            let read = || view.log.read(asked.fetch_offset, bytes_max, end, true);
-            let plan = read().and_then(|plan| {
-                match is_careless || view.log.may_send(request.broker, asked.fetch_offset, &plan) {
-                    true => Ok(plan),
-                    false => view.log.check_read(asked.fetch_offset, bytes_max, end, false).and_then(|_| read()),
-                }
-            });
-            match plan {
+            match plan_for_follower(&view.log, request.broker, asked.fetch_offset, bytes_max, bug) {
                 Ok(plan) => records = plan.read_all()?,
                 Err(ReadError::OutOfRange { .. }) => return Ok(Err(KafkaError::OffsetOutOfRange)),
                 Err(error) => {
@@ -870,6 +865,23 @@ impl World {
         self.due(id, if is_asked_again { PROPOSE_AGAIN_MS } else { 0 }, 2, Task::Propose);
         Ok(())
     }
+}
+
+/// Plans a leader's read for a follower. Bytes that the follower has been sent before are checked again first.
+pub fn plan_for_follower(
+    log: &LogSnapshot,
+    follower: i32,
+    offset: i64,
+    bytes_max: u32,
+    bug: Option<Bug>,
+) -> Result<FetchPlan, ReadError> {
+    let read = || log.read(offset, bytes_max, log.log_end_offset, true);
+    let plan = read()?;
+    if bug == Some(Bug::ResentUnchecked) || log.may_send(follower, offset, &plan) {
+        return Ok(plan);
+    }
+    log.check_read(offset, bytes_max, log.log_end_offset, false)?;
+    read()
 }
 
 /// The error that is returned for a failed append.

@@ -2,7 +2,7 @@
 //! transactions.
 //!
 //! In reading order: this file (a round), [`harm`] and [`any_file`] (what is done to a replica), [`finding`] (how it notices), [`files`]
-//! (what a disk holds), [`checks`], [`limits`], [`credulous`] (planted bugs).
+//! (what a disk holds), [`checks`], [`refetch`], [`limits`], [`credulous`] (planted bugs).
 //!
 //! A replica is corrupted ("harmed") only while another one, which was in sync and was not harmed in this round, has
 //! everything that is committed. So every loss fails the run, whatever the controllers call an election, except for the
@@ -15,6 +15,7 @@ pub mod files;
 mod finding;
 mod harm;
 mod limits;
+mod refetch;
 
 use super::network::Key;
 use super::world::{HEALING_MS, World};
@@ -61,6 +62,7 @@ pub const EVERYTHING: &[&str] = &[
     "page zeroed",
     "partition directory lost",
     "read refused",
+    "refetch finds corruption",
     "segment emptied",
     "segment shortened",
     "two replicas harmed",
@@ -114,7 +116,8 @@ impl World {
             self.step()?;
         }
         self.damage_and_heal()?;
-        self.damage_and_heal()
+        self.damage_and_heal()?;
+        self.refetch_corrupt_batches()
     }
 
     fn damage_and_heal(&mut self) -> Run {
