@@ -24,6 +24,7 @@
 //! For example: `OTTLA_SEEDS=5000 cargo test -p ottla-controller raft::tests::simulation`.
 
 pub mod fuzz;
+mod recorded;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -115,11 +116,16 @@ impl Seeds {
 
     /// Returns the result of each seed. Panics if seeds fail, with the commands that replay them.
     pub fn run<T: Send>(&self, run: impl Fn(u64) -> Result<T, String> + Sync) -> Vec<T> {
-        let seeds: Vec<u64> = match self.only {
+        self.run_each(&self.selected(), &run)
+    }
+
+    /// Returns the seeds to run, each once.
+    fn selected(&self) -> Vec<u64> {
+        let mut seen = BTreeSet::new();
+        match self.only {
             Some(seed) => vec![seed],
-            None => self.kept.iter().copied().chain(self.range.clone()).collect(),
-        };
-        self.run_each(&seeds, &run)
+            None => self.kept.iter().copied().chain(self.range.clone()).filter(|seed| seen.insert(*seed)).collect(),
+        }
     }
 
     fn run_each<T: Send>(&self, seeds: &[u64], run: &(impl Fn(u64) -> Result<T, String> + Sync)) -> Vec<T> {
@@ -135,7 +141,7 @@ impl Seeds {
     pub fn cover<E: Events>(&self, expected: &[&str], run: impl Fn(u64) -> Result<E, String> + Sync) -> Counts {
         let run = |seed| run(seed).map(|events| events.counts());
         let mut runs = self.run(run);
-        for seed in self.spare.clone() {
+        for seed in self.spare.clone().filter(|seed| !self.kept.contains(seed)) {
             if !self.is_complete() || expected.iter().all(|event| runs.iter().any(|seen| seen.contains_key(*event))) {
                 break;
             }
@@ -316,11 +322,11 @@ mod tests {
     use super::*;
 
     /// Seeds that no variable changes.
-    fn four_seeds() -> Seeds {
+    pub fn four_seeds() -> Seeds {
         Seeds { only: None, bug: None, ..Seeds::fixed(0..4) }
     }
 
-    fn failure_of(test: impl FnOnce()) -> String {
+    pub fn failure_of(test: impl FnOnce()) -> String {
         let run = || {
             test();
             Ok(())
@@ -330,7 +336,7 @@ mod tests {
 
     #[test]
     fn kept_seeds_run_first_and_a_failure_names_its_replay() {
-        assert_eq!(four_seeds().with_kept([9]).run(Ok), [9, 0, 1, 2, 3]);
+        assert_eq!(four_seeds().with_kept([9, 2, 9]).run(Ok), [9, 2, 0, 1, 3]);
         let failure = failure_of(|| _ = four_seeds().run(|seed| if seed == 2 { panic!("lost") } else { Ok(()) }));
         assert!(failure.starts_with("seed 2: lost\nreplay: OTTLA_SEED=2 cargo test -p "), "{failure}");
     }

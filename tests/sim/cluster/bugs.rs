@@ -1,5 +1,10 @@
 //! Bugs that Kafka and others have had, each of which the simulation has to find. All are planted in the harness that
 //! drives the state machines.
+//!
+//! The gate runs the seeds in these tables without their bugs, so it would detect the same bugs in the product.
+//! `scripts/sim --cluster --bugs` checks the tables, and prints a replacement for each seed that no longer finds its bug.
+
+use super::Load;
 
 /// A planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -140,8 +145,8 @@ pub enum Bug {
 }
 
 impl Bug {
-    /// The bugs of the plain workload. Each comes with a seed that is known to find it, which is tried first.
-    pub const PLAIN: [(Bug, u64); 26] = [
+    /// The bugs of the plain workload, each with a seed that finds it.
+    const PLAIN: [(Bug, u64); 26] = [
         (Bug::AckBeforeReplication, 0),
         (Bug::RaisedBeforeTruncation, 0),
         (Bug::TruncatesToHighWatermark, 2),
@@ -171,7 +176,7 @@ impl Bug {
     ];
 
     /// The bugs of the transactional workload, each with a seed that finds it.
-    pub const OF_TRANSACTIONS: [(Bug, u64); 19] = [
+    const OF_TRANSACTIONS: [(Bug, u64); 19] = [
         (Bug::OlderCoordinatorHeard, 0),
         (Bug::RepeatedMarkerTaken, 6),
         (Bug::WriteUnverified, 4),
@@ -194,7 +199,7 @@ impl Bug {
     ];
 
     /// The bugs of the corruption workload, each with a seed that finds it.
-    pub const OF_DAMAGE: [(Bug, u64); 17] = [
+    const OF_DAMAGE: [(Bug, u64); 17] = [
         (Bug::RetriesAtOnce, 29),
         (Bug::LogsUnreported, 2),
         (Bug::ShortLogUntold, 149),
@@ -202,7 +207,7 @@ impl Bug {
         (Bug::FollowerExpires, 0),
         (Bug::DamagedLeaderStays, 69),
         (Bug::FollowerGivesWay, 81),
-        (Bug::ResentUnchecked, 1748),
+        (Bug::ResentUnchecked, 0),
         (Bug::StaleFollowerAppends, 131),
         (Bug::DeletionsNotHeld, 523),
         (Bug::CheckpointsBelieved, 196),
@@ -214,18 +219,29 @@ impl Bug {
         (Bug::ReportedDeletionIgnored, 26),
     ];
 
-    /// The bugs of the healthy workload, each with words from the check that has to find it.
-    pub const OF_HEALTHY: [(Bug, &str); 5] = [
-        (Bug::EveryGapSuspected, "has removed no tombstone"),
-        (Bug::DeletionsNotHeld, "removes the deletion"),
-        (Bug::StaleFollowerAppends, "for the key that was last written"),
-        (Bug::InSyncForgotten, "cannot have more"),
-        (Bug::RecoveryPointAhead, "has lost its end"),
+    /// The bugs of the healthy workload, each with words from the check that has to find it, and a seed.
+    const OF_HEALTHY: [(Bug, &str, u64); 5] = [
+        (Bug::EveryGapSuspected, "has removed no tombstone", 0),
+        (Bug::DeletionsNotHeld, "removes the deletion", 0),
+        (Bug::StaleFollowerAppends, "for the key that was last written", 0),
+        (Bug::InSyncForgotten, "cannot have more", 0),
+        (Bug::RecoveryPointAhead, "has lost its end", 0),
     ];
+
+    /// The bugs of a workload, each with the words that its failure must contain, if any, and its seed.
+    pub(super) fn of(load: Load) -> Vec<(Bug, &'static str, u64)> {
+        let by_any_check = |(bug, seed)| (bug, "", seed);
+        match load {
+            Load::Plain => Bug::PLAIN.map(by_any_check).into(),
+            Load::Transactions => Bug::OF_TRANSACTIONS.map(by_any_check).into(),
+            Load::Damage => Bug::OF_DAMAGE.map(by_any_check).into(),
+            Load::Healthy => Bug::OF_HEALTHY.into(),
+        }
+    }
 
     /// The bugs of all lists.
     pub fn all() -> impl Iterator<Item = Bug> {
         let with_seeds = Bug::PLAIN.into_iter().chain(Bug::OF_TRANSACTIONS).chain(Bug::OF_DAMAGE).map(|(bug, _)| bug);
-        with_seeds.chain(Bug::OF_HEALTHY.map(|(bug, _)| bug))
+        with_seeds.chain(Bug::OF_HEALTHY.map(|(bug, ..)| bug))
     }
 }

@@ -46,19 +46,14 @@ mod world;
 use super::{Run, Stop, ensure, kept};
 use bugs::Bug;
 use ottla_replication::partition::Acks;
-use ottla_seed_runner::{Seeds, catch, find_bugs};
+use ottla_seed_runner::{Seeds, catch};
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use world::World;
 
-/// The number of seeds in a default test run, besides the kept ones.
-const SEEDS: u64 = 10;
-const TRANSACTION_SEEDS: u64 = 7;
-const DAMAGE_SEEDS: u64 = 3;
-const HEALTHY_SEEDS: u64 = 4;
-/// Seeds among which a planted bug has to be found.
+/// The number of seeds that are searched when a planted bug's seed no longer finds it.
 const SEEDS_PER_BUG: u64 = 2_000;
 /// `broker.session.timeout.ms`. All times are shorter than a real cluster's, in about the same proportions.
 const SESSION_MS: u64 = 1_500;
@@ -75,6 +70,37 @@ enum Load {
     Transactions,
     Damage,
     Healthy,
+}
+
+impl Load {
+    /// The number of seeds in a default test run, besides the saved ones and those of the planted bugs.
+    fn sample_size(self) -> u64 {
+        match self {
+            Load::Plain => 7,
+            Load::Transactions => 6,
+            Load::Damage => 2,
+            Load::Healthy => 4,
+        }
+    }
+
+    /// The seeds that once found a bug in the product.
+    fn saved_seeds(self) -> impl Iterator<Item = u64> {
+        kept(match self {
+            Load::Plain => include_str!("seeds"),
+            Load::Transactions => include_str!("transactions/seeds"),
+            Load::Damage => include_str!("damage/seeds"),
+            Load::Healthy => include_str!("healthy/seeds"),
+        })
+    }
+
+    /// The saved seeds and those of the planted bugs.
+    fn kept_seeds(self) -> impl Iterator<Item = u64> {
+        self.saved_seeds().chain(Bug::of(self).into_iter().map(|(.., seed)| seed))
+    }
+
+    fn gate_seeds(self) -> impl Iterator<Item = u64> {
+        (0..self.sample_size()).chain(self.kept_seeds())
+    }
 }
 
 /// A topic of one partition.
@@ -193,9 +219,9 @@ fn run(load: Load, seed: u64, bug: Option<Bug>) -> Result<World, String> {
     result.map(|()| world)
 }
 
-/// Runs the seeds of `kept_file`, which once found bugs, and `count` more.
-fn explore(load: Load, count: u64, kept_file: &str, expected: &[&str]) {
-    let seeds = Seeds::of_simulator(count).with_kept(kept(kept_file));
+/// Runs a workload's kept seeds and a sample of others.
+fn explore(load: Load, expected: &[&str]) {
+    let seeds = Seeds::of_simulator(load.sample_size()).with_kept(load.kept_seeds());
     let bug = seeds.planted(Bug::all());
     let (runs, at_limit) = (AtomicUsize::new(0), Mutex::new(BTreeSet::new()));
     let run_seed = |seed| {
@@ -224,22 +250,22 @@ fn explore(load: Load, count: u64, kept_file: &str, expected: &[&str]) {
 
 #[test]
 fn a_cluster_keeps_what_it_answered_whatever_happens_and_recovers() {
-    explore(Load::Plain, SEEDS, include_str!("seeds"), EVERYTHING);
+    explore(Load::Plain, EVERYTHING);
 }
 
 #[test]
 fn transactions_are_seen_whole_and_once_whatever_happens_and_none_hangs() {
-    explore(Load::Transactions, TRANSACTION_SEEDS, include_str!("transactions/seeds"), transactions::EVERYTHING);
+    explore(Load::Transactions, transactions::EVERYTHING);
 }
 
 #[test]
 fn one_whole_replica_is_enough_and_the_others_heal() {
-    explore(Load::Damage, DAMAGE_SEEDS, include_str!("damage/seeds"), damage::EVERYTHING);
+    explore(Load::Damage, damage::EVERYTHING);
 }
 
 #[test]
 fn a_healthy_cluster_needs_no_repair_and_raises_no_alarm() {
-    explore(Load::Healthy, HEALTHY_SEEDS, include_str!("healthy/seeds"), healthy::EVERYTHING);
+    explore(Load::Healthy, healthy::EVERYTHING);
 }
 
 #[test]
@@ -255,23 +281,32 @@ fn the_same_seed_gives_the_same_trace() {
 #[test]
 #[ignore = "takes many minutes once a change has moved the seeds: scripts/sim --cluster --bugs"]
 fn planted_bugs_are_found() {
-    find_bugs(Bug::PLAIN, SEEDS_PER_BUG, |seed, bug| run(Load::Plain, seed, bug));
+    check_planted_bugs(Load::Plain);
 }
 
 #[test]
 #[ignore = "takes minutes once a change has moved the seeds: scripts/sim --transactions --bugs"]
 fn planted_bugs_of_transactions_are_found() {
-    find_bugs(Bug::OF_TRANSACTIONS, SEEDS_PER_BUG, |seed, bug| run(Load::Transactions, seed, bug));
+    check_planted_bugs(Load::Transactions);
 }
 
 #[test]
 #[ignore = "takes minutes once a change has moved the seeds: scripts/sim --damage --bugs"]
 fn planted_bugs_of_damage_are_found() {
-    find_bugs(Bug::OF_DAMAGE, SEEDS_PER_BUG, |seed, bug| run(Load::Damage, seed, bug));
+    check_planted_bugs(Load::Damage);
 }
 
 #[test]
 #[ignore = "takes minutes in an unoptimised build: scripts/sim --healthy --bugs"]
 fn planted_bugs_of_healthy_clusters_are_found() {
-    find_bugs(Bug::OF_HEALTHY, SEEDS_PER_BUG, |seed, bug| run(Load::Healthy, seed, bug));
+    check_planted_bugs(Load::Healthy);
+}
+
+fn check_planted_bugs(load: Load) {
+    // A replacement that the gate already runs costs it no time, so those seeds are tried first.
+    let seeds = Seeds::of_simulator(SEEDS_PER_BUG).with_kept(load.gate_seeds());
+    let only = seeds.planted(Bug::all());
+    let mut table = Bug::of(load);
+    table.retain(|(bug, ..)| only.is_none_or(|only| only == *bug));
+    seeds.check_recorded(&table, "tests/sim/cluster/bugs.rs", |seed, bug| run(load, seed, bug));
 }
