@@ -4,8 +4,8 @@
 //! In reading order: [`world`] (the event loop), [`network`] (messages and their loss), [`machine`] (how a process
 //! starts and ends), [`quorum`] (controllers, and asking them), [`replicas`] (metadata becomes roles), [`replication`]
 //! (leaders and followers), [`clients`], [`shards`], [`coordinators`], [`faults`], [`troubles`], [`disks`], [`stalls`],
-//! [`truth`] (invariants), [`bugs`]. [`transactions`], [`cleaners`], [`damage`] and [`healthy`] run in seeds of their
-//! own.
+//! [`truth`] (invariants), [`bugs`], [`excused`]. [`transactions`], [`cleaners`], [`damage`] and [`healthy`] run in
+//! seeds of their own.
 //!
 //! These invariants are checked after every event:
 //! - records below a leader's high watermark are at the same offsets, byte for byte, on every later clean leader and on
@@ -29,6 +29,7 @@ mod clients;
 mod coordinators;
 mod damage;
 mod disks;
+mod excused;
 mod faults;
 mod healthy;
 mod machine;
@@ -240,12 +241,9 @@ fn explore(load: Load, expected: &[&str]) {
     // The excused runs are counted even if other seeds fail.
     let covered = catch_unwind(AssertUnwindSafe(|| seeds.cover_exactly(expected, run_seed)));
     let (runs, at_limit) = (runs.into_inner(), at_limit.into_inner().unwrap());
-    if matches!(load, Load::Damage | Load::Healthy) {
-        println!("{} of {runs} runs are excused, because they {AT_LIMIT}: seeds {at_limit:?}", at_limit.len());
-        let percent_max = if load == Load::Damage { 1 } else { 5 };
-        assert!(at_limit.len() <= 2 + runs * percent_max / 100, "the limits hide too many failures");
-    }
+    println!("{} of {runs} runs are excused, because they {AT_LIMIT}: seeds {at_limit:?}", at_limit.len());
     covered.unwrap_or_else(|panic| resume_unwind(panic));
+    excused::check(load, &at_limit, runs);
 }
 
 #[test]

@@ -532,7 +532,8 @@ impl World {
             Load::Transactions => self.run_transactions(),
             Load::Healthy => self.run_healthy(),
             Load::Damage => match self.run_damage() {
-                Err(_) if self.damage.has_hit_known_limit => {
+                Err(stop) if self.damage.has_hit_known_limit => {
+                    self.note(0, || format!("is excused: {stop:?}"));
                     self.saw(super::AT_LIMIT);
                     Ok(())
                 }

@@ -38,6 +38,7 @@ impl World {
         if is_excused {
             self.health.excused_asides.insert((id, key));
             if self.is_healthy(key) {
+                self.note(id, || format!("is excused: it truncates committed records of {key:?} at {offset}"));
                 self.saw(AT_LIMIT);
             }
         }
