@@ -100,6 +100,8 @@ pub struct Life {
 pub struct Process {
     pub core: Option<ControllerCore>,
     pub is_driven: bool,
+    /// The monotonic time for which the controller's timer is set.
+    pub wakeup_ms: Option<u64>,
     /// Pending controller requests, with their senders.
     pub deciding: BTreeMap<u64, i32>,
     /// The part of its log that the controller has published.
@@ -259,7 +261,7 @@ impl World {
         }
         started?;
         self.note(id, || "starts".into());
-        self.due(id, 0, 5, if self.machines[id as usize - 1].is_voter() { Task::Tick } else { Task::Observe });
+        self.due(id, 0, 5, if self.machines[id as usize - 1].is_voter() { Task::Tick(0) } else { Task::Observe });
         if !self.machine(id).is_broker {
             return Ok(());
         }
@@ -285,6 +287,7 @@ impl World {
         let process = Process {
             core,
             is_driven: false,
+            wakeup_ms: Some(0),
             deciding: BTreeMap::new(),
             shown: None,
             last_poll: LastPoll::default(),

@@ -158,16 +158,29 @@ impl World {
         self.patiently(id, |world| {
             let core = world.process(id)?.core.as_mut();
             let core = core.ok_or(Stop::Violation(format!("machine {id} has no controller")))?;
+            core.node().count_idle_ticks(now);
             Ok(act(core, now)?)
         })
     }
 
-    pub fn tick(&mut self, id: i32) -> Run {
+    /// Fires the timer that was set for `wakeup_ms`, unless it has been reset since.
+    pub fn tick(&mut self, id: i32, wakeup_ms: u64) -> Run {
+        if self.process(id)?.wakeup_ms.take_if(|at| *at == wakeup_ms).is_none() {
+            return Ok(());
+        }
         self.with_core(id, |core, now| core.tick(now))?;
-        self.drive(id)?;
-        let (now, next) = self.with_core(id, |core, now| Ok((now.mono_ms, core.next_deadline_ms())))?;
-        let wait = next.map_or(1_000, |next| next.saturating_sub(now));
-        self.due(id, wait.max(1), 2, Task::Tick);
+        self.drive(id)
+    }
+
+    /// Resets the controller's timer, because any input can move its next wakeup. A timer that is due still fires.
+    fn set_timer(&mut self, id: i32) -> Run {
+        let (now, next) = self.with_core(id, |core, now| Ok((now.mono_ms, core.next_wakeup_ms())))?;
+        let next = next.unwrap_or(now + 1_000);
+        let wakeup_ms = &mut self.process(id)?.wakeup_ms;
+        if wakeup_ms.is_none_or(|at| at > now && at != next) {
+            *wakeup_ms = Some(next);
+            self.due(id, next.saturating_sub(now).max(1), 2, Task::Tick(next));
+        }
         Ok(())
     }
 
@@ -211,10 +224,10 @@ impl World {
             Some(sync) if self.machine(id).slow_until > self.now => {
                 self.saw("controller goes on while it syncs");
                 self.due(id, 0, SYNC_MS_MAX, Task::Sync(sync));
-                Ok(())
+                self.set_timer(id)
             }
             Some(sync) => self.sync(id, &sync),
-            None => Ok(()),
+            None => self.set_timer(id),
         }
     }
 

@@ -75,8 +75,8 @@ pub enum Event {
 /// A scheduled task of a process.
 #[derive(Debug)]
 pub enum Task {
-    /// The controller's timer fires.
-    Tick,
+    /// The controller's timer fires. It was set for this time on the machine's monotonic clock.
+    Tick(u64),
     /// The controller carries out what is due.
     Drive,
     /// The controller's writes are synced to disk.
@@ -424,7 +424,7 @@ impl World {
             let machine = self.machine(owner);
             let is_for_controller = match &event {
                 Event::Arrive(envelope) => envelope.is_for_controller(),
-                Event::Due(_, _, task) => matches!(task, Task::Tick | Task::Drive | Task::Sync(_) | Task::Observe),
+                Event::Due(_, _, task) => matches!(task, Task::Tick(_) | Task::Drive | Task::Sync(_) | Task::Observe),
                 _ => false,
             };
             let is_for_logs = match &event {
@@ -503,7 +503,7 @@ impl World {
 
     fn carry_out(&mut self, id: i32, task: Task) -> Run {
         match task {
-            Task::Tick => self.tick(id),
+            Task::Tick(wakeup_ms) => self.tick(id, wakeup_ms),
             Task::Drive => self.drive(id),
             Task::Sync(sync) => self.sync(id, &sync),
             Task::Observe => self.observe(id),
