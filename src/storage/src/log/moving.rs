@@ -36,7 +36,8 @@ pub const CHUNK_BYTES: u32 = 1 << 20;
 /// The name of a marker file in a partition's directory. If another log directory also has a live copy of the
 /// partition, that copy has replaced the marked one. Kafka ignores files that it does not know.
 pub const REPLACED: &str = ".ottla-replaced";
-/// The opposite marker: if the partition is live in another log directory too, that copy has never been in use.
+/// The opposite marker: a move of this log was rolled back. It is never removed, so a live copy in another log
+/// directory is either that move's unused copy or a later log.
 pub const KEPT: &str = ".ottla-kept";
 
 /// Why a move cannot continue.
@@ -268,7 +269,7 @@ impl FutureLog {
             {
                 tracing::error!(
                     "Cannot rename {} back after a failed move between log directories: {error}. The original log \
-                     stays the current one, and the next startup removes this copy. Check the target disk.",
+                     stays the current one, and the next startup sets this copy aside. Check the target disk.",
                     self.log.dir().display()
                 );
             }

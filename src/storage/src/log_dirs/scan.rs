@@ -9,7 +9,7 @@ use crate::log::moving::{KEPT, REPLACED};
 use crate::log::topic_id::read_topic_id;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_base::rng::Rng;
-use ottla_base::storage::Storage;
+use ottla_base::storage::{OpenMode, Storage};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -133,7 +133,8 @@ fn checkpoint(storage: &dyn Storage, dir: &Path, name: &str, consequence: &str) 
 }
 
 /// Resolves moves that a crash interrupted between their two renames. A log that was replaced is marked for deletion,
-/// and so is a copy whose move was rolled back.
+/// and so is a copy whose move was rolled back, if the original has all its records. The metadata settles the other
+/// duplicates without deleting them (`log_manager::duplicates`).
 pub fn settle_replaced(storage: &dyn Storage, scans: &mut [LogDirScan], rng: &mut Rng) -> io::Result<()> {
     let mut live: BTreeMap<(String, i32), Vec<(usize, usize)>> = BTreeMap::new();
     for (at, scan) in scans.iter().enumerate() {
@@ -148,21 +149,31 @@ pub fn settle_replaced(storage: &dyn Storage, scans: &mut [LogDirScan], rng: &mu
             log.is_some_and(|log| storage.exists(&log.path.join(note)))
         };
         let [replaced, kept] = [REPLACED, KEPT].map(|note| (holds(first, note), holds(second, note)));
-        // The marker of a rollback stays for good, so the other copy may be a later log and not that move's.
         let log = |(scan, index): (usize, usize)| &scans[scan].logs[index];
+        let ids = [first, second].map(|place| read_topic_id(storage, &log(place).path));
+        if matches!(ids, [Some(one), Some(other)] if one != other) {
+            continue;
+        }
+        let is_redundant = |copy| {
+            let other = if copy == first { second } else { first };
+            is_prefix(storage, &log(copy).path, &log(other).path).unwrap_or(false)
+        };
+        // The marker of a rollback stays for good, so the other copy may be a later log and not that move's.
         let is_unused = |copy: (usize, usize)| {
-            let ids = [first, second].map(|place| read_topic_id(storage, &log(place).path));
             log(copy).high_watermark.is_none()
-                && !matches!(ids, [Some(one), Some(other)] if one != other)
                 // The scan treats a corrupt checkpoint as empty, but it may have had an entry for this log.
                 && checkpoints::read(storage, &scans[copy.0].path, REPLICATION_OFFSET).is_ok()
+                && is_redundant(copy)
         };
+        // A log is marked before its future log is renamed. Until then, another live copy is not its replacement.
+        let mut names = scans.iter().flat_map(|scan| &scan.logs).map(|log| &log.name);
+        let has_future = names.any(|it| it.kind == DirKind::Future && it.topic == topic && it.partition == partition);
         let (scan, index) = match (replaced, kept) {
-            ((true, false), _) => first,
-            ((false, true), _) => second,
+            ((true, false), _) if !has_future || is_redundant(first) => first,
+            ((false, true), _) if !has_future || is_redundant(second) => second,
             ((false, false), (false, true)) if is_unused(first) => first,
             ((false, false), (true, false)) if is_unused(second) => second,
-            // Neither or both are marked: something other than a move left them.
+            // Something other than a move may have left them.
             _ => continue,
         };
         let Some(log) = scans.get_mut(scan).and_then(|s| s.logs.get_mut(index)) else { continue };
@@ -179,6 +190,44 @@ pub fn settle_replaced(storage: &dyn Storage, scans: &mut [LogDirScan], rng: &mu
         log.name.kind = DirKind::Delete;
     }
     Ok(())
+}
+
+/// Whether the log in `other` begins with all the bytes of the log in `copy`, wherever their segments were rolled.
+fn is_prefix(storage: &dyn Storage, copy: &Path, other: &Path) -> io::Result<bool> {
+    const CHUNK_BYTES: u64 = 64 << 10;
+    let segments = |dir: &Path| -> io::Result<Vec<String>> {
+        let names = storage.read_dir(dir)?.into_iter().map(|entry| entry.name);
+        Ok(names.filter(|name| name.ends_with(".log") || name.ends_with(".log.swap")).collect())
+    };
+    let (own_names, other_names) = (segments(copy)?, segments(other)?);
+    if own_names.first() != other_names.first() {
+        return Ok(false);
+    }
+    let mut other_names = other_names.iter().peekable();
+    let mut other_position = 0;
+    for name in own_names {
+        let file = storage.open(&copy.join(name), OpenMode::Read)?;
+        let (mut position, len) = (0, file.len()?);
+        while position < len {
+            let Some(other_name) = other_names.peek() else { return Ok(false) };
+            let other_file = storage.open(&other.join(other_name), OpenMode::Read)?;
+            let bytes = other_file.len()?.saturating_sub(other_position).min(len - position).min(CHUNK_BYTES);
+            if bytes == 0 {
+                other_names.next();
+                other_position = 0;
+                continue;
+            }
+            let (mut chunk, mut other_chunk) = (vec![0; bytes as usize], vec![0; bytes as usize]);
+            file.read_exact_at(&mut chunk, position)?;
+            other_file.read_exact_at(&mut other_chunk, other_position)?;
+            if chunk != other_chunk {
+                return Ok(false);
+            }
+            position += bytes;
+            other_position += bytes;
+        }
+    }
+    Ok(true)
 }
 
 /// Rejects a partition that is live in two directories. Duplicate future logs are allowed, because they are copies and
@@ -250,6 +299,34 @@ mod tests {
         let mut scans = dirs.map(|dir| scan_log_dir(&disk, dir).unwrap());
         settle_replaced(&disk, &mut scans, &mut Rng::from_seed(1)).unwrap();
         assert_eq!(scans.map(|scan| scan.logs[0].name.kind), [DirKind::Live; 2]);
+    }
+
+    #[test]
+    fn a_marker_of_another_move_deletes_no_records_that_only_one_copy_has() {
+        for (marked, marker) in [("/a/t-0", KEPT), ("/b/t-0", REPLACED)] {
+            for (segments, kind) in [
+                (&[(0, "abc")][..], DirKind::Delete),
+                (&[(0, "a"), (1, "bcd")], DirKind::Delete),
+                (&[(0, "ab"), (2, "cde")], DirKind::Live),
+                (&[(0, "abx")], DirKind::Live),
+                (&[(9, "")], DirKind::Live),
+            ] {
+                let disk = SimStorage::new();
+                let logs = [("/a/t-0", &[(0, "ab"), (2, "cd")][..]), ("/b/t-0", segments), ("/c/t-0.1-future", &[])];
+                for (dir, segments) in logs {
+                    disk.create_dir_all(Path::new(dir)).unwrap();
+                    for (offset, text) in segments {
+                        let path = Path::new(dir).join(format!("{offset:020}.log"));
+                        disk.write_atomically(&path, text.as_bytes()).unwrap();
+                    }
+                }
+                disk.write_atomically(&Path::new(marked).join(marker), b"").unwrap();
+                let mut scans = ["/a", "/b", "/c"].map(|dir| scan_log_dir(&disk, Path::new(dir)).unwrap());
+                settle_replaced(&disk, &mut scans, &mut Rng::from_seed(1)).unwrap();
+                let kinds = scans.map(|scan| scan.logs[0].name.kind);
+                assert_eq!(kinds, [DirKind::Live, kind, DirKind::Future], "{marker} {segments:?}");
+            }
+        }
     }
 
     #[test]
