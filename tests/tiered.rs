@@ -465,10 +465,10 @@ fn a_large_remote_batch_is_loaded_only_within_the_memory_limit() {
     wait_for("the smaller batch", || read(client, TOPIC, 1).first().is_some_and(|(_, value)| *value == values[1]));
     let errors = || broker.node().unwrap().node().metrics.of_topics(TopicMeter::RemoteFetchErrors).0;
     let before = errors();
-    wait_for("the load of the larger batch fails", || {
-        assert!(read(client, TOPIC, 0).is_empty());
-        errors() > before
-    });
+    assert_eq!(list_offsets(client, TOPIC, &[(0, 1_000)])[0].error_code, MESSAGE_TOO_LARGE);
+    assert!(errors() > before);
+    assert_eq!(fetch(client, TOPIC, 0).error_code, MESSAGE_TOO_LARGE);
+    wait_for("the smaller batch is still served", || !read(client, TOPIC, 1).is_empty());
 }
 
 #[test]

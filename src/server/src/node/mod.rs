@@ -164,11 +164,23 @@ impl Node {
         max_bytes: u32,
         is_committed: bool,
     ) -> Source {
+        self.try_source(replica, log, offset, max_bytes, is_committed).unwrap_or(Source::Pending)
+    }
+
+    /// As [`Node::source`], but fails if remote records cannot be loaded within the memory limit.
+    pub(crate) fn try_source(
+        &self,
+        replica: &Arc<Replica>,
+        log: &LogSnapshot,
+        offset: i64,
+        max_bytes: u32,
+        is_committed: bool,
+    ) -> Result<Source, KafkaError> {
         match &self.remote {
             Some(remote) if log.is_remote(offset) => {
-                remote.source(replica, log, offset, max_bytes as usize, is_committed)
+                remote.try_source(replica, log, offset, max_bytes as usize, is_committed)
             }
-            _ => Source::Local(offset),
+            _ => Ok(Source::Local(offset)),
         }
     }
 

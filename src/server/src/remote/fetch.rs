@@ -8,6 +8,7 @@ use super::caches::{INDEX_BYTES_MAX, Prefetch, Windows};
 use super::manager::{READ, RemoteLogManager, key_of};
 use crate::replica::Replica;
 use crate::time::{self, Instant};
+use ottla_base::errors::KafkaError;
 use ottla_storage::log::LogSnapshot;
 use ottla_storage::remote_log::{FAILURE_PAUSE_MS, Load, Loaded, Span, Window};
 use std::sync::Arc;
@@ -64,10 +65,22 @@ impl RemoteLogManager {
         self: &Arc<Self>,
         replica: &Arc<Replica>,
         log: &LogSnapshot,
-        mut offset: i64,
+        offset: i64,
         max_bytes: usize,
         is_committed: bool,
     ) -> Source {
+        self.try_source(replica, log, offset, max_bytes, is_committed).unwrap_or(Source::Pending)
+    }
+
+    /// As [`RemoteLogManager::source`], but fails if the records cannot be loaded within the memory limit.
+    pub(crate) fn try_source(
+        self: &Arc<Self>,
+        replica: &Arc<Replica>,
+        log: &LogSnapshot,
+        mut offset: i64,
+        max_bytes: usize,
+        is_committed: bool,
+    ) -> Result<Source, KafkaError> {
         let readers = (key_of(replica), is_committed);
         let now_ms = self.clock.now().mono_ms;
         let is_within_quota = || !self.fetch_quota.lock().is_exceeded(now_ms);
@@ -81,7 +94,9 @@ impl RemoteLogManager {
                 if let Some(load) = windows.demand((readers, offset), size, may_load, now_ms) {
                     self.begin_load(replica, load);
                 }
-                return Source::Pending;
+                // The load is repeated even then, because a corrupt object may have been restored.
+                let is_too_large = part_at(offset).is_some_and(|part| self.was_too_large(&part));
+                return if is_too_large { Err(KafkaError::MessageTooLarge) } else { Ok(Source::Pending) };
             };
             offset = window.offsets.end;
             if window.size() > 0 {
@@ -90,19 +105,19 @@ impl RemoteLogManager {
                 }
                 let start = |span: &Span| is_within_quota().then(|| self.begin_prefetch(replica, span));
                 windows.prefetch((readers, offset), part_at, start, now_ms);
-                return Source::Remote(window);
+                return Ok(Source::Remote(window));
             }
         }
-        Source::Local(offset)
+        Ok(Source::Local(offset))
     }
 
     /// As [`RemoteLogManager::source`], but waits for the store up to `deadline`.
     pub async fn source_by(self: &Arc<Self>, replica: &Arc<Replica>, offset: i64, deadline: Instant) -> Source {
         let mut loads = self.loads();
         loop {
-            match self.source(replica, &replica.view().log, offset, 0, false) {
-                Source::Pending if Instant::now() < deadline => loads.next().await,
-                source => return source,
+            match self.try_source(replica, &replica.view().log, offset, 0, false) {
+                Ok(Source::Pending) if Instant::now() < deadline => loads.next().await,
+                source => return source.unwrap_or(Source::Pending),
             }
         }
     }

@@ -69,6 +69,8 @@ pub struct RemoteLogManager {
     /// The bytes of loads that turn out larger than the cache has admitted, because of a large batch or chunk.
     pub(super) oversized: Semaphore,
     pub(super) oversized_bytes_max: usize,
+    /// The segment ids and offsets whose loads exceeded `oversized_bytes_max`, the oldest first.
+    pub(super) too_large: Mutex<IndexSet<(Uuid, i64)>>,
     pub(super) indexes: Mutex<IndexCache>,
     /// Signals the end of each load, whether it has failed or not.
     pub(super) loads: watch::Sender<()>,
@@ -195,6 +197,7 @@ impl RemoteLogManager {
             windows: Mutex::new(Windows::with_bytes_max(config.memory_plan().remote_read_bytes(CACHE_BYTES_MAX))),
             oversized: Semaphore::new(oversized_bytes_max),
             oversized_bytes_max,
+            too_large: Mutex::default(),
             indexes: Mutex::default(),
             loads: watch::Sender::new(()),
             warned: Mutex::default(),

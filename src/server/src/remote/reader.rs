@@ -18,6 +18,8 @@ use tokio::sync::SemaphorePermit;
 
 /// The chunk size of compressed segments that every load is expected to handle.
 const CHUNK_BYTES_USUAL: u64 = 4 << 20;
+/// The most loads that are remembered as too large.
+const TOO_LARGE_MAX: usize = 4096;
 
 impl RemoteLogManager {
     async fn cached(&self, segment: &RemoteSegment) -> Result<Cached> {
@@ -152,7 +154,7 @@ impl RemoteLogManager {
                 if span.held_bytes() > 2 * admitted_bytes {
                     // A load that waited with a permit could wait for another that does the same.
                     drop(oversized.take());
-                    oversized = Some(self.admit_oversized(span.held_bytes()).await?);
+                    oversized = Some(self.admit_oversized(part, span.held_bytes()).await?);
                 }
                 let more = match prefetched.take().filter(|(own, _)| own.is_same(&span)) {
                     Some((_, more)) => more,
@@ -169,6 +171,7 @@ impl RemoteLogManager {
                 Cut::Window(mut window) => {
                     window.held_bytes += skipped_bytes;
                     window.next.chunk_bytes = manifest.chunk_bytes();
+                    self.too_large.lock().shift_remove(&(segment.key.id, part.offsets.start));
                     return Ok((window, oversized));
                 }
                 Cut::Needs(next) => {
@@ -187,14 +190,25 @@ impl RemoteLogManager {
         }
     }
 
-    async fn admit_oversized(&self, bytes: usize) -> Result<SemaphorePermit<'_>> {
+    async fn admit_oversized(&self, part: &Part, bytes: usize) -> Result<SemaphorePermit<'_>> {
         match u32::try_from(bytes).ok().filter(|_| bytes <= self.oversized_bytes_max) {
             Some(permits) => Ok(self.oversized.acquire_many(permits).await?),
             None => {
+                let mut too_large = self.too_large.lock();
+                too_large.insert((part.segment.key.id, part.offsets.start));
+                if too_large.len() > TOO_LARGE_MAX {
+                    too_large.shift_remove_index(0);
+                }
                 let denied = Denied::TooLarge { limit_bytes: self.oversized_bytes_max };
                 Err(Error(format!("a batch or chunk of {bytes} bytes is corrupt, or cannot be read: {denied}")))
             }
         }
+    }
+
+    /// Whether an earlier load of `part` exceeded the memory limit. The cause may be a corrupt length, but a copy that
+    /// has failed is chosen again only after all other copies have failed too.
+    pub(super) fn was_too_large(&self, part: &Part) -> bool {
+        self.too_large.lock().contains(&(part.segment.key.id, part.offsets.start))
     }
 
     pub(super) async fn download(&self, replica: &Replica, manifest: &Manifest, span: &Span) -> Result<Bytes> {

@@ -1,6 +1,7 @@
 //! Finds the first record at or after a timestamp, in a log that begins in remote storage (KIP-1075).
 //!
-//! Invariant: an unreadable segment is never skipped. The search is retried until its caller gives up.
+//! Invariant: an unreadable segment is never skipped. The search is retried until its caller gives up, unless it
+//! exceeds the memory limit.
 
 use super::fetch::{FAILURE_PAUSE, WINDOW_BYTES_MIN};
 use super::manager::{READ, RemoteLogManager, no_segment};
@@ -77,7 +78,16 @@ impl RemoteLogManager {
         let mut after = None;
         part.offsets.start = older.map_or(whole.offsets.start, |(offset, _)| offset);
         while !part.offsets.is_empty() {
-            let (window, _oversized) = self.read_window(replica, &part, WINDOW_BYTES_MIN, after.take(), None).await?;
+            let was_too_large = self.was_too_large(&part);
+            let read = self.read_window(replica, &part, WINDOW_BYTES_MIN, after.take(), None).await;
+            let (window, _oversized) = match read {
+                Err(error) if was_too_large => {
+                    self.metadata.note_failure(&part.segment.key);
+                    self.failed_for(READ, replica, &error);
+                    return Ok(Err(KafkaError::MessageTooLarge));
+                }
+                read => read?,
+            };
             let first = window.batches(part.offsets.start).next().map(|(header, _)| header.max_timestamp);
             if older.take().is_some_and(|(_, indexed)| first != Some(indexed)) {
                 // The time index does not match these batches, so search the whole part.

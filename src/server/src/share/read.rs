@@ -55,9 +55,13 @@ impl Reading<'_> {
             }
             return Ok(Taken::default());
         };
-        let taken = self.read(partition, next, replica, view);
+        // Cap remote reads, because a member acquires few records at a time regardless of its byte limit.
+        let remote_bytes = self.max_bytes.min(REMOTE_BYTES.into()) as u32;
+        let is_committed = self.settings.bound == ReadBound::LastStableOffset;
+        let source = self.node.try_source(replica, &view.log, next, remote_bytes, is_committed);
+        let taken = source.map(|source| self.read(partition, next, source, view));
         run_effects(self.node, handle, state, self.settings);
-        let taken = taken.map_err(|error| self.node.replicas.report_read(replica, &error))?;
+        let taken = taken?.map_err(|error| self.node.replicas.report_read(replica, &error))?;
         self.wanted.max_records -= taken.acquired.iter().map(|it| it.offsets.count()).sum::<i64>();
         self.max_bytes = self.max_bytes.saturating_sub(taken.records.size);
         self.is_first &= taken.acquired.is_empty();
@@ -68,7 +72,7 @@ impl Reading<'_> {
         &self,
         partition: &mut SharePartition,
         next: i64,
-        replica: &Arc<Replica>,
+        source: Source,
         view: &PartitionView,
     ) -> Result<Taken, ReadError> {
         let log = &view.log;
@@ -78,32 +82,30 @@ impl Reading<'_> {
         let reach = partition.reach(next, &self.wanted, settings);
         let is_committed = settings.bound == ReadBound::LastStableOffset;
         let mut keeps_partial_batch = false;
-        // Cap remote reads, because a member acquires few records at a time regardless of its byte limit.
-        let (plan, headers, aborted) =
-            match self.node.source(replica, log, next, max_bytes.min(REMOTE_BYTES), is_committed) {
-                Source::Local(offset) => {
-                    let mut plan = log.read(offset, max_bytes, bound, self.is_first)?;
-                    let headers = log.headers(&plan, next, reach)?;
-                    // Kafka trims a read to the acquired batches only if it has several complete ones.
-                    if !self.node.config.strictness().allows(Leniency::CompleteBatches)
-                        && let [only] = &headers[..]
-                    {
-                        plan = log.fill(plan, max_bytes, bound)?;
-                        keeps_partial_batch = log.headers(&plan, only.next_offset(), 1)?.len() == 1;
-                    }
-                    let end = headers.last().filter(|_| is_committed).map(BatchHeader::next_offset);
-                    let aborted = end.map(|end| log.aborted_transactions(next, end)).transpose()?;
-                    (plan, headers, aborted.unwrap_or_default())
+        let (plan, headers, aborted) = match source {
+            Source::Local(offset) => {
+                let mut plan = log.read(offset, max_bytes, bound, self.is_first)?;
+                let headers = log.headers(&plan, next, reach)?;
+                // Kafka trims a read to the acquired batches only if it has several complete ones.
+                if !self.node.config.strictness().allows(Leniency::CompleteBatches)
+                    && let [only] = &headers[..]
+                {
+                    plan = log.fill(plan, max_bytes, bound)?;
+                    keeps_partial_batch = log.headers(&plan, only.next_offset(), 1)?.len() == 1;
                 }
-                Source::Remote(window) => {
-                    let (plan, end) = window.read(next, max_bytes, bound, self.is_first);
-                    let end = end.min(next.max(plan.base_offset).saturating_add(reach));
-                    let headers = window.batches(next).map(|(header, _)| header);
-                    let headers = headers.take_while(|header| plan.size > 0 && header.base_offset < end).collect();
-                    (plan, headers, if is_committed { window.aborted_in(next..i64::MAX) } else { Vec::new() })
-                }
-                Source::Pending => return Ok(Taken::default()),
-            };
+                let end = headers.last().filter(|_| is_committed).map(BatchHeader::next_offset);
+                let aborted = end.map(|end| log.aborted_transactions(next, end)).transpose()?;
+                (plan, headers, aborted.unwrap_or_default())
+            }
+            Source::Remote(window) => {
+                let (plan, end) = window.read(next, max_bytes, bound, self.is_first);
+                let end = end.min(next.max(plan.base_offset).saturating_add(reach));
+                let headers = window.batches(next).map(|(header, _)| header);
+                let headers = headers.take_while(|header| plan.size > 0 && header.base_offset < end).collect();
+                (plan, headers, if is_committed { window.aborted_in(next..i64::MAX) } else { Vec::new() })
+            }
+            Source::Pending => return Ok(Taken::default()),
+        };
         let mut batches = Vec::<LogBatch>::with_capacity(headers.len());
         for header in &headers {
             // A compressed message of an old format does not say where it begins.

@@ -347,13 +347,13 @@ fn read_one(
         // A plan is large too, so it is borrowed from these and never moved.
         let mut local;
         let mut remote;
-        let plan = match context.node().source(
+        let plan = match context.node().try_source(
             replica,
             &view.log,
             asked.fetch_offset,
             asked.max_bytes.unsigned_abs(),
             is_committed,
-        ) {
+        )? {
             Source::Local(offset) => {
                 local = view.log.try_read(offset, max_bytes, bound, min_one);
                 let mut plan = local.as_mut().map_err(|error| failed(error))?.as_mut();
