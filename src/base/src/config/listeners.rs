@@ -89,16 +89,16 @@ pub enum Ports {
 
 /// Parses a list of listener URIs.
 pub fn parse_listeners(uris: &[String], protocols: &ProtocolMap, ports: Ports) -> Result<Vec<Endpoint>, ConfigError> {
-    let list = uris.join(",");
-    let shown = super::secrets::shown_address(&list);
-    if shown != list && uris.iter().any(|uri| split_uri(uri).is_none()) {
-        // A password may contain a comma, so the entries must not be quoted one by one.
-        return Err(ConfigError(format!(
-            "Error creating broker listeners: Unable to parse {shown} to a broker endpoint"
-        )));
-    }
     let parsed: Result<Vec<Endpoint>, String> = uris.iter().map(|uri| parse_listener(uri, protocols)).collect();
     parsed.and_then(|endpoints| check(&endpoints, uris, ports).map(|()| endpoints)).map_err(|reason| {
+        let list = uris.join(",");
+        let shown = super::secrets::shown_address(&list);
+        if shown != list {
+            // The reason may quote any part of a secret, which can contain commas or end up in a listener's name.
+            return ConfigError(format!(
+                "Error creating broker listeners: Unable to parse {shown} to a broker endpoint"
+            ));
+        }
         ConfigError(format!("Error creating broker listeners from '{}': {reason}", java::list_text(uris)))
     })
 }
@@ -226,6 +226,8 @@ mod tests {
             ("A://user:private,private@h:1", "A://[hidden]@h:1"),
             ("A://h:1 ssl.key.password=private", "A://h:1 ssl.key.password=[hidden]"),
             ("A://h:1 key.passphrase=private,private", "A://h:1 key.passphrase=[hidden]"),
+            ("A://h:1 ssl.key.password=private B://h:2", "A://h:1 ssl.key.password=[hidden]"),
+            ("A://user:private@h:1 B://h:2", "A://[hidden]@h:1 B://h:2"),
             ("A://h:1,A://h", "A://h"),
         ] {
             let uris = Vec::from_iter(list.split(',').map(str::to_owned));

@@ -227,17 +227,25 @@ fn parse_roles(roles: &[String]) -> Result<Roles, ConfigError> {
 fn protocol_map(values: &Values, settings: &Settings, controller_names: &[String]) -> Result<ProtocolMap, ConfigError> {
     const KEY: &str = "listener.security.protocol.map";
     let mut map = ProtocolMap::new();
-    for (name, protocol) in parse_csv_map(KEY, values.string(KEY))? {
+    let text = values.string(KEY);
+    let redacted = |error| match super::secrets::shown(KEY, text) {
+        shown if shown == text => error,
+        shown => {
+            ConfigError(format!("Error parsing configuration property '{KEY}': {shown} is not a list of name:protocol"))
+        }
+    };
+    for (name, protocol) in parse_csv_map(KEY, text).map_err(redacted)? {
         let protocol = SecurityProtocol::for_name(&protocol)
-            .ok_or_else(|| ConfigError(format!("Invalid security protocol `{protocol}` defined in {KEY}")))?;
+            .ok_or_else(|| redacted(ConfigError(format!("Invalid security protocol `{protocol}` defined in {KEY}"))))?;
         map.insert(name.to_uppercase(), protocol);
     }
     if settings.get(KEY).is_none() {
         if let Some(uri) = values.list("listeners").iter().find(|uri| !uri.contains(':')) {
-            return Err(ConfigError(format!(
-                "Unable to parse a listener name from {}",
-                super::secrets::shown_address(uri)
-            )));
+            // The entry may be the part of a secret that follows a comma.
+            let list = values.list("listeners").join(",");
+            let shown = super::secrets::shown_address(&list);
+            let quoted = if shown == list { super::secrets::shown_address(uri) } else { shown };
+            return Err(ConfigError(format!("Unable to parse a listener name from {quoted}")));
         }
         let secure = |name: &str| {
             SecurityProtocol::for_name(name).is_some_and(|p| p != SecurityProtocol::Plaintext && p.name() == name)
@@ -339,4 +347,28 @@ fn socket_config(values: &Values) -> Result<SocketConfig, ConfigError> {
         connections_per_ip_overrides: overrides?,
         memory_budget_bytes: budget.unwrap_or(DEFAULT_MEMORY_BUDGET_BYTES),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::layers::Origin;
+
+    #[test]
+    fn the_errors_of_the_protocol_map_hide_joined_secrets() {
+        for (key, value) in [
+            ("listeners", "A://h:1 ssl.key.password=x,private"),
+            ("listener.security.protocol.map", "A:SSL ssl.key.password=private"),
+            ("listener.security.protocol.map", "A:SSL ssl.key.password=x,private"),
+        ] {
+            let mut settings = Settings::default();
+            for (key, value) in
+                [("node.id", "1"), ("process.roles", "broker"), ("controller.listener.names", "C"), (key, value)]
+            {
+                settings.set(key, value, Origin::Dynamic);
+            }
+            let ConfigError(message) = BrokerConfig::new(settings).unwrap_err();
+            assert!(message.contains("password=[hidden]") && !message.contains("private"), "{message}");
+        }
+    }
 }
