@@ -4,6 +4,7 @@ use crate::fixture::*;
 use ottla_broker::boot::{Options, start};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::time::{Duration, Instant};
 
 fn options(admin: &str) -> Options {
     Options { admin_listener: Some(admin.into()), port: Some(0), ephemeral: true, ..Options::default() }
@@ -69,11 +70,17 @@ fn the_series_of_strimzis_kraft_dashboard_follow_the_metadata_log() {
     assert_eq!(value("raftmetrics_current_epoch"), value("raft_metrics_current_epoch"));
     // A single node has no peer.
     assert_eq!((value("raftmetrics_fetch_records_rate"), value("raftchannelmetrics_request_total")), (0.0, 0.0));
-    // These two metrics cover only the last 30 s, so each attempt writes metadata again.
-    assert!((0..5).any(|attempt| {
+    // These two metrics may forget a write after 30 s, so only an attempt that took that long is repeated.
+    for attempt in 0..5 {
+        let begun = Instant::now();
         create(&mut broker.connect(), &format!("t{attempt}"), 1, &[]);
-        value("raftmetrics_append_records_rate") > 0.0 && value("raftmetrics_commit_latency_avg") >= 0.0
-    }));
+        let (rate, latency) = (value("raftmetrics_append_records_rate"), value("raftmetrics_commit_latency_avg"));
+        if rate > 0.0 && latency >= 0.0 {
+            return;
+        }
+        assert!(begun.elapsed() >= Duration::from_secs(30), "the rate is {rate}, and the latency is {latency}");
+    }
+    panic!("every attempt took longer than the window of the metrics");
 }
 
 #[test]
