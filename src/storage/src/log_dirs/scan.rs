@@ -132,9 +132,9 @@ fn checkpoint(storage: &dyn Storage, dir: &Path, name: &str, consequence: &str) 
     })
 }
 
-/// Resolves moves that a crash interrupted between their two renames. A log that was replaced is marked for deletion,
-/// and so is a copy whose move was rolled back, if the original has all its records. The metadata settles the other
-/// duplicates without deleting them (`log_manager::duplicates`).
+/// Resolves moves that a crash interrupted between their two renames. A log that was replaced, or a copy whose move was
+/// rolled back, is marked for deletion if the other has all its records. Otherwise a replaced log becomes a stray. The
+/// metadata settles the other duplicates without deleting them (`log_manager::duplicates`).
 pub fn settle_replaced(storage: &dyn Storage, scans: &mut [LogDirScan], rng: &mut Rng) -> io::Result<()> {
     let mut live: BTreeMap<(String, i32), Vec<(usize, usize)>> = BTreeMap::new();
     for (at, scan) in scans.iter().enumerate() {
@@ -176,18 +176,24 @@ pub fn settle_replaced(storage: &dyn Storage, scans: &mut [LogDirScan], rng: &mu
             // Something other than a move may have left them.
             _ => continue,
         };
+        // The future log may be in an offline directory, so even a replaced log is deleted only if it is redundant.
+        let (kind, consequence) = if is_redundant((scan, index)) {
+            (DirKind::Delete, "and will be deleted. No action is needed")
+        } else {
+            (DirKind::Stray, "and kept because it differs. Delete it once you have seen that no record is missing")
+        };
         let Some(log) = scans.get_mut(scan).and_then(|s| s.logs.get_mut(index)) else { continue };
-        let name = suffixed_dir_name(&topic, partition, DirKind::Delete, rng);
+        let name = suffixed_dir_name(&topic, partition, kind, rng);
         let path = log.path.with_file_name(name);
         tracing::warn!(
             "An interrupted move between log directories left two copies of {topic}-{partition}. The obsolete copy {} \
-             is renamed to {}, and will be deleted. No action is needed.",
+             is renamed to {}, {consequence}.",
             log.path.display(),
             path.display()
         );
         storage.rename(&log.path, &path)?;
         log.path = path;
-        log.name.kind = DirKind::Delete;
+        log.name.kind = kind;
     }
     Ok(())
 }
@@ -327,6 +333,19 @@ mod tests {
                 assert_eq!(kinds, [DirKind::Live, kind, DirKind::Future], "{marker} {segments:?}");
             }
         }
+    }
+
+    #[test]
+    fn a_replaced_log_with_records_of_its_own_becomes_a_stray() {
+        let disk = SimStorage::new();
+        for (dir, text) in [(Path::new("/a/t-0"), "ab"), (Path::new("/b/t-0"), "a")] {
+            disk.create_dir_all(dir).unwrap();
+            disk.write_atomically(&dir.join(format!("{:020}.log", 0)), text.as_bytes()).unwrap();
+        }
+        disk.write_atomically(&Path::new("/a/t-0").join(REPLACED), b"").unwrap();
+        let mut scans = ["/a", "/b"].map(|dir| scan_log_dir(&disk, Path::new(dir)).unwrap());
+        settle_replaced(&disk, &mut scans, &mut Rng::from_seed(1)).unwrap();
+        assert_eq!(scans.map(|scan| scan.logs[0].name.kind), [DirKind::Stray, DirKind::Live]);
     }
 
     #[test]
