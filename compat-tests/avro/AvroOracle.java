@@ -1,5 +1,5 @@
 // What Avro's Java library says of pairs of schemas: AvroOracle CASES ANSWERS, both with one JSON object a line.
-// compat/avro_oracle.py describes them.
+// compat/suites/avro_oracle describes them.
 
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;

@@ -9,7 +9,7 @@ import statistics
 from pathlib import Path
 
 from . import bench, cache
-from .bench_chart import Chart
+from .benchmarks.chart import Chart
 
 README, PAGE = cache.ROOT / "README.md", cache.ROOT / "docs" / "performance.md"
 CHART, DETAILS = cache.ROOT / "docs" / "performance.svg", cache.ROOT / "docs" / "dev" / "benchmarks-results.md"

@@ -12,8 +12,6 @@ import os
 import re
 import subprocess
 import tempfile
-import time
-import traceback
 import urllib.request
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -275,6 +273,13 @@ class Cluster(nodes.Cluster):
             node.static_quorum = static_quorum
             node.properties = node.write_properties(node.bootstrap, node.controller)
 
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        super().__exit__(kind)  # type: ignore[no-untyped-call]
+        # A failed case keeps its logs, but must leave no mount.
+        for id in self.disks:
+            if self.node(id).data.is_mount():
+                cache.command(["umount", self.node(id).data])
+
     def node(self, id: int) -> Node:
         return self.nodes[id - 1]
 
@@ -352,24 +357,7 @@ class CheckedCluster(Cluster):
         self.has_failed = len(self.case.report.failed) > self.failed_before
         if (kind or self.has_failed) and os.environ.get("OTTLA_KEEP"):
             print(f"  kept: {self.directory}", flush=True)
-        super().__exit__(kind)  # type: ignore[no-untyped-call]
-
-
-def chosen(names: list[str], cases: Mapping[str, object]) -> list[str]:
-    if unknown := [name for name in names if name not in cases]:
-        raise SystemExit(f"--only {unknown[0]} is none of: {', '.join(cases)}")
-    return names
-
-
-def run_case(case: Case, run: Callable[[Case], None]) -> None:
-    begin = time.monotonic()
-    print(case.name, flush=True)
-    try:
-        run(case)
-    except Exception as why:
-        traceback.print_tb(why.__traceback__)
-        case.check("it comes to its end", False, f"{type(why).__name__}: {why}")
-    print(f"  {time.monotonic() - begin:.0f} s", flush=True)
+        super().__exit__(kind)
 
 
 def overrides(settings: Mapping[str, object]) -> list[str]:

@@ -18,7 +18,7 @@ import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Takes the steps that standard input names, with Java's client. See compat/diagnoses_stage.py. */
+/** Takes the steps that standard input names, with Java's client. See compat/suites/diagnoses/stage.py. */
 public class Driver {
     static final Map<String, KafkaProducer<String, byte[]>> producers = new HashMap<>();
     static final Map<String, Member> members = new HashMap<>();

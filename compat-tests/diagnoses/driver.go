@@ -1,4 +1,4 @@
-// Takes the steps that standard input names, with franz-go. See compat/diagnoses_stage.py.
+// Takes the steps that standard input names, with franz-go. See compat/suites/diagnoses/stage.py.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Takes the steps that standard input names, with KafkaJS. See compat/diagnoses_stage.py.
+// Takes the steps that standard input names, with KafkaJS. See compat/suites/diagnoses/stage.py.
 'use strict'
 
 const readline = require('readline')

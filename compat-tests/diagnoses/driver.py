@@ -1,4 +1,4 @@
-"""Runs the steps from standard input with librdkafka. See compat/diagnoses_stage.py."""
+"""Runs the steps from standard input with librdkafka. See compat/suites/diagnoses/stage.py."""
 
 import os
 import sys

@@ -7,7 +7,7 @@ const { eventually, PATIENCE_MS } = require('./broker')
 async function timed(what, action) {
   const begin = performance.now()
   await action()
-  console.log(`${what}: ${Math.round(performance.now() - begin)} ms`)
+  console.error(`${what}: ${Math.round(performance.now() - begin)} ms`)
 }
 
 const elements = page => page.evaluate(() => document.querySelectorAll('*').length)

@@ -12,7 +12,7 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Naive programs for the Java client. See compat/verdicts for the rules. */
+/** Naive programs for the Java client. See compat/suites/verdicts for the rules. */
 public class WithJava {
     interface Program {
         void run() throws Exception;

@@ -1,4 +1,4 @@
-"""Naive programs for aiokafka. See compat/verdicts for the rules."""
+"""Naive programs for aiokafka. See compat/suites/verdicts for the rules."""
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
 from aiokafka.admin import AIOKafkaAdminClient, NewTopic

@@ -1,4 +1,4 @@
-// Naive programs for kafka-go. See compat/verdicts for the rules.
+// Naive programs for kafka-go. See compat/suites/verdicts for the rules.
 package main
 
 import (

@@ -1,4 +1,4 @@
-"""Naive programs for kafka-python. See compat/verdicts for the rules."""
+"""Naive programs for kafka-python. See compat/suites/verdicts for the rules."""
 
 from kafka.admin import KafkaAdminClient
 from kafka.consumer import KafkaConsumer

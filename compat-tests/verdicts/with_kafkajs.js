@@ -1,4 +1,4 @@
-// Naive programs for KafkaJS. See compat/verdicts for the rules.
+// Naive programs for KafkaJS. See compat/suites/verdicts for the rules.
 const assert = require('node:assert')
 const { ConfigResourceTypes, Kafka } = require('kafkajs')
 const { client, main, name } = require('./naive')

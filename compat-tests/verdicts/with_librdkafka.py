@@ -1,4 +1,4 @@
-"""Naive programs for librdkafka, through confluent-kafka. See compat/verdicts for the rules."""
+"""Naive programs for librdkafka, through confluent-kafka. See compat/suites/verdicts for the rules."""
 
 from typing import Any
 

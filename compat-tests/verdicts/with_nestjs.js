@@ -1,4 +1,4 @@
-// Naive programs for NestJS, which uses KafkaJS. See compat/verdicts for the rules.
+// Naive programs for NestJS, which uses KafkaJS. See compat/suites/verdicts for the rules.
 const assert = require('node:assert')
 const { client, main, name } = require('./naive')
 

@@ -1,4 +1,4 @@
-// Naive programs for Sarama. See compat/verdicts for the rules.
+// Naive programs for Sarama. See compat/suites/verdicts for the rules.
 package main
 
 import "github.com/IBM/sarama"

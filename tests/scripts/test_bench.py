@@ -18,18 +18,12 @@ if sys.platform != "linux":
     raise unittest.SkipTest("the benchmarks read /proc")
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "compat-tests"))
-from compat import (
-    bench_brokers,
-    bench_disk,
-    bench_flags,
-    bench_pages,
-    bench_results,
-    bench_rounds,
-    bench_start,
-    bench_table,
-)
-from compat.bench_results import KAFKA, OTTLA, Result
-from compat.bench_rules import CPU, P50, P99, RATE, Mark, Round, Usage, is_level, marks
+from compat import bench_pages, bench_start
+from compat.benchmarks import brokers, disk, flags, table
+from compat.benchmarks import results as bench_results
+from compat.benchmarks import rounds as bench_rounds
+from compat.benchmarks.results import KAFKA, OTTLA, Result
+from compat.benchmarks.rules import CPU, P50, P99, RATE, Mark, Round, Usage, is_level, marks
 
 OPTIONS = bench_rounds.Options(5, 2, 1, None, False, None)
 
@@ -63,12 +57,12 @@ class WarmUp(unittest.TestCase):
 class MachineLoad(unittest.TestCase):
     def test_it_is_at_least_the_load_of_the_broker_and_the_clients(self) -> None:
         for name, idle, expected in [("the kernel missed the load", 2.0, 0.375), ("other processes ran", 0.5, 0.75)]:
-            broker = bench_brokers.Broker(OTTLA, False, [mock.Mock()], mock.Mock(), {})
+            broker = brokers.Broker(OTTLA, False, [mock.Mock()], mock.Mock(), {})
             with (
                 mock.patch("os.cpu_count", return_value=2),
                 mock.patch("time.monotonic", side_effect=[0, 2]),
                 mock.patch("compat.nodes.cpu_seconds", side_effect=[0, 0, 0.5, 1]),
-                mock.patch.object(bench_brokers, "idle_seconds", side_effect=[0, idle]),
+                mock.patch.object(brokers, "idle_seconds", side_effect=[0, idle]),
                 broker.measured(),
             ):
                 pass
@@ -117,7 +111,7 @@ def results(ours: float) -> dict[str, Result]:
 
     return {
         case.key: Result(case.key, case.title, case.units, {OTTLA: rounds(case, ours), KAFKA: rounds(case, 10)})
-        for case in bench_table.cases(OPTIONS)
+        for case in table.cases(OPTIONS)
     }
 
 
@@ -125,7 +119,7 @@ class Pages(unittest.TestCase):
     def setUp(self) -> None:
         self.home = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.enterContext(contextlib.redirect_stdout(io.StringIO()))
-        self.enterContext(mock.patch.object(bench_table, "results_folder", return_value=self.home))
+        self.enterContext(mock.patch.object(table, "results_folder", return_value=self.home))
         self.enterContext(mock.patch.object(bench_pages, "CHART", self.home / bench_pages.CHART.name))
         for name in ("README", "PAGE", "DETAILS"):
             copy = Path(shutil.copy(getattr(bench_pages, name), self.home))
@@ -136,7 +130,7 @@ class Pages(unittest.TestCase):
         bench_start.publish({(client, side): runs[side] for client in bench_start.LIBRARIES for side in runs}, 41, "")
         for result in measured.values():
             bench_results.save(self.home, result)
-        bench_table.render(options, document=True)
+        table.render(options, document=True)
         return [page.read_text() for page in (bench_pages.README, bench_pages.PAGE, bench_pages.DETAILS)]
 
     def test_each_run_replaces_its_figures_and_nothing_else(self) -> None:
@@ -189,10 +183,10 @@ class Pages(unittest.TestCase):
 class BenchmarkFlags(unittest.TestCase):
     def settled(self, line: str) -> tuple[argparse.Namespace, str]:
         parser = argparse.ArgumentParser()
-        bench_flags.add(parser)
+        flags.add(parser)
         args = parser.parse_args(line.split())
         with contextlib.redirect_stdout(io.StringIO()) as said:
-            bench_flags.settle(parser, args)
+            flags.settle(parser, args)
         return args, said.getvalue()
 
     def test_a_shorthand_says_what_it_measures(self) -> None:
@@ -212,14 +206,14 @@ class BenchmarkFlags(unittest.TestCase):
         args, _ = self.settled("--resources --pairs 1 --scale 0.02")
         self.assertEqual((args.start, args.runs, args.kafka_runs, args.no_document), (True, 2, 1, True))
         args, _ = self.settled("--resources --against other")
-        self.assertEqual((args.start, args.stream), (False, bench_flags.FULL_SPEED))
+        self.assertEqual((args.start, args.stream), (False, flags.FULL_SPEED))
 
     def test_each_case_can_be_chosen(self) -> None:
-        self.assertEqual({case.key for case in bench_table.cases(OPTIONS)}, set(bench_flags.KEYS) - {"silent"})
+        self.assertEqual({case.key for case in table.cases(OPTIONS)}, set(flags.KEYS) - {"silent"})
 
     def test_the_write_to_disk_is_bounded_and_needs_free_space(self) -> None:
         with (
             mock.patch.object(shutil, "disk_usage", return_value=mock.Mock(free=10**9)),
             self.assertRaisesRegex(SystemExit, "needs 18.0 GB, but .* has 1.0 GB free"),
         ):
-            bench_disk.check_space(replace(OPTIONS, seconds=100))
+            disk.check_space(replace(OPTIONS, seconds=100))

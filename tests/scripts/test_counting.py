@@ -7,9 +7,9 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "compat-tests"))
 
-from compat import bench_flags
-from compat.counting import cases, parsing, table
-from compat.counting.callgrind import Counts
+from compat.benchmarks import flags
+from compat.benchmarks.counting import cases, parsing, table
+from compat.benchmarks.counting.callgrind import Counts
 
 PROFILE = """# callgrind format
 events: Ir
@@ -89,4 +89,4 @@ class Counting(unittest.TestCase):
         self.assertRaisesRegex(SystemExit, "not a Linux binary", table.require_program, script)
 
     def test_the_flag_offers_every_case(self) -> None:
-        self.assertEqual(bench_flags.COUNTED, list(cases.CASES))
+        self.assertEqual(flags.COUNTED, list(cases.CASES))

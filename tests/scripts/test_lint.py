@@ -34,7 +34,7 @@ class Lint(unittest.TestCase):
         self.assertEqual(set(self.exempt) & {*python, *shell}, set())
 
     def test_only_modules_of_one_name_need_another_run_of_mypy(self):
-        in_packages = ["compat-tests/compat/records.py", "compat-tests/compat/schema_registry/records.py"]
+        in_packages = ["compat-tests/compat/records.py", "compat-tests/compat/suites/schema_registry/records.py"]
         first, second = ["a/records.py", *in_packages, "scripts/lint"], ["b/main.py", "b/records.py"]
         self.assertEqual(self.lint["mypy_runs"](sorted(first + second)), [first, second])
 

@@ -7,7 +7,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "compat-tests"))
-from compat import manual, tutorial  # noqa: E402
+from compat.suites.manual.links import broken_links, unlisted_pages  # noqa: E402
+from compat.suites.tutorial.sessions import steps  # noqa: E402
 
 
 class Links(unittest.TestCase):
@@ -18,13 +19,13 @@ class Links(unittest.TestCase):
         bad = ["c.md", "b.md#data-2", "b.md#comment", "#data"]
         links = " ".join(f"[`text`]({link})" for link in good + bad)
         (home / "a.md").write_text(f"# Own\n{links} `[a](code.md)`\n```\n[a](block.md)\n```\n")
-        self.assertEqual(manual.broken_links(home / "a.md"), bad)
+        self.assertEqual(broken_links(home / "a.md"), bad)
 
     def test_explicit_anchors_are_link_targets_outside_code(self):
         page = Path(self.enterContext(tempfile.TemporaryDirectory())) / "a.md"
         code = '`<a id="inline"></a>`\n```\n<a id="block"></a>\n```\n'
         page.write_text(f'<a id="old"></a>\n# New\n{code}[a](#old) [b](#new) [c](#inline) [d](#block)\n')
-        self.assertEqual(manual.broken_links(page), ["#inline", "#block"])
+        self.assertEqual(broken_links(page), ["#inline", "#block"])
 
     def test_a_page_that_no_index_lists_is_found(self):
         docs = Path(self.enterContext(tempfile.TemporaryDirectory()))
@@ -33,12 +34,12 @@ class Links(unittest.TestCase):
         (docs / "dev" / "README.md").write_text("[c](c.md#top)")
         for name in ("a.md", "b.md", "dev/c.md", "dev/d.md"):
             (docs / name).write_text("[b](b.md)")
-        self.assertEqual(manual.unlisted_pages(docs), ["b.md", "dev/d.md"])
+        self.assertEqual(unlisted_pages(docs), ["b.md", "dev/d.md"])
 
 
 class Sessions(unittest.TestCase):
     def test_only_what_the_page_leaves_out_may_differ(self):
-        [step] = tutorial.steps("```console\n$ a \\\n  b\n…\nid …  lag 1\n```\n")
+        [step] = steps("```console\n$ a \\\n  b\n…\nid …  lag 1\n```\n")
         self.assertEqual(step.command, "a \\\n  b")
         self.assertTrue(step.shows("head\n\nid x\tlag 1\n[2026-01-01 00:00:00,000] WARN away\n"))
         for output in ("", "id x lag 10\n", "id x lag 1\nmore\n", "id x lag 1\n[2026-01-01 00:00:00,000] ERROR lost\n"):

@@ -315,7 +315,8 @@ def compat_commands(suite):
 
 def drivers(suite):
     """Returns the source files of the scripts/compat commands that the suite runs."""
-    modules = [f"compat-tests/compat/{command.replace('-', '_')}" for command in compat_commands(suite)]
+    names = [command.replace("-", "_") for command in compat_commands(suite)]
+    modules = [f"compat-tests/compat/{folder}{name}" for name in names for folder in ("", "suites/")]
     return {path for module in modules for path in files(module, f"{module}.py")}
 
 

@@ -10,8 +10,8 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "compat-tests"))
 
 from compat import capabilities
-from compat.soak import alarms, samples, tables
-from compat.soak.samples import Phase, Quantity
+from compat.suites.soak import alarms, samples, tables
+from compat.suites.soak.samples import Phase, Quantity
 
 
 class Soak(unittest.TestCase):

@@ -66,7 +66,7 @@ const steps = {
     await producer.disconnect()
   },
 
-  // Only for compat/chaos_client_bugs.py: consumes a single record, and waits for its automatic commit.
+  // Only for compat/suites/chaos_client_bugs: consumes a single record, and waits for its automatic commit.
   async 'commit-one'() {
     const producer = kafka.producer(), name = `single-${process.pid}`
     await producer.connect()

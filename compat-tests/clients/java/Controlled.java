@@ -13,7 +13,7 @@ import org.apache.kafka.common.errors.ApiException;
 import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.serialization.*;
 
-/** Takes the steps that standard input names, side by side. See compat/controls/programs.py. */
+/** Takes the steps that standard input names, side by side. See compat/suites/controls/programs.py. */
 public class Controlled {
     static final ObjectMapper JSON = new ObjectMapper();
     static final Duration POLL = Duration.ofMillis(100);

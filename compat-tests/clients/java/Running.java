@@ -10,7 +10,7 @@ import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.*;
 
-/** The producers and listeners of an application that keeps running. See compat/resets.py. */
+/** The producers and listeners of an application that keeps running. See compat/suites/resets. */
 public class Running {
     static final ObjectMapper JSON = new ObjectMapper();
     static final Map<String, Writer> WRITERS = new ConcurrentHashMap<>();

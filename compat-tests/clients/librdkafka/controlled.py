@@ -1,4 +1,4 @@
-"""Runs the steps from standard input concurrently. See compat/controls/programs.py."""
+"""Runs the steps from standard input concurrently. See compat/suites/controls/programs.py."""
 
 import contextlib
 import json

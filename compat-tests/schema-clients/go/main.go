@@ -1,4 +1,4 @@
-// Writes and reads orders with Confluent's serializers or with franz-go's pkg/sr. compat/schema_registry/languages.py
+// Writes and reads orders with Confluent's serializers or with franz-go's pkg/sr. compat/suites/schema_registry/languages.py
 // has the protocol. The records travel by franz-go in both cases.
 package main
 

@@ -1,4 +1,4 @@
-// Writes and reads orders with Confluent's serializers or with those of kafkajs. compat/schema_registry/languages.py
+// Writes and reads orders with Confluent's serializers or with those of kafkajs. compat/suites/schema_registry/languages.py
 // has the protocol. The records travel by kafkajs in both cases.
 "use strict";
 const fs = require("node:fs");

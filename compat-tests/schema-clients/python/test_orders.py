@@ -1,4 +1,4 @@
-"""Writes and reads orders with Confluent's serializers. compat/schema_registry/languages.py has the protocol."""
+"""Writes and reads orders with Confluent's serializers. compat/suites/schema_registry/languages.py has the protocol."""
 
 import json
 import sys

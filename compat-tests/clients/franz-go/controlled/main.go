@@ -1,4 +1,4 @@
-// Takes the steps that standard input names, side by side. See compat/controls/programs.py.
+// Takes the steps that standard input names, side by side. See compat/suites/controls/programs.py.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// The producers and listeners of an application that keeps running. See compat/resets.py.
+// The producers and listeners of an application that keeps running. See compat/suites/resets.
 package main
 
 import (

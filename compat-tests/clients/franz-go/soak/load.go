@@ -28,7 +28,7 @@ var noise = func() []byte {
 	return noise
 }()
 
-// The fields are described in compat/soak/forms.py.
+// The fields are described in compat/suites/soak/forms.py.
 type topic struct {
 	Name                                            string
 	Partitions, Producers, Consumers, Records, Size int

@@ -1,4 +1,4 @@
-// The clients of the soak suite (compat/soak).
+// The clients of the soak suite (compat/suites/soak).
 //
 //	soak BOOTSTRAP                 reads a JSON command per line, and prints its totals as JSON when the command is done
 //	soak BOOTSTRAP NAME TOPIC...   a client that waits to be killed

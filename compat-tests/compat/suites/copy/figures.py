@@ -1,0 +1,150 @@
+"""Measures a copy from Apache Kafka beside Kafka's kafka-consumer-perf-test, and the startup from its seed.
+
+Records are 1,000 random letters, uncompressed, in three partitions. Both readers use PLAINTEXT and a warm page cache.
+They alternate, and the medians are printed. The copy's time includes its startup and syncing its files. Kafka's tool
+discards the records. Its rate is given for the whole process, and for fetching alone.
+
+The last figure copies many small partitions through a proxy that delays each response and counts round trips.
+"""
+
+import itertools
+import re
+import shutil
+import subprocess
+import time
+from functools import partial
+from pathlib import Path
+from statistics import median
+
+from confluent_kafka import Producer
+from confluent_kafka.admin import NewTopic
+
+from compat import cache, nodes
+from compat.harness import KAFKA, Node, Process, same
+from compat.runner import Case, Test
+from compat.support.reader import Client, results
+from compat.waiting import Timeout
+
+from .proxy import Proxy
+
+SIZES = {"100 MB": 10**8, "1 GB": 10**9}
+RECORD_BYTES = 1000
+ROUNDS = 3
+TOPIC_NUMBERS = itertools.count()
+TIMEOUT = Timeout(600, 0.01)
+
+
+def tests() -> list[Test]:
+    steps = {name: partial(measure, size) for name, size in SIZES.items()}
+    named = [*steps.items(), ("600 partitions behind 50 ms", partial(measure_distant, 0.05))]
+    return [Test(name, each, is_alone=True, deadline_seconds=3600) for name, each in named]
+
+
+def kafka() -> Node:
+    return Node(KAFKA, {"num.partitions": 3, "offsets.topic.num.partitions": 1}, flags=nodes.START_SCRIPT_FLAGS)
+
+
+def measure_distant(delay_seconds: float, case: Case) -> None:
+    print(case.name, flush=True)
+    client, home = Client(case.run.shared(kafka).bootstrap), case.directory()
+    prefix = f"distant-{next(TOPIC_NUMBERS)}"
+    topics, count, value = [f"{prefix}-{number}" for number in range(6)], 300, b"x" * 100
+    results(client.admin.create_topics([NewTopic(name, 100, 1) for name in topics]))
+    TIMEOUT.until("the topics", lambda: set(topics) <= set(client.admin.list_topics(timeout=TIMEOUT.seconds).topics))
+    partitions = client.partitions(f"{prefix}-.*")
+    producer = Producer(client.settings | {"queue.buffering.max.messages": count * len(partitions)})
+    for topic, index in partitions:
+        for _ in range(count):
+            producer.produce(topic, value, partition=index)
+    same(producer.flush(TIMEOUT.seconds), 0)
+    for option, each in (("", count), ("--last 100", 100)):
+        with Proxy(client.bootstrap, delay=delay_seconds) as proxy:
+            seconds, peak = copy(f"--bootstrap-server {proxy.address} --topic {prefix}-.* {option}", home / "copy")
+        records = sum(path.read_bytes().count(b"\n") for path in home.glob("copy/topics/*.jsonl"))
+        same(records, each * len(partitions))
+        print(
+            f"  {option or 'all records'}: {proxy.round_trips} consecutive round trips, "
+            f"{records * len(value) / 1e6 / seconds:.2f} MB/s ({seconds:.2f} s), peak memory {peak:.0f} MiB",
+            flush=True,
+        )
+
+
+def measure(size: int, case: Case) -> None:
+    print(case.name, flush=True)
+    bootstrap, home = case.run.shared(kafka).bootstrap, case.directory()
+    topic, count = f"records-{next(TOPIC_NUMBERS)}", size // RECORD_BYTES
+    source = f"--bootstrap-server {bootstrap} --topic {topic}"
+    Process(home, [], {}).ottla("kafka-topics", "--create", *source.split())
+    load = f"--num-records {count} --record-size {RECORD_BYTES} --throughput -1"
+    kafka_tool(f"ProducerPerformance {source} {load} --command-property batch.size=262144")
+    # The first read warms up the broker's JVM.
+    consume(source, count)
+    rounds = [(*consume(source, count), *copy(source, home / "copy")) for _ in range(ROUNDS)]
+    process, fetching, copying, peaks = zip(*rounds, strict=True)
+
+    def rate(seconds: tuple[float, ...]) -> str:
+        return f"{size / 1e6 / median(seconds):.0f} MB/s ({min(seconds):.2f} to {max(seconds):.2f} s)"
+
+    print(f"  ottla copy: {rate(copying)}, peak memory {max(peaks):.0f} MiB")
+    for what, seconds in (("whole process", process), ("fetching alone", fetching)):
+        ratio = median(seconds) / median(copying)
+        print(f"  kafka-consumer-perf-test, {what}: {rate(seconds)}; the copy has {ratio:.2f} times this rate")
+
+    broker = Process(home, ["--port=0", "--seed=copy/seed.yaml", f"--override=log.dirs={home}/data"], {})
+    broker.timeout = TIMEOUT
+    begin = time.monotonic()
+    try:
+        running = broker.start().running
+        assert running
+        print(f"  ottla --seed: {time.monotonic() - begin:.2f} s, peak memory {peak_mib(running.pid):.0f} MiB")
+        same(Client(broker.bootstrap).watermarks(topic), Client(bootstrap).watermarks(topic))
+        assert sum(path.stat().st_size for path in home.glob(f"data/{topic}-*/*.log")) >= size
+    except AssertionError as error:
+        error.add_note(broker.log()[-2000:])
+        raise
+    finally:
+        broker.kill()
+
+
+def kafka_tool(line: str) -> str:
+    # The heap size and the collector are those of Kafka's scripts.
+    java = ["java", "-Xmx512M", "-XX:+UseG1GC", "-cp", cache.classpath()]
+    return cache.command([*java, *f"org.apache.kafka.tools.{line}".split()], timeout=TIMEOUT.seconds)
+
+
+def consume(source: str, count: int) -> tuple[float, float]:
+    """Returns the seconds that the process took, and those that it spent fetching."""
+    begin = time.monotonic()
+    output = kafka_tool(f"ConsumerPerformance {source} --num-records {count}")
+    seconds = time.monotonic() - begin
+    names, values = (line.split(", ") for line in re.findall(r"(?m)^(?:start\.time|\d{4}-[-\d :]+), .*", output))
+    result = dict(zip(names, values, strict=True))
+    same(int(result["data.consumed.in.nMsg"]), count)
+    return seconds, int(result["fetch.time.ms"]) / 1000
+
+
+def copy(source: str, directory: Path) -> tuple[float, float]:
+    """Returns the seconds that a copy took, and its peak memory in MiB."""
+    shutil.rmtree(directory, ignore_errors=True)
+    command = [str(nodes.ottla_binary()), "copy", *source.split(), "--to", str(directory)]
+    log, peak, begin = directory.with_suffix(".log"), 0.0, time.monotonic()
+    with log.open("wb") as output, subprocess.Popen(command, env={}, stdout=output, stderr=output) as process:
+
+        def has_exited() -> bool:
+            # The peak is sampled, because the one that wait4 returns includes this interpreter's memory.
+            nonlocal peak
+            peak = peak_mib(process.pid) or peak
+            return process.poll() is not None
+
+        try:
+            TIMEOUT.until("the end of the copy", has_exited)
+        finally:
+            process.kill()
+    assert process.returncode == 0, log.read_text()
+    return time.monotonic() - begin, peak
+
+
+def peak_mib(pid: int) -> float:
+    """Returns the peak resident memory so far, or 0 for a child that has exited."""
+    found = re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())
+    return int(found[1]) / 1024 if found else 0

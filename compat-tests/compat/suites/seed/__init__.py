@@ -1,0 +1,24 @@
+"""Tests declared topics, schemas and records with `ottla run`, resets, clusters, and a kill during startup.
+
+The example in docs/seed.md must be present exactly once after startup and after each kind of reset, on one node and on
+three. A kill during startup must leave no duplicate or partial data. Brokers that start one at a time must get their
+topics.
+"""
+
+from argparse import ArgumentParser
+
+from compat.runner import Suite
+
+
+def options(parser: ArgumentParser) -> None:
+    add = parser.add_argument
+    add(
+        "--figures",
+        type=int,
+        metavar="RECORDS",
+        help="instead: measure the CPU time and memory to load that many records",
+    )
+    add("--partitions", type=int, default=3, help="with --figures; default: 3")
+
+
+COMMAND = Suite("declared topics, schemas and records: `ottla run`, resets, clusters, a kill during the start", options)

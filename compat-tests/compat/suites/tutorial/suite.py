@@ -1,0 +1,80 @@
+"""Makes a case of each page, named after its path."""
+
+import re
+from functools import partial
+from pathlib import Path
+
+from compat import cache, nodes
+from compat.runner import Case, Run, Test
+from compat.support import private_hosts
+
+from .sessions import Reader, steps
+
+# The example hosts get their own loopback addresses, so that a listener bound to localhost does not serve them.
+HOSTS = "127.0.0.1 localhost\n127.0.1.1 broker.example\n127.0.1.2 host.docker.internal\n"
+# README assumes that the reader has such a script. This one records how many brokers it was given.
+RUN_TESTS = """#!/bin/sh
+ottla kafka-broker-api-versions --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS" | grep -c '(id: ' >> brokers
+"""
+# On docs/match-production.md, the script also records what a client sees of the last cluster's rules.
+RECORD_RULES = """exec > rules 2>&1
+servers=--bootstrap-server=$KAFKA_BOOTSTRAP_SERVERS
+echo paid | ottla kafka-console-producer "$servers" --topic undeclared --max-block-ms 1000 > /dev/null 2>&1
+ottla kafka-topics "$servers" --describe --exclude-internal | grep ReplicationFactor
+ottla kafka-topics "$servers" --create --topic single --replication-factor 1
+"""
+# Steps that a page describes only in prose: one session to run before the page's sessions, and one after.
+BEFORE = {"README.md": "```console server\n$ ottla\n…\n… Kafka Server started …\n```\n"}
+AFTER = {
+    "README.md": "```console\n$ cat brokers\n1\n3\n```\n",
+    "docs/tutorial.md": '```console\n$ ls "$TMPDIR"\n```\n',
+    "docs/controls.md": "",
+    "docs/schema-registry.md": "",
+    "docs/seed.md": "",
+    "docs/match-production.md": """```console
+$ cat brokers rules
+1
+3
+Topic: orders … PartitionCount: 6 ReplicationFactor: 3 Configs: …min.insync.replicas=2…
+Created topic single.
+```
+""",
+    "docs/connecting.md": """```console
+$ ottla kafka-cluster list-endpoints --bootstrap-server host.docker.internal:19092
+…
+1 host.docker.internal 19092 …
+$ ottla kafka-cluster list-endpoints --bootstrap-server localhost:9092
+…
+1 localhost 9092 …
+$ env -u KAFKA_BOOTSTRAP_SERVERS ottla doctor --timeout 60 2>&1 | cat
+Checking localhost:9092 (default). …
+Cluster …: 1 broker, …
+…
+```
+""",
+}
+
+
+def tests(_: Run) -> list[Test]:
+    pages = [Test(page, partial(private_hosts.call, HOSTS, follow)) for page in AFTER]
+    return [Test("every block of the tutorial is a session", check_blocks), *pages]
+
+
+def check_blocks(_: Case) -> None:
+    others = re.findall(r"(?m)^```(?!console( server)?$)\w.*", (cache.ROOT / "docs" / "tutorial.md").read_text())
+    assert not others, "one would not be run"
+
+
+def follow(page: str, home: Path) -> None:
+    (home / "tmp").mkdir()
+    (home / "ottla").symlink_to(nodes.ottla_binary())
+    (home / "run-tests.sh").write_text(RUN_TESTS + (RECORD_RULES if page == "docs/match-production.md" else ""))
+    (home / "run-tests.sh").chmod(0o755)
+    own = steps((cache.ROOT / page).read_text())
+    assert own, f"{page} has no session"
+    reader = Reader(home)
+    for step in steps(BEFORE.get(page, "")) + own + steps(AFTER[page]):
+        reader.follow(step)
+    while reader.servers:
+        reader.interrupt()
+    print(f"{page}: {len(own)} steps")

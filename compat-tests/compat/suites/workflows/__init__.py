@@ -1,0 +1,5 @@
+"""Checks and lints the workflows in .github, and runs the steps of the action on a simulated runner."""
+
+from compat.runner import Suite
+
+COMMAND = Suite("the workflows for GitHub under actionlint, and the steps of the action")

@@ -1,0 +1,1 @@
+"""Fixtures and helpers that several suites share. Nothing here imports a suite."""
