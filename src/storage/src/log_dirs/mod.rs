@@ -8,6 +8,7 @@
 //! Synchronous and without a thread; called while a node starts and by its log manager.
 
 pub mod checkpoints;
+mod copies;
 pub mod meta_properties;
 pub mod names;
 pub mod scan;

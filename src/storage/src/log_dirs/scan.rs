@@ -4,12 +4,13 @@ use super::checkpoints::{
     self, CLEAN_SHUTDOWN, CLEANER_OFFSET, CheckpointError, CleanShutdown, LOG_START_OFFSET, Offsets, RECOVERY_POINT,
     REPLICATION_OFFSET,
 };
+use super::copies::{end_offset, is_prefix};
 use super::names::{DirKind, NotAPartition, PartitionDir, parse_dir_name, suffixed_dir_name};
 use crate::log::moving::{KEPT, REPLACED};
 use crate::log::topic_id::read_topic_id;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_base::rng::Rng;
-use ottla_base::storage::{OpenMode, Storage};
+use ottla_base::storage::Storage;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -168,15 +169,19 @@ pub fn settle_replaced(storage: &dyn Storage, scans: &mut [LogDirScan], rng: &mu
         // A log is marked before its future log is renamed. Until then, another live copy is not its replacement.
         let mut names = scans.iter().flat_map(|scan| &scan.logs).map(|log| &log.name);
         let has_future = names.any(|it| it.kind == DirKind::Future && it.topic == topic && it.partition == partition);
+        // The future log may be in an offline directory, but it had caught up, so a shorter copy is not it either.
+        let is_replaced = |copy, other| {
+            let ends = [copy, other].map(|place| end_offset(storage, &log(place).path));
+            if has_future { is_redundant(copy) } else { !matches!(ends, [Ok(own), Ok(other)] if own > other) }
+        };
         let (scan, index) = match (replaced, kept) {
-            ((true, false), _) if !has_future || is_redundant(first) => first,
-            ((false, true), _) if !has_future || is_redundant(second) => second,
+            ((true, false), _) if is_replaced(first, second) => first,
+            ((false, true), _) if is_replaced(second, first) => second,
             ((false, false), (false, true)) if is_unused(first) => first,
             ((false, false), (true, false)) if is_unused(second) => second,
             // Something other than a move may have left them.
             _ => continue,
         };
-        // The future log may be in an offline directory, so even a replaced log is deleted only if it is redundant.
         let (kind, consequence) = if is_redundant((scan, index)) {
             (DirKind::Delete, "and will be deleted. No action is needed")
         } else {
@@ -196,44 +201,6 @@ pub fn settle_replaced(storage: &dyn Storage, scans: &mut [LogDirScan], rng: &mu
         log.name.kind = kind;
     }
     Ok(())
-}
-
-/// Whether the log in `other` begins with all the bytes of the log in `copy`, wherever their segments were rolled.
-fn is_prefix(storage: &dyn Storage, copy: &Path, other: &Path) -> io::Result<bool> {
-    const CHUNK_BYTES: u64 = 64 << 10;
-    let segments = |dir: &Path| -> io::Result<Vec<String>> {
-        let names = storage.read_dir(dir)?.into_iter().map(|entry| entry.name);
-        Ok(names.filter(|name| name.ends_with(".log") || name.ends_with(".log.swap")).collect())
-    };
-    let (own_names, other_names) = (segments(copy)?, segments(other)?);
-    if own_names.first() != other_names.first() {
-        return Ok(false);
-    }
-    let mut other_names = other_names.iter().peekable();
-    let mut other_position = 0;
-    for name in own_names {
-        let file = storage.open(&copy.join(name), OpenMode::Read)?;
-        let (mut position, len) = (0, file.len()?);
-        while position < len {
-            let Some(other_name) = other_names.peek() else { return Ok(false) };
-            let other_file = storage.open(&other.join(other_name), OpenMode::Read)?;
-            let bytes = other_file.len()?.saturating_sub(other_position).min(len - position).min(CHUNK_BYTES);
-            if bytes == 0 {
-                other_names.next();
-                other_position = 0;
-                continue;
-            }
-            let (mut chunk, mut other_chunk) = (vec![0; bytes as usize], vec![0; bytes as usize]);
-            file.read_exact_at(&mut chunk, position)?;
-            other_file.read_exact_at(&mut other_chunk, other_position)?;
-            if chunk != other_chunk {
-                return Ok(false);
-            }
-            position += bytes;
-            other_position += bytes;
-        }
-    }
-    Ok(true)
 }
 
 /// Rejects a partition that is live in two directories. Duplicate future logs are allowed, because they are copies and
@@ -272,6 +239,7 @@ mod tests {
     use super::*;
     use ottla_base::ids::{Uuid, uuid_to_text};
     use ottla_base::storage::{DiskStorage, SimStorage, SyncMode};
+    use ottla_record::batch::BatchBuilder;
 
     #[test]
     fn an_old_marker_of_a_rollback_deletes_no_later_log() {
@@ -336,16 +304,21 @@ mod tests {
     }
 
     #[test]
-    fn a_replaced_log_with_records_of_its_own_becomes_a_stray() {
-        let disk = SimStorage::new();
-        for (dir, text) in [(Path::new("/a/t-0"), "ab"), (Path::new("/b/t-0"), "a")] {
-            disk.create_dir_all(dir).unwrap();
-            disk.write_atomically(&dir.join(format!("{:020}.log", 0)), text.as_bytes()).unwrap();
+    fn a_replaced_log_is_deleted_only_if_redundant_and_never_gives_way_to_a_shorter_one() {
+        let batch =
+            |(value, offset): (u8, i64)| BatchBuilder::new(offset).append_kv(0, None, Some(&[value])).build().unwrap();
+        for (other, kind) in [("abc", DirKind::Delete), ("ax", DirKind::Stray), ("a", DirKind::Live)] {
+            let disk = SimStorage::new();
+            for (dir, values) in [(Path::new("/a/t-0"), "ab"), (Path::new("/b/t-0"), other)] {
+                disk.create_dir_all(dir).unwrap();
+                let segment = Vec::from_iter(values.bytes().zip(0..).flat_map(batch));
+                disk.write_atomically(&dir.join(format!("{:020}.log", 0)), &segment).unwrap();
+            }
+            disk.write_atomically(&Path::new("/a/t-0").join(REPLACED), b"").unwrap();
+            let mut scans = ["/a", "/b"].map(|dir| scan_log_dir(&disk, Path::new(dir)).unwrap());
+            settle_replaced(&disk, &mut scans, &mut Rng::from_seed(1)).unwrap();
+            assert_eq!(scans.map(|scan| scan.logs[0].name.kind), [kind, DirKind::Live], "{other}");
         }
-        disk.write_atomically(&Path::new("/a/t-0").join(REPLACED), b"").unwrap();
-        let mut scans = ["/a", "/b"].map(|dir| scan_log_dir(&disk, Path::new(dir)).unwrap());
-        settle_replaced(&disk, &mut scans, &mut Rng::from_seed(1)).unwrap();
-        assert_eq!(scans.map(|scan| scan.logs[0].name.kind), [DirKind::Stray, DirKind::Live]);
     }
 
     #[test]
