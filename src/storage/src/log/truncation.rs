@@ -68,7 +68,11 @@ impl Log {
         let kept = self.segments.partition_point(|s| s.base_offset <= offset);
         if let Some(segment) = kept.checked_sub(1).and_then(|index| self.segments.get(index)) {
             let size = segment.size();
-            if let Some(position) = segment.position_of(offset, size).map_err(log_error_of_read)? {
+            let position = match first_removed_batch(segment, offset) {
+                Err(ReadError::Corrupt { position, .. }) => Some(position),
+                found => found.map_err(log_error_of_read)?.map(|batch| batch.position),
+            };
+            if let Some(position) = position {
                 let file = segment.log_file().map_err(|e| segment.error(e))?;
                 copy_aside(&self.files, file.as_ref(), position, size, offset)?;
             }
@@ -117,7 +121,7 @@ impl Log {
         let size = segment.size();
         // A batch that holds the offset is removed entirely, and the log ends before it. (In Kafka it would end at the
         // offset, with a gap before it that nothing could fill.)
-        let (new_size, offset) = match segment.locate(offset, size) {
+        let (new_size, offset) = match first_removed_batch(&segment, offset) {
             Ok(None) => (size, offset),
             Ok(Some(batch)) if !batch.header.is_legacy() && batch.header.base_offset <= offset => {
                 (batch.position, batch.header.base_offset)
@@ -330,6 +334,24 @@ impl Log {
 
     pub(super) fn remove_file(&self, name: &str) -> Result<(), StorageError> {
         remove_if_exists(self.files.storage.as_ref(), &self.files.path(name)).map_err(|e| self.files.error(name, e))
+    }
+}
+
+/// As [`Segment::locate`], but checks the batch against its neighbours. No CRC covers a base offset, so a corrupt batch
+/// can claim `offset`. Truncating there would remove the intact batches below `offset`, and leave a silent gap.
+fn first_removed_batch(segment: &Segment, offset: i64) -> Result<Option<BatchPosition>, ReadError> {
+    let size = segment.size();
+    let Some(claimant) = segment.locate(offset, size)? else { return Ok(None) };
+    // A walk trusts the offset of an indexed first batch, so it must start before the one in question.
+    let start = segment.batch_start_before(claimant.position.saturating_sub(1)).unwrap_or(0);
+    match segment.locate_by_batches(offset, (start, size)) {
+        // Earlier corruption is no reason to remove more.
+        Ok(Some(BatchPosition { position, .. })) | Err(ReadError::Corrupt { position, .. })
+            if position < claimant.position =>
+        {
+            Ok(Some(claimant))
+        }
+        checked => checked,
     }
 }
 

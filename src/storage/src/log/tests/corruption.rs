@@ -606,3 +606,21 @@ fn a_timestamp_lookup_works_in_any_accepted_batch() {
     let found = log.snapshot().offset_for_timestamp(1_700_000_000_002).unwrap().unwrap();
     assert_eq!(found.offset, 2);
 }
+
+#[test]
+fn truncation_is_not_misled_by_a_corrupt_batch_that_claims_its_offset() {
+    let (disk, batches) = closed_log();
+    // Some of these batches have an index entry.
+    for window in batches[..7].windows(3) {
+        let (earlier, removed) = (&window[0], &window[2]);
+        for (victim, claimed) in [(earlier, removed.base), (earlier, removed.base - 1), (removed, removed.base - 1)] {
+            let (disk, path) = (disk.fork(), segment_file(0, ".log"));
+            let mut log = open(&disk, None);
+            let file = disk.open(&path, OpenMode::ReadWrite).unwrap();
+            file.write_all_at(&claimed.to_be_bytes(), victim.position).unwrap();
+            log.truncate_to(removed.base, now(2)).unwrap();
+            let end = (log.log_end_offset(), disk.read(&path).unwrap().len() as u64);
+            assert_eq!(end, (removed.base, removed.position), "the batch at {} claims {claimed}", victim.base);
+        }
+    }
+}
