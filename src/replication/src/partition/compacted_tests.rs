@@ -1,7 +1,7 @@
 //! A follower that has missed a tombstone copies its leader's log again, and no other follower does.
 
-use super::Follow;
 use super::replication_tests::{Cluster, at, marks};
+use super::{Fetched, Follow};
 use ottla_storage::log::LogConfig;
 use ottla_storage::log::cleaner::{Candidate, CleanerConfig};
 use std::fs;
@@ -317,4 +317,28 @@ fn an_absent_epoch_is_a_loss_if_the_leader_cannot_rule_out_an_unclean_election()
     c.elect(3, &[3], &[1, 2, 3]);
     catch_up(&mut c, 2);
     assert!(has_aside_file(&mut c, 2) && !has_secret(&mut c, 2));
+}
+
+#[test]
+fn a_corrupt_epoch_in_the_leaders_batch_does_not_truncate_the_intact_copy() {
+    /// Serves one batch to broker 2, and flips a bit in its leader epoch if it is at `corrupt_offset`.
+    fn fetch(c: &mut Cluster, high_watermark: i64, corrupt_offset: Option<i64>) -> Follow {
+        let (asked, log, now) = (c.replica(2).fetch_position().unwrap(), c.replica(1).view().log, c.now);
+        let mut batch = log.read(asked.fetch_offset, 1, log.log_end_offset, true).unwrap().read_all().unwrap().to_vec();
+        if corrupt_offset == Some(asked.fetch_offset) {
+            batch[14] ^= 4;
+        }
+        let records = batch.into();
+        let fetched = Fetched { records, high_watermark, log_start_offset: 0, diverging: None, purged_end: Some(0) };
+        c.replica(2).on_fetched(&asked, &fetched, now).unwrap()
+    }
+
+    let mut c = cluster();
+    c.produce_record(1, Some("committed"), Some("a"));
+    fetch(&mut c, 2, None);
+    assert_eq!(marks(&mut c, 2), (2, 3));
+    c.elect(1, &[1], &[1, 2]);
+    c.produce_record(1, Some("last"), Some("a"));
+    assert_eq!([(); 6].map(|()| fetch(&mut c, 4, Some(2))), [Follow::On; 6]);
+    assert_eq!(marks(&mut c, 2), (4, 4));
 }

@@ -8,6 +8,7 @@
 //! Invariants
 //! - Committed records within the leader's gap stay: they are superseded, not lost.
 //! - Other records are truncated only if the leader has no batch at their offsets.
+//! - No CRC covers a batch's epoch, so a newer one counts only where the leader's epochs confirm it.
 //! - If the leader has different records, cannot serve them, or cannot rule out an unclean election since the
 //!   follower's last epoch, its epochs decide as usual (`divergence`).
 
@@ -22,8 +23,12 @@ pub(super) enum TailCheck {
     Due,
     /// The follower fetches its last offset, which usually settles the question.
     LastOffset,
-    /// The logs agree below this offset, and the follower fetches it.
-    From(i64),
+    /// The logs agree below `offset`, and the follower fetches it. According to the leader's epochs, no batch below
+    /// `epoch_end` is newer than the follower's last epoch.
+    From {
+        offset: i64,
+        epoch_end: i64,
+    },
     /// The log ends within the leader's gap. The leader may not know its last epoch, so the follower does not send it.
     EndsInGap,
     Done,
@@ -35,13 +40,13 @@ impl TailCheck {
         match self {
             TailCheck::Due | TailCheck::Done => None,
             TailCheck::LastOffset => Some(log_end_offset - 1),
-            TailCheck::From(offset) => Some(offset),
+            TailCheck::From { offset, .. } => Some(offset),
             TailCheck::EndsInGap => Some(log_end_offset),
         }
     }
 
     fn is_comparing(self) -> bool {
-        matches!(self, TailCheck::LastOffset | TailCheck::From(_))
+        matches!(self, TailCheck::LastOffset | TailCheck::From { .. })
     }
 
     /// Ends a comparison for which the leader cannot serve the batches. The follower's may be the only copy. Returns
@@ -70,7 +75,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         let may_be_compacted = self.log.config().compact || fetched.high_watermark > theirs.offset;
         let begins = may_be_gap && may_be_compacted && self.repair.tail == TailCheck::Due;
         if begins {
-            self.repair.tail = TailCheck::From(offset.max(fetched.log_start_offset));
+            self.repair.tail =
+                TailCheck::From { offset: offset.max(fetched.log_start_offset), epoch_end: theirs.offset };
         }
         begins
     }
@@ -108,19 +114,28 @@ impl<P, F: FetchWait> Partition<P, F> {
             return Some(Follow::On);
         }
         let Ok(first) = BatchHeader::parse_stored(&fetched.records) else { return Some(Follow::On) };
+        let epoch_end = match self.repair.tail {
+            TailCheck::From { epoch_end, .. } => epoch_end,
+            // The leader has reported no divergence.
+            _ => end,
+        };
         let batches = stored_batches(&fetched.records).map_while(Result::ok);
         let shared = batches.take_while(|(header, _)| self.shares_batch(header)).last();
         self.repair.tail = match shared.map(|(header, _)| header.next_offset()) {
-            Some(next_offset) if (asked.fetch_offset + 1..end).contains(&next_offset) => TailCheck::From(next_offset),
+            Some(next_offset) if (asked.fetch_offset + 1..end).contains(&next_offset) => {
+                TailCheck::From { offset: next_offset, epoch_end }
+            }
             Some(_) => TailCheck::Done,
             None if self.repair.tail == TailCheck::LastOffset => {
-                TailCheck::From(committed.max(fetched.log_start_offset))
+                TailCheck::From { offset: committed.max(fetched.log_start_offset), epoch_end }
             }
             // The response has only a part of the batch.
             None if self.shares_batch(&first) => self.repair.tail,
             None if first.base_offset < committed || Some(first.partition_leader_epoch) <= self.log.latest_epoch() => {
                 TailCheck::Done
             }
+            // The batch contradicts its leader's epochs, so it is corrupt. This log may have the only intact copy.
+            None if first.last_offset() < epoch_end => TailCheck::Done,
             None if committed.max(asked.fetch_offset) < end => {
                 let offset = committed.max(asked.fetch_offset);
                 return Some(self.plan_truncation(asked, offset, fetched.log_start_offset, fetched.high_watermark));
