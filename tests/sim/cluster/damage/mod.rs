@@ -2,7 +2,7 @@
 //! transactions.
 //!
 //! In reading order: this file (a round), [`harm`] and [`any_file`] (what is done to a replica), [`finding`] (how it notices), [`files`]
-//! (what a disk holds), [`checks`], [`refetch`], [`limits`], [`credulous`] (planted bugs).
+//! (what a disk holds), [`checks`], [`time_index`], [`refetch`], [`limits`], [`credulous`] (planted bugs).
 //!
 //! A replica is corrupted ("harmed") only while another one, which was in sync and was not harmed in this round, has
 //! everything that is committed. So every loss fails the run, whatever the controllers call an election, except for the
@@ -16,6 +16,7 @@ mod finding;
 mod harm;
 mod limits;
 mod refetch;
+mod time_index;
 
 use super::network::Key;
 use super::world::{HEALING_MS, World};
@@ -65,6 +66,7 @@ pub const EVERYTHING: &[&str] = &[
     "refetch finds corruption",
     "segment emptied",
     "segment shortened",
+    "time index backdated",
     "two replicas harmed",
 ];
 
@@ -117,6 +119,7 @@ impl World {
         }
         self.damage_and_heal()?;
         self.damage_and_heal()?;
+        self.backdate_time_indexes()?;
         self.refetch_corrupt_batches()
     }
 
