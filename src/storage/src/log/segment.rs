@@ -903,6 +903,19 @@ impl HeaderScan<'_> {
         Ok(Some((header, bytes.map_err(|error| self.segment.corrupt(position, error.to_string()))?)))
     }
 
+    /// As [`Self::next_with_marker`], but a batch that starts at or after `end` is reported as corrupt.
+    pub fn next_below(&mut self, end: i64) -> Result<Option<(BatchHeader, Vec<u8>)>, ReadError> {
+        let expected = self.next_offset;
+        match self.next_with_marker()? {
+            Some((header, _)) if header.base_offset >= end => {
+                self.next_offset = expected;
+                let reason = format!("offset {} in a segment that ends at {end}", header.base_offset);
+                Err(self.segment.corrupt(self.last, reason))
+            }
+            batch => Ok(batch),
+        }
+    }
+
     fn header_at(&mut self, position: u64) -> Result<Result<BatchHeader, BatchError>, ReadError> {
         // Fewer bytes may remain at the end of the file, because a legacy message can be shorter than a batch header.
         let header_bytes = RECORD_BATCH_OVERHEAD.min(usize::try_from(self.limit - position).unwrap_or(usize::MAX));

@@ -73,7 +73,7 @@ fn index_of(segments: &[Arc<Segment>], offset: i64) -> usize {
     segments.partition_point(|s| s.base_offset <= offset).saturating_sub(1)
 }
 
-/// Replays a segment's batches from the state's end up to `end`.
+/// Replays a segment's batches from the state's end. `end` is the next segment's base offset, or the log end offset.
 pub(in crate::log) fn replay_segment(
     producers: &mut ProducerStateManager,
     segment: &Segment,
@@ -85,8 +85,8 @@ pub(in crate::log) fn replay_segment(
     let mut scan = segment.scan(first, size)?;
     let mut corruption = Vec::new();
     loop {
-        let batch = match scan.next_with_marker() {
-            Ok(batch) => batch.filter(|(header, _)| header.base_offset < end),
+        let batch = match scan.next_below(end) {
+            Ok(batch) => batch,
             Err(ReadError::Corrupt { position, .. }) => {
                 corruption.push(position);
                 // The corrupt bytes may have held a marker, so the producer state may be wrong until the log is

@@ -624,3 +624,18 @@ fn truncation_is_not_misled_by_a_corrupt_batch_that_claims_its_offset() {
         }
     }
 }
+
+#[test]
+fn producer_state_is_replayed_past_a_batch_whose_corrupt_offset_exceeds_the_log_end() {
+    let disk = disk();
+    let mut log = open(&disk, Some(0));
+    for id in 0..8 {
+        append(&mut log, producer_batch(id, 0, 0, 1));
+    }
+    let position = held(&disk)[1].position;
+    let file = disk.open(&segment_file(0, ".log"), OpenMode::ReadWrite).unwrap();
+    file.write_all_at(&65_i64.to_be_bytes(), position).unwrap();
+    log.truncate_to(7, now(2)).unwrap();
+    assert_eq!(log.log_end_offset(), 7);
+    assert!((2..7).all(|id| log.producers.get(id).is_some()));
+}
