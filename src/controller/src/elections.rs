@@ -361,7 +361,7 @@ pub(crate) fn assign_replicas_to_dirs(ctx: &Context<'_>, request: &AssignReplica
             builder.directories.insert(broker, directory);
         }));
         let is_online = registration.has_online_dir(directory);
-        let is_lost = has_lost_log(ctx, registration, request, topic.id, index, partition);
+        let is_lost = has_lost_log(registration, request, topic.id, index, partition);
         if !is_online && !is_lost {
             offline.insert((topic.id, index));
         }
@@ -418,7 +418,6 @@ pub(crate) fn assign_replicas_to_dirs(ctx: &Context<'_>, request: &AssignReplica
 
 /// Whether the broker has recreated this partition's log since it was last known to be complete.
 fn has_lost_log(
-    ctx: &Context<'_>,
     registration: &BrokerRegistration,
     request: &AssignReplicasToDirs,
     topic: Uuid,
@@ -427,9 +426,9 @@ fn has_lost_log(
 ) -> bool {
     let broker = request.broker_id;
     let Some(before) = partition.directory(broker) else { return false };
-    // A restarted broker is removed from every ISR, unless it is the last member and ELR is disabled. A broker that is
-    // otherwise in the ISR has therefore caught up since its restart.
-    if partition.isr.contains(&broker) && (partition.has_leader() || ctx.image.is_elr_enabled()) {
+    // A restarted broker is removed from every ISR, unless it is the last member and ELR is disabled at that time. ELR
+    // may have been enabled since, so only the ISR of a partition with a leader proves that the broker has caught up.
+    if partition.isr.contains(&broker) && partition.has_leader() {
         return false;
     }
     match &request.made_anew {

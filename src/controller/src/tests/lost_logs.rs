@@ -154,6 +154,21 @@ fn lost_log_is_recognized_even_if_its_directory_was_unassigned() {
 }
 
 #[test]
+fn lost_log_is_recognized_if_elr_was_enabled_after_its_broker_registered() {
+    let mut fixture = Fixture::with_topic(&[1, 2], 1);
+    fixture.set_elr(0);
+    fixture.stop(1);
+    fixture.stop(2);
+    fixture.register(2, &[0xd2], false);
+    fixture.set_elr(1);
+    fixture.assign_directory(2, 0xd2, Some(true));
+    fixture.unfence(2);
+    assert_eq!(fixture.partition().leader, -1, "broker 1 may return with records");
+    fixture.come_back(1, true);
+    assert_eq!(fixture.partition().leader, 1);
+}
+
+#[test]
 fn partially_copied_replica_does_not_replace_a_lost_leader() {
     let mut fixture = Fixture::with_topic(&[2, 1], 1);
     fixture.submit(Request::RegisterBroker(registration(3, 0x33))).unwrap();
