@@ -15,6 +15,7 @@ use super::replicas::min_isr;
 use super::world::World;
 use super::{Load, Run, Stop, TOPICS, ensure};
 use crate::model::{Batch, read_batches};
+use crate::node::dir_of;
 use bytes::Bytes;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_base::storage::Storage;
@@ -74,6 +75,8 @@ pub struct Committed {
     orphaned_by: BTreeSet<i32>,
     /// The brokers that restarted uncleanly since the last election while ELR was disabled, and so stayed eligible.
     spared: BTreeSet<i32>,
+    /// The last elected leader, if it was missing committed records.
+    short_leader: Option<i32>,
     /// Batches below the high watermark of some leader.
     pub batches: BTreeMap<i64, Arc<Batch>>,
     /// Records before this offset were deleted once. A crash may restore some of them, differently on each replica.
@@ -101,7 +104,7 @@ struct Losses {
     is_torn: bool,
     /// Whether some replica is known to be intact, so that no loss is acceptable (see `damage`).
     has_whole_copy: bool,
-    /// The last leader epoch with records, and the end, of each running replica's log.
+    /// The last leader epoch with records, and the end, of each log for which they are known.
     logs: BTreeMap<i32, (Option<i32>, i64)>,
 }
 
@@ -131,6 +134,14 @@ fn without_log(
         is_lost && !has_caught_up
     };
     after.replicas.iter().copied().filter(is_without_log).collect()
+}
+
+/// Whether a machine has no records of a partition. Reads a copy of the disk, so that the check cannot change the run.
+fn is_log_empty(machine: &Machine, topic: &str, index: i32) -> bool {
+    match machine.disk.fork().read_dir(&dir_of(&(topic.to_owned(), index))) {
+        Ok(entries) => entries.iter().all(|entry| entry.len == 0 || !entry.name.contains(".log")),
+        Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+    }
 }
 
 /// The replicas that can become leader without data loss.
@@ -185,6 +196,7 @@ impl Committed {
             answerable: eligible(&registration),
             orphaned_by: BTreeSet::new(),
             spared: BTreeSet::new(),
+            short_leader: None,
             registration,
             since: now,
             history: 0,
@@ -238,8 +250,13 @@ impl Committed {
             let was_in_doubt = !before.has_leader()
                 && !before.isr.is_empty()
                 && before.leader_recovery_state == LeaderRecoveryState::Recovering;
-            let mut gone =
-                were.difference(&are).filter(|id| after.replicas.contains(id) && has_all(id) && !was_in_doubt);
+            // If a follower rejects a leader that is missing committed records, all logs are compared.
+            let is_rejected = self.short_leader == Some(before.leader)
+                && !after.has_leader()
+                && before.leader_recovery_state == LeaderRecoveryState::Recovered
+                && after.leader_recovery_state == LeaderRecoveryState::Recovering;
+            let must_stay = |id: &&i32| after.replicas.contains(id) && has_all(id) && !was_in_doubt && !is_rejected;
+            let mut gone = were.difference(&are).filter(must_stay);
             let is_enough = after.isr.len() >= min_isr;
             ensure!(
                 (is_enough || !is_elr_on) && !is_unclean || gone.next().is_none(),
@@ -273,6 +290,7 @@ impl Committed {
         if is_elected {
             self.orphaned_by.clear();
             self.spared.clear();
+            self.short_leader = None;
         }
         if is_unclean {
             self.begins_after.get_or_insert(self.history);
@@ -305,6 +323,7 @@ impl Committed {
         let parted_at = held.iter().find(|batch| !is_same(batch)).map_or(end, |batch| batch.base);
         let lost = self.batches.split_off(&parted_at);
         self.has_lost |= !lost.is_empty();
+        self.short_leader = (!lost.is_empty()).then_some(id);
         // A log that restarted inside another replica's batch has different batch boundaries, so batches that the new
         // leader does not have are dropped.
         self.batches.retain(|base, batch| {
@@ -450,7 +469,11 @@ impl World {
             };
             // A replica may be elected for the log that it has reported, just after its process has ended.
             let reported = |id: i32| self.truth.log_ends.get(&(id, *key)).copied().filter(|_| id == after.leader);
-            let log_of = |id: &i32| Some((*id, self.last_of(*id, *key).or_else(|| reported(*id))?));
+            // Any other log that is not open may be longer than a leader's lost one, unless it is empty.
+            let is_lost = self.machines.iter().any(|it| it.id == after.leader && it.lost.contains_key(key));
+            let is_empty = |id: i32| is_log_empty(&self.machines[id as usize - 1], &topic.name, key.1);
+            let closed = |id: i32| reported(id).or_else(|| (is_lost && is_empty(id)).then_some((None, 0)));
+            let log_of = |id: &i32| Some((*id, self.last_of(*id, *key).or_else(|| closed(*id))?));
             let logs = after.replicas.iter().filter_map(log_of).collect();
             let Some(known) = self.truth.partitions.get_mut(key) else {
                 let new = Committed::new(topic.name.to_string(), self.is_compacted(&topic.name), after.clone(), now);
