@@ -1,8 +1,9 @@
 """Tests valid and invalid settings on one node with a directory as its store."""
 
 from compat import process, replies, tools
-from compat.harness import OTTLA, Case, temporary_process
+from compat.harness import OTTLA, Process, temporary_process
 from compat.nodes import ottla_binary
+from compat.runner import Case
 
 from . import segments
 from .stage import EARLIEST, TOPIC, TieredCluster
@@ -23,16 +24,22 @@ def refusals(case: Case) -> None:
         overrides = [word for key, value in settings.items() for word in ("--override", f"{key}={value}")]
         return [*process.any_port(), *overrides]
 
+    def is_rejected(what: str, settings: dict[str, str], key: str) -> None:
+        node = Process(case.directory(), arguments(settings), {})
+        case.stack.callback(node.kill)
+        code, is_ready = node.launch().ended(), (node.home / "ready").exists()
+        case.check(what, code == 1 and key in node.log() and not is_ready, f"exit code {code}: {node.log()[-400:]}")
+
     with Directory() as store:
         good = {**aiven_settings("filesystem.FileSystemStorage"), "rsm.config.storage.root": str(store.root)}
         with temporary_process(*arguments(good)) as node:
             case.check("Aiven's keys start a node, without a warning", " WARN " not in node.log(), node.log())
         for key, value in REFUSED.items():
-            process.refusal(case.report, f"{key}={value}", arguments({**good, key: value}), [key])
+            is_rejected(f"{key}={value}", {**good, key: value}, key)
         for url in (f"tape://{store.root}", "no url"):
-            process.refusal(case.report, f"{URL}={url}", arguments({URL: url}), [URL])
+            is_rejected(f"{URL}={url}", {URL: url}, URL)
         switch = {"remote.log.storage.system.enable": "true"}
-        process.refusal(case.report, "tiered storage without a store", arguments(switch), [URL])
+        is_rejected("tiered storage without a store", switch, URL)
 
 
 def one_setting(case: Case) -> None:
