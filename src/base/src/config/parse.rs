@@ -355,11 +355,14 @@ mod tests {
     use crate::config::layers::Origin;
 
     #[test]
-    fn the_errors_of_the_protocol_map_hide_joined_secrets() {
+    fn the_errors_of_address_lists_and_the_protocol_map_hide_joined_secrets() {
         for (key, value) in [
             ("listeners", "A://h:1 ssl.key.password=x,private"),
             ("listener.security.protocol.map", "A:SSL ssl.key.password=private"),
             ("listener.security.protocol.map", "A:SSL ssl.key.password=x,private"),
+            ("controller.quorum.voters", "1@h:1 ssl.key.password=private"),
+            ("controller.quorum.voters", "1@h:1 ssl.key.password=x@y,private@h:2"),
+            ("controller.quorum.bootstrap.servers", "h:1 ssl.key.password=private"),
         ] {
             let mut settings = Settings::default();
             for (key, value) in

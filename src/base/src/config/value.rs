@@ -23,6 +23,16 @@ impl ConfigError {
         let message = if shown == value { message.to_string() } else { message.to_string().replace(&value, &shown) };
         ConfigError(format!("Invalid value {shown} for configuration {name}: {message}"))
     }
+
+    /// Replaces the error about a list of addresses if the list contains a secret. The error may quote any part of it,
+    /// because a secret can contain commas.
+    fn without_secrets(self, name: &str, entries: &[String]) -> ConfigError {
+        let list = entries.join(",");
+        if super::redaction::shown(name, &list) == list {
+            return self;
+        }
+        ConfigError::invalid(name, list, "Failed to parse the addresses")
+    }
 }
 
 /// A parsed value. Null is the `None` of an `Option<Value>`.
@@ -345,6 +355,10 @@ pub struct Voter {
 
 /// `QuorumConfig.parseVoterConnections`, without its check for routable addresses. A later entry of the same id wins.
 pub fn parse_voters(entries: &[String]) -> Result<Vec<Voter>, ConfigError> {
+    voters(entries).map_err(|error| error.without_secrets("controller.quorum.voters", entries))
+}
+
+fn voters(entries: &[String]) -> Result<Vec<Voter>, ConfigError> {
     let mut voters: Vec<Voter> = Vec::new();
     for entry in entries {
         const FORM: &str = "Each entry should be in the form `{id}@{host}:{port}`.";
@@ -381,7 +395,8 @@ pub fn parse_bootstrap_servers(entries: &[String]) -> Result<Vec<(String, u16)>,
         })?;
         Ok((host, port?))
     };
-    entries.iter().map(parse).collect()
+    let servers: Result<_, ConfigError> = entries.iter().map(parse).collect();
+    servers.map_err(|error| error.without_secrets("controller.quorum.bootstrap.servers", entries))
 }
 
 /// `Utils.getHost` and `getPort`. `None` when the form is wrong; the inner error when the port is out of range (Kafka's
