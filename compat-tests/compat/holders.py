@@ -19,11 +19,13 @@ import time
 import urllib.request
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import takewhile
 from pathlib import Path
 
 from . import capabilities, first_use, nodes
 from .first_use import Program
 from .strict_probe import NOTICE, is_strict
+from .waiting import until
 
 AWKWARD = """a b='c' "d" $HOME;--e"""
 
@@ -294,7 +296,11 @@ def strict_mode_follows_the_option_and_then_the_variable(holder: Holder) -> None
 
 
 def a_lenient_response_gives_one_notice(holder: Holder) -> None:
-    def notices(client_id: str, lines: str, **env: str) -> int:
+    def has_logged(process: subprocess.Popen[str], request: str) -> bool:
+        print(request, file=process.stdin, flush=True)
+        return "(ottla.strict)" in "".join(takewhile(lambda line: line != "idle\n", process.stdout))
+
+    def notices(client_id: str, lines: str, *logs: str, **env: str) -> int:
         # A new session has no terminal, which some packages prefer to standard error.
         with subprocess.Popen(holder.command, env=holder.env | env, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                               stderr=subprocess.PIPE, text=True, start_new_session=True) as process:
@@ -302,14 +308,16 @@ def a_lenient_response_gives_one_notice(holder: Holder) -> None:
                 # In a cluster, two nodes log the notice, and the first node does not.
                 for address in process.stdout.readline().strip().split(",")[-2:]:
                     is_strict(address, client_id)
+                # A node writes its log after the response, so an immediate kill could lose the line.
+                until("the nodes have logged the notice", lambda: all(has_logged(process, log) for log in logs))
                 _, said = process.communicate(lines + "stop\nend\n", first_use.PATIENCE_SECONDS)
             finally:
                 process.kill()
         assert process.returncode == 0 and all(map(NOTICE.match, said.splitlines())), said
         return len(said.splitlines())
 
-    assert notices("kafkajs", "restart\n") == 1
-    assert notices("kafkajs", "stop\n", NODES="3") == 1
+    assert notices("kafkajs", "restart\n", "log") == 1
+    assert notices("kafkajs", "stop\n", "log 2", "log 3", NODES="3") == 1
     assert notices("kafkajs", "", STRICT="true") == 0
     assert notices("rdkafka", "") == 0
 
