@@ -424,19 +424,22 @@ pub(super) fn dotted(name: &str) -> String {
     name.to_lowercase().replace('_', ".").replace("...", "-").replace("..", "_")
 }
 
-/// Adds to an error where its keys were set.
+/// Adds to an error where its keys were set, and hides a secret that is joined to one of their values.
 pub(super) fn locate<'a>(
     error: ConfigError,
     settings: &Settings,
     keys: impl IntoIterator<Item = &'a str>,
 ) -> ConfigError {
-    let places: Vec<String> = keys
+    let set = |key| Some((key, settings.get(key).filter(|setting| setting.origin != Origin::Default)?));
+    let set: Vec<_> = keys.into_iter().filter_map(set).collect();
+    let plain = set.iter().filter(|(key, _)| !is_secret(key));
+    let error = plain.fold(error, |error, (key, setting)| error.without_joined_secret(key, &setting.value));
+    let places: Vec<String> = set
         .into_iter()
-        .filter_map(|key| {
-            let setting = settings.get(key).filter(|setting| setting.origin != Origin::Default)?;
+        .map(|(key, setting)| {
             let value = if is_secret(key) { "[hidden]".to_owned() } else { super::secrets::shown(key, &setting.value) };
             let origin = if value == setting.value { setting.origin.clone() } else { setting.origin.without_value() };
-            Some(format!("{key}={value} was set {origin}"))
+            format!("{key}={value} was set {origin}")
         })
         .collect();
     if places.is_empty() || !settings.has_error_details() {

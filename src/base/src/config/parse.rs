@@ -355,7 +355,7 @@ mod tests {
     use crate::config::layers::Origin;
 
     #[test]
-    fn the_errors_of_address_lists_and_the_protocol_map_hide_joined_secrets() {
+    fn the_errors_of_parsers_hide_joined_secrets() {
         for (key, value) in [
             ("listeners", "A://h:1 ssl.key.password=x,private"),
             ("listener.security.protocol.map", "A:SSL ssl.key.password=private"),
@@ -363,6 +363,8 @@ mod tests {
             ("controller.quorum.voters", "1@h:1 ssl.key.password=private"),
             ("controller.quorum.voters", "1@h:1 ssl.key.password=x@y,private@h:2"),
             ("controller.quorum.bootstrap.servers", "h:1 ssl.key.password=private"),
+            ("max.connections.per.ip.overrides", "h:1 ssl.key.password=private"),
+            ("inter.broker.listener.name", "A ssl.key.password=private"),
         ] {
             let mut settings = Settings::default();
             for (key, value) in
@@ -371,7 +373,13 @@ mod tests {
                 settings.set(key, value, Origin::Dynamic);
             }
             let ConfigError(message) = BrokerConfig::new(settings).unwrap_err();
-            assert!(message.contains("password=[hidden]") && !message.contains("private"), "{message}");
+            assert!(message.contains("password=[hidden]") && !message.to_lowercase().contains("private"), "{message}");
         }
+    }
+
+    #[test]
+    fn voters_with_schemes_are_not_taken_for_a_login() {
+        let ConfigError(message) = parse_voters(&["1@C://a:1".into(), "2@C://b".into()]).unwrap_err();
+        assert!(message.starts_with("Failed to parse host name from entry 2@C://b "), "{message}");
     }
 }

@@ -23,6 +23,11 @@ pub fn shown_address(address: &str) -> String {
     }
 }
 
+/// Whether a secret setting is on the line of `value`, which is usually a missing line break.
+pub(super) fn has_joined_secret(value: &str) -> bool {
+    without_joined_secrets(value) != value
+}
+
 /// Hides everything after the name of a secret, as in `SASL_SSL sasl.jaas.config=…`.
 fn without_joined_secrets(value: &str) -> String {
     const ENDS: [&str; 11] = [

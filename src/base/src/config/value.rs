@@ -24,14 +24,13 @@ impl ConfigError {
         ConfigError(format!("Invalid value {shown} for configuration {name}: {message}"))
     }
 
-    /// Replaces the error about a list of addresses if the list contains a secret. The error may quote any part of it,
-    /// because a secret can contain commas.
-    fn without_secrets(self, name: &str, entries: &[String]) -> ConfigError {
-        let list = entries.join(",");
-        if super::redaction::shown(name, &list) == list {
+    /// Replaces an error about the setting `name` if its value has a secret joined to it. A parser splits and converts
+    /// the value, so the error may quote any part of the secret, in any form.
+    pub(super) fn without_joined_secret(self, name: &str, value: &str) -> ConfigError {
+        if !super::redaction::has_joined_secret(value) {
             return self;
         }
-        ConfigError::invalid(name, list, "Failed to parse the addresses")
+        ConfigError::invalid(name, value, "Each setting must be on a line of its own")
     }
 }
 
@@ -355,7 +354,7 @@ pub struct Voter {
 
 /// `QuorumConfig.parseVoterConnections`, without its check for routable addresses. A later entry of the same id wins.
 pub fn parse_voters(entries: &[String]) -> Result<Vec<Voter>, ConfigError> {
-    voters(entries).map_err(|error| error.without_secrets("controller.quorum.voters", entries))
+    voters(entries).map_err(|error| error.without_joined_secret("controller.quorum.voters", &entries.join(",")))
 }
 
 fn voters(entries: &[String]) -> Result<Vec<Voter>, ConfigError> {
@@ -396,7 +395,7 @@ pub fn parse_bootstrap_servers(entries: &[String]) -> Result<Vec<(String, u16)>,
         Ok((host, port?))
     };
     let servers: Result<_, ConfigError> = entries.iter().map(parse).collect();
-    servers.map_err(|error| error.without_secrets("controller.quorum.bootstrap.servers", entries))
+    servers.map_err(|error| error.without_joined_secret("controller.quorum.bootstrap.servers", &entries.join(",")))
 }
 
 /// `Utils.getHost` and `getPort`. `None` when the form is wrong; the inner error when the port is out of range (Kafka's
