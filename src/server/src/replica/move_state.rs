@@ -95,7 +95,7 @@ pub(super) struct Moves {
     pub found: Mutex<BTreeMap<(String, i32), Vec<FoundFuture>>>,
     /// The preferred directories of partitions that do not exist on this node yet.
     pub preferred: Mutex<Table<(String, i32), usize, PREFERRED_MAX>>,
-    /// Serializes AlterReplicaLogDirs requests.
+    /// Serializes AlterReplicaLogDirs requests and the ends of failed moves.
     pub altering: Mutex<()>,
     pub changed: Notify,
     pub stopping: AtomicBool,

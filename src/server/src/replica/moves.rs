@@ -8,7 +8,7 @@
 //! Invariants
 //! - One move per replica. Its log is not compacted meanwhile.
 //! - The target directory's checkpoints know the log's start before the log is live there.
-//! - Locks in this order: `ReplicaManager::logs`, a move's future log, the partition's owner.
+//! - Locks in this order: `altering`, `ReplicaManager::logs`, a move's future log, the partition's owner.
 //! - After a transient failure, a move is retried once the others have had their turn. After a disk failure, its future
 //!   log is kept, and a new request or the next startup resumes it. Cancelling a move removes its future log.
 

@@ -146,9 +146,15 @@ impl ReplicaManager {
     /// Ends a move after a disk error. The partial future log is kept until the move is requested again or the node
     /// restarts.
     pub(in crate::replica) fn drop_move(&self, this: &Arc<Move>) {
+        // A new request must find either this move or its future log. Otherwise it would start a second copy.
+        let _one = self.moves.altering.lock();
         self.moves.forget(this);
         let was = std::mem::replace(&mut *this.future.lock(), Future::Ended);
-        if !matches!(was, Future::Ended) && !this.is_cancelled.load(Ordering::Acquire) {
+        if matches!(was, Future::Ended) {
+            // Compaction may be paused again, for a later move.
+            return;
+        }
+        if !this.is_cancelled.load(Ordering::Acquire) {
             let clean = match was {
                 Future::Open(mut future) if !self.directories().is_offline(this.target) => {
                     future.log_mut().close_clean(self.clock.now()).is_ok()
