@@ -10,6 +10,12 @@ if [ -d /opt/ottla ]; then
         mkdir -p "/mnt/kafka/kafka-operational-logs/$level"
         ln -sf /mnt/kafka/server-start-stdout-stderr.log "/mnt/kafka/kafka-operational-logs/$level/server.log"
     done
+    if [ "$name" = kafka-server-start.sh ]; then
+        # Both variables come from `overrides` in tests.toml. No argument contains a space.
+        sleep "$BROKER_DELAY_SECONDS"
+        # shellcheck disable=SC2086
+        set -- "$@" $BROKER_ARGUMENTS
+    fi
 fi
 # Tests fail a disk with chmod, which has no effect on a process with these capabilities.
 capabilities=-dac_override,-dac_read_search

@@ -44,5 +44,12 @@ class KafkaSystem(unittest.TestCase):
         self.assertEqual(len(Lists([], [], []).sample(sizes)), 1)
         self.assertEqual(lists.unused(known), ["size=9", "Quota"])
 
+    def test_an_override_reaches_only_its_tests(self):
+        lists = Lists([], [], [], [Entry("Streams", "", setting="plugin="), Entry("Down", "", delay_seconds=6)])
+        for name, arguments, delay in [("StreamsDown", "--override plugin=", "6"), ("Quota", "", "0")]:
+            expected = {"BROKER_ARGUMENTS": arguments, "BROKER_DELAY_SECONDS": delay}
+            self.assertEqual(lists.broker_variables(system_test(name)), expected)
+        self.assertEqual(lists.unused([system_test("Streams")]), ["Down"])
+
     def test_every_exclusion_names_its_reason_and_its_failure(self):
         self.assertEqual([it.tests for it in catalog.read_lists().excluded if not (it.reason and it.failure)], [])

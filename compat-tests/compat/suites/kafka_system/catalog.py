@@ -6,7 +6,7 @@ import json
 import logging
 import re
 import tomllib
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -64,12 +64,15 @@ class Entry:
     failure: str = ""
     on_kafka: bool = False
     unless: str = ""
+    setting: str = ""
+    delay_seconds: int = 0
 
     def matches(self, test: SystemTest) -> bool:
         return bool(re.search(self.tests, test.name))
 
-    def applies_to(self, target: str) -> bool:
-        is_lifted = self.unless and not capabilities.error_of("unshare", "--net", "sh", "-c", self.unless)
+    def applies_to(self, target: str, source: Path) -> bool:
+        in_checkout = ["unshare", "--net", f"--wd={source}", "sh", "-c"]
+        is_lifted = self.unless and not capabilities.error_of(*in_checkout, self.unless)
         return (target == OTTLA or self.on_kafka) and not is_lifted
 
 
@@ -78,11 +81,12 @@ class Lists:
     out_of_scope: list[Entry]
     parameters: list[Entry]
     excluded: list[Entry]
+    overrides: list[Entry] = field(default_factory=list)
 
     def unused(self, tests: list[SystemTest]) -> list[str]:
         """Returns the patterns that match nothing. An exclusion is checked only if one of its tests runs by default."""
         chosen = self.sample(self.in_scope(tests))
-        pairs = [(self.out_of_scope, tests), (self.parameters, chosen), (self.excluded, chosen)]
+        pairs = [(self.out_of_scope, tests), (self.parameters, chosen), (self.excluded + self.overrides, chosen)]
         return [entry.tests for entries, among in pairs for entry in entries if not any(map(entry.matches, among))]
 
     def in_scope(self, tests: list[SystemTest]) -> list[SystemTest]:
@@ -100,8 +104,16 @@ class Lists:
             chosen += [it for it in sets if any(e.matches(it) for e in self.parameters)] or [min(sets, key=rank)]
         return chosen
 
-    def exclusion(self, test: SystemTest, target: str) -> Entry | None:
-        return next((entry for entry in self.excluded if entry.matches(test) and entry.applies_to(target)), None)
+    def exclusion(self, test: SystemTest, target: str, source: Path) -> Entry | None:
+        return next((it for it in self.excluded if it.matches(test) and it.applies_to(target, source)), None)
+
+    def broker_variables(self, test: SystemTest) -> dict[str, str]:
+        """Returns the environment variables that tell broker.sh how to start Ottla in this test."""
+        entries = [entry for entry in self.overrides if entry.matches(test)]
+        return {
+            "BROKER_ARGUMENTS": " ".join(f"--override {entry.setting}" for entry in entries if entry.setting),
+            "BROKER_DELAY_SECONDS": str(sum(entry.delay_seconds for entry in entries)),
+        }
 
 
 def read_lists() -> Lists:

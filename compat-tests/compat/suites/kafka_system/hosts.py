@@ -1,7 +1,7 @@
 """Process 1 of a test's namespaces: it starts the nodes, and runs ducktape. Everything ends with this process.
 
 It runs in the test's directory. Its arguments are the number of nodes, ducktape's symbol for the test, and a NAME=PATH
-for each folder that the nodes see in /opt.
+for each folder that the nodes see in /opt. The nodes also get its environment variables that start with BROKER_.
 """
 
 import functools
@@ -49,7 +49,9 @@ def main(count: str, symbol: str, *folders: str) -> int:
     (home / "cluster.json").write_text(json.dumps({"nodes": nodes}))
     options = ["--cluster", "ducktape.cluster.json.JsonCluster", "--cluster-file", "cluster.json"]
     options += ["--results-root", "results", "--test-runner-timeout", str(1000 * TEST_SECONDS_MAX)]
-    return subprocess.call([sys.executable, "-m", "ducktape", *options, symbol])
+    # Ducktape runs keytool ten times for each client with TLS, which some tests expect to start in 20 seconds.
+    environment = os.environ | {"JAVA_TOOL_OPTIONS": JVM_FLAGS}
+    return subprocess.call([sys.executable, "-m", "ducktape", *options, symbol], env=environment)
 
 
 def create_network(home: Path, addresses: dict[str, str]) -> None:
@@ -75,6 +77,7 @@ def configure_ssh(folder: Path) -> Path:
     Path("/run/sshd").mkdir(0o755)
     cache.command(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", folder / "key"])
     (folder / "passwd").write_text("root:*:0:0::/tmp:/bin/bash\nsshd:*:65534:65534::/run/sshd:/bin/false\n")
+    variables = NODE_VARIABLES | {name: value for name, value in os.environ.items() if name.startswith("BROKER_")}
     settings = {
         "HostKey": "/opt/ssh/key",
         "AuthorizedKeysFile": "/opt/ssh/key.pub",
@@ -84,7 +87,7 @@ def configure_ssh(folder: Path) -> Path:
         "LogLevel": "FATAL",
         "MaxSessions": "100",
         "Subsystem": "sftp internal-sftp",
-        "SetEnv": " ".join(f'"{name}={value}"' for name, value in NODE_VARIABLES.items()),
+        "SetEnv": " ".join(f'"{name}={value}"' for name, value in variables.items()),
     }
     # Since version 9.8, sshd is several programs.
     for part in ("session", "auth"):

@@ -48,8 +48,8 @@ def installed(source: Path, target: str) -> Iterator[Software]:
         "openssh": cache.unpacked_debian_package("openssh-server"),
         "commands": FILES / "bin",
     }
-    inputs = [FILES / "node.sh", Path(__file__).with_name("hosts.py"), *installation.files_in(FILES, ["bin"])]
-    inputs += installation.files_in(source, ["tests/kafkatest"])
+    inputs = [FILES / "node.sh", FILES / "tests.toml", Path(__file__), Path(hosts.__file__)]
+    inputs += [*installation.files_in(FILES, ["bin"]), *installation.files_in(source, ["tests/kafkatest"])]
     with tempfile.TemporaryDirectory() as copy:
         if target == OTTLA:
             # The tests get a copy, because a run lasts longer than the time between two builds.
@@ -60,7 +60,7 @@ def installed(source: Path, target: str) -> Iterator[Software]:
         yield Software(source, folders, cache.digest(home.name, *inputs))
 
 
-def run(case: Case, test: SystemTest, software: Software) -> Result:
+def run(case: Case, test: SystemTest, software: Software, broker_variables: dict[str, str]) -> Result:
     home = case.directory()
     # Ducktape needs the tests below its working directory, and Connect's tests look for their jars there.
     (home / "tests").symlink_to(software.source / "tests")
@@ -72,7 +72,7 @@ def run(case: Case, test: SystemTest, software: Software) -> Result:
     variables = {name: os.environ[name] for name in ("PATH", "PYTHONPATH")}
     variables |= {"HOME": str(home), "TMPDIR": str(home), "PYTHONDONTWRITEBYTECODE": "1"}
     begin = time.monotonic()
-    ducktape = case.client(command, cwd=home, env=variables)
+    ducktape = case.client(command, cwd=home, env=variables | broker_variables)
     # A hang becomes a result too, so that `--resume` does not retry it.
     with contextlib.suppress(subprocess.TimeoutExpired):
         ducktape.process.wait(2 * hosts.TEST_SECONDS_MAX)

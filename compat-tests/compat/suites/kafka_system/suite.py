@@ -22,10 +22,11 @@ def tests(run: Run) -> list[Test]:
         if test.is_ignored:
             verdicts[test.name] = Verdict.IGNORED
             raise Skipped("Kafka has turned this test off with @ignore")
-        software, exclusion = run.shared(stage.installed, source, run.target), lists.exclusion(test, run.target)
+        software = run.shared(stage.installed, source, run.target)
+        exclusion = lists.exclusion(test, run.target, source)
         result = results.load(run.target, test.name) if run.options.resume else None
         if not (result and result.still_holds(exclusion, software.fingerprint)):
-            result = stage.run(case, test, software)
+            result = stage.run(case, test, software, lists.broker_variables(test))
             # Under --repeat, a later pass does not replace a failure.
             if verdicts.get(test.name) != Verdict.FAILED:
                 results.store(run.target, test.name, result)
