@@ -2,12 +2,14 @@
 
 use crate::client::Client;
 use crate::fixture::*;
+use crate::security;
 use crate::transactions::Producer;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::*;
 use ottla_base::errors::KafkaError;
 use ottla_broker::boot::{Options, configuration};
 use ottla_broker::node::as_version;
+use ottla_metadata::acl::{Operation, Permission, ResourceType};
 use tempfile::TempDir;
 
 const UNKNOWN_TOPIC: i16 = 3;
@@ -67,6 +69,25 @@ fn asking_for_a_deleted_topic_recreates_it_at_once() {
     assert_eq!(metadata(&mut client, "t", 12), UNKNOWN_TOPIC);
     let created = client.call(&create_request("t", 1, &[]), 7);
     assert_eq!(created.topics[0].error_code, KafkaError::TopicAlreadyExists.code());
+}
+
+#[test]
+fn a_hidden_topic_needs_the_permission_to_create_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut options = Broker::options(dir.path(), security::SETTINGS);
+    options.environment.push(("OTTLA_STRICT".into(), "1".into()));
+    let broker = Broker::of(options);
+    let [mut admin, mut alice] = ["admin", "alice"].map(|user| security::connect_at(broker.address, user));
+    let acl = security::acl(Permission::Allow, "alice", Operation::Describe, ResourceType::Topic, "*");
+    assert_eq!(admin.call(&CreateAclsRequest::default().with_creations(vec![acl]), 3).results[0].error_code, 0);
+    // On a stalled machine the topic is visible already, so the test may need another one.
+    wait_for("a request for a hidden topic", || {
+        let topic = unique("t");
+        assert_eq!(metadata(&mut admin, &topic, 12), UNKNOWN_TOPIC);
+        let error = metadata(&mut alice, &topic, 12);
+        assert!([0, KafkaError::TopicAuthorizationFailed.code()].contains(&error), "{error}");
+        error != 0
+    });
 }
 
 #[test]

@@ -28,9 +28,7 @@ use ottla_base::clock::Now;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
 use ottla_base::sync::Mutex;
-use ottla_chaos::races::Access;
 use ottla_diagnostics::Cause;
-use ottla_metadata::MetadataImage;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::api::{Listener, PEER};
 use ottla_protocol::frame::finish_frame;
@@ -364,11 +362,6 @@ impl RequestContext {
         let Some(tap) = &self.tap else { return Ok(()) };
         tap.meet(self.node(), &self.header, self.connection.peer, target)?;
         Racing::of(self).map_or(Ok(()), |racing| racing.check_target(target))
-    }
-
-    /// Returns the metadata to describe: the current image, or an older one if the request loses an injected race.
-    pub(crate) fn described_image<'n>(&self, accesses: impl IntoIterator<Item = Access<'n>>) -> Arc<MetadataImage> {
-        Racing::of(self).map_or_else(|| self.node().metadata.image_full(), |racing| racing.image(accesses))
     }
 
     /// Whether the node acts as an older release, which lists the APIs of this feature and has it switched off.

@@ -9,6 +9,7 @@
 
 use super::acl_codes;
 use super::context::{API_VERSIONS_KEY, Api, ConnectionInfo, Forwarding, Permissions, RequestContext, Spent};
+use super::intercept::{self, OnResponse};
 use super::own_fields::Exchange;
 use super::reply::{HandlerFuture, Reply, throttle_time_in};
 use crate::controller::envelope::Body;
@@ -162,10 +163,45 @@ pub(super) fn peek<R: Decodable>(context: &RequestContext, body: &Bytes) -> Opti
     R::decode(&mut body.clone(), context.version()).ok()
 }
 
+/// Decodes a request, and shows it to its adapter. Returns what that adapter does with the response.
+#[inline]
+pub(super) fn decode<R: Decodable + 'static>(
+    context: &RequestContext,
+    mut body: Bytes,
+) -> Option<(R, Option<OnResponse>)> {
+    let (api, version) = (context.header.api_key, context.version());
+    let request = R::decode(&mut body, version)
+        .map_err(|error| tracing::debug!(api, version, %error, "request cannot be decoded"))
+        .ok()?;
+    let on_response = intercept::adapt(context, &request);
+    Some((request, on_response))
+}
+
 /// Decodes a request with kafka-protocol, runs `handle`, encodes what it returns.
+pub(super) fn run<Req, Resp, Fut>(
+    context: RequestContext,
+    body: Bytes,
+    handle: fn(RequestContext, Req) -> Fut,
+) -> HandlerFuture
+where
+    Req: Decodable + Send + 'static,
+    Resp: Encodable + Send + 'static,
+    Fut: Future<Output = Resp> + Send + 'static,
+{
+    let Some((request, on_response)) = decode(&context, body) else {
+        return Box::pin(std::future::ready(Reply::Close("request cannot be decoded")));
+    };
+    Box::pin(async move {
+        let mut response = handle(context.clone(), request).await;
+        on_response.into_iter().for_each(|adapter| adapter(&context, &mut response));
+        context.reply(&response)
+    })
+}
+
+/// Runs `handle` like a handler of Ottla's own, but without an adapter.
 pub fn typed<Req, Resp, Fut>(
     context: RequestContext,
-    mut body: Bytes,
+    body: Bytes,
     handle: fn(RequestContext, Req) -> Fut,
 ) -> HandlerFuture
 where
@@ -173,14 +209,9 @@ where
     Resp: Encodable + Send,
     Fut: Future<Output = Resp> + Send + 'static,
 {
-    let request = match Req::decode(&mut body, context.version()) {
-        Ok(request) => request,
-        Err(error) => {
-            tracing::debug!(api = context.header.api_key, version = context.version(), %error, "request cannot be decoded");
-            return Box::pin(std::future::ready(Reply::Close("request cannot be decoded")));
-        }
-    };
+    let request = peek(&context, &body);
     Box::pin(async move {
+        let Some(request) = request else { return Reply::Close("request cannot be decoded") };
         let response = handle(context.clone(), request).await;
         context.reply(&response)
     })

@@ -5,10 +5,11 @@
 //! - [`connection`] orders the requests between `input` and [`output`]. [`request_time`] measures them, and [`tap`]
 //!   shows them to the test controls and the web UI.
 //! - [`routing`] finds a request's API, and [`handlers`] has one file for each. [`schema_registry`] reaches `_schemas`.
-//! - [`eviction`] removes a group member for a test.
-//! - `chaos` carries out the faults of `--chaos`.
+//! - [`dispatch`] starts a request, here or at the controller.
+//! - `intercept` stands between the handlers and the features for tests.
+//! - `chaos` carries out the faults of `--chaos`, and [`eviction`] removes a group member for a test.
 //! - `logged` records each rejection with its cause (`causes`), and `observe` shows requests to the diagnoses.
-//! - [`dispatch`] starts a request, here or at the controller. [`context`] is what a request knows, and an API's entry.
+//! - [`context`] is what a request knows, and an API's entry.
 //!
 //! The table of APIs is `server::registry` of `ottla-broker`, which passes it to the listeners.
 //!
@@ -25,6 +26,7 @@ pub mod eviction;
 mod faults;
 pub mod handlers;
 mod input;
+mod intercept;
 pub mod listener;
 pub mod listeners;
 mod logged;

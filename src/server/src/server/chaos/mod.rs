@@ -1,4 +1,4 @@
-//! Carries out the faults that `ottla-chaos` plans. Handlers call it with requests that they have authorized.
+//! Carries out the faults that `ottla-chaos` plans. `intercept` calls it with authorized requests.
 //! `producers` and `consumers` have the triggers, and `attempt` has the actions that they share. `members` evicts,
 //! based on the `histories` of all brokers.
 //!

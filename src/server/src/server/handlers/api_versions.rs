@@ -14,7 +14,6 @@
 
 use super::{RequestContext, text, typed_api};
 use crate::node::as_version;
-use crate::server::observe::Observing;
 use ottla_base::errors::KafkaError;
 use ottla_metadata::VersionRange;
 use ottla_metadata::features::{KRAFT_VERSION, supported_features};
@@ -26,9 +25,6 @@ typed_api!("ApiVersions", 0..=5, ApiVersionsRequest, handle; everybody);
 async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVersionsResponse {
     let node = context.node();
     let version = context.version();
-    if let Some(observing) = Observing::of(&context) {
-        observing.asked_for_api_versions(version);
-    }
     let refused = |error: KafkaError| ApiVersionsResponse { error_code: error.code(), ..Default::default() };
     if version >= 3 {
         let name = request.client_software_name.as_str();

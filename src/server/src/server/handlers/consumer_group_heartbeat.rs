@@ -7,9 +7,9 @@
 //! Versions
 //! - 1: patterns; the member makes its own id.
 
-use super::{RequestContext, ask_coordinator, text, typed_api};
+use super::{RequestContext, text, typed_api};
 use crate::coordinator::re2;
-use crate::server::chaos;
+use crate::server::intercept;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_coordinator::group::consumer::api::{Heartbeat, HeartbeatResult, ResolvedRegexes};
@@ -34,7 +34,7 @@ async fn handle(context: RequestContext, request: ConsumerGroupHeartbeatRequest)
         Ok(HeartbeatResult { member_id, member_epoch, heartbeat_interval_ms, assignment, regexes_to_resolve }) => {
             response.member_id = Some(text(member_id));
             response.member_epoch = member_epoch;
-            response.heartbeat_interval_ms = chaos::heartbeat_interval_ms(&context, heartbeat_interval_ms);
+            response.heartbeat_interval_ms = heartbeat_interval_ms;
             response.assignment = assignment.map(|topics| {
                 let topic = |(id, partitions)| TopicPartitions::default().with_topic_id(id).with_partitions(partitions);
                 Assignment::default().with_topic_partitions(topics.into_iter().map(topic).collect())
@@ -85,11 +85,8 @@ async fn ask(
             .map(|topics| topics.into_iter().map(|it| (it.topic_id, it.partitions)).collect()),
     };
     let heartbeat = GroupRequest::ConsumerHeartbeat(context.group_context(), Box::new(heartbeat));
-    match ask_coordinator(context, group_id, heartbeat).await {
-        Ok(GroupResponse::ConsumerHeartbeat(answer)) => {
-            context.on_member_answered(group_id, &request.member_id);
-            answer.map_err(|it| context.for_member(request.member_epoch, it))
-        }
+    match intercept::ask_as_member(context, group_id, heartbeat).await {
+        Ok(GroupResponse::ConsumerHeartbeat(answer)) => answer,
         Ok(_) => Err(ApiError::bare(KafkaError::UnknownServerError)),
         Err(error) => Err(ApiError::bare(error)),
     }

@@ -5,8 +5,8 @@
 //!   Clients probe for that error.
 
 use super::{RequestContext, refusals, text, typed_api};
+use crate::server::intercept::{Access, View};
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_chaos::races::Access;
 use ottla_metadata::acl::{Acl, Filter};
 use ottla_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use ottla_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
@@ -25,9 +25,9 @@ async fn handle(context: RequestContext, request: DescribeAclsRequest) -> Descri
         [request.resource_type_filter, request.pattern_type_filter, request.operation, request.permission_type],
         texts,
     );
-    let image = context.described_image([Access::Acls]);
+    let view = View::of(&context).describing([Access::Acls]);
     let mut patterns: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for acl in image.acls().map(|record| Acl::of(record)).filter(|acl| filter.matches(acl)) {
+    for acl in view.image().acls().map(|record| Acl::of(record)).filter(|acl| filter.matches(acl)) {
         let entry = AclDescription::default().with_principal(text(acl.principal)).with_host(text(acl.host));
         let entry = entry.with_operation(acl.operation.code()).with_permission_type(acl.permission.code());
         patterns.entry((acl.resource_type, acl.name, acl.pattern_type)).or_default().push(entry);

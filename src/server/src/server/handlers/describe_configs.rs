@@ -12,10 +12,10 @@ use super::{
     with_default_message,
 };
 use crate::node::configs;
+use crate::server::intercept::{Access, View};
 use ottla_base::config::describe::DescribedConfig;
 use ottla_base::config::{Scope, documentation};
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_chaos::races::Access;
 use ottla_controller::topics::validate_topic_name;
 use ottla_metadata::acl::Operation;
 use ottla_metadata::image::ConfigResource;
@@ -83,7 +83,8 @@ async fn handle(context: RequestContext, request: DescribeConfigsRequest) -> Des
 fn describe(context: &RequestContext, kind: i8, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
     context.authorize(Operation::DescribeConfigs, owner_of_config(kind, name)).map_err(with_default_message)?;
     let node = context.node();
-    let image = context.described_image((kind == ConfigResource::TOPIC).then_some(Access::Settings(name)));
+    let view = View::of(context).describing((kind == ConfigResource::TOPIC).then_some(Access::Settings(name)));
+    let image = view.image();
     let invalid = |message: String| ApiError::new(KafkaError::InvalidRequest, message);
     match kind {
         ConfigResource::TOPIC => {
@@ -91,11 +92,11 @@ fn describe(context: &RequestContext, kind: i8, name: &str) -> Result<Vec<Descri
             if image.topic(name).is_none() {
                 return Err(ApiError::bare(KafkaError::UnknownTopicOrPartition));
             }
-            configs::topic(&node.config, &image, name)
+            configs::topic(&node.config, image, name)
         }
-        ConfigResource::BROKER if name.is_empty() => Ok(configs::cluster(&node.config, &image)),
+        ConfigResource::BROKER if name.is_empty() => Ok(configs::cluster(&node.config, image)),
         ConfigResource::BROKER => match name.parse::<i32>() {
-            Ok(id) if id == node.id => Ok(configs::broker(&node.config, &image)),
+            Ok(id) if id == node.id => Ok(configs::broker(&node.config, image)),
             Ok(_) => {
                 Err(invalid(format!("Unexpected broker id, expected {} or empty string, but received {name}", node.id)))
             }
@@ -104,9 +105,9 @@ fn describe(context: &RequestContext, kind: i8, name: &str) -> Result<Vec<Descri
         ConfigResource::CLIENT_METRICS if name.is_empty() => {
             Err(invalid("Client metrics subscription name must not be empty".into()))
         }
-        ConfigResource::CLIENT_METRICS => configs::client_metrics(&image, name),
+        ConfigResource::CLIENT_METRICS => configs::client_metrics(image, name),
         ConfigResource::GROUP if name.is_empty() => Err(invalid("Group name must not be empty".into())),
-        ConfigResource::GROUP => configs::group(&node.config, &image, name),
+        ConfigResource::GROUP => configs::group(&node.config, image, name),
         ConfigResource::BROKER_LOGGER if name.is_empty() => Err(invalid("Broker id must not be empty".into())),
         ConfigResource::BROKER_LOGGER => match name.parse::<i32>() {
             Ok(id) if id == node.id => Ok(configs::broker_loggers()),

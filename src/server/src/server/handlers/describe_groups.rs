@@ -4,8 +4,8 @@
 //! - 3: authorized operations. 4: static members. 6: GROUP_ID_NOT_FOUND with a text for a missing group, which older
 //!   versions show as state Dead.
 
-use super::first_use::check_group_coordinator;
 use super::{OPERATIONS_NOT_ASKED, RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, text, typed_api};
+use crate::server::intercept;
 use ottla_base::errors::KafkaError;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
@@ -29,7 +29,7 @@ async fn handle(context: RequestContext, request: DescribeGroupsRequest) -> Desc
         }
         let described = async {
             context.authorize(Operation::Describe, Resource::Group(id))?;
-            check_group_coordinator(&context)?;
+            intercept::check_group_coordinator(&context)?;
             context.node().groups.describe(id, version).await
         };
         match described.await {

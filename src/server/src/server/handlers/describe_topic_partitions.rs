@@ -7,9 +7,9 @@
 
 use super::metadata::offline_replicas;
 use super::{OPERATIONS_NOT_ASKED, RequestContext, broker_ids, topic_name, typed_api};
+use crate::server::intercept::{Access, View};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::is_internal_topic;
-use ottla_chaos::races::Access;
 use ottla_controller::topics::validate_topic_name;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_topic_partitions_response::{
@@ -26,7 +26,8 @@ async fn handle(context: RequestContext, request: DescribeTopicPartitionsRequest
     let mut response = DescribeTopicPartitionsResponse::default();
     let all = request.topics.is_empty();
     let named = request.topics.iter().map(|topic| Access::Topic(topic.name.as_str()));
-    let image = context.described_image(named.chain(all.then_some(Access::AllTopics)));
+    let view = View::of(&context).describing(named.chain(all.then_some(Access::AllTopics)));
+    let image = view.image();
     let cursor_topic = request.cursor.as_ref().map_or("", |c| c.topic_name.as_str());
     let mut names: BTreeSet<String> = if all {
         image.topics_from(cursor_topic).map(|t| t.name.to_string()).collect()
@@ -84,7 +85,7 @@ async fn handle(context: RequestContext, request: DescribeTopicPartitionsRequest
             partition.leader_epoch = p.leader_epoch;
             partition.replica_nodes = broker_ids(&p.replicas);
             partition.isr_nodes = broker_ids(&p.isr);
-            partition.offline_replicas = broker_ids(&offline_replicas(&image, p, listener));
+            partition.offline_replicas = broker_ids(&offline_replicas(image, p, listener));
             partition.eligible_leader_replicas = Some(broker_ids(&p.elr));
             partition.with_last_known_elr(Some(broker_ids(&p.last_known_elr)))
         });

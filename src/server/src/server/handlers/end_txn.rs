@@ -6,9 +6,7 @@
 //! - 2: PRODUCER_FENCED. 5: the producer gets a new epoch (KIP-890).
 
 use super::{RequestContext, producer_code, typed_api};
-use crate::server::chaos::UnderChaos;
-use crate::server::context::Racing;
-use crate::server::faults::FaultTarget;
+use crate::server::intercept;
 use ottla_coordinator::runtime::TransactionResult;
 use ottla_coordinator::transaction::api::{Answer, EPOCH_BUMP_VERSION, Operation};
 use ottla_metadata::acl::{self, Resource};
@@ -27,17 +25,7 @@ async fn handle(context: RequestContext, request: EndTxnRequest) -> EndTxnRespon
     if let Err(error) = context.authorize(acl::Operation::Write, Resource::TransactionalId(&request.transactional_id)) {
         return response.with_error_code(error.code());
     }
-    if let Some(chaos) = UnderChaos::of(&context) {
-        Box::pin(chaos.before_end_txn(&request.transactional_id)).await;
-        if let Err(error) = context.injected(FaultTarget::Request) {
-            return response.with_error_code(error.code());
-        }
-    }
-    let result = context.node().transactions.request(&request.transactional_id, operation).await;
-    if let Some(racing) = Racing::of(&context).filter(|_| result.is_ok()) {
-        racing.on_transaction_ended(&request.transactional_id);
-    }
-    match result {
+    match intercept::end_transaction(&context, &request.transactional_id, operation).await {
         Ok(Answer::Producer(next)) => response.with_producer_id(ProducerId(next.id)).with_producer_epoch(next.epoch),
         Ok(_) => response,
         Err(error) => response.with_error_code(producer_code(&context, error, 2)),

@@ -21,11 +21,11 @@
 //! - 5: log start offset. 7: sessions (KIP-227). 9: leader epoch. 11: preferred read replica. 12: diverging epoch.
 //!   13: topic ids. 15: replica state. 16: endpoints of current leaders.
 
-mod chaos;
 mod check;
 mod deletions;
 mod encode;
 mod metadata;
+mod pending;
 mod read;
 mod respond;
 pub(super) mod served;
@@ -33,26 +33,25 @@ mod wait;
 
 use super::permissions;
 use crate::node::Node;
-use crate::node::consumers::Pause;
 use crate::replica::Replica;
-use crate::server::chaos::{UnderChaos, fetch_wait_ms};
 use crate::server::context::{Api, FETCH_KEY, Forwarding, RequestContext};
+use crate::server::dispatch;
+use crate::server::intercept::{self, FetchRules, Observation};
 use crate::server::reply::{HandlerFuture, Reply};
 use crate::time;
 use bytes::Bytes;
 use encode::{Partition, Response, Topic};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::FetchTopic;
-use kafka_protocol::protocol::Decodable;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::ZERO_UUID;
-use ottla_base::strict::Strictness;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_replication::fetch_session::{
     FetchContext, FetchPartition, Moment, PartitionRequest, Reader, SessionRequest,
 };
 use ottla_replication::partition::ReadBound;
+use pending::{Pending, partitions_read};
 use read::Reads;
 use respond::{encoded, respond};
 use std::sync::atomic::Ordering;
@@ -78,19 +77,12 @@ const READ_COMMITTED: i8 = 1;
 const SETTLED_AMONG_REPLICAS_MS: u64 = 250;
 /// The same limit for other consumers, so that the meters of an idle topic keep counting their fetches.
 const SETTLED_MS: u64 = 5_000;
-/// The same limit for `read_committed` with diagnoses, which measure how long a consumer waits for a transaction.
-const SETTLED_OBSERVED_MS: u64 = 1_000;
-/// The longest wait during a reset. KafkaJS sends heartbeats only between its fetches.
-const PAUSED_WAIT_MAX: Duration = Duration::from_millis(50);
 
-fn handle(context: RequestContext, mut body: Bytes) -> HandlerFuture {
-    match FetchRequest::decode(&mut body, context.version()) {
-        Ok(request) if context.connection.is_controller => Box::pin(metadata::fetch(context, request)),
-        Ok(request) => Box::pin(fetch(context, request)),
-        Err(error) => {
-            tracing::debug!(%error, "Fetch cannot be decoded");
-            Box::pin(std::future::ready(Reply::Close("Fetch cannot be decoded")))
-        }
+fn handle(context: RequestContext, body: Bytes) -> HandlerFuture {
+    match dispatch::decode(&context, body) {
+        Some((request, _)) if context.connection.is_controller => Box::pin(metadata::fetch(context, request)),
+        Some((request, _)) => Box::pin(fetch(context, request)),
+        None => Box::pin(std::future::ready(Reply::Close("Fetch cannot be decoded"))),
     }
 }
 
@@ -100,14 +92,10 @@ struct Params {
     replica_epoch: i64,
     /// The consumer's rack, or empty if it has sent none.
     rack: String,
-    max_wait: Duration,
     min_bytes: i64,
     max_bytes: i32,
     bound: ReadBound,
-    /// The stage of the pause, if the request arrived during a reset. Its offsets may then predate the reset.
-    pause: Option<Pause>,
-    /// Never strict for a follower.
-    strictness: Strictness,
+    rules: FetchRules,
 }
 
 /// The partitions of a fetch. Their handles are weak: a session must not keep the files of a deleted topic open.
@@ -120,17 +108,12 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     // Cap the size at what the quota allows over all windows. A larger response would always be throttled.
     let quota_bytes = if replica_id >= 0 { f64::MAX } else { node.quotas.fetch.max_in_window(context.client()) };
     let max_bytes = request.max_bytes.min(node.config.fetch_max_bytes).min(quota_bytes as i32);
-    let pause = context.fetch_pause().filter(|_| replica_id < 0);
-    let max_wait_ms = fetch_wait_ms(&context, request.max_wait_ms, request.min_bytes);
-    let max_wait = Duration::from_millis(u64::try_from(max_wait_ms).unwrap_or(0));
     let mut params = Params {
         version,
         replica_id,
         rack: request.rack_id.as_str().to_owned(),
         replica_epoch: if version >= 15 { request.replica_state.replica_epoch } else { -1 },
-        max_wait: if pause.is_some() { max_wait.min(PAUSED_WAIT_MAX) } else { max_wait },
-        pause,
-        strictness: if replica_id < 0 { node.config.strictness() } else { Strictness::default() },
+        rules: FetchRules::of(&context, replica_id < 0, request.max_wait_ms, request.min_bytes),
         min_bytes: i64::from(request.min_bytes.min(max_bytes)),
         max_bytes,
         bound: match (replica_id, request.isolation_level) {
@@ -159,18 +142,18 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
         // An idle follower may continue its session on a connection on which no partition is ever read.
         context.connection.follower.store(replica_id, Ordering::Relaxed);
     }
-    if pause == Some(Pause::ShowingErrors) {
-        report_paused(&context, &fetch);
-    }
+    params.rules.report_positions(&context, fetch.partitions.iter().map(|wanted| &wanted.partition));
     let mut reads = Reads::for_fetch(&fetch);
     reads.read_from_log(&context, &params, &mut fetch);
-    let deadline = time::Instant::now() + params.max_wait;
+    let deadline = time::Instant::now() + Duration::from_millis(u64::try_from(params.rules.max_wait_ms).unwrap_or(0));
     if reads.awaits_check {
         Box::pin(check::check(&context, &params, &mut fetch, &mut reads)).await;
     }
     while !reads.respond_now && !reads.awaits_store && reads.bytes < params.min_bytes && time::Instant::now() < deadline
     {
-        respond::observe_wait(&context, &params, &fetch, &reads);
+        if replica_id < 0 {
+            intercept::observe(&context, || Observation::FetchWaiting(partitions_read(&params, &fetch, &reads)));
+        }
         let waited = wait(&context, &params, &mut fetch, &mut reads, deadline).await;
         if waited != Waited::Skipped {
             reads.read_from_log(&context, &params, &mut fetch);
@@ -185,23 +168,11 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     if reads.awaits_store {
         Box::pin(wait_for_store(&context, &params, &mut fetch, &mut reads)).await;
     }
-    if let Some(chaos) = UnderChaos::of(&context).filter(|_| replica_id < 0) {
-        Box::pin(chaos::apply(chaos, &context, &mut params, &mut fetch, &mut reads)).await;
+    if replica_id < 0 {
+        let mut pending = Pending { context: &context, params: &mut params, fetch: &mut fetch, reads: &mut reads };
+        intercept::before_fetch_response(&context, &mut pending).await;
     }
     respond(&context, &params, &fetch, &reads)
-}
-
-/// Tells a reset in which partitions the consumer has a position, and knows the leader.
-fn report_paused(context: &RequestContext, fetch: &FetchPartitions) {
-    let Some(controls) = &context.node().controls else { return };
-    for FetchPartition { topic, partition, .. } in fetch.partitions.iter().map(|wanted| &wanted.partition) {
-        let topic = topic.as_deref().unwrap_or_default();
-        if context.may(Operation::Read, Resource::Topic(topic))
-            && context.node().find_replica(topic, *partition).is_ok_and(|replica| replica.is_leader())
-        {
-            controls.consumers.on_paused_fetch(context.client_id(), topic, *partition, context.connection.number);
-        }
-    }
 }
 
 fn moment(node: &Node) -> Moment {
@@ -259,7 +230,7 @@ fn session_request(
         }));
     }
     let may_read_near = context.node().config.reads_from_near_replicas && !params.rack.is_empty();
-    let is_among_replicas = params.replica_id >= 0 || may_read_near;
+    let settled_ms = if params.replica_id >= 0 || may_read_near { SETTLED_AMONG_REPLICAS_MS } else { SETTLED_MS };
     let may_read_all = params.replica_id >= 0 && context.may(Operation::ClusterAction, Resource::Cluster);
     SessionRequest {
         api_version: version,
@@ -269,17 +240,9 @@ fn session_request(
             connection: (!may_read_all).then_some(context.connection.number),
             replica_id: params.replica_id,
             replica_epoch: params.replica_epoch,
-            expects_faults: context.may_be_hit() || context.node().replicas.directories().any_hung(),
+            expects_faults: params.rules.expects_faults || context.node().replicas.directories().any_hung(),
             bound: params.bound,
-            settled_ms: match is_among_replicas {
-                // Skip no partition, because faults and pauses apply only to partitions that are read.
-                _ if context.may_be_hit() || params.pause.is_some() => 0,
-                true => SETTLED_AMONG_REPLICAS_MS,
-                false if params.bound == ReadBound::LastStableOffset && context.node().observer.is_some() => {
-                    SETTLED_OBSERVED_MS
-                }
-                false => SETTLED_MS,
-            },
+            settled_ms: settled_ms.min(params.rules.skip_ms_max(params.bound == ReadBound::LastStableOffset)),
         },
         partitions,
         forgotten,

@@ -9,11 +9,10 @@
 //! Versions
 //! - 1: key type, error text. 4: several keys. 6: share coordinators.
 
-use super::first_use::StrictFirstUse;
 use super::{RequestContext, text, typed_api, with_default_message};
+use crate::server::intercept::View;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
-use ottla_base::strict::Leniency;
 use ottla_coordinator::share_state::SharePartitionKey;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::find_coordinator_response::Coordinator;
@@ -35,15 +34,14 @@ const NOWHERE: Found = Found { id: -1, host: String::new(), port: -1 };
 
 async fn handle(context: RequestContext, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
     let version = context.version();
-    let strict = StrictFirstUse::of(&context, Leniency::FirstCoordinator);
+    let mut view = View::of(&context);
     let mut response = FindCoordinatorResponse::default();
     let mut support = None;
-    let mut has_caught_up = false;
     if version >= 4 {
         for key in &request.coordinator_keys {
             let allowed = authorize(&context, request.key_type, key);
             let served = check_served(&context, request.key_type, allowed, &mut support).await;
-            let (error, found) = find(&context, strict, &mut has_caught_up, request.key_type, key, served).await;
+            let (error, found) = find(&context, &mut view, request.key_type, key, served).await;
             let mut coordinator = Coordinator::default().with_key(text(key.to_string())).with_error_code(error.code());
             // Kafka throws at a kind that it does not know, and only then gives a text.
             let is_known =
@@ -59,7 +57,7 @@ async fn handle(context: RequestContext, request: FindCoordinatorRequest) -> Fin
     let key_type = if version >= 1 { request.key_type } else { GROUP };
     let allowed = authorize(&context, key_type, &request.key);
     let served = check_served(&context, key_type, allowed, &mut support).await;
-    let (error, found) = find(&context, strict, &mut has_caught_up, key_type, &request.key, served).await;
+    let (error, found) = find(&context, &mut view, key_type, &request.key, served).await;
     response.error_code = error.code();
     if version >= 1 {
         response.error_message = Some(text(error_text(error, allowed)));
@@ -106,8 +104,7 @@ fn error_text(error: KafkaError, allowed: Result<(), KafkaError>) -> String {
 
 async fn find(
     context: &RequestContext,
-    strict: Option<StrictFirstUse<'_>>,
-    has_caught_up: &mut bool,
+    view: &mut View<'_>,
     key_type: i8,
     key: &str,
     served: Result<(), KafkaError>,
@@ -121,28 +118,15 @@ async fn find(
         _ => return (KafkaError::InvalidRequest, NOWHERE),
     };
     let node = context.node();
-    let is_missing = || node.metadata.image().topic(topic).is_none();
-    // Another node may have had the first use already. Check once for all keys, because the controller may be down.
-    if strict.is_some() && is_missing() && !std::mem::replace(has_caught_up, true) {
-        Box::pin(node.wait_for_existing_topics()).await;
-    }
-    let creates_strictly = strict.filter(|_| is_missing());
-    let exists = match creates_strictly {
-        Some(strict) => Box::pin(strict.create(&[topic.to_owned()], node.ensure_internal_topic(topic))).await,
-        None => node.ensure_internal_topic(topic).await,
-    };
-    if exists.is_err() {
+    if !view.ensure_internal_topic(topic).await {
         node.too_few_brokers(topic).into_iter().for_each(|cause| context.explain(cause));
         return (KafkaError::CoordinatorNotAvailable, NOWHERE);
     }
-    let image = node.metadata.image();
-    if creates_strictly.is_some() || strict.zip(image.topic(topic)).is_some_and(|(strict, topic)| strict.hides(topic)) {
-        return (KafkaError::CoordinatorNotAvailable, NOWHERE);
-    }
+    let image = view.image();
     let leader = match share_key {
-        Some(key) => node.share_coordinators.leader_for(&key.to_string(), &image),
-        None if key_type == GROUP => node.groups.leader_for(key, &image),
-        None => node.transactions.shards.leader_for(key, &image),
+        Some(key) => node.share_coordinators.leader_for(&key.to_string(), image),
+        None if key_type == GROUP => node.groups.leader_for(key, image),
+        None => node.transactions.shards.leader_for(key, image),
     };
     let found = leader.and_then(|leader| {
         let endpoint = image.alive_broker_endpoint(leader, &context.connection.listener)?;

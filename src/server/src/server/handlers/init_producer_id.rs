@@ -8,13 +8,11 @@
 //! Versions
 //! - 3: the producer's present id and epoch. 4: PRODUCER_FENCED.
 
-use super::first_use::StrictFirstUse;
 use super::{RequestContext, producer_code, typed_api};
 use crate::server::faults::FaultTarget;
+use crate::server::intercept;
 use ottla_base::config::keys;
 use ottla_base::errors::KafkaError;
-use ottla_base::strict::Leniency;
-use ottla_coordinator::transaction::TransactionState;
 use ottla_coordinator::transaction::api::{Answer, Operation};
 use ottla_diagnostics::Cause;
 use ottla_metadata::acl::{self, Resource};
@@ -40,22 +38,28 @@ async fn init(context: &RequestContext, request: &InitProducerIdRequest) -> Resu
         }
         None => return Err(KafkaError::ClusterAuthorizationFailed),
     }
-    let node = context.node();
     let expected = match (request.producer_id.0, request.producer_epoch) {
         (-1, -1) => None,
         (-1, _) | (_, -1) => return Err(KafkaError::InvalidRequest),
         (id, epoch) => Some(Producer { id, epoch }),
     };
-    let id = match &request.transactional_id {
-        None => {
-            check_producer_ids(context)?;
-            return Ok(Producer { id: node.transactions.new_producer_id().await?, epoch: 0 });
-        }
-        Some(id) if id.is_empty() => return Err(KafkaError::InvalidRequest),
-        Some(id) => id,
-    };
-    node.transactions.check_served().await?;
     let timeout_ms = request.transaction_timeout_ms;
+    let id = request.transactional_id.as_ref().map(|id| id.as_str());
+    if let Some(id) = id {
+        check_transactional(context, id, timeout_ms).await?;
+    }
+    match intercept::init_producer(context, id.zip(Some(Operation::InitProducerId { timeout_ms, expected }))).await? {
+        Answer::Producer(producer) => Ok(producer),
+        Answer::Done | Answer::Verified(_) => Err(KafkaError::UnknownServerError),
+    }
+}
+
+async fn check_transactional(context: &RequestContext, id: &str, timeout_ms: i32) -> Result<(), KafkaError> {
+    if id.is_empty() {
+        return Err(KafkaError::InvalidRequest);
+    }
+    let node = context.node();
+    node.transactions.check_served().await?;
     let allowed = 1..=i64::from(node.config.values.of(keys::TRANSACTION_MAX_TIMEOUT_MS));
     if !allowed.contains(&timeout_ms.into()) {
         let limits = keys::TRANSACTION_MAX_TIMEOUT_MS.name;
@@ -67,22 +71,5 @@ async fn init(context: &RequestContext, request: &InitProducerIdRequest) -> Resu
         });
         return Err(KafkaError::InvalidTransactionTimeout);
     }
-    let mut waits_for_markers = true;
-    if !node.config.strictness().allows(Leniency::AbortAtInit) {
-        match node.transactions.describe(id).await {
-            // The retry does wait, because on Kafka its result depends on a race with the markers.
-            Ok(known) => waits_for_markers = known.state != TransactionState::Ongoing,
-            Err(KafkaError::TransactionalIdNotFound) => check_producer_ids(context)?,
-            Err(error) => return Err(error),
-        }
-    }
-    let operation = Operation::InitProducerId { timeout_ms, expected };
-    match node.transactions.submit(id, operation, waits_for_markers).await.answer().await?? {
-        Answer::Producer(producer) => Ok(producer),
-        Answer::Done | Answer::Verified(_) => Err(KafkaError::UnknownServerError),
-    }
-}
-
-fn check_producer_ids(context: &RequestContext) -> Result<(), KafkaError> {
-    StrictFirstUse::of(context, Leniency::FirstProducerId).map_or(Ok(()), StrictFirstUse::check_producer_ids)
+    Ok(())
 }

@@ -14,13 +14,10 @@
 use super::{RequestContext, typed_api};
 use crate::remote::Search;
 use crate::replica::Replica;
-use crate::server::chaos::UnderChaos;
 use crate::server::faults::FaultTarget;
-use crate::server::observe::Observing;
 use crate::time::Instant;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::strict::Leniency;
-use ottla_chaos::Origin;
 use ottla_diagnostics::Cause;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
@@ -85,9 +82,6 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
         // The future is boxed, so that it does not enlarge that of every ListOffsets.
         Box::pin(complete(&context, searches, request.timeout_ms, &mut response)).await;
     }
-    if let Some(chaos) = UnderChaos::of(&context) {
-        show_to_chaos(chaos, &request, &response);
-    }
     if context.version() < 4 {
         for partition in response.topics.iter_mut().flat_map(|t| &mut t.partitions) {
             partition.leader_epoch = -1;
@@ -149,17 +143,6 @@ async fn search_locally(
         }
     };
     node.replicas.look_up(replica, log, search).await?
-}
-
-fn show_to_chaos(chaos: UnderChaos<'_>, request: &ListOffsetsRequest, response: &ListOffsetsResponse) {
-    for (asked, topic) in request.topics.iter().filter(|t| !t.partitions.is_empty()).zip(&response.topics) {
-        let earliest = asked.partitions.iter().filter(|p| p.timestamp == EARLIEST);
-        let earliest = BTreeSet::from_iter(earliest.map(|p| p.partition_index));
-        for p in topic.partitions.iter().filter(|p| p.error_code == 0 && p.offset >= 0) {
-            let origin = if earliest.contains(&p.partition_index) { Origin::LogStart } else { Origin::Moving };
-            chaos.on_offset_found(&topic.name, p.partition_index, p.offset, origin);
-        }
-    }
 }
 
 fn answer(index: i32, found: Result<Option<TimestampAndOffset>, KafkaError>) -> ListOffsetsPartitionResponse {
@@ -250,16 +233,11 @@ fn look_up(
     }
     match asked.timestamp {
         LATEST if not_available => Err(unavailable),
-        LATEST => {
-            if let Some(observing) = Observing::of(context) {
-                observing.got_end_offset(&replica, last_fetchable, view.log.log_start_offset);
-            }
-            Ok(Some(TimestampAndOffset {
-                timestamp: -1,
-                offset: last_fetchable,
-                leader_epoch: Some(view.leader_epoch),
-            }))
-        }
+        LATEST => Ok(Some(TimestampAndOffset {
+            timestamp: -1,
+            offset: last_fetchable,
+            leader_epoch: Some(view.leader_epoch),
+        })),
         EARLIEST | EARLIEST_LOCAL => Ok(Some(view.log.earliest())),
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => {
             Ok(Some(TimestampAndOffset { timestamp: -1, offset: -1, leader_epoch: Some(-1) }))

@@ -14,21 +14,16 @@
 //! Not done, and why
 //! - REBOOTSTRAP_REQUIRED (13): Kafka's own broker never sends it either.
 
-use super::first_use::StrictFirstUse;
 use super::mutations::Mutations;
 use super::{
-    OPERATIONS_NOT_ASKED, RequestContext, any_controller, broker_ids, cluster_operations, text, topic_name, typed_api,
-    wait_for_latest_metadata,
+    OPERATIONS_NOT_ASKED, RequestContext, any_controller, broker_ids, cluster_operations, take_denied, text,
+    topic_name, typed_api, wait_for_latest_metadata,
 };
-use crate::server::context::Racing;
-use crate::server::observe::Observing;
+use crate::server::intercept::{self, Access, Observation, View};
 use crate::telemetry::request_log::shortened;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID, is_internal_topic};
-use ottla_base::strict::Leniency;
-use ottla_chaos::races::Access;
 use ottla_controller::topics::validate_topic_name;
-use ottla_diagnostics::Event;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::image::{MetadataImage, TopicImage};
 use ottla_metadata::partition::PartitionRegistration;
@@ -47,135 +42,101 @@ use std::time::Duration;
 const RECREATION_DELAY: Duration = Duration::from_millis(250);
 typed_api!(#[frequent] "Metadata", 0..=13, MetadataRequest, handle; Describe Topic, Create Cluster, Create Topic, Describe Cluster);
 
+/// The topics that a request asks for.
+enum Asked {
+    All,
+    Ids(BTreeSet<Uuid>),
+    Names(BTreeSet<String>),
+}
+
+/// The entries of a response. Those of denied topics come last, and have no authorized operations.
+#[derive(Default)]
+struct Entries {
+    topics: Vec<MetadataResponseTopic>,
+    denied: Vec<MetadataResponseTopic>,
+}
+
 async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataResponse {
-    let strict = StrictFirstUse::of(&context, Leniency::AutoCreation);
+    let mut view = View::of(&context);
     // Wait for metadata that is being applied. A client that lost its leader asks immediately, and backs off if the
     // response is still stale.
     wait_for_latest_metadata(&context).await;
-    let version = context.version();
-    let node = context.node();
-    let mut response = MetadataResponse::default().with_cluster_id(Some(text(node.cluster_id.clone())));
-
-    let all = request.topics.as_ref().is_none_or(|topics| topics.is_empty() && version == 0);
-    let asked = request.topics.unwrap_or_default();
-    let mut names = BTreeSet::new();
-    let mut ids = BTreeSet::new();
-    for topic in &asked {
-        if version < 12 && (topic.name.is_none() || topic.topic_id != ZERO_UUID) {
-            return refused(&asked, KafkaError::InvalidRequest);
+    let mut entries = Entries::default();
+    match parse(&request, context.version()) {
+        Err(error) => return refused(&request.topics.unwrap_or_default(), error),
+        Ok(Asked::All) => {
+            view = view.describing([Access::AllTopics]);
+            let allowed = view.topics().filter(|topic| context.may(Operation::Describe, Resource::Topic(&topic.name)));
+            entries.topics.extend(allowed.map(|topic| describe(&context, view.image(), topic)));
         }
-        if topic.topic_id != ZERO_UUID {
-            ids.insert(topic.topic_id);
-        } else if let Some(name) = &topic.name {
-            names.insert(name.as_str().to_owned());
+        Ok(Asked::Ids(ids)) => {
+            let current = context.node().metadata.image();
+            view = view.describing(ids.iter().filter_map(|id| current.topic_name(*id)).map(|name| Access::Topic(name)));
+            entries.topics.extend(ids.into_iter().map(|id| describe_by_id(&context, view.image(), id)));
         }
-    }
-    if ids.is_empty() && asked.iter().any(|t| t.name.is_none()) {
-        return refused(&asked, KafkaError::UnknownServerError);
-    }
-
-    let mut denied = Vec::new();
-    if ids.is_empty() {
-        names.retain(|name| {
-            let allowed = context.authorize(Operation::Describe, Resource::Topic(name));
-            denied.extend(allowed.err().map(|error| error_topic(error, Some(name), ZERO_UUID).with_is_internal(false)));
-            allowed.is_ok()
-        });
-    }
-    let raced = Racing::of(&context).map(|racing| {
-        let image = node.metadata.image();
-        let by_id = ids.iter().filter_map(|id| image.topic_name(*id)).map(|name| &**name);
-        let named = names.iter().map(String::as_str).chain(by_id).map(Access::Topic);
-        racing.image(named.chain(all.then_some(Access::AllTopics)))
-    });
-    if !all && ids.is_empty() && request.allow_auto_topic_creation && node.auto_creates_topics() {
-        let mut missing: Vec<String> =
-            names.iter().filter(|n| node.metadata.image().topic(n).is_none()).cloned().collect();
-        // A deleted topic that lingers is not recreated.
-        missing.retain(|name| raced.as_ref().is_none_or(|image| image.topic(name).is_none()));
-        if !missing.is_empty() && !context.may(Operation::Create, Resource::Cluster) {
-            for (name, error) in
-                super::take_denied(&mut missing, |name| context.authorize(Operation::Create, Resource::Topic(name)))
+        Ok(Asked::Names(mut names)) => {
+            names.retain(|name| {
+                let allowed = context.authorize(Operation::Describe, Resource::Topic(name));
+                let denied =
+                    allowed.err().map(|error| error_topic(error, Some(name), ZERO_UUID).with_is_internal(false));
+                entries.denied.extend(denied);
+                allowed.is_ok()
+            });
+            view = view.describing(names.iter().map(|name| Access::Topic(name)));
+            let allows_creation = request.allow_auto_topic_creation;
+            if allows_creation
+                && context.node().auto_creates_topics()
+                && names.iter().any(|it| view.topic(it).is_none())
             {
-                names.remove(&name);
-                denied.push(error_topic(error, Some(&name), ZERO_UUID));
+                Box::pin(auto_create(&context, &mut view, &mut names, &mut entries)).await;
             }
-        }
-        if !missing.is_empty() {
-            let (missing, too_many) = Mutations::affordable(&context, missing).await;
-            for name in too_many {
-                names.remove(&name);
-                response.topics.push(error_topic(KafkaError::UnknownTopicOrPartition, Some(&name), ZERO_UUID));
-            }
-            for (name, error) in Box::pin(auto_create(&context, strict, missing)).await {
-                if error != KafkaError::None {
-                    names.remove(&name);
-                    response.topics.push(error_topic(error, Some(&name), ZERO_UUID));
-                }
-            }
+            entries.topics.extend(names.iter().map(|name| describe_by_name(&context, &view, name, allows_creation)));
         }
     }
+    respond(&context, &request, view.image(), entries)
+}
 
-    let current = node.metadata.image();
-    let image = raced.as_ref().unwrap_or(&current);
-    let listener = &*context.connection.listener;
-    let describe = |topic: &TopicImage| describe(image, topic, listener, version);
-    let is_hidden = |topic: &TopicImage| strict.is_some_and(|strict| strict.hides(topic));
-    if all {
-        response.topics.extend(
-            image
-                .topics()
-                .filter(|t| !is_hidden(t) && context.may(Operation::Describe, Resource::Topic(&t.name)))
-                .map(|t| describe(t)),
-        );
-    } else if !ids.is_empty() {
-        response.topics.extend(ids.into_iter().map(|id| match image.topic_by_id(id) {
-            Some(topic) => match context.authorize(Operation::Describe, Resource::Topic(&topic.name)) {
-                Ok(()) => describe(topic),
-                Err(error) => error_topic(error, None, id),
-            },
-            None => error_topic(KafkaError::UnknownTopicId, None, id),
-        }));
-    } else {
-        response.topics.extend(names.iter().map(|name| match image.topic(name) {
-            Some(topic) if is_hidden(topic) => {
-                let error = strict.filter(|_| request.allow_auto_topic_creation).map(StrictFirstUse::creation_error);
-                error_topic(error.unwrap_or(KafkaError::UnknownTopicOrPartition), Some(name), ZERO_UUID)
-            }
-            Some(topic) => describe(topic),
-            None if validate_topic_name(name).is_err() => {
-                error_topic(KafkaError::InvalidTopicException, Some(name), ZERO_UUID)
-            }
-            None => error_topic(KafkaError::UnknownTopicOrPartition, Some(name), ZERO_UUID),
-        }));
+fn parse(request: &MetadataRequest, version: i16) -> Result<Asked, KafkaError> {
+    let Some(topics) = request.topics.as_ref().filter(|it| !it.is_empty() || version > 0) else {
+        return Ok(Asked::All);
+    };
+    let ids = BTreeSet::from_iter(topics.iter().map(|topic| topic.topic_id).filter(|id| *id != ZERO_UUID));
+    let names: Option<_> = topics.iter().map(|topic| Some(topic.name.as_ref()?.as_str().to_owned())).collect();
+    match names {
+        Some(names) if ids.is_empty() => Ok(Asked::Names(names)),
+        _ if version < 12 => Err(KafkaError::InvalidRequest),
+        _ if ids.is_empty() => Err(KafkaError::UnknownServerError),
+        _ => Ok(Asked::Ids(ids)),
     }
-    if version < 10 {
-        for topic in &mut response.topics {
+}
+
+fn respond(
+    context: &RequestContext,
+    request: &MetadataRequest,
+    image: &MetadataImage,
+    entries: Entries,
+) -> MetadataResponse {
+    let (node, version) = (context.node(), context.version());
+    let Entries { mut topics, denied } = entries;
+    for topic in &mut topics {
+        if version < 10 {
             topic.topic_id = ZERO_UUID;
         }
-    }
-    if request.include_topic_authorized_operations && version >= 8 {
         // An id that is unknown has no name that could be authorized.
-        for topic in &mut response.topics {
-            let operations = topic.name.as_ref().map(|name| context.authorized_operations(Resource::Topic(name)));
-            topic.topic_authorized_operations = operations.unwrap_or(OPERATIONS_NOT_ASKED);
+        if let Some(name) = topic.name.as_ref().filter(|_| request.include_topic_authorized_operations && version >= 8)
+        {
+            topic.topic_authorized_operations = context.authorized_operations(Resource::Topic(name));
         }
     }
-    response.topics.extend(denied);
-    for topic in response.topics.iter().filter(|topic| topic.error_code != 0) {
+    topics.extend(denied);
+    for topic in topics.iter().filter(|topic| topic.error_code != 0) {
         let name = topic.name.as_ref().map_or("", |name| name.as_str());
         context.note_topic_error(name, topic.topic_id, topic.error_code);
     }
-    if let Some(observing) = Observing::of(&context) {
-        observing.got_addresses();
-        let missing = response.topics.iter().filter(|it| it.error_code == KafkaError::UnknownTopicOrPartition.code());
-        observing.asked_for_topics(missing.filter_map(|topic| Some(topic.name.as_ref()?.as_str())));
-    }
-
     // librdkafka forgets the brokers that a response does not name. Left with none, a transactional producer never returns.
-    let itself = image.broker(context.node().id).filter(|_| image.alive_brokers().next().is_none());
+    let itself = image.broker(node.id).filter(|_| image.alive_brokers().next().is_none());
     let brokers = image.alive_brokers().chain(itself).filter_map(|broker| {
-        let endpoint = broker.listeners.get(listener)?;
+        let endpoint = broker.listeners.get(&*context.connection.listener)?;
         let mut entry = MetadataResponseBroker::default();
         entry.node_id = BrokerId(broker.id);
         entry.host = text(endpoint.host.clone());
@@ -183,53 +144,56 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
         entry.rack = broker.rack.clone().filter(|_| version >= 1).map(text);
         Some(entry)
     });
+    let mut response = MetadataResponse::default().with_cluster_id(Some(text(node.cluster_id.clone())));
+    response.topics = topics;
     response.brokers = brokers.collect();
-    response.controller_id = any_controller(&context, image);
+    response.controller_id = any_controller(context, image);
     response.cluster_authorized_operations = OPERATIONS_NOT_ASKED;
     if (8..=10).contains(&version) && request.include_cluster_authorized_operations {
-        response.cluster_authorized_operations = cluster_operations(&context);
+        response.cluster_authorized_operations = cluster_operations(context);
     }
     response
 }
 
-/// Creates the `missing` topics, and returns their error codes. With NONE, the response describes the topic.
+/// Creates the topics that the view does not have. Those that get an error move from `names` to `entries`.
 async fn auto_create(
     context: &RequestContext,
-    strict: Option<StrictFirstUse<'_>>,
-    mut missing: Vec<String>,
-) -> Vec<(String, KafkaError)> {
-    let (node, sender) = (context.node(), context.sender());
-    let mut results = match strict {
-        Some(strict) => {
-            strict.retain_missing(&mut missing).await;
-            strict.create(&missing, node.auto_create_topics(sender.as_ref(), &missing)).await
-        }
-        None => node.auto_create_topics(sender.as_ref(), &defer_deleted(context, missing)).await,
+    view: &mut View<'_>,
+    names: &mut BTreeSet<String>,
+    entries: &mut Entries,
+) {
+    let mut missing = Vec::from_iter(names.iter().filter(|name| view.topic(name).is_none()).cloned());
+    let mut fail = |(name, error): (String, KafkaError)| {
+        names.remove(&name);
+        error_topic(error, Some(&name), ZERO_UUID)
     };
-    for (name, error) in &mut results {
-        if error.is_none() && !is_internal_topic(name) {
-            note_created(context, name);
-            if let Some(observing) = Observing::of(context).filter(|_| strict.is_none()) {
-                observing.got_new_topic(name, context.client_id(), context.version());
-            }
-        }
-        // Kafka does not wait, so it does not report that an internal topic cannot be created either.
-        if let (Some(strict), KafkaError::None | KafkaError::CoordinatorNotAvailable) = (strict, *error) {
-            *error = strict.creation_error();
-        }
+    if !context.may(Operation::Create, Resource::Cluster) {
+        let denied = take_denied(&mut missing, |name| context.authorize(Operation::Create, Resource::Topic(name)));
+        entries.denied.extend(denied.into_iter().map(&mut fail));
     }
-    results
+    // The node may have topics that the view does not have yet.
+    missing.retain(|name| context.node().metadata.image().topic(name).is_none());
+    if missing.is_empty() {
+        return;
+    }
+    let (missing, too_many) = Mutations::affordable(context, missing).await;
+    entries.topics.extend(too_many.into_iter().map(|name| fail((name, KafkaError::UnknownTopicOrPartition))));
+    let results =
+        view.create_topics(missing, |names| defer_deleted(context, names), |names| create(context, names)).await;
+    entries.topics.extend(results.into_iter().filter(|(_, error)| !error.is_none()).map(fail));
 }
 
-fn note_created(context: &RequestContext, topic: &str) {
-    tracing::info!(
-        "Created topic {topic} automatically, because client {:?} at {} asked for it (auto.create.topics.enable).",
-        shortened(context.client_id()),
-        context.connection.peer.ip().to_canonical()
-    );
-    if let Some(observing) = Observing::of(context) {
-        observing.record(Event::TopicAutoCreated(topic));
+async fn create(context: &RequestContext, names: Vec<String>) -> Vec<(String, KafkaError)> {
+    let results = context.node().auto_create_topics(context.sender().as_ref(), &names).await;
+    for (topic, _) in results.iter().filter(|(name, error)| error.is_none() && !is_internal_topic(name)) {
+        tracing::info!(
+            "Created topic {topic} automatically, because client {:?} at {} asked for it (auto.create.topics.enable).",
+            shortened(context.client_id()),
+            context.connection.peer.ip().to_canonical()
+        );
+        intercept::observe(context, || Observation::TopicAutoCreated(topic));
     }
+    results
 }
 
 /// Returns `missing` without the topics that were deleted, which a task creates after [`RECREATION_DELAY`].
@@ -276,7 +240,31 @@ fn error_topic(error: KafkaError, name: Option<&str>, id: Uuid) -> MetadataRespo
         .with_topic_authorized_operations(OPERATIONS_NOT_ASKED)
 }
 
-fn describe(image: &MetadataImage, topic: &TopicImage, listener: &str, version: i16) -> MetadataResponseTopic {
+fn describe_by_id(context: &RequestContext, image: &MetadataImage, id: Uuid) -> MetadataResponseTopic {
+    let Some(topic) = image.topic_by_id(id) else { return error_topic(KafkaError::UnknownTopicId, None, id) };
+    match context.authorize(Operation::Describe, Resource::Topic(&topic.name)) {
+        Ok(()) => describe(context, image, topic),
+        Err(error) => error_topic(error, None, id),
+    }
+}
+
+fn describe_by_name(
+    context: &RequestContext,
+    view: &View<'_>,
+    name: &str,
+    allows_creation: bool,
+) -> MetadataResponseTopic {
+    let error = match view.topic(name) {
+        Some(topic) => return describe(context, view.image(), topic),
+        None if validate_topic_name(name).is_err() => KafkaError::InvalidTopicException,
+        None if allows_creation => view.creation_error(name),
+        None => KafkaError::UnknownTopicOrPartition,
+    };
+    error_topic(error, Some(name), ZERO_UUID)
+}
+
+fn describe(context: &RequestContext, image: &MetadataImage, topic: &TopicImage) -> MetadataResponseTopic {
+    let (listener, version) = (&*context.connection.listener, context.version());
     let mut out = MetadataResponseTopic::default();
     out.name = Some(topic_name(&*topic.name));
     out.topic_id = topic.id;

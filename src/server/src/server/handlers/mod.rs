@@ -52,7 +52,6 @@ mod extra_settings;
 pub mod fetch;
 pub mod fetch_snapshot;
 pub mod find_coordinator;
-mod first_use;
 pub mod heartbeat;
 pub mod incremental_alter_configs;
 pub mod init_producer_id;
@@ -98,9 +97,7 @@ pub mod update_raft_voter;
 pub mod write_txn_markers;
 
 use super::context::{Forwarding, RequestContext};
-use support::authorization::{
-    OPERATIONS_NOT_ASKED, as_member, ask_coordinator, cluster_operations, owner_of_config, take_denied,
-};
+use support::authorization::{OPERATIONS_NOT_ASKED, as_member, cluster_operations, owner_of_config, take_denied};
 use support::cluster::{any_controller, change_voters, decide_for_broker, failure_of, wait_for_latest_metadata};
 use support::fields::{INVALID_REQUEST_TEXT, broker_ids, producer_code, text, topic_name, with_default_message};
 use support::macros::{permissions, typed_api};

@@ -5,11 +5,9 @@
 //! Versions
 //! - 2–4: retention time. 6: leader epoch. 7: static members. 9: KIP-848 errors. 10: topic ids (UNKNOWN_TOPIC_ID).
 
-use super::first_use::check_group_coordinator;
 use super::{RequestContext, typed_api};
-use crate::server::chaos::UnderChaos;
 use crate::server::faults::FaultTarget;
-use crate::server::observe::Observing;
+use crate::server::intercept;
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{self, GroupRequest, GroupResponse};
 use ottla_metadata::acl::{Operation, Resource};
@@ -23,32 +21,28 @@ typed_api!(#[frequent] "OffsetCommit", 2..=10, OffsetCommitRequest, handle; Read
 async fn handle(context: RequestContext, request: OffsetCommitRequest) -> OffsetCommitResponse {
     let ask = async |asked: api::OffsetCommitRequest| {
         let group_id = asked.group_id.clone();
-        check_group_coordinator(&context)?;
-        let observed = Observing::of(&context).and_then(|it| it.begin_commit(&asked));
         // A commit does not record its client, and formatting an address is slow.
         let requester =
             api::Requester { api_version: context.version(), client_id: String::new(), client_host: String::new() };
-        let request = GroupRequest::OffsetCommit(requester, asked);
-        let response = context.node().groups.request(&group_id, request).await;
-        observed.into_iter().for_each(|commit| commit.finish(&response, None));
-        response
+        context.node().groups.request(&group_id, GroupRequest::OffsetCommit(requester, asked)).await
     };
-    commit(&context, request, context.version() >= 10, Ok(()), ask).await
+    commit(&context, request, context.version() >= 10, Ok(None), ask).await
 }
 
 /// Asks the coordinator about the partitions that exist and may be read, and answers for all. `allowed` is the result
-/// of the caller's own permission check.
+/// of the caller's own permission check, with the producer id of a transaction.
 pub(super) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>>(
     context: &RequestContext,
     request: OffsetCommitRequest,
     has_topic_ids: bool,
-    allowed: Result<(), KafkaError>,
+    allowed: Result<Option<i64>, KafkaError>,
     ask: impl FnOnce(api::OffsetCommitRequest) -> F,
 ) -> OffsetCommitResponse {
     // Use the latest image, so that offsets are stored under the current topic id. A topic that is still being applied
     // here may already have been consumed on another node.
     let image = context.node().metadata.latest();
-    let allowed = allowed.and_then(|()| context.authorize(Operation::Read, Resource::Group(&request.group_id)));
+    let transaction = allowed.unwrap_or_default();
+    let allowed = allowed.and_then(|_| context.authorize(Operation::Read, Resource::Group(&request.group_id)));
     let mut response = OffsetCommitResponse::default();
     let mut known = Vec::new();
     for topic in request.topics.iter().filter(|topic| !topic.partitions.is_empty()) {
@@ -93,14 +87,7 @@ pub(super) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>
         retention_time_ms: request.retention_time_ms,
         topics: known,
     };
-    if let Some(observing) = Observing::of(context) {
-        observing.committing(&asked);
-    }
-    let answered = match UnderChaos::of(context) {
-        Some(chaos) => Box::pin(chaos.commit(asked, ask)).await,
-        None => ask(asked).await,
-    };
-    let (done, failed) = match answered {
+    let (done, failed) = match intercept::commit(context, asked, transaction, ask).await {
         Ok(GroupResponse::OffsetCommit(done)) => (done.topics, KafkaError::UnknownServerError),
         other => (Vec::new(), other.err().unwrap_or(KafkaError::UnknownServerError)),
     };

@@ -11,10 +11,8 @@
 //! - 1: one group. 2: null topics mean all; group-level error. 5: leader epochs. 7: require_stable. 8: several groups.
 //!   9: member id and epoch. 10: topic ids (UNKNOWN_TOPIC_ID).
 
-use super::first_use::check_group_coordinator;
 use super::{RequestContext, ResponseBudget, typed_api};
-use crate::server::chaos::UnderChaos;
-use crate::server::observe::Observing;
+use crate::server::intercept::{self, Observation};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID};
@@ -36,8 +34,7 @@ async fn handle(context: RequestContext, request: OffsetFetchRequest) -> OffsetF
     if version >= 8 {
         let mut budget = ResponseBudget::new(&context);
         let former_names = OnceLock::new();
-        // Observe only requests for a single group, which is what consumers send.
-        let observing = Observing::of(&context).filter(|_| request.groups.len() == 1);
+        let is_only_group = request.groups.len() == 1;
         for group in &request.groups {
             if !budget.is_left().await {
                 response.groups.push(OffsetFetchResponseGroup {
@@ -47,7 +44,7 @@ async fn handle(context: RequestContext, request: OffsetFetchRequest) -> OffsetF
                 });
                 continue;
             }
-            let fetched = fetch_group(&context, group, request.require_stable, observing, &former_names).await;
+            let fetched = fetch_group(&context, group, request.require_stable, is_only_group, &former_names).await;
             for topic in &fetched.topics {
                 let texts: usize = topic.partitions.iter().filter_map(|p| p.metadata.as_ref()).map(|m| m.len()).sum();
                 budget.use_up(128 + topic.name.len() + 128 * topic.partitions.len() + texts);
@@ -65,7 +62,7 @@ async fn handle(context: RequestContext, request: OffsetFetchRequest) -> OffsetF
         member_epoch: -1,
         topics: topics.clone(),
     };
-    let fetched = fetch(&context, asked, request.require_stable, Observing::of(&context)).await;
+    let fetched = fetch(&context, asked, request.require_stable, true).await;
     if fetched.error != KafkaError::None && version < 2 {
         // Version 1 has no error for the group: every partition carries it.
         for topic in topics.unwrap_or_default() {
@@ -137,13 +134,13 @@ async fn fetch(
     context: &RequestContext,
     mut asked: api::OffsetFetchRequest,
     require_stable: bool,
-    observing: Option<Observing<'_>>,
+    is_only_group: bool,
 ) -> api::OffsetFetchResponse {
     let groups = &context.node().groups;
     let group_id = asked.group_id.clone();
     let is_for_all = asked.topics.is_none();
     let allowed = context.authorize(Operation::Describe, Resource::Group(&group_id));
-    if let Err(error) = allowed.and_then(|()| check_group_coordinator(context)) {
+    if let Err(error) = allowed.and_then(|()| intercept::check_group_coordinator(context)) {
         return api::OffsetFetchResponse { group_id, error, topics: Vec::new() };
     }
     let authorize = |name: &str| context.authorize(Operation::Describe, Resource::Topic(name));
@@ -165,11 +162,8 @@ async fn fetch(
     if is_for_all {
         fetched.topics = drop_earlier_topics(context, fetched.topics);
         fetched.topics.retain(|topic| authorize(&topic.name).is_ok());
-    } else if let Some(observing) = observing {
-        observing.got_committed_offsets(&fetched);
-        if let Some(chaos) = UnderChaos::of(context) {
-            chaos.on_offsets_fetched(&fetched);
-        }
+    } else if is_only_group {
+        intercept::observe(context, || Observation::GotCommittedOffsets(&fetched));
     }
     for (topic, error) in denied.into_iter().filter(|_| fetched.error.is_none()) {
         let none = |partition| api::FetchedOffset {
@@ -189,7 +183,7 @@ async fn fetch_group(
     context: &RequestContext,
     group: &OffsetFetchRequestGroup,
     require_stable: bool,
-    observing: Option<Observing<'_>>,
+    is_only_group: bool,
     former_names: &OnceLock<BTreeMap<Uuid, String>>,
 ) -> OffsetFetchResponseGroup {
     let version = context.version();
@@ -221,7 +215,7 @@ async fn fetch_group(
         member_epoch: if checks_member { group.member_epoch } else { -1 },
         topics,
     };
-    let fetched = fetch(context, asked, require_stable, observing).await;
+    let fetched = fetch(context, asked, require_stable, is_only_group).await;
     let mut out = OffsetFetchResponseGroup {
         group_id: group.group_id.clone(),
         error_code: fetched.error.code(),

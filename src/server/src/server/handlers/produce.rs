@@ -29,19 +29,15 @@ use crate::node::Node;
 use crate::replica::local::TopicReplicas;
 use crate::replica::replica::{ProduceToken, QueuedAppend, Replica};
 use crate::replica::validation::validate;
-use crate::server::chaos::UnderChaos;
-use crate::server::context::Racing;
 use crate::server::context::{Api, Forwarding, PRODUCE_KEY, RequestContext};
-use crate::server::faults::FaultTarget;
-use crate::server::logged;
-use crate::server::observe::Observing;
+use crate::server::intercept::{self, Observation};
 use crate::server::reply::{HandlerFuture, Reply};
+use crate::server::{dispatch, logged};
 use crate::telemetry::metrics::{BatchSize, TopicMeter};
 use crate::time::{self, Instant};
 use bytes::Bytes;
 use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::messages::produce_request::TopicProduceData;
-use kafka_protocol::protocol::Decodable;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID, is_internal_topic};
 use ottla_base::strict::Leniency;
@@ -79,15 +75,12 @@ const TURN: Duration = Duration::from_millis(5);
 /// The client id of Kafka's own admin tools, which alone may write to internal topics.
 const ADMIN_CLIENT: &str = "__admin_client";
 
-fn handle(context: RequestContext, mut body: Bytes) -> HandlerFuture {
+fn handle(context: RequestContext, body: Bytes) -> HandlerFuture {
     // Cached records keep the header allocated too. A body whose strings were repaired may exceed its frame.
     let frame_bytes = context.frame_bytes.max(body.len());
-    match ProduceRequest::decode(&mut body, context.version()) {
-        Ok(request) => Box::pin(produce(context, request, frame_bytes)),
-        Err(error) => {
-            tracing::debug!(%error, "Produce cannot be decoded");
-            Box::pin(std::future::ready(Reply::Close("Produce cannot be decoded")))
-        }
+    match dispatch::decode(&context, body) {
+        Some((request, _)) => Box::pin(produce(context, request, frame_bytes)),
+        None => Box::pin(std::future::ready(Reply::Close("Produce cannot be decoded"))),
     }
 }
 
@@ -182,9 +175,6 @@ async fn append_all(context: &RequestContext, request: ProduceRequest, frame_byt
     let records = request.topic_data.iter().flat_map(|t| &t.partition_data).filter_map(|p| p.records.as_ref());
     let memory = context.memory.as_ref().map(|memory| memory.of_records(records.map(Bytes::len).sum()));
     let mut request = without_repetitions(request);
-    if let Some(racing) = Racing::of(context) {
-        racing.before_produce(acks, request.topic_data.iter().map(|topic| (topic.name.as_str(), topic.topic_id)));
-    }
     let mut whole = transactional_error(context, &request);
     // Remove the denied topics, so that they are neither validated nor appended.
     let denied = take_denied(&mut request.topic_data, |topic| authorize(context, topic));
@@ -265,7 +255,7 @@ async fn respond(context: RequestContext, acks: i16, timeout_ms: i32, topics: Ve
                     let appended = appended(acks, result, timeout, &mut deadline).await;
                     cause = cause.or_else(|| causes::of_append(appended.as_ref(), timeout_ms));
                     if let Some(Ok(info)) = &appended {
-                        Observing::appended(&context, &replica, info, transaction);
+                        intercept::observe(&context, || Observation::Appended { replica: &replica, info, transaction });
                     }
                     finish_append(&context, index, &replica, size, appended)
                 }
@@ -460,13 +450,7 @@ async fn append(
         let why = format!("there is no partition {index}: the topic has {}", topic.partition_count());
         return reject(KafkaError::UnknownTopicOrPartition, why);
     }
-    if let Some(chaos) = UnderChaos::of(context) {
-        if let Some(Err(error)) = Racing::of(context).map(|it| it.before_append(&topic.name, index, &records, acks)) {
-            return refuse(error);
-        }
-        Box::pin(chaos.before_append(&topic.name, index, &records, acks)).await;
-    }
-    if let Err(error) = context.injected(FaultTarget::Batch(&topic.name, index, &records)) {
+    if let Err(error) = intercept::before_append(context, (&topic.name, index), &records, acks).await {
         return refuse(error);
     }
     if let Err(error) = check_request(&records, version) {
@@ -542,12 +526,8 @@ async fn append(
             }
         }
     }
-    if let Some(observing) = Observing::of(context) {
-        observing.produced(topic, index, &validated, acks, shared.transactional_id);
-    }
-    if let Some(chaos) = UnderChaos::of(context) {
-        chaos.on_appending(&topic.name, &validated);
-    }
+    let transactional_id = shared.transactional_id;
+    intercept::observe(context, || Observation::Validated { topic, index, batch: &validated, acks, transactional_id });
     let transaction = validated.header.is_transactional().then_some(validated.header.producer_id);
     let pinned = if validated.recompressed { validated.payload.len() } else { frame_bytes };
     let batch = AppendBatch { header: validated.header, records: validated.payload, pinned };

@@ -7,8 +7,7 @@
 //! - 2: renewing locks (KIP-1222).
 
 use super::{RequestContext, text, typed_api, with_default_message};
-use crate::server::chaos::UnderChaos;
-use crate::server::observe::Observing;
+use crate::server::intercept;
 use crate::share::partitions::{self, Acknowledged};
 use indexmap::IndexMap;
 use kafka_protocol::protocol::StrBytes;
@@ -116,18 +115,10 @@ pub(super) fn begin(
             }
             Ok(_) => {
                 is_any_taken = true;
-                if let Some(chaos) = UnderChaos::of(context) {
-                    chaos.before_acknowledge(member, id, &batches);
-                }
-                partitions::acknowledge(context.node(), member, id, &batches, settings)
+                intercept::acknowledge(context, member, id, &batches, settings)
                     .unwrap_or_else(|| refused(with_default_message(KafkaError::UnknownTopicOrPartition)))
             }
         };
-        if let Some(observing) =
-            Observing::of(context).filter(|_| !matches!(acknowledged, Acknowledged::Decided(Err(_))))
-        {
-            observing.acknowledged(&member.group_id, id, &batches);
-        }
         all.push((id, acknowledged));
     }
     // Kafka lists partitions without acknowledgements only if another partition has some.

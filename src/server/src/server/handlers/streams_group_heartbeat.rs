@@ -10,7 +10,7 @@
 
 use super::mutations::{EXCEEDED, Mutations};
 use super::{RequestContext, text, typed_api};
-use crate::server::chaos;
+use crate::server::intercept;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::is_internal_topic;
@@ -54,8 +54,6 @@ async fn handle(context: RequestContext, request: StreamsGroupHeartbeatRequest) 
                 let pause = 2 * Duration::from_millis(heartbeat_result.heartbeat_interval_ms.unsigned_abs().into());
                 status.detail.extend(begin_to_create(context.clone(), topics, pause));
             }
-            let interval_ms = &mut heartbeat_result.heartbeat_interval_ms;
-            *interval_ms = chaos::heartbeat_interval_ms(&context, *interval_ms);
             let steps =
                 heartbeat_result.endpoints.iter().flatten().map(|it| 1 + it.active.len() + it.standby.len()).sum();
             context.node().groups.make_answer(steps, || response(*heartbeat_result)).await
@@ -66,8 +64,6 @@ async fn handle(context: RequestContext, request: StreamsGroupHeartbeatRequest) 
 async fn ask(context: &RequestContext, heartbeat: Heartbeat) -> Result<Box<HeartbeatResult>, ApiError> {
     let node = context.node();
     let group_id = heartbeat.group_id.clone();
-    let member_id = heartbeat.member_id.clone();
-    let epoch = heartbeat.member_epoch;
     if !node.groups.has_streams_protocol() {
         return Err(ApiError::bare(KafkaError::UnsupportedVersion));
     }
@@ -77,14 +73,8 @@ async fn ask(context: &RequestContext, heartbeat: Heartbeat) -> Result<Box<Heart
         node.api_support.require(API.key, "group.protocol=streams").await?;
     }
     let request = GroupRequest::StreamsHeartbeat(context.group_context(), Box::new(heartbeat));
-    if let Some(chaos) = chaos::UnderChaos::of(context) {
-        Box::pin(chaos.before_member_request(&group_id, &request)).await;
-    }
-    match node.groups.request(&group_id, request).await.map_err(ApiError::bare)? {
-        GroupResponse::StreamsHeartbeat(answer) => {
-            context.on_member_answered(&group_id, &member_id);
-            answer.map_err(|failure| context.for_member(epoch, failure))
-        }
+    match intercept::ask_as_member(context, &group_id, request).await.map_err(ApiError::bare)? {
+        GroupResponse::StreamsHeartbeat(answer) => answer,
         _ => Err(ApiError::bare(KafkaError::UnknownServerError)),
     }
 }

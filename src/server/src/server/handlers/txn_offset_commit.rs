@@ -8,7 +8,6 @@
 use super::offset_commit::commit;
 use super::{RequestContext, typed_api};
 use crate::coordinator::ClientProtocol;
-use crate::server::observe::Observing;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_coordinator::group::api::{self, DEFAULT_RETENTION_TIME_MS, GroupRequest, GroupResponse};
@@ -33,7 +32,7 @@ async fn handle(context: RequestContext, request: TxnOffsetCommitRequest) -> Txn
     let id = request.transactional_id.clone();
     let version = context.version();
     let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
-    let allowed = context.authorize(Operation::Write, Resource::TransactionalId(&id));
+    let allowed = context.authorize(Operation::Write, Resource::TransactionalId(&id)).map(|()| Some(producer.id));
     let answered =
         commit(&context, plain(request), version >= 6, allowed, |asked| ask(&context, &id, producer, asked)).await;
     let topics = answered.topics.into_iter().map(|topic| {
@@ -69,11 +68,8 @@ async fn ask(
     let protocol = ClientProtocol::of(context.version(), 4);
     let check = node.transactions.verify(id, producer, protocol, &[(replica, NO_SEQUENCE)]).await.pop();
     let check = check.ok_or(KafkaError::UnknownServerError)?.map_err(operation_error)?;
-    let observed = Observing::of(context).and_then(|it| it.begin_commit(&asked));
     let request = GroupRequest::TxnOffsetCommit(context.group_context(), asked, producer, check);
-    let response = node.groups.request(&group_id, request).await;
-    observed.into_iter().for_each(|commit| commit.finish(&response, Some(producer.id)));
-    response
+    node.groups.request(&group_id, request).await
 }
 
 fn plain(request: TxnOffsetCommitRequest) -> OffsetCommitRequest {

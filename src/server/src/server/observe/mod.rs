@@ -1,5 +1,5 @@
-//! Shows the requests of clients to the diagnoses, as events of `ottla-diagnostics`. Handlers call it with what they have
-//! decoded and authorized. `groups` translates the requests of members, `keys` samples batches, and `activity` counts
+//! Shows the requests of clients to the diagnoses, as events of `ottla-diagnostics`. `intercept` calls it with what
+//! handlers have decoded and authorized. `groups` translates the requests of members, `keys` samples batches, and `activity` counts
 //! records.
 //!
 //! Without diagnoses [`Observing::of`] returns `None`, and nothing else runs. With them, steady Produce and Fetch

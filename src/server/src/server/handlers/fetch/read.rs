@@ -127,7 +127,7 @@ impl Reads {
         let mut unknown_partitions = Vec::new();
         let mut allowance = Allowance { bytes: params.max_bytes, min_one_message: true, is_read_again: false };
         let mut authorizer = TopicAuthorizer::of(context, params);
-        let pause = params.pause.or_else(|| context.fetch_pause().filter(|_| params.replica_id < 0));
+        let pause = params.rules.pause.or_else(|| context.fetch_pause().filter(|_| params.replica_id < 0));
         self.order.retain(|&at| {
             if self.all[at].as_ref().is_some_and(|read| read.found == Found::Settled) {
                 allowance.bytes = allowance.bytes.max(0);
@@ -357,7 +357,7 @@ fn read_one(
             Source::Local(offset) => {
                 local = view.log.try_read(offset, max_bytes, bound, min_one);
                 let mut plan = local.as_mut().map_err(|error| failed(error))?.as_mut();
-                if !params.strictness.allows(Leniency::CompleteBatches)
+                if !params.rules.strictness.allows(Leniency::CompleteBatches)
                     && let Some(plan) = plan.as_deref_mut()
                 {
                     *plan = view.log.fill(std::mem::take(plan), max_bytes, bound).map_err(|error| failed(&error))?;
@@ -391,7 +391,7 @@ fn read_one(
                 plan
             }
             Source::Remote(window) => {
-                let min_one = min_one && (max_bytes > 0 || params.strictness.allows(Leniency::RemoteFirstBatch));
+                let min_one = min_one && (max_bytes > 0 || params.rules.strictness.allows(Leniency::RemoteFirstBatch));
                 let (plan, end) = window.read(asked.fetch_offset, max_bytes, bound, min_one);
                 aborted = window.aborted_in(asked.fetch_offset..end);
                 remote_end = Some(end);
@@ -406,7 +406,7 @@ fn read_one(
         };
         if let Some(plan) = plan.filter(|it| !it.first_entry_incomplete && it.size > 0 && !is_throttled) {
             out.aborted = is_committed.then(|| aborted.into_iter().map(|t| (t.producer_id, t.first_offset)).collect());
-            if !from_follower && context.node().observer.is_some() {
+            if params.rules.is_observed {
                 let end = remote_end.or_else(|| view.log.recent_end_of(plan));
                 out.records_end = end.unwrap_or_else(|| view.log.upper_bound_of(plan)).min(bound);
             }

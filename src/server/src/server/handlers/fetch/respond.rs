@@ -1,19 +1,18 @@
 //! Ends a Fetch: quotas, meters, what its session remembers, and the response.
 
 use super::encode::{Response, Topic};
+use super::pending::partitions_read;
 use super::read::{Found, Read, Reads};
 use super::{FetchPartitions, Params};
 use crate::server::context::RequestContext;
+use crate::server::intercept::{self, Observation};
 use crate::server::logged;
-use crate::server::observe::Observing;
 use crate::server::output::Part;
 use crate::server::reply::Reply;
 use crate::telemetry::metrics::TopicMeter;
 use ottla_base::errors::KafkaError;
-use ottla_diagnostics::activity::Delivery;
-use ottla_diagnostics::{Cause, Fetched, TopicPartition};
+use ottla_diagnostics::{Cause, TopicPartition};
 use ottla_replication::fetch_session::{PartitionOutcome, SessionReply};
-use ottla_replication::partition::ReadBound;
 use smallvec::SmallVec;
 use std::collections::BTreeSet;
 
@@ -38,56 +37,12 @@ pub(super) fn respond(context: &RequestContext, params: &Params, fetch: &FetchPa
         }
     }
     let now = node.clock.now();
-    if let Some(observing) = Observing::of(context).filter(|_| params.replica_id < 0) {
-        observe(observing.at(now), params, fetch, reads);
+    if params.replica_id < 0 {
+        intercept::observe(context, || Observation::Fetched(partitions_read(params, fetch, reads)));
     }
     let cause = outcomes.iter().any(|(_, it)| it.is_error).then(|| out_of_range(context, fetch, reads)).flatten();
     let reply = node.fetch_sessions.finish(fetch, &outcomes, now);
     explained(context, &assemble(context, params, fetch, reads, &reply), cause)
-}
-
-/// Notes where a consumer waits, because it may close its connection before the response.
-pub(super) fn observe_wait(context: &RequestContext, params: &Params, fetch: &FetchPartitions, reads: &Reads) {
-    if let Some(observing) = Observing::of(context).filter(|_| params.replica_id < 0) {
-        count_records(observing, params, fetch, reads.iter().filter(|(_, read)| read.response.size() == 0));
-    }
-}
-
-fn count_records<'a>(
-    observing: Observing<'_>,
-    params: &Params,
-    fetch: &FetchPartitions,
-    reads: impl Iterator<Item = (usize, &'a Read)>,
-) {
-    observing.delivered(reads.filter_map(|(at, Read { response, replica, .. })| {
-        let from = fetch.partitions[at].request.fetch_offset;
-        // The offset of a consumer that is sent elsewhere has not been checked.
-        let is_served = response.diverging_epoch.is_none() && response.preferred_read_replica < 0;
-        let delivery = Delivery {
-            offsets: from..response.records_end.max(from),
-            is_read_committed: params.bound == ReadBound::LastStableOffset,
-            log: response.log_start_offset..response.high_watermark,
-        };
-        Some((replica.as_deref().filter(|_| is_served)?, delivery))
-    }));
-}
-
-fn observe(observing: Observing<'_>, params: &Params, fetch: &FetchPartitions, reads: &Reads) {
-    count_records(observing, params, fetch, reads.iter());
-    observing.fetched(reads.iter().filter_map(|(at, Read { response, replica, .. })| {
-        let replica = replica.as_ref()?;
-        let fetched = Fetched {
-            topic: &replica.topic,
-            topic_id: replica.topic_id.as_u128(),
-            index: replica.index,
-            offset: fetch.partitions[at].request.fetch_offset,
-            has_records: response.size() > 0,
-            is_read_committed: params.bound == ReadBound::LastStableOffset,
-            last_stable_offset: response.last_stable_offset,
-            high_watermark: response.high_watermark,
-        };
-        Some((replica, fetched))
-    }));
 }
 
 fn out_of_range(context: &RequestContext, fetch: &FetchPartitions, reads: &Reads) -> Option<Cause> {

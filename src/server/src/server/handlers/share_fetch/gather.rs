@@ -8,7 +8,7 @@ use crate::replica::waiter::{CancelOnDrop, FetchWaiter};
 use crate::server::context::RequestContext;
 use crate::server::handlers::fetch::served::take_parts;
 use crate::server::handlers::share_acknowledge::readable;
-use crate::server::observe::Observing;
+use crate::server::intercept::{self, Observation};
 use crate::share::partitions;
 use crate::share::read::{Reading, Taken};
 use crate::telemetry::metrics::TopicMeter;
@@ -17,7 +17,7 @@ use ottla_base::errors::KafkaError;
 use ottla_base::strict::Leniency;
 use ottla_replication::partition::{PartitionView, ReadBound};
 use ottla_replication::share_partition::sessions::{MemberKey, PartitionId};
-use ottla_replication::share_partition::{AcquireRequest, Settings};
+use ottla_replication::share_partition::{AcquireRequest, Acquired, Settings};
 use std::sync::Arc;
 
 pub(super) struct Asked<'a> {
@@ -68,9 +68,7 @@ pub(super) async fn gather(
             Err(error) => found.push((id, Partition::error(error))),
         }
     }
-    if let Some(observing) = Observing::of(context) {
-        sources.iter().for_each(|source| observing.acquired(&asked.member.group_id, &source.replica, &[]));
-    }
+    sources.iter().for_each(|source| report(context, asked, &source.replica, &[]));
     let mut is_over = sources.is_empty();
     loop {
         let mut seen = Vec::with_capacity(sources.len());
@@ -120,6 +118,10 @@ pub(super) async fn gather(
             return found;
         }
     }
+}
+
+fn report(context: &RequestContext, asked: &Asked<'_>, replica: &Replica, acquired: &[Acquired]) {
+    intercept::observe(context, || Observation::Acquired { group: &asked.member.group_id, replica, acquired });
 }
 
 fn look(context: &RequestContext, asked: &Asked<'_>, source: &mut Source) -> Result<Seen, KafkaError> {
@@ -189,9 +191,7 @@ fn take(
         let read = reading.take(handle, replica, &seen.view).map(|Taken { acquired, mut records }| {
             bytes_left = bytes_left.saturating_sub(records.size);
             replica.meters.mark(TopicMeter::BytesOut, records.size as usize);
-            if let Some(observing) = Observing::of(context) {
-                observing.acquired(&asked.member.group_id, replica, &acquired);
-            }
+            report(context, asked, replica, &acquired);
             Partition { acquired, records: take_parts(&mut records, node, replica), ..Partition::default() }
         });
         (*id, read.unwrap_or_else(Partition::error))

@@ -1,8 +1,7 @@
 //! Permissions that several handlers check in the same way.
 
-use crate::server::chaos::UnderChaos;
 use crate::server::context::RequestContext;
-use crate::server::observe::Observing;
+use crate::server::intercept;
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{GroupRequest, GroupResponse};
 use ottla_metadata::ConfigResource;
@@ -24,38 +23,7 @@ pub async fn as_member(
     request: GroupRequest,
 ) -> Result<GroupResponse, KafkaError> {
     context.authorize(Operation::Read, Resource::Group(group_id))?;
-    let member_ids = if context.node().controls.is_some() { member_ids(&request) } else { Vec::new() };
-    let response = ask_coordinator(context, group_id, request).await?;
-    member_ids.iter().for_each(|member_id| context.on_member_answered(group_id, member_id));
-    Ok(response)
-}
-
-/// Sends the authorized request of a member to its coordinator, and shows it and the response to the diagnoses.
-pub async fn ask_coordinator(
-    context: &RequestContext,
-    group_id: &str,
-    request: GroupRequest,
-) -> Result<GroupResponse, KafkaError> {
-    let node = context.node();
-    if let Some(chaos) = UnderChaos::of(context) {
-        Box::pin(chaos.before_member_request(group_id, &request)).await;
-    }
-    let observed = Observing::of(context).and_then(|it| Some((it, it.member_request(group_id, &request)?)));
-    let response = node.groups.request(group_id, request).await;
-    if let Some((observing, pending)) = observed {
-        observing.at(node.clock.now()).member_response(group_id, pending, &response);
-    }
-    response
-}
-
-fn member_ids(request: &GroupRequest) -> Vec<String> {
-    match request {
-        GroupRequest::JoinGroup(_, join) => vec![join.member_id.clone()],
-        GroupRequest::SyncGroup(sync) => vec![sync.member_id.clone()],
-        GroupRequest::Heartbeat(heartbeat) => vec![heartbeat.member_id.clone()],
-        GroupRequest::LeaveGroup(leave) => leave.members.iter().map(|member| member.member_id.clone()).collect(),
-        _ => Vec::new(),
-    }
+    intercept::ask_as_member(context, group_id, request).await
 }
 
 /// The resource on which permissions to a configuration are checked.

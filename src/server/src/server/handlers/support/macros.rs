@@ -52,7 +52,7 @@ macro_rules! typed_api {
             handle: {
                 #[$inline]
                 fn start(context: super::RequestContext, body: bytes::Bytes) -> $crate::server::reply::HandlerFuture {
-                    let run = |context, body| $crate::server::dispatch::typed::<$request, _, _>(context, body, $handle);
+                    let run = |context, body| $crate::server::dispatch::run::<$request, _, _>(context, body, $handle);
                     super::listings::start(run, context, body)
                 }
                 start

@@ -1,8 +1,8 @@
 //! Kafka's errors for the first use of a topic, a coordinator or producer ids, which clients get under `--strict`.
 
-use super::RequestContext;
 use crate::node::Node;
 use crate::node::as_version::{FIRST_WITH_KRAFT, is_before};
+use crate::server::context::RequestContext;
 use crate::time::Instant;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
@@ -57,15 +57,6 @@ impl<'a> StrictFirstUse<'a> {
             false => KafkaError::UnknownTopicOrPartition,
         }
     }
-
-    /// Fails for the node's first request that needs a new producer id, and for its immediate retries.
-    pub fn check_producer_ids(self) -> Result<(), KafkaError> {
-        let waits = is_before(self.node.as_version, FIRST_WITHOUT_PRODUCER_ID_WAIT);
-        match !waits && self.node.creating.first_use.hides_producer_ids(self.began) {
-            true => Err(KafkaError::CoordinatorLoadInProgress),
-            false => Ok(()),
-        }
-    }
 }
 
 /// Reports the end of a creation, even if its request is cancelled.
@@ -83,8 +74,21 @@ impl Drop for CreationGuard<'_> {
     }
 }
 
+/// Fails for the node's first request that needs a new producer id, and for its immediate retries.
+pub(super) fn check_producer_ids(context: &RequestContext) -> Result<(), KafkaError> {
+    let Some(StrictFirstUse { node, began }) = StrictFirstUse::of(context, Leniency::FirstProducerId) else {
+        return Ok(());
+    };
+    let waits = is_before(node.as_version, FIRST_WITHOUT_PRODUCER_ID_WAIT);
+    if !waits && node.creating.first_use.hides_producer_ids(began) {
+        Err(KafkaError::CoordinatorLoadInProgress)
+    } else {
+        Ok(())
+    }
+}
+
 /// Fails while the offsets topic is hidden. kafka-go's `Client` ignores FindCoordinator's error, and asks any broker.
-pub(super) fn check_group_coordinator(context: &RequestContext) -> Result<(), KafkaError> {
+pub(crate) fn check_group_coordinator(context: &RequestContext) -> Result<(), KafkaError> {
     let Some(strict) = StrictFirstUse::of(context, Leniency::FirstCoordinator) else { return Ok(()) };
     let is_hidden = strict.node.metadata.image().topic(CONSUMER_OFFSETS_TOPIC).is_some_and(|topic| strict.hides(topic));
     if is_hidden { Err(KafkaError::NotCoordinator) } else { Ok(()) }
