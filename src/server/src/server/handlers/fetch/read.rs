@@ -316,14 +316,9 @@ fn read_one(
         return Err(KafkaError::NotLeaderOrFollower.into());
     }
     let is_throttled = from_follower && is_follower_throttled(context, params, replica, asked)?;
-    let failed = |error: &ReadError| Failure {
-        is_outdated: error.storage().is_some() && view.log.is_outdated(),
-        error: unreadable(context, params, replica, error),
-    };
     // Use the log start offset of the view that the records come from. A follower fails the partition if it gets
     // records below the reported start.
     out.log_start_offset = view.log.log_start_offset;
-    let bound = view.bound(params.bound);
     let mut found = Found::Other;
     if let Some(end) = view.diverging(asked.last_fetched_epoch, asked.fetch_offset)? {
         out.diverging_epoch = Some((end.epoch, end.offset));
@@ -334,84 +329,7 @@ fn read_one(
     } else if let Some(near) = near_replica(context, params, replica, &view, asked.fetch_offset) {
         out.preferred_read_replica = near;
     } else {
-        let limit = allowance.bytes.min(asked.max_bytes);
-        // Kafka throws an exception for a negative limit.
-        if limit < 0 && (view.log.log_start_offset..bound).contains(&asked.fetch_offset) {
-            return Err(KafkaError::UnknownServerError.into());
-        }
-        let max_bytes = u32::try_from(limit).unwrap_or(0);
-        let is_committed = params.bound == ReadBound::LastStableOffset;
-        let min_one = allowance.min_one_message;
-        let mut aborted = Vec::new();
-        let mut remote_end = None;
-        // A plan is large too, so it is borrowed from these and never moved.
-        let mut local;
-        let mut remote;
-        let plan = match context.node().try_source(
-            replica,
-            &view.log,
-            asked.fetch_offset,
-            asked.max_bytes.unsigned_abs(),
-            is_committed,
-        )? {
-            Source::Local(offset) => {
-                local = view.log.try_read(offset, max_bytes, bound, min_one);
-                let mut plan = local.as_mut().map_err(|error| failed(error))?.as_mut();
-                if !params.rules.strictness.allows(Leniency::CompleteBatches)
-                    && let Some(plan) = plan.as_deref_mut()
-                {
-                    *plan = view.log.fill(std::mem::take(plan), max_bytes, bound).map_err(|error| failed(&error))?;
-                }
-                if let Some(read) = plan.as_ref().filter(|it| is_committed && !it.first_entry_incomplete && it.size > 0)
-                {
-                    let end = view.log.upper_bound_of(read).min(bound);
-                    match view.log.try_aborted_transactions(offset, end).map_err(|error| failed(&error))? {
-                        Some(found) => aborted = found,
-                        None => plan = None,
-                    }
-                }
-                if from_follower && !is_throttled && !allowance.is_read_again {
-                    plan =
-                        plan.filter(|it| it.first_entry_incomplete || view.log.may_send(params.replica_id, offset, it));
-                }
-                if !is_throttled && plan.is_none() {
-                    found = Found::Unchecked;
-                }
-                if !is_throttled && plan.as_ref().is_some_and(|it| it.first_entry_incomplete || it.size > 0) {
-                    found = Found::Records;
-                } else if !is_throttled && asked.fetch_offset >= bound {
-                    found = Found::Settled;
-                }
-                // An unsent response would keep cached batches in memory after their eviction.
-                if context.node().budget.is_short_for_responses()
-                    && let Some(plan) = plan.as_deref_mut()
-                {
-                    *plan = view.log.uncached(std::mem::take(plan));
-                }
-                plan
-            }
-            Source::Remote(window) => {
-                let min_one = min_one && (max_bytes > 0 || params.rules.strictness.allows(Leniency::RemoteFirstBatch));
-                let (plan, end) = window.read(asked.fetch_offset, max_bytes, bound, min_one);
-                aborted = window.aborted_in(asked.fetch_offset..end);
-                remote_end = Some(end);
-                found = if plan.size > 0 { Found::Remote } else { Found::Other };
-                remote = plan;
-                Some(&mut remote)
-            }
-            Source::Pending => {
-                found = Found::Pending;
-                None
-            }
-        };
-        if let Some(plan) = plan.filter(|it| !it.first_entry_incomplete && it.size > 0 && !is_throttled) {
-            out.aborted = is_committed.then(|| aborted.into_iter().map(|t| (t.producer_id, t.first_offset)).collect());
-            if params.rules.is_observed {
-                let end = remote_end.or_else(|| view.log.recent_end_of(plan));
-                out.records_end = end.unwrap_or_else(|| view.log.upper_bound_of(plan)).min(bound);
-            }
-            out.records = served::take_parts(plan, context.node(), replica);
-        }
+        found = read_records(context, params, (replica, &view), asked, allowance, is_throttled, out)?;
     }
     if params.bound == ReadBound::LastStableOffset && out.aborted.is_none() {
         out.aborted = Some(Vec::new());
@@ -441,6 +359,102 @@ fn read_one(
         out.purged_end = view.purged_end();
     }
     out.last_stable_offset = view.log.last_stable_offset;
+    Ok(found)
+}
+
+/// Puts the records and the aborted transactions into `out`, from the local log or from remote storage.
+fn read_records(
+    context: &RequestContext,
+    params: &Params,
+    (replica, view): (&Arc<Replica>, &PartitionView),
+    asked: &PartitionRequest,
+    allowance: Allowance,
+    is_throttled: bool,
+    out: &mut Partition,
+) -> Result<Found, Failure> {
+    let failed = |error: &ReadError| Failure {
+        is_outdated: error.storage().is_some() && view.log.is_outdated(),
+        error: unreadable(context, params, replica, error),
+    };
+    let from_follower = params.replica_id >= 0;
+    let bound = view.bound(params.bound);
+    let mut found = Found::Other;
+    let limit = allowance.bytes.min(asked.max_bytes);
+    // Kafka throws an exception for a negative limit.
+    if limit < 0 && (view.log.log_start_offset..bound).contains(&asked.fetch_offset) {
+        return Err(KafkaError::UnknownServerError.into());
+    }
+    let max_bytes = u32::try_from(limit).unwrap_or(0);
+    let is_committed = params.bound == ReadBound::LastStableOffset;
+    let min_one = allowance.min_one_message;
+    let mut aborted = Vec::new();
+    let mut remote_end = None;
+    // A plan is large too, so it is borrowed from these and never moved.
+    let mut local;
+    let mut remote;
+    let plan = match context.node().try_source(
+        replica,
+        &view.log,
+        asked.fetch_offset,
+        asked.max_bytes.unsigned_abs(),
+        is_committed,
+    )? {
+        Source::Local(offset) => {
+            local = view.log.try_read(offset, max_bytes, bound, min_one);
+            let mut plan = local.as_mut().map_err(|error| failed(error))?.as_mut();
+            if !params.rules.strictness.allows(Leniency::CompleteBatches)
+                && let Some(plan) = plan.as_deref_mut()
+            {
+                *plan = view.log.fill(std::mem::take(plan), max_bytes, bound).map_err(|error| failed(&error))?;
+            }
+            if let Some(read) = plan.as_ref().filter(|it| is_committed && !it.first_entry_incomplete && it.size > 0) {
+                let end = view.log.upper_bound_of(read).min(bound);
+                match view.log.try_aborted_transactions(offset, end).map_err(|error| failed(&error))? {
+                    Some(found) => aborted = found,
+                    None => plan = None,
+                }
+            }
+            if from_follower && !is_throttled && !allowance.is_read_again {
+                plan = plan.filter(|it| it.first_entry_incomplete || view.log.may_send(params.replica_id, offset, it));
+            }
+            if !is_throttled && plan.is_none() {
+                found = Found::Unchecked;
+            }
+            if !is_throttled && plan.as_ref().is_some_and(|it| it.first_entry_incomplete || it.size > 0) {
+                found = Found::Records;
+            } else if !is_throttled && asked.fetch_offset >= bound {
+                found = Found::Settled;
+            }
+            // An unsent response would keep cached batches in memory after their eviction.
+            if context.node().budget.is_short_for_responses()
+                && let Some(plan) = plan.as_deref_mut()
+            {
+                *plan = view.log.uncached(std::mem::take(plan));
+            }
+            plan
+        }
+        Source::Remote(window) => {
+            let min_one = min_one && (max_bytes > 0 || params.rules.strictness.allows(Leniency::RemoteFirstBatch));
+            let (plan, end) = window.read(asked.fetch_offset, max_bytes, bound, min_one);
+            aborted = window.aborted_in(asked.fetch_offset..end);
+            remote_end = Some(end);
+            found = if plan.size > 0 { Found::Remote } else { Found::Other };
+            remote = plan;
+            Some(&mut remote)
+        }
+        Source::Pending => {
+            found = Found::Pending;
+            None
+        }
+    };
+    if let Some(plan) = plan.filter(|it| !it.first_entry_incomplete && it.size > 0 && !is_throttled) {
+        out.aborted = is_committed.then(|| aborted.into_iter().map(|t| (t.producer_id, t.first_offset)).collect());
+        if params.rules.is_observed {
+            let end = remote_end.or_else(|| view.log.recent_end_of(plan));
+            out.records_end = end.unwrap_or_else(|| view.log.upper_bound_of(plan)).min(bound);
+        }
+        out.records = served::take_parts(plan, context.node(), replica);
+    }
     Ok(found)
 }
 
