@@ -3,7 +3,7 @@
 use ottla_base::strict::Leniency;
 use std::collections::BTreeSet;
 
-/// Leniencies without a variant. `Leniency` is public and exhaustive, so a new variant would break programs.
+/// Leniencies whose code asks `Strictness::is_strict` instead of naming a variant.
 const WITHOUT_VARIANT: [&str; 1] = ["share-leader-hint"];
 
 #[test]

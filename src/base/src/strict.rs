@@ -38,6 +38,10 @@ leniencies! {
     FirstProducerId = "first-producer-id",
     /// An InitProducerId request that aborts an open transaction waits for the abort.
     AbortAtInit = "abort-at-init",
+    /// A transaction's markers are written at once, and the next transaction waits for them.
+    ImmediateMarkers = "immediate-markers",
+    /// Ottla sorts some lists that Kafka returns in hash order.
+    SortedLists = "sorted-lists",
     /// The development defaults set `group.initial.rebalance.delay.ms` to 0.
     InitialRebalanceDelay = "initial-rebalance-delay",
     /// A static member of a consumer or streams group may repeat its join.
