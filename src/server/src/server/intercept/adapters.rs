@@ -1,14 +1,16 @@
 //! What the features for tests read or change in a decoded request and its response. An API has at most one adapter.
 
 use super::observations::{Observation, observe};
+use super::order;
 use crate::server::chaos::heartbeat_interval_ms;
 use crate::server::context::{Racing, RequestContext};
 use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::protocol::Request;
+use ottla_base::strict::Leniency;
 use ottla_protocol::messages::{
-    ApiVersionsRequest, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, ListOffsetsRequest,
-    ListOffsetsResponse, MetadataRequest, MetadataResponse, StreamsGroupHeartbeatRequest,
-    StreamsGroupHeartbeatResponse,
+    ApiVersionsRequest, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, DescribeAclsRequest,
+    DescribeLogDirsRequest, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest, MetadataResponse,
+    OffsetFetchRequest, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
 };
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -20,15 +22,25 @@ pub(crate) type OnResponse = Box<dyn FnOnce(&RequestContext, &mut dyn Any) + Sen
 #[inline]
 pub(crate) fn adapt(context: &RequestContext, request: &dyn Any) -> Option<OnResponse> {
     let node = context.node();
-    let has_features = node.observer.is_some() || node.controls.is_some();
+    let has_features = node.observer.is_some() || node.controls.is_some() || node.config.strictness().is_strict();
     if has_features { run_adapter(context, request) } else { None }
 }
 
 fn run_adapter(context: &RequestContext, request: &dyn Any) -> Option<OnResponse> {
+    let connection = &context.connection;
+    let reorders = !context.node().config.strictness().allows(Leniency::SortedLists)
+        && !connection.is_own
+        && !connection.is_of_node();
     match context.header.api_key {
         ProduceRequest::KEY => produce(context, typed(request.downcast_ref())?),
         ListOffsetsRequest::KEY => list_offsets(typed(request.downcast_ref())?),
-        MetadataRequest::KEY => then(metadata),
+        MetadataRequest::KEY => metadata(typed(request.downcast_ref()).filter(|_| reorders).cloned()),
+        OffsetFetchRequest::KEY if reorders => {
+            let request = OffsetFetchRequest::clone(typed(request.downcast_ref())?);
+            then(move |context, response| order::offsets(&context.node().metadata.image(), &request, response))
+        }
+        DescribeAclsRequest::KEY if reorders => then(|_, response| order::acls(response)),
+        DescribeLogDirsRequest::KEY if reorders => then(|_, response| order::log_dirs(response)),
         ApiVersionsRequest::KEY => {
             observe(context, || Observation::AskedForApiVersions);
             None
@@ -64,10 +76,14 @@ fn list_offsets(request: &ListOffsetsRequest) -> Option<OnResponse> {
     })
 }
 
-fn metadata(context: &RequestContext, response: &mut MetadataResponse) {
-    if response.error_code == 0 {
-        observe(context, || Observation::GotMetadata(response));
-    }
+/// The request is given only if its response is to be reordered.
+fn metadata(request: Option<MetadataRequest>) -> Option<OnResponse> {
+    then(move |context, response: &mut MetadataResponse| {
+        if response.error_code == 0 {
+            observe(context, || Observation::GotMetadata(response));
+            request.iter().for_each(|request| order::metadata(request, response));
+        }
+    })
 }
 
 fn then<R: Any>(adapter: impl FnOnce(&RequestContext, &mut R) + Send + 'static) -> Option<OnResponse> {
