@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 
 /// The layers, highest first. A module may use only those listed after it.
-const LAYERS: [&str; 17] = [
+const LAYERS: [&str; 18] = [
+    "compat",
     "boot",
     "http",
     "seed",
@@ -46,8 +47,9 @@ fn check(path: &Path, layer: usize, seen: &mut usize, wrong: &mut Vec<String>) {
     let text = std::fs::read_to_string(path).unwrap();
     let mut previous = "";
     for (number, line) in text.lines().enumerate() {
-        // The one exception: a hidden re-export keeps a path that was exported before its module moved up.
-        let is_former_path = previous == "#[doc(hidden)]" && line.trim_start().starts_with("pub use crate::http::");
+        // The one exception: a re-export keeps the released path of a hidden item that has moved up.
+        let is_former_path = line.starts_with("pub use crate::compat::")
+            || previous == "#[doc(hidden)]" && line.trim_start().starts_with("pub use crate::http::");
         previous = line.trim_start();
         for module in used(line).into_iter().filter(|_| !is_former_path) {
             let at = LAYERS.iter().position(|name| *name == module);

@@ -5,7 +5,7 @@
 use super::{Released, committed, config, has_format_5, has_format_6, options_with_registry, schemas, unpack_all};
 use crate::client::Client;
 use crate::fixture::*;
-use ottla_broker::boot::{Options, check_declared};
+use ottla_broker::boot::{Options, validate_declared};
 use ottla_record::batch::{BatchError, batches, for_each_record};
 use serde_json::json;
 use std::path::Path;
@@ -45,7 +45,7 @@ fn a_truncated_copy_of_a_release_is_rejected() {
             std::fs::write(copy.join(file), text.split_once(first_lost).unwrap().0).unwrap();
             let seed = Some(copy.join("seed.yaml"));
             let options = Options { seed, ..options_with_registry(&dir.path().join("empty")) };
-            let error = check_declared(&options, 1).unwrap_err().to_string();
+            let error = validate_declared(&options.into(), 1).unwrap_err().to_string();
             assert!(error.contains(file) && error.contains("truncated"), "{error}");
         }
     }

@@ -7,6 +7,7 @@ use ottla_base::clock::SystemClock;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::Uuid;
 use ottla_base::storage::{SimStorage, Space};
+use ottla_broker::boot::{self, Options, Pod};
 use ottla_broker::client::Connection;
 use ottla_broker::client::fetch::log_range;
 use ottla_broker::node::declared;
@@ -93,7 +94,7 @@ async fn replicated_partitions_are_taken_with_and_without_a_listener() {
 #[test]
 fn a_cleaner_state_keeps_its_offsets() {
     let dir = tempfile::tempdir().unwrap();
-    let config = ottla_broker::boot::configuration(&Broker::options(dir.path(), &[])).unwrap();
+    let config = boot::configuration(&Broker::options(dir.path(), &[])).unwrap();
     let state = CleanerState::new(&config, [(("t".to_owned(), 0), 4711)].into(), [1].into());
     // The type has no public getter.
     assert!(format!("{state:?}").contains("offset: 4711"), "{state:?}");
@@ -119,6 +120,21 @@ fn a_daemon_has_its_own_name_and_process_group() {
 }
 
 #[test]
+fn run_in_pod_reads_the_operators_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let [agent_listener, metrics_listener] = ["127.0.0.1:0"; 2].map(str::to_owned);
+    let pod = Pod { config_dir: dir.path().to_owned(), agent_listener, metrics_listener };
+    let error = boot::run_in_pod(Options::default(), &pod).unwrap_err();
+    assert!(error.message.contains("server.config cannot be read"), "{error}");
+}
+
+#[test]
+fn check_declared_compares_the_replicas_with_the_brokers() {
+    let options = Options { topics: vec!["t:1:2".into()], ..Options::default() };
+    assert_eq!([1, 2].map(|brokers| boot::check_declared(&options, brokers).is_ok()), [false, true]);
+}
+
+#[test]
 fn at_start_writes_records_that_are_in_memory() {
     let runtime = Runtime::new().unwrap();
     let broker = Broker::start();
@@ -136,7 +152,7 @@ fn at_start_finds_the_records_of_the_nodes_own_declarations() {
     let (runtime, dir) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
     let seed = dir.path().join("seed.yaml");
     std::fs::write(&seed, "topics: [{name: t, records: [{value: a}]}]").unwrap();
-    let broker = Broker::of(ottla_broker::boot::Options {
+    let broker = Broker::of(Options {
         seed: Some(seed),
         port: Some(0),
         test_controls: true,

@@ -214,7 +214,8 @@ fn the_directory_of_a_copy_is_explained() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("seed.yaml");
     let said = |path: &Path| {
-        boot::check_declared(&Options { seed: Some(path.to_owned()), ..Options::default() }, 1).unwrap_err().message
+        let options = Options { seed: Some(path.to_owned()), ..Options::default() };
+        boot::validate_declared(&options.into(), 1).unwrap_err().message
     };
     assert!([dir.path(), &file].iter().all(|path| said(path).contains("the copy is incomplete")));
     std::fs::write(&file, "").unwrap();

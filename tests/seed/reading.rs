@@ -1,7 +1,7 @@
 //! Parsing of seed files, `--topic` and `KAFKA_CREATE_TOPICS`, and their error messages.
 
 use super::ORDER;
-use ottla_broker::boot::{Options, check_declared, configuration};
+use ottla_broker::boot::{Options, configuration, validate_declared};
 use ottla_broker::node::declared::{Payload, Record};
 use ottla_broker::seed::{self, Loaded, Sources};
 
@@ -115,7 +115,8 @@ fn a_development_cluster_gets_the_retention_warning_unless_the_topic_keeps_its_r
             format!("topics: [{{name: t, config: {config}, records: [{{value: a, timestamp: 1}}]}}]"),
         )
         .unwrap();
-        let warnings = check_declared(&Options { seed: Some(path.clone()), ..Options::default() }, 3).unwrap();
+        let options = Options { seed: Some(path.clone()), ..Options::default() };
+        let warnings = validate_declared(&options.into(), 3).unwrap();
         assert_eq!(warnings.iter().filter(|it| it.starts_with("Seeded records")).count(), count, "{warnings:?}");
     }
 }

@@ -8,8 +8,7 @@ use crate::for_tests::{self, ForTests};
 use crate::schema_registry::{self, WithRegistry};
 use crate::{chaos, help, logging};
 use clap::Args;
-use ottla_base::strict;
-use ottla_broker::boot::{Options, StartError, ephemeral};
+use ottla_broker::boot::{CommandOptions, Options, StartError, ephemeral, run_command};
 use ottla_broker::telemetry::lines::LINES;
 use ottla_os::output::{has_reader_gone, is_one_place};
 use std::io::{self, IsTerminal};
@@ -113,34 +112,29 @@ pub fn run_with_arguments(arguments: NodeArguments) -> ExitCode {
 }
 
 pub fn run(for_tests: &ForTests, options: Options) -> ExitCode {
-    run_by(for_tests, options, ottla_broker::boot::run_until_signal)
+    run_by(for_tests, options, |options| run_command(options, None, &|| ()))
 }
 
 /// Initializes logging, runs `node`, and reports its failure.
 pub fn run_by(
     for_tests: &ForTests,
     mut options: Options,
-    node: impl FnOnce(Options) -> Result<(), StartError>,
+    node: impl FnOnce(CommandOptions) -> Result<(), StartError>,
 ) -> ExitCode {
     options.commit = COMMIT;
     options.ready_file = options.ready_file.or_else(|| path_in(READY_FILE_VARIABLE));
     options.admin_file = options.admin_file.or_else(|| path_in(ADMIN_FILE_VARIABLE));
     options.schema_registry = options.schema_registry.or_else(|| WithRegistry::default().address());
     options.schema_registry_file = options.schema_registry_file.or_else(|| path_in(schema_registry::FILE_VARIABLE));
-    match for_tests.chosen() {
-        Ok(it) => {
-            (options.test_controls, options.ui, options.as_version) = (it.test_controls, it.ui, it.as_version);
-            (options.ui_write, options.diagnoses, options.chaos) = (it.ui_write, it.diagnoses, it.chaos);
-            if it.strict {
-                options.environment.retain(|(name, _)| name != strict::VARIABLE);
-                options.environment.push((strict::VARIABLE.to_owned(), "1".to_owned()));
-            }
-        }
+    let chosen = match for_tests.chosen() {
+        Ok(chosen) => chosen,
         Err(reason) => {
             eprintln!("ottla: {reason}");
             return ExitCode::FAILURE;
         }
-    }
+    };
+    (options.test_controls, options.ui, options.as_version) = (chosen.test_controls, chosen.ui, chosen.as_version);
+    (options.ui_write, options.diagnoses, options.chaos) = (chosen.ui_write, chosen.diagnoses, chosen.chaos);
     if let Err(error) = logging::init() {
         eprintln!("ottla: cannot start logging: {error}");
         return ExitCode::FAILURE;
@@ -151,7 +145,7 @@ pub fn run_by(
     if let Some(settings) = options.chaos {
         chaos::log_usage(settings, !options.admin_peers.is_empty());
     }
-    let Err(error) = node(options) else {
+    let Err(error) = node(CommandOptions { options, strict: chosen.strict }) else {
         LINES.finish();
         return ExitCode::SUCCESS;
     };

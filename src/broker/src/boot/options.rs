@@ -5,7 +5,7 @@ use crate::time::MovableClock;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Options {
     pub properties: Option<PathBuf>,
     /// `--override key=value`, in the order given.
@@ -56,5 +56,20 @@ impl Options {
     /// Returns the value of an environment variable, unless it is empty.
     pub(super) fn variable(&self, name: &str) -> Option<&str> {
         self.environment.iter().find(|(own, value)| own == name && !value.is_empty()).map(|(_, value)| &**value)
+    }
+}
+
+/// The options of Ottla's own commands. New options go here, because a field in [`Options`] would break its literals.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct CommandOptions {
+    pub options: Options,
+    /// `--strict`. If it is false, `OTTLA_STRICT` in the environment of `options` decides.
+    pub strict: bool,
+}
+
+impl From<Options> for CommandOptions {
+    fn from(options: Options) -> CommandOptions {
+        CommandOptions { options, strict: false }
     }
 }

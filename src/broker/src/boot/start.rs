@@ -26,7 +26,7 @@ use super::housekeeping;
 use super::lifecycle;
 use super::memory::{self, ReleaseRounds};
 use super::memory_limit;
-use super::options::Options;
+use super::options::{CommandOptions, Options};
 use super::ready_file;
 use super::registration::{self, Registration};
 use super::reserve::{self, Reserve};
@@ -70,28 +70,22 @@ use tracing::{info, warn};
 /// Runs a node until SIGTERM, SIGINT or SIGHUP. A second signal ends the wait for other brokers to take over; the node
 /// still stops cleanly. A signal during the start ends the process at once, an ephemeral node within a second.
 pub fn run_until_signal(options: Options) -> Result<(), StartError> {
-    run(options, None, &|| ())
+    run_command(options.into(), None, &|| ())
 }
 
-/// As [`run_until_signal`], and calls `on_ready` in the context of the control runtime once the node serves.
-#[doc(hidden)]
-pub fn run_with_ready_hook(options: Options, on_ready: &dyn Fn()) -> Result<(), StartError> {
-    run(options, None, on_ready)
-}
-
-/// As [`run_until_signal`], with the files of Strimzi's operator.
-pub fn run_in_pod(options: Options, pod: &Pod) -> Result<(), StartError> {
-    run(pod.options(options)?, Some(pod), &|| ())
-}
-
-fn run(options: Options, pod: Option<&Pod>, on_ready: &dyn Fn()) -> Result<(), StartError> {
-    let storage = disk(&options);
-    let control = control_runtime(&options, Process::Own(Arc::default()))?;
+/// As [`run_until_signal`], with the files of Strimzi's operator if there is a `pod`. Calls `on_ready` in the context
+/// of the control runtime once the node serves.
+pub fn run_command(mut command: CommandOptions, pod: Option<&Pod>, on_ready: &dyn Fn()) -> Result<(), StartError> {
+    if let Some(pod) = pod {
+        command.options = pod.options(command.options)?;
+    }
+    let storage = disk(&command.options);
+    let control = control_runtime(&command.options, Process::Own(Arc::default()))?;
     let signals = control.runtime.block_on(async { Signals::new() }).map_err(failed)?;
     let (serves, served) = oneshot::channel();
-    let ephemeral = ephemeral_dir(&options);
+    let ephemeral = ephemeral_dir(&command.options);
     let starting = control.runtime.spawn(boxed(signals.exit_on_signal_until(served, ephemeral.clone())));
-    let running = boot(options, pod, ephemeral, storage, control)?;
+    let running = boot(command, pod, ephemeral, storage, control)?;
     // Signals must stop the node cleanly from the moment it is announced.
     let _ = serves.send(());
     let Some(control) = &running.control else { return running.stop() };
@@ -132,7 +126,7 @@ pub fn start_in_pod(options: Options, pod: &Pod, storage: Arc<dyn Storage>) -> R
 fn start_announced(options: Options, pod: Option<&Pod>, storage: Arc<dyn Storage>) -> Result<RunningNode, StartError> {
     let ephemeral = ephemeral_dir(&options);
     let control = control_runtime(&options, Process::Shared)?;
-    let running = boot(options, pod, ephemeral, storage, control)?;
+    let running = boot(options.into(), pod, ephemeral, storage, control)?;
     match running.announce() {
         Ok(()) => Ok(running),
         Err(error) => running.stop().and(Err(error)),
@@ -141,24 +135,25 @@ fn start_announced(options: Options, pod: Option<&Pod>, storage: Arc<dyn Storage
 
 /// Starts a node, and does not announce it yet.
 fn boot(
-    options: Options,
+    command: CommandOptions,
     pod: Option<&Pod>,
     ephemeral_dir: Option<PathBuf>,
     storage: Arc<dyn Storage>,
     control: Control,
 ) -> Result<RunningNode, StartError> {
+    let options = &command.options;
     for path in options.ready_file.iter().chain(&options.admin_file).chain(&options.schema_registry_file) {
         ready_file::remove_stale(path)?;
     }
-    let mut config = load_config(&options, ephemeral_dir.as_deref())?;
+    let mut config = load_config(&command, ephemeral_dir.as_deref())?;
     if let Process::Own(_) = control.process {
-        memory_limit::detect(&mut config.broker, &options)?;
+        memory_limit::detect(&mut config.broker, options)?;
         memory_limit::apply_to_process(&config);
     }
     let is_held = |dir: &PathBuf| matches!(DirLock::acquire(dir), Err(LockError::Held { .. }));
     // A locked directory belongs to a running node with the same ephemeral id, and must not be removed.
     let own_dir = ephemeral_dir.clone().filter(|dir| !is_held(dir));
-    let result = start_with(options, pod, config, ephemeral_dir, storage, control, Rng::from_entropy());
+    let result = start_with(command.options, pod, config, ephemeral_dir, storage, control, Rng::from_entropy());
     if let (Err(_), Some(dir)) = (&result, &own_dir) {
         // An ephemeral node leaves nothing behind, even if it did not start.
         ephemeral::remove(dir);

@@ -7,8 +7,7 @@ use super::{ClusterArguments, NODES_MAX};
 use ottla_base::config::keys::GROUP_INITIAL_REBALANCE_DELAY_MS;
 use ottla_base::config::layers::environment_key;
 use ottla_base::config::properties::escape;
-use ottla_base::strict;
-use ottla_broker::boot::{self, Options};
+use ottla_broker::boot::{self, CommandOptions, Options};
 use ottla_chaos::Settings;
 use ottla_os::child::detach;
 use std::fmt::Write as _;
@@ -20,7 +19,7 @@ pub fn check_declared(arguments: &ClusterArguments) -> io::Result<Vec<String>> {
     let chosen = Vec::from_iter(per_node_variables());
     // With --strict, the release decides which topic settings and timestamps are valid.
     let for_tests = arguments.for_tests.chosen().map_err(io::Error::other)?;
-    let mut options = Options {
+    let options = Options {
         as_version: for_tests.as_version,
         overrides: arguments.overrides.clone(),
         environment: crate::environment::variables().into_iter().filter(|(name, _)| !chosen.contains(name)).collect(),
@@ -29,9 +28,8 @@ pub fn check_declared(arguments: &ClusterArguments) -> io::Result<Vec<String>> {
         seed: arguments.declared.seed.clone(),
         ..Options::default()
     };
-    options.environment.retain(|(name, _)| name != strict::VARIABLE);
-    options.environment.push((strict::VARIABLE.to_owned(), for_tests.strict.to_string()));
-    boot::check_declared(&options, arguments.nodes.cast_signed()).map_err(io::Error::other)
+    let options = CommandOptions { options, strict: for_tests.strict };
+    boot::validate_declared(&options, arguments.nodes.cast_signed()).map_err(io::Error::other)
 }
 
 /// Writes the properties of new nodes, and formats their directories. Adds their ports to `reserved`.

@@ -3,7 +3,7 @@
 mod log4j;
 
 use clap::Args;
-use ottla_broker::boot::{Pod, run_in_pod};
+use ottla_broker::boot::{Pod, run_command};
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::PathBuf;
@@ -37,7 +37,7 @@ pub fn run(arguments: PodArguments) -> ExitCode {
         if std::env::var_os("OTTLA_LOG").is_none_or(|levels| levels.is_empty()) {
             log4j::follow(pod.config_dir.join("log4j2.properties"));
         }
-        run_in_pod(options, &pod).inspect_err(|error| {
+        run_command(options, Some(&pod), &|| ()).inspect_err(|error| {
             if let Some(mut file) = termination_log.and_then(|path| OpenOptions::new().write(true).open(path).ok()) {
                 // A failed write is harmless, because the error is also logged.
                 let _ = writeln!(file, "{error}");

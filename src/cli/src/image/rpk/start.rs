@@ -5,7 +5,7 @@ use super::error::Error;
 use super::node::{Inputs, Node};
 use super::settings::{DEFAULT_FILE, Settings};
 use crate::image::{variable, warn};
-use ottla_broker::boot::{Options, run_with_ready_hook};
+use ottla_broker::boot::{Options, run_command};
 use ottla_broker::http::{pandaproxy, schema_registry};
 use ottla_os::file::is_lasting_mount;
 use std::io::Write;
@@ -42,7 +42,7 @@ pub fn run(line: &CommandLine) -> Result<ExitCode, Error> {
         ..Options::default()
     };
     let on_ready = || announce(&node.http_proxies);
-    Ok(crate::serve::run_by(&Default::default(), options, |options| run_with_ready_hook(options, &on_ready)))
+    Ok(crate::serve::run_by(&Default::default(), options, |options| run_command(options, None, &on_ready)))
 }
 
 /// Opens the port and prints the phrases for which Testcontainers' Redpanda modules wait.
