@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 Json = dict[str, Any]
+HIDDEN = "#[doc(hidden)]"
 
 
 @dataclass(frozen=True)
@@ -32,14 +33,26 @@ class Changes:
 
 
 def compare(old: Api, new: Api) -> Changes:
-    """Ignores hidden items. A deprecated item is not an addition, because it restores an earlier release's API."""
-    promised = {path for path, item in old.items() if not item.is_hidden}
+    """Ignores hidden items, except for deprecated ones and those that were not hidden in `old`.
+
+    A deprecated item is not an addition, because it restores an earlier release's API.
+    """
+    promised = {path for path, item in old.items() if not item.is_hidden or item.is_deprecated}
     offered = {path for path, item in new.items() if not item.is_hidden}
     return Changes(
-        removed=sorted(promised - offered),
-        changed=sorted(path for path in promised & offered if old[path].signature != new[path].signature),
+        removed=sorted(promised - new.keys()),
+        changed=sorted(path for path in promised & new.keys() if old[path].signature != new[path].signature),
         added=sorted(path for path in offered - promised if not new[path].is_deprecated),
     )
+
+
+def reveal(crate: Json) -> Json:
+    """Returns a crate's JSON as if nothing were hidden."""
+    index = {
+        key: item | {"attrs": [attribute for attribute in item["attrs"] if HIDDEN not in str(attribute)]}
+        for key, item in crate["index"].items()
+    }
+    return crate | {"index": index}
 
 
 def load(files: Mapping[str, Path]) -> Api:
@@ -79,7 +92,7 @@ class Node:
 
     @property
     def is_hidden(self) -> bool:
-        return self.is_route_hidden or "#[doc(hidden)]" in str(self.item["attrs"])
+        return self.is_route_hidden or HIDDEN in str(self.item["attrs"])
 
     def lookup(self, ids: list[int]) -> list["Node"]:
         return [Node(self.crate, self.crate["index"][str(it)], self.is_hidden) for it in ids]

@@ -17,6 +17,7 @@ SOURCES = {
     "inner": """
         pub mod log { #[derive(Clone)] pub struct Log { pub end: i64 } impl Log { pub fn read(&self, at: i64) {} } }
         pub mod net { pub fn bind() {} #[doc(hidden)] pub fn internal() {} }
+        #[doc(hidden)] #[deprecated] pub fn wrapper() {}
     """,
     "outer": "pub use ottla_inner::log; pub use ottla_inner::net::*;",
 }
@@ -34,6 +35,11 @@ CASES = [
     ("impl Log {", "impl Log { pub(crate) fn a() {} #[doc(hidden)] pub fn b() {} #[deprecated] pub fn c() {}", []),
     ("fn internal()", "fn renamed()", []),
     ("at: i64", "offset: i64", []),
+    ("pub fn bind()", "#[doc(hidden)] pub fn bind()", []),
+    ("pub mod log", "#[doc(hidden)] pub mod log", []),
+    ("pub fn read(&self, at: i64)", "#[doc(hidden)] pub fn read(&self, at: u64)", [CHANGED]),
+    ("#[derive(Clone)]", "#[doc(hidden)]", [SEMVER]),
+    ("fn wrapper()", "fn renamed()", [REMOVED, SEMVER]),
 ]
 
 
