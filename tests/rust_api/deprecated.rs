@@ -11,13 +11,18 @@ use ottla_broker::boot::{self, Options, Pod};
 use ottla_broker::client::Connection;
 use ottla_broker::client::fetch::log_range;
 use ottla_broker::node::declared;
+use ottla_broker::remote::Source;
 use ottla_broker::replica::changes::EarliestDeadline;
 use ottla_broker::replica::cleaner::CleanerState;
 use ottla_broker::replica::effects::EffectRunner;
+use ottla_broker::seed;
+use ottla_replication::partition::{Acks, PartitionAppend};
 use ottla_security::Credentials;
+use ottla_storage::log::{AppendBatch, AppendOrigin, TxnCheck};
 use ottla_storage::log_dirs::space;
+use ottla_tools::{balance, copy};
 use std::pin::{Pin, pin};
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitCode, Stdio};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -92,6 +97,38 @@ async fn replicated_partitions_are_taken_with_and_without_a_listener() {
 }
 
 #[test]
+fn replicated_coordinators_can_be_awaited() {
+    let broker = Broker::start();
+    let replicas = &broker.node().unwrap().node().replicas;
+    let mut taken = pin!(replicas.replicated_coordinators());
+    assert!(poll(taken.as_mut()).is_pending());
+    // A new partition of a coordinator reports its first high watermark.
+    find_coordinator(&mut broker.connect(), "g");
+    wait_for("a partition of the offsets topic", || poll(taken.as_mut()).is_ready());
+}
+
+#[test]
+fn append_now_writes_records_whose_source_is_the_local_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::of(crate::tiered::options(dir.path(), "store"));
+    create(&mut broker.connect(), "t", 1, &[]);
+    let node = broker.node().unwrap().node();
+    let replica = node.find_replica("t", 0).unwrap();
+    let (appended, high_watermark) = replica.append_now(|token| PartitionAppend {
+        batches: [AppendBatch::new(&batch(&["a", "b"])).unwrap()].into(),
+        origin: AppendOrigin::Client,
+        txn: TxnCheck::None,
+        acks: Acks::Leader,
+        token,
+    });
+    assert_eq!((appended.unwrap().last_offset, high_watermark), (1, 2));
+
+    let (log, remote) = (&replica.view().log, node.remote.as_ref().unwrap());
+    assert!(matches!(node.source(&replica, log, 1, 1024, false), Source::Local(1)));
+    assert!(matches!(remote.source(&replica, log, 1, 1024, false), Source::Local(1)));
+}
+
+#[test]
 fn a_cleaner_state_keeps_its_offsets() {
     let dir = tempfile::tempdir().unwrap();
     let config = boot::configuration(&Broker::options(dir.path(), &[])).unwrap();
@@ -120,6 +157,47 @@ fn a_daemon_has_its_own_name_and_process_group() {
 }
 
 #[test]
+fn balance_writes_its_plan() {
+    let (broker, dir) = (Broker::start(), tempfile::tempdir().unwrap());
+    let plan = dir.path().join("plan.json");
+    let code = balance::run(&balance::Options {
+        bootstrap_server: broker.address.to_string(),
+        command_config: None,
+        drain: [].into(),
+        execute: false,
+        json_file: Some(plan.clone()),
+        throttle: None,
+        moves_max: 1,
+        moves_per_broker_max: 1,
+        disk_percent_max: Some(100),
+        stall_timeout: TIMEOUT,
+    });
+    assert_eq!((code, plan.exists()), (ExitCode::SUCCESS, true));
+}
+
+#[test]
+fn copy_writes_a_seed() {
+    // The command's signal handlers would stay in the test process.
+    in_own_process("rust_api::deprecated::copy_writes_a_seed", || {
+        let (broker, dir) = (Broker::start(), tempfile::tempdir().unwrap());
+        create(&mut broker.connect(), "t", 1, &[]);
+        let code = copy::run(&copy::Options {
+            bootstrap_server: broker.address.to_string(),
+            command_config: None,
+            schema_registry: None,
+            topics: vec!["t".parse().unwrap()],
+            slice: copy::Slice::All,
+            groups: Vec::new(),
+            rate: None,
+            masks: Vec::new(),
+            mask_key_file: None,
+            to: dir.path().join("copy"),
+        });
+        assert_eq!((code, dir.path().join("copy/seed.yaml").exists()), (ExitCode::SUCCESS, true));
+    });
+}
+
+#[test]
 fn run_in_pod_reads_the_operators_file() {
     let dir = tempfile::tempdir().unwrap();
     let [agent_listener, metrics_listener] = ["127.0.0.1:0"; 2].map(str::to_owned);
@@ -135,6 +213,26 @@ fn check_declared_compares_the_replicas_with_the_brokers() {
 }
 
 #[test]
+fn a_seed_is_loaded_with_its_records_in_memory() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("seed.yaml");
+    std::fs::write(&path, "topics: [{name: t, records: [{value: a}]}]").unwrap();
+    let sources = seed::Sources {
+        topics: &[],
+        seed: Some(&path),
+        variable: None,
+        separators: None,
+        config: &boot::configuration(&Options::default()).unwrap(),
+        brokers: None,
+        registry: None,
+        now_ms: now_ms(),
+    };
+    for loaded in [seed::load(&sources), seed::load_with_level(&sources, Default::default())] {
+        assert_eq!(loaded.unwrap().declared.topics[0].records[0].value.as_ref().unwrap().bytes, b"a");
+    }
+}
+
+#[test]
 fn at_start_writes_records_that_are_in_memory() {
     let runtime = Runtime::new().unwrap();
     let broker = Broker::start();
@@ -143,7 +241,7 @@ fn at_start_writes_records_that_are_in_memory() {
     let topics = vec![declared::Topic { name: "t".into(), records, ..Default::default() }];
     let declared = Arc::new(declared::Declared { topics, ..Default::default() });
     let node = Arc::clone(broker.node().unwrap().node());
-    runtime.block_on(Box::pin(ottla_broker::seed::at_start(node, declared, true))).unwrap();
+    runtime.block_on(Box::pin(seed::at_start(node, declared, true))).unwrap();
     assert_eq!(read(&mut broker.connect(), "t", 0), [(0, "a".to_owned())]);
 }
 
@@ -163,7 +261,7 @@ fn at_start_finds_the_records_of_the_nodes_own_declarations() {
     delete(&mut broker.connect(), "t");
     wait_for("the deletion", || node.metadata.image().topic("t").is_none());
     let declared = Arc::clone(node.seeding.declared.get().unwrap());
-    runtime.block_on(Box::pin(ottla_broker::seed::at_start(node, declared, true))).unwrap();
+    runtime.block_on(Box::pin(seed::at_start(node, declared, true))).unwrap();
     assert_eq!(read(&mut broker.connect(), "t", 0), [(0, "a".to_owned())]);
 }
 

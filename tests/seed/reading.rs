@@ -6,6 +6,7 @@ use ottla_broker::node::declared::{Payload, Record};
 use ottla_broker::seed::{self, Loaded, Sources};
 
 /// Writes the files, and loads the first as the seed. The temporary directory is stripped from error messages.
+#[allow(deprecated, reason = "only `seed::load` returns the records in memory")]
 fn load(files: &[(&str, &[u8])], change: impl FnOnce(&mut Sources<'_>)) -> Result<Loaded, String> {
     let dir = tempfile::tempdir().unwrap();
     files.iter().for_each(|(name, bytes)| std::fs::write(dir.path().join(name), bytes).unwrap());

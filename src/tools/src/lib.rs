@@ -24,6 +24,7 @@ mod acls;
 mod application_reset;
 mod broker_api_versions;
 mod cluster;
+mod compat;
 mod configs;
 mod console;
 mod consumer_groups;

@@ -75,15 +75,8 @@ pub(crate) async fn at_startup(node: Arc<Node>, seed: Arc<Seed>, is_standalone: 
     }
 }
 
-/// Seeds the cluster from declarations that have their records in memory.
-#[deprecated(note = "set `boot::Options::seed`")]
-pub async fn at_start(node: Arc<Node>, declared: Arc<Declared>, is_standalone: bool) -> Result<(), Failure> {
-    let seed = seed_of(&node, declared);
-    at_startup(node, seed, is_standalone).await
-}
-
 /// The node's own declarations have their records in its spool. Those of an embedding program have them in memory.
-fn seed_of(node: &Node, declared: Arc<Declared>) -> Arc<Seed> {
+pub(crate) fn seed_of(node: &Node, declared: Arc<Declared>) -> Arc<Seed> {
     let kept = node.seeding.kept().filter(|seed| Arc::ptr_eq(&seed.declared, &declared));
     kept.unwrap_or_else(|| Arc::new(spool_all(declared, &node.config)))
 }

@@ -43,29 +43,8 @@ pub struct Loaded {
     pub warnings: Vec<String>,
 }
 
-/// Reads and validates all declarations, and returns them with all records in memory.
-pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
-    load_with_level(sources, sources.registry.unwrap_or_default())
-}
-
-/// As [`load`]. `level` is the default compatibility level, also of a registry that only the seed enables.
-pub fn load_with_level(sources: &Sources<'_>, level: CompatibilityLevel) -> Result<Loaded, LoadError> {
-    let Loader { mut loaded, contents, .. } = read(sources, level)?;
-    for topic in &mut loaded.declared.topics {
-        let Some(content) = contents.get(&topic.name) else { continue };
-        let copied = content.records.all().consume_while(&mut |record| {
-            topic.records.push(record.to_record());
-            true
-        });
-        copied.map_err(|source| LoadError::Unreadable {
-            path: sources.seed.map(Path::to_owned).unwrap_or_default(),
-            source,
-        })?;
-    }
-    Ok(loaded)
-}
-
-/// As [`load_with_level`], but leaves the records in their temporary file. Also returns the warnings.
+/// Reads and validates all declarations, and returns them with the warnings. The records stay in a temporary file.
+/// `level` is the default compatibility level, also of a registry that only the seed enables.
 pub(crate) fn load_spooled(sources: &Sources<'_>, level: CompatibilityLevel) -> Result<(Seed, Vec<String>), LoadError> {
     let Loader { loaded, contents, .. } = read(sources, level)?;
     Ok((Seed { declared: Arc::new(loaded.declared), contents }, loaded.warnings))
@@ -106,7 +85,7 @@ fn read<'a>(sources: &'a Sources<'a>, level: CompatibilityLevel) -> Result<Loade
     Ok(loader)
 }
 
-/// Returns whether a seed has `schema_registry: true`, without reading its other files. [`load`] reports errors.
+/// Returns whether a seed has `schema_registry: true`, without reading its other files. Startup reports errors.
 pub fn enables_registry(path: &Path) -> bool {
     let read = || {
         let file = text::read(path, None).ok().filter(|file| file.text.contains("schema_registry"))?;

@@ -31,16 +31,13 @@ mod truncation;
 mod write;
 mod yaml;
 
-pub use apply::after_reset;
 #[allow(deprecated)]
-pub use apply::at_start;
-pub(crate) use apply::at_startup;
+pub use crate::compat::{at_start, load, load_with_level};
+pub use apply::after_reset;
+pub(crate) use apply::{at_startup, seed_of};
 pub use failure::Failure;
 pub(crate) use load::load_spooled;
-pub use load::{
-    Loaded, SEPARATOR_VARIABLE, Sources, TOPICS_VARIABLE, VARIABLE, enables_registry, load, load_with_level,
-    registry_port,
-};
+pub use load::{Loaded, SEPARATOR_VARIABLE, Sources, TOPICS_VARIABLE, VARIABLE, enables_registry, registry_port};
 pub use records::{BYTES_MAX, OVERHEAD_BYTES, PREFIX_BYTES};
 pub use text::FILE_BYTES_MAX;
 pub use topics::PARTITIONS_MAX;

@@ -8,6 +8,8 @@
 
 use super::Connection;
 use super::fetched::{Key, Response};
+#[allow(deprecated)]
+pub use crate::compat::log_range;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::KafkaError;
@@ -199,19 +201,6 @@ pub async fn log_ranges(
     let starts = list_offsets(connection, node_id, partitions, EARLIEST, limit).await?;
     let ends = list_offsets(connection, node_id, partitions, LATEST, limit).await?;
     Ok(starts.into_iter().zip(ends).map(|(start, end)| Ok((start?, end?))).collect())
-}
-
-/// Returns where the leader's log of one partition begins and ends.
-#[deprecated(note = "use `log_ranges`")]
-pub async fn log_range(
-    connection: &mut Connection,
-    node_id: i32,
-    topic: &str,
-    index: i32,
-    leader_epoch: i32,
-    limit: Duration,
-) -> io::Result<Result<(i64, i64), KafkaError>> {
-    Ok(log_ranges(connection, node_id, &[RangeOf { topic, index, leader_epoch }], limit).await?[0])
 }
 
 async fn list_offsets(

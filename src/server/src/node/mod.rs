@@ -155,19 +155,7 @@ impl Node {
     }
 
     /// Returns where to read the records of `log`, a view of `replica`, from `offset` on: locally or from remote
-    /// storage. `max_bytes` is the reader's fetch size.
-    pub fn source(
-        &self,
-        replica: &Arc<Replica>,
-        log: &LogSnapshot,
-        offset: i64,
-        max_bytes: u32,
-        is_committed: bool,
-    ) -> Source {
-        self.try_source(replica, log, offset, max_bytes, is_committed).unwrap_or(Source::Pending)
-    }
-
-    /// As [`Node::source`], but fails if remote records cannot be loaded within the memory limit.
+    /// storage. `max_bytes` is the reader's fetch size. Fails if remote records cannot be loaded within the memory limit.
     pub(crate) fn try_source(
         &self,
         replica: &Arc<Replica>,

@@ -61,18 +61,7 @@ impl RemoteLogManager {
     }
 
     /// Finds the records at `offset` of `log`, a view of `replica`, for a reader that takes `max_bytes` at a time.
-    pub fn source(
-        self: &Arc<Self>,
-        replica: &Arc<Replica>,
-        log: &LogSnapshot,
-        offset: i64,
-        max_bytes: usize,
-        is_committed: bool,
-    ) -> Source {
-        self.try_source(replica, log, offset, max_bytes, is_committed).unwrap_or(Source::Pending)
-    }
-
-    /// As [`RemoteLogManager::source`], but fails if the records cannot be loaded within the memory limit.
+    /// Fails if they cannot be loaded within the memory limit.
     pub(crate) fn try_source(
         self: &Arc<Self>,
         replica: &Arc<Replica>,
@@ -111,7 +100,7 @@ impl RemoteLogManager {
         Ok(Source::Local(offset))
     }
 
-    /// As [`RemoteLogManager::source`], but waits for the store up to `deadline`.
+    /// As [`RemoteLogManager::try_source`], but waits for the store up to `deadline`.
     pub async fn source_by(self: &Arc<Self>, replica: &Arc<Replica>, offset: i64, deadline: Instant) -> Source {
         let mut loads = self.loads();
         loop {

@@ -7,7 +7,7 @@
 //! next wait return at once.
 
 #[allow(deprecated)]
-pub use super::earliest_deadline::EarliestDeadline;
+pub use crate::compat::EarliestDeadline;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
 

@@ -5,7 +5,7 @@ use super::Key;
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::sync::Mutex;
 use ottla_storage::log::cleaner::CleanerConfig;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -57,7 +57,7 @@ fn divide_budget(budget_bytes: u64, threads_max: u64) -> (u64, u64) {
 
 /// The offset up to which a log has been cleaned, and the log directory whose checkpoint has that entry.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Cleaned {
+pub(crate) struct Cleaned {
     pub directory: usize,
     pub offset: i64,
 }
@@ -99,7 +99,7 @@ pub struct CleanerState {
 impl CleanerState {
     /// Creates the state. `offsets` has the checkpoints of all directories, without deleted partitions. The files of
     /// the directories in `unwritten` may still list deleted ones.
-    pub(super) fn from_checkpoints(
+    pub(crate) fn from_checkpoints(
         config: &BrokerConfig,
         offsets: BTreeMap<(String, i32), Cleaned>,
         unwritten: Vec<bool>,
@@ -117,19 +117,6 @@ impl CleanerState {
             throttled_until_ms: Mutex::new(0.0),
             stopping: AtomicBool::new(false),
         }
-    }
-
-    /// Creates the state from offsets that all count as entries of the first log directory. `unwritten` has the
-    /// indexes of the directories whose checkpoint is out of date.
-    #[deprecated(note = "`ReplicaManager::new` creates the cleaner's state")]
-    pub fn new(
-        config: &BrokerConfig,
-        offsets: BTreeMap<(String, i32), i64>,
-        unwritten: BTreeSet<usize>,
-    ) -> CleanerState {
-        let offsets = offsets.into_iter().map(|(name, offset)| (name, Cleaned { directory: 0, offset }));
-        let unwritten = (0..=unwritten.last().copied().unwrap_or(0)).map(|directory| unwritten.contains(&directory));
-        CleanerState::from_checkpoints(config, offsets.collect(), unwritten.collect())
     }
 
     /// Returns the offset at which a partition's latest cleaning ended, or 0 if it was never cleaned.

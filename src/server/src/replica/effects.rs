@@ -21,7 +21,7 @@ use ottla_replication::partition::report::LogReport;
 use ottla_storage::log::{FlushRequest, FlushToken, LogEffect, StorageError};
 use std::any::Any;
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -49,7 +49,7 @@ const FLUSH_SHARDS: usize = 256;
 type Flushes = HashMap<Key, Option<FlushRequest>>;
 
 /// Acts on what has happened to a log. The calls come after a timer, a sync or a failure, never from an append or a read.
-pub(super) trait LogOwner: Any + Send + Sync {
+pub(crate) trait LogOwner: Any + Send + Sync {
     /// Returns the id of a log's directory, and whether producers wait for its syncs.
     fn sync_target(&self, key: Key) -> Option<(Uuid, bool)>;
     /// Returns by how much `log.flush.scheduler.interval.ms`, if it is set, exceeds a log's `flush.ms`.
@@ -62,7 +62,7 @@ pub(super) trait LogOwner: Any + Send + Sync {
     fn on_too_many_producers(&self);
 }
 
-pub(super) enum Synced {
+pub(crate) enum Synced {
     Done,
     /// The process ran out of file descriptors or memory.
     Retry,
@@ -86,9 +86,10 @@ pub struct EffectRunner {
     /// Marked whenever a partition's view or recovery point changes.
     pub changes: Arc<Changes>,
     /// The earliest time at which the `flush.ms` of a log expires.
+    #[doc(hidden)]
     #[deprecated(note = "each log has its own timer, and is flushed automatically")]
     #[allow(deprecated)]
-    pub flush_deadline: super::earliest_deadline::EarliestDeadline,
+    pub flush_deadline: super::changes::EarliestDeadline,
     pub isr_proposals: Latest<IsrProposal>,
     pub log_reports: Latest<Option<LogReport>>,
     /// Followers whose fetch position has changed without a response from their leader.
@@ -97,7 +98,7 @@ pub struct EffectRunner {
     pub metrics: Arc<Metrics>,
     replicated: OnceLock<ReplicationListener>,
     /// The queue of `take_replicated`. It is created on demand, so that a node with a listener never takes its lock.
-    replicated_queue: OnceLock<Latest<()>>,
+    pub(crate) replicated_queue: OnceLock<Latest<()>>,
 }
 
 struct ReplicationListener(Arc<dyn Fn(Key) + Send + Sync>);
@@ -341,13 +342,6 @@ impl EffectRunner {
         if self.replicated.get().is_none() || self.replicated_queue.get().is_some() {
             self.replicated_queue.get_or_init(Latest::default).add(key, ());
         }
-    }
-
-    /// Returns the coordinators' partitions whose high watermark has advanced since the last call, and waits until
-    /// there is one. If a listener is set, they are collected only from the first call on.
-    #[deprecated(note = "use `on_coordinator_replicated`")]
-    pub async fn take_replicated(&self) -> BTreeSet<Key> {
-        self.replicated_queue.get_or_init(Latest::default).take().await.into_keys().collect()
     }
 
     /// Sets the listener of [`EffectRunner::coordinator_replicated`]. Only the first call has an effect.

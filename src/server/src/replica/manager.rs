@@ -59,7 +59,6 @@ mod checkpointing;
 mod checks;
 mod cleaned;
 mod deletion;
-mod deprecated;
 mod duplicates;
 mod failures;
 mod future_logs;
@@ -82,7 +81,7 @@ mod tests;
 pub struct ReplicaManager {
     node_id: i32,
     pub(super) storage: Arc<dyn Storage>,
-    pub(super) clock: Arc<dyn Clock>,
+    pub(crate) clock: Arc<dyn Clock>,
     directories: Directories,
     config: BrokerConfig,
     /// The directories of replicas, until they are sent to the controller.
@@ -100,7 +99,7 @@ pub struct ReplicaManager {
     /// For each log directory.
     lookup_turns: Vec<Arc<Semaphore>>,
     peers: Arc<Peers>,
-    pub(super) effects: Arc<EffectRunner>,
+    pub(crate) effects: Arc<EffectRunner>,
     pub(super) rng: Mutex<Rng>,
     pub(super) cleaner: CleanerState,
     pub(super) moves: Moves,

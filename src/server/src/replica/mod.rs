@@ -19,9 +19,8 @@
 pub mod blocking;
 pub mod changes;
 pub mod cleaner;
-mod cleaner_state;
+pub(crate) mod cleaner_state;
 pub mod directories;
-mod earliest_deadline;
 pub mod effects;
 mod fetch_budget;
 pub mod fetchers;

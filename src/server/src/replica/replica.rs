@@ -562,12 +562,7 @@ impl Replica {
     }
 
     /// Appends on behalf of this node and waits for the owner, not for replication. The result is the append's own; the
-    /// second value is the high watermark after it.
-    pub fn append_now(&self, work: impl FnOnce(ProduceToken) -> PartitionAppend<ProduceToken>) -> (AppendResult, i64) {
-        self.append_now_at(None, work)
-    }
-
-    /// Like [`Replica::append_now`], but fails with a leadership error unless the log ends at `end`.
+    /// second value is the high watermark after it. Fails with a leadership error if the log does not end at `end`.
     pub fn append_now_at(
         &self,
         end: Option<i64>,

@@ -16,6 +16,8 @@ mod report;
 mod snapshot;
 mod throttles;
 
+#[allow(deprecated)]
+pub use crate::compat::balance::run;
 pub use plan::Policy;
 
 use crate::own_command;
@@ -49,11 +51,6 @@ pub struct Options {
     /// The disk usage limit. `None` means 80 %, with an exception for volumes that other files have filled.
     pub disk_percent_max: Option<u8>,
     pub stall_timeout: Duration,
-}
-
-/// Calls [`run_with`] with the default policy.
-pub fn run(options: &Options) -> ExitCode {
-    run_with(options, Policy::default())
 }
 
 /// Runs the command to its end. Precondition: the caller is not inside a tokio runtime.

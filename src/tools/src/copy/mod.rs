@@ -40,6 +40,8 @@ mod times;
 mod transfer;
 mod writer;
 
+#[allow(deprecated)]
+pub use crate::compat::copy::run;
 pub use options::{Extras, Options, Since, Slice, TopicPattern};
 
 use crate::console::schemas::registry::Registry;
@@ -63,10 +65,6 @@ use writer::{Output, Written};
 const NAME: &str = "copy";
 
 /// Runs the command to its end. Precondition: the caller is not inside a tokio runtime.
-pub fn run(options: &Options) -> ExitCode {
-    run_with(options, &Extras::default())
-}
-
 #[doc(hidden)]
 pub fn run_with(options: &Options, extras: &Extras) -> ExitCode {
     if matches!((options.slice, extras.until), (Slice::Since(since), Some(until)) if until.0 <= since.0) {

@@ -802,14 +802,6 @@ fn a_coordinator_is_notified_when_fewer_replicas_are_enough() {
 }
 
 #[test]
-#[allow(deprecated)]
-fn replicated_coordinators_can_be_awaited_without_a_listener() {
-    let node = start(&disk(), &[]);
-    node.manager.effects.coordinator_replicated((id_of(7), 0));
-    assert_eq!(node.runtime.block_on(node.manager.replicated_coordinators()), [(id_of(7), 0)].into());
-}
-
-#[test]
 fn nothing_is_appended_to_a_log_that_is_deleted_or_closed() {
     let disk = disk();
     let node = start(&disk, &[]);
@@ -896,7 +888,7 @@ fn with_flush_messages_1_an_acknowledged_record_survives_a_power_cut_at_any_mome
         disk.stop_at(disk.ops() + seed % 6);
         let mut acknowledged = 1;
         for _ in 0..4 {
-            let result = if coordinator { replica.append_now(work).0 } else { node.append(&replica) };
+            let result = if coordinator { replica.append_now_at(None, work).0 } else { node.append(&replica) };
             match result {
                 Ok(info) => acknowledged = info.last_offset + 1,
                 Err(_) => refused += 1,
@@ -919,7 +911,7 @@ fn a_coordinators_record_is_synced_later_if_the_process_lacks_descriptors() {
         let replica = node.lead(7, 0).unwrap();
         // The first sync of a log opens its directory.
         disk.set_descriptors(Some(left));
-        let (result, high_watermark) = replica.append_now(work);
+        let (result, high_watermark) = replica.append_now_at(None, work);
         disk.calm();
         assert!(replica.is_leader(), "{left} descriptors");
         let end = i64::from(result.is_ok());
@@ -957,7 +949,7 @@ fn above_the_limit_the_partition_with_most_producers_evicts_the_longest_idle() {
         let mut builder = BatchBuilder::new(0);
         builder.producer(id, 0, sequence).transactional(is_transactional).append_kv(1, None, Some(b"v"));
         let batches = vec![AppendBatch::new(&builder.build().unwrap()).unwrap()];
-        replica.append_now(|token| PartitionAppend { batches: batches.into(), ..work(token) }).0.unwrap();
+        replica.append_now_at(None, |token| PartitionAppend { batches: batches.into(), ..work(token) }).0.unwrap();
     };
     let known = |replica: &Replica| -> Vec<i64> {
         replica.with_partition(|partition, _| partition.log().producers().map(|it| it.producer_id).collect())
