@@ -60,7 +60,7 @@ use ottla_net::task::boxed;
 use ottla_os::socket::SocketOptions;
 use ottla_registry::settings::CompatibilityLevel;
 use ottla_storage::log_dirs::names::log_dir_name;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
@@ -171,14 +171,7 @@ fn start_with(
     mut rng: Rng,
 ) -> Result<RunningNode, StartError> {
     raise_open_files_limit();
-    log_start(&config, options.commit);
-    memory_limit::log(&config);
-    if let Some(release) = options.as_version {
-        info!(target: "kafka.server.KafkaRaftServer", "Clients get the APIs and versions of Kafka {}", release.name);
-    }
-    if config.strictness().is_strict() {
-        info!(target: "kafka.server.KafkaRaftServer", "Strict mode is on: clients get Kafka's response where Ottla's is more lenient");
-    }
+    log_start(&options, &config);
     let seed = declared::load(&mut options, &config)?;
     let security = Arc::new(Security::new(&config, &options.environment).map_err(failed)?);
     let store = remote_store(&config, &options.environment).map_err(failed)?;
@@ -188,15 +181,8 @@ fn start_with(
     let data = data_runtime(&options, &release_rounds)?;
     let spare_worker = SpareWorker::hold(data.handle());
 
-    let admin = options.admin_listener.as_deref().or(options.variable(admin::VARIABLE));
-    let is_needed = options.test_controls || options.ui || options.diagnoses || options.admin_file.is_some();
-    let admin = admin.or(is_needed.then_some(if options.port == Some(0) { "0" } else { admin::DEFAULT_PORT }));
-    let mut admin = admin.map(admin::bind).transpose().map_err(failed)?;
+    let HttpPorts { admin, registry, default_level } = bind_http(&options, &config)?;
     let url_files = Vec::from_iter(options.admin_file.clone().zip(admin.as_ref().map(|bound| bound.url.clone())));
-    let (mut registry, default_level) = bind_registry(&options, &config)?;
-    for bound in admin.iter_mut().chain(&mut registry) {
-        configure_guard(bound, &options, &config)?;
-    }
     let starting = Starting {
         options: &options,
         config: &config,
@@ -206,9 +192,7 @@ fn start_with(
         now: clock.now(),
     };
     let agent = pod.map(|pod| pod.prepare(&starting, &mut rng)).transpose()?;
-    let is_in_image = options.variable(ottla_base::config::VOLUME_VARIABLE).is_some();
-    directories::claim_temporary(&config, ephemeral.as_deref(), is_in_image)?;
-    let dirs = Directories::open(&config, options.variable("CLUSTER_ID"), &storage, &*clock, &mut rng)?;
+    let dirs = open_directories(&options, &config, ephemeral.as_deref(), &storage, &*clock, &mut rng)?;
     // The unverified storage must not be used from here on.
     let storage: Arc<dyn Storage> = dirs.storage.clone();
     reserve::release(&*storage, &dirs.metadata_dir);
@@ -218,11 +202,10 @@ fn start_with(
     let bound = bind(&mut config, socket_options, options.port == Some(0))?;
     let registration = new_registration(&config, &bound, &dirs, &mut rng);
 
-    let metadata_log = dirs.metadata_dir.join(log_dir_name(CLUSTER_METADATA_TOPIC, 0));
-    let disks = Disks::new(dirs.dirs.iter().map(|dir| dir.scan.path.clone()), metadata_log);
+    let disks = disks_of(&dirs);
     let wiring = Wiring {
         options: &options,
-        storage: Arc::new(WatchedStorage { storage: Arc::clone(&storage), disks: Arc::clone(&disks) }),
+        storage: Arc::new(WatchedStorage { storage, disks: Arc::clone(&disks) }),
         disks,
         clock,
         skipped: Arc::default(),
@@ -248,43 +231,23 @@ fn start_with(
     let mut addresses = listeners.open_controllers(node, of_controller).map_err(failed)?;
     if let Some(listener) = admin {
         // Probes are answered before the logs are loaded, which may take longer than a probe waits.
-        control
-            .block_on(async {
-                admin::open(listener, node, data.handle().clone(), options.commit, &options.admin_peers)
-            })
-            .map_err(failed)?;
+        let open = async { admin::open(listener, node, data.handle().clone(), options.commit, &options.admin_peers) };
+        control.block_on(open).map_err(failed)?;
     }
-    let registered = control.block_on(async {
-        tokio::select! {
-            registered = register_in_time(node, &registration) => registered,
-            never = lifecycle::close_pending_connections(node, &of_broker) => match never {},
-        }
-    });
-    if let Err(error) = registered {
+    if let Err(error) = control.block_on(register(node, &registration, &of_broker)) {
         wired.metadata_source.stop();
         return Err(error);
     }
-    // A controller-only node gets no reserve: it has written nothing yet, and has no partitions that fill its disk.
-    let reserve = (node.config.roles.broker && ephemeral.is_none())
-        .then(|| Reserve::take(storage, &dirs.metadata_dir, node.config.logs.margin_bytes));
-    control.spawn(boxed(space::run(Arc::clone(node), reserve)));
-    control.spawn(boxed(directory_checks::run(Arc::clone(node), Arc::clone(&dirs.storage))));
-    if !seed.declared.is_empty() {
-        node.seeding.begin();
-        // No client reads yet, and a seed with many partitions would fill the entire cache.
-        node.replicas.tail_cache().set_paused(true);
-    }
+    watch_directories(node, &dirs, ephemeral.as_deref(), control.handle());
+    hold_back_clients(node, &seed);
     addresses.extend(listeners.open(node, of_broker).map_err(failed)?);
     spawn_background_tasks(&wired, &registration, control.handle(), data.handle());
     if let Process::Own(control_woke) = process {
         control.spawn(boxed(memory::run(Arc::clone(node), control_woke, data.handle().clone(), release_rounds)));
     }
-    control.spawn(boxed(watchdog::run(
-        Arc::clone(node),
-        data.handle().clone(),
-        spare_worker.releaser(),
-        wired.notices.clone(),
-    )));
+    let watchdog =
+        watchdog::run(Arc::clone(node), data.handle().clone(), spare_worker.releaser(), wired.notices.clone());
+    control.spawn(boxed(watchdog));
 
     // A stop waits for the publisher, which ends only when no sender of notices is left.
     drop(wired.notices);
@@ -309,13 +272,44 @@ fn start_with(
     if let Err(error) = apply_declared(&running.node, seed, &data_handle) {
         return running.stop().and(Err(error));
     }
-    let mut url_file = options.schema_registry_file;
-    for bound in registry {
-        let _entered = data_handle.enter();
-        let url = schema_registry::open(bound, &running.node).map_err(failed)?;
-        running.url_files.extend(url_file.take().map(|path| (path, url)));
-    }
+    open_registry(&mut running, registry, options.schema_registry_file, &data_handle)?;
     Ok(running)
+}
+
+fn open_directories(
+    options: &Options,
+    config: &NodeConfig,
+    ephemeral: Option<&Path>,
+    storage: &Arc<dyn Storage>,
+    clock: &dyn Clock,
+    rng: &mut Rng,
+) -> Result<Directories, StartError> {
+    let is_in_image = options.variable(ottla_base::config::VOLUME_VARIABLE).is_some();
+    directories::claim_temporary(config, ephemeral, is_in_image)?;
+    Directories::open(config, options.variable("CLUSTER_ID"), storage, clock, rng)
+}
+
+fn disks_of(dirs: &Directories) -> Arc<Disks> {
+    let metadata_log = dirs.metadata_dir.join(log_dir_name(CLUSTER_METADATA_TOPIC, 0));
+    Disks::new(dirs.dirs.iter().map(|dir| dir.scan.path.clone()), metadata_log)
+}
+
+/// Starts the tasks that watch for low disk space and for lost volumes.
+fn watch_directories(node: &Arc<Node>, dirs: &Directories, ephemeral: Option<&Path>, control: &Handle) {
+    // A controller-only node gets no reserve: it has written nothing yet, and has no partitions that fill its disk.
+    let reserve = (node.config.roles.broker && ephemeral.is_none())
+        .then(|| Reserve::take(dirs.storage.clone(), &dirs.metadata_dir, node.config.logs.margin_bytes));
+    control.spawn(boxed(space::run(Arc::clone(node), reserve)));
+    control.spawn(boxed(directory_checks::run(Arc::clone(node), Arc::clone(&dirs.storage))));
+}
+
+/// Makes client requests wait until [`apply_declared`] has finished.
+fn hold_back_clients(node: &Node, seed: &Seed) {
+    if !seed.declared.is_empty() {
+        node.seeding.begin();
+        // No client reads yet, and a seed with many partitions would fill the entire cache.
+        node.replicas.tail_cache().set_paused(true);
+    }
 }
 
 /// Creates the declared topics, schemas and records, and then resumes the waiting client requests.
@@ -335,6 +329,22 @@ fn apply_declared(node: &Arc<Node>, seed: Seed, data: &Handle) -> Result<(), Sta
     Ok(())
 }
 
+/// The HTTP ports, which are bound but not served yet.
+struct HttpPorts {
+    admin: Option<http::Bound>,
+    registry: Vec<http::Bound>,
+    default_level: CompatibilityLevel,
+}
+
+fn bind_http(options: &Options, config: &NodeConfig) -> Result<HttpPorts, StartError> {
+    let mut admin = bind_admin(options)?;
+    let (mut registry, default_level) = bind_registry(options, config)?;
+    for bound in admin.iter_mut().chain(&mut registry) {
+        configure_guard(bound, options, config)?;
+    }
+    Ok(HttpPorts { admin, registry, default_level })
+}
+
 /// Lets browsers use the host names and origins that the operator has listed, and the names that the node advertises.
 fn configure_guard(bound: &mut http::Bound, options: &Options, config: &NodeConfig) -> Result<(), StartError> {
     let list = |name| options.variable(name).unwrap_or_default();
@@ -343,6 +353,14 @@ fn configure_guard(bound: &mut http::Bound, options: &Options, config: &NodeConf
         bound.hosts.allow(host);
     }
     Ok(())
+}
+
+/// Binds the admin listener, if it has an address or another option needs it.
+fn bind_admin(options: &Options) -> Result<Option<http::Bound>, StartError> {
+    let address = options.admin_listener.as_deref().or(options.variable(admin::VARIABLE));
+    let is_needed = options.test_controls || options.ui || options.diagnoses || options.admin_file.is_some();
+    let address = address.or(is_needed.then_some(if options.port == Some(0) { "0" } else { admin::DEFAULT_PORT }));
+    address.map(admin::bind).transpose().map_err(failed)
 }
 
 /// Binds the schema registry's ports, if any are configured, and returns the default compatibility level.
@@ -368,15 +386,37 @@ fn bind_registry(options: &Options, config: &NodeConfig) -> Result<(Vec<http::Bo
     Ok((bound.map_err(failed)?, level))
 }
 
-fn log_start(config: &NodeConfig, commit: &str) {
+/// Serves the schema registry on its ports. `url_file` gets the URL of the first one.
+fn open_registry(
+    running: &mut RunningNode,
+    ports: Vec<http::Bound>,
+    mut url_file: Option<PathBuf>,
+    data: &Handle,
+) -> Result<(), StartError> {
+    for bound in ports {
+        let _entered = data.enter();
+        let url = schema_registry::open(bound, &running.node).map_err(failed)?;
+        running.url_files.extend(url_file.take().map(|path| (path, url)));
+    }
+    Ok(())
+}
+
+fn log_start(options: &Options, config: &NodeConfig) {
     let id = config.node_id;
     info!(target: "kafka.server.KafkaRaftServer", "[KafkaRaftServer nodeId={id}] starting");
     let version = env!("CARGO_PKG_VERSION");
     let dirs = config.log_dirs.join(", ");
-    info!(target: "kafka.server.KafkaRaftServer", "Ottla {version}, data in {dirs} (commit {commit})");
+    info!(target: "kafka.server.KafkaRaftServer", "Ottla {version}, data in {dirs} (commit {})", options.commit);
     let settings = explain::settings(config);
     if !settings.is_empty() {
         info!(target: "kafka.server.KafkaConfig", "Configured settings: {settings}");
+    }
+    memory_limit::log(config);
+    if let Some(release) = options.as_version {
+        info!(target: "kafka.server.KafkaRaftServer", "Clients get the APIs and versions of Kafka {}", release.name);
+    }
+    if config.strictness().is_strict() {
+        info!(target: "kafka.server.KafkaRaftServer", "Strict mode is on: clients get Kafka's response where Ottla's is more lenient");
     }
 }
 
@@ -396,6 +436,14 @@ fn new_registration(config: &NodeConfig, bound: &[Bound], dirs: &Directories, rn
 fn bootstrap_server(registration: &Registration) -> String {
     let first = registration.advertised.first().or(registration.controller_endpoints.first());
     first.map(|(_, e)| format!("{}:{}", e.host, e.port)).unwrap_or_default()
+}
+
+/// Registers the node, and meanwhile closes the connections that would wait for it too long.
+async fn register(node: &Arc<Node>, registration: &Registration, of_broker: &[Bound]) -> Result<(), StartError> {
+    tokio::select! {
+        registered = register_in_time(node, registration) => registered,
+        never = lifecycle::close_pending_connections(node, of_broker) => match never {},
+    }
 }
 
 /// Registers the node and waits until it is unfenced, within `server.max.startup.time.ms`.

@@ -205,13 +205,7 @@ impl Wiring<'_> {
             dialer: Arc::clone(&self.security.brokers),
             waits: config.waits,
         };
-        let remote = self.remote.take().map(|(store, runtime)| {
-            let host = Host { runtime, ..host.clone() };
-            let replicas = Arc::clone(&replicas);
-            let controller = Arc::clone(&controller);
-            let rng = self.rng.fork();
-            RemoteLogManager::new(&config, remote::Parts { store, host, replicas, controller, rng }).map_err(failed)
-        });
+        let remote = self.remote_log_manager(&config, &host, &replicas, &controller);
         let api_support = Arc::new(ApiSupport::new(&config, &host));
         let share_coordinators =
             ShareCoordinators::for_shares(&config, host.clone(), Arc::clone(&replicas), self.rng.fork());
@@ -234,19 +228,15 @@ impl Wiring<'_> {
         let coordinators = in_load_order(&groups, &transactions, &share_coordinators, &schemas);
         let budget_bytes = config.memory_plan().request_ceiling_bytes();
         let share_partitions_max = config.memory_plan().share_session_bytes() / share_sessions::PARTITION_BYTES;
-        let options = self.options;
-        let dir = options.variable(observer::DIR_VARIABLE).map(Into::into);
-        let observes =
-            config.roles.broker && (options.diagnoses || options.ui || options.test_controls || dir.is_some());
-        let observer = observes.then(|| Observer::new(id, self.clock.now().wall_ms, dir));
+        let observer = self.observer(&config);
         observer.iter().for_each(|observer| transactions.report_markers_to(observer.activity()));
         Ok(Node {
             id,
-            remote: remote.transpose()?,
+            remote: remote?,
             cluster_id: self.dirs.cluster_id.clone(),
             clock: Arc::clone(&self.clock),
             skipped: Arc::clone(&self.skipped),
-            controls: self.options.test_controls.then(|| Controls::new(options.chaos)),
+            controls: self.options.test_controls.then(|| Controls::new(self.options.chaos)),
             request_log: self.options.ui.then(Default::default),
             observer,
             rejections: Arc::default(),
@@ -287,6 +277,34 @@ impl Wiring<'_> {
             creating: Arc::default(),
             config,
         })
+    }
+
+    /// Builds the manager of tiered storage, if the node has a store.
+    fn remote_log_manager(
+        &mut self,
+        config: &NodeConfig,
+        host: &Host,
+        replicas: &Arc<ReplicaManager>,
+        controller: &Arc<ControllerHandle>,
+    ) -> Result<Option<Arc<RemoteLogManager>>, StartError> {
+        let Some((store, runtime)) = self.remote.take() else { return Ok(None) };
+        let parts = remote::Parts {
+            store,
+            host: Host { runtime, ..host.clone() },
+            replicas: Arc::clone(replicas),
+            controller: Arc::clone(controller),
+            rng: self.rng.fork(),
+        };
+        RemoteLogManager::new(config, parts).map(Some).map_err(failed)
+    }
+
+    /// Builds the observer of clients, if an option needs the diagnoses.
+    fn observer(&self, config: &NodeConfig) -> Option<Arc<Observer>> {
+        let options = self.options;
+        let dir = options.variable(observer::DIR_VARIABLE).map(Into::into);
+        let observes =
+            config.roles.broker && (options.diagnoses || options.ui || options.test_controls || dir.is_some());
+        observes.then(|| Observer::new(config.node_id, self.clock.now().wall_ms, dir))
     }
 
     /// Builds the publisher. It holds the components that depend on metadata, and not the node itself.

@@ -7,6 +7,7 @@ use super::context::{Api, ConnectionInfo};
 use super::logged::{self, Closing};
 use super::{admission, observe};
 use crate::controller::failure_detection;
+use crate::limits::connection_limits::Slot;
 use crate::limits::unauthenticated::UnauthenticatedPool;
 use crate::node::Node;
 use crate::time;
@@ -14,7 +15,7 @@ use ottla_diagnostics::Cause;
 use ottla_net::task::poll_when_woken;
 use ottla_os::limits::{descriptor_number, next_descriptor_number, open_files_max};
 use ottla_os::socket::{Remembered, configure_accepted, is_reset};
-use std::net::{SocketAddr, TcpListener};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -76,6 +77,7 @@ pub async fn accept_loop(
     mut stop: watch::Receiver<bool>,
 ) {
     let is_controller = node.config.is_controller_listener(&name);
+    let connections = if is_controller { &node.controller_connections } else { &node.connections };
     let listener = match tokio::net::TcpListener::from_std(listener) {
         Ok(listener) => listener,
         Err(error) => {
@@ -102,18 +104,14 @@ pub async fn accept_loop(
                 continue;
             }
         };
-        if !is_controller {
-            tokio::select! {
-                _ = stop.wait_for(|stopped| *stopped) => return,
-                () = wait_for_descriptors(&stream, &name, open_files_max, || node.connections.open()) => {}
-            }
-        }
         let ip = peer.ip().to_canonical();
-        let connections = if is_controller { &node.controller_connections } else { &node.connections };
-        let pause = connections.accepted(&name, node.clock.now().mono_ms);
         let slot = tokio::select! {
             _ = stop.wait_for(|stopped| *stopped) => return,
             slot = async {
+                if !is_controller {
+                    wait_for_descriptors(&stream, &name, open_files_max, || connections.open()).await;
+                }
+                let pause = connections.accepted(&name, node.clock.now().mono_ms);
                 if !pause.is_zero() {
                     time::sleep(pause).await;
                 }
@@ -170,41 +168,45 @@ pub async fn accept_loop(
         if !is_controller && let Ok(socket) = Remembered::of(&std_stream, peer) {
             node.progress.connection_opened(info.number, socket, node.clock.now().mono_ms);
         }
-        let node = Arc::clone(&node);
-        let mut stop = stop.clone();
-        data.spawn(async move {
-            let stream = match tokio::net::TcpStream::from_std(std_stream) {
-                Ok(stream) => stream,
-                Err(error) => {
-                    warn!("Cannot serve the connection from {peer}: {error}. It is closed, and the client has to connect again.");
-                    return node.progress.connection_closed(info.number);
-                }
-            };
-            let evicted = pin!(slot.evicted());
-            let stopped = pin!(async { drop(stop.wait_for(|stopped| *stopped).await) });
-            let closed = tokio::select! {
-                biased;
-                () = poll_when_woken(stopped) => return node.progress.connection_closed(info.number),
-                () = poll_when_woken(evicted) => None,
-                closed = admission::serve(stream, &info) => Some(closed),
-            };
-            node.progress.connection_closed(info.number);
-            node.fetch_sessions.on_disconnected(info.number);
-            observe::closed(&info);
-            if info.shares.load(Ordering::Relaxed) {
-                crate::share::partitions::on_disconnected(&node, info.share_id());
-            }
-            let Some(closed) = closed else {
-                let cause = "it was the least recently used one, and there are more than max.connections";
-                return logged::connection(&info, Closing::Other, &Cause::stated(cause));
-            };
-            debug!(%peer, reason = %closed, "connection closed");
-            let follower = info.follower.load(Ordering::Relaxed);
-            if follower >= 0 {
-                let listener = &node.config.inter_broker_listener;
-                failure_detection::probe_broker(follower, listener, &node.metadata, &node.controller).await;
-            }
-        });
+        data.spawn(serve(std_stream, stop.clone(), slot, info));
+    }
+}
+
+/// Serves a connection on the data runtime until it ends or is evicted, or until `stop` turns true.
+async fn serve(stream: TcpStream, mut stop: watch::Receiver<bool>, slot: Slot, info: Arc<ConnectionInfo>) {
+    let (node, peer) = (&info.node, info.peer);
+    let stream = match tokio::net::TcpStream::from_std(stream) {
+        Ok(stream) => stream,
+        Err(error) => {
+            warn!(
+                "Cannot serve the connection from {peer}: {error}. It is closed, and the client has to connect again."
+            );
+            return node.progress.connection_closed(info.number);
+        }
+    };
+    let evicted = pin!(slot.evicted());
+    let stopped = pin!(async { drop(stop.wait_for(|stopped| *stopped).await) });
+    let closed = tokio::select! {
+        biased;
+        () = poll_when_woken(stopped) => return node.progress.connection_closed(info.number),
+        () = poll_when_woken(evicted) => None,
+        closed = admission::serve(stream, &info) => Some(closed),
+    };
+    node.progress.connection_closed(info.number);
+    node.fetch_sessions.on_disconnected(info.number);
+    observe::closed(&info);
+    if info.shares.load(Ordering::Relaxed) {
+        crate::share::partitions::on_disconnected(node, info.share_id());
+    }
+    let Some(closed) = closed else {
+        let cause = "it was the least recently used one, and there are more than max.connections";
+        return logged::connection(&info, Closing::Other, &Cause::stated(cause));
+    };
+    debug!(%peer, reason = %closed, "connection closed");
+    let follower = info.follower.load(Ordering::Relaxed);
+    if follower >= 0 {
+        let listener = &node.config.inter_broker_listener;
+        failure_detection::probe_broker(follower, listener, &node.metadata, &node.controller).await;
     }
 }
 
