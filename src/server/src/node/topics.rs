@@ -80,31 +80,35 @@ impl Node {
         let asked: Vec<String> = topics.iter().map(|t| t.name.clone()).collect();
         let wait = self.creation_wait();
         match self.creating.create_topics(&self.controller, sender, topics, timeout_ms(wait)).await {
-            Ok(Response::CreateTopics(created)) => {
-                for topic in created {
-                    let error = match topic.error.error {
-                        KafkaError::None | KafkaError::TopicAlreadyExists => KafkaError::None,
-                        other => {
-                            let what =
-                                format!("Auto topic creation failed for {} with error '{}'", topic.name, other.name());
-                            if self.rejections.admit_warning(sender.map(|it| it.address), other.name(), &what) {
-                                let why = topic.error.message.as_deref().unwrap_or(other.default_message());
-                                tracing::warn!(
-                                    "{what}: {}. The client gets UNKNOWN_TOPIC_OR_PARTITION. Create the topic with \
-                                     kafka-topics, or check num.partitions and default.replication.factor.",
-                                    why.trim_end_matches('.')
-                                );
-                            }
-                            // Kafka returns this error both during the creation and after a failed one.
-                            KafkaError::UnknownTopicOrPartition
-                        }
-                    };
-                    results.push((topic.name, error));
-                }
-            }
+            Ok(Response::CreateTopics(created)) => results.extend(created.into_iter().map(|topic| {
+                let error = self.auto_creation_error(sender, &topic.name, &topic.error);
+                (topic.name, error)
+            })),
             _ => results.extend(asked.into_iter().map(|name| (name, KafkaError::UnknownTopicOrPartition))),
         }
         results
+    }
+
+    /// Returns the client's error code for the controller's result, and logs a failure.
+    fn auto_creation_error(
+        &self,
+        sender: Option<&Sender>,
+        topic: &str,
+        ApiError { error, message }: &ApiError,
+    ) -> KafkaError {
+        if matches!(error, KafkaError::None | KafkaError::TopicAlreadyExists) {
+            return KafkaError::None;
+        }
+        let what = format!("Auto topic creation failed for {topic} with error '{}'", error.name());
+        if self.rejections.admit_warning(sender.map(|it| it.address), error.name(), &what) {
+            tracing::warn!(
+                "{what}: {}. The client gets UNKNOWN_TOPIC_OR_PARTITION. Create the topic with kafka-topics, or check \
+                 num.partitions and default.replication.factor.",
+                message.as_deref().unwrap_or(error.default_message()).trim_end_matches('.')
+            );
+        }
+        // Kafka returns this error both during the creation and after a failed one.
+        KafkaError::UnknownTopicOrPartition
     }
 
     /// Waits until this node has the topics that were created through other nodes, at most as long as for a creation.
