@@ -4,6 +4,16 @@ use ottla_base::errors::KafkaError;
 use ottla_replication::partition::AppendFailure;
 use ottla_storage::log::{AppendError, LogError, ReadError};
 
+/// Decodes the error code in another node's response. A code that Ottla does not know is UNKNOWN_SERVER_ERROR.
+pub(crate) fn error_of(code: i16) -> KafkaError {
+    KafkaError::from_code(code).unwrap_or(KafkaError::UnknownServerError)
+}
+
+/// As [`error_of`], with NONE as a success.
+pub(crate) fn check(code: i16) -> Result<(), KafkaError> {
+    if code == 0 { Ok(()) } else { Err(error_of(code)) }
+}
+
 pub fn append(failure: &AppendFailure) -> KafkaError {
     match failure {
         AppendFailure::NotLeader => KafkaError::NotLeaderOrFollower,

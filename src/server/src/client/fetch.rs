@@ -10,6 +10,7 @@ use super::Connection;
 use super::fetched::{Key, Response};
 #[allow(deprecated)]
 pub use crate::compat::log_range;
+use crate::errors::error_of;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::KafkaError;
@@ -239,7 +240,7 @@ fn listed_offsets(body: &Bytes, partitions: &[RangeOf<'_>]) -> Result<Vec<Result
         let topic = r.get_text(FLEXIBLE)?;
         for _ in 0..r.get_len(FLEXIBLE)?.unwrap_or(0) {
             let index = r.get_i32()?;
-            let error = KafkaError::from_code(r.get_i16()?).unwrap_or(KafkaError::UnknownServerError);
+            let error = error_of(r.get_i16()?);
             let _timestamp = r.get_i64()?;
             let offset = r.get_i64()?;
             let _leader_epoch = r.get_i32()?;

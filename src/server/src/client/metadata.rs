@@ -2,6 +2,7 @@
 
 use super::Connection;
 use super::fetched::{self, FetchedPartition, Response};
+use crate::errors::{check, error_of};
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::{Encodable, StrBytes};
 use ottla_base::errors::KafkaError;
@@ -74,12 +75,12 @@ fn answer(mut response: Response) -> FetchedMetadata {
     FetchedMetadata {
         leader,
         address: endpoint.and_then(|(_, host, port)| Some((host, u16::try_from(port).ok()?))),
-        content: refused(response.error).and(partition.map_or(nothing, content)),
+        content: check(response.error).and(partition.map_or(nothing, content)),
     }
 }
 
 fn content(partition: FetchedPartition) -> Result<ObserverFetchResult, KafkaError> {
-    refused(partition.error)?;
+    check(partition.error)?;
     Ok(match (partition.snapshot, partition.diverging) {
         (Some(id), _) => ObserverFetchResult::Snapshot(id),
         (None, Some(end)) => ObserverFetchResult::Diverging(end),
@@ -87,13 +88,6 @@ fn content(partition: FetchedPartition) -> Result<ObserverFetchResult, KafkaErro
             ObserverFetchResult::Records { records: partition.records, high_watermark: partition.high_watermark }
         }
     })
-}
-
-fn refused(code: i16) -> Result<(), KafkaError> {
-    match KafkaError::from_code(code) {
-        Some(KafkaError::None) => Ok(()),
-        error => Err(error.unwrap_or(KafkaError::UnknownServerError)),
-    }
 }
 
 /// Fetches a complete snapshot. `limit` is the timeout for each chunk.
@@ -140,10 +134,8 @@ pub async fn fetch_snapshot(
 fn read_piece(body: &Bytes) -> Result<io::Result<(usize, Bytes)>, WireError> {
     let r = &mut Reader::new(body);
     let _throttle_ms = r.get_i32()?;
-    let refused = |code: i16| {
-        let error = KafkaError::from_code(code).unwrap_or(KafkaError::UnknownServerError);
-        Ok(Err(io::Error::other(format!("the snapshot cannot be fetched: {}", error.name()))))
-    };
+    let refused =
+        |code| Ok(Err(io::Error::other(format!("the snapshot cannot be fetched: {}", error_of(code).name()))));
     let error = r.get_i16()?;
     if error != 0 {
         return refused(error);

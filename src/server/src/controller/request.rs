@@ -17,6 +17,7 @@ use super::envelope::{self, Body, Sender};
 use super::translation;
 use crate::client::connection::left_until;
 use crate::client::fetched;
+use crate::errors::error_of;
 use crate::time::Instant;
 use bytes::Bytes;
 use ottla_base::errors::{ApiError, KafkaError};
@@ -163,7 +164,7 @@ async fn send_in_envelope(
     let wrapped = translation::body(&envelope::wrap(sender, body).map_err(io::Error::other)?, 0)?;
     let (response, own_fields) = link.call(&wrapped, &OwnFields::default(), deadline).await?;
     let response: EnvelopeResponse = translation::read(&wrapped, response)?;
-    let answer = match (translation::error_of(response.error_code), response.response_data) {
+    let answer = match (error_of(response.error_code), response.response_data) {
         (KafkaError::None, Some(data)) => envelope::unwrap(body, &data).map_err(|_| KafkaError::UnknownServerError),
         (error @ (KafkaError::NotController | KafkaError::UnsupportedVersion | KafkaError::RequestTimedOut), _) => {
             Err(error)

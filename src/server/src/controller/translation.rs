@@ -3,6 +3,7 @@
 //! Pure functions. The versions are the newest of Kafka 4.3; only the heartbeat is older for older controllers. The handlers of these APIs in `server/handlers/` do the reverse.
 
 use super::envelope::Body;
+use crate::errors::error_of;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, StrBytes};
 use ottla_base::errors::{ApiError, KafkaError};
@@ -75,10 +76,6 @@ pub(super) fn body<R: ottla_client::Request>(request: &R, version: i16) -> io::R
 pub(super) fn read<R: Decodable>(asked: &Body, mut response: Bytes) -> io::Result<R> {
     audit_response(asked.api_key, asked.version, &response).map_err(io::Error::other)?;
     R::decode(&mut response, asked.version).map_err(io::Error::other)
-}
-
-pub(super) fn error_of(code: i16) -> KafkaError {
-    KafkaError::from_code(code).unwrap_or(KafkaError::UnknownServerError)
 }
 
 /// Decodes the decision in the response to `request`, which was sent as `asked`.

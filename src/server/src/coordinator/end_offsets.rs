@@ -1,6 +1,7 @@
 //! The high watermarks of partitions, wherever their leaders are (`NetworkPartitionMetadataClient`).
 
 use super::GroupCoordinators;
+use crate::errors::error_of;
 use ottla_base::errors::KafkaError;
 use ottla_client::text;
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
@@ -50,7 +51,7 @@ impl GroupCoordinators {
         for topic in self.kind.brokers.ask(leader, &request, 1..=11).await?.topics {
             let name = Arc::<str>::from(&*topic.name);
             ends.extend(topic.partitions.iter().map(|answer| {
-                let error = KafkaError::from_code(answer.error_code).unwrap_or(KafkaError::UnknownServerError);
+                let error = error_of(answer.error_code);
                 (
                     Arc::clone(&name),
                     answer.partition_index,

@@ -5,6 +5,7 @@
 //! operation that has failed may have taken effect all the same.
 
 use super::ShareCoordinators;
+use crate::errors::error_of;
 use crate::time::{self, Instant};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::SHARE_GROUP_STATE_TOPIC;
@@ -192,7 +193,7 @@ async fn ask(
 }
 
 fn check(code: i16, message: Option<&StrBytes>) -> Result<(), ApiError> {
-    match KafkaError::from_code(code).unwrap_or(KafkaError::UnknownServerError) {
+    match error_of(code) {
         KafkaError::None => Ok(()),
         error => Err(ApiError { error, message: message.map(|text| text.to_string()) }),
     }

@@ -2,6 +2,7 @@
 
 use super::brokers::Brokers;
 use crate::errors;
+use crate::errors::error_of;
 use crate::replica::ReplicaManager;
 use crate::replica::validation::validate;
 use crate::telemetry::metrics::{BatchSize, TopicMeter};
@@ -69,8 +70,4 @@ impl Producer<'_> {
             error => Err(error),
         }
     }
-}
-
-fn error_of(code: i16) -> KafkaError {
-    KafkaError::from_code(code).unwrap_or(KafkaError::UnknownServerError)
 }

@@ -7,6 +7,7 @@
 
 use crate::controller::{ControllerHandle, MetadataCache};
 use crate::coordinator::{Brokers, Host, producing};
+use crate::errors::check;
 use crate::replica::{Key, ReplicaManager};
 use crate::time;
 use bytes::Bytes;
@@ -93,10 +94,6 @@ async fn with_retries<T, F: Future<Output = KafkaResult<T>>>(what: &str, call: i
             (Err(error), _) => return Err(Error(format!("{TOPIC} cannot be {what}: {}", error.name()))),
         }
     }
-}
-
-pub(super) fn check(code: i16) -> KafkaResult<()> {
-    if code == 0 { Ok(()) } else { Err(KafkaError::from_code(code).unwrap_or(KafkaError::UnknownServerError)) }
 }
 
 /// Asks the leader of a partition for an offset by a special timestamp. A consumer's `replica_id` is −1.

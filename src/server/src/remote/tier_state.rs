@@ -4,7 +4,8 @@
 //! Invariant: the leader has confirmed that the whole segment is in its leader epoch lineage.
 
 use super::manager::{FOLLOW, RemoteLogManager, key_of};
-use super::metadata::{KafkaResult, check, list_offset};
+use super::metadata::{KafkaResult, list_offset};
+use crate::errors::check;
 use crate::replica::Replica;
 use crate::replica::fetchers::RemoteStart;
 use crate::telemetry::metrics::TopicMeter;

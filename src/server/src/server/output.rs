@@ -474,6 +474,13 @@ mod tests {
         (0..len).map(|i| ((i * 31 + salt) % 251) as u8).collect()
     }
 
+    fn segment(content: &[u8]) -> (tempfile::TempDir, Arc<dyn File>) {
+        let dir = tempfile::tempdir().unwrap();
+        let file = DiskStorage::new(SyncMode::Ephemeral).open(&dir.path().join("segment"), OpenMode::Create).unwrap();
+        file.write_all_at(content, 0).unwrap();
+        (dir, file)
+    }
+
     #[test]
     fn only_a_reader_that_needs_over_a_minute_for_a_removed_file_delays_its_deletion() {
         let dir = tempfile::tempdir().unwrap();
@@ -501,11 +508,8 @@ mod tests {
 
     #[tokio::test]
     async fn pieces_of_memory_and_of_files_leave_in_order() {
-        let dir = tempfile::tempdir().unwrap();
-        let storage = DiskStorage::new(SyncMode::Ephemeral);
-        let file = storage.open(&dir.path().join("segment"), OpenMode::Create).unwrap();
         let content = pattern(3 * CHUNK, 5);
-        file.write_all_at(&content, 0).unwrap();
+        let (_dir, file) = segment(&content);
 
         let budget = Budget::new(1 << 20);
         let mut output = Output::new(&budget);
@@ -547,10 +551,8 @@ mod tests {
 
     #[tokio::test]
     async fn large_ranges_are_sent_without_a_buffer_and_a_truncated_file_is_an_error() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = DiskStorage::new(SyncMode::Ephemeral).open(&dir.path().join("segment"), OpenMode::Create).unwrap();
         let content = pattern(2 * CACHED_MAX + SENDFILE_MIN + 7, 5);
-        file.write_all_at(&content, 0).unwrap();
+        let (dir, file) = segment(&content);
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         ottla_os::socket::configure_accepted(&near, Some(10_000)).unwrap();
@@ -599,9 +601,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_file_that_is_too_short_is_an_error_and_what_is_dropped_is_not_counted() {
-        let dir = tempfile::tempdir().unwrap();
-        let storage = DiskStorage::new(SyncMode::Ephemeral);
-        let file = storage.open(&dir.path().join("segment"), OpenMode::Create).unwrap();
+        let (_dir, file) = segment(&[]);
         let budget = Budget::new(1 << 20);
         let mut output = Output::new(&budget);
         output.push(Part::Bytes(Bytes::from_static(b"head")));
@@ -622,10 +622,7 @@ mod tests {
     #[tokio::test]
     async fn buffers_of_stalled_peers_are_counted_and_shrink_when_there_are_many() {
         const PEERS: usize = 100;
-        let dir = tempfile::tempdir().unwrap();
-        let storage = DiskStorage::new(SyncMode::Ephemeral);
-        let file = storage.open(&dir.path().join("segment"), OpenMode::Create).unwrap();
-        file.write_all_at(&pattern(2 * CHUNK, 1), 0).unwrap();
+        let (_dir, file) = segment(&pattern(2 * CHUNK, 1));
         let budget = Budget::new(8 * CHUNK);
         let mut peers = Vec::new();
         for _ in 0..PEERS {

@@ -16,6 +16,7 @@ use crate::client::fetch::{self, RangeOf, Session};
 use crate::client::fetched::{self, FetchedPartition, OwnFields};
 use crate::client::{Connection, deleted_prefixes};
 use crate::controller::failure_detection;
+use crate::errors::error_of;
 use crate::replica::blocking::off_worker;
 use crate::replica::{Key, Replica};
 use crate::time::{self, Instant};
@@ -297,7 +298,7 @@ impl Fetcher {
             biased;
             response = &mut fetching => return Ok(Some(response?)),
             () = self.wanted.has_changed(), if !is_first => {}
-            () = sleep_until(next), if !is_first => {}
+            () = time::at(next), if !is_first => {}
         }
         if let Ok(response) = time::timeout(GRACE, &mut fetching).await {
             return response.map(Some);
@@ -352,7 +353,7 @@ impl Fetcher {
             }
             let high_watermark = partition.high_watermark;
             let has_records = !partition.records.is_empty();
-            let error = KafkaError::from_code(partition.error).unwrap_or(KafkaError::UnknownServerError);
+            let error = error_of(partition.error);
             let follow = match error {
                 KafkaError::None => {
                     let throttle = &self.shared.replicas.throttles().follower;
@@ -544,12 +545,5 @@ impl Fetcher {
 
     fn now_ms(&self) -> u64 {
         u64::try_from(self.origin.elapsed().as_millis()).unwrap_or(u64::MAX)
-    }
-}
-
-async fn sleep_until(at: Option<Instant>) {
-    match at {
-        Some(at) => time::sleep_until(at).await,
-        None => std::future::pending().await,
     }
 }

@@ -27,6 +27,43 @@ use std::sync::{OnceLock, Weak};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
+/// Implements the methods of `Storage` that no test intercepts, for a type with the field `disk`.
+macro_rules! forward_to_disk {
+    () => {
+        fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
+            self.disk.open(path, mode)
+        }
+
+        fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+            self.disk.create_dir_all(path)
+        }
+
+        fn remove_file(&self, path: &Path) -> io::Result<()> {
+            self.disk.remove_file(path)
+        }
+
+        fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
+            self.disk.remove_dir_all(path)
+        }
+
+        fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+            self.disk.rename(from, to)
+        }
+
+        fn sync_dir(&self, path: &Path) -> io::Result<()> {
+            self.disk.sync_dir(path)
+        }
+
+        fn exists(&self, path: &Path) -> bool {
+            self.disk.exists(path)
+        }
+
+        fn sync_all(&self, path: &Path) -> io::Result<()> {
+            self.disk.sync_all(path)
+        }
+    };
+}
+
 mod compaction;
 mod scale;
 
@@ -55,6 +92,15 @@ fn disk() -> SimStorage {
 
 fn start(disk: &SimStorage, overrides: &[&str]) -> NodeRun {
     start_on(Arc::new(disk.clone()), overrides, None)
+}
+
+/// Starts a node on a new disk. It leads `t-0` of topic 7, which has this number of records.
+fn start_leader(overrides: &[&str], records: usize) -> (SimStorage, NodeRun, Arc<Replica>) {
+    let disk = disk();
+    let node = start(&disk, overrides);
+    let replica = node.lead(7, 0).unwrap();
+    (0..records).for_each(|_| _ = node.append(&replica).unwrap());
+    (disk, node, replica)
 }
 
 /// Starts a node on `storage`. The directory `unusable`, if given, counts as failed at startup.
@@ -170,37 +216,7 @@ impl Storage for Busy {
         self.disk.read_dir(path)
     }
 
-    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
-        self.disk.open(path, mode)
-    }
-
-    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.disk.create_dir_all(path)
-    }
-
-    fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.disk.remove_file(path)
-    }
-
-    fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.disk.remove_dir_all(path)
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.disk.rename(from, to)
-    }
-
-    fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        self.disk.sync_dir(path)
-    }
-
-    fn exists(&self, path: &Path) -> bool {
-        self.disk.exists(path)
-    }
-
-    fn sync_all(&self, path: &Path) -> io::Result<()> {
-        self.disk.sync_all(path)
-    }
+    forward_to_disk!();
 }
 
 fn work(token: ProduceToken) -> PartitionAppend<ProduceToken> {
@@ -258,9 +274,7 @@ fn logs_created_at_startup_are_reported_as_recreated() {
 
 #[test]
 fn a_log_that_is_unavailable_at_one_startup_is_not_lost_at_the_next() {
-    let disk = disk();
-    let node = start(&disk, &[]);
-    node.append(&node.lead(7, 0).unwrap()).unwrap();
+    let (disk, node, _) = start_leader(&[], 1);
     node.manager.recreated_logs_reported(&node.manager.recreated_logs()).unwrap();
     drop(node);
     let is_whole = |epoch| {
@@ -317,9 +331,7 @@ fn a_recreated_log_that_cannot_be_opened_is_reported() {
 
 #[test]
 fn a_log_that_cannot_be_opened_may_be_lost_until_the_controller_knows() {
-    let disk = disk();
-    let node = start(&disk, &[]);
-    node.lead(7, 0).unwrap();
+    let (disk, node, _) = start_leader(&[], 0);
     node.manager.recreated_logs_reported(&node.manager.recreated_logs()).unwrap();
     drop(node);
     let node = start(&disk, &[]);
@@ -417,9 +429,7 @@ fn an_outdated_directory_assignment_is_corrected() {
 
 #[test]
 fn a_log_that_is_set_aside_after_startup_is_reported() {
-    let disk = disk();
-    let node = start(&disk, &[]);
-    node.append(&node.lead(7, 0).unwrap()).unwrap();
+    let (disk, node, _) = start_leader(&[], 1);
     node.manager.recreated_logs_reported(&node.manager.recreated_logs()).unwrap();
     drop(node);
     // A power failure has lost the topic id.
@@ -436,9 +446,7 @@ fn a_log_that_is_set_aside_after_startup_is_reported() {
 #[test]
 fn the_log_of_an_earlier_topic_of_that_name_is_set_aside() {
     for lost_id in [false, true] {
-        let disk = disk();
-        let node = start(&disk, &[]);
-        node.append(&node.lead(7, 0).unwrap()).unwrap();
+        let (disk, node, _) = start_leader(&[], 1);
         drop(node);
         if lost_id {
             // A power failure can leave the topic id file empty.
@@ -459,12 +467,7 @@ fn the_log_of_an_earlier_topic_of_that_name_is_set_aside() {
 #[test]
 fn a_recreated_topic_does_not_inherit_the_deleted_logs_state() {
     let first_offsets = |renames: bool| {
-        let disk = disk();
-        let node = start(&disk, &[]);
-        let replica = node.lead(7, 0).unwrap();
-        for _ in 0..3 {
-            node.append(&replica).unwrap();
-        }
+        let (disk, node, replica) = start_leader(&[], 3);
         replica.with_partition(|partition, _| partition.log_mut().increment_log_start_offset(3).unwrap());
         node.manager.checkpoint_log_starts();
         node.manager.checkpoint_recovery_points();
@@ -488,12 +491,7 @@ fn a_recreated_topic_does_not_inherit_the_deleted_logs_state() {
 
 #[test]
 fn checkpoints_include_a_log_that_is_being_opened() {
-    let disk = disk();
-    let node = start(&disk, &[]);
-    let replica = node.lead(7, 0).unwrap();
-    for _ in 0..3 {
-        node.append(&replica).unwrap();
-    }
+    let (disk, node, replica) = start_leader(&[], 3);
     replica.with_partition(|partition, _| partition.log_mut().increment_log_start_offset(2).unwrap());
     node.manager.shut_down(1);
     drop(node);
@@ -513,12 +511,7 @@ fn checkpoints_include_a_log_that_is_being_opened() {
 #[test]
 fn a_topic_is_recreated_once_there_is_disk_space_to_forget_the_old_one() {
     for killed in [false, true] {
-        let disk = disk();
-        let mut node = start(&disk, &[]);
-        let replica = node.lead(7, 0).unwrap();
-        for _ in 0..3 {
-            node.append(&replica).unwrap();
-        }
+        let (disk, mut node, replica) = start_leader(&[], 3);
         replica.with_partition(|partition, _| partition.log_mut().increment_log_start_offset(3).unwrap());
         node.manager.checkpoint_log_starts();
         disk.set_capacity(Some(disk.used()));
@@ -541,12 +534,7 @@ fn a_topic_is_recreated_once_there_is_disk_space_to_forget_the_old_one() {
 #[test]
 fn a_recreated_topic_inherits_no_state_after_a_deletion_ran_out_of_descriptors() {
     for made_without in [false, true] {
-        let disk = disk();
-        let node = start(&disk, &[]);
-        let replica = node.lead(7, 0).unwrap();
-        for _ in 0..3 {
-            node.append(&replica).unwrap();
-        }
+        let (disk, node, replica) = start_leader(&[], 3);
         replica.with_partition(|partition, _| partition.log_mut().increment_log_start_offset(3).unwrap());
         node.manager.checkpoint_log_starts();
         disk.set_descriptors(Some(0));
@@ -582,12 +570,7 @@ fn a_stop_is_clean_with_more_logs_than_the_process_can_open() {
 
 #[test]
 fn a_truncation_that_runs_out_of_descriptors_needs_no_restart() {
-    let disk = disk();
-    let node = start(&disk, &[]);
-    let replica = node.lead(7, 0).unwrap();
-    for _ in 0..3 {
-        node.append(&replica).unwrap();
-    }
+    let (disk, node, replica) = start_leader(&[], 3);
     disk.set_descriptors(Some(0));
     let cut = |replica: &Replica| {
         replica.with_partition(|partition, now| {
@@ -612,9 +595,8 @@ fn a_truncation_that_runs_out_of_descriptors_needs_no_restart() {
 
 #[test]
 fn a_scan_that_runs_out_of_descriptors_does_not_make_a_log_uncleanable() {
-    let disk = disk();
-    let node = start(&disk, &["log.cleanup.policy=compact", "log.cleaner.max.compaction.lag.ms=100000000"]);
-    let replica = node.lead(7, 0).unwrap();
+    let (disk, node, replica) =
+        start_leader(&["log.cleanup.policy=compact", "log.cleaner.max.compaction.lag.ms=100000000"], 0);
     for _ in 0..2 {
         node.append(&replica).unwrap();
         replica.with_partition(|partition, now| partition.log_mut().roll(None, now)).unwrap();
@@ -675,9 +657,7 @@ fn a_log_too_large_to_clean_in_the_free_space_does_not_block_others() {
 
 #[test]
 fn a_log_that_was_closed_cleanly_and_cannot_be_opened_is_still_clean() {
-    let disk = disk();
-    let node = start(&disk, &[]);
-    node.append(&node.lead(7, 0).unwrap()).unwrap();
+    let (disk, node, _) = start_leader(&[], 1);
     node.manager.shut_down(1);
     drop(node);
     let node = start(&disk, &[]);
@@ -690,9 +670,7 @@ fn a_log_that_was_closed_cleanly_and_cannot_be_opened_is_still_clean() {
 
 #[test]
 fn only_one_of_several_future_logs_is_resumed() {
-    let disk = disk();
-    let node = start(&disk, &[]);
-    node.append(&node.lead(7, 0).unwrap()).unwrap();
+    let (disk, node, _) = start_leader(&[], 1);
     node.manager.shut_down(1);
     drop(node);
     for name in ["/a/t-0.1-future", "/b/t-0.2-future", "/b/t-0.3-future"] {
@@ -738,9 +716,7 @@ fn a_directory_with_a_log_that_could_not_be_opened_was_not_closed_cleanly() {
 #[test]
 fn a_stop_before_metadata_has_come_leaves_the_logs_as_they_were() {
     for is_clean in [false, true] {
-        let disk = disk();
-        let node = start(&disk, &[]);
-        node.append(&node.lead(7, 0).unwrap()).unwrap();
+        let (disk, node, _) = start_leader(&[], 1);
         if is_clean {
             node.manager.shut_down(1);
         }
@@ -756,12 +732,7 @@ fn a_stop_before_metadata_has_come_leaves_the_logs_as_they_were() {
 fn a_truncation_that_does_not_reach_the_disk_takes_the_directory_offline() {
     let mut failed = 0;
     for at in 0..30 {
-        let disk = disk();
-        let node = start(&disk, &[]);
-        let replica = node.lead(7, 0).unwrap();
-        for _ in 0..3 {
-            node.append(&replica).unwrap();
-        }
+        let (disk, node, replica) = start_leader(&[], 3);
         replica.follow(2, 1);
         let position = replica.fetch_position().unwrap();
         disk.fail_at(disk.ops() + at, ErrorKind::Other);
@@ -803,10 +774,7 @@ fn a_coordinator_is_notified_when_fewer_replicas_are_enough() {
 
 #[test]
 fn nothing_is_appended_to_a_log_that_is_deleted_or_closed() {
-    let disk = disk();
-    let node = start(&disk, &[]);
-    let replica = node.lead(7, 0).unwrap();
-    node.append(&replica).unwrap();
+    let (disk, node, replica) = start_leader(&[], 1);
     node.delete(7);
     assert!(node.append(&replica).is_err());
     let replica = node.lead(8, 0).unwrap();
@@ -824,10 +792,7 @@ fn after_a_failed_sync_the_replica_is_out_of_service_until_a_restart() {
 }
 
 fn after_a_failed_sync(reason: ErrorKind) {
-    let disk = disk();
-    let node = start(&disk, &["log.flush.interval.messages=1"]);
-    let replica = node.lead(7, 0).unwrap();
-    node.append(&replica).unwrap();
+    let (disk, node, replica) = start_leader(&["log.flush.interval.messages=1"], 1);
     // Let the write of the batch succeed, and fail the sync that follows it.
     disk.fail_at(disk.ops() + 1, reason);
     assert!(node.append(&replica).is_err(), "{reason}");
@@ -844,9 +809,7 @@ fn after_a_failed_sync(reason: ErrorKind) {
 
 #[test]
 fn records_appended_after_a_truncation_are_dirty() {
-    let disk = disk();
-    let node = start(&disk, &["log.cleanup.policy=compact"]);
-    let replica = node.lead(7, 0).unwrap();
+    let (disk, node, replica) = start_leader(&["log.cleanup.policy=compact"], 0);
     for _ in 0..2 {
         (0..4).for_each(|_| _ = node.append(&replica).unwrap());
         replica.with_partition(|partition, now| partition.log_mut().roll(None, now)).unwrap();
@@ -881,10 +844,7 @@ fn records_appended_after_a_truncation_are_dirty() {
 fn with_flush_messages_1_an_acknowledged_record_survives_a_power_cut_at_any_moment() {
     let mut refused = 0;
     for (seed, coordinator) in (0..24).flat_map(|seed| [(seed, false), (seed, true)]) {
-        let disk = disk();
-        let node = start(&disk, &["log.flush.interval.messages=1"]);
-        let replica = node.lead(7, 0).unwrap();
-        node.append(&replica).unwrap();
+        let (disk, node, replica) = start_leader(&["log.flush.interval.messages=1"], 1);
         disk.stop_at(disk.ops() + seed % 6);
         let mut acknowledged = 1;
         for _ in 0..4 {
@@ -906,9 +866,7 @@ fn with_flush_messages_1_an_acknowledged_record_survives_a_power_cut_at_any_mome
 fn a_coordinators_record_is_synced_later_if_the_process_lacks_descriptors() {
     let mut put_off = 0;
     for left in 0..8 {
-        let disk = disk();
-        let node = start(&disk, &["log.flush.interval.messages=1"]);
-        let replica = node.lead(7, 0).unwrap();
+        let (disk, _node, replica) = start_leader(&["log.flush.interval.messages=1"], 0);
         // The first sync of a log opens its directory.
         disk.set_descriptors(Some(left));
         let (result, high_watermark) = replica.append_now_at(None, work);
@@ -927,9 +885,7 @@ fn a_coordinators_record_is_synced_later_if_the_process_lacks_descriptors() {
 
 #[test]
 fn flush_messages_holds_back_the_acknowledgement_that_it_concerns_only() {
-    let disk = disk();
-    let node = start(&disk, &["log.flush.interval.messages=3"]);
-    let replica = node.lead(7, 0).unwrap();
+    let (disk, node, replica) = start_leader(&["log.flush.interval.messages=3"], 0);
     let flushed = || replica.with_partition(|partition, _| partition.log().recovery_point());
     node.append(&replica).unwrap();
     node.append(&replica).unwrap();
@@ -995,9 +951,7 @@ fn only_the_invalid_override_is_ignored_and_no_records_are_deleted() {
 
 #[test]
 fn the_log_of_a_topic_that_is_merely_missing_in_the_metadata_is_kept() {
-    let disk = disk();
-    let node = start(&disk, &["log.segment.delete.delay.ms=0"]);
-    node.append(&node.lead(7, 0).unwrap()).unwrap();
+    let (disk, node, _) = start_leader(&["log.segment.delete.delay.ms=0"], 1);
     let deletes = vec![(id_of(7), Arc::from("t"), 0)];
     let missing = LocalReplicaChanges { deletes, keeps_data: true, ..LocalReplicaChanges::default() };
     node.manager.apply(&missing, &MetadataImage::empty());
@@ -1013,9 +967,7 @@ fn the_log_of_a_topic_that_is_merely_missing_in_the_metadata_is_kept() {
 #[test]
 fn a_deletion_whose_rename_fails_is_completed_before_the_name_is_reused() {
     for directory in [1, 2] {
-        let disk = disk();
-        let node = start(&disk, &[]);
-        node.append(&node.lead(7, 0).unwrap()).unwrap();
+        let (disk, node, _) = start_leader(&[], 1);
         disk.fail_at(disk.ops(), ErrorKind::Interrupted);
         node.delete(7);
         assert_eq!(names(&disk, "/a"), ["t-0"]);
@@ -1031,9 +983,7 @@ fn a_deletion_whose_rename_fails_is_completed_before_the_name_is_reused() {
 
 #[test]
 fn a_deletion_spares_a_directory_whose_owner_cannot_be_read() {
-    let disk = disk();
-    let node = start(&disk, &[]);
-    node.append(&node.lead(7, 0).unwrap()).unwrap();
+    let (disk, node, _) = start_leader(&[], 1);
     // Two topics share a path, as they do on a file system that ignores case.
     let known = KnownLog { is_new: true, ..KnownLog::default() };
     let failed = FailedLog { topic: "t".into(), known, was_open: false, lacked: false };
