@@ -41,6 +41,15 @@ impl Producer {
         Producer::next(broker)
     }
 
+    /// Like [`Producer::first`], but retries the errors that strict mode returns on first use.
+    pub fn first_retrying(broker: &Broker) -> Producer {
+        let mut producer = Producer { client: broker.connect(), id: -1, epoch: -1, sequence: 0 };
+        create(&mut producer.client, "t", 1, &[("retention.ms", "-1")]);
+        let find = FindCoordinatorRequest::default().with_key_type(1).with_key(id().0);
+        wait_for("a producer id", || producer.client.call(&find, 3).error_code == 0 && producer.init() == 0);
+        producer
+    }
+
     pub fn next(broker: &Broker) -> Producer {
         Producer::on(broker.connect())
     }
@@ -53,7 +62,7 @@ impl Producer {
         producer
     }
 
-    fn init(&mut self) -> i16 {
+    pub fn init(&mut self) -> i16 {
         let request =
             InitProducerIdRequest::default().with_transactional_id(Some(id())).with_transaction_timeout_ms(600_000);
         let told = self.client.call(&request.with_producer_id(ProducerId(self.id)).with_producer_epoch(self.epoch), 5);
@@ -100,7 +109,7 @@ impl Producer {
         self.go_on(told.error_code, told.producer_id, told.producer_epoch)
     }
 
-    fn described(&mut self) -> TransactionState {
+    pub fn described(&mut self) -> TransactionState {
         self.client
             .call(&DescribeTransactionsRequest::default().with_transactional_ids(vec![id()]), 0)
             .transaction_states
@@ -112,6 +121,12 @@ impl Producer {
         let read = self.client.call(&fetch_request(&[("t", 0, 0)]).with_isolation_level(1), 12);
         let read = &read.responses[0].partitions[0];
         (read.last_stable_offset, read.aborted_transactions.iter().flatten().map(|it| it.first_offset).collect())
+    }
+
+    /// Waits until no markers are pending, and returns the last stable offset.
+    pub fn settled(&mut self) -> i64 {
+        wait_for("the markers", || !self.described().transaction_state.starts_with("Prepare"));
+        self.stable().0
     }
 
     fn completed(&mut self) -> (i64, Vec<i64>) {

@@ -10,6 +10,7 @@ mod groups;
 mod guards;
 mod health;
 mod insights;
+mod late_markers;
 mod offline;
 mod page;
 mod races;

@@ -143,7 +143,7 @@ fn a_transactional_producer_retries_for_its_first_id_and_after_an_abort() {
         let mut predecessor = Producer::first(&broker);
         assert_eq!(predecessor.write(), 0);
         assert_eq!([first, init(&mut client, Some("x"))], wanted);
-        assert_eq!(init(&mut client, Some("x")), 0);
+        wait_for("the abort", || init(&mut client, Some("x")) == 0);
         assert_eq!(predecessor.stable(), (2, vec![0]));
     }
 }

@@ -3,6 +3,7 @@
 mod first_use;
 mod input;
 mod manual;
+mod markers;
 mod order;
 mod share_leader_hint;
 mod share_quota;

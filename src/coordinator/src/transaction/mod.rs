@@ -6,7 +6,8 @@
 //!
 //! Invariants
 //! - Decisions use the state at the end of the log. A response is sent when the record that it depends on is committed.
-//! - Markers are sent when the record that decides the transaction is committed, however long that takes.
+//! - Markers are sent when the record that decides the transaction is committed, however long that takes. Under
+//!   `--strict` they are sent a little later. Only the record is durable, so a successor sends them in either case.
 //! - Until all its markers are written, nothing else is recorded for a transactional id.
 //!
 //! Deliberately not here: existence of topics, wire versions, two-phase commit (Kafka 4.4 does not offer it either).
@@ -24,13 +25,16 @@ pub use config::TransactionConfig;
 pub use records::{Transaction, TransactionRecord, TransactionState};
 pub use rules::LAST_EPOCH;
 
-use self::api::{Answer, Call, MarkerCall, Operation, TopicPartition, TransactionRequest, TransactionResponse};
+use self::api::{
+    Answer, Call, EPOCH_BUMP_VERSION, MarkerCall, Operation, TopicPartition, TransactionRequest, TransactionResponse,
+};
 use self::markers::Markers;
 use self::rules::{Rules, Step};
 use super::entries::Marker;
 use super::memory::Held;
 use super::runtime::{Cx, Replay, ReplayEnv, RequestToken, StateMachine, WriteFailure, operation_error};
 use ottla_base::errors::KafkaError;
+use ottla_base::strict::{Leniency, Strictness};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::features::TRANSACTION_VERSION;
 use ottla_metadata::notes::Note;
@@ -45,6 +49,9 @@ const ABORT_RETRY_MS: u64 = 1_000;
 const TOMBSTONES_AT_ONCE: usize = 30;
 /// The memory of a transactional id, not counting its name and its partitions.
 const ID_BYTES: usize = 320;
+/// How late markers are under `--strict`. A busy Kafka 4.4.0 usually takes about 20 ms. Java and librdkafka retry
+/// AddPartitionsToTxn after 20 ms, and so does Kafka's broker for a Produce, so their first retry succeeds.
+const STRICT_MARKERS_DELAY_MS: u64 = 15;
 
 type Id = Arc<str>;
 type TransactionCx<'a> = Cx<'a, TransactionCoordinator>;
@@ -67,6 +74,8 @@ pub struct TransactionCoordinator {
     unused_producer_ids: Vec<i64>,
     /// The number of tombstones per batch. It is halved whenever the log rejects a batch as too large.
     tombstones_at_once: usize,
+    /// The time from the commit of a prepare record until its markers are sent.
+    markers_delay_ms: u64,
 }
 
 #[derive(Debug)]
@@ -77,6 +86,8 @@ struct TransactionEntry {
     /// The markers still to be written. Set from when the prepare record is committed until the transaction is
     /// complete.
     markers: Option<Box<Markers>>,
+    /// The monotonic time until which the markers are delayed, or 0.
+    delayed_until_ms: u64,
     _memory: Held,
 }
 
@@ -121,7 +132,16 @@ impl TransactionCoordinator {
             awaiting_markers: BTreeSet::new(),
             unused_producer_ids: Vec::new(),
             tombstones_at_once: TOMBSTONES_AT_ONCE,
+            markers_delay_ms: 0,
         }
+    }
+
+    /// In strict mode, delays the markers, and rejects a client's next request for the id until they are due.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_strictness(self, strictness: Strictness) -> TransactionCoordinator {
+        let markers_delay_ms = if strictness.allows(Leniency::ImmediateMarkers) { 0 } else { STRICT_MARKERS_DELAY_MS };
+        TransactionCoordinator { markers_delay_ms, ..self }
     }
 
     /// Returns a transaction for DescribeTransactions, omitting the partitions whose marker is already written.
@@ -218,12 +238,23 @@ impl TransactionCoordinator {
     }
 
     fn await_markers(&mut self, token: RequestToken, asked: Parked, cx: &mut TransactionCx<'_>) {
-        if cx.now.mono_ms >= asked.deadline_ms {
+        if cx.now.mono_ms >= asked.deadline_ms || self.is_too_early(&asked, cx.now.mono_ms) {
             return cx.reply(token, Err(KafkaError::ConcurrentTransactions));
         }
         cx.timers.schedule(TimerKey::Parked(token), asked.deadline_ms, ());
         self.awaiting_markers.insert((Arc::clone(&asked.id), token));
         self.parked.insert(token, asked);
+    }
+
+    /// Whether a client's own request has arrived while the markers are delayed. A later one waits for them, so that a
+    /// retry after a backoff succeeds on a slow machine too.
+    fn is_too_early(&self, asked: &Parked, now_ms: u64) -> bool {
+        // A leader asks for a write. Kafka's leaders retry by themselves when they add a partition for a Produce.
+        let is_of_leader = matches!(
+            asked.operation,
+            Operation::AddPartitions { version: EPOCH_BUMP_VERSION.., .. } | Operation::Verify { .. }
+        );
+        !is_of_leader && self.ids.get(&asked.id).is_some_and(|known| now_ms < known.delayed_until_ms)
     }
 
     /// Re-evaluates a pending request, or rejects it with `error`.
@@ -401,10 +432,8 @@ impl StateMachine for TransactionCoordinator {
             }
         }
         let bytes = ID_BYTES + id.len() + transaction.partitions.len() * size_of::<TopicPartition>();
-        self.ids.insert(
-            id,
-            TransactionEntry { transaction, offset, markers: None, _memory: self.config.memory.hold(bytes) },
-        );
+        let _memory = self.config.memory.hold(bytes);
+        self.ids.insert(id, TransactionEntry { transaction, offset, markers: None, delayed_until_ms: 0, _memory });
     }
 
     fn on_decided(&mut self, followup: Followup, result: Result<(), WriteFailure>, cx: &mut TransactionCx<'_>) {
@@ -420,7 +449,13 @@ impl StateMachine for TransactionCoordinator {
     fn on_high_watermark(&mut self, high_watermark: i64, env: &mut ReplayEnv<'_, Self>) {
         self.high_watermark = high_watermark;
         while let Some(decided) = self.uncommitted.first_entry().filter(|decided| *decided.key() < high_watermark) {
-            env.timers.schedule(TimerKey::Transaction(decided.remove()), env.now.mono_ms, ());
+            let (id, due_ms) = (decided.remove(), env.now.mono_ms + self.markers_delay_ms);
+            if self.markers_delay_ms > 0
+                && let Some(known) = self.ids.get_mut(&id)
+            {
+                known.delayed_until_ms = due_ms;
+            }
+            env.timers.schedule(TimerKey::Transaction(id), due_ms, ());
         }
     }
 

@@ -1,4 +1,4 @@
-//! Tests of how requests wait, and of the memory limit. The cluster simulations cover the rest.
+//! Tests of how requests wait, of late markers, and of the memory limit. The cluster simulations cover the rest.
 
 use super::*;
 use crate::memory::Memory;
@@ -18,7 +18,23 @@ struct Fixture {
 
 impl Fixture {
     fn new(config: TransactionConfig) -> Fixture {
-        let mut machine = TransactionCoordinator::new(config, 0, Arc::new(MetadataImage::empty()));
+        Fixture::of(TransactionCoordinator::new(config, 0, Arc::new(MetadataImage::empty())))
+    }
+
+    /// A coordinator whose id "a" has just ended a transaction.
+    fn after_end(strictness: Strictness, result: TransactionResult) -> Fixture {
+        let machine = TransactionCoordinator::new(TransactionConfig::default(), 0, Arc::new(MetadataImage::empty()));
+        let mut f = Fixture::of(machine.with_strictness(strictness));
+        assert_eq!(f.ask("a", INIT), [producer_response(0, 0)]);
+        assert_eq!([f.ask("a", add(0)), f.ask("a", end(result))], [[DONE], [DONE]]);
+        f
+    }
+
+    fn state(&self) -> TransactionState {
+        self.shard.state().describe("a").unwrap().state
+    }
+
+    fn of(mut machine: TransactionCoordinator) -> Fixture {
         machine.unused_producer_ids = (0..10).rev().collect();
         let (shard, now) = (Shard::new(machine, Rng::from_seed(1), 1_000), Now { mono_ms: 0, wall_ms: 0, ahead_ms: 0 });
         let mut fixture = Fixture { shard, now, is_replicated_at_once: true, records_max: usize::MAX, next_token: 0 };
@@ -56,6 +72,17 @@ impl Fixture {
 }
 
 const INIT: Operation = Operation::InitProducerId { timeout_ms: 60_000, expected: None };
+const PRODUCER: Producer = Producer { id: 0, epoch: 0 };
+const DONE: TransactionResponse = Ok(Answer::Done);
+const STRICT: Strictness = Strictness::strict(None);
+
+fn add(version: i16) -> Operation {
+    Operation::AddPartitions { producer: PRODUCER, partitions: vec![("t".into(), 0)], version }
+}
+
+fn end(result: TransactionResult) -> Operation {
+    Operation::End { producer: PRODUCER, result, version: 0 }
+}
 
 fn producer_response(id: i64, epoch: i16) -> TransactionResponse {
     Ok(Answer::Producer(Producer { id, epoch }))
@@ -76,6 +103,59 @@ fn a_request_waits_briefly_for_markers_and_blocks_no_other() {
     assert_eq!([f.ask("a", INIT), f.ask("a", INIT)].concat(), []);
     f.is_replicated_at_once = true;
     assert_eq!(f.run(|shard, now| shard.on_high_watermark(3, now)), [producer_response(0, 2), producer_response(0, 3)]);
+}
+
+#[test]
+fn by_default_markers_are_not_delayed() {
+    let mut f = Fixture::after_end(Strictness::default(), TransactionResult::Commit);
+    assert_eq!(f.state(), TransactionState::Complete(TransactionResult::Commit));
+    assert_eq!(f.ask("a", add(0)), [DONE]);
+}
+
+#[test]
+fn in_strict_mode_an_immediate_request_fails_and_one_after_a_backoff_succeeds() {
+    for result in [TransactionResult::Commit, TransactionResult::Abort] {
+        let mut f = Fixture::after_end(STRICT, result);
+        for ms in [0, 14] {
+            assert_eq!(f.advance(ms), []);
+            assert_eq!(f.state(), TransactionState::Prepare(result));
+            for operation in [add(0), INIT, end(result)] {
+                assert_eq!(f.ask("a", operation), [Err(KafkaError::ConcurrentTransactions)]);
+            }
+        }
+        assert_eq!(f.ask("b", INIT), [producer_response(1, 0)]);
+        assert!(f.shard.state().is_finishing(), "snapshots and the clock control must wait");
+        assert_eq!(f.advance(1), []);
+        assert_eq!(f.state(), TransactionState::Complete(result));
+        assert_eq!(f.ask("a", add(0)), [DONE]);
+    }
+}
+
+#[test]
+fn in_strict_mode_a_leader_waits_for_the_markers() {
+    let mut f = Fixture::after_end(STRICT, TransactionResult::Commit);
+    assert_eq!([f.ask("a", add(EPOCH_BUMP_VERSION)), f.advance(14)].concat(), []);
+    assert_eq!(f.advance(1), [DONE]);
+}
+
+#[test]
+fn in_strict_mode_a_retry_waits_for_markers_that_are_overdue() {
+    let mut f = Fixture::after_end(STRICT, TransactionResult::Commit);
+    f.now = f.now.plus_ms(20);
+    assert_eq!(f.state(), TransactionState::Prepare(TransactionResult::Commit));
+    assert_eq!(f.ask("a", add(0)), [DONE]);
+}
+
+#[test]
+fn a_successor_completes_a_transaction_whose_markers_were_delayed() {
+    let before = Fixture::after_end(STRICT, TransactionResult::Commit);
+    let prepared = TransactionRecord::new(&"a".into(), before.shard.state().describe("a").unwrap(), 0);
+    let machine = TransactionCoordinator::new(TransactionConfig::default(), 1, Arc::new(MetadataImage::empty()));
+    let mut f = Fixture::of(machine.with_strictness(STRICT));
+    f.shard.replay(0, crate::runtime::NO_PRODUCER_ID, prepared, f.now);
+    f.run(|shard, now| shard.on_loaded(1, now));
+    f.advance(15);
+    assert_eq!(f.state(), TransactionState::Complete(TransactionResult::Commit));
 }
 
 #[test]

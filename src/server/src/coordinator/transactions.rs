@@ -6,7 +6,7 @@
 //! 2. TxnOffsetCommit does the same for the group's partition. Its offsets wait beside the committed ones.
 //! 3. At EndTxn the coordinator records its decision, and responds when that is replicated.
 //! 4. `markers` takes a marker to each leader, and the coordinator repeats what fails. The group coordinator appends
-//!    the markers of its own partitions.
+//!    the markers of its own partitions. Under `--strict` the coordinator delays this step.
 //! 5. The coordinator records that the transaction is complete, and decides the requests that have waited for this.
 
 use super::brokers::Brokers;
@@ -21,6 +21,7 @@ use ottla_base::errors::KafkaError;
 use ottla_base::ids::TRANSACTION_STATE_TOPIC;
 use ottla_base::java;
 use ottla_base::rng::Rng;
+use ottla_base::strict::Strictness;
 use ottla_client::{Request, StrBytes, text};
 use ottla_coordinator::runtime::STEPS_LARGE;
 use ottla_coordinator::transaction::api::{Call, Operation, TopicPartition, TransactionRequest, TransactionResponse};
@@ -60,6 +61,7 @@ pub struct Transactions {
 #[derive(Debug)]
 pub struct TransactionKind {
     config: TransactionConfig,
+    strictness: Strictness,
     owner: Weak<Transactions>,
 }
 
@@ -70,6 +72,7 @@ impl Kind for TransactionKind {
 
     fn machine(&self, leader_epoch: i32, image: &Arc<MetadataImage>) -> TransactionCoordinator {
         TransactionCoordinator::new(self.config.clone(), leader_epoch, Arc::clone(image))
+            .with_strictness(self.strictness)
     }
 
     fn call(&self, index: i32, call: Call) {
@@ -117,6 +120,7 @@ impl Transactions {
             load_buffer_bytes: number(keys::TRANSACTION_STATE_LOG_LOAD_BUFFER_SIZE),
         };
         let backoff_ms = ms(keys::ADD_PARTITIONS_TO_TXN_RETRY_BACKOFF_MS);
+        let strictness = config.strictness();
         Arc::new_cyclic(|owner| Transactions {
             node_id,
             replicas,
@@ -129,7 +133,12 @@ impl Transactions {
             controller,
             producer_ids: ProducerIds::new(node_id),
             api_support,
-            shards: Shards::of(TransactionKind { config: settings, owner: Weak::clone(owner) }, host, log, rng),
+            shards: Shards::of(
+                TransactionKind { config: settings, strictness, owner: Weak::clone(owner) },
+                host,
+                log,
+                rng,
+            ),
         })
     }
 
@@ -172,7 +181,7 @@ impl Transactions {
     }
 
     /// Submits an operation without awaiting it. With `waits_for_markers` it waits for the markers of the last
-    /// transaction.
+    /// transaction, except while strict mode delays them.
     pub async fn submit(
         &self,
         id: &str,
