@@ -6,6 +6,7 @@ import java.util.concurrent.ExecutionException;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewPartitions;
 import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.admin.TransactionState;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -22,6 +23,7 @@ public class WithJava {
     static final Map<String, Program> PROGRAMS = Map.of(
         "first-group", WithJava::firstGroup,
         "first-transaction", WithJava::firstTransaction,
+        "state-after-commit", WithJava::stateAfterCommit,
         "produce-to-missing-topic", () -> produce(null),
         "partitions-of-missing-topic", WithJava::partitionsOfMissingTopic,
         "create-then-describe", WithJava::createThenDescribe,
@@ -61,6 +63,19 @@ public class WithJava {
                 producer.beginTransaction();
                 producer.send(new ProducerRecord<>("events", "hello")).get();
                 producer.commitTransaction();
+            }
+        }
+    }
+
+    static void stateAfterCommit() throws Exception {
+        try (var producer = producer(Map.of("transactional.id", NAME)); var admin = Admin.create(config(Map.of()))) {
+            producer.initTransactions();
+            for (int i = 0; i < 50; i++) {
+                producer.beginTransaction();
+                producer.send(new ProducerRecord<>("events", "hello")).get();
+                producer.commitTransaction();
+                var state = admin.describeTransactions(List.of(NAME)).description(NAME).get().state();
+                check(state == TransactionState.COMPLETE_COMMIT, "the state is " + state);
             }
         }
     }

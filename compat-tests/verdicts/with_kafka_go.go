@@ -75,4 +75,23 @@ var programs = map[string]func(){
 		writer := kafka.Writer{Addr: kafka.TCP(bootstrap), Topic: name}
 		check(writer.WriteMessages(ctx, kafka.Message{Value: hello}))
 	},
+
+	// This API has no retries. The program adds them only for the first use of the coordinator.
+	"consecutive-transactions": func() {
+		client := kafka.Client{Addr: kafka.TCP(bootstrap)}
+		request := kafka.InitProducerIDRequest{TransactionalID: name, TransactionTimeoutMs: 60_000, ProducerID: -1, ProducerEpoch: -1}
+		response, err := client.InitProducerID(ctx, &request)
+		for err != nil || response.Error != nil {
+			time.Sleep(250 * time.Millisecond)
+			response, err = client.InitProducerID(ctx, &request)
+		}
+		id, epoch := response.Producer.ProducerID, response.Producer.ProducerEpoch
+		topics := map[string][]kafka.AddPartitionToTxn{"events": {{Partition: 0}}}
+		add := kafka.AddPartitionsToTxnRequest{TransactionalID: name, ProducerID: id, ProducerEpoch: epoch, Topics: topics}
+		end := kafka.EndTxnRequest{TransactionalID: name, ProducerID: id, ProducerEpoch: epoch, Committed: true}
+		for range 20 {
+			check(must(client.AddPartitionsToTxn(ctx, &add)).Topics["events"][0].Error)
+			check(must(client.EndTxn(ctx, &end)).Error)
+		}
+	},
 }

@@ -3,7 +3,8 @@
 The programs of compat-tests/verdicts are written as their clients' READMEs suggest, without added retries or sleeps.
 Each run gets a new broker, and is compared with Kafka's recorded verdict:
 
-- A program that always passes on Kafka must pass.
+- A program that always passes on Kafka must pass. If its name starts with `patient`, it sleeps for a second after a
+  change, and must also pass with five seeds of `--chaos-only races`.
 - A program that always fails must fail with one of the errors that it got from Kafka.
 - A flaky program must fail with such an error within ten seeds of `--chaos-only races`.
 

@@ -6,6 +6,7 @@ $UNIQUE_NAME for every topic, group and transactional id of its own.
 
 The start of a name says what the program needs: `first-group` and `first-transaction` a broker on which that
 coordinator has never been used, and `acl` an authorizer. A name with `-then-` uses a change as soon as it has made it.
+One that starts with `patient` sleeps for a second first, which must outlast every race.
 """
 
 import os

@@ -14,6 +14,8 @@ from .recording import Recorded, Verdict
 
 RECORDING_DEADLINE_SECONDS = 4 * 3600
 SEEDS = range(1, 11)
+# Each change is late in four of any five consecutive seeds.
+PATIENT_SEEDS = range(1, 6)
 NOTICE = re.compile(r"(?m)^ottla: This can fail on Kafka: .*--strict")
 # Without --strict, these get the notice. Programs that always pass on Kafka must not get it.
 WITH_NOTICE = {
@@ -60,6 +62,8 @@ def tests(run: Run) -> list[Test]:
         comparisons[case.name] = comparison = compare(case, programs.named(case.name), kafka)
         check_verdict(comparison, case.report)
         check_notice(comparison, case.report)
+        if comparison.program.name.startswith("patient"):
+            check_races_end(case, comparison.program)
 
     if not harness.IS_GATE:
         run.at_end(partial(print_tables, comparisons))
@@ -88,7 +92,7 @@ def compare(case: Case, program: Program, kafka: Recorded) -> Comparison:
                 break
         return Comparison(program, kafka, default, strict)
     for seed in SEEDS:
-        strict = on_ottla(case, program, "--strict", f"--chaos={seed}", "--chaos-only=races")
+        strict = with_races(case, program, seed)
         if matches(strict, kafka):
             break
     return Comparison(program, kafka, default, strict, seed)
@@ -107,6 +111,10 @@ def on_ottla(case: Case, program: Program, *flags: str) -> Outcome:
     return programs.run(case, [nodes.ottla_binary(), "run", *options, "--", *program.command])
 
 
+def with_races(case: Case, program: Program, seed: int) -> Outcome:
+    return on_ottla(case, program, "--strict", f"--chaos={seed}", "--chaos-only=races")
+
+
 def matches(run: Outcome, kafka: Recorded) -> bool:
     return run.code == 0 if kafka.verdict is Verdict.PASSES else run.code != 0 and run.error in kafka.failures
 
@@ -120,6 +128,11 @@ def check_verdict(comparison: Comparison, report: summary.Report) -> None:
     report.check(case, comparison.agrees, f"\nKafka: {kafka}\nOttla with --strict: {strict.error or strict}")
     if comparison.agrees and comparison.seed:
         print(f"  {name}: fails with seed {comparison.seed}")
+
+
+def check_races_end(case: Case, program: Program) -> None:
+    failed = {seed: run.error or str(run) for seed in PATIENT_SEEDS if (run := with_races(case, program, seed)).code}
+    case.report.check(f"{program} outlasts the races", not failed, f"it fails with these seeds: {failed}")
 
 
 def check_notice(comparison: Comparison, report: summary.Report) -> None:
