@@ -1,6 +1,7 @@
 //! Uses the Rust API as the programs written for earlier releases do. If a change breaks this code, it breaks theirs.
 
 mod aliases;
+mod cores;
 mod deprecated;
 
 use ottla_broker::boot::{Options, StartError, run_until_signal};

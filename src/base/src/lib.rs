@@ -8,6 +8,7 @@
 //! say so ([`clock::SystemClock`], [`rng::Rng::from_entropy`]); only a composition root calls them.
 
 pub mod clock;
+mod compat;
 pub mod config;
 pub mod dir_kind;
 pub mod errors;

@@ -139,12 +139,6 @@ impl MetadataVersion {
         self.0 >= 17
     }
 
-    /// Whether this level supports the ELR fields in partition records (4.0-IV1).
-    #[deprecated(note = "compare with `MetadataVersion::ELR` instead")]
-    pub fn is_elr_supported(self) -> bool {
-        self >= MetadataVersion::ELR
-    }
-
     /// Whether this level supports cordoned log directories (4.3-IV0).
     pub fn is_cordoned_log_dirs_supported(self) -> bool {
         self.0 >= 30

@@ -1,5 +1,9 @@
 //! Other processes: finding them by their command lines, and starting one that outlives this one.
 
+#[cfg(unix)]
+#[allow(deprecated)]
+pub use crate::compat::as_daemon;
+
 use crate::system::process as system;
 use std::fs::File;
 use std::io;
@@ -44,11 +48,4 @@ pub fn user_id() -> u32 {
 /// `log`, and does not keep the caller's standard streams open.
 pub fn spawn_daemon(name: &str, arguments: &[String], log: File) -> io::Result<()> {
     system::spawn_daemon(name, arguments, log)
-}
-
-/// Makes `command` run as `name` in its own process group, so that neither Ctrl-C nor closing the terminal stops it.
-#[cfg(unix)]
-#[deprecated(note = "use `spawn_daemon`, which also works on Windows")]
-pub fn as_daemon<'a>(command: &'a mut std::process::Command, name: &str) -> &'a mut std::process::Command {
-    system::as_daemon(command, name)
 }

@@ -10,6 +10,9 @@ mod lz4;
 mod snappy;
 mod zstd;
 
+#[allow(deprecated)]
+pub use crate::compat::is_limit_reached;
+
 use ottla_base::work_memory::{Denied, Reservation};
 use std::fmt;
 use std::io::{self, Read};
@@ -139,7 +142,7 @@ pub enum CompressionError {
 #[error("decompressed size is above the limit")]
 struct LimitReached;
 
-/// A decompressed stream, produced as it is read. An attempt to read beyond the limit fails; see [`is_limit_reached`].
+/// A decompressed stream, produced as it is read. An attempt to read beyond the limit fails.
 pub struct Decompressor<'a> {
     inner: Inner<'a>,
     left: usize,
@@ -204,12 +207,6 @@ fn limit_reached() -> io::Error {
 
 fn denied(denied: Denied) -> io::Error {
     io::Error::new(io::ErrorKind::OutOfMemory, denied)
-}
-
-/// Whether `error` came from a [`Decompressor`] because its limit was reached or its memory was denied, not because the
-/// stream is broken.
-pub fn is_limit_reached(error: &io::Error) -> bool {
-    reached_limit(error, 0).is_some()
 }
 
 /// Returns the size that a decompressor with this `limit` has exceeded, if that is what `error` says.

@@ -14,6 +14,7 @@ pub mod batch;
 // Before `generated`, which uses its macros.
 #[macro_use]
 pub mod codec;
+mod compat;
 pub mod compression;
 pub mod control;
 pub mod generated;

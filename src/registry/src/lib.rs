@@ -13,6 +13,7 @@
 //! - An id that a client has received is never given to another schema of its context, unless an import asks for it.
 
 pub mod call;
+mod compat;
 mod compatibility;
 mod configuration;
 mod configured_metadata;

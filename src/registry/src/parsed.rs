@@ -127,12 +127,7 @@ impl Parsed {
         each!(self, schema => schema.decode(payload))
     }
 
-    /// Like [`Parsed::decode`], but includes Protobuf fields at their default values, unless that exceeds a limit.
-    pub fn decode_with_defaults(&self, payload: &[u8]) -> Result<String, Invalid> {
-        self.decode_to(payload, Extent::ALL).map(|decoded| decoded.text)
-    }
-
-    /// Like [`Parsed::decode_with_defaults`], for a part of the record or with a lower limit.
+    /// Decodes `extent` of a record. Protobuf fields at their default values are included, unless that exceeds a limit.
     #[doc(hidden)]
     pub fn decode_to(&self, payload: &[u8], extent: Extent) -> Result<DecodedText, Invalid> {
         match self {
@@ -147,11 +142,6 @@ impl Parsed {
 
     /// Decodes Protobuf with defaults, and with the field names of the `.proto` file. Returns `None` for other schema
     /// types, whose fields have only one name.
-    pub fn decode_with_field_names(&self, payload: &[u8]) -> Option<String> {
-        self.decode_to_field_names(payload).map(|decoded| decoded.text)
-    }
-
-    /// Like [`Parsed::decode_with_field_names`], but keeps the reservation.
     #[doc(hidden)]
     pub fn decode_to_field_names(&self, payload: &[u8]) -> Option<DecodedText> {
         let Parsed::Protobuf(schema) = self else { return None };

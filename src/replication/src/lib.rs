@@ -8,6 +8,7 @@
 //! The crate is pure and synchronous: its methods take an input and `Now`, and return effects.
 
 pub mod broker_lifecycle;
+mod compat;
 pub mod fetch_session;
 pub mod partition;
 pub mod presence;

@@ -22,6 +22,7 @@ macro_rules! opaque {
     )*};
 }
 
+mod compat;
 pub mod http;
 pub mod jaas;
 mod java;
@@ -53,15 +54,7 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// `mechanism_key` is the setting that selects the SASL mechanism.
-    pub fn new(keys: &Keys, protocol: SecurityProtocol, mechanism_key: &str) -> Result<Credentials> {
-        Ok(Credentials {
-            tls: protocol.has_tls().then(|| tls::Client::new(keys).map(Arc::new)).transpose()?,
-            sasl: protocol.has_sasl().then(|| sasl::Client::new(keys, mechanism_key)).transpose()?,
-        })
-    }
-
-    /// Like [`Credentials::new`], for a client's properties. `aws_keys` is called if they ask for Amazon MSK's IAM.
+    /// Reads a client's properties. `aws_keys` is called if they ask for Amazon MSK's IAM.
     #[doc(hidden)]
     pub fn of_tool(keys: &Keys, protocol: SecurityProtocol, aws_keys: sasl::aws::OpenKeySource) -> Result<Credentials> {
         Ok(Credentials {

@@ -1,15 +1,17 @@
 //! Dynamic broker configuration (`DynamicBrokerConfig`): which settings can change at runtime, and the resulting
 //! effective configuration. This module does no I/O; the maps come from the metadata image.
 
+#[allow(deprecated)]
+pub use crate::compat::dynamic_names;
+
 use super::broker::{BrokerConfig, EffectiveBroker};
 use super::def::{ConfigDef, DynamicMode, Scope, Type};
-use super::generated;
 use super::listeners::{PER_LISTENER_ONLY, listener_suffix};
 use super::reconfiguration;
 use super::table;
 use super::value::{ConfigError, Value, parse_value};
 use crate::java;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The dynamic configuration of one broker and of all brokers, as the metadata image holds it.
 #[derive(Clone, Copy, Debug)]
@@ -347,15 +349,4 @@ fn dynamic_def(name: &str) -> Option<&'static ConfigDef> {
     table::find(Scope::Broker, name)
         .filter(|def| def.dynamic != DynamicMode::ReadOnly)
         .or_else(|| table::find_dynamic_only(name))
-}
-
-/// Returns the names of all settings that can be changed dynamically.
-#[deprecated(note = "read `ConfigDef::dynamic` of a setting instead")]
-pub fn dynamic_names() -> BTreeSet<&'static str> {
-    table::all(Scope::Broker)
-        .iter()
-        .chain(generated::BROKER_DYNAMIC_ONLY)
-        .filter(|def| def.dynamic != DynamicMode::ReadOnly)
-        .map(|def| def.name)
-        .collect()
 }

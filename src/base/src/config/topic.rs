@@ -162,17 +162,6 @@ impl TopicSettings {
             schema_validation: None,
         }
     }
-
-    /// Returns the age at which a segment rolls (`LogConfig.maxSegmentMs`). For a compacted log, this is at most
-    /// `max.compaction.lag.ms`.
-    #[deprecated(note = "read `segment_ms` and `max_compaction_lag_ms` instead")]
-    pub fn segment_ms_max(&self) -> i64 {
-        if self.compact && self.max_compaction_lag_ms > 0 {
-            self.max_compaction_lag_ms.min(self.segment_ms)
-        } else {
-            self.segment_ms
-        }
-    }
 }
 
 impl std::default::Default for TopicSettings {

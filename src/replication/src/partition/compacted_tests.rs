@@ -330,7 +330,7 @@ fn a_corrupt_epoch_in_the_leaders_batch_does_not_truncate_the_intact_copy() {
         }
         let records = batch.into();
         let fetched = Fetched { records, high_watermark, log_start_offset: 0, diverging: None, purged_end: Some(0) };
-        c.replica(2).on_fetched(&asked, &fetched, now).unwrap()
+        c.replica(2).on_fetched_with_report(&asked, &fetched, None, now).unwrap()
     }
 
     let mut c = cluster();

@@ -48,7 +48,7 @@ pub struct Fetched {
 }
 
 impl Fetched {
-    /// Whether [`Partition::on_fetched`] may restart the log, and so wait for a sync: the leader's log starts inside
+    /// Whether applying this response may restart the log, and so wait for a sync: the leader's log starts inside
     /// the first batch.
     pub fn may_restart_log(&self, asked: &FetchPosition) -> bool {
         asked.fetch_offset <= asked.log_start_offset.max(self.log_start_offset)
@@ -117,12 +117,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         })
     }
 
-    /// Applies the leader's response to a fetch from `asked`.
-    pub fn on_fetched(&mut self, asked: &FetchPosition, fetched: &Fetched, now: Now) -> Result<Follow, FollowError> {
-        self.on_fetched_with_report(asked, fetched, None, now)
-    }
-
-    /// As [`Self::on_fetched`], with the report that the leader has sent, if any.
+    /// Applies the leader's response to a fetch from `asked`, with the report that the leader has sent, if any.
     #[doc(hidden)]
     pub fn on_fetched_with_report(
         &mut self,

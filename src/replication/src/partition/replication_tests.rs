@@ -348,7 +348,7 @@ fn diverged_in_a_compaction_gap() -> Cluster {
     // A batch after a gap is accepted when it is fetched a second time.
     for _ in 0..2 {
         let (asked, now) = (c.replica(3).fetch_position().unwrap(), c.now);
-        assert_eq!(c.replica(3).on_fetched(&asked, &compacted, now).unwrap(), Follow::On);
+        assert_eq!(c.replica(3).on_fetched_with_report(&asked, &compacted, None, now).unwrap(), Follow::On);
     }
     c.elect(3, &[3], &[1, 3]);
     assert_eq!([1, 3].map(|id| marks(&mut c, id)), [(1, 2), (3, 3)]);
@@ -373,7 +373,7 @@ fn a_follower_does_not_truncate_the_same_records_twice_for_one_leader() {
         let diverging = Some(OffsetAndEpoch { epoch: 0, offset: 1 });
         let fetched =
             Fetched { records: Bytes::new(), high_watermark: 0, log_start_offset: 0, diverging, purged_end: None };
-        (asked, c.replica(2).on_fetched(&asked, &fetched, now).unwrap())
+        (asked, c.replica(2).on_fetched_with_report(&asked, &fetched, None, now).unwrap())
     };
     c.fetch(2);
     let (asked, follow) = reject(&mut c);
@@ -390,7 +390,7 @@ fn empty_response_commits_nothing_that_may_be_in_a_compaction_gap() {
     let (asked, now) = (c.replica(1).fetch_position().unwrap(), c.now);
     let throttled =
         Fetched { purged_end: None, records: Bytes::new(), high_watermark: 3, log_start_offset: 0, diverging: None };
-    assert_eq!(c.replica(1).on_fetched(&asked, &throttled, now).unwrap(), Follow::On);
+    assert_eq!(c.replica(1).on_fetched_with_report(&asked, &throttled, None, now).unwrap(), Follow::On);
     assert_eq!(marks(&mut c, 1), (1, 2));
 }
 
@@ -584,7 +584,7 @@ fn response_to_a_stale_fetch_is_ignored() {
     for diverging in [None, diverging] {
         let late =
             Fetched { purged_end: None, records: records.clone(), high_watermark: 1, log_start_offset: 0, diverging };
-        assert_eq!(c.replica(2).on_fetched(&asked, &late, now).unwrap(), Follow::On);
+        assert_eq!(c.replica(2).on_fetched_with_report(&asked, &late, None, now).unwrap(), Follow::On);
     }
     assert_eq!(marks(&mut c, 2), (0, 0));
 }

@@ -9,6 +9,9 @@
 //! - No record of a user's topic is admitted into the margin.
 //! - A short directory stays short until 1.5 times the margin is free, so that its state does not flap.
 
+#[allow(deprecated)]
+pub use crate::compat::{admits_compaction, admits_copy, margin_bytes, resume_bytes};
+
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC, is_internal_topic};
 use ottla_base::storage::Space;
 
@@ -87,30 +90,6 @@ impl Admission {
         let share = left.unwrap_or(0) / 2 / directories.max(1) as u64;
         Admission { is_short, fits: left.is_some(), credit_bytes: share.min(CREDIT_BYTES_MAX) }
     }
-}
-
-/// Returns the default margin of a volume.
-#[deprecated(note = "use `Volume::of(space, None).margin_bytes`")]
-pub fn margin_bytes(space: Space) -> u64 {
-    Volume::of(space, None).margin_bytes
-}
-
-/// [`Volume::resume_bytes`] with the default margin.
-#[deprecated(note = "use `Volume::resume_bytes`")]
-pub fn resume_bytes(space: Space) -> u64 {
-    Volume::of(space, None).resume_bytes()
-}
-
-/// [`Volume::admits_copy`] with the default margin.
-#[deprecated(note = "use `Volume::admits_copy`")]
-pub fn admits_copy(space: Space, bytes: u64) -> bool {
-    Volume::of(space, None).admits_copy(bytes)
-}
-
-/// [`Volume::admits_compaction`] with the default margin.
-#[deprecated(note = "use `Volume::admits_compaction`")]
-pub fn admits_compaction(space: Space, is_short: bool) -> bool {
-    Volume::of(space, None).admits_compaction(is_short)
 }
 
 #[cfg(test)]
