@@ -40,39 +40,32 @@ pub(crate) fn alter_client_quotas(ctx: &Context<'_>, request: &AlterClientQuotas
     let mut results: Vec<(Entity, ApiError)> = Vec::new();
     let mut positions: BTreeMap<&Entity, usize> = BTreeMap::new();
     for alteration in &request.alterations {
-        let mut ops: Vec<(&str, Option<f64>)> = Vec::with_capacity(alteration.ops.len());
-        let mut keys = BTreeSet::new();
-        let mut repeats_key = false;
-        for (key, value) in &alteration.ops {
-            if keys.insert(key.as_str()) {
-                ops.push((key, *value));
-            } else {
-                repeats_key = true;
-            }
-        }
         let duplicate = || invalid_request(format!("Ignoring duplicate entity {}", java_text(&alteration.entity)));
-        match positions.get(&alteration.entity) {
-            Some(at) => results[*at].1 = duplicate(),
-            None => {
-                let result = if repeats_key {
-                    // Kafka reports an entity with duplicate keys as a duplicate entity.
-                    duplicate()
-                } else {
-                    match alter_entity(ctx.image, alteration, &request.unknown_hosts, in_java_hash_map_order(ops)) {
-                        Ok(of_entity) => {
-                            records.extend(of_entity);
-                            ApiError::NONE
-                        }
-                        Err(error) => error,
-                    }
-                };
-                positions.insert(&alteration.entity, results.len());
-                results.push((alteration.entity.clone(), result));
-            }
+        if let Some(at) = positions.get(&alteration.entity) {
+            results[*at].1 = duplicate();
+            continue;
         }
+        // Kafka reports an entity with duplicate keys as a duplicate entity.
+        let ops = distinct_ops(alteration).ok_or_else(duplicate);
+        let result = match ops.and_then(|ops| alter_entity(ctx.image, alteration, &request.unknown_hosts, ops)) {
+            Ok(of_entity) => {
+                records.extend(of_entity);
+                ApiError::NONE
+            }
+            Err(error) => error,
+        };
+        positions.insert(&alteration.entity, results.len());
+        results.push((alteration.entity.clone(), result));
     }
     let records = if request.validate_only { Vec::new() } else { records };
     Ok(Decision::atomic(records, Response::AlterClientQuotas(results)))
+}
+
+/// Returns the operations in the order in which Kafka applies them, or `None` if a key is repeated.
+fn distinct_ops(alteration: &ClientQuotaAlteration) -> Option<Vec<(&str, Option<f64>)>> {
+    let ops: Vec<_> = alteration.ops.iter().map(|(key, value)| (key.as_str(), *value)).collect();
+    let keys: BTreeSet<&str> = ops.iter().map(|(key, _)| *key).collect();
+    (keys.len() == ops.len()).then(|| in_java_hash_map_order(ops))
 }
 
 /// Formats an entity as Kafka's `ClientQuotaEntity.toString` does.

@@ -93,7 +93,6 @@ impl BrokerConfig {
             .opt_string("metadata.log.dir")
             .map_or_else(|| log_dirs.first().cloned().unwrap_or_default(), str::to_owned);
         let topic_defaults = TopicDefaults::of(&values).with_rules(TopicRules::of(settings.strictness()));
-        let when_set = |key: &str| settings.get(key).map(|_| values.int(key));
         Ok(BrokerConfig {
             node_id,
             has_broker_id: false,
@@ -105,17 +104,7 @@ impl BrokerConfig {
             protocol_map,
             inter_broker_listener,
             inter_broker_protocol,
-            quorum: QuorumConfig {
-                voters,
-                bootstrap_servers: parse_bootstrap_servers(values.list("controller.quorum.bootstrap.servers"))
-                    .map_err(at(&["controller.quorum.bootstrap.servers"]))?,
-                election_timeout_ms: when_set("controller.quorum.election.timeout.ms"),
-                election_backoff_ms_max: when_set("controller.quorum.election.backoff.max.ms"),
-                request_timeout_ms: values.int("controller.quorum.request.timeout.ms"),
-                auto_join: values.boolean("controller.quorum.auto.join.enable"),
-                fetch_bytes_max: values.int("controller.quorum.fetch.max.bytes"),
-                fetch_snapshot_bytes_max: values.int("controller.quorum.fetch.snapshot.max.bytes"),
-            },
+            quorum: quorum_config(&values, &settings, voters).map_err(at(&["controller.quorum.bootstrap.servers"]))?,
             log_dirs,
             metadata_log_dir,
             sockets: socket_config(&values).map_err(at(&["max.connections.per.ip.overrides"]))?,
@@ -126,53 +115,79 @@ impl BrokerConfig {
             },
             topic_defaults,
             topic_settings: TopicSettings::default(),
-            groups: GroupCoordinatorConfig {
-                session_timeout_ms_min: values.int("group.min.session.timeout.ms"),
-                session_timeout_ms_max: values.int("group.max.session.timeout.ms"),
-                initial_rebalance_delay_ms: values.int("group.initial.rebalance.delay.ms"),
-                size_max: values.int("group.max.size"),
-                offset_metadata_bytes_max: values.int("offset.metadata.max.bytes"),
-                offsets_commit_timeout_ms: values.int("offsets.commit.timeout.ms"),
-                offsets_load_buffer_bytes: values.int("offsets.load.buffer.size"),
-                offsets_retention_ms: 60_000 * values.long("offsets.retention.minutes"),
-                offsets_retention_check_interval_ms: values.long("offsets.retention.check.interval.ms"),
-                offsets_topic_num_partitions: values.int("offsets.topic.num.partitions"),
-                offsets_topic_replication_factor: values.short("offsets.topic.replication.factor"),
-                offsets_topic_segment_bytes: values.int("offsets.topic.segment.bytes"),
-                offsets_topic_compression_id: values.int("offsets.topic.compression.codec"),
-            },
+            groups: group_coordinator_config(&values),
             fetch: FetchConfig {
                 bytes_max: values.int("fetch.max.bytes"),
                 session_slots: values.int("max.incremental.fetch.session.cache.slots"),
                 request_partitions_max: values.int("max.request.partition.size.limit"),
             },
-            logs: LogManagerConfig {
-                retention_check_interval_ms: values.long("log.retention.check.interval.ms"),
-                flush_scheduler_interval_ms: values.long("log.flush.scheduler.interval.ms"),
-                recovery_point_checkpoint_interval_ms: values.long("log.flush.offset.checkpoint.interval.ms"),
-                start_offset_checkpoint_interval_ms: values.long("log.flush.start.offset.checkpoint.interval.ms"),
-                margin_bytes: margin_bytes(&settings).map_err(at(&[LOG_DIR_MARGIN]))?,
-                high_watermark_checkpoint_interval_ms: values.long("replica.high.watermark.checkpoint.interval.ms"),
-                initial_task_delay_ms: values.long("log.initial.task.delay.ms"),
-                producer_id_expiration_ms: values.long("producer.id.expiration.ms"),
-                producer_id_expiration_check_interval_ms: values.long("producer.id.expiration.check.interval.ms"),
-            },
-            controller: KRaftConfig {
-                broker_heartbeat_interval_ms: values.int("broker.heartbeat.interval.ms"),
-                broker_session_timeout_ms: values.int("broker.session.timeout.ms"),
-                initial_registration_timeout_ms: values.int("initial.broker.registration.timeout.ms"),
-                snapshot_record_bytes_max: values.long("metadata.log.max.record.bytes.between.snapshots"),
-                snapshot_interval_ms_max: values.long("metadata.log.max.snapshot.interval.ms"),
-                metadata_segment_bytes: values.int("metadata.log.segment.bytes"),
-                metadata_segment_ms: values.long("metadata.log.segment.ms"),
-                metadata_retention_bytes: values.long("metadata.max.retention.bytes"),
-                metadata_retention_ms: values.long("metadata.max.retention.ms"),
-            },
+            logs: log_manager_config(&values, &settings).map_err(at(&[LOG_DIR_MARGIN]))?,
+            controller: kraft_config(&values),
             controller_listener_names,
             values,
             settings,
         })
     }
+}
+
+fn quorum_config(values: &Values, settings: &Settings, voters: Vec<Voter>) -> Result<QuorumConfig, ConfigError> {
+    let when_set = |key: &str| settings.get(key).map(|_| values.int(key));
+    Ok(QuorumConfig {
+        voters,
+        bootstrap_servers: parse_bootstrap_servers(values.list("controller.quorum.bootstrap.servers"))?,
+        election_timeout_ms: when_set("controller.quorum.election.timeout.ms"),
+        election_backoff_ms_max: when_set("controller.quorum.election.backoff.max.ms"),
+        request_timeout_ms: values.int("controller.quorum.request.timeout.ms"),
+        auto_join: values.boolean("controller.quorum.auto.join.enable"),
+        fetch_bytes_max: values.int("controller.quorum.fetch.max.bytes"),
+        fetch_snapshot_bytes_max: values.int("controller.quorum.fetch.snapshot.max.bytes"),
+    })
+}
+
+fn group_coordinator_config(values: &Values) -> GroupCoordinatorConfig {
+    GroupCoordinatorConfig {
+        session_timeout_ms_min: values.int("group.min.session.timeout.ms"),
+        session_timeout_ms_max: values.int("group.max.session.timeout.ms"),
+        initial_rebalance_delay_ms: values.int("group.initial.rebalance.delay.ms"),
+        size_max: values.int("group.max.size"),
+        offset_metadata_bytes_max: values.int("offset.metadata.max.bytes"),
+        offsets_commit_timeout_ms: values.int("offsets.commit.timeout.ms"),
+        offsets_load_buffer_bytes: values.int("offsets.load.buffer.size"),
+        offsets_retention_ms: 60_000 * values.long("offsets.retention.minutes"),
+        offsets_retention_check_interval_ms: values.long("offsets.retention.check.interval.ms"),
+        offsets_topic_num_partitions: values.int("offsets.topic.num.partitions"),
+        offsets_topic_replication_factor: values.short("offsets.topic.replication.factor"),
+        offsets_topic_segment_bytes: values.int("offsets.topic.segment.bytes"),
+        offsets_topic_compression_id: values.int("offsets.topic.compression.codec"),
+    }
+}
+
+fn kraft_config(values: &Values) -> KRaftConfig {
+    KRaftConfig {
+        broker_heartbeat_interval_ms: values.int("broker.heartbeat.interval.ms"),
+        broker_session_timeout_ms: values.int("broker.session.timeout.ms"),
+        initial_registration_timeout_ms: values.int("initial.broker.registration.timeout.ms"),
+        snapshot_record_bytes_max: values.long("metadata.log.max.record.bytes.between.snapshots"),
+        snapshot_interval_ms_max: values.long("metadata.log.max.snapshot.interval.ms"),
+        metadata_segment_bytes: values.int("metadata.log.segment.bytes"),
+        metadata_segment_ms: values.long("metadata.log.segment.ms"),
+        metadata_retention_bytes: values.long("metadata.max.retention.bytes"),
+        metadata_retention_ms: values.long("metadata.max.retention.ms"),
+    }
+}
+
+fn log_manager_config(values: &Values, settings: &Settings) -> Result<LogManagerConfig, ConfigError> {
+    Ok(LogManagerConfig {
+        retention_check_interval_ms: values.long("log.retention.check.interval.ms"),
+        flush_scheduler_interval_ms: values.long("log.flush.scheduler.interval.ms"),
+        recovery_point_checkpoint_interval_ms: values.long("log.flush.offset.checkpoint.interval.ms"),
+        start_offset_checkpoint_interval_ms: values.long("log.flush.start.offset.checkpoint.interval.ms"),
+        margin_bytes: margin_bytes(settings)?,
+        high_watermark_checkpoint_interval_ms: values.long("replica.high.watermark.checkpoint.interval.ms"),
+        initial_task_delay_ms: values.long("log.initial.task.delay.ms"),
+        producer_id_expiration_ms: values.long("producer.id.expiration.ms"),
+        producer_id_expiration_check_interval_ms: values.long("producer.id.expiration.check.interval.ms"),
+    })
 }
 
 fn margin_bytes(settings: &Settings) -> Result<Option<u64>, ConfigError> {

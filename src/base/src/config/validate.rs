@@ -93,11 +93,7 @@ fn cleaner(rule: &Rules<'_>) -> Result<(), ConfigError> {
 
 /// Rules of `process.roles` and the quorum.
 fn roles(config: &BrokerConfig, rule: &Rules<'_>) -> Result<(), ConfigError> {
-    let voters: Vec<i32> = config.quorum.voters.iter().map(|v| v.node_id).collect();
-    let voter_set = {
-        let ids: Vec<String> = voters.iter().map(i32::to_string).collect();
-        format!("Set({})", ids.join(", "))
-    };
+    let voters = &config.quorum.voters;
     let names = &config.controller_listener_names;
     // Without a file there may be neither voters nor a controller listener: a quorum of this one node.
     if !config.settings.has_file && voters.is_empty() && config.quorum.bootstrap_servers.is_empty() && names.is_empty()
@@ -111,93 +107,105 @@ fn roles(config: &BrokerConfig, rule: &Rules<'_>) -> Result<(), ConfigError> {
             &["process.roles"],
         );
     }
-    let node_id = config.node_id;
-    let voters_hold_the_node = || {
-        rule.require(
-            voters.is_empty() || voters.contains(&node_id),
-            &format!(
-                "If process.roles contains the 'controller' role, the node id {node_id} must be included in the set of \
-                 voters controller.quorum.voters={voter_set}"
-            ),
-            &["node.id", "controller.quorum.voters"],
-        )
-    };
-    let controller_listeners_exist = || {
-        rule.require(
-            !config.advertised_controller_listeners.is_empty(),
-            "controller.listener.names must contain at least one value appearing in the 'listeners' configuration when \
-             running the KRaft controller role",
-            &["controller.listener.names", "listeners"],
-        )?;
-        rule.require(
-            names.iter().all(|name| config.listeners.iter().any(|e| e.listener == *name)),
-            "controller.listener.names must only contain values appearing in the 'listeners' configuration when running \
-             the KRaft controller role",
-            &["controller.listener.names", "listeners"],
-        )
-    };
     match (config.roles.broker, config.roles.controller) {
-        (true, false) => {
-            rule.require(
-                !voters.contains(&node_id),
-                &format!(
-                    "If process.roles contains just the 'broker' role, the node id {node_id} must not be included in the \
-                     set of voters controller.quorum.voters={voter_set}"
-                ),
-                &["node.id", "controller.quorum.voters"],
-            )?;
-            rule.require(
-                !names.is_empty(),
-                "controller.listener.names must contain at least one value when running KRaft with just the broker role",
-                &["controller.listener.names"],
-            )?;
-            rule.require(
-                config.controller_listeners().next().is_none(),
-                "controller.listener.names must not contain a value appearing in the 'listeners' configuration when \
-                 running KRaft with just the broker role",
-                &["controller.listener.names", "listeners"],
-            )?;
-            if let Some(name) = names.iter().find(|name| !config.protocol_map.contains_key(&name.to_uppercase())) {
-                return rule.refuse(
-                    &format!(
-                        "Controller listener with name {} defined in controller.listener.names not found in \
-                         listener.security.protocol.map  (an explicit security mapping for each controller listener is \
-                         required if listener.security.protocol.map is non-empty, or if there are security protocols \
-                         other than PLAINTEXT in use)",
-                        name.to_uppercase()
-                    ),
-                    &["controller.listener.names", "listener.security.protocol.map"],
-                );
-            }
-            rule.require(
-                !config.quorum.auto_join,
-                "controller.quorum.auto.join.enable is only supported when process.roles contains the 'controller' role.",
-                &["controller.quorum.auto.join.enable"],
-            )
-        }
-        (false, true) => {
-            rule.require(
-                config.advertised_controller_listeners.len() == config.listeners.len(),
-                "The listeners config must only contain KRaft controller listeners from controller.listener.names when \
-                 process.roles=controller",
-                &["listeners", "controller.listener.names"],
-            )?;
-            let explicit = config.values.opt_string("inter.broker.listener.name").is_some();
-            rule.require(
-                !explicit || !names.contains(&config.inter_broker_listener),
-                "controller.listener.names must not contain an explicitly set inter.broker.listener.name configuration \
-                 value when process.roles=controller'",
-                &["controller.listener.names", "inter.broker.listener.name"],
-            )?;
-            voters_hold_the_node()?;
-            controller_listeners_exist()
-        }
-        (true, true) => {
-            voters_hold_the_node()?;
-            controller_listeners_exist()
-        }
+        (true, false) => broker_only(config, rule),
+        (false, true) => controller_only(config, rule).and_then(|()| controller_role(config, rule)),
+        (true, true) => controller_role(config, rule),
         (false, false) => Ok(()),
     }
+}
+
+fn broker_only(config: &BrokerConfig, rule: &Rules<'_>) -> Result<(), ConfigError> {
+    let (node_id, voter_set) = (config.node_id, voter_set(config));
+    let names = &config.controller_listener_names;
+    rule.require(
+        !is_voter(config),
+        &format!(
+            "If process.roles contains just the 'broker' role, the node id {node_id} must not be included in the \
+             set of voters controller.quorum.voters={voter_set}"
+        ),
+        &["node.id", "controller.quorum.voters"],
+    )?;
+    rule.require(
+        !names.is_empty(),
+        "controller.listener.names must contain at least one value when running KRaft with just the broker role",
+        &["controller.listener.names"],
+    )?;
+    rule.require(
+        config.controller_listeners().next().is_none(),
+        "controller.listener.names must not contain a value appearing in the 'listeners' configuration when \
+         running KRaft with just the broker role",
+        &["controller.listener.names", "listeners"],
+    )?;
+    if let Some(name) = names.iter().find(|name| !config.protocol_map.contains_key(&name.to_uppercase())) {
+        return rule.refuse(
+            &format!(
+                "Controller listener with name {} defined in controller.listener.names not found in \
+                 listener.security.protocol.map  (an explicit security mapping for each controller listener is \
+                 required if listener.security.protocol.map is non-empty, or if there are security protocols \
+                 other than PLAINTEXT in use)",
+                name.to_uppercase()
+            ),
+            &["controller.listener.names", "listener.security.protocol.map"],
+        );
+    }
+    rule.require(
+        !config.quorum.auto_join,
+        "controller.quorum.auto.join.enable is only supported when process.roles contains the 'controller' role.",
+        &["controller.quorum.auto.join.enable"],
+    )
+}
+
+fn controller_only(config: &BrokerConfig, rule: &Rules<'_>) -> Result<(), ConfigError> {
+    rule.require(
+        config.advertised_controller_listeners.len() == config.listeners.len(),
+        "The listeners config must only contain KRaft controller listeners from controller.listener.names when \
+         process.roles=controller",
+        &["listeners", "controller.listener.names"],
+    )?;
+    let explicit = config.values.opt_string("inter.broker.listener.name").is_some();
+    rule.require(
+        !explicit || !config.controller_listener_names.contains(&config.inter_broker_listener),
+        "controller.listener.names must not contain an explicitly set inter.broker.listener.name configuration \
+         value when process.roles=controller'",
+        &["controller.listener.names", "inter.broker.listener.name"],
+    )
+}
+
+/// Rules of a controller, whether or not it is also a broker.
+fn controller_role(config: &BrokerConfig, rule: &Rules<'_>) -> Result<(), ConfigError> {
+    let (node_id, voter_set) = (config.node_id, voter_set(config));
+    let names = &config.controller_listener_names;
+    rule.require(
+        config.quorum.voters.is_empty() || is_voter(config),
+        &format!(
+            "If process.roles contains the 'controller' role, the node id {node_id} must be included in the set of \
+             voters controller.quorum.voters={voter_set}"
+        ),
+        &["node.id", "controller.quorum.voters"],
+    )?;
+    rule.require(
+        !config.advertised_controller_listeners.is_empty(),
+        "controller.listener.names must contain at least one value appearing in the 'listeners' configuration when \
+         running the KRaft controller role",
+        &["controller.listener.names", "listeners"],
+    )?;
+    rule.require(
+        names.iter().all(|name| config.listeners.iter().any(|e| e.listener == *name)),
+        "controller.listener.names must only contain values appearing in the 'listeners' configuration when running \
+         the KRaft controller role",
+        &["controller.listener.names", "listeners"],
+    )
+}
+
+fn is_voter(config: &BrokerConfig) -> bool {
+    config.quorum.voters.iter().any(|voter| voter.node_id == config.node_id)
+}
+
+/// Formats the ids of the voters as Scala prints a set.
+fn voter_set(config: &BrokerConfig) -> String {
+    let ids: Vec<String> = config.quorum.voters.iter().map(|voter| voter.node_id.to_string()).collect();
+    format!("Set({})", ids.join(", "))
 }
 
 fn broker_listeners(config: &BrokerConfig, rule: &Rules<'_>) -> Result<(), ConfigError> {

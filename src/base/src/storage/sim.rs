@@ -654,20 +654,23 @@ fn apply_surviving_ops(durable: &mut Vec<u8>, pending: Vec<FileOp>, rng: &mut Rn
                 match op {
                     FileOp::SetLen(_) if rng.one_in(2) => apply(durable, op),
                     FileOp::SetLen(_) => {}
-                    FileOp::Write { offset, data } => {
-                        let mut done = 0;
-                        while done < data.len() {
-                            let at = *offset as usize + done;
-                            let len = (SECTOR - at % SECTOR).min(data.len() - done);
-                            if rng.one_in(2) {
-                                apply_write(durable, at as u64, &data[done..done + len]);
-                            }
-                            done += len;
-                        }
-                    }
+                    FileOp::Write { offset, data } => apply_random_sectors(durable, *offset, data, rng),
                 }
             }
         }
+    }
+}
+
+/// Applies each sector of a write with a probability of one half.
+fn apply_random_sectors(durable: &mut Vec<u8>, offset: u64, data: &[u8], rng: &mut Rng) {
+    let mut done = 0;
+    while done < data.len() {
+        let at = offset as usize + done;
+        let len = (SECTOR - at % SECTOR).min(data.len() - done);
+        if rng.one_in(2) {
+            apply_write(durable, at as u64, &data[done..done + len]);
+        }
+        done += len;
     }
 }
 

@@ -189,24 +189,26 @@ pub(crate) fn decode_full(mut bytes: &[u8]) -> Result<FullCheckpoint, Checkpoint
         let (batch, size) =
             batches::decode_batch_with(bytes, |value| isr_histories.extend(isr_history::decode(value)))?;
         verify_crc(bytes).map_err(BatchCodecError::from)?;
-        match batch.payload {
-            Payload::Data(records) => out.records.extend(records),
-            Payload::Control(records) => {
-                for record in records {
-                    match record {
-                        ControlRecord::SnapshotHeader(h) => {
-                            header = true;
-                            out.last_contained_log_timestamp = h.last_contained_log_timestamp;
-                        }
-                        ControlRecord::SnapshotFooter(_) => footer = true,
-                        ControlRecord::KRaftVersion(v) => out.kraft_version = Some(v.k_raft_version),
-                        ControlRecord::KRaftVoters(v) => out.voters = Some(VoterSet::from_record(&v)),
-                        _ => {}
-                    }
+        bytes = bytes.get(size..).unwrap_or_default();
+        let control_records = match batch.payload {
+            Payload::Control(records) => records,
+            Payload::Data(records) => {
+                out.records.extend(records);
+                continue;
+            }
+        };
+        for record in control_records {
+            match record {
+                ControlRecord::SnapshotHeader(h) => {
+                    header = true;
+                    out.last_contained_log_timestamp = h.last_contained_log_timestamp;
                 }
+                ControlRecord::SnapshotFooter(_) => footer = true,
+                ControlRecord::KRaftVersion(v) => out.kraft_version = Some(v.k_raft_version),
+                ControlRecord::KRaftVoters(v) => out.voters = Some(VoterSet::from_record(&v)),
+                _ => {}
             }
         }
-        bytes = bytes.get(size..).unwrap_or_default();
     }
     if !header {
         return Err(CheckpointError::NoHeader);

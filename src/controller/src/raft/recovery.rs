@@ -311,14 +311,55 @@ pub fn recover(
         return Err(RecoveryError::NotAVoter(identity.node_id));
     }
     let conf = conf_state(voters, (identity.node_id, identity.directory_id));
-    let quorum_state = storage
-        .exists(&dir.join(quorum_state::FILE_NAME))
-        .then(|| storage.read(&dir.join(quorum_state::FILE_NAME)))
-        .transpose()?
-        .map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    let is_ottlas = quorum_state.as_deref().is_some_and(quorum_state::is_ottlas);
-    let quorum_state = quorum_state.as_deref().and_then(QuorumState::parse);
-    let end = match snapshot {
+    let quorum_state = read_quorum_state(&*storage, dir)?;
+    let startup = Startup {
+        identity,
+        voters,
+        is_static,
+        is_sole: voters.is_only(identity.node_id),
+        is_ottlas: quorum_state.as_deref().is_some_and(quorum_state::is_ottlas),
+        quorum_state_epoch: quorum_state.as_deref().and_then(QuorumState::parse).map(|q| term_of(q.leader_epoch)),
+        end: end_of(log, &replayed, snapshot),
+    };
+    let static_voters = static_voters.clone();
+
+    let mut stale = None;
+    if let Some((mut entry_log, found)) = found {
+        if let Some(applied) = startup.applied_index(&found)? {
+            let vote = startup.resume_vote(&found, applied, &mut entry_log)?;
+            let joining = found.joining;
+            let store = Store::new(found.marker, vote, found.entries, conf);
+            return Ok(Recovery { replayed, snapshot, store, applied, entry_log, joining, control, static_voters });
+        }
+        tracing::info!("The metadata log does not match the *.raft file: raft starts at the end of the log.");
+        if startup.is_sole {
+            // Flush first, because the entry log may be the only synced copy of the last batches.
+            log.flush(now)?;
+            // Remove the old file, because its name may sort after the new one's, and startup uses the last name.
+            entry_log.remove()?;
+        } else {
+            stale = Some((entry_log, found.vote.term));
+        }
+    }
+    let (stale, stale_term) = stale.unzip();
+    let marker = startup.new_marker(log, stale_term, incarnation, now)?;
+    let entry_log = startup.new_entry_log(storage, dir, &marker, stale)?;
+    let applied = marker.index;
+    let vote = marker.vote;
+    let store = Store::new(marker, vote, Vec::new(), conf);
+    Ok(Recovery { replayed, snapshot, store, applied, entry_log, joining: false, control, static_voters })
+}
+
+/// Returns the text of `quorum-state`, if the file exists.
+fn read_quorum_state(storage: &dyn Storage, dir: &Path) -> io::Result<Option<String>> {
+    let path = dir.join(quorum_state::FILE_NAME);
+    let bytes = storage.exists(&path).then(|| storage.read(&path)).transpose()?;
+    Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+}
+
+/// Returns the end offset and the last epoch of a log that has been replayed.
+fn end_of(log: &dyn MetadataLog, replayed: &Replayed, snapshot: Option<SnapshotId>) -> SnapshotId {
+    match snapshot {
         // The log may have no batch after the snapshot yet, and then has no epoch.
         Some(id) if id.end_offset == log.end_offset() => id,
         // Use the last batch's epoch, because an earlier batch's header may be corrupt.
@@ -326,83 +367,108 @@ pub fn recover(
             let epoch = replayed.loader.image().provenance().last_contained_epoch;
             SnapshotId { end_offset: log.end_offset(), epoch: epoch.max(0) }
         }
-    };
-    let quorum_state_epoch = quorum_state.map(|q| term_of(q.leader_epoch));
-    let mut seen_epoch = quorum_state_epoch.unwrap_or(0).max(term_of(end.epoch));
-    let is_sole = voters.is_only(identity.node_id);
-    let static_voters = static_voters.clone();
+    }
+}
 
-    let mut stale = None;
-    if let Some((mut entry_log, found)) = found {
-        let applied = match is_sole {
-            true => applied_index_of_sole_voter(&found, end, quorum_state_epoch),
-            false => applied_index_in_quorum(voters, &found, end, quorum_state_epoch),
+/// The facts that decide whether raft resumes from its entry log, and where it restarts otherwise.
+struct Startup<'a> {
+    identity: Identity,
+    voters: &'a VoterSet,
+    /// Whether the voters come from the configuration.
+    is_static: bool,
+    /// Whether this node is the only voter.
+    is_sole: bool,
+    /// Whether Ottla wrote `quorum-state`.
+    is_ottlas: bool,
+    quorum_state_epoch: Option<u64>,
+    /// The end of the metadata log.
+    end: SnapshotId,
+}
+
+impl Startup<'_> {
+    /// Returns the index up to which the metadata log holds the entries of `found`, or `None` if the two do not match.
+    fn applied_index(&self, found: &Recovered) -> Result<Option<u64>, RecoveryError> {
+        let applied = match self.is_sole {
+            true => applied_index_of_sole_voter(found, self.end, self.quorum_state_epoch),
+            false => applied_index_in_quorum(self.voters, found, self.end, self.quorum_state_epoch),
         };
         // Kafka may have run with different voters since Ottla last wrote the entry log.
-        let is_outdated = !is_ottlas && matches!(applied, Ok(None));
+        let is_outdated = !self.is_ottlas && matches!(applied, Ok(None));
         let ids: Vec<i32> = found.marker.peers.iter().map(|peer| peer.node_id).collect();
-        if is_static && !is_outdated && !voters.iter().map(|voter| &voter.id).eq(&ids) {
-            let configured = voters.iter().map(|voter| voter.id).collect();
+        if self.is_static && !is_outdated && !self.voters.iter().map(|voter| &voter.id).eq(&ids) {
+            let configured = self.voters.iter().map(|voter| voter.id).collect();
             return Err(RecoveryError::OtherVoters { found: ids, configured });
         }
-        if let Some(applied) = applied? {
-            let mut vote = found.vote;
-            // Version 1 wrote the commit index before the entries that it covers, so cap it at the last entry.
-            vote.commit = vote.commit.min(found.last_index()).max(applied);
-            if let Some(recorded) = quorum_state_epoch.filter(|recorded| *recorded > vote.term) {
-                // Kafka has held elections without changing the log. This node may have voted in the last one, so
-                // record a vote for itself, which prevents a second vote in that term.
-                vote = Vote { term: recorded, vote: found.marker.self_id, ..vote };
-                entry_log.vote(vote)?;
+        applied
+    }
+
+    /// Returns the vote with which raft resumes, and records it if its term is new.
+    fn resume_vote(&self, found: &Recovered, applied: u64, entry_log: &mut EntryLog) -> Result<Vote, RecoveryError> {
+        let mut vote = found.vote;
+        // Version 1 wrote the commit index before the entries that it covers, so cap it at the last entry.
+        vote.commit = vote.commit.min(found.last_index()).max(applied);
+        if let Some(recorded) = self.quorum_state_epoch.filter(|recorded| *recorded > vote.term) {
+            // Kafka has held elections without changing the log. This node may have voted in the last one, so
+            // record a vote for itself, which prevents a second vote in that term.
+            vote = Vote { term: recorded, vote: found.marker.self_id, ..vote };
+            entry_log.vote(vote)?;
+        }
+        Ok(vote)
+    }
+
+    /// Whether several voters must agree on the records that the metadata log already has.
+    fn inherits_log(&self) -> bool {
+        !self.is_sole && self.end.end_offset > 0
+    }
+
+    /// Returns the marker with which raft restarts at the end of `log`. `stale_term` is the term of an entry log that
+    /// no longer matches.
+    fn new_marker(
+        &self,
+        log: &mut dyn MetadataLog,
+        stale_term: Option<u64>,
+        incarnation: u64,
+        now: Now,
+    ) -> Result<Marker, RecoveryError> {
+        let seen_epoch = self.quorum_state_epoch.max(stale_term).unwrap_or(0).max(term_of(self.end.epoch));
+        let mut marker = seed(self.end, seen_epoch, self.identity, self.voters, incarnation);
+        if self.inherits_log() {
+            // The entry log, with this voter's votes and acknowledgements, is lost or corrupt. Or the directory
+            // belonged to a broker.
+            if self.is_ottlas {
+                return Err(RecoveryError::Mismatch(self.voters.len()));
             }
-            let joining = found.joining;
-            let store = Store::new(found.marker, vote, found.entries, conf);
-            return Ok(Recovery { replayed, snapshot, store, applied, entry_log, joining, control, static_voters });
-        }
-        tracing::info!("The metadata log does not match the *.raft file: raft starts at the end of the log.");
-        if is_sole {
-            // Flush first, because the entry log may be the only synced copy of the last batches.
+            marker.index = inheritance::index_of(self.end)?;
+            marker.vote = Vote { term: seen_epoch + inheritance::EPOCH_MARGIN, vote: 0, commit: marker.index };
+            // Flush the log: Kafka may have been killed before a sync, and this voter is about to present the log as
+            // durable.
             log.flush(now)?;
-            // Remove the old file, because its name may sort after the new one's, and startup uses the last name.
-            entry_log.remove()?;
-        } else {
-            seen_epoch = seen_epoch.max(found.vote.term);
-            stale = Some(entry_log);
         }
+        Ok(marker)
     }
-    let mut marker = seed(end, seen_epoch, identity, voters, incarnation);
-    if !is_sole && end.end_offset > 0 {
-        // The entry log, with this voter's votes and acknowledgements, is lost or corrupt. Or the directory belonged to
-        // a broker.
-        if is_ottlas {
-            return Err(RecoveryError::Mismatch(voters.len()));
-        }
-        marker.index = inheritance::index_of(end)?;
-        marker.vote = Vote { term: seen_epoch + inheritance::EPOCH_MARGIN, vote: 0, commit: marker.index };
-        // Flush the log: Kafka may have been killed before a sync, and this voter is about to present the log as
-        // durable.
-        log.flush(now)?;
-    }
-    let entry_log = match stale {
-        Some(mut entry_log) => {
+
+    /// Returns an entry log that starts at `marker`, in place of the `stale` one if there is one.
+    fn new_entry_log(
+        &self,
+        storage: Arc<dyn Storage>,
+        dir: &Path,
+        marker: &Marker,
+        stale: Option<EntryLog>,
+    ) -> Result<EntryLog, RecoveryError> {
+        if let Some(mut entry_log) = stale {
             // Replace the file atomically, because the term must never decrease.
-            entry_log.replace(&marker, &[])?;
+            entry_log.replace(marker, &[])?;
             storage.sync_dir(dir)?;
-            entry_log
+            return Ok(entry_log);
         }
-        None if !is_sole && end.end_offset > 0 => {
+        let mut entry_log = EntryLog::create(storage, dir, marker)?;
+        if self.inherits_log() {
             // Sync before Ottla writes `quorum-state`. Otherwise, after a power failure, the entry log would appear to
             // be lost.
-            let mut entry_log = EntryLog::create(storage, dir, &marker)?;
             entry_log.sync()?;
-            entry_log
         }
-        None => EntryLog::create(storage, dir, &marker)?,
-    };
-    let applied = marker.index;
-    let vote = marker.vote;
-    let store = Store::new(marker, vote, Vec::new(), conf);
-    Ok(Recovery { replayed, snapshot, store, applied, entry_log, joining: false, control, static_voters })
+        Ok(entry_log)
+    }
 }
 
 /// Returns the quorum that `control` describes, or else the static one.

@@ -467,27 +467,25 @@ impl<P, F: FetchWait> Partition<P, F> {
         // `done` begins with the failures.
         let mut failures = done.len();
         for (work, result) in appends.drain(..).zip(results) {
-            match result {
+            let info = match result {
+                Ok(info) => info,
                 Err(error) => {
                     done.insert(failures, (work.token, Err(error.into())));
                     failures += 1;
+                    continue;
                 }
-                Ok(info) => {
-                    if !info.duplicate {
-                        bytes += work.batches.iter().map(|b| b.header.size_in_bytes() as u64).sum::<u64>();
-                    }
-                    if work.is_acknowledged_at_once() {
-                        self.acknowledged_end = self.acknowledged_end.max(info.last_offset + 1);
-                    }
-                    match work.acks {
-                        Acks::Leader => done.push((work.token, Ok(info))),
-                        Acks::All => {
-                            // A duplicate of a batch that is not replicated yet waits like the original.
-                            let required_offset = info.last_offset + 1;
-                            self.awaiting.push_back(AwaitingAck { required_offset, token: work.token, info });
-                        }
-                    }
-                }
+            };
+            if !info.duplicate {
+                bytes += work.batches.iter().map(|b| b.header.size_in_bytes() as u64).sum::<u64>();
+            }
+            let required_offset = info.last_offset + 1;
+            if work.is_acknowledged_at_once() {
+                self.acknowledged_end = self.acknowledged_end.max(required_offset);
+            }
+            match work.acks {
+                Acks::Leader => done.push((work.token, Ok(info))),
+                // A duplicate of a batch that is not replicated yet waits like the original.
+                Acks::All => self.awaiting.push_back(AwaitingAck { required_offset, token: work.token, info }),
             }
         }
         let after = self.log.log_end_offset();

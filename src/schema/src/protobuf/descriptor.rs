@@ -48,16 +48,15 @@ pub fn write(file: &FileDescriptorProto, pool: &Pool, unresolved: Unresolved) ->
     let mut encoded = |holder: &str, scope: &str, mut bytes: &[u8]| {
         let mut out = Vec::new();
         while !bytes.is_empty() {
-            match wire::field(&mut bytes)? {
-                (UNINTERPRETED, raw @ Raw::Bytes(option)) => {
-                    match options::encode(pool, holder, scope, &UninterpretedOption::decode(option).map_err(malformed)?)
-                    {
-                        Some(field) => out.extend(field),
-                        None if unresolved == Unresolved::Keep => wire::put(&mut out, UNINTERPRETED, raw),
-                        None => {}
-                    }
-                }
-                (number, raw) => wire::put(&mut out, number, raw),
+            let (number, raw) = wire::field(&mut bytes)?;
+            let (UNINTERPRETED, Raw::Bytes(option)) = (number, raw) else {
+                wire::put(&mut out, number, raw);
+                continue;
+            };
+            match options::encode(pool, holder, scope, &UninterpretedOption::decode(option).map_err(malformed)?) {
+                Some(field) => out.extend(field),
+                None if unresolved == Unresolved::Keep => wire::put(&mut out, UNINTERPRETED, raw),
+                None => {}
             }
         }
         Ok(out)

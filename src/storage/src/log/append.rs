@@ -14,12 +14,13 @@ use super::{Log, LogEffect, TxnCheck};
 use crate::checksum::with_checksum;
 use bytes::Bytes;
 use ottla_base::clock::Now;
+use ottla_base::storage::File;
 use ottla_record::batch::{
     BatchError, BatchHeader, BatchPatch, NO_PARTITION_LEADER_EPOCH, RECORD_BATCH_OVERHEAD, RECORDS_OFFSET,
     TimestampType, verify_stored_crc,
 };
 use smallvec::SmallVec;
-use std::io::IoSlice;
+use std::io::{self, IoSlice};
 use std::sync::Arc;
 
 /// A validated batch to be appended: its header (timestamps, codec and CRC final; offset and epoch are set here) and
@@ -290,12 +291,51 @@ impl Log {
         if !matches!(request.batches, [only] if only.header.is_control() && only.header.is_transactional()) {
             self.check_segment_size(size)?;
         }
-        let first_offset = stage.end_offset;
+        let mut headers = SmallVec::new();
+        let info = self.plan_append(request.batches, stage.end_offset, now, &mut headers)?;
+        self.roll_if_needed(stage, size, &info, now, results)?;
+        let staged_before = stage.batches.len();
+        let checked = self.stage_batches(stage, request, &headers, info.first_offset, leader_epoch);
+        if !matches!(checked, Ok(Checked::New)) {
+            stage.batches.truncate(staged_before);
+            stage.pending.roll_back();
+        }
+        match checked? {
+            Checked::New => {
+                stage.pending.accept();
+                stage.bytes += size;
+                stage.end_offset = info.last_offset + 1;
+                stage.requests.push(index);
+                Ok(AppendInfo { log_start_offset: self.log_start_offset, ..info })
+            }
+            Checked::Duplicate(duplicate) => {
+                // If the original batch is staged for the same write, the duplicate must fail when that write fails.
+                stage.requests.push(index);
+                Ok(AppendInfo {
+                    first_offset: duplicate.first_offset(),
+                    last_offset: duplicate.last_offset,
+                    max_timestamp: duplicate.timestamp,
+                    log_append_time: duplicate.timestamp,
+                    log_start_offset: self.log_start_offset,
+                    duplicate: true,
+                })
+            }
+        }
+    }
+
+    /// Returns the offsets and timestamps that `batches` get if they are appended at `first_offset`. Their headers,
+    /// with the final timestamps, are added to `headers`.
+    fn plan_append(
+        &self,
+        batches: &[AppendBatch],
+        first_offset: i64,
+        now: Now,
+        headers: &mut SmallVec<[BatchHeader; 1]>,
+    ) -> Result<AppendInfo, AppendError> {
         let mut next_offset = first_offset;
         let mut max_timestamp = -1;
         let mut log_append_time = -1;
-        let mut headers: SmallVec<[BatchHeader; 1]> = SmallVec::new();
-        for batch in request.batches {
+        for batch in batches {
             if batch.header.last_offset_delta < 0 || batch.header.size_in_bytes() as u64 != batch.size() {
                 return Err(self.corrupt("a batch's header does not match its size or offsets"));
             }
@@ -310,20 +350,51 @@ impl Log {
         if next_offset == first_offset {
             return Err(self.corrupt("nothing to append"));
         }
-        let last_offset = next_offset - 1;
-        let mut rolls = self.should_roll(size, stage, max_timestamp, last_offset, now)?;
+        Ok(AppendInfo {
+            first_offset,
+            last_offset: next_offset - 1,
+            max_timestamp,
+            log_append_time,
+            log_start_offset: self.log_start_offset,
+            duplicate: false,
+        })
+    }
+
+    /// Rolls the active segment if the `next` append, of `size` bytes, needs a new one. The staged batches belong to
+    /// the old segment, so they are written first.
+    fn roll_if_needed(
+        &mut self,
+        stage: &mut Stage,
+        size: u64,
+        next: &AppendInfo,
+        now: Now,
+        results: &mut [Result<AppendInfo, AppendError>],
+    ) -> Result<(), AppendError> {
+        let mut rolls = self.should_roll(size, stage, next.max_timestamp, next.last_offset, now)?;
         if rolls != Some(false) {
             let written = self.write_stage(stage, now, results);
             *stage = self.new_stage();
             written?;
         }
         if rolls.is_none() {
-            rolls = self.should_roll(size, stage, max_timestamp, last_offset, now)?;
+            rolls = self.should_roll(size, stage, next.max_timestamp, next.last_offset, now)?;
         }
         if rolls == Some(true) {
-            self.roll(Some(first_offset), now)?;
+            self.roll(Some(next.first_offset), now)?;
         }
-        let staged_before = stage.batches.len();
+        Ok(())
+    }
+
+    /// Adds the batches of `request` to `stage`, and stops at one that is rejected or a duplicate. The caller must then
+    /// roll the stage back.
+    fn stage_batches(
+        &mut self,
+        stage: &mut Stage,
+        request: &AppendRequest<'_>,
+        headers: &[BatchHeader],
+        first_offset: i64,
+        leader_epoch: i32,
+    ) -> Result<Checked, AppendError> {
         let mut offset = first_offset;
         for (batch, mut header) in request.batches.iter().zip(headers.iter().copied()) {
             header.base_offset = offset;
@@ -333,49 +404,17 @@ impl Log {
                 let check = Check { origin: request.origin, txn: request.txn, partition: &self.label };
                 let checked = match self.producers.analyze(&mut stage.pending, &header, &batch.records, check) {
                     Err(rejection) if request.origin == AppendOrigin::Client => {
-                        let retried = self.last_batches().find_retried(&header);
-                        retried.and_then(|found| found.map(Checked::Duplicate).ok_or(rejection))
+                        self.last_batches().find_retried(&header)?.map(Checked::Duplicate).ok_or(rejection)?
                     }
-                    checked => checked,
+                    checked => checked?,
                 };
-                match checked {
-                    Ok(Checked::New) => {}
-                    Ok(Checked::Duplicate(duplicate)) => {
-                        stage.batches.truncate(staged_before);
-                        stage.pending.roll_back();
-                        // If the original batch is staged for the same write, the duplicate must fail when that write
-                        // fails.
-                        stage.requests.push(index);
-                        return Ok(AppendInfo {
-                            first_offset: duplicate.first_offset(),
-                            last_offset: duplicate.last_offset,
-                            max_timestamp: duplicate.timestamp,
-                            log_append_time: duplicate.timestamp,
-                            log_start_offset: self.log_start_offset,
-                            duplicate: true,
-                        });
-                    }
-                    Err(error) => {
-                        stage.batches.truncate(staged_before);
-                        stage.pending.roll_back();
-                        return Err(error);
-                    }
+                if matches!(checked, Checked::Duplicate(_)) {
+                    return Ok(checked);
                 }
             }
             stage.batches.push(StagedBatch { header, bytes: batch.records.clone(), pinned: Some(batch.pinned) });
         }
-        stage.pending.accept();
-        stage.bytes += size;
-        stage.end_offset = next_offset;
-        stage.requests.push(index);
-        Ok(AppendInfo {
-            first_offset,
-            last_offset,
-            max_timestamp,
-            log_append_time,
-            log_start_offset: self.log_start_offset,
-            duplicate: false,
-        })
+        Ok(Checked::New)
     }
 
     /// Writes the staged batches and updates the log's state. On failure, the staged requests get the error and the log
@@ -418,6 +457,59 @@ impl Log {
         for batch in stage.batches.iter().filter(|b| !b.has_header()) {
             headers.push(batch.header.to_bytes());
         }
+        self.write_batches(stage, &headers, &segment, file.as_ref())?;
+        self.index_batches(stage, &segment)?;
+        if self.active.rolling_based_timestamp.is_none() && start == 0 {
+            self.active.rolling_based_timestamp = stage.batches.first().map(|b| b.header.max_timestamp);
+        }
+        let end = start + stage.bytes;
+        self.active.size = end;
+        segment.set_size(end);
+        segment.set_written(now);
+        self.active.first_written_ms.get_or_insert(now.wall_ms);
+        self.cache_batches(stage, &headers, segment.base_offset, start);
+        self.log_end_offset = stage.end_offset;
+        self.snapshot = None;
+        let ended = self.producers.commit(&stage.pending, stage.end_offset, now.wall_ms);
+        for txn in ended.iter().copied().filter_map(AbortedTxn::of) {
+            if let Err(error) = segment.with_indexes(|indexes, files| indexes.txn.append(files, txn)) {
+                // Readers would see aborted records as committed, so the log stays offline until a restart rebuilds the
+                // index.
+                self.health.is_offline = true;
+                return Err(error);
+            }
+        }
+        self.start_flush_if_due()?;
+        self.check_after_change();
+        self.check_online()
+    }
+
+    /// Opens and reads everything needed after `stage` is written, so that a lack of file descriptors can still fail
+    /// the append.
+    fn open_files_for(&mut self, stage: &Stage, segment: &Segment) -> Result<(), StorageError> {
+        let ends_aborted = stage.pending.completed.iter().any(|txn| txn.aborted);
+        segment.with_indexes(|indexes, files| {
+            indexes.load_last(files, segment.base_offset)?;
+            if ends_aborted { indexes.txn.prepare(files) } else { Ok(()) }
+        })?;
+        if self.is_flush_due(stage.end_offset) {
+            if self.durability.epochs_unwritten {
+                self.write_epochs_unless_disk_full()?;
+            }
+            self.files_to_sync(stage.end_offset, FlushScope::Records)?;
+        }
+        Ok(())
+    }
+
+    /// Writes the batches at the end of the active segment, with one call. `headers` are those of the produced batches.
+    fn write_batches(
+        &mut self,
+        stage: &Stage,
+        headers: &[[u8; RECORD_BATCH_OVERHEAD]],
+        segment: &Segment,
+        file: &dyn File,
+    ) -> Result<(), StorageError> {
+        let start = self.active.size;
         // Reserve index space first: a full disk must reject the marker, since a written one needs its index entry.
         let aborts = stage.pending.completed.iter().filter(|txn| txn.aborted).count();
         let reserved = if aborts == 0 {
@@ -436,31 +528,43 @@ impl Log {
             }
             file.write_vectored_at(&parts, start).map_err(|source| segment.error(source))
         });
-        if let Err(mut error) = written {
-            if aborts > 0 {
-                self.health.is_offline |= segment.with_indexes(|indexes, files| indexes.txn.unreserve(files)).is_err();
-            }
-            // Remove the partial write, so that the next startup does not read it as batches.
-            if error.is_disk_full() {
-                let first = stage.batches.first().map_or(0, |batch| batch.header.size_in_bytes() as u64);
-                match file.len().and_then(|len| file.set_len(start).map(|()| len)) {
-                    Ok(len) => {
-                        // Recovery discards a partial batch but would accept a complete one, so the removal of a
-                        // complete batch must be synced.
-                        self.durability.truncation_unsynced |= len >= start + first;
-                        // Sync the file even if all its records are flushed, because the startup after a clean shutdown
-                        // does not check it.
-                        self.note_change(Some(segment.log_name()));
-                    }
-                    Err(source) => error = segment.error(source),
-                }
-            }
-            self.health.is_offline |= !error.is_disk_full();
-            return Err(error);
+        let Err(mut error) = written else { return Ok(()) };
+        if aborts > 0 {
+            self.health.is_offline |= segment.with_indexes(|indexes, files| indexes.txn.unreserve(files)).is_err();
         }
+        if error.is_disk_full()
+            && let Err(source) = self.remove_partial_write(stage, segment, file, start)
+        {
+            error = segment.error(source);
+        }
+        self.health.is_offline |= !error.is_disk_full();
+        Err(error)
+    }
+
+    /// Truncates the file to `start`, so that the next startup does not read a failed write as batches.
+    fn remove_partial_write(
+        &mut self,
+        stage: &Stage,
+        segment: &Segment,
+        file: &dyn File,
+        start: u64,
+    ) -> io::Result<()> {
+        let len = file.len()?;
+        file.set_len(start)?;
+        // Recovery discards a partial batch but would accept a complete one, so the removal of a complete batch must be
+        // synced.
+        self.durability.truncation_unsynced |= len >= start + stage.batches.first().map_or(0, StagedBatch::size);
+        // Sync the file even if all its records are flushed, because the startup after a clean shutdown does not check
+        // it.
+        self.note_change(Some(segment.log_name()));
+        Ok(())
+    }
+
+    /// Adds the written batches to the offset and time indexes. The active segment's size must not include them yet.
+    fn index_batches(&mut self, stage: &Stage, segment: &Segment) -> Result<(), StorageError> {
         let base = segment.base_offset;
         let interval = u64::from(self.config.index_interval_bytes);
-        let mut position = start;
+        let mut position = self.active.size;
         let mut since = self.active.bytes_since_last_index_entry;
         let indexed = segment.with_indexes(|indexes, files| {
             for batch in &stage.batches {
@@ -482,14 +586,11 @@ impl Log {
             return Err(error);
         }
         self.active.bytes_since_last_index_entry = since;
-        if self.active.rolling_based_timestamp.is_none() && start == 0 {
-            self.active.rolling_based_timestamp = stage.batches.first().map(|b| b.header.max_timestamp);
-        }
-        let end = start + stage.bytes;
-        self.active.size = end;
-        segment.set_size(end);
-        segment.set_written(now);
-        self.active.first_written_ms.get_or_insert(now.wall_ms);
+        Ok(())
+    }
+
+    /// Adds the written batches to the tail cache. They begin at position `start` of the segment `base`.
+    fn cache_batches(&mut self, stage: &Stage, headers: &[[u8; RECORD_BATCH_OVERHEAD]], base: i64, start: u64) {
         let mut at = start;
         let mut heads = headers.iter();
         for batch in &stage.batches {
@@ -509,17 +610,9 @@ impl Log {
             self.tail.push(&self.cache, kept, contents);
             at += size;
         }
-        self.log_end_offset = stage.end_offset;
-        self.snapshot = None;
-        let ended = self.producers.commit(&stage.pending, stage.end_offset, now.wall_ms);
-        for txn in ended.iter().copied().filter_map(AbortedTxn::of) {
-            if let Err(error) = segment.with_indexes(|indexes, files| indexes.txn.append(files, txn)) {
-                // Readers would see aborted records as committed, so the log stays offline until a restart rebuilds the
-                // index.
-                self.health.is_offline = true;
-                return Err(error);
-            }
-        }
+    }
+
+    fn start_flush_if_due(&mut self) -> Result<(), StorageError> {
         if self.is_flush_due(self.log_end_offset) {
             let request = self.flush_request_for(self.log_end_offset, FlushScope::Records).inspect_err(|error| {
                 // The batches are written. Go offline, so that no append waits for a sync that never comes.
@@ -531,24 +624,6 @@ impl Log {
                 self.health.is_offline = true;
             })?;
             self.effects.extend(request.map(LogEffect::Flush));
-        }
-        self.check_after_change();
-        self.check_online()
-    }
-
-    /// Opens and reads everything needed after `stage` is written, so that a lack of file descriptors can still fail
-    /// the append.
-    fn open_files_for(&mut self, stage: &Stage, segment: &Segment) -> Result<(), StorageError> {
-        let ends_aborted = stage.pending.completed.iter().any(|txn| txn.aborted);
-        segment.with_indexes(|indexes, files| {
-            indexes.load_last(files, segment.base_offset)?;
-            if ends_aborted { indexes.txn.prepare(files) } else { Ok(()) }
-        })?;
-        if self.is_flush_due(stage.end_offset) {
-            if self.durability.epochs_unwritten {
-                self.write_epochs_unless_disk_full()?;
-            }
-            self.files_to_sync(stage.end_offset, FlushScope::Records)?;
         }
         Ok(())
     }

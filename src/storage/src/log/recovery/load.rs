@@ -36,6 +36,7 @@ use ottla_base::storage::{DirEntry, File, Link, OpenMode, Storage};
 use ottla_record::batch::{BatchHeader, RECORD_BATCH_OVERHEAD};
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -183,22 +184,10 @@ impl Loader<'_> {
         }
         let mut segments = self.find_segments(&entries)?;
         let names = || entries.iter().map(|e| e.name.as_str());
-        let known_end =
-            snapshot_offsets(names()).last().map_or(0, |last| *last).max(self.context.params.recovery_point);
         if segments.is_empty()
-            && self.context.config.tiering.is_some()
-            && !self.context.params.is_replicated
-            && known_end > self.context.params.log_start_offset
+            && let Some(segment) = self.replace_missing_tiered_segments(&entries)?
         {
-            // If the log restarted at its start offset, it would assign the offsets of its remote records again.
-            tracing::error!(
-                "[LogLoader partition={}] All local segments of this tiered partition are missing. The log continues \
-                 at offset {known_end}, and records that were not uploaded to remote storage are lost. Check the disk, \
-                 and whether something else deletes files there.",
-                self.context.label
-            );
-            check_offset(self.context.label, known_end)?;
-            segments.push(Arc::new(Segment::create(self.context.files.clone(), known_end, self.context.now.wall_ms)?));
+            segments.push(segment);
             dir_changed = true;
         }
         let has = |name: &str| names().any(|n| n == name);
@@ -221,34 +210,11 @@ impl Loader<'_> {
         self.suspicion.suspect_flushed_gaps(&segments)?;
         self.suspicion.keep_epochs_of_lost_batches(&before, &mut epochs);
         let start = self.context.params.log_start_offset;
-        // If a leader's log starts inside a batch, its follower has an empty segment below the start offset until it
-        // has copied that batch.
-        let awaits_first_batch =
-            self.context.params.is_replicated && matches!(segments.as_slice(), [only] if only.size() == 0);
-        let log_end = log_end.filter(|end| {
-            let reaches = *end >= start;
-            if !reaches && !awaits_first_batch {
-                tracing::warn!(
-                    "[LogLoader partition={}] Setting all segments aside because logEndOffset ({end}) is smaller than \
-                     logStartOffset {start}. This could happen if segment files were deleted from the file system. The \
-                     log continues empty at offset {start}. Check the disk, and whether something else deletes files \
-                     there.",
-                    self.context.label
-                );
-            }
-            reaches
-        });
+        let log_end = log_end.filter(|end| self.reaches_start_offset(*end, &segments));
         let had_log = log_end.is_some();
         dir_changed |= !had_log || segments.len() > known;
         if !had_log {
-            for segment in std::mem::take(&mut segments) {
-                self.recovery.set_aside(&segment)?;
-            }
-            epochs.clear();
-            producers
-                .truncate_fully_and_start_at(&self.context.files, start)
-                .map_err(|e| self.context.io("producer snapshot", e))?;
-            segments.push(Arc::new(Segment::create(self.context.files.clone(), start, self.context.now.wall_ms)?));
+            self.restart_empty(&mut segments, &mut epochs, &mut producers)?;
         }
         let log_end_offset = log_end.unwrap_or(start);
         check_offset(self.context.label, log_end_offset)?;
@@ -265,18 +231,7 @@ impl Loader<'_> {
         epochs_changed |= epochs != before;
 
         if had_log {
-            let bases: Vec<i64> = segments.iter().map(|s| s.base_offset).collect();
-            producers
-                .remove_stray_snapshots(&self.context.files, &bases)
-                .map_err(|e| self.context.io("producer snapshot", e))?;
-            restore_producer_state(
-                &mut producers,
-                &self.context.files,
-                &segments,
-                log_start_offset..log_end_offset,
-                self.context.now,
-            )?;
-            producers.take_snapshot(&self.context.files).map_err(|e| self.context.io("producer snapshot", e))?;
+            self.restore_producers(&mut producers, &segments, log_start_offset..log_end_offset)?;
         }
         // The last process may have been killed before it synced the deletion of uploaded but unflushed segments.
         let skips_unflushed = self.context.config.tiering.is_some() && self.context.params.recovery_point < first;
@@ -296,6 +251,79 @@ impl Loader<'_> {
             has_partition_metadata: has(PARTITION_METADATA),
             dir_changed,
         })
+    }
+
+    /// Creates a segment at the last known end of a log that has none, if the log is tiered and has no other replica.
+    fn replace_missing_tiered_segments(&self, entries: &[DirEntry]) -> Result<Option<Arc<Segment>>, LogError> {
+        let params = self.context.params;
+        let snapshots = snapshot_offsets(entries.iter().map(|e| e.name.as_str()));
+        let known_end = snapshots.last().map_or(0, |last| *last).max(params.recovery_point);
+        if self.context.config.tiering.is_none() || params.is_replicated || known_end <= params.log_start_offset {
+            return Ok(None);
+        }
+        // If the log restarted at its start offset, it would assign the offsets of its remote records again.
+        tracing::error!(
+            "[LogLoader partition={}] All local segments of this tiered partition are missing. The log continues \
+             at offset {known_end}, and records that were not uploaded to remote storage are lost. Check the disk, \
+             and whether something else deletes files there.",
+            self.context.label
+        );
+        check_offset(self.context.label, known_end)?;
+        Ok(Some(Arc::new(Segment::create(self.context.files.clone(), known_end, self.context.now.wall_ms)?)))
+    }
+
+    /// Whether a log that ends at `end` reaches its start offset. Logs a warning if it unexpectedly does not.
+    fn reaches_start_offset(&self, end: i64, segments: &[Arc<Segment>]) -> bool {
+        let start = self.context.params.log_start_offset;
+        // If a leader's log starts inside a batch, its follower has an empty segment below the start offset until it
+        // has copied that batch.
+        let awaits_first_batch = self.context.params.is_replicated && matches!(segments, [only] if only.size() == 0);
+        let reaches = end >= start;
+        if !reaches && !awaits_first_batch {
+            tracing::warn!(
+                "[LogLoader partition={}] Setting all segments aside because logEndOffset ({end}) is smaller than \
+                 logStartOffset {start}. This could happen if segment files were deleted from the file system. The \
+                 log continues empty at offset {start}. Check the disk, and whether something else deletes files \
+                 there.",
+                self.context.label
+            );
+        }
+        reaches
+    }
+
+    /// Sets all segments aside, and starts an empty log at the log start offset.
+    fn restart_empty(
+        &mut self,
+        segments: &mut Vec<Arc<Segment>>,
+        epochs: &mut EpochCache,
+        producers: &mut ProducerStateManager,
+    ) -> Result<(), LogError> {
+        let start = self.context.params.log_start_offset;
+        for segment in std::mem::take(segments) {
+            self.recovery.set_aside(&segment)?;
+        }
+        epochs.clear();
+        producers
+            .truncate_fully_and_start_at(&self.context.files, start)
+            .map_err(|e| self.context.io("producer snapshot", e))?;
+        segments.push(Arc::new(Segment::create(self.context.files.clone(), start, self.context.now.wall_ms)?));
+        Ok(())
+    }
+
+    /// Rebuilds the producer state of a log with these `offsets`, and takes a snapshot at its end.
+    fn restore_producers(
+        &self,
+        producers: &mut ProducerStateManager,
+        segments: &[Arc<Segment>],
+        offsets: Range<i64>,
+    ) -> Result<(), LogError> {
+        let bases: Vec<i64> = segments.iter().map(|s| s.base_offset).collect();
+        producers
+            .remove_stray_snapshots(&self.context.files, &bases)
+            .map_err(|e| self.context.io("producer snapshot", e))?;
+        restore_producer_state(producers, &self.context.files, segments, offsets, self.context.now)?;
+        producers.take_snapshot(&self.context.files).map_err(|e| self.context.io("producer snapshot", e))?;
+        Ok(())
     }
 
     /// Removes temporary files and completes interrupted segment swaps (`removeTempFilesAndCollectSwapFiles` and the
