@@ -11,22 +11,24 @@
 //! - Records that must be synced because of `flush.messages` count towards the high watermark only after the sync. This
 //!   matches Kafka, which flushes inside the append.
 //!
-//! In reading order: this file (roles, appends, the high watermark), [`leader`] (followers and the ISR), [`follower`]
-//! (fetch responses), `divergence` (truncation), `tail_check` (divergence within a compaction gap),
-//! `compacted` (stale followers), [`fetcher`] (backoff), `repair` and
-//! `accept_loss` (of lost offsets), [`report`] (for the controller), `suspect_batch` (corrupt batch headers), `serving`
-//! (checks before a read), `space` (full disks), `delete_records`, [`peers`], `invariants`.
+//! In reading order: this file (roles), `append`, `high_watermark`, [`leader`] (followers and the ISR), [`follower`]
+//! (fetch responses), `divergence` (truncation), `tail_check` (divergence within a compaction gap), `compacted` (stale
+//! followers), [`fetcher`] (backoff), `repair` and `accept_loss` (of lost offsets), [`report`] (for the controller),
+//! `suspect_batch` (corrupt batch headers), `serving` (checks before a read), `space` (full disks), `delete_records`,
+//! [`peers`], `invariants`.
 //!
 //! This module does no network I/O. It returns ISR proposals and fetch positions, and the caller sends the requests.
+
+mod append;
+mod high_watermark;
 
 use crate::presence::Presence;
 use ottla_base::clock::Now;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::Uuid;
 use ottla_metadata::requests::AlteredPartition;
-use ottla_storage::log::append::AppendRequest;
 use ottla_storage::log::{
-    AppendBatch, AppendError, AppendInfo, AppendOrigin, FlushToken, Log, LogError, LogSnapshot, Producer, TxnCheck,
+    AppendBatch, AppendError, AppendInfo, AppendOrigin, FlushToken, Log, LogError, LogSnapshot, TxnCheck,
 };
 use smallvec::SmallVec;
 use std::collections::VecDeque;
@@ -403,104 +405,6 @@ impl<P, F: FetchWait> Partition<P, F> {
         std::mem::take(&mut self.awaiting).into_iter().map(|a| (a.token, Err(AppendFailure::NotLeader))).collect()
     }
 
-    /// Checks that enough replicas are in sync for an append with acks=all.
-    pub fn check_min_isr(&self) -> Result<(), AppendFailure> {
-        let Role::Leader(leader) = &self.role else { return Err(AppendFailure::NotLeader) };
-        let min_isr = leader.effective_min_isr(self.min_insync_replicas);
-        if leader.isr().len() < min_isr {
-            return Err(AppendFailure::NotEnoughReplicas { isr: leader.isr().to_vec(), min_isr });
-        }
-        Ok(())
-    }
-
-    /// [`Log::start_verification`] at a leader.
-    pub fn start_verification(
-        &mut self,
-        producer: Producer,
-        sequence: i32,
-        bumps_epoch: bool,
-        now: Now,
-    ) -> Result<TxnCheck, AppendFailure> {
-        if !self.is_leader() {
-            return Err(AppendFailure::NotLeader);
-        }
-        Ok(self.log.start_verification(producer, sequence, bumps_epoch, now)?)
-    }
-
-    /// Appends the batches of producers and coordinators in order, with as few writes as possible. Returns the results
-    /// that are ready: rejected appends, appends with [`Acks::Leader`], and appends that the high watermark has passed.
-    pub fn append(
-        &mut self,
-        appends: impl IntoIterator<Item = PartitionAppend<P>>,
-        now: Now,
-    ) -> Vec<(P, AppendResult)> {
-        self.append_all(&mut appends.into_iter().collect(), now)
-    }
-
-    /// As [`Partition::append`], without moving the appends, which are large. It leaves `appends` empty.
-    #[doc(hidden)]
-    pub fn append_all(&mut self, appends: &mut SmallVec<[PartitionAppend<P>; 1]>, now: Now) -> Vec<(P, AppendResult)> {
-        let Role::Leader(leader) = &self.role else {
-            return appends.drain(..).map(|w| (w.token, Err(AppendFailure::NotLeader))).collect();
-        };
-        let epoch = leader.epoch;
-        let is_handing_over = leader.is_handing_over(self.local_id);
-        let mut done = Vec::with_capacity(appends.len());
-        let mut at = 0;
-        while let Some(work) = appends.get(at) {
-            match if work.acks == Acks::All { self.check_min_isr() } else { Ok(()) } {
-                Ok(()) if is_handing_over && work.is_acknowledged_at_once() => {
-                    done.push((appends.remove(at).token, Err(AppendFailure::NotLeader)));
-                }
-                Ok(()) => at += 1,
-                Err(failure) => done.push((appends.remove(at).token, Err(failure))),
-            }
-        }
-        let before = self.log.log_end_offset();
-        let mut requests = SmallVec::<[AppendRequest<'_>; 8]>::new();
-        for work in appends.iter() {
-            requests.push(AppendRequest { batches: &work.batches, origin: work.origin, txn: work.txn });
-        }
-        let results = self.log.append_group(&requests, epoch, now);
-        drop(requests);
-        let mut bytes = 0;
-        // `done` begins with the failures.
-        let mut failures = done.len();
-        for (work, result) in appends.drain(..).zip(results) {
-            let info = match result {
-                Ok(info) => info,
-                Err(error) => {
-                    done.insert(failures, (work.token, Err(error.into())));
-                    failures += 1;
-                    continue;
-                }
-            };
-            if !info.duplicate {
-                bytes += work.batches.iter().map(|b| b.header.size_in_bytes() as u64).sum::<u64>();
-            }
-            let required_offset = info.last_offset + 1;
-            if work.is_acknowledged_at_once() {
-                self.acknowledged_end = self.acknowledged_end.max(required_offset);
-            }
-            match work.acks {
-                Acks::Leader => done.push((work.token, Ok(info))),
-                // A duplicate of a batch that is not replicated yet waits like the original.
-                Acks::All => self.awaiting.push_back(AwaitingAck { required_offset, token: work.token, info }),
-            }
-        }
-        let after = self.log.log_end_offset();
-        if after > before {
-            self.unreadable.push_back((after, bytes));
-            self.wake(ReadBound::LogEndOffset, bytes);
-        }
-        let acknowledged = failures..done.len();
-        self.advance_high_watermark_into(&mut done, now);
-        if self.log.is_violated() {
-            done[acknowledged].iter_mut().for_each(|(_, result)| *result = Err(AppendFailure::NotLeader));
-        }
-        done
-    }
-
     /// Records a follower's fetch, which may advance the high watermark and propose to expand the ISR.
     pub fn on_follower_fetch(&mut self, fetch: FollowerFetch, now: Now) -> Vec<(P, AppendResult)> {
         let end = self.log.log_end_offset();
@@ -594,92 +498,5 @@ impl<P, F: FetchWait> Partition<P, F> {
     /// Returns the ISR that the controller last committed; empty unless this replica leads.
     pub fn isr(&self) -> &[i32] {
         if let Role::Leader(leader) = &self.role { leader.isr() } else { &[] }
-    }
-
-    /// Parks a fetch that found too few bytes. `seen` is the offset of `bound` at the time of its read. If the bound
-    /// has moved since, the fetch is notified at once. Returns whether the fetch was parked.
-    pub fn park(&mut self, wait: F, bound: ReadBound, seen: i64) -> bool {
-        self.waiters.retain(|w| !w.wait.is_done());
-        let current = match bound {
-            ReadBound::HighWatermark => self.log.high_watermark(),
-            ReadBound::LastStableOffset => self.log.last_stable_offset(),
-            ReadBound::LogEndOffset => self.log.log_end_offset(),
-        };
-        if (current != seen || matches!(self.role, Role::Waiting)) && wait.on_readable(u64::MAX) {
-            return false;
-        }
-        self.waiters.push(Waiter { wait, bound });
-        true
-    }
-
-    /// Returns the number of parked fetches, including those that have already completed.
-    pub fn waiters(&self) -> usize {
-        self.waiters.len()
-    }
-
-    /// Returns the offset up to which the local log counts for the high watermark, given `flush.messages`.
-    fn local_end(&mut self) -> i64 {
-        let end = self.log.log_end_offset();
-        let flushed = self.log.flushed_end_offset();
-        self.counted_end = if end.saturating_sub(flushed) < self.log.config().flush_messages {
-            end
-        } else {
-            self.counted_end.max(flushed).min(end)
-        };
-        self.counted_end
-    }
-
-    /// Advances the high watermark to what every in-sync replica has, and completes the appends that it passes.
-    fn advance_high_watermark(&mut self, now: Now) -> Vec<(P, AppendResult)> {
-        let mut done = Vec::new();
-        self.advance_high_watermark_into(&mut done, now);
-        done
-    }
-
-    fn advance_high_watermark_into(&mut self, done: &mut Vec<(P, AppendResult)>, now: Now) {
-        if !self.check_after_change() {
-            return done.extend(self.go_offline());
-        }
-        let local_end = self.local_end();
-        let Role::Leader(leader) = &self.role else { return };
-        if leader.isr().len() < leader.effective_min_isr(self.min_insync_replicas) {
-            return;
-        }
-        let high_watermark = leader.replicated_end(local_end, self.log.log_end_offset(), &self.peers, now);
-        let before = self.log.high_watermark();
-        let stable_before = self.log.last_stable_offset();
-        if high_watermark > before {
-            self.epoch_high_watermark = self.log.set_high_watermark(high_watermark);
-            self.apply_pending_deletion();
-            let mut bytes = 0;
-            let mut counted_to = before;
-            while let Some((end, n)) = self.unreadable.pop_front_if(|(end, _)| *end <= high_watermark) {
-                bytes += n;
-                counted_to = end;
-            }
-            // The byte count is unknown for records from before this replica led, and for part of a group of appends.
-            // The fetch is then woken unconditionally, and parks again if it needs more.
-            let bytes = if counted_to == high_watermark { bytes } else { u64::MAX };
-            self.wake(ReadBound::HighWatermark, bytes);
-        }
-        if self.log.last_stable_offset() > stable_before {
-            // Bytes below the last stable offset are not counted, so wake the fetch unconditionally. It parks again if
-            // it needs more.
-            self.wake(ReadBound::LastStableOffset, u64::MAX);
-        }
-        let high_watermark = self.log.high_watermark();
-        while let Some(ack) = self.awaiting.pop_front_if(|a| a.required_offset <= high_watermark) {
-            done.push((ack.token, Ok(ack.info)));
-        }
-        if self.unreadable.is_empty() {
-            // Both queues grow while a follower is stalled, in all partitions at once.
-            const IDLE_CAPACITY: usize = 32;
-            self.unreadable.shrink_to(IDLE_CAPACITY);
-            self.awaiting.shrink_to(IDLE_CAPACITY);
-        }
-    }
-
-    fn wake(&mut self, bound: ReadBound, bytes: u64) {
-        self.waiters.retain(|w| if w.bound == bound { !w.wait.on_readable(bytes) } else { !w.wait.is_done() });
     }
 }

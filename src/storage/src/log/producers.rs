@@ -4,24 +4,26 @@
 //! Owned by the log. An append first works on copies (`Pending`) which are put in place after the bytes have been
 //! written, so a failed write changes nothing.
 
+mod checks;
 mod pending;
 mod restore;
+mod snapshots;
 mod window;
+
+pub(crate) use snapshots::{decode_snapshot, encode_snapshot, snapshot_offsets};
 
 pub(crate) use self::pending::Pending;
 use self::window::Window;
-use super::MAX_OFFSET;
 use super::error::AppendError;
-use super::files::{LogFiles, SNAPSHOT_SUFFIX, file_name, offset_of_name, remove_if_exists, rename_if_exists};
-use super::txn_verification::{Producer, TxnCheck, Verification, Verifications};
-use ottla_base::storage::{Failure, OpenMode};
-use ottla_base::wire::{CLASSIC, Reader, Source};
+use super::files::LogFiles;
+use super::txn_verification::{Producer, TxnCheck, Verifications};
+use checks::{check_epoch, check_sequence, check_verified, end_txn};
+use ottla_base::wire::{Reader, Source};
 pub use ottla_record::batch::AppendOrigin;
 use ottla_record::batch::{BatchHeader, NO_PRODUCER_EPOCH, NO_SEQUENCE, decrement_sequence};
 use smallvec::SmallVec;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::PathBuf;
 
 /// The number of recent batches per producer that are kept to detect duplicates.
 pub const NUM_BATCHES_TO_RETAIN: usize = 5;
@@ -456,241 +458,4 @@ impl ProducerStateManager {
         self.last_map_offset = offset;
         Ok(())
     }
-
-    /// Keeps the snapshots at segment starts and the newest one above them (`removeStraySnapshots`).
-    /// Precondition: `base_offsets` is sorted.
-    pub fn remove_stray_snapshots(&mut self, files: &LogFiles, base_offsets: &[i64]) -> io::Result<()> {
-        let strays: Vec<i64> =
-            self.snapshots.iter().copied().filter(|s| base_offsets.binary_search(s).is_err()).collect();
-        let max_base = base_offsets.last().copied();
-        let keep = strays.last().copied().filter(|s| max_base.is_none_or(|base| *s >= base));
-        for stray in strays {
-            if Some(stray) != keep {
-                self.snapshots.remove(&stray);
-                remove_snapshot(files, stray)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Writes a snapshot of the state at [`Self::map_end_offset`], unless there is one. Not synced; returns the file's
-    /// name. On a full disk it is skipped, and the next startup has more to replay.
-    pub fn take_snapshot(&mut self, files: &LogFiles) -> io::Result<Option<String>> {
-        let offset = self.last_map_offset;
-        let is_redundant = self.producers.is_empty() && self.snapshots.is_empty() && offset <= self.start_offset;
-        if offset == 0 || is_redundant || self.has_snapshot(offset) {
-            return Ok(None);
-        }
-        let name = file_name(offset, SNAPSHOT_SUFFIX);
-        let bytes = encode_snapshot(self.producers());
-        let written = files.open(&name, OpenMode::Create).and_then(|file| {
-            file.set_len(0)?;
-            file.write_all_at(&bytes, 0)
-        });
-        match written {
-            Ok(()) => {
-                self.snapshots.insert(offset);
-                Ok(Some(name))
-            }
-            Err(error) if matches!(Failure::of(&error), Failure::Room) => {
-                tracing::warn!(
-                    "Cannot write the producer snapshot of {} at offset {offset}: the disk is full. No records are \
-                     affected, but the next startup may take longer. Free disk space on that volume.",
-                    files.label()
-                );
-                remove_snapshot(files, offset).map(|()| None)
-            }
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Marks the snapshot at `offset` for deletion; returns the file to remove later.
-    pub fn mark_snapshot_deleted(&mut self, files: &LogFiles, offset: i64) -> io::Result<Option<PathBuf>> {
-        if !self.snapshots.remove(&offset) {
-            return Ok(None);
-        }
-        let from = files.path(&file_name(offset, SNAPSHOT_SUFFIX));
-        let to = files.path(&file_name(offset, ".snapshot.deleted"));
-        Ok(rename_if_exists(files.storage.as_ref(), &from, &to)?.then_some(to))
-    }
-}
-
-fn remove_snapshot(files: &LogFiles, offset: i64) -> io::Result<()> {
-    remove_if_exists(files.storage.as_ref(), &files.path(&file_name(offset, SNAPSHOT_SUFFIX)))
-}
-
-/// Returns the offsets of the snapshot files among `names`.
-pub(crate) fn snapshot_offsets<'a>(names: impl Iterator<Item = &'a str>) -> BTreeSet<i64> {
-    names.filter(|n| n.ends_with(SNAPSHOT_SUFFIX)).filter_map(offset_of_name).collect()
-}
-
-fn check_verified(
-    entry: &ProducerStateEntry,
-    verification: Option<&Verification>,
-    header: &BatchHeader,
-    check: Check<'_>,
-) -> Result<(), AppendError> {
-    if matches!(check.txn, TxnCheck::Ongoing | TxnCheck::Guarded(_))
-        && !entry.is_ongoing(header.producer_epoch)?
-        && verification.is_none_or(|verification| check.txn != TxnCheck::Guarded(verification.guard))
-    {
-        return Err(AppendError::InvalidTxnState("Record was not part of an ongoing transaction".into()));
-    }
-    let is_sequenced = check.origin == AppendOrigin::Client && header.producer_epoch >= entry.producer_epoch;
-    let Some(verification) = verification.filter(|_| is_sequenced) else { return Ok(()) };
-    let highest = if verification.bumps_epoch && entry.batches.is_empty() { 0 } else { verification.lowest_sequence };
-    if header.base_sequence > highest {
-        return Err(AppendError::OutOfOrderSequence(format!(
-            "The transaction of producer {} in partition {} begins with sequence {}, not {highest}",
-            entry.producer_id, check.partition, header.base_sequence
-        )));
-    }
-    Ok(())
-}
-
-fn check_epoch(
-    entry: &ProducerStateEntry,
-    epoch: i16,
-    offset: i64,
-    check: Check<'_>,
-    transaction_version: i16,
-) -> Result<(), AppendError> {
-    let current = entry.producer_epoch;
-    let strict = transaction_version >= 2;
-    if if strict { epoch > current } else { epoch >= current } {
-        return Ok(());
-    }
-    // KAFKA-19999: a marker that is written again after the transaction ended is accepted.
-    if strict && epoch == current && (entry.current_txn_first_offset.is_none() || epoch == i16::MAX) {
-        return Ok(());
-    }
-    let message = format!(
-        "Epoch of producer {} at offset {offset} in {} is {epoch}, which is {} the last seen epoch {current} (TV{transaction_version})",
-        entry.producer_id,
-        check.partition,
-        if strict { "<=" } else { "<" },
-    );
-    if check.origin == AppendOrigin::Replication {
-        tracing::warn!("{message}. The batch is kept, because a leader has already accepted it. No action is needed.");
-        return Ok(());
-    }
-    Err(AppendError::InvalidProducerEpoch(message))
-}
-
-fn check_sequence(
-    entry: &ProducerStateEntry,
-    original_epoch: i16,
-    header: &BatchHeader,
-    check: Check<'_>,
-) -> Result<(), AppendError> {
-    let first_seq = header.base_sequence;
-    if header.producer_epoch != entry.producer_epoch {
-        if first_seq != 0 && entry.producer_epoch != NO_PRODUCER_EPOCH {
-            return Err(AppendError::OutOfOrderSequence(format!(
-                "Invalid sequence number for new epoch of producer {}at offset {} in partition {}: {} (request epoch), {} \
-                 (seq. number), {} (current producer epoch)",
-                entry.producer_id,
-                header.base_offset,
-                check.partition,
-                header.producer_epoch,
-                first_seq,
-                entry.producer_epoch
-            )));
-        }
-        return Ok(());
-    }
-    let last_seq = entry.last_seq();
-    let in_sequence = i64::from(first_seq) == i64::from(last_seq) + 1 || (first_seq == 0 && last_seq == i32::MAX);
-    // No state is left (retention or DeleteRecords removed it), so any sequence is accepted.
-    if original_epoch == NO_PRODUCER_EPOCH || in_sequence {
-        return Ok(());
-    }
-    Err(AppendError::OutOfOrderSequence(format!(
-        "Out of order sequence number for producer {} at offset {} in partition {}: {first_seq} (incoming seq. number), \
-         {last_seq} (current end sequence number)",
-        entry.producer_id, header.base_offset, check.partition
-    )))
-}
-
-fn end_txn(
-    entry: &mut ProducerStateEntry,
-    header: &BatchHeader,
-    marker: EndTxnMarker,
-    check: Check<'_>,
-) -> Result<Option<CompletedTxn>, AppendError> {
-    let version = if let TxnCheck::Marker { transaction_version } = check.txn { transaction_version } else { 0 };
-    check_epoch(entry, header.producer_epoch, header.base_offset, check, version)?;
-    if entry.coordinator_epoch > marker.coordinator_epoch && check.origin != AppendOrigin::Replication {
-        return Err(AppendError::TransactionCoordinatorFenced(format!(
-            "Invalid coordinator epoch for producerId {} at offset {} in partition {}: {} (zombie), {} (current)",
-            entry.producer_id, header.base_offset, check.partition, marker.coordinator_epoch, entry.coordinator_epoch
-        )));
-    }
-    let completed = entry.current_txn_first_offset.map(|first_offset| CompletedTxn {
-        producer_id: entry.producer_id,
-        first_offset,
-        last_offset: header.base_offset,
-        aborted: marker.abort,
-    });
-    entry.set_epoch(header.producer_epoch);
-    entry.coordinator_epoch = marker.coordinator_epoch;
-    entry.current_txn_first_offset = None;
-    entry.last_timestamp = marker.timestamp;
-    Ok(completed)
-}
-
-const SNAPSHOT_VERSION: i16 = 1;
-const SNAPSHOT_ENTRY_SIZE: usize = 46;
-
-/// Encodes the contents of a producer snapshot file.
-pub(crate) fn encode_snapshot<'a>(entries: impl ExactSizeIterator<Item = &'a ProducerStateEntry>) -> Vec<u8> {
-    let mut out = Vec::with_capacity(10 + entries.len() * SNAPSHOT_ENTRY_SIZE);
-    out.extend_from_slice(&SNAPSHOT_VERSION.to_be_bytes());
-    out.extend_from_slice(&[0; 4]);
-    out.extend_from_slice(&(entries.len() as i32).to_be_bytes());
-    for e in entries {
-        out.extend_from_slice(&e.producer_id.to_be_bytes());
-        out.extend_from_slice(&e.producer_epoch.to_be_bytes());
-        out.extend_from_slice(&e.last_seq().to_be_bytes());
-        out.extend_from_slice(&e.last_data_offset().to_be_bytes());
-        out.extend_from_slice(&e.batches.last().map_or(0, |b| b.offset_delta).to_be_bytes());
-        out.extend_from_slice(&e.last_timestamp.to_be_bytes());
-        out.extend_from_slice(&e.coordinator_epoch.to_be_bytes());
-        out.extend_from_slice(&e.current_txn_first_offset.unwrap_or(-1).to_be_bytes());
-    }
-    let crc = crc32c::crc32c(&out[6..]);
-    out[2..6].copy_from_slice(&crc.to_be_bytes());
-    out
-}
-
-/// Decodes a producer snapshot file. Returns `None` if it is corrupt.
-pub(crate) fn decode_snapshot(bytes: &[u8]) -> Option<Vec<ProducerStateEntry>> {
-    let mut r = Reader::new(bytes);
-    if r.get_i16().ok()? != SNAPSHOT_VERSION || r.get_u32().ok()? != crc32c::crc32c(bytes.get(6..)?) {
-        return None;
-    }
-    let count = r.get_len(CLASSIC).ok()??;
-    if count != r.remaining() / SNAPSHOT_ENTRY_SIZE {
-        return None;
-    }
-    let mut out = Vec::with_capacity(count);
-    for _ in 0..count {
-        let mut read = || -> Result<ProducerStateEntry, ottla_base::wire::WireError> {
-            let mut entry = ProducerStateEntry::empty(r.get_i64()?);
-            entry.producer_epoch = r.get_i16()?;
-            let last_seq = r.get_i32()?;
-            let last_offset = r.get_i64()?;
-            let offset_delta = r.get_i32()?;
-            entry.last_timestamp = r.get_i64()?;
-            entry.coordinator_epoch = r.get_i32()?;
-            entry.current_txn_first_offset = Some(r.get_i64()?).filter(|first| *first >= 0);
-            if last_offset >= 0 {
-                let timestamp = entry.last_timestamp;
-                entry.batches.push(BatchMetadata { last_seq, last_offset, offset_delta, timestamp });
-            }
-            Ok(entry)
-        };
-        out.push(read().ok().filter(|entry| entry.last_data_offset() < MAX_OFFSET)?);
-    }
-    Some(out)
 }

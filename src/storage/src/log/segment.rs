@@ -3,54 +3,40 @@
 //! Shared by the log's owner, which writes, and by readers. Files are opened when they are needed and can be closed at
 //! any time (`open_files`); a reader that holds a handle continues to read. The owner alone changes sizes.
 //!
+//! The submodules are `indexes`, `scan` (batch headers), `timestamps` and `handles` (syncs and open files).
+//!
 //! Invariants
 //! - A segment opens only its own files. Before another segment takes its file names, it is renamed or detached.
 //! - A rolled segment keeps its files open until they are synced.
 //! - A segment that has left its log is retired: it keeps no file open.
 
 mod handles;
+mod indexes;
+mod scan;
+mod timestamps;
 
-use super::error::{Damage, ReadError, StorageError};
+pub(crate) use indexes::Indexes;
+pub(crate) use scan::SCAN_BYTES;
+
+use super::error::{ReadError, StorageError};
 use super::files::{
     CLEANED_SUFFIX, DELETED_SUFFIX, DETACHED_SUFFIX, INDEX_SUFFIX, LOG_SUFFIX, LogFiles, NameOwner, TIME_INDEX_SUFFIX,
     TXN_INDEX_SUFFIX, file_name, lock, remove_if_exists, rename_if_exists,
 };
-use super::index::{IndexFile, OffsetEntry, TimeEntry};
+use super::index::OffsetEntry;
 use super::integrity::checked_ranges::Checked;
-use super::integrity::salvage::{header_at, intact_batch_at, may_be_marker, next_intact_batch, rename_aside};
+use super::integrity::salvage::{header_at, intact_batch_at, rename_aside};
 use super::integrity::walk::{Walk, WalkedSegment};
 use super::open_files::{FileSlot, Hold};
 use super::reader::{BatchPosition, Next};
-use super::txn_index::{AbortedTxn, TxnIndex};
+use super::txn_index::AbortedTxn;
 use ottla_base::clock::Now;
-use ottla_base::storage::{Failure, File, OpenMode};
-use ottla_record::batch::{BatchError, BatchHeader, RECORD_BATCH_OVERHEAD, verify_stored_crc};
+use ottla_base::storage::{File, OpenMode};
+use ottla_record::batch::BatchHeader;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock};
-
-/// A timestamp and the last offset of the batch that has it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct TimestampOffset {
-    pub timestamp: i64,
-    pub offset: i64,
-}
-
-#[derive(Debug)]
-pub(crate) struct Indexes {
-    pub offset: IndexFile<8>,
-    pub time: IndexFile<12>,
-    pub txn: TxnIndex,
-    /// Largest timestamp of the segment, once known.
-    max_timestamp: Option<TimestampOffset>,
-    /// The last entries, once known.
-    last_offset: Option<i64>,
-    last_time: Option<TimestampOffset>,
-    /// Whether the indexes are being rebuilt. They have no files meanwhile, so that an interrupted startup leaves no
-    /// partial index.
-    is_rebuilding: bool,
-}
 
 #[derive(Debug)]
 pub(crate) struct Segment {
@@ -103,15 +89,7 @@ impl Segment {
             syncing: RwLock::default(),
             checked: Mutex::new(Checked::new(found.log_len)),
             is_time_confirmed: AtomicBool::new(found.log_len == 0),
-            indexes: Mutex::new(Indexes {
-                offset: IndexFile::new(file_name(base_offset, INDEX_SUFFIX), found.index_len),
-                time: IndexFile::new(file_name(base_offset, TIME_INDEX_SUFFIX), found.time_index_len),
-                txn: TxnIndex::new(file_name(base_offset, TXN_INDEX_SUFFIX), found.has_txn_index),
-                max_timestamp: None,
-                last_offset: None,
-                last_time: None,
-                is_rebuilding: false,
-            }),
+            indexes: Mutex::new(Indexes::new(base_offset, found)),
         }
     }
 
@@ -253,6 +231,10 @@ impl Segment {
 
     pub fn error(&self, source: io::Error) -> StorageError {
         self.files.error(&self.log_name(), source)
+    }
+
+    pub fn corrupt(&self, position: u64, reason: String) -> ReadError {
+        ReadError::Corrupt { path: self.files.path(&self.log_name()), position, reason }
     }
 
     pub fn with_indexes<T>(
@@ -424,21 +406,6 @@ impl Segment {
         Ok(Walk::new(self, file, bytes, reach, next_offset, bound))
     }
 
-    /// Walks batch headers from `start`, which must be the start of a batch, within the first `limit` bytes.
-    pub fn scan(&self, start: u64, limit: u64) -> Result<HeaderScan<'_>, ReadError> {
-        let file = self.log_file().map_err(|e| self.error(e))?;
-        Ok(HeaderScan {
-            segment: self,
-            file,
-            position: start,
-            limit,
-            next_offset: self.base_offset,
-            last: start,
-            buffer: Vec::new(),
-            buffer_start: start,
-        })
-    }
-
     /// Returns the offset after the last batch, found from the last index entry on.
     pub fn read_next_offset(&self) -> Result<i64, ReadError> {
         self.read_end().map(|end| end.next_offset)
@@ -546,92 +513,6 @@ impl Segment {
         is_legacy(0, size).unwrap_or(false) && is_legacy(last, size).unwrap_or(false)
     }
 
-    /// Returns the largest timestamp and its offset; timestamp -1 when there is none
-    /// (`readMaxTimestampAndOffsetSoFar`).
-    pub fn max_timestamp(&self) -> Result<TimestampOffset, StorageError> {
-        self.with_indexes(|ix, files| ix.load_max_timestamp(files, self.base_offset))
-    }
-
-    /// Recomputes the largest timestamp after a truncation. Its batch may lie after the last index entry.
-    pub fn recompute_max_timestamp(&self) -> Result<(), ReadError> {
-        let max = self.max_timestamp()?;
-        let start = if max.timestamp < 0 { 0 } else { self.position_of(max.offset, self.size())?.unwrap_or(0) };
-        self.is_time_confirmed.store(false, Ordering::Release);
-        self.raise_max_timestamp(start).map(drop)
-    }
-
-    /// Raises the largest timestamp to that of the intact batches from `start` on. Returns whether it has changed.
-    fn raise_max_timestamp(&self, start: u64) -> Result<bool, ReadError> {
-        let mut max = self.max_timestamp()?;
-        let mut scan = self.scan(start, self.size())?;
-        while let Some(batch) = scan.next_intact()? {
-            if batch.header.max_timestamp > max.timestamp && self.is_intact(&batch)? {
-                max = TimestampOffset { timestamp: batch.header.max_timestamp, offset: batch.header.last_offset() };
-            }
-        }
-        // Never lower the value, because the log's owner may have appended a newer batch meanwhile.
-        let known = &mut lock(&self.indexes).max_timestamp;
-        Ok(known.as_mut().filter(|known| known.timestamp < max.timestamp).map(|known| *known = max).is_some())
-    }
-
-    /// Makes sure that no batch is newer than the time index says: the index has no checksum, and retention deletes by
-    /// it. This usually reads one batch, the one that the last entry names, and only once.
-    pub fn confirm_max_timestamp(&self) -> Result<(), StorageError> {
-        if self.is_time_confirmed.load(Ordering::Acquire) {
-            return Ok(());
-        }
-        let max = self.max_timestamp()?;
-        let named = self.locate(max.offset, self.size()).ok().flatten();
-        let named = named.filter(|batch| batch.header.max_timestamp == max.timestamp);
-        match self.raise_max_timestamp(named.map_or(0, |batch| batch.position)) {
-            Ok(true) => tracing::warn!(
-                "The time index {} is corrupt. Retention uses the timestamps of the records instead, so no action is \
-                 needed. If this recurs, check the disk.",
-                self.files.path(&self.name(TIME_INDEX_SUFFIX)).display()
-            ),
-            // The records of a file that has vanished are lost already, and must not stop retention.
-            Err(ReadError::Storage(error)) if error.damage() != Damage::Log => return Err(error),
-            Ok(false) | Err(_) => {}
-        }
-        self.is_time_confirmed.store(true, Ordering::Release);
-        Ok(())
-    }
-
-    /// Whether the newest record is more than `age_ms` old. Before returning true, it verifies the time index against
-    /// the batches, so that a corrupt index cannot cause a deletion.
-    pub fn is_older_than(&self, age_ms: i64, wall_ms: i64) -> Result<bool, StorageError> {
-        let is_old = || Ok(wall_ms.saturating_sub(self.ages_from_ms()?) > age_ms);
-        Ok(is_old()? && self.confirm_max_timestamp().and_then(|()| is_old())?)
-    }
-
-    /// Returns the largest record timestamp, else when the file was last written.
-    pub fn largest_timestamp(&self) -> Result<i64, StorageError> {
-        let max = self.max_timestamp()?.timestamp;
-        Ok(if max >= 0 { max } else { self.modified_ms.load(Ordering::Relaxed) })
-    }
-
-    /// Returns the time from which retention and the compaction lag are measured, which is normally the largest
-    /// timestamp. If the node's clock was set ahead of the system clock at the last append, the timestamp is advanced
-    /// by that amount, but not beyond the time of the append. Otherwise records that a client stamped with the system
-    /// time would be old on arrival.
-    pub fn ages_from_ms(&self) -> Result<i64, StorageError> {
-        let largest = self.largest_timestamp()?;
-        let written = self.written();
-        Ok(largest.saturating_add(written.ahead_ms).min(largest.max(written.wall_ms)))
-    }
-
-    /// Returns where to start looking for records at or after `timestamp`.
-    pub fn position_for_timestamp(&self, timestamp: i64, starting_offset: i64) -> Result<u64, StorageError> {
-        let before = |e: &[u8; 12]| TimeEntry::decode(e).timestamp <= timestamp;
-        let find = || -> io::Result<Option<u64>> {
-            let search = lock(&self.indexes).time.search(&self.files, before)?;
-            let entry = search.finish(before)?.map(|e| TimeEntry::decode(&e));
-            let offset = entry.map_or(self.base_offset, |e| self.base_offset + i64::from(e.relative_offset));
-            self.index_entry(offset.max(starting_offset))?.map_or(Ok(None), |entry| self.confirm(entry))
-        };
-        Ok(find().map_err(|e| self.error(e))?.unwrap_or(0))
-    }
-
     /// Returns the aborted transactions of this segment.
     pub fn aborted(&self) -> Result<Arc<Vec<AbortedTxn>>, StorageError> {
         self.with_indexes(|ix, files| ix.txn.entries(files))
@@ -664,149 +545,6 @@ impl Drop for Segment {
     }
 }
 
-impl Indexes {
-    fn load_max_timestamp(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<TimestampOffset> {
-        if let Some(max) = self.max_timestamp {
-            return Ok(max);
-        }
-        let last = self.load_last_time(files, base_offset)?;
-        self.max_timestamp = Some(last);
-        Ok(last)
-    }
-
-    fn load_last_time(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<TimestampOffset> {
-        if let Some(last) = self.last_time {
-            return Ok(last);
-        }
-        let n = self.time.entries();
-        let last = if n == 0 {
-            TimestampOffset { timestamp: -1, offset: base_offset }
-        } else {
-            let entry = TimeEntry::decode(&self.time.entry(files, n - 1)?);
-            TimestampOffset { timestamp: entry.timestamp, offset: base_offset + i64::from(entry.relative_offset) }
-        };
-        self.last_time = Some(last);
-        Ok(last)
-    }
-
-    fn load_last_offset(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<i64> {
-        if let Some(last) = self.last_offset {
-            return Ok(last);
-        }
-        let n = self.offset.entries();
-        let last = if n == 0 {
-            base_offset
-        } else {
-            base_offset + i64::from(OffsetEntry::decode(&self.offset.entry(files, n - 1)?).relative_offset)
-        };
-        self.last_offset = Some(last);
-        Ok(last)
-    }
-
-    /// Reads the last entries. After that [`Self::observe`] and [`Self::add`] need no file.
-    pub fn load_last(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<()> {
-        self.load_max_timestamp(files, base_offset)?;
-        self.load_last_time(files, base_offset)?;
-        self.load_last_offset(files, base_offset)?;
-        Ok(())
-    }
-
-    /// Updates the largest timestamp with that of a batch.
-    pub fn observe(&mut self, files: &LogFiles, base_offset: i64, header: &BatchHeader) -> io::Result<()> {
-        if header.max_timestamp > self.load_max_timestamp(files, base_offset)?.timestamp {
-            self.max_timestamp =
-                Some(TimestampOffset { timestamp: header.max_timestamp, offset: header.last_offset() });
-        }
-        Ok(())
-    }
-
-    /// Adds an entry for the batch that ends at `last_offset` and starts at `position`, to both indexes.
-    pub fn add(&mut self, files: &LogFiles, base_offset: i64, last_offset: i64, position: u64) -> io::Result<()> {
-        let (Ok(relative_offset), Ok(position)) = (i32::try_from(last_offset - base_offset), i32::try_from(position))
-        else {
-            return Ok(());
-        };
-        if self.offset.entries() > 0 && last_offset <= self.load_last_offset(files, base_offset)? {
-            return Ok(());
-        }
-        let full = self.offset.push(OffsetEntry { relative_offset, position }.encode());
-        self.last_offset = Some(last_offset);
-        let time_full = self.add_time(files, base_offset)?;
-        // Pending entries that cannot be written stay pending; a roll or a clean shutdown tries again.
-        if full && !self.is_rebuilding {
-            let _ = self.offset.write_out(files);
-        }
-        if time_full && !self.is_rebuilding {
-            let _ = self.time.write_out(files);
-        }
-        Ok(())
-    }
-
-    /// Adds the largest timestamp to the time index if it has increased (`TimeIndex.maybeAppend`).
-    pub fn add_time(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<bool> {
-        let max = self.load_max_timestamp(files, base_offset)?;
-        let last = self.load_last_time(files, base_offset)?;
-        if max.timestamp <= last.timestamp {
-            return Ok(false);
-        }
-        let Ok(relative_offset) = i32::try_from(max.offset - base_offset) else { return Ok(false) };
-        self.last_time = Some(max);
-        Ok(self.time.push(TimeEntry { timestamp: max.timestamp, relative_offset }.encode()))
-    }
-
-    /// Finishes the indexes at a roll or a clean close: indexes the largest timestamp, and trims the files
-    /// (`onBecomeInactiveSegment`).
-    pub fn seal(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<()> {
-        self.is_rebuilding = false;
-        self.add_time(files, base_offset)?;
-        // Write the offset index last. As long as it is missing, startup rebuilds all three indexes.
-        self.txn.write_out(files)?;
-        self.time.trim(files)?;
-        self.offset.trim(files)
-    }
-
-    /// As [`Self::seal`]. On a full disk the entries stay in memory, and the next startup finds no files and rebuilds
-    /// them.
-    pub fn seal_unless_disk_full(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<()> {
-        match self.seal(files, base_offset) {
-            Err(error) if matches!(Failure::of(&error), Failure::Room) => {
-                let offsets = self.offset.all(files)?;
-                let times = self.time.all(files)?;
-                self.offset.withdraw(files, &offsets)?;
-                self.time.withdraw(files, &times)
-            }
-            sealed => sealed,
-        }
-    }
-
-    /// Forgets all offsets and times, to rebuild them.
-    pub fn reset(&mut self, files: &LogFiles) -> io::Result<()> {
-        self.max_timestamp = None;
-        self.last_offset = None;
-        self.last_time = None;
-        self.is_rebuilding = true;
-        self.offset.withdraw(files, &[])?;
-        self.time.withdraw(files, &[])
-    }
-
-    /// Drops entries at or above `offset` (`truncateTo` of the three indexes). The caller sets the largest timestamp.
-    pub fn truncate_to(&mut self, files: &LogFiles, base_offset: i64, offset: i64) -> io::Result<()> {
-        let keep = self
-            .offset
-            .partition_point(files, |e| base_offset + i64::from(OffsetEntry::decode(e).relative_offset) < offset)?;
-        self.offset.truncate(files, keep)?;
-        let keep = self
-            .time
-            .partition_point(files, |e| base_offset + i64::from(TimeEntry::decode(e).relative_offset) < offset)?;
-        self.time.truncate(files, keep)?;
-        self.txn.truncate_to(files, offset)?;
-        self.max_timestamp = None;
-        self.last_offset = None;
-        self.last_time = None;
-        Ok(())
-    }
-}
-
 /// See [`Segment::read_end`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SegmentEnd {
@@ -817,130 +555,6 @@ pub(crate) struct SegmentEnd {
     pub last: Option<BatchPosition>,
 }
 
-/// Walks the headers of a segment's batches, reading a few KiB at a time.
-#[derive(Debug)]
-pub(crate) struct HeaderScan<'a> {
-    segment: &'a Segment,
-    file: Arc<dyn File>,
-    position: u64,
-    limit: u64,
-    /// The offset after the last batch, and that batch's position.
-    next_offset: i64,
-    last: u64,
-    buffer: Vec<u8>,
-    buffer_start: u64,
-}
-
-/// The read size of a [`HeaderScan`].
-pub(crate) const SCAN_BYTES: usize = 4096;
-
 /// How far a reader searches for a batch after corruption. A longer corrupt range hides all batches up to the next
 /// index entry.
 const REACH: u64 = 16 << 20;
-
-impl HeaderScan<'_> {
-    /// Returns the next batch, or `None` at the limit. After [`ReadError::Corrupt`], the next call continues after the
-    /// corrupt range.
-    pub fn next(&mut self) -> Result<Option<BatchPosition>, ReadError> {
-        if self.position >= self.limit {
-            return Ok(None);
-        }
-        let position = self.position;
-        let mut stated_end = self.limit;
-        let reason = match self.header_at(position)? {
-            Ok(header) => {
-                let end = position + header.size_in_bytes() as u64;
-                if !self.segment.can_hold(header.last_offset()) {
-                    stated_end = end.min(self.limit);
-                    format!("offset {} is too far from the segment's start", header.last_offset())
-                } else if end <= self.limit {
-                    self.position = end;
-                    self.last = position;
-                    self.next_offset = header.next_offset();
-                    return Ok(Some(BatchPosition { header, position }));
-                } else {
-                    "a truncated batch".to_owned()
-                }
-            }
-            Err(error) => error.to_string(),
-        };
-        let from = (self.last, position);
-        let next = next_intact_batch(self.file.as_ref(), from, self.limit, self.next_offset, REACH);
-        self.position = next.map_err(|e| self.segment.error(e))?.unwrap_or(self.limit);
-        if self.position == position {
-            // The batch is intact, but its offset does not fit this segment.
-            self.last = position;
-            self.position = stated_end;
-        }
-        Err(self.segment.corrupt(position, reason))
-    }
-
-    /// As [`Self::next`], but skips corrupt ranges.
-    pub fn next_intact(&mut self) -> Result<Option<BatchPosition>, ReadError> {
-        loop {
-            match self.next() {
-                Err(ReadError::Corrupt { .. }) => {}
-                other => return other,
-            }
-        }
-    }
-
-    /// As [`Self::next`], but also returns the batch's bytes if it may be a transaction marker. A marker with a wrong
-    /// CRC is reported as corrupt.
-    pub fn next_with_marker(&mut self) -> Result<Option<(BatchHeader, Vec<u8>)>, ReadError> {
-        let Some(BatchPosition { header, position }) = self.next()? else { return Ok(None) };
-        if !may_be_marker(&header) {
-            return Ok(Some((header, Vec::new())));
-        }
-        let at = usize::try_from(position - self.buffer_start).unwrap_or(usize::MAX);
-        let bytes = match self.buffer.get(at..at.saturating_add(header.size_in_bytes())) {
-            Some(buffered) => verify_stored_crc(buffered).map(|()| buffered.to_vec()),
-            None => {
-                let loaded = BatchPosition { header, position }.load(&*self.file);
-                loaded.map_err(|e| self.segment.error(e))?.map(|batch| batch.bytes)
-            }
-        };
-        Ok(Some((header, bytes.map_err(|error| self.segment.corrupt(position, error.to_string()))?)))
-    }
-
-    /// As [`Self::next_with_marker`], but a batch that starts at or after `end` is reported as corrupt.
-    pub fn next_below(&mut self, end: i64) -> Result<Option<(BatchHeader, Vec<u8>)>, ReadError> {
-        let expected = self.next_offset;
-        match self.next_with_marker()? {
-            Some((header, _)) if header.base_offset >= end => {
-                self.next_offset = expected;
-                let reason = format!("offset {} in a segment that ends at {end}", header.base_offset);
-                Err(self.segment.corrupt(self.last, reason))
-            }
-            batch => Ok(batch),
-        }
-    }
-
-    fn header_at(&mut self, position: u64) -> Result<Result<BatchHeader, BatchError>, ReadError> {
-        // Fewer bytes may remain at the end of the file, because a legacy message can be shorter than a batch header.
-        let header_bytes = RECORD_BATCH_OVERHEAD.min(usize::try_from(self.limit - position).unwrap_or(usize::MAX));
-        let at = position.checked_sub(self.buffer_start).and_then(|at| usize::try_from(at).ok());
-        if let Some(bytes) = at.and_then(|at| self.buffer.get(at..)).filter(|bytes| bytes.len() >= header_bytes) {
-            return Ok(BatchHeader::parse_stored(bytes));
-        }
-        let want = SCAN_BYTES.min(usize::try_from(self.limit - position).unwrap_or(SCAN_BYTES));
-        self.buffer.resize(want, 0);
-        self.buffer_start = position;
-        let mut filled = 0;
-        while filled < header_bytes {
-            let rest = self.buffer.get_mut(filled..).unwrap_or(&mut []);
-            match self.file.read_at(rest, position + filled as u64).map_err(|e| self.segment.error(e))? {
-                0 => break,
-                n => filled += n,
-            }
-        }
-        self.buffer.truncate(filled);
-        Ok(BatchHeader::parse_stored(&self.buffer))
-    }
-}
-
-impl Segment {
-    pub fn corrupt(&self, position: u64, reason: String) -> ReadError {
-        ReadError::Corrupt { path: self.files.path(&self.log_name()), position, reason }
-    }
-}

@@ -4,21 +4,26 @@
 //! A read yields a *plan*: bytes that are in memory, or a range of a file, for the caller to send. A plan has no
 //! unchecked bytes (`segment_check`), and ends before a lost offset.
 
+mod list_offsets;
+mod plan;
+
+pub use list_offsets::TimestampAndOffset;
+pub(crate) use list_offsets::first_record;
+pub use plan::{FetchPlan, PlanPart};
+
 use super::compaction_report::CompactionReport;
 use super::epochs::{EpochCache, OffsetAndEpoch};
-use super::error::{ReadError, StorageError};
+use super::error::ReadError;
 use super::integrity::checked_ranges::Checked;
 use super::integrity::lost_offsets::LostOffsets;
 use super::integrity::manifest::DeletedPrefix;
 use super::integrity::segment_check::{CheckedLog, PIECE_BYTES, SegmentCheck};
-use super::reader::{BatchPosition, out_of_memory};
+use super::reader::BatchPosition;
 use super::segment::Segment;
 use super::tail::Tail;
 use super::txn_index::AbortedTxn;
-use bytes::{Bytes, BytesMut};
-use ottla_base::storage::File;
-use ottla_base::work_memory::{Denied, Reservation};
-use ottla_record::batch::{BatchError, BatchHeader, CrcCheck, RecordStream, legacy};
+use bytes::Bytes;
+use ottla_record::batch::BatchHeader;
 use smallvec::SmallVec;
 use std::ops::Range;
 use std::sync::Arc;
@@ -54,107 +59,6 @@ pub struct LogSnapshot {
     pub compaction: CompactionReport,
     /// The log's generation, which changes with each truncation.
     pub(super) generation: u64,
-}
-
-/// A piece of a fetch.
-#[derive(Clone, Debug)]
-pub enum PlanPart {
-    Bytes(Bytes),
-    FileRange { file: Arc<dyn File>, position: u64, len: u64 },
-}
-
-/// The result of a read. It starts with the batch that holds the fetch offset; the last batch may be partial.
-#[derive(Clone, Debug, Default)]
-pub struct FetchPlan {
-    pub parts: SmallVec<[PlanPart; 4]>,
-    /// Bytes of all parts.
-    pub size: u64,
-    /// Offset of the first batch's first record; the fetch offset when there is nothing.
-    pub base_offset: i64,
-    /// The base offset of the segment that was read.
-    pub segment_base_offset: i64,
-    /// The byte position in that segment at which the plan starts.
-    pub position: u64,
-    /// Whether even the first batch exceeds the size limit.
-    pub first_entry_incomplete: bool,
-}
-
-impl FetchPlan {
-    /// Returns the plan for `len` bytes, starting at byte `from`.
-    pub fn slice(&self, mut from: u64, mut len: u64) -> FetchPlan {
-        let mut slice = FetchPlan { position: self.position + from, parts: SmallVec::new(), size: 0, ..*self };
-        for part in &self.parts {
-            let part_len = match part {
-                PlanPart::Bytes(bytes) => bytes.len() as u64,
-                PlanPart::FileRange { len, .. } => *len,
-            };
-            let skipped = from.min(part_len);
-            let taken = len.min(part_len.saturating_sub(from));
-            from -= skipped;
-            len -= taken;
-            slice.size += taken;
-            slice.parts.push(match part {
-                _ if taken == 0 => continue,
-                PlanPart::Bytes(bytes) => PlanPart::Bytes(bytes.slice(skipped as usize..(skipped + taken) as usize)),
-                PlanPart::FileRange { file, position, .. } => {
-                    PlanPart::FileRange { file: Arc::clone(file), position: position + skipped, len: taken }
-                }
-            });
-        }
-        slice
-    }
-
-    /// Reads all parts into memory.
-    pub fn read_all(&self) -> Result<Bytes, StorageError> {
-        if let [PlanPart::Bytes(bytes)] = self.parts.as_slice() {
-            return Ok(bytes.clone());
-        }
-        let mut out = BytesMut::with_capacity(usize::try_from(self.size).unwrap_or(0));
-        for part in &self.parts {
-            match part {
-                PlanPart::Bytes(bytes) => out.extend_from_slice(bytes),
-                PlanPart::FileRange { file, position, len } => {
-                    let at = out.len();
-                    out.resize(at + usize::try_from(*len).unwrap_or(0), 0);
-                    let target = out.get_mut(at..).unwrap_or(&mut []);
-                    file.read_exact_at(target, *position).map_err(|e| StorageError::new("segment", e))?;
-                }
-            }
-        }
-        Ok(out.freeze())
-    }
-
-    /// As [`FetchPlan::read_all`], but first reserves the memory, for which it may wait.
-    #[doc(hidden)]
-    pub fn read_reserved(&self) -> Result<(Bytes, Reservation), StorageError> {
-        let memory = Reservation::new(usize::try_from(self.size).unwrap_or(usize::MAX));
-        let memory = memory.map_err(|denied| StorageError::new("segment", out_of_memory(denied)))?;
-        Ok((self.read_all()?, memory))
-    }
-
-    /// Checks the CRC of the first batch in pieces, and returns its header.
-    pub(super) fn verify_batch(&self) -> Result<Result<BatchHeader, BatchError>, StorageError> {
-        let header = match BatchHeader::parse_stored(&self.slice(0, HEADER_BYTES).read_all()?) {
-            Ok(header) => header,
-            Err(error) => return Ok(Err(error)),
-        };
-        let batch = self.slice(0, header.size_in_bytes() as u64);
-        let mut check = CrcCheck::new(&header);
-        for at in (0..batch.size).step_by(PIECE_BYTES) {
-            check.update(&batch.slice(at, PIECE_BYTES as u64).read_all()?);
-        }
-        Ok(check.finish().map(|()| header))
-    }
-}
-
-/// An offset that was looked up by its time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TimestampAndOffset {
-    /// The record's timestamp, or -1 for lookups for which Kafka returns none.
-    pub timestamp: i64,
-    pub offset: i64,
-    /// The epoch of its batch, if known.
-    pub leader_epoch: Option<i32>,
 }
 
 /// How a read treats bytes that have not been checked yet.
@@ -608,120 +512,6 @@ impl LogSnapshot {
     pub fn end_offset_for_epoch(&self, epoch: i32) -> Option<OffsetAndEpoch> {
         self.epochs.end_offset_for(epoch, self.log_end_offset)
     }
-
-    /// Returns the log start offset and its epoch (ListOffsets with timestamp -2).
-    pub fn earliest(&self) -> TimestampAndOffset {
-        let epoch = self.epochs.earliest().filter(|e| e.start_offset <= self.log_start_offset).map(|e| e.epoch);
-        TimestampAndOffset { timestamp: -1, offset: self.log_start_offset, leader_epoch: epoch }
-    }
-
-    /// Returns an offset with its epoch, as ListOffsets returns it for tiered storage.
-    pub fn with_epoch(&self, offset: i64) -> TimestampAndOffset {
-        TimestampAndOffset { timestamp: -1, offset, leader_epoch: self.epochs.epoch_for_offset(offset) }
-    }
-
-    /// Returns the log end offset and the latest epoch (a follower's ListOffsets with timestamp -1).
-    pub fn latest(&self) -> TimestampAndOffset {
-        TimestampAndOffset { timestamp: -1, offset: self.log_end_offset, leader_epoch: self.epochs.latest_epoch() }
-    }
-
-    /// Returns the first record at or after `timestamp` (ListOffsets with a time). `None` when there is none.
-    pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<TimestampAndOffset>, ReadError> {
-        let mut found = None;
-        for check in (0..self.segments.len()).map(|index| self.segment_check(index)) {
-            // Skip empty segments, whose largest timestamp would be the file's modification time.
-            if check.size == 0 || check.segment.largest_timestamp()? < timestamp {
-                continue;
-            }
-            let start = check.segment.position_for_timestamp(timestamp, self.log_start_offset)?;
-            found = self.find_record(
-                &check,
-                start,
-                |header| header.max_timestamp >= timestamp,
-                |offset, time| time >= timestamp && offset >= self.log_start_offset,
-            )?;
-            if found.is_none() {
-                // According to the time index such a record exists, so it may be lost.
-                self.fail_if_lost(check.segment.base_offset.max(self.log_start_offset)..check.bound)?;
-            }
-            break;
-        }
-        self.fail_if_lost_before(found.map_or(self.log_end_offset, |found| found.offset))?;
-        Ok(found)
-    }
-
-    /// Fails if no record lies between a lost offset and `offset`: the record that a search wants may be a lost one.
-    fn fail_if_lost_before(&self, offset: i64) -> Result<(), ReadError> {
-        let mut from = self.local_start_offset;
-        let mut last = None;
-        while let Some(lost) = self.first_lost(from..offset).filter(|_| from < offset) {
-            from = lost.end;
-            last = Some(lost);
-        }
-        let Some(lost) = last else { return Ok(()) };
-        let has_record = from < offset && self.read(from, 1, offset, true)?.size > 0;
-        if has_record { Ok(()) } else { Err(self.lost_error(lost)) }
-    }
-
-    /// Returns the first record with the largest timestamp (ListOffsets -3). `None` for a log without timestamps.
-    pub fn max_timestamp_offset(&self) -> Result<Option<TimestampAndOffset>, ReadError> {
-        let mut best: Option<(usize, i64, i64)> = None;
-        for (index, segment) in self.segments.iter().enumerate() {
-            let max = segment.max_timestamp()?;
-            if best.is_none_or(|(_, timestamp, _)| max.timestamp > timestamp) {
-                best = Some((index, max.timestamp, max.offset));
-            }
-        }
-        let Some((index, timestamp, offset)) = best else { return Ok(None) };
-        let check = self.segment_check(index);
-        let mut found = None;
-        if check.size > 0 {
-            let start = check.segment.position_of(offset, check.size)?.unwrap_or(0);
-            found = self.find_record(&check, start, |h| h.max_timestamp == timestamp, |_, time| time == timestamp)?;
-        }
-        if found.is_none() {
-            self.fail_if_lost(offset.max(self.log_start_offset)..check.bound)?;
-        }
-        // The newest records may be lost.
-        self.fail_if_lost_before(self.log_end_offset)?;
-        Ok(found)
-    }
-
-    fn find_record(
-        &self,
-        check: &SegmentCheck<'_>,
-        start: u64,
-        batch_matches: impl Fn(&BatchHeader) -> bool,
-        record_matches: impl Fn(i64, i64) -> bool,
-    ) -> Result<Option<TimestampAndOffset>, ReadError> {
-        let segment = check.segment;
-        let mut scan = segment.scan(start, check.size)?;
-        while let Some(batch) = scan.next_intact()? {
-            if !batch_matches(&batch.header) {
-                continue;
-            }
-            // Also check the skipped batches, because a corrupt timestamp may have hidden a match.
-            check.check(start..batch.position + 1)?;
-            if segment
-                .checked()
-                .corruption_from(batch.position)
-                .is_some_and(|corruption| corruption.start <= batch.position)
-            {
-                continue;
-            }
-            let loaded = segment.log_file().and_then(|file| batch.load(&*file)).map_err(|e| segment.error(e))?;
-            match loaded.and_then(|loaded| first_record(&batch.header, &loaded.bytes, &record_matches)) {
-                Ok(None) => {}
-                Ok(found) => return Ok(found),
-                Err(BatchError::TooLarge { limit }) => {
-                    return Err(segment.error(out_of_memory(Denied::TooLarge { limit_bytes: limit })).into());
-                }
-                Err(error) => return Err(segment.corrupt(batch.position, error.to_string())),
-            }
-        }
-        check.check(start..check.size)?;
-        Ok(None)
-    }
 }
 
 impl LogSnapshot {
@@ -780,27 +570,4 @@ impl LogSnapshot {
         }
         Ok(self.fail_if_lost(offsets)?)
     }
-}
-
-/// Returns the first record of a stored batch whose offset and timestamp match.
-pub(crate) fn first_record(
-    stored: &BatchHeader,
-    batch: &[u8],
-    matches: &dyn Fn(i64, i64) -> bool,
-) -> Result<Option<TimestampAndOffset>, BatchError> {
-    let upgraded = stored.is_legacy().then(|| legacy::upgrade(batch, usize::MAX)).transpose()?;
-    let batch = upgraded.as_deref().unwrap_or(batch);
-    let header = BatchHeader::parse(batch)?;
-    // Records are streamed, so batches that Kafka accepted above this broker's size limit can be searched too.
-    let mut records = RecordStream::new(batch, usize::MAX)?;
-    while let Some(record) = records.next_meta() {
-        let record = record?;
-        let offset = header.record_offset(record.offset_delta);
-        let timestamp = header.record_timestamp(record.timestamp_delta);
-        if matches(offset, timestamp) {
-            let epoch = header.partition_leader_epoch;
-            return Ok(Some(TimestampAndOffset { timestamp, offset, leader_epoch: (epoch >= 0).then_some(epoch) }));
-        }
-    }
-    Ok(None)
 }

@@ -5,9 +5,9 @@
 //! its last five batches, among which duplicates are detected.
 
 use super::super::files::{LogFiles, SNAPSHOT_SUFFIX, file_name};
+use super::snapshots::{decode_snapshot, remove_snapshot};
 use super::{
     BatchMetadata, CompletedTxn, NUM_BATCHES_TO_RETAIN, Pending, ProducerStateEntry, ProducerStateManager, UNDATED,
-    decode_snapshot, remove_snapshot,
 };
 use ottla_base::storage::Failure;
 use ottla_record::batch::BatchHeader;

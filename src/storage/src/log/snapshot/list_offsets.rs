@@ -1,0 +1,159 @@
+//! The lookups of ListOffsets: the ends of a log, and its records by timestamp.
+//!
+//! A search fails if the record that it wants may be a lost one.
+
+use super::LogSnapshot;
+use crate::log::error::ReadError;
+use crate::log::integrity::segment_check::SegmentCheck;
+use crate::log::reader::out_of_memory;
+use ottla_base::work_memory::Denied;
+use ottla_record::batch::{BatchError, BatchHeader, RecordStream, legacy};
+
+/// An offset that was looked up by its time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TimestampAndOffset {
+    /// The record's timestamp, or -1 for lookups for which Kafka returns none.
+    pub timestamp: i64,
+    pub offset: i64,
+    /// The epoch of its batch, if known.
+    pub leader_epoch: Option<i32>,
+}
+
+impl LogSnapshot {
+    /// Returns the log start offset and its epoch (ListOffsets with timestamp -2).
+    pub fn earliest(&self) -> TimestampAndOffset {
+        let epoch = self.epochs.earliest().filter(|e| e.start_offset <= self.log_start_offset).map(|e| e.epoch);
+        TimestampAndOffset { timestamp: -1, offset: self.log_start_offset, leader_epoch: epoch }
+    }
+
+    /// Returns an offset with its epoch, as ListOffsets returns it for tiered storage.
+    pub fn with_epoch(&self, offset: i64) -> TimestampAndOffset {
+        TimestampAndOffset { timestamp: -1, offset, leader_epoch: self.epochs.epoch_for_offset(offset) }
+    }
+
+    /// Returns the log end offset and the latest epoch (a follower's ListOffsets with timestamp -1).
+    pub fn latest(&self) -> TimestampAndOffset {
+        TimestampAndOffset { timestamp: -1, offset: self.log_end_offset, leader_epoch: self.epochs.latest_epoch() }
+    }
+
+    /// Returns the first record at or after `timestamp` (ListOffsets with a time). `None` when there is none.
+    pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<TimestampAndOffset>, ReadError> {
+        let mut found = None;
+        for check in (0..self.segments.len()).map(|index| self.segment_check(index)) {
+            // Skip empty segments, whose largest timestamp would be the file's modification time.
+            if check.size == 0 || check.segment.largest_timestamp()? < timestamp {
+                continue;
+            }
+            let start = check.segment.position_for_timestamp(timestamp, self.log_start_offset)?;
+            found = self.find_record(
+                &check,
+                start,
+                |header| header.max_timestamp >= timestamp,
+                |offset, time| time >= timestamp && offset >= self.log_start_offset,
+            )?;
+            if found.is_none() {
+                // According to the time index such a record exists, so it may be lost.
+                self.fail_if_lost(check.segment.base_offset.max(self.log_start_offset)..check.bound)?;
+            }
+            break;
+        }
+        self.fail_if_lost_before(found.map_or(self.log_end_offset, |found| found.offset))?;
+        Ok(found)
+    }
+
+    /// Fails if no record lies between a lost offset and `offset`: the record that a search wants may be a lost one.
+    fn fail_if_lost_before(&self, offset: i64) -> Result<(), ReadError> {
+        let mut from = self.local_start_offset;
+        let mut last = None;
+        while let Some(lost) = self.first_lost(from..offset).filter(|_| from < offset) {
+            from = lost.end;
+            last = Some(lost);
+        }
+        let Some(lost) = last else { return Ok(()) };
+        let has_record = from < offset && self.read(from, 1, offset, true)?.size > 0;
+        if has_record { Ok(()) } else { Err(self.lost_error(lost)) }
+    }
+
+    /// Returns the first record with the largest timestamp (ListOffsets -3). `None` for a log without timestamps.
+    pub fn max_timestamp_offset(&self) -> Result<Option<TimestampAndOffset>, ReadError> {
+        let mut best: Option<(usize, i64, i64)> = None;
+        for (index, segment) in self.segments.iter().enumerate() {
+            let max = segment.max_timestamp()?;
+            if best.is_none_or(|(_, timestamp, _)| max.timestamp > timestamp) {
+                best = Some((index, max.timestamp, max.offset));
+            }
+        }
+        let Some((index, timestamp, offset)) = best else { return Ok(None) };
+        let check = self.segment_check(index);
+        let mut found = None;
+        if check.size > 0 {
+            let start = check.segment.position_of(offset, check.size)?.unwrap_or(0);
+            found = self.find_record(&check, start, |h| h.max_timestamp == timestamp, |_, time| time == timestamp)?;
+        }
+        if found.is_none() {
+            self.fail_if_lost(offset.max(self.log_start_offset)..check.bound)?;
+        }
+        // The newest records may be lost.
+        self.fail_if_lost_before(self.log_end_offset)?;
+        Ok(found)
+    }
+
+    fn find_record(
+        &self,
+        check: &SegmentCheck<'_>,
+        start: u64,
+        batch_matches: impl Fn(&BatchHeader) -> bool,
+        record_matches: impl Fn(i64, i64) -> bool,
+    ) -> Result<Option<TimestampAndOffset>, ReadError> {
+        let segment = check.segment;
+        let mut scan = segment.scan(start, check.size)?;
+        while let Some(batch) = scan.next_intact()? {
+            if !batch_matches(&batch.header) {
+                continue;
+            }
+            // Also check the skipped batches, because a corrupt timestamp may have hidden a match.
+            check.check(start..batch.position + 1)?;
+            if segment
+                .checked()
+                .corruption_from(batch.position)
+                .is_some_and(|corruption| corruption.start <= batch.position)
+            {
+                continue;
+            }
+            let loaded = segment.log_file().and_then(|file| batch.load(&*file)).map_err(|e| segment.error(e))?;
+            match loaded.and_then(|loaded| first_record(&batch.header, &loaded.bytes, &record_matches)) {
+                Ok(None) => {}
+                Ok(found) => return Ok(found),
+                Err(BatchError::TooLarge { limit }) => {
+                    return Err(segment.error(out_of_memory(Denied::TooLarge { limit_bytes: limit })).into());
+                }
+                Err(error) => return Err(segment.corrupt(batch.position, error.to_string())),
+            }
+        }
+        check.check(start..check.size)?;
+        Ok(None)
+    }
+}
+
+/// Returns the first record of a stored batch whose offset and timestamp match.
+pub(crate) fn first_record(
+    stored: &BatchHeader,
+    batch: &[u8],
+    matches: &dyn Fn(i64, i64) -> bool,
+) -> Result<Option<TimestampAndOffset>, BatchError> {
+    let upgraded = stored.is_legacy().then(|| legacy::upgrade(batch, usize::MAX)).transpose()?;
+    let batch = upgraded.as_deref().unwrap_or(batch);
+    let header = BatchHeader::parse(batch)?;
+    // Records are streamed, so batches that Kafka accepted above this broker's size limit can be searched too.
+    let mut records = RecordStream::new(batch, usize::MAX)?;
+    while let Some(record) = records.next_meta() {
+        let record = record?;
+        let offset = header.record_offset(record.offset_delta);
+        let timestamp = header.record_timestamp(record.timestamp_delta);
+        if matches(offset, timestamp) {
+            let epoch = header.partition_leader_epoch;
+            return Ok(Some(TimestampAndOffset { timestamp, offset, leader_epoch: (epoch >= 0).then_some(epoch) }));
+        }
+    }
+    Ok(None)
+}
