@@ -266,6 +266,15 @@ fn at_start_finds_the_records_of_the_nodes_own_declarations() {
 }
 
 #[test]
+fn chaos_still_takes_requests_without_a_version_or_an_offset() {
+    use ottla_chaos::{Action, Recorder, Sender, Trigger};
+    assert!(!Sender { software: "kgo", correlation_id: 1 }.recovers_from(Trigger::Commit, Action::Disconnect));
+    let (mut recorder, partition) = (Recorder::default(), serde_json::from_str(r#"{"topic": "t", "index": 0}"#));
+    recorder.on_offset_fetched("billing", "c", partition.unwrap(), 1);
+    assert!(format!("{:?}", recorder.history()).contains("billing"));
+}
+
+#[test]
 fn chaos_groups_still_guess_the_reset_policy() {
     let mut groups = ottla_chaos::Groups::default();
     let partition = serde_json::from_str(r#"{"topic": "t", "index": 0}"#).unwrap();

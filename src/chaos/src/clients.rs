@@ -21,7 +21,7 @@ pub struct Sender<'a> {
 }
 
 impl Sender<'_> {
-    /// Like [`Sender::recovers_from`], but also knows the clients that only their request's version identifies.
+    /// Whether the client's library handles the action. Some libraries are identified only by the request's version.
     #[doc(hidden)]
     pub fn recovers_at_version(self, api_version: i16, trigger: Trigger, action: Action) -> bool {
         match (self.software, trigger, api_version) {
@@ -40,11 +40,11 @@ impl Sender<'_> {
             // After a failed EndTxn, KafkaJS can neither repeat it, nor abort, nor begin another transaction. Fencing is
             // fatal for every client, and happens only on request.
             ("", Trigger::EndTransaction, KAFKAJS_END_TXN_VERSION) => matches!(action, Action::Delay | Action::Fence),
-            _ => self.recovers_from(trigger, action),
+            _ => self.named_client_recovers(trigger, action),
         }
     }
 
-    pub fn recovers_from(self, trigger: Trigger, action: Action) -> bool {
+    pub(crate) fn named_client_recovers(self, trigger: Trigger, action: Action) -> bool {
         let closes = closes(action);
         if self.software == FRANZ_GO {
             // It takes a connection that closes at its first request for a missing SASL configuration, and numbers each
@@ -95,7 +95,7 @@ mod tests {
     #[test]
     fn only_the_mishandled_cases_are_left_out() {
         let recovers = |software, correlation_id, trigger| {
-            Sender { software, correlation_id }.recovers_from(trigger, Action::LoseResponse)
+            Sender { software, correlation_id }.named_client_recovers(trigger, Action::LoseResponse)
         };
         assert!(!recovers("kgo", 1, Trigger::Commit) && recovers("kgo", 2, Trigger::Commit));
         assert!(!recovers("confluent-kafka-python", 9, Trigger::TransactionalProduce));

@@ -14,6 +14,7 @@
 //! - Every table is bounded. A full one forgets entries, which can cost a fault or a line of the report.
 
 mod clients;
+mod compat;
 mod deliveries;
 #[doc(hidden)]
 pub mod evictions;

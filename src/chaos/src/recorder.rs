@@ -169,11 +169,6 @@ impl Recorder {
         self.on_dropped(dropped.map(|it| it.at));
     }
 
-    /// Notes that a client has asked for a group's offset, without saying which offset it got.
-    pub fn on_offset_fetched(&mut self, group: &str, client_id: &str, partition: TopicPartition, now_ms: i64) {
-        self.on_resuming(group, client_id, (partition, None), now_ms);
-    }
-
     /// Notes the committed offset that a client has read. Only the first read after a rebalance counts, because
     /// applications also poll their offsets.
     #[doc(hidden)]

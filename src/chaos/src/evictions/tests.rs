@@ -23,7 +23,7 @@ impl Cluster {
     fn join(&mut self, group: &str) -> &mut Cluster {
         let now_ms = self.tick();
         self.coordinator.on_joining(group, 0, now_ms);
-        self.coordinator.on_offset_fetched(group, "c", orders(0), now_ms);
+        self.coordinator.on_resuming(group, "c", (orders(0), None), now_ms);
         self
     }
 

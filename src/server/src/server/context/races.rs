@@ -81,7 +81,13 @@ impl<'a> Racing<'a> {
         let sender = Sender { software, correlation_id: self.context.header.correlation_id };
         let trigger = if batch.is_transactional() { Trigger::TransactionalProduce } else { Trigger::IdempotentProduce };
         // With `acks=0`, the records would be lost.
-        if acks == 0 || !sender.recovers_from(trigger, Action::Error(KafkaError::NotLeaderOrFollower)) {
+        if acks == 0
+            || !sender.recovers_at_version(
+                self.context.version(),
+                trigger,
+                Action::Error(KafkaError::NotLeaderOrFollower),
+            )
+        {
             self.races.lock().on_topic_seen(topic);
             return Ok(());
         }
