@@ -1,6 +1,7 @@
 //! `--strict --chaos`, with one kind of race at a time.
 //!
-//! The seed spares some changes, and a race expires if the machine stalls. So a test repeats its change until it loses.
+//! The seed spares some changes, so a test repeats its change until it loses. The fixture raises the waits, and with them
+//! the time for which a race waits for its first requests.
 
 use super::*;
 use crate::client::Client;
@@ -17,11 +18,13 @@ const TOPIC: i8 = 2;
 const SIZE_LIMIT: &str = "max.message.bytes";
 
 fn with_races(kinds: &str, settings: &[&str]) -> Controlled {
-    Controlled::of(settings, |options| {
-        options.environment.push(("OTTLA_STRICT".into(), "1".into()));
-        options.chaos = Some(Settings { seed: 1, kinds: kinds.parse().unwrap() });
-        options.topics = vec!["seeded:1".into()];
-    })
+    Controlled::of(settings, |options| enable_races(options, 1, kinds))
+}
+
+fn enable_races(options: &mut Options, seed: u32, kinds: &str) {
+    options.environment.push(("OTTLA_STRICT".into(), "1".into()));
+    options.chaos = Some(Settings { seed, kinds: kinds.parse().unwrap() });
+    options.topics = vec!["seeded:1".into()];
 }
 
 fn start(kinds: &str) -> (Controlled, Client) {
@@ -54,7 +57,27 @@ fn write(client: &mut Client, topic: &str) -> i16 {
 fn assert_reported(node: &Controlled, kind: &str, hint: &str) {
     let report = node.call("GET", "/control/chaos", json!({}));
     assert_eq!(json!([report["kinds"], report["faults"][0]["kind"]]), json!([[kind], kind]), "{report}");
-    assert!(report["text"].as_str().unwrap().contains(hint), "{report}");
+    assert!(
+        [hint, " ms after the change: "].iter().all(|it| report["text"].as_str().unwrap().contains(it)),
+        "{report}"
+    );
+}
+
+#[test]
+fn a_client_that_pauses_after_a_change_loses_no_race() {
+    let node = Controlled::of(&[], |options| {
+        keep_default_waits(options);
+        enable_races(options, 1, "races");
+    });
+    let mut client = node.broker.connect();
+    for topic in ["a", "b", "c", "d", "e"] {
+        create(&mut client, topic, 1, &[]);
+        let metadata = &node.broker.node().unwrap().node().metadata;
+        wait_for("the topic", || metadata.image().topic(topic).is_some());
+        // The pause is what is tested. A stalled machine only lengthens it.
+        std::thread::sleep(std::time::Duration::from_millis(300));
+        assert_eq!(list_offsets(&mut client, topic, &[(0, -1)])[0].error_code, 0);
+    }
 }
 
 #[test]
@@ -188,9 +211,13 @@ fn the_next_transaction_is_too_early() {
     assert_eq!(client.call(&add, 3).error_code, 0);
     wait_for("a lost race", || {
         assert_eq!(client.call(&end, 3).error_code, 0);
-        client.call(&add, 3).error_code == KafkaError::ConcurrentTransactions.code()
+        // Strict mode returns the same error without a race, so only the report tells them apart.
+        let error = client.call(&add, 3).error_code;
+        let has_lost = node.call("GET", "/control/chaos", json!({}))["count"] != 0;
+        assert!(!has_lost || error == KafkaError::ConcurrentTransactions.code(), "{error}");
+        wait_for("the markers", || client.call(&add, 3).error_code == 0);
+        has_lost
     });
-    wait_for("the markers", || client.call(&add, 3).error_code == 0);
     assert_reported(&node, "late-markers", "before the previous one was complete");
 }
 

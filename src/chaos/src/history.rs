@@ -159,13 +159,17 @@ pub struct LostRace {
     pub resource: Option<Name>,
     /// The name of the error, or `None` for an outdated response.
     pub error: Option<String>,
+    /// The time from the change until the request arrived. Earlier releases do not send it.
+    #[serde(default)]
+    pub after_ms: Option<u64>,
 }
 
 impl fmt::Display for LostRace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let LostRace { race, api, client_id, resource, error } = self;
+        let LostRace { race, api, client_id, resource, error, after_ms } = self;
         let resource = resource.as_ref().map(|name| format!(" for {name}")).unwrap_or_default();
-        write!(f, "{}: {api}{resource} from client {client_id:?}: ", race.name())?;
+        let after = after_ms.map(|ms| format!(", {ms} ms after the change")).unwrap_or_default();
+        write!(f, "{}: {api}{resource} from client {client_id:?}{after}: ", race.name())?;
         match error {
             Some(error) => write!(f, "it failed with {error}"),
             None => f.write_str("the response did not show the change yet"),

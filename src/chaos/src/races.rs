@@ -3,8 +3,8 @@
 //! Kafka responds to a change before its brokers have applied it, so a client's next request can arrive too early.
 //! `scripts/compat races --target kafka` measures what such requests get.
 //!
-//! A race waits for the first requests that depend on the change, so that a slow machine does not hide it. It ends
-//! shortly after them, and at the latest `LIFETIME_MS` after the change.
+//! A race waits for the first requests that depend on the change, and ends shortly after them. Without them, it ends
+//! after a few times Kafka's longest lag, so that a program that is stable on Kafka is stable here.
 //!
 //! Invariant: a node never goes back. Kafka applies changes in order, so only the latest one can be late, and a request
 //! that sees its effect ends the race.
@@ -15,7 +15,6 @@ use ottla_base::rng::Rng;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-const LIFETIME_MS: u64 = 2000;
 /// How long a race outlasts the requests that it has waited for. This is below the default backoff of clients.
 const TAIL_MS_MIN: u64 = 10;
 const TAIL_MS_MAX: u64 = 60;
@@ -75,6 +74,8 @@ pub struct Lost {
     pub topic: Option<String>,
     /// With `None`, the request gets the state before the change.
     pub error: Option<KafkaError>,
+    /// The time from the change until the request arrived.
+    pub after_ms: u64,
     /// Whether the race has waited for this request. The report leaves out the immediate retries that follow.
     pub is_reported: bool,
 }
@@ -83,6 +84,7 @@ pub struct Lost {
 #[derive(Debug)]
 pub struct Races<T> {
     settings: Settings,
+    lifetime_ms_min: u64,
     counts: BTreeMap<Race, Count>,
     metadata: Option<(Window, Change, T)>,
     coordinators: [Option<Window>; 2],
@@ -107,12 +109,21 @@ struct Window {
     stage: Stage,
     awaited_requests: u8,
     tail_ms: u64,
+    start_ms: u64,
     end_ms: u64,
 }
 
 impl<T> Races<T> {
-    pub fn new(settings: Settings) -> Races<T> {
-        Races { settings, counts: BTreeMap::new(), metadata: None, coordinators: [None, None], markers: None }
+    /// `lifetime_ms_min` is 0, except in Ottla's own tests, which must not miss a race on a stalled machine.
+    pub fn new(settings: Settings, lifetime_ms_min: u64) -> Races<T> {
+        Races {
+            settings,
+            lifetime_ms_min,
+            counts: BTreeMap::new(),
+            metadata: None,
+            coordinators: [None, None],
+            markers: None,
+        }
     }
 
     /// Ends the previous change's race, and may begin one for this change.
@@ -222,7 +233,7 @@ impl<T> Races<T> {
     }
 
     pub fn end_all(&mut self) {
-        *self = Races { counts: std::mem::take(&mut self.counts), ..Races::new(self.settings) };
+        *self = Races { counts: std::mem::take(&mut self.counts), ..Races::new(self.settings, self.lifetime_ms_min) };
     }
 
     /// Starts counting again, for the next test.
@@ -244,7 +255,19 @@ impl<T> Races<T> {
         let mut rng = Rng::from_seed((count.since_startup << 8) | race as u64);
         let (stage, awaited_requests) = CHOICES[((rng.below(choices) + seed) % choices) as usize]?;
         let tail_ms = TAIL_MS_MIN + Rng::from_seed(rng.next_u64() ^ seed).below(TAIL_MS_MAX - TAIL_MS_MIN + 1);
-        Some(Window { stage, awaited_requests, tail_ms, end_ms: now_ms.saturating_add(LIFETIME_MS) })
+        let end_ms = now_ms.saturating_add(lifetime_ms(race).max(self.lifetime_ms_min));
+        Some(Window { stage, awaited_requests, tail_ms, start_ms: now_ms, end_ms })
+    }
+}
+
+/// How long a race waits for a request. The comments give the longest lags of Kafka 4.4.0 on a very busy machine.
+fn lifetime_ms(race: Race) -> u64 {
+    match race {
+        Race::Acl => 100,                                    // 32 ms
+        Race::Deletion => 150,                               // 48 ms
+        Race::Topic | Race::Partition | Race::Config => 250, // 91 ms
+        Race::Markers => 400,                                // 327 ms
+        Race::Coordinator => 2000,                           // 2.6 s
     }
 }
 
@@ -271,7 +294,8 @@ impl Window {
                 self.end_ms = self.end_ms.min(arrival.received_ms.saturating_add(self.tail_ms));
             }
         }
-        Some(Lost { race, topic: topic.map(str::to_owned), error, is_reported })
+        let after_ms = arrival.received_ms.saturating_sub(self.start_ms);
+        Some(Lost { race, topic: topic.map(str::to_owned), error, after_ms, is_reported })
     }
 }
 

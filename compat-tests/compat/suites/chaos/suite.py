@@ -114,7 +114,8 @@ def four_groups(seed: int, case: Case) -> None:
 
 def races(count: int, case: Case) -> None:
     flags = ["--strict", "--chaos-only=races", f"--nodes={count}", *FIVE_SEEDS]
-    outcome = ottla_run(case, flags, python(FOLDER / "polling_admin.py"))
+    # A race would otherwise end before a stalled client has sent its request.
+    outcome = ottla_run(case, flags, python(FOLDER / "polling_admin.py"), OTTLA_TEST_WAIT_MS_MIN="25000")
     missed = [step for step in RACED_STEPS if f"too early: {step}" not in outcome.output]
     failure = outcome.failure() or (f"no seed delayed these steps: {', '.join(missed)}" if missed else None)
     check(case, "polling passes five seeds, and single attempts do not", outcome, failure)

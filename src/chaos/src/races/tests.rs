@@ -14,7 +14,7 @@ fn change(topic: &str, change: TopicChange) -> Change {
 }
 
 fn node(seed: u32, kinds: &str) -> Races<()> {
-    Races::new(Settings { seed, kinds: kinds.parse().unwrap() })
+    Races::new(Settings { seed, kinds: kinds.parse().unwrap() }, 0)
 }
 
 /// Returns a node for each of five seeds, on which the topic "t" changed at time 0.
@@ -49,7 +49,7 @@ fn five_seeds_give_a_slow_client_each_of_kafkas_responses() {
         (TopicChange::Deleted, write(0, 1), &["new"]),
     ];
     for (change, access, expected) in cases {
-        let responses = nodes_after(change.clone()).map(|mut node| response(&mut node, access, LIFETIME_MS - 1));
+        let responses = nodes_after(change.clone()).map(|mut node| response(&mut node, access, 149));
         assert_eq!(Vec::from_iter(BTreeSet::from_iter(responses)), expected, "{change:?}, {access:?}");
     }
 }
@@ -59,7 +59,37 @@ fn the_third_attempt_and_a_late_first_attempt_succeed() {
     for mut node in nodes_after(TopicChange::Created) {
         assert_eq!([0, 80, 160].map(|ms| response(&mut node, READ, ms))[2], "new");
     }
-    assert!(nodes_after(TopicChange::Created).all(|mut node| response(&mut node, READ, LIFETIME_MS) == "new"));
+    assert!(nodes_after(TopicChange::Created).all(|mut node| response(&mut node, READ, 250) == "new"));
+}
+
+#[test]
+fn each_kind_ends_in_its_own_time_unless_a_test_has_raised_it() {
+    let acls = || Change { has_acls: true, ..Change::default() };
+    let cases = [
+        (Access::Acls, 100),
+        (Access::Topic("t"), 150),
+        (READ, 250),
+        (Access::NextTransaction("x"), 400),
+        (Access::Coordinator(Coordinator::Group), 2000),
+    ];
+    for (access, lifetime_ms) in cases {
+        let lost_after = |lifetime_ms_min, after_ms: u64| {
+            (1..=5).find_map(|seed| {
+                let mut node = Races::new(Settings { seed, kinds: "races".parse().unwrap() }, lifetime_ms_min);
+                match access {
+                    Access::Acls => node.on_change(acls(), (), 7),
+                    Access::Topic(_) => node.on_change(change("t", TopicChange::Deleted), (), 7),
+                    Access::NextTransaction(id) => node.on_transaction_ended(id, 7),
+                    Access::Coordinator(coordinator) => node.on_coordinator_created(coordinator, 7),
+                    _ => node.on_change(change("t", TopicChange::Created), (), 7),
+                }
+                Some(node.on_access(access, Arrival { received_ms: 7 + after_ms, has_lost: false })?.after_ms)
+            })
+        };
+        assert_eq!(lost_after(0, lifetime_ms - 1), Some(lifetime_ms - 1), "{access:?}");
+        assert_eq!(lost_after(0, lifetime_ms), None, "{access:?}");
+        assert_eq!(lost_after(25_000, 20_000), Some(20_000), "{access:?}");
+    }
 }
 
 #[test]
@@ -69,7 +99,7 @@ fn the_parts_of_a_request_count_once() {
         let has_lost = response(&mut node, READ, 0) != "new";
         let part = node.on_access(READ, Arrival { received_ms: 0, has_lost });
         assert_eq!(part.map(|lost| lost.is_reported), has_lost.then_some(false));
-        second_losses += u32::from(response(&mut node, READ, 1000) != "new");
+        second_losses += u32::from(response(&mut node, READ, 200) != "new");
     }
     assert_eq!(second_losses, 2);
 }

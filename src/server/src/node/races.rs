@@ -17,7 +17,9 @@ use std::sync::Arc;
 pub fn start(node: &Arc<Node>) {
     let Some(controls) = node.controls.as_ref().filter(|_| node.config.strictness().is_strict()) else { return };
     let Some(chaos) = controls.chaos.as_ref().filter(|it| it.settings.kinds.races().next().is_some()) else { return };
-    controls.races.get_or_init(|| Mutex::new(Races::new(chaos.settings)));
+    // This wait is 0 unless Ottla's own tests have raised all waits. Races then outlast a stalled machine too.
+    let lifetime_ms_min = u64::try_from(node.config.waits.markers_min.as_millis()).unwrap_or(u64::MAX);
+    controls.races.get_or_init(|| Mutex::new(Races::new(chaos.settings, lifetime_ms_min)));
     let weak = Arc::downgrade(node);
     node.metadata.watch_commits(move |image, changes| {
         if let Some(node) = weak.upgrade() {

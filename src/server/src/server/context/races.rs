@@ -185,7 +185,7 @@ impl<'a> Racing<'a> {
         Arrival { received_ms: self.context.received.mono_ms, has_lost: self.tap.0.lock().race_error.is_some() }
     }
 
-    fn record(self, Lost { race, topic, error, is_reported }: Lost, resource: Option<Resource<'_>>) {
+    fn record(self, Lost { race, topic, error, after_ms, is_reported }: Lost, resource: Option<Resource<'_>>) {
         // A missing topic is the only error that older metadata can cause.
         let of_metadata = if race == Race::Topic { KafkaError::UnknownTopicOrPartition } else { KafkaError::None };
         self.tap.0.lock().race_error = Some(error.unwrap_or(of_metadata));
@@ -202,6 +202,7 @@ impl<'a> Racing<'a> {
                 _ => topic.map(Name::Topic),
             },
             error: error.map(|error| error.name().to_owned()),
+            after_ms: Some(after_ms),
         };
         tracing::info!("Chaos injected {lost}");
         chaos.recorder.lock().on_race_lost(lost, self.context.node().clock.now().wall_ms);
