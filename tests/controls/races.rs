@@ -195,6 +195,23 @@ fn a_new_coordinator_is_loading() {
 }
 
 #[test]
+fn librdkafka_is_never_told_that_a_new_coordinator_is_the_wrong_one() {
+    let mut errors = Vec::new();
+    for seed in 1..=5 {
+        let node = Controlled::of(&[], |options| enable_races(options, seed, "loading-coordinator"));
+        let mut client = node.broker.connect();
+        let versions = ApiVersionsRequest::default().with_client_software_name(s("librdkafka"));
+        client.call(&versions.with_client_software_version(s("2.16.2")), 3);
+        find_coordinator(&mut client, "g");
+        errors.push(
+            client.call(&OffsetFetchRequest::default().with_group_id(group("g")).with_topics(None), 7).error_code,
+        );
+    }
+    assert!(errors.contains(&KafkaError::CoordinatorLoadInProgress.code()), "{errors:?}");
+    assert!(!errors.contains(&KafkaError::NotCoordinator.code()), "{errors:?}");
+}
+
+#[test]
 fn the_next_transaction_is_too_early() {
     let (node, mut client) = start("late-markers");
     let id = || TransactionalId(s("x"));

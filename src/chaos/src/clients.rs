@@ -44,6 +44,30 @@ impl Sender<'_> {
         }
     }
 
+    /// Returns the error of a new coordinator that this client survives: `error`, or else Kafka's other one.
+    /// `commit_version` is the version of an OffsetCommit request.
+    #[doc(hidden)]
+    pub fn coordinator_error(self, commit_version: Option<i16>, error: KafkaError) -> KafkaError {
+        // After NOT_COORDINATOR, librdkafka never repeats the OffsetFetch of `assign`, and its admin client crashes
+        // (https://github.com/confluentinc/librdkafka/issues/5586 and 5040).
+        if self.is_librdkafka() {
+            return KafkaError::CoordinatorLoadInProgress;
+        }
+        match error {
+            _ if commit_version
+                .is_none_or(|it| self.recovers_at_version(it, Trigger::Commit, Action::Error(error))) =>
+            {
+                error
+            }
+            KafkaError::NotCoordinator => KafkaError::CoordinatorLoadInProgress,
+            _ => KafkaError::NotCoordinator,
+        }
+    }
+
+    fn is_librdkafka(self) -> bool {
+        LIBRDKAFKA.iter().any(|part| self.software.contains(part))
+    }
+
     pub(crate) fn named_client_recovers(self, trigger: Trigger, action: Action) -> bool {
         let closes = closes(action);
         if self.software == FRANZ_GO {
@@ -53,7 +77,7 @@ impl Sender<'_> {
             return !(closes && self.correlation_id <= 1 || is_produce && matches!(action, Action::Error(_)));
         }
         match trigger {
-            _ if !LIBRDKAFKA.iter().any(|part| self.software.contains(part)) => true,
+            _ if !self.is_librdkafka() => true,
             // When librdkafka loses its last broker connection it bootstraps again, and `send_offsets_to_transaction` then
             // waits forever for the discarded broker (https://github.com/confluentinc/librdkafka/issues/5511).
             Trigger::TransactionalCommit => !closes,
@@ -90,6 +114,21 @@ mod tests {
         assert!(left_out("", 6, Trigger::Commit).is_empty());
         assert!(left_out("", 7, Trigger::IdempotentProduce).is_empty());
         assert!(left_out("librdkafka", 1, Trigger::EndTransaction).is_empty());
+    }
+
+    #[test]
+    fn a_new_coordinator_returns_only_errors_that_the_client_survives() {
+        use KafkaError::{CoordinatorLoadInProgress as Loading, NotCoordinator};
+        let errors = |software, commit_version| {
+            [NotCoordinator, Loading]
+                .map(|it| Sender { software, correlation_id: 1 }.coordinator_error(commit_version, it))
+        };
+        assert_eq!(errors("confluent-kafka-python", None), [Loading; 2]);
+        assert_eq!(errors("", Some(AIOKAFKA_OFFSET_COMMIT_VERSION)), [Loading; 2]);
+        assert_eq!(errors("", Some(KAFKAJS_OFFSET_COMMIT_VERSION)), [NotCoordinator; 2]);
+        for (software, commit_version) in [("", None), ("kgo", Some(8)), ("apache-kafka-java", Some(3))] {
+            assert_eq!(errors(software, commit_version), [NotCoordinator, Loading]);
+        }
     }
 
     #[test]

@@ -77,12 +77,10 @@ impl<'a> Racing<'a> {
     /// Rejects a batch for a partition or a size limit that is late.
     pub fn before_append(self, topic: &str, partition: i32, records: &[u8], acks: i16) -> Result<(), KafkaError> {
         let Ok(batch) = BatchHeader::parse(records) else { return Ok(()) };
-        let software = self.context.connection.software.get().map_or("", |(name, _)| name);
-        let sender = Sender { software, correlation_id: self.context.header.correlation_id };
         let trigger = if batch.is_transactional() { Trigger::TransactionalProduce } else { Trigger::IdempotentProduce };
         // With `acks=0`, the records would be lost.
         if acks == 0
-            || !sender.recovers_at_version(
+            || !self.sender().recovers_at_version(
                 self.context.version(),
                 trigger,
                 Action::Error(KafkaError::NotLeaderOrFollower),
@@ -170,6 +168,11 @@ impl<'a> Racing<'a> {
         if is_unknown && self.context.version() >= FIRST_VERSION_WITH_TOPIC_IDS {
             lost.error = Some(KafkaError::UnknownTopicId);
         }
+        if lost.race == Race::Coordinator {
+            let is_commit = self.context.header.api_key == ApiKey::OffsetCommit as i16;
+            let commit_version = is_commit.then(|| self.context.version());
+            lost.error = lost.error.map(|error| self.sender().coordinator_error(commit_version, error));
+        }
         let result = lost.error.map_or(Ok(()), Err);
         self.tap.note_failed(resource);
         self.record(lost, Some(resource));
@@ -179,6 +182,11 @@ impl<'a> Racing<'a> {
     fn lose(self, access: Access<'_>) -> Option<Lost> {
         let arrival = self.arrival();
         self.races.lock().on_access(access, arrival)
+    }
+
+    fn sender(self) -> Sender<'a> {
+        let software = self.context.connection.software.get().map_or("", |(name, _)| name);
+        Sender { software, correlation_id: self.context.header.correlation_id }
     }
 
     fn arrival(self) -> Arrival {
