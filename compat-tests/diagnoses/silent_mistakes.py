@@ -1,12 +1,16 @@
-"""Usage: silent_mistakes.py NAME. Makes one mistake that fails no request, and then exits like a failed test.
+"""Usage: silent_mistakes.py NAME. Makes one mistake that raises no error, and then exits like a failed test.
 
 By default the clients keep librdkafka's default client id, so the broker cannot tell them apart by it.
 """
 
+import contextlib
+import json
 import os
 import sys
 import time
 from typing import Any
+from urllib.error import HTTPError
+from urllib.request import ProxyHandler, build_opener
 
 from confluent_kafka import (
     OFFSET_END,
@@ -202,6 +206,23 @@ def hundred_topics() -> None:
         created.result()
         send(producer, topic)
     producer.flush()
+
+
+def gives_up_before_assignment() -> None:
+    write("auto-created")
+    reader, admin = member(), AdminClient(BROKER)
+    while GROUP not in [it.group_id for it in admin.list_consumer_groups().result().valid]:
+        poll(reader)
+    # Closing the consumer would wait for its JoinGroup response.
+    os._exit(FAILED)
+
+
+def swallows_rejected_schema() -> None:
+    subject = f"{os.environ['SCHEMA_REGISTRY_URL'].split(',')[0]}/subjects/{TOPIC}-value"
+    for path, avro_type in (("", "int"), ("/versions", "int"), ("/versions", "string")):
+        body = json.dumps({"schema": json.dumps(avro_type)}).encode()
+        with contextlib.suppress(HTTPError):
+            build_opener(ProxyHandler({})).open(subject + path, body, timeout=120).close()
 
 
 def no_client() -> None:

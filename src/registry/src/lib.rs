@@ -5,7 +5,7 @@
 //! `compatibility`, `deletion` or `configuration`, which reads the `state` and returns [`records`] and a reply.
 //! `search` finds a schema by id, GUID or version, and `lookup` by its text. [`parsed`] leads to the three schema
 //! languages. [`validation`] serves a broker that checks the schema ids of records. `retired` has the schemas
-//! that a reset of the test controls has removed.
+//! that a reset of the test controls has removed. `outcome` describes a call for the report of a failed test.
 //!
 //! Invariants
 //! - The state changes only when a record is replayed. Handlers return records.
@@ -25,6 +25,8 @@ pub mod legacy;
 mod lookup;
 pub mod machine;
 pub mod names;
+#[doc(hidden)]
+pub mod outcome;
 mod parameters;
 pub mod parsed;
 mod reads;

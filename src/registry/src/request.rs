@@ -166,12 +166,6 @@ impl Request {
     /// Returns the permission that the request needs, or `None` for a read. The subjects `T-key` and `T-value` belong
     /// to the topic `T`, in every context. Modes belong to the cluster, because an import can take any id.
     pub fn permission(&self) -> Option<(Operation, Resource<'_>)> {
-        fn topic(subject: &str) -> Resource<'_> {
-            match names::split(subject).1 {
-                "" => Resource::Cluster,
-                name => Resource::Topic(name.strip_suffix("-value").or(name.strip_suffix("-key")).unwrap_or(name)),
-            }
-        }
         match &self.route {
             Route::Register(subject) => Some((Operation::Write, topic(subject))),
             Route::Delete(subject, _) => Some((Operation::Delete, topic(subject))),
@@ -229,6 +223,14 @@ impl Request {
             parsed.map_err(|error| Code::BadRequest.says(format!("The body is not a JSON object: {error}")))?;
         body.retain(|_, value| !value.is_null());
         Ok(body)
+    }
+}
+
+/// Returns the resource whose permissions apply to a subject.
+pub(crate) fn topic(subject: &str) -> Resource<'_> {
+    match names::split(subject).1 {
+        "" => Resource::Cluster,
+        name => Resource::Topic(name.strip_suffix("-value").or(name.strip_suffix("-key")).unwrap_or(name)),
     }
 }
 

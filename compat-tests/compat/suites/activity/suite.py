@@ -40,6 +40,20 @@ OTHERS = {
     "share_group": ["6 records written\n", '"billing" read 6 records', 'share group "billing" accepted 6 records'],
     "hundred_topics": ['^  topic "orders"', "! Nobody read (3 records|this topic)", r"and 9\d more topics"],
     "no_client": [r"^  No client connected\.\n$"],
+    "gives_up_before_assignment": [
+        '^  A member of group "billing" was still waiting.*\n.*group.initial.rebalance.delay.ms is 200000',
+        "! Nobody read this topic",
+    ],
+    "swallows_rejected_schema": [r"^  Clients used only the schema registry\.\n$"],
+}
+FLAGS = {
+    "gives_up_before_assignment": ["--strict", "--override=group.initial.rebalance.delay.ms=200000"],
+    "swallows_rejected_schema": ["--schema-registry=0"],
+}
+# A pattern for each failed request on one node. In a cluster, a retry can succeed on another node.
+FAILED_REQUESTS = {
+    "gives_up_before_assignment": [],
+    "swallows_rejected_schema": ['status 409: subject "orders-value"; cause: .*incompatible'],
 }
 
 
@@ -71,6 +85,7 @@ def check_report(name: str, node_count: int) -> None:
     # Creating the default 50 partitions of each internal topic would take much of a run's CPU time.
     internal = ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic")
     settings += [f"--override={topic}.num.partitions=3" for topic in internal]
+    settings += FLAGS.get(name, [])
     broker = [str(nodes.ottla_binary()), "run", f"--nodes={node_count}", "--topic=orders:2", *settings]
     done = subprocess.run(
         [*broker, "--", python, PROGRAM, name], capture_output=True, text=True, timeout=300, check=False
@@ -81,3 +96,8 @@ def check_report(name: str, node_count: int) -> None:
     unexpected = [note for note in re.findall("! .*", text) if not any(re.match(it, note) for it in patterns)]
     if done.returncode != PROGRAM_FAILED or missing or unexpected or len(text.splitlines()) > LINES_MAX:
         raise AssertionError(f"exit code {done.returncode}, missing {missing}, unexpected {unexpected}:\n{done.stderr}")
+    if node_count == 1 and name in FAILED_REQUESTS:
+        failed = re.findall("(?m)^.*(?: failed with |The schema registry rejected ).*", done.stderr)
+        expected = FAILED_REQUESTS[name]
+        assert len(failed) == len(expected), done.stderr
+        assert all(map(re.search, expected, failed)), done.stderr

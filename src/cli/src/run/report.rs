@@ -3,7 +3,9 @@
 //! Both are read from the logs. This needs neither an admin listener nor authentication, and also covers killed nodes.
 
 use ottla_broker::node::strict_notice;
-use ottla_broker::telemetry::failed_requests::{CAUSE_START, CauseText, Digest, KIND_END, LOGGER, Repeated};
+use ottla_broker::telemetry::failed_requests::{
+    CAUSE_START, CauseText, Digest, KIND_END, LOGGER, RESOLVED_START, Repeated,
+};
 use std::collections::VecDeque;
 use std::fmt::Write as _;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -99,6 +101,9 @@ impl Findings {
             let kind = failure.split_once(KIND_END).map_or(failure, |(kind, _)| kind).to_owned();
             let (head, cause) =
                 failure.split_once(CAUSE_START).map_or((failure, None), |(head, cause)| (head, Some(cause)));
+            if let Some(resolved) = head.strip_prefix(RESOLVED_START) {
+                return self.failed.remove(|(listed, _)| listed.strip_prefix(&self.prefix) == Some(resolved));
+            }
             self.failed.add(Repeated {
                 kind,
                 what: (format!("{}{head}", self.prefix), cause.map(|cause| CauseText(cause.to_owned()))),
@@ -186,6 +191,18 @@ mod tests {
             "  [9] Fetch failed with COMMON: topic t9",
         ];
         assert_eq!(Vec::from_iter(report(&[&findings], false).lines()), wanted);
+    }
+
+    #[test]
+    fn a_resolved_failure_is_withdrawn_unless_the_command_had_ended() {
+        let head = |topic| format!("Metadata failed with UNKNOWN_TOPIC_OR_PARTITION (--strict): topic {topic:?}");
+        let mut findings = Findings { until: Some("5".into()), ..Findings::of_node(1) };
+        for (topic, resolved_at) in [("retried", 2), ("late", 6)] {
+            findings.note(format!("[1] DEBUG {}; cause: why ({LOGGER})", head(topic)).as_bytes());
+            findings.note(format!("[{resolved_at}] DEBUG {RESOLVED_START}{} ({LOGGER})", head(topic)).as_bytes());
+        }
+        let wanted = format!("ottla: the last failed requests:\n  [1] node 1: {}; cause: why\n", head("late"));
+        assert_eq!(report(&[&findings], false), wanted);
     }
 
     #[test]

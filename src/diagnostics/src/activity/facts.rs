@@ -19,6 +19,8 @@ pub struct Facts {
     pub(super) started_ms: i64,
     /// Whether a client has connected since startup.
     pub(super) has_connections: bool,
+    /// The last mark after which a client called the schema registry.
+    pub(super) registry_mark: Option<i64>,
     /// The current mark.
     pub(super) mark: i64,
     /// The last mark after which a connection could not get a counter.
@@ -34,6 +36,8 @@ pub struct Facts {
     /// The last committed offset of each partition and group.
     pub(super) commits: Entries<(Partition, String), i64>,
     pub(super) lookups: Entries<Lookup, Client>,
+    /// The newest member of each group and client id.
+    pub(super) joins: Entries<(String, String), Join>,
     /// The topics that did not exist, with the id of the last client that asked for each.
     pub(super) missing: Entries<String, String>,
     /// The name, id and partition count of each mentioned topic that exists. Only a snapshot has them.
@@ -173,6 +177,16 @@ pub(super) struct Lookup {
     pub connection: u64,
     pub committed: Option<i64>,
     pub is_assignment: bool,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Join {
+    /// Whether the newest member has had no assignment yet.
+    pub is_waiting: bool,
+    /// The group's initial delay if that has kept partitions from this member, and otherwise 0.
+    pub delay_ms: u32,
+    /// Whether a member with this client id has an assignment, so that the group is not empty.
+    pub is_assigned: bool,
 }
 
 impl Facts {

@@ -3,6 +3,7 @@
 //! The lock order is: the list of tallies, a tally, the unfinished transactions, the facts, an open transaction.
 
 use super::facts::{Entry, Facts, Lookup, Marker, Partition, Place, Role, ShareCounts, Transaction};
+use super::joins::{self, JoinStep};
 use super::tally::{Append, Budget, Delivery, OpenTransaction, Tally};
 use crate::event::Client;
 use crate::table::Table;
@@ -58,6 +59,15 @@ impl Recorder {
         let mut facts = lock(&self.facts);
         let entry = Entry { mark: facts.mark, time_ms: now_ms, fact: client_id.to_owned() };
         facts.missing.insert(topic.to_owned(), entry);
+    }
+
+    pub fn on_registry_call(&self) {
+        let mut facts = lock(&self.facts);
+        (facts.has_connections, facts.registry_mark) = (true, Some(facts.mark));
+    }
+
+    pub fn on_join_step(&self, group: &str, client_id: &str, step: JoinStep, now_ms: i64) {
+        joins::note(&mut lock(&self.facts), group, client_id, step, now_ms);
     }
 
     /// Notes the committed offsets that a client has asked for.

@@ -5,7 +5,7 @@ use super::history::{self, History};
 use super::notes::{self, Kind, Note};
 use super::rows::{State, Topic, View};
 use super::words::{client_name, listed, quoted, shown};
-use super::{consumers, screen};
+use super::{consumers, joins, screen};
 use crate::rules::{ClientIds, Coverage, capitalized};
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -53,7 +53,7 @@ pub fn summarize(nodes: &[Facts], scope: Scope, may_see: &dyn Fn(Visible<'_>) ->
     if gap.is_some() {
         candidates.iter_mut().for_each(|it| it.notes.retain(|(kind, _)| kind.is_certain()));
     } else if may_see(Visible::Clients) {
-        notes.extend(of_clients(nodes, scope.since));
+        notes.extend(of_clients(nodes, scope.since, may_see));
     }
     let mut topics = ranked(candidates);
     let text = screen::text(&notes, &topics);
@@ -147,7 +147,7 @@ fn ranked(mut candidates: Vec<Candidate>) -> Vec<Topic> {
 }
 
 /// Returns notes about the clients that appear under no topic.
-fn of_clients(nodes: &[Facts], since: i64) -> Vec<String> {
+fn of_clients(nodes: &[Facts], since: i64, may_see: &dyn Fn(Visible<'_>) -> bool) -> Vec<String> {
     let mut clients = BTreeMap::new();
     let (mut writers, mut readers) = (BTreeSet::new(), BTreeSet::new());
     for facts in nodes {
@@ -161,9 +161,9 @@ fn of_clients(nodes: &[Facts], since: i64) -> Vec<String> {
         readers.extend(facts.reads.iter().filter(|(_, it)| it.mark >= since).map(|(_, it)| &it.fact.client.id));
         readers.extend(facts.shares.iter().filter(|(_, it)| it.mark >= since).map(|(_, it)| &it.fact.client.id));
     }
-    if clients.is_empty() && readers.is_empty() {
-        let has_earlier = nodes.iter().any(|it| it.has_connections);
-        return vec![if has_earlier { "No client sent a request." } else { "No client connected." }.to_owned()];
+    let waits = joins::notes(nodes, since, &readers, |group| may_see(Visible::Group(group)));
+    if clients.is_empty() && readers.is_empty() && waits.is_empty() {
+        return vec![without_kafka_clients(nodes, since).to_owned()];
     }
     let kinds = [
         (Role::Producer, &writers, "Producer", "connected, but wrote nothing"),
@@ -176,5 +176,15 @@ fn of_clients(nodes: &[Facts], since: i64) -> Vec<String> {
         let plural = if ids.len() > 1 { "s" } else { "" };
         (!ids.is_empty()).then(|| format!("{noun}{plural} {} {what}.", listed(ids.iter().map(|it| quoted(it.0)), ", ")))
     });
-    notes.collect()
+    waits.into_iter().chain(notes).collect()
+}
+
+fn without_kafka_clients(nodes: &[Facts], since: i64) -> &'static str {
+    if nodes.iter().any(|it| it.registry_mark >= Some(since)) {
+        "Clients used only the schema registry."
+    } else if nodes.iter().any(|it| it.has_connections) {
+        "No client sent a request."
+    } else {
+        "No client connected."
+    }
 }

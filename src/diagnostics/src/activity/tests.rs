@@ -199,6 +199,45 @@ fn clients_without_records_are_named() {
 }
 
 #[test]
+fn a_client_of_the_schema_registry_counts_as_connected() {
+    let cluster = Cluster::new();
+    cluster.nodes[1].on_registry_call();
+    assert_eq!(cluster.text(0), "Clients used only the schema registry.\n");
+    assert_eq!(cluster.text(cluster.mark()), "No client sent a request.\n");
+}
+
+#[test]
+fn a_member_is_named_while_it_waits_and_until_it_fetches_after_a_delay() {
+    let cluster = Cluster::new();
+    let step = |node: usize, step| cluster.nodes[node].on_join_step("g", "app", step, cluster.tick());
+    [JoinStep::Began { delay_ms: 3000 }, JoinStep::Left].into_iter().for_each(|it| step(0, it));
+    cluster.expect(0, &["A member of group \"g\" was still waiting for its first", "delay.ms is 3000, the default"]);
+    let hidden = cluster.report(Scope { since: 0, coverage: Coverage::AllBrokers }, &|it| it != Visible::Group("g"));
+    assert!(!hidden.text.contains("member") && !cluster.text(cluster.mark()).contains("member"));
+    step(0, JoinStep::Began { delay_ms: 3000 });
+    [JoinStep::Began { delay_ms: 500 }, JoinStep::Assigned { partitions: 1 }].into_iter().for_each(|it| step(1, it));
+    cluster.expect(0, &["fetched nothing after it had waited", "delay.ms is 500."]);
+    cluster.fetch(&cluster.connect(0), at("t", 0), 0..0);
+    assert!(!cluster.text(0).contains("member"));
+}
+
+#[test]
+fn the_initial_delay_explains_only_the_wait_of_an_empty_group() {
+    use JoinStep::*;
+    let text = |steps: &[JoinStep]| {
+        let cluster = Cluster::new();
+        steps.iter().for_each(|step| cluster.nodes[0].on_join_step("g", "app", *step, cluster.tick()));
+        ["A member of", "delay.ms"].map(|part| cluster.text(0).contains(part))
+    };
+    let (began, assigned) = (Began { delay_ms: 3000 }, Assigned { partitions: 1 });
+    assert_eq!(text(&[Began { delay_ms: 0 }]), [true, false]);
+    assert_eq!(text(&[began, assigned, began]), [true, false]);
+    assert_eq!(text(&[began, assigned, Left, began]), [true, true]);
+    assert_eq!(text(&[began, Rejected]), [false, false]);
+    assert_eq!(text(&[began, Assigned { partitions: 0 }]), [false, false]);
+}
+
+#[test]
 fn a_share_group_shows_its_acknowledgements() {
     let (cluster, place) = (Cluster::new(), at("t", 0));
     let (member, group) = (cluster.connect(0), Arc::from("s"));

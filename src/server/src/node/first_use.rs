@@ -17,6 +17,8 @@ const HIDDEN_TIME: Duration = Duration::from_millis(75);
 const CREATION_TIME_MAX: Duration = Duration::from_secs(10);
 /// Further topics are hidden only from the request that creates them.
 const TOPICS_MAX: usize = 10_000;
+/// A smaller table keeps its expired topics, so that the error of a slow request can still be attributed.
+const PRUNED_FROM: usize = 1_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct FirstUse {
@@ -35,7 +37,9 @@ impl FirstUse {
     /// Hides topics that are about to be created, so that no other connection sees them first.
     pub fn on_creating<'a>(&self, names: impl Iterator<Item = &'a str>, now: Instant) {
         let mut topics = self.topics.lock();
-        topics.retain(|_, hidden| now < hidden.until);
+        if topics.len() >= PRUNED_FROM {
+            topics.retain(|_, hidden| now < hidden.until);
+        }
         let (free, until) = (TOPICS_MAX - topics.len(), now + CREATION_TIME_MAX);
         topics.extend(names.take(free).map(|name| (name.to_owned(), Hidden { until, id: None })));
     }
@@ -57,6 +61,15 @@ impl FirstUse {
     pub fn hides_producer_ids(&self, now: Instant) -> bool {
         now < *self.producer_ids_ready.get_or_init(|| now + HIDDEN_TIME)
     }
+
+    /// Whether the topic has been hidden at any time in the last `period`.
+    pub fn has_hidden_topic(&self, name: &str, period: Duration, now: Instant) -> bool {
+        self.topics.lock().get(name).is_some_and(|hidden| now < hidden.until + period)
+    }
+
+    pub fn has_hidden_producer_ids(&self, period: Duration, now: Instant) -> bool {
+        self.producer_ids_ready.get().is_some_and(|ready| now < *ready + period)
+    }
 }
 
 #[cfg(test)]
@@ -76,6 +89,18 @@ mod tests {
         let retries = [0, 30, 80].map(|ms| created + Duration::from_millis(ms));
         assert_eq!(retries.map(|now| first_use.hides_topic("t", ID, now)), [true, true, false]);
         assert_eq!(retries.map(|now| first_use.hides_producer_ids(now)), [true, true, false]);
+    }
+
+    #[test]
+    fn a_slow_request_still_learns_what_was_hidden_from_it() {
+        let (first_use, start, second) = (FirstUse::default(), Instant::now(), Duration::from_secs(1));
+        assert!(!first_use.has_hidden_producer_ids(second, start));
+        first_use.on_creation_ended("t", Some(ID), start);
+        first_use.hides_producer_ids(start);
+        let now = start + second;
+        first_use.on_creating(["other"].into_iter(), now);
+        assert_eq!([second, second / 2].map(|period| first_use.has_hidden_topic("t", period, now)), [true, false]);
+        assert_eq!([second, second / 2].map(|period| first_use.has_hidden_producer_ids(period, now)), [true, false]);
     }
 
     #[test]

@@ -5,7 +5,8 @@
 //! consumers), `topics` (automatic creation), `streams_topics` (those that streams groups ask for), [`controls`],
 //! [`consumers`], [`chaos`], `races`, [`leader_move`] and [`as_version`] (for tests), [`schema_verdicts`] (the cache of schema
 //! validation), [`declared`] (what `--topic` and `--seed` ask for), [`observer`] (for diagnoses), `first_use` and
-//! `strict_notice` (with and without `--strict`), `memory` (the use of its budgets), `redpanda` (for the image).
+//! `strict_notice` (with and without `--strict`), `failures` (the list of failed requests), `memory` (the use of its
+//! budgets), `redpanda` (for the image).
 
 pub mod as_version;
 pub mod chaos;
@@ -14,6 +15,7 @@ pub mod configs;
 pub mod consumers;
 pub mod controls;
 pub mod declared;
+mod failures;
 mod first_use;
 pub mod leader_move;
 pub mod lifecycle;

@@ -1,17 +1,16 @@
 //! Records how a client's request or connection has ended. A failure is recorded once, with its cause, and goes to the
 //! node's log, the list of failed requests, the web UI's request log and the diagnoses.
 
+mod strict;
+
 use super::causes;
 use super::context::{Api, ConnectionInfo, PRODUCE_KEY, RequestContext};
 use super::faults::{Seen, Tap};
 use super::observe::Observing;
 use super::reply::{Reply, errors_in};
-use crate::node::Node;
 use crate::node::controls::Effect;
 use crate::security::authorization::{Caller, OneLine};
-use crate::telemetry::failed_requests::{
-    CAUSE_START, CauseText, Failure, LOGGER, Repeated, is_redirection, is_routine,
-};
+use crate::telemetry::failed_requests::{CAUSE_START, CauseText, Failure, LOGGER, is_redirection, is_routine};
 use crate::telemetry::rejections;
 use crate::telemetry::request_log::{Logged, Names, shortened};
 use ottla_base::errors::KafkaError;
@@ -28,7 +27,6 @@ const CONNECTION: &str = "Connection";
 const CLOSED: &str = "CONNECTION_CLOSED";
 const LOGIN_FAILED: &str = "AUTHENTICATION_FAILED";
 const DELAYED: &str = "DELAYED";
-const CAUSE_CHARS_MAX: usize = 500;
 
 /// Why the node has closed a connection outside a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,6 +70,9 @@ pub fn request(tap: &Tap, api: &'static Api, context: &RequestContext, reply: &R
         observing.request(api.key, &seen.names);
     }
     let closed = if let Reply::Close(reason) = reply { Some(*reason) } else { None };
+    if seen.errors.is_empty() && closed.is_none() {
+        strict::note_success(api, context, &seen.names);
+    }
     let cause = report_failure(api, context, reply, &mut seen);
     let Some(log) = &node.request_log else { return };
     log.add(Logged {
@@ -91,15 +92,19 @@ pub fn request(tap: &Tap, api: &'static Api, context: &RequestContext, reply: &R
 }
 
 /// Logs and records a failed request, and returns its cause. Reports nothing if the request has succeeded, or has got
-/// only errors that healthy clients get.
+/// only errors that healthy clients get. Those that strict mode has caused are listed until the client succeeds.
 fn report_failure(api: &Api, context: &RequestContext, reply: &Reply, seen: &mut Seen) -> Option<String> {
     let node = context.node();
     let closed = if let Reply::Close(reason) = reply { Some(*reason) } else { None };
     let effect = seen.hit.as_ref().map(|fault| fault.effect);
     let is_injected = |error: &KafkaError| effect == Some(Effect::Error(*error));
     let errors = seen.errors.iter().filter_map(|code| KafkaError::from_code(*code));
-    let errors: Vec<_> = errors.filter(|error| is_injected(error) || !is_routine(api.name, *error)).collect();
-    let rejection = errors.iter().find(|error| !is_injected(error) && (closed.is_some() || !is_redirection(**error)));
+    let retriable =
+        (effect.is_none() && closed.is_none()).then(|| strict::retriable_cause(api, context, seen)).flatten();
+    let is_of_strict = retriable.is_some();
+    let is_real = |error: &KafkaError| !is_injected(error) && !is_routine(api.name, *error);
+    let errors: Vec<_> = errors.filter(|error| is_of_strict || is_injected(error) || is_real(error)).collect();
+    let rejection = errors.iter().find(|error| is_real(error) && (closed.is_some() || !is_redirection(**error)));
     let is_logged = rejection.is_some() || closed.is_some() && effect.is_none();
     if !is_logged && !node.is_tapped() {
         return None;
@@ -111,7 +116,7 @@ fn report_failure(api: &Api, context: &RequestContext, reply: &Reply, seen: &mut
         (None, None, Some(Effect::Delay(delay))) => (DELAYED, format!("was delayed by {} ms", delay.as_millis())),
         (None, None, _) => return None,
     };
-    let explained = rejection.and_then(|_| seen.cause.take());
+    let explained = retriable.or_else(|| rejection.and_then(|_| seen.cause.take()));
     let message = rejection.filter(|_| explained.is_none());
     let message = message.and_then(|error| causes::in_response(api, context, reply, *error, &seen.names));
     // A response's message may name anything, so it cannot be filtered by a reader's permissions.
@@ -121,11 +126,13 @@ fn report_failure(api: &Api, context: &RequestContext, reply: &Reply, seen: &mut
         .hit
         .as_ref()
         .map(|it| if it.is_of_chaos() { " (chaos)".to_owned() } else { format!(" (fault {})", it.id) });
+    let reason = closed.filter(|_| fault.is_none()).map(|reason| format!("closed for this reason: {reason}"));
+    let mark = fault.unwrap_or_else(|| if is_of_strict { " (--strict)" } else { "" }.to_owned());
     let failure = Failure {
         api: api.name.to_owned(),
         error: error.to_owned(),
-        reason: closed.filter(|_| fault.is_none()).map(|reason| format!("closed for this reason: {reason}")),
-        kind: format!("{} {outcome}{}", api.name, fault.unwrap_or_default()),
+        reason: reason.or_else(|| strict::possible_rules(api, context, *rejection?)),
+        kind: format!("{} {outcome}{mark}", api.name),
         names: seen.names.clone(),
         client_id: shortened(context.client_id()),
         user: user_of(context.caller()),
@@ -149,7 +156,11 @@ fn report_failure(api: &Api, context: &RequestContext, reply: &Reply, seen: &mut
     }
     tracing::debug!(target: LOGGER, "{failure}");
     let text = failure.cause.clone().filter(|_| !is_for_log_only);
-    list(node, Failure { cause: text.clone(), ..failure });
+    let failure = Failure { cause: text.clone(), ..failure };
+    node.list_failure(failure.clone());
+    if is_of_strict {
+        strict::await_success(api, context, &seen.names, failure);
+    }
     text.map(|text| text.0)
 }
 
@@ -200,7 +211,7 @@ pub fn connection(info: &ConnectionInfo, closing: Closing<'_>, cause: &Cause) {
     // Omit the port, so that repeated attempts count as the same failure.
     let failure = Failure { reason: Some(format!("from {address}")), ..failure };
     tracing::debug!(target: LOGGER, "{failure}");
-    list(node, failure);
+    node.list_failure(failure);
     let Some(log) = &node.request_log else { return };
     log.add(Logged {
         received_ms: node.clock.now().wall_ms,
@@ -242,17 +253,10 @@ fn admitted_line(
 }
 
 fn text_of(cause: &Cause) -> CauseText {
-    CauseText(OneLine(&String::from_iter(cause.to_string().chars().take(CAUSE_CHARS_MAX))).to_string())
+    CauseText::of(&cause.to_string())
 }
 
 fn user_of(caller: Option<&Caller>) -> Option<String> {
     let principal = &caller?.principal;
     (*principal != Principal::anonymous()).then(|| shortened(principal.name()))
-}
-
-fn list(node: &Node, failure: Failure) {
-    if let Some(controls) = &node.controls {
-        let last = node.clock.now().wall_ms;
-        controls.failed.lock().add(Repeated { kind: failure.kind.clone(), what: failure, count: 1, last });
-    }
 }

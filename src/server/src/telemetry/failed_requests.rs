@@ -13,6 +13,14 @@ pub const LOGGER: &str = loggers::REQUESTS;
 pub const KIND_END: &str = ": ";
 /// Precedes the cause in a failure's text.
 pub const CAUSE_START: &str = "; cause: ";
+const CAUSE_CHARS_MAX: usize = 500;
+/// Begins a line that withdraws the earlier failures with the text that follows.
+#[doc(hidden)]
+pub const RESOLVED_START: &str = "A later request has resolved this: ";
+/// The API name of a call to the schema registry. Its `names` have the topic that a reader must be allowed to describe,
+/// and its `reason` has the subject or the id.
+#[doc(hidden)]
+pub const REGISTRY_API: &str = "SchemaRegistry";
 
 /// Whether failed requests are logged.
 #[inline]
@@ -57,6 +65,15 @@ pub fn is_redirection(error: KafkaError) -> bool {
 pub struct CauseText(pub String);
 
 impl CauseText {
+    /// Shortens the text, and escapes its control characters.
+    pub(crate) fn of(text: &str) -> CauseText {
+        let mut line = String::new();
+        for letter in text.chars().take(CAUSE_CHARS_MAX) {
+            if letter.is_control() { line.extend(letter.escape_default()) } else { line.push(letter) }
+        }
+        CauseText(line)
+    }
+
     /// Returns the text with an N for each number.
     pub fn pattern(&self) -> String {
         let mut is_in_number = false;
@@ -89,7 +106,7 @@ pub struct Failure {
     pub names: Names,
     pub client_id: String,
     pub user: Option<String>,
-    /// Why the connection was closed, or where it came from.
+    /// More details, such as why the connection was closed, or where it came from.
     pub reason: Option<String>,
     /// The cause is one line, and may name the resources in `names`.
     pub cause: Option<CauseText>,
@@ -97,7 +114,7 @@ pub struct Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut parts = self.names.words();
+        let mut parts = if self.api == REGISTRY_API { Vec::new() } else { self.names.words() };
         parts.extend((!self.client_id.is_empty()).then(|| format!("client {:?}", self.client_id)));
         parts.extend(self.user.as_ref().map(|user| format!("user {user:?}")));
         parts.extend(self.reason.clone());
@@ -148,6 +165,11 @@ impl<T: PartialEq, Time> Digest<T, Time> {
             let dropped = (0..kept.len()).rev().max_by_key(alike);
             kept.remove(dropped.unwrap_or(0));
         }
+    }
+
+    #[doc(hidden)]
+    pub fn remove(&mut self, is_removed: impl Fn(&T) -> bool) {
+        self.0.retain(|it| !is_removed(&it.what));
     }
 
     pub fn all(&self) -> &[Repeated<T, Time>] {

@@ -2,9 +2,11 @@
 //!
 //! A task runs only while there is something to count, so an idle node has no timer.
 
+use super::failed_requests::Failure;
 use crate::time;
 use ottla_base::sync::Mutex;
 use ottla_diagnostics::Repeats;
+use ottla_diagnostics::retries::Retries;
 use ottla_net::task::boxed;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -18,6 +20,8 @@ pub struct RejectionLog {
     rejections: Arc<Limit>,
     /// Warnings have a limit of their own, so that no number of rejections hides one.
     warnings: Arc<Limit>,
+    /// The listed failures that a later success withdraws.
+    pub(crate) retries: Mutex<Retries<Failure>>,
 }
 
 #[derive(Debug, Default)]

@@ -190,7 +190,7 @@ impl TestControls {
             }
             Step::Forget => {
                 faults::remove_locally(state, None);
-                *state.failed.lock() = Default::default();
+                node.forget_failures();
                 node.observer.iter().for_each(|observer| observer.reset(node.clock.now().wall_ms));
                 state.reset_chaos(node.clock.now().wall_ms);
                 node.skipped.forget();

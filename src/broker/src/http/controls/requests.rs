@@ -10,7 +10,7 @@ use super::support::log_time;
 use crate::http::{Answer, Refusal, User, activity, diagnoses};
 use crate::node::Node;
 use crate::node::controls::Controls;
-use crate::telemetry::failed_requests::{Digest, Failure, Repeated};
+use crate::telemetry::failed_requests::{Digest, Failure, REGISTRY_API, Repeated};
 use ottla_chaos::Period;
 use ottla_metadata::acl::Operation;
 use serde_json::{Value, json};
@@ -35,9 +35,10 @@ pub async fn list(own: &Arc<Node>, nodes: &mut Nodes, user: &User, mark: Option<
         for Repeated { kind, mut what, count, last } in failures {
             let named = what.names.iter().count();
             what.names.retain(|resource| user.may(Operation::Describe, resource));
-            // Hide the cause if it could name a resource that the user may not describe.
+            // Hide the cause and a registry's subject if they could name a resource that the user may not describe.
             if what.names.iter().count() < named || what.names.more && own.security.authorization.is_some() {
                 what.cause = None;
+                what.reason.take_if(|_| what.api == REGISTRY_API);
             }
             all.push(Repeated { kind, what: (node, what), count, last });
         }

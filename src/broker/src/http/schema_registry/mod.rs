@@ -102,6 +102,10 @@ impl Service for NodeService {
     async fn answer(&self, user: User, call: Call) -> Reply {
         answer_user(&self.node, &user, &call).await
     }
+
+    fn note(&self, call: &Call, reply: &Reply) {
+        self.node.note_registry_call(call, reply);
+    }
 }
 
 impl NodeService {

@@ -10,7 +10,7 @@ use crate::time;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
 use hyper::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
-use hyper::{HeaderMap, Request, StatusCode};
+use hyper::{HeaderMap, Method, Request, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use ottla_base::strict::Strictness;
 use ottla_net::task::boxed;
@@ -59,6 +59,9 @@ pub trait Service: Send + Sync + 'static {
     fn log_in(&self, headers: &HeaderMap, peer: &Peer) -> impl Future<Output = Result<Self::User, Error>> + Send;
 
     fn answer(&self, user: Self::User, call: Call) -> impl Future<Output = Reply> + Send;
+
+    /// Sees every response, including the port's own rejections. `call` has no body.
+    fn note(&self, _call: &Call, _reply: &Reply) {}
 }
 
 struct Port<S> {
@@ -108,8 +111,10 @@ impl<S: Service> Port<S> {
             }
         };
         let peer = Peer { address, certified };
-        let respond = |request| async {
+        let respond = |request: Result<Request<Incoming>, Refused>| async {
+            let call = request.as_ref().ok().map(|request| call_of(request.method(), request.uri()));
             let reply = self.reply(request, &peer, &is_busy).await.unwrap_or_else(Reply::from);
+            call.iter().for_each(|call| self.service.note(call, &reply));
             is_busy.store(false, Ordering::Relaxed);
             response(reply)
         };
@@ -146,8 +151,7 @@ impl<S: Service> Port<S> {
                 refused(refusal)
             })?;
         is_busy.store(true, Ordering::Relaxed);
-        let target = head.uri.path_and_query().map_or("/", |it| it.as_str()).to_owned();
-        let mut call = Call { method: head.method.to_string(), target, body: body.into() };
+        let mut call = Call { body: body.into(), ..call_of(&head.method, &head.uri) };
         let header = |name: &str| head.headers.get(name).and_then(|it| it.to_str().ok()).unwrap_or_default();
         if let Err(rejection) = strict::admit(&mut call, self.strictness, header) {
             return Ok(rejection);
@@ -160,6 +164,10 @@ impl<S: Service> Port<S> {
         }
         Ok(reply)
     }
+}
+
+fn call_of(method: &Method, uri: &Uri) -> Call {
+    Call { method: method.to_string(), ..Call::get(uri.path_and_query().map_or("/", |it| it.as_str()).to_owned()) }
 }
 
 pub fn refused(refusal: Refusal) -> Error {

@@ -7,7 +7,7 @@ use crate::telemetry::request_log::RESOURCE_BYTES_MAX;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::is_internal_topic;
 use ottla_coordinator::group::api::{GroupResponse, OffsetCommitRequest, OffsetFetchResponse};
-use ottla_diagnostics::activity::{Append, Delivery, ENTRIES_MAX, Place, Role, ShareCounts, Tracker};
+use ottla_diagnostics::activity::{Append, Delivery, ENTRIES_MAX, JoinStep, Place, Role, ShareCounts, Tracker};
 use ottla_protocol::messages::ApiKey;
 use ottla_replication::share_partition::sessions::PartitionId;
 use ottla_replication::share_partition::{Acknowledgement, Acquired};
@@ -109,6 +109,12 @@ impl<'a> Observing<'a> {
                 let place = Place { topic, topic_id: known.id.as_u128(), index };
                 self.observer.activity().on_assignment(sender, group, place, self.now.wall_ms);
             }
+        }
+    }
+
+    pub(super) fn join_step(&self, group: &str, step: JoinStep) {
+        if group.len() <= RESOURCE_BYTES_MAX {
+            self.observer.activity().on_join_step(group, &self.client().id, step, self.now.wall_ms);
         }
     }
 

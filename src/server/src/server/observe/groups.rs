@@ -5,6 +5,7 @@ use crate::telemetry::request_log::{RESOURCE_BYTES_MAX, shortened};
 use ottla_base::config::keys;
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{GroupRequest, GroupResponse, OffsetCommitRequest, OffsetFetchResponse};
+use ottla_diagnostics::activity::JoinStep;
 use ottla_diagnostics::{Event, Join, MemberEvent, TopicPartition};
 use ottla_metadata::ConfigResource;
 use ottla_record::generated::consumer_protocol::ConsumerProtocolAssignment;
@@ -23,6 +24,8 @@ pub struct Pending {
     epoch: i32,
     /// The instance id and the rebalance timeout, if it is a heartbeat that joins a consumer group.
     joins: Option<(Option<String>, i32)>,
+    /// Whether it is a JoinGroup request that only asks for a member id.
+    is_for_id: bool,
 }
 
 impl Observing<'_> {
@@ -30,9 +33,12 @@ impl Observing<'_> {
     pub fn member_request(&self, group: &str, request: &GroupRequest) -> Option<Pending> {
         let (member_id, epoch, joins) = match request {
             GroupRequest::JoinGroup(requester, join) => {
-                // Such a request only asks for a member id.
+                if join.member_id.is_empty() {
+                    let delay_ms = self.connection.node.config.groups.initial_rebalance_delay_ms.unsigned_abs();
+                    self.join_step(group, JoinStep::Began { delay_ms });
+                }
                 if requester.api_version >= 4 && join.member_id.is_empty() && join.group_instance_id.is_none() {
-                    return None;
+                    return Some(Pending { member_id: String::new(), epoch: -1, joins: None, is_for_id: true });
                 }
                 let reason = join.reason.as_deref().map(shortened);
                 let event = MemberEvent::Joining(Join {
@@ -48,6 +54,7 @@ impl Observing<'_> {
             GroupRequest::SyncGroup(sync) => (&sync.member_id, sync.generation_id, None),
             GroupRequest::Heartbeat(heartbeat) => (&heartbeat.member_id, heartbeat.generation_id, None),
             GroupRequest::LeaveGroup(leave) => {
+                self.join_step(group, JoinStep::Left);
                 for member in leave.members.iter().take(LEAVING_MAX) {
                     let reason = member.reason.as_deref().map(shortened);
                     let instance_id = bounded(member.group_instance_id.as_deref());
@@ -67,11 +74,17 @@ impl Observing<'_> {
             }
             _ => return None,
         };
-        Some(Pending { member_id: member_id.clone(), epoch, joins })
+        Some(Pending { member_id: member_id.clone(), epoch, joins, is_for_id: false })
     }
 
     pub fn member_response(&self, group: &str, pending: Pending, response: &Result<GroupResponse, KafkaError>) {
-        let Pending { member_id, epoch, joins } = pending;
+        let Pending { member_id, epoch, joins, is_for_id } = pending;
+        if let Some(step) = response.as_ref().ok().and_then(|response| join_step_of(response, epoch)) {
+            self.join_step(group, step);
+        }
+        if is_for_id {
+            return;
+        }
         let of_error = |error| match error {
             KafkaError::None => MemberEvent::Accepted { epoch, partitions: None },
             KafkaError::UnknownMemberId | KafkaError::FencedMemberEpoch => MemberEvent::Fenced,
@@ -85,10 +98,9 @@ impl Observing<'_> {
             Ok(GroupResponse::JoinGroup(it)) if it.error == KafkaError::UnknownMemberId => MemberEvent::Fenced,
             Ok(GroupResponse::SyncGroup(it)) if it.error.is_none() => {
                 let is_consumer = it.protocol_type.as_deref() == Some("consumer");
-                MemberEvent::Accepted {
-                    epoch,
-                    partitions: is_consumer.then(|| self.classic_assignment(group, &it.assignment)).flatten(),
-                }
+                let partitions = is_consumer.then(|| self.classic_assignment(group, &it.assignment)).flatten();
+                self.join_step(group, JoinStep::Assigned { partitions: partitions.unwrap_or(0) });
+                MemberEvent::Accepted { epoch, partitions }
             }
             Ok(GroupResponse::SyncGroup(it)) => of_error(it.error),
             Ok(GroupResponse::Heartbeat(error)) | Err(error) => of_error(*error),
@@ -166,6 +178,24 @@ impl Observing<'_> {
         let own = image.config(&ConfigResource::new(ConfigResource::GROUP, group), "consumer.session.timeout.ms");
         own.and_then(|ms| ms.trim().parse().ok())
             .unwrap_or(node.config.values.of(keys::GROUP_CONSUMER_SESSION_TIMEOUT_MS))
+    }
+}
+
+/// Returns what a JoinGroup or ConsumerGroupHeartbeat response means for a new member. `epoch` is the request's.
+fn join_step_of(response: &GroupResponse, epoch: i32) -> Option<JoinStep> {
+    use KafkaError::*;
+    match response {
+        // Other errors also end the join of a member that leaves, or whose node stops.
+        GroupResponse::JoinGroup(it) => {
+            let errors = [InvalidSessionTimeout, InconsistentGroupProtocol, GroupMaxSizeReached, FencedInstanceId];
+            errors.contains(&it.error).then_some(JoinStep::Rejected)
+        }
+        GroupResponse::ConsumerHeartbeat(Ok(it)) => match it.assignment.iter().flatten().map(|it| it.1.len()).sum() {
+            _ if epoch < 0 => Some(JoinStep::Left),
+            0 => (epoch == 0).then_some(JoinStep::Began { delay_ms: 0 }),
+            partitions => Some(JoinStep::Assigned { partitions }),
+        },
+        _ => Option::None,
     }
 }
 
