@@ -41,7 +41,12 @@ enum Attempt {
 pub async fn answer(node: &Arc<Node>, call: &Call, sender: Option<Sender>) -> Reply {
     // A broker that forwards a client's call has already paused it for any reset in progress.
     let controls = node.controls.as_ref().filter(|_| sender != Some(Sender::Broker));
-    answer_when_released(node, call, sender, controls).await
+    let reply = answer_when_released(node, call, sender, controls).await;
+    // `ottla schema-registry` keeps no state, so its broker reports its clients' calls.
+    if sender == Some(Sender::Port) {
+        node.note_registry_call(call, &reply);
+    }
+    reply
 }
 
 /// Handles the node's own call, even while a reset has paused client requests.
