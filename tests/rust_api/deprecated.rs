@@ -21,6 +21,7 @@ use ottla_security::Credentials;
 use ottla_storage::log::{AppendBatch, AppendOrigin, TxnCheck};
 use ottla_storage::log_dirs::space;
 use ottla_tools::{balance, copy};
+use std::io::Write;
 use std::pin::{Pin, pin};
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Arc;
@@ -284,4 +285,51 @@ fn chaos_groups_still_guess_the_reset_policy() {
     assert!(groups.may_evict("g") && groups.awaits_eviction("g", "c"));
     groups.on_evicted("g");
     assert!(!groups.awaits_eviction("g", "c"));
+}
+
+#[test]
+fn a_typed_handler_and_the_observations_still_respond() {
+    use kafka_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
+    use kafka_protocol::protocol::Encodable;
+    use ottla_base::config::SecurityProtocol;
+    use ottla_broker::limits::connection_limits::Activity;
+    use ottla_broker::security::listeners::Guard;
+    use ottla_broker::server::context::{ConnectionInfo, RequestContext};
+    use ottla_broker::server::handlers::observations::{self, Part};
+    use ottla_broker::server::{dispatch, reply::Reply};
+
+    let (runtime, dir) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
+    let broker = Broker::of(Options { diagnoses: true, port: Some(0), ..Broker::options(dir.path(), &[]) });
+    let node = broker.node().unwrap().node();
+    let json = runtime.block_on(observations::read(node, Part::Connections)).unwrap();
+    assert_eq!(serde_json::from_slice::<serde_json::Value>(&json).unwrap()["more"], 0);
+
+    let guard = Guard { protocol: SecurityProtocol::Plaintext, tls: None, sasl: None, failure_delay: Duration::ZERO };
+    let connection = ConnectionInfo::new(node, "PLAINTEXT".into(), broker.address, Arc::new(guard), Activity::new());
+    let header =
+        ottla_protocol::header::RequestHeader { api_key: 12, api_version: 0, correlation_id: 7, client_id: None };
+    let mut body = bytes::BytesMut::new();
+    HeartbeatRequest::default().with_generation_id(27).encode(&mut body, 0).unwrap();
+    let echo = |_, request: HeartbeatRequest| async move {
+        HeartbeatResponse::default().with_error_code(request.generation_id as i16)
+    };
+    let context = RequestContext::new(&Arc::new(connection), header, body.len());
+    let Reply::Frame(frame) = runtime.block_on(dispatch::typed(context, body.freeze(), echo)) else {
+        panic!("no response")
+    };
+    assert_eq!(frame[..], [0, 0, 0, 6, 0, 0, 0, 7, 0, 27]);
+}
+
+#[test]
+fn the_registrys_front_still_opens() {
+    let (runtime, broker) = (Runtime::new().unwrap(), Broker::start());
+    let given = ottla_client::Properties::from([("bootstrap.servers".to_owned(), broker.address.to_string())]);
+    let bound = ottla_broker::http::bind("127.0.0.1:0", "the schema registry", "--listen").unwrap();
+    let address = bound.url.trim_start_matches("http://").to_owned();
+    let config = ottla_client::Config::admin(&given).unwrap();
+    runtime.block_on(ottla_broker::http::schema_registry::front::open(bound, config)).unwrap();
+    let mut stream = std::net::TcpStream::connect(&address).unwrap();
+    write!(stream, "GET /subjects HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").unwrap();
+    let response = std::io::read_to_string(stream).unwrap();
+    assert!(response.starts_with("HTTP/1.1 200") && response.ends_with("[]"), "{response}");
 }

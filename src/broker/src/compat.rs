@@ -5,10 +5,13 @@
 #![allow(deprecated)]
 
 use crate::boot::{Options, Pod, StartError, run_command, validate_declared};
+use crate::http::Bound;
+use crate::http::schema_registry::front;
 use crate::node::Node;
 use crate::node::declared::{Declared, Seed};
 use crate::seed::error::LoadError;
 use crate::seed::{Failure, Loaded, Sources, at_startup, load_spooled, seed_of};
+use ottla_base::strict::Strictness;
 use ottla_registry::settings::CompatibilityLevel;
 use std::path::Path;
 use std::sync::Arc;
@@ -25,6 +28,13 @@ pub fn run_in_pod(options: Options, pod: &Pod) -> Result<(), StartError> {
 #[deprecated(note = "a node validates its declarations at startup")]
 pub fn check_declared(options: &Options, brokers: i16) -> Result<Vec<String>, StartError> {
     validate_declared(&options.clone().into(), brokers)
+}
+
+/// Starts a schema registry that forwards its calls, and returns once a broker responds.
+#[doc(hidden)]
+#[deprecated(note = "run `ottla schema-registry`")]
+pub async fn open(bound: Bound, config: ottla_client::Config) -> std::io::Result<()> {
+    front::open_with(bound, config, Strictness::default()).await
 }
 
 /// Seeds the cluster from declarations that have their records in memory.

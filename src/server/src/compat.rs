@@ -12,7 +12,13 @@ use crate::replica::cleaner_state::{Cleaned, CleanerState};
 use crate::replica::effects::{EffectRunner, LogOwner};
 use crate::replica::replica::ProduceToken;
 use crate::replica::{Key, Replica, ReplicaManager};
+use crate::server::context::RequestContext;
+use crate::server::dispatch::peek;
+use crate::server::handlers::observations::{Part, read_part};
+use crate::server::reply::{HandlerFuture, Reply};
 use crate::time;
+use bytes::Bytes;
+use kafka_protocol::protocol::{Decodable, Encodable};
 use ottla_base::config::BrokerConfig;
 use ottla_base::errors::KafkaError;
 use ottla_replication::partition::{AppendResult, PartitionAppend};
@@ -36,6 +42,34 @@ pub async fn log_range(
     limit: Duration,
 ) -> io::Result<Result<(i64, i64), KafkaError>> {
     Ok(log_ranges(connection, node_id, &[RangeOf { topic, index, leader_epoch }], limit).await?[0])
+}
+
+/// Decodes a request, runs `handle`, and encodes what it returns.
+#[doc(hidden)]
+#[deprecated(note = "decode the request, and call `RequestContext::reply`")]
+pub fn typed<Req, Resp, Fut>(
+    context: RequestContext,
+    body: Bytes,
+    handle: fn(RequestContext, Req) -> Fut,
+) -> HandlerFuture
+where
+    Req: Decodable + Send + 'static,
+    Resp: Encodable + Send,
+    Fut: Future<Output = Resp> + Send + 'static,
+{
+    let request = peek(&context, &body);
+    Box::pin(async move {
+        let Some(request) = request else { return Reply::Close("request cannot be decoded") };
+        let response = handle(context.clone(), request).await;
+        context.reply(&response)
+    })
+}
+
+/// Returns this node's part as JSON.
+#[doc(hidden)]
+#[deprecated(note = "use `Node::observations`")]
+pub async fn read(node: &Arc<Node>, part: Part) -> Option<Vec<u8>> {
+    read_part(node, part as u8).await
 }
 
 impl Node {

@@ -12,6 +12,8 @@ use super::context::{API_VERSIONS_KEY, Api, ConnectionInfo, Forwarding, Permissi
 use super::intercept::{self, OnResponse};
 use super::own_fields::Exchange;
 use super::reply::{HandlerFuture, Reply, throttle_time_in};
+#[allow(deprecated)]
+pub use crate::compat::typed;
 use crate::controller::envelope::Body;
 use bytes::Bytes;
 use kafka_protocol::protocol::{Decodable, Encodable};
@@ -159,7 +161,7 @@ pub fn lacks(api: &str, operation: Operation, error: KafkaError) -> ApiError {
 }
 
 /// Decodes a request and leaves its body as it is, to be forwarded.
-pub(super) fn peek<R: Decodable>(context: &RequestContext, body: &Bytes) -> Option<R> {
+pub(crate) fn peek<R: Decodable>(context: &RequestContext, body: &Bytes) -> Option<R> {
     R::decode(&mut body.clone(), context.version()).ok()
 }
 
@@ -194,25 +196,6 @@ where
     Box::pin(async move {
         let mut response = handle(context.clone(), request).await;
         on_response.into_iter().for_each(|adapter| adapter(&context, &mut response));
-        context.reply(&response)
-    })
-}
-
-/// Runs `handle` like a handler of Ottla's own, but without an adapter.
-pub fn typed<Req, Resp, Fut>(
-    context: RequestContext,
-    body: Bytes,
-    handle: fn(RequestContext, Req) -> Fut,
-) -> HandlerFuture
-where
-    Req: Decodable + Send + 'static,
-    Resp: Encodable + Send,
-    Fut: Future<Output = Resp> + Send + 'static,
-{
-    let request = peek(&context, &body);
-    Box::pin(async move {
-        let Some(request) = request else { return Reply::Close("request cannot be decoded") };
-        let response = handle(context.clone(), request).await;
         context.reply(&response)
     })
 }

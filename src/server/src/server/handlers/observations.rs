@@ -5,6 +5,8 @@
 //!   part is unknown.
 //! - The caller needs CLUSTER_ACTION, and gets an empty response without it.
 
+#[allow(deprecated)]
+pub use crate::compat::read;
 use crate::node::Node;
 use crate::server::context::RequestContext;
 use crate::server::reply::Reply;
@@ -27,11 +29,6 @@ pub enum Part {
 /// The number of the record activity, which follows those of [`Part`].
 #[doc(hidden)]
 pub const ACTIVITY_PART: u8 = 2;
-
-/// Returns this node's part as JSON.
-pub async fn read(node: &Arc<Node>, part: Part) -> Option<Vec<u8>> {
-    read_part(node, part as u8).await
-}
 
 /// Returns the part with this number as JSON.
 #[doc(hidden)]
