@@ -22,6 +22,8 @@ pub struct Attempt<'a> {
     pub client_id: &'a str,
     pub api: &'static str,
     pub names: &'a [(Kind, &'a str)],
+    /// Whether the request has more names than are listed.
+    pub has_more: bool,
 }
 
 /// The failures that wait for a success. `T` is the caller's record of one.
@@ -44,7 +46,7 @@ impl<T> Default for Retries<T> {
 }
 
 impl<T: PartialEq> Retries<T> {
-    pub fn on_failure(&mut self, Attempt { client_id, api, names }: Attempt<'_>, failure: T) {
+    pub fn on_failure(&mut self, Attempt { client_id, api, names, .. }: Attempt<'_>, failure: T) {
         self.0.retain(|it| it.failure != failure);
         if self.0.len() == FAILURES_MAX {
             self.0.pop_front();
@@ -56,13 +58,20 @@ impl<T: PartialEq> Retries<T> {
         self.0.push_back(Waiting { failure, client_id: client_id.to_owned(), api, names });
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Returns the failures that this success has resolved.
-    pub fn on_success(&mut self, Attempt { client_id, api, names }: Attempt<'_>) -> Vec<T> {
+    pub fn on_success(&mut self, Attempt { client_id, api, names, has_more }: Attempt<'_>) -> Vec<T> {
         let mut resolved = Vec::new();
         for at in (0..self.0.len()).rev() {
             let waiting = &mut self.0[at];
             if waiting.client_id == client_id && continues(waiting.api, api) {
-                waiting.names.retain(|(kind, name)| !names.contains(&(*kind, name)));
+                // An unlisted topic counts as a success, because a wrong cause misleads more than a missing one.
+                waiting
+                    .names
+                    .retain(|(kind, name)| !(names.contains(&(*kind, name)) || has_more && *kind == Kind::Topic));
                 if waiting.names.is_empty() {
                     resolved.extend(self.0.remove(at).map(|it| it.failure));
                 }
@@ -87,7 +96,7 @@ mod tests {
     const B: (Kind, &str) = (Kind::Topic, "b");
 
     fn attempt<'a>(api: &'static str, names: &'a [(Kind, &'a str)]) -> Attempt<'a> {
-        Attempt { client_id: "app", api, names }
+        Attempt { client_id: "app", api, names, has_more: false }
     }
 
     #[test]
@@ -99,6 +108,14 @@ mod tests {
         assert!(retries.on_success(attempt("Metadata", &[A, (Kind::Group, "b")])).is_empty());
         assert_eq!(retries.on_success(attempt("Produce", &[B])), [1]);
         assert!(retries.on_success(attempt("Metadata", &[A, B])).is_empty());
+    }
+
+    #[test]
+    fn a_success_with_unlisted_topics_resolves_a_failure() {
+        let mut retries = Retries::default();
+        retries.on_failure(attempt("Metadata", &[B]), 1);
+        assert_eq!(retries.on_success(Attempt { has_more: true, ..attempt("Metadata", &[A]) }), [1]);
+        assert!(retries.is_empty());
     }
 
     #[test]

@@ -7,7 +7,7 @@ import subprocess
 import time
 from functools import partial
 
-from compat import nodes
+from compat import clients, nodes
 from compat.harness import IS_GATE
 from compat.runner import Case, Run, Test
 
@@ -32,6 +32,7 @@ def tests(run: Run) -> list[Test]:
         Test(f"ottla run --test-controls --nodes {count}", partial(check_ottla_run, count), weight=count)
         for count in (1, 3)
     ]
+    commands.append(Test("a strict cluster's snapshot has the last commit", check_snapshot_after_commit, weight=3))
     return [*interleaved(cases), *commands, Test("the duration of a reset", time_resets, is_alone=True)]
 
 
@@ -65,6 +66,13 @@ def check_ottla_run(count: int, _: Case) -> None:
     command = [ottla, "run", "--test-controls", "--nodes", str(count), "--", "sh", "-ec", script, ottla]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode == 0 and done.stdout.split() == ["orders", "reset"], done
+
+
+def check_snapshot_after_commit(_: Case) -> None:
+    program = [clients.python("librdkafka")[0], clients.CLIENTS / "librdkafka" / "snapshot_after_commit.py"]
+    command = [nodes.ottla_binary(), "run", "--strict", "--test-controls", "--nodes=3", "--", *program]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=600, check=False)
+    assert done.returncode == 0 and done.stdout.split() == ["7"] * 3, done
 
 
 def time_resets(case: Case) -> None:

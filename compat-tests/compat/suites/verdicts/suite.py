@@ -108,7 +108,9 @@ def is_notice_sampled(program: Program, kafka: Recorded) -> bool:
 def on_ottla(case: Case, program: Program, *flags: str) -> Outcome:
     options = [f"--seed={programs.FOLDER / 'seed.yaml'}", *flags]
     options += harness.overrides(program.settings)
-    return programs.run(case, [nodes.ottla_binary(), "run", *options, "--", *program.command])
+    # Raised waits also make the races last longer, and a patient program tests their real lifetimes.
+    real_waits = ["env", "-u", "OTTLA_TEST_WAIT_MS_MIN"] if program.name.startswith("patient") else []
+    return programs.run(case, [*real_waits, nodes.ottla_binary(), "run", *options, "--", *program.command])
 
 
 def with_races(case: Case, program: Program, seed: int) -> Outcome:

@@ -212,6 +212,7 @@ impl Facts {
             || has_dropped(&self.markers, since)
             || has_dropped(&self.commits, since)
             || has_dropped(&self.lookups, since)
+            || has_dropped(&self.joins, since)
             || self.overflowed_mark >= Some(since)
     }
 }

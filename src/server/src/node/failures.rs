@@ -19,7 +19,7 @@ impl Node {
 
     /// Withdraws the failures that were waiting for this success.
     pub(crate) fn resolve_failures(&self, success: Attempt<'_>) {
-        let resolved = self.rejections.retries.lock().on_success(success);
+        let resolved = self.rejections.with_retries(|retries| retries.on_success(success));
         for failure in resolved {
             self.controls.iter().for_each(|controls| controls.failed.lock().remove(|it| *it == failure));
             tracing::debug!(target: LOGGER, "{RESOLVED_START}{}", Failure { cause: None, ..failure });
@@ -29,7 +29,7 @@ impl Node {
     /// Starts a new list, at a reset. The next test's successes do not resolve the failures of this one.
     #[doc(hidden)]
     pub fn forget_failures(&self) {
-        *self.rejections.retries.lock() = Default::default();
+        self.rejections.with_retries(|retries| *retries = Default::default());
         self.controls.iter().for_each(|controls| *controls.failed.lock() = Default::default());
     }
 
@@ -43,7 +43,7 @@ impl Node {
         let outcome = Outcome::of(call, reply);
         let subject = outcome.subject().map(shortened);
         let names = Vec::from_iter(subject.iter().map(|subject| (Kind::Subject, subject.as_str())));
-        let attempt = Attempt { client_id: "", api: REGISTRY_API, names: &names };
+        let attempt = Attempt { client_id: "", api: REGISTRY_API, names: &names, has_more: false };
         if outcome.is_registration() {
             self.resolve_failures(attempt);
         }
@@ -62,7 +62,7 @@ impl Node {
         failure.cause.take_if(|_| self.security.authorization.is_some());
         self.list_failure(failure.clone());
         if outcome.is_miss() {
-            self.rejections.retries.lock().on_failure(attempt, failure);
+            self.rejections.with_retries(|retries| retries.on_failure(attempt, failure));
         }
     }
 }

@@ -10,6 +10,7 @@ use ottla_diagnostics::retries::Retries;
 use ottla_net::task::boxed;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 pub const LOGGER: &str = "kafka.server.KafkaApis";
@@ -21,13 +22,26 @@ pub struct RejectionLog {
     /// Warnings have a limit of their own, so that no number of rejections hides one.
     warnings: Arc<Limit>,
     /// The listed failures that a later success withdraws.
-    pub(crate) retries: Mutex<Retries<Failure>>,
+    retries: Mutex<Retries<Failure>>,
+    /// Whether `retries` has any, so that steady traffic does not take its lock.
+    has_retries: AtomicBool,
 }
 
 #[derive(Debug, Default)]
 struct Limit(Mutex<Repeats>);
 
 impl RejectionLog {
+    pub(crate) fn has_retries(&self) -> bool {
+        self.has_retries.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn with_retries<R>(&self, change: impl FnOnce(&mut Retries<Failure>) -> R) -> R {
+        let mut retries = self.retries.lock();
+        let result = change(&mut retries);
+        self.has_retries.store(!retries.is_empty(), Ordering::Release);
+        result
+    }
+
     /// Counts an event of a client, and returns whether the caller is to log it. See [`Repeats::admit`].
     pub fn admit(&self, address: IpAddr, kind: &str, what: &str) -> bool {
         self.rejections.admit(address, kind, what)

@@ -77,13 +77,26 @@ pub enum ResetStep {
 /// `Partitions` lists what a copy holds, and `Fill` writes it into the recreated topics.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum SnapshotStep {
-    Stage { name: String, generation: Generation },
+    /// Waits until the coordinators have finished what they have begun.
+    Settle,
+    Stage {
+        name: String,
+        generation: Generation,
+    },
     Write,
-    Keep { name: Option<String> },
+    Keep {
+        name: Option<String>,
+    },
     List,
-    Partitions { name: String },
-    Fill { name: String },
-    Remove { name: String },
+    Partitions {
+        name: String,
+    },
+    Fill {
+        name: String,
+    },
+    Remove {
+        name: String,
+    },
 }
 
 /// Distinguishes the parts of a snapshot from those of an earlier one with the same name. It is stored in their files.

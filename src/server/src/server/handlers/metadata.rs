@@ -174,7 +174,7 @@ async fn auto_create(
     // The node may have topics that the view does not have yet.
     missing.retain(|name| context.node().metadata.image().topic(name).is_none());
     if missing.is_empty() {
-        return;
+        return view.refresh();
     }
     let (missing, too_many) = Mutations::affordable(context, missing).await;
     entries.topics.extend(too_many.into_iter().map(|name| fail((name, KafkaError::UnknownTopicOrPartition))));

@@ -105,7 +105,8 @@ impl<'a> View<'a> {
         exists && self.topic(name).is_some()
     }
 
-    fn refresh(&mut self) {
+    /// Moves on to the current image, unless a race may have made this one older.
+    pub fn refresh(&mut self) {
         if !self.is_raced {
             self.image = self.context.node().metadata.image_full();
         }

@@ -37,22 +37,27 @@ pub(super) fn possible_rules(api: &Api, context: &RequestContext, error: KafkaEr
 }
 
 pub(super) fn await_success(api: &Api, context: &RequestContext, names: &Names, failure: Failure) {
-    with_attempt(api, context, names, |attempt| context.node().rejections.retries.lock().on_failure(attempt, failure));
+    with_attempt(api, context, names, |attempt| {
+        context.node().rejections.with_retries(|it| it.on_failure(attempt, failure))
+    });
 }
 
 pub(super) fn note_success(api: &Api, context: &RequestContext, names: &Names) {
-    with_attempt(api, context, names, |attempt| context.node().resolve_failures(attempt));
+    if context.node().rejections.has_retries() {
+        with_attempt(api, context, names, |attempt| context.node().resolve_failures(attempt));
+    }
 }
 
 /// Does nothing unless the node is strict and lists its failed requests.
 fn with_attempt(api: &Api, context: &RequestContext, names: &Names, record: impl FnOnce(Attempt<'_>)) {
     if context.node().config.strictness().is_strict() && context.node().is_tapped() {
+        let has_more = names.more;
         let kinds = [
             (Kind::Topic, &names.topics),
             (Kind::Group, &names.groups),
             (Kind::TransactionalId, &names.transactional_ids),
         ];
         let names = Vec::from_iter(kinds.iter().flat_map(|(kind, names)| names.iter().map(|name| (*kind, &**name))));
-        record(Attempt { client_id: &shortened(context.client_id()), api: api.name, names: &names });
+        record(Attempt { client_id: &shortened(context.client_id()), api: api.name, names: &names, has_more });
     }
 }

@@ -62,8 +62,6 @@ impl NodeCopy {
             }
             views.push((replica, view));
         }
-        // Offsets that a transaction commits take effect only with its marker.
-        wait_until(deadline, || node.coordinators.iter().all(|coordinators| coordinators.unsettled().is_empty())).await;
         let groups = GroupCopy::read_all(node).await?;
         let bytes = groups.iter().map(GroupCopy::bytes).chain(views.iter().map(|(_, view)| view.log.size())).sum();
         if bytes > bytes_max {

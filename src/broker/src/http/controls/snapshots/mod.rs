@@ -13,9 +13,10 @@ mod store;
 
 use self::copy::NodeCopy;
 use super::nodes::{Generation, Nodes, SnapshotStep, Step};
-use super::support::{ask_controller, rejected};
+use super::support::{ask_controller, rejected, wait_until};
 use crate::http::{Answer, Fields, Refusal};
 use crate::node::Node;
+use crate::time::Instant;
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
 use ottla_base::sync::Mutex;
 use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
@@ -38,6 +39,10 @@ pub async fn run_locally(node: &Arc<Node>, local: &Mutex<LocalSnapshots>, step: 
     store::load(node, local).await?;
     let named = |name: &str| local.lock().named.get(name).cloned();
     match step {
+        SnapshotStep::Settle => {
+            let deadline = Instant::now() + node.config.waits.snapshot_settling;
+            Ok(wait_until(deadline, || node.coordinators.iter().all(|it| it.unsettled().is_empty())).await.into())
+        }
         SnapshotStep::Stage { name, generation } => {
             let other_sizes: Vec<u64> =
                 local.lock().named.iter().filter(|(other, _)| **other != name).map(|(_, it)| it.bytes).collect();
@@ -99,6 +104,8 @@ pub async fn create(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Valu
     let staging = async {
         // Clients wait, or they could commit an offset beyond the records that were copied.
         nodes.all(Step::Hold).await?;
+        // The offsets of a transaction take effect with its marker, which another node may still have to send.
+        nodes.all(Step::Snapshot(SnapshotStep::Settle)).await?;
         let counts = nodes.all(Step::Snapshot(SnapshotStep::Stage { name: name.clone(), generation })).await?;
         nodes.check_reached(WHAT)?;
         let copied: u64 = counts.iter().filter_map(|(_, count)| count.as_u64()).sum();
