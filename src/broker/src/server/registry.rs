@@ -10,7 +10,9 @@
 #[doc(hidden)]
 pub use super::context::Permissions as Rights;
 pub use super::context::{API_VERSIONS_KEY, AWAITED_KEYS, Api, ENVELOPE_KEY, FETCH_KEY, PRODUCE_KEY, WAITING_KEYS};
-pub use super::dispatch::{Found, lacks, refused, typed};
+#[allow(deprecated)]
+pub use super::dispatch::typed;
+pub use super::dispatch::{Found, lacks, refused};
 pub use super::reply::{HandlerFuture, Reply};
 pub use super::routing::{api_versions_fallback, find};
 use super::{dispatch, handlers};

@@ -20,6 +20,7 @@ pub struct Facts {
     /// Whether a client has connected since startup.
     pub(super) has_connections: bool,
     /// The last mark after which a client called the schema registry.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) registry_mark: Option<i64>,
     /// The current mark.
     pub(super) mark: i64,
@@ -37,6 +38,7 @@ pub struct Facts {
     pub(super) commits: Entries<(Partition, String), i64>,
     pub(super) lookups: Entries<Lookup, Client>,
     /// The newest member of each group and client id.
+    #[serde(skip_serializing_if = "Table::is_empty")]
     pub(super) joins: Entries<(String, String), Join>,
     /// The topics that did not exist, with the id of the last client that asked for each.
     pub(super) missing: Entries<String, String>,

@@ -4,13 +4,12 @@ use super::observations::{Observation, observe};
 use super::order;
 use crate::server::chaos::heartbeat_interval_ms;
 use crate::server::context::{Racing, RequestContext};
-use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::protocol::Request;
 use ottla_base::strict::Leniency;
 use ottla_protocol::messages::{
     ApiVersionsRequest, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, DescribeAclsRequest,
     DescribeLogDirsRequest, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest, MetadataResponse,
-    OffsetFetchRequest, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
+    OffsetFetchRequest, ProduceRequest, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
 };
 use std::any::Any;
 use std::collections::BTreeMap;
