@@ -2,10 +2,13 @@
 
 import contextlib
 import itertools
+import re
 import statistics
 import subprocess
+import sys
 import time
 from functools import partial
+from pathlib import Path
 
 from compat import clients, nodes
 from compat.harness import IS_GATE
@@ -33,6 +36,7 @@ def tests(run: Run) -> list[Test]:
         for count in (1, 3)
     ]
     commands.append(Test("a strict cluster's snapshot has the last commit", check_snapshot_after_commit, weight=3))
+    commands.append(Test("a retry on another node withdraws a first-use error", check_retry_elsewhere, weight=3))
     return [*interleaved(cases), *commands, Test("the duration of a reset", time_resets, is_alone=True)]
 
 
@@ -73,6 +77,15 @@ def check_snapshot_after_commit(_: Case) -> None:
     command = [nodes.ottla_binary(), "run", "--strict", "--test-controls", "--nodes=3", "--", *program]
     done = subprocess.run(command, capture_output=True, text=True, timeout=600, check=False)
     assert done.returncode == 0 and done.stdout.split() == ["7"] * 3, done
+
+
+def check_retry_elsewhere(_: Case) -> None:
+    program = [sys.executable, "-I", str(Path(__file__).with_name("retry_elsewhere.py"))]
+    command = [str(nodes.ottla_binary()), "run", "--strict", "--test-controls", "--nodes=3", "--", *program]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=600, check=False)
+    # The program prints the report of the test controls, and `ottla run` prints its own.
+    for report in (done.stdout, done.stderr):
+        assert re.findall(r'\(--strict\): topic "(\w+)"', report) == ["abandoned"], done
 
 
 def time_resets(case: Case) -> None:

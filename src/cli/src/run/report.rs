@@ -4,7 +4,7 @@
 
 use ottla_broker::node::strict_notice;
 use ottla_broker::telemetry::failed_requests::{
-    CAUSE_START, CauseText, Digest, KIND_END, LOGGER, RESOLVED_START, Repeated,
+    CAUSE_START, CauseText, Digest, KIND_END, LOGGER, RESOLVED_START, Repeated, SUCCESS_START, Successes, is_overcome,
 };
 use std::collections::VecDeque;
 use std::fmt::Write as _;
@@ -74,6 +74,7 @@ pub struct Findings {
     warnings: VecDeque<(String, String)>,
     /// The failed requests, with their causes.
     failed: Digest<(String, Option<CauseText>), String>,
+    successes: Successes<String>,
 }
 
 impl Findings {
@@ -97,6 +98,8 @@ impl Findings {
                 self.warnings.pop_front();
             }
             self.warnings.push_back((time.to_owned(), format!("{}{text}", self.prefix)));
+        } else if let Some(success) = failure().and_then(|text| text.strip_prefix(SUCCESS_START)) {
+            self.successes.insert(success.to_owned(), time.to_owned());
         } else if let Some(failure) = failure() {
             let kind = failure.split_once(KIND_END).map_or(failure, |(kind, _)| kind).to_owned();
             let (head, cause) =
@@ -119,7 +122,12 @@ impl Findings {
 pub fn report(logs: &[&Findings], has_chaos_report: bool) -> String {
     let mut warnings: Vec<_> = logs.iter().flat_map(|log| &log.warnings).collect();
     warnings.sort_by(|a, b| a.0.cmp(&b.0));
-    let failed = logs.iter().flat_map(|log| log.failed.all());
+    let failed = logs.iter().flat_map(|log| {
+        log.failed.all().iter().filter(|it| {
+            let head = it.what.0.strip_prefix(&log.prefix).unwrap_or_default();
+            !logs.iter().any(|other| is_overcome(head, &it.last, &other.successes))
+        })
+    });
     let failed =
         Digest::merged(failed.filter(|it| !(has_chaos_report && it.kind.ends_with(CHAOS_MARK))).cloned().collect());
     let mut out = String::new();

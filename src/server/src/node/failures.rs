@@ -2,7 +2,9 @@
 //! log, so every change goes to both.
 
 use super::Node;
-use crate::telemetry::failed_requests::{CauseText, Failure, LOGGER, REGISTRY_API, RESOLVED_START, Repeated};
+use crate::telemetry::failed_requests::{
+    CauseText, Failure, LOGGER, REGISTRY_API, RESOLVED_START, Repeated, SUCCESS_START, Successes,
+};
 use crate::telemetry::request_log::shortened;
 use ottla_diagnostics::retries::{Attempt, Kind};
 use ottla_registry::call::{Call, Reply};
@@ -26,10 +28,22 @@ impl Node {
         }
     }
 
+    /// Keeps a success for the report, which compares it with the failures of the other nodes.
+    pub(crate) fn list_success(&self, success: String) {
+        tracing::debug!(target: LOGGER, "{SUCCESS_START}{success}");
+        self.rejections.successes.lock().insert(success, self.clock.now().wall_ms);
+    }
+
+    #[doc(hidden)]
+    pub fn listed_successes(&self) -> Successes<i64> {
+        self.rejections.successes.lock().clone()
+    }
+
     /// Starts a new list, at a reset. The next test's successes do not resolve the failures of this one.
     #[doc(hidden)]
     pub fn forget_failures(&self) {
         self.rejections.with_retries(|retries| *retries = Default::default());
+        *self.rejections.successes.lock() = Successes::default();
         self.controls.iter().for_each(|controls| *controls.failed.lock() = Default::default());
     }
 

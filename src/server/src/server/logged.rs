@@ -10,7 +10,9 @@ use super::observe::Observing;
 use super::reply::{Reply, errors_in};
 use crate::node::controls::Effect;
 use crate::security::authorization::{Caller, OneLine};
-use crate::telemetry::failed_requests::{CAUSE_START, CauseText, Failure, LOGGER, is_redirection, is_routine};
+use crate::telemetry::failed_requests::{
+    CAUSE_START, CauseText, Failure, LOGGER, STRICT_MARK, is_redirection, is_routine,
+};
 use crate::telemetry::rejections;
 use crate::telemetry::request_log::{Logged, Names, shortened};
 use ottla_base::errors::KafkaError;
@@ -127,7 +129,7 @@ fn report_failure(api: &Api, context: &RequestContext, reply: &Reply, seen: &mut
         .as_ref()
         .map(|it| if it.is_of_chaos() { " (chaos)".to_owned() } else { format!(" (fault {})", it.id) });
     let reason = closed.filter(|_| fault.is_none()).map(|reason| format!("closed for this reason: {reason}"));
-    let mark = fault.unwrap_or_else(|| if is_of_strict { " (--strict)" } else { "" }.to_owned());
+    let mark = fault.unwrap_or_else(|| if is_of_strict { STRICT_MARK } else { "" }.to_owned());
     let failure = Failure {
         api: api.name.to_owned(),
         error: error.to_owned(),

@@ -4,6 +4,7 @@
 use super::loggers;
 use super::request_log::Names;
 use ottla_base::errors::KafkaError;
+use ottla_diagnostics::Table;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -17,6 +18,11 @@ const CAUSE_CHARS_MAX: usize = 500;
 /// Begins a line that withdraws the earlier failures with the text that follows.
 #[doc(hidden)]
 pub const RESOLVED_START: &str = "A later request has resolved this: ";
+/// Begins a line with a request that has succeeded, and may have overcome a failure on another node.
+#[doc(hidden)]
+pub const SUCCESS_START: &str = "This has succeeded: ";
+/// Ends the kind of a failure that strict mode has caused.
+pub(crate) const STRICT_MARK: &str = " (--strict)";
 /// The API name of a call to the schema registry. Its `names` have the topic that a reader must be allowed to describe,
 /// and its `reason` has the subject or the id.
 #[doc(hidden)]
@@ -123,6 +129,25 @@ impl fmt::Display for Failure {
     }
 }
 
+/// The requests of one node that clients retry on any node after a first use, with the time of their last success.
+/// Each text has the form of a failure's, with the API as its kind.
+#[doc(hidden)]
+pub type Successes<Time> = Table<String, Time, 2_000>;
+
+/// Whether strict mode has caused a failure, and its client has later succeeded with the same request for its names.
+#[doc(hidden)]
+pub fn is_overcome<Time: Ord + Clone>(failure: &str, at: &Time, successes: &Successes<Time>) -> bool {
+    let (kind, details) = failure.split_once(KIND_END).unwrap_or((failure, ""));
+    let mut later = successes.iter().filter(|(_, time)| *time >= at);
+    kind.ends_with(STRICT_MARK)
+        && later.any(|(success, _)| {
+            let (api, given) = success.split_once(KIND_END).unwrap_or((success, ""));
+            // A request lists only its first topics, and then an ellipsis.
+            let has = |part: &str| given.split(", ").any(|it| it == part || it == "…" && part.starts_with("topic "));
+            kind.split(' ').next() == Some(api) && details.split(", ").all(|part| part == "…" || has(part))
+        })
+}
+
 /// Something that has happened `count` times, and when it last did.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Repeated<T, Time> {
@@ -191,6 +216,22 @@ impl<T: PartialEq, Time> Digest<T, Time> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_later_success_of_the_same_client_overcomes_an_error_of_strict_mode() {
+        let failure = r#"Metadata failed with UNKNOWN_TOPIC_OR_PARTITION (--strict): topic "b", client "app""#;
+        let check = |failure: &str, success: &str, time| {
+            let mut successes = Successes::default();
+            successes.insert(success.to_owned(), time);
+            is_overcome(failure, &5, &successes)
+        };
+        let success = r#"Metadata: topic "a", topic "b", client "app""#;
+        assert!(check(failure, success, 5) && check(failure, r#"Metadata: topic "a", …, client "app""#, 6));
+        assert!(!check(failure, success, 4) && !check(&failure.replace(STRICT_MARK, ""), success, 6));
+        for (from, to) in [("app", "other"), ("\"b", "\"c"), ("Metadata", "FindCoordinator")] {
+            assert!(!check(failure, &success.replace(from, to), 6), "{to}");
+        }
+    }
 
     #[test]
     fn neither_retries_nor_many_clients_crowd_out_a_rare_failure() {

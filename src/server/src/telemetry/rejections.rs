@@ -2,7 +2,7 @@
 //!
 //! A task runs only while there is something to count, so an idle node has no timer.
 
-use super::failed_requests::Failure;
+use super::failed_requests::{Failure, Successes};
 use crate::time;
 use ottla_base::sync::Mutex;
 use ottla_diagnostics::Repeats;
@@ -25,6 +25,7 @@ pub struct RejectionLog {
     retries: Mutex<Retries<Failure>>,
     /// Whether `retries` has any, so that steady traffic does not take its lock.
     has_retries: AtomicBool,
+    pub(crate) successes: Mutex<Successes<i64>>,
 }
 
 #[derive(Debug, Default)]

@@ -153,6 +153,7 @@ impl TestControls {
         let state = node.controls.as_ref().ok_or_else(|| Refusal::missing("the test controls need --test-controls"))?;
         match step {
             Step::Faults => return Ok(faults::list_locally(state)),
+            Step::Successes => return Ok(serde_json::json!(node.listed_successes())),
             Step::FailedRequests => return Ok(requests::list_locally(state)),
             Step::ChaosHistory => return chaos::history_locally(node).await,
             Step::Mark { mark } => node.observer.iter().for_each(|observer| observer.activity().set_mark(mark)),

@@ -38,6 +38,7 @@ const STEP_AGE_MS_MAX: i64 = 1000;
 pub enum Step {
     Faults,
     FailedRequests,
+    Successes,
     ChaosHistory,
     Mark { mark: i64 },
     AddFault { id: u64, asked: Value },

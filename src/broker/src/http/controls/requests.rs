@@ -10,7 +10,7 @@ use super::support::log_time;
 use crate::http::{Answer, Refusal, User, activity, diagnoses};
 use crate::node::Node;
 use crate::node::controls::Controls;
-use crate::telemetry::failed_requests::{Digest, Failure, REGISTRY_API, Repeated};
+use crate::telemetry::failed_requests::{Digest, Failure, REGISTRY_API, Repeated, is_overcome};
 use ottla_chaos::Period;
 use ottla_metadata::acl::Operation;
 use serde_json::{Value, json};
@@ -24,14 +24,10 @@ pub async fn list(own: &Arc<Node>, nodes: &mut Nodes, user: &User, mark: Option<
     let invalid = |_| Refusal::bad("the path must end with a mark from POST /control/mark");
     let mark = mark.map(str::parse::<i64>).transpose().map_err(invalid)?;
     // Run these concurrently, because each may have to wait for an unresponsive node.
-    let (of_nodes, diagnosed, activity) = tokio::join!(
-        nodes.all(Step::FailedRequests),
-        diagnoses::list(own, user),
-        activity::list(own, user, mark, None)
-    );
+    let (of_nodes, diagnosed, activity) =
+        tokio::join!(failures(own, nodes), diagnoses::list(own, user), activity::list(own, user, mark, None));
     let mut all = Vec::new();
-    for (node, answer) in of_nodes? {
-        let failures: Vec<Repeated<Failure, i64>> = serde_json::from_value(answer).unwrap_or_default();
+    for (node, failures) in of_nodes? {
         for Repeated { kind, mut what, count, last } in failures {
             let named = what.names.iter().count();
             what.names.retain(|resource| user.may(Operation::Describe, resource));
@@ -57,6 +53,24 @@ pub async fn list(own: &Arc<Node>, nodes: &mut Nodes, user: &User, mark: Option<
         }
     }
     Ok(answer)
+}
+
+/// Returns the failures of each node, without those that a client has overcome on another node.
+async fn failures(own: &Node, nodes: &mut Nodes) -> Answer<Vec<(i32, Vec<Repeated<Failure, i64>>)>> {
+    let answers = nodes.all(Step::FailedRequests).await?;
+    let mut all: Vec<(i32, Vec<Repeated<Failure, i64>>)> =
+        answers.into_iter().map(|(node, answer)| (node, serde_json::from_value(answer).unwrap_or_default())).collect();
+    if all.len() > 1 && own.config.strictness().is_strict() {
+        for (_, answer) in nodes.all(Step::Successes).await? {
+            let successes = serde_json::from_value(answer).unwrap_or_default();
+            for (_, failures) in &mut all {
+                failures.retain(|it| {
+                    !is_overcome(&Failure { cause: None, ..it.what.clone() }.to_string(), &it.last, &successes)
+                });
+            }
+        }
+    }
+    Ok(all)
 }
 
 fn prepend_line(report: &mut Value, line: &str) {

@@ -43,8 +43,19 @@ pub(super) fn await_success(api: &Api, context: &RequestContext, names: &Names, 
 }
 
 pub(super) fn note_success(api: &Api, context: &RequestContext, names: &Names) {
-    if context.node().rejections.has_retries() {
-        with_attempt(api, context, names, |attempt| context.node().resolve_failures(attempt));
+    let node = context.node();
+    // Clients send these requests, and their retries, to any node.
+    if node.config.strictness().is_strict()
+        && matches!(api.name, "Metadata" | "FindCoordinator" | "InitProducerId")
+        && node.is_tapped()
+        && node.metadata.image().brokers().nth(1).is_some()
+    {
+        let (kind, client_id, user) =
+            (api.name.to_owned(), shortened(context.client_id()), super::user_of(context.caller()));
+        node.list_success(Failure { kind, names: names.clone(), client_id, user, ..Failure::default() }.to_string());
+    }
+    if node.rejections.has_retries() {
+        with_attempt(api, context, names, |attempt| node.resolve_failures(attempt));
     }
 }
 
