@@ -8,9 +8,8 @@ import subprocess
 import sys
 import time
 from functools import partial
-from pathlib import Path
 
-from compat import clients, nodes
+from compat import cache, clients, nodes
 from compat.harness import IS_GATE
 from compat.runner import Case, Run, Test
 
@@ -19,6 +18,7 @@ from . import clock, cluster, faults, groups, programs, reset, snapshots, stage
 # Importing these modules registers their scenarios.
 __all__ = ["clock", "cluster", "faults", "groups", "reset", "snapshots", "tests"]
 
+PROGRAMS = cache.COMPAT / "controls"
 RESETS = 3 if IS_GATE else 9
 
 
@@ -73,14 +73,14 @@ def check_ottla_run(count: int, _: Case) -> None:
 
 
 def check_snapshot_after_commit(_: Case) -> None:
-    program = [clients.python("librdkafka")[0], clients.CLIENTS / "librdkafka" / "snapshot_after_commit.py"]
+    program = [clients.python("librdkafka")[0], PROGRAMS / "snapshot_after_commit.py"]
     command = [nodes.ottla_binary(), "run", "--strict", "--test-controls", "--nodes=3", "--", *program]
     done = subprocess.run(command, capture_output=True, text=True, timeout=600, check=False)
     assert done.returncode == 0 and done.stdout.split() == ["7"] * 3, done
 
 
 def check_retry_elsewhere(_: Case) -> None:
-    program = [sys.executable, "-I", str(Path(__file__).with_name("retry_elsewhere.py"))]
+    program = [sys.executable, str(PROGRAMS / "retry_elsewhere.py")]
     command = [str(nodes.ottla_binary()), "run", "--strict", "--test-controls", "--nodes=3", "--", *program]
     done = subprocess.run(command, capture_output=True, text=True, timeout=600, check=False)
     # The program prints the report of the test controls, and `ottla run` prints its own.
