@@ -4,12 +4,13 @@
 //! test that passes on Kafka by luck should pass here too.
 
 use ottla_base::errors::KafkaError;
-use ottla_base::java::{hash_order, string_hash};
+use ottla_base::java::{hash_order, hash_order_sized, string_hash};
 use ottla_metadata::MetadataImage;
+use ottla_protocol::messages::describe_client_quotas_response::EntryData;
 use ottla_protocol::messages::metadata_response::MetadataResponseTopic;
 use ottla_protocol::messages::{
-    DescribeAclsResponse, DescribeLogDirsResponse, MetadataRequest, MetadataResponse, OffsetFetchRequest,
-    OffsetFetchResponse,
+    DescribeAclsResponse, DescribeClientQuotasResponse, DescribeLogDirsResponse, DescribeUserScramCredentialsResponse,
+    ListConfigResourcesResponse, MetadataRequest, MetadataResponse, OffsetFetchRequest, OffsetFetchResponse,
 };
 
 /// A Scala set of up to this many items keeps their order.
@@ -57,6 +58,34 @@ pub(super) fn log_dirs(response: &mut DescribeLogDirsResponse) {
 
 pub(super) fn acls(response: &mut DescribeAclsResponse) {
     scatter(&mut response.resources, |resource| string_hash(&resource.resource_name));
+}
+
+/// Kafka copies the matches of a filter into a map of their size.
+pub(super) fn quotas(is_filtered: bool, response: &mut DescribeClientQuotasResponse) {
+    let hash = |entry: &EntryData| {
+        let parts = entry
+            .entity
+            .iter()
+            .map(|it| string_hash(&it.entity_type) ^ it.entity_name.as_deref().map_or(0, string_hash));
+        parts.fold(31, i32::wrapping_add)
+    };
+    let Some(entries) = &mut response.entries else { return };
+    hash_order(entries, hash);
+    if is_filtered {
+        let capacity = entries.len() * 4 / 3 + 1;
+        hash_order_sized(entries, capacity, hash);
+    }
+}
+
+pub(super) fn scram_users(response: &mut DescribeUserScramCredentialsResponse) {
+    hash_order(&mut response.results, |result| string_hash(&result.user));
+}
+
+/// The types keep their order.
+pub(super) fn config_resources(response: &mut ListConfigResourcesResponse) {
+    for alike in response.config_resources.chunk_by_mut(|a, b| a.resource_type == b.resource_type) {
+        hash_order(alike, |resource| string_hash(&resource.resource_name));
+    }
 }
 
 /// Orders items as Kafka's `TimelineHashMap` does, except within a slot. It also separates names that differ by a digit.
