@@ -436,6 +436,14 @@ fn the_connection_limit_per_address_is_dynamic() {
 }
 
 #[test]
+fn a_dynamic_map_may_end_in_a_comma() {
+    let broker = Broker::with(&[]);
+    let mut client = broker.connect();
+    set(&mut client, BROKER, "1", "max.connections.per.ip.overrides", "127.0.0.1:1,");
+    assert!(broker.connect().is_closed());
+}
+
+#[test]
 fn the_controllers_connection_limit_is_dynamic() {
     let broker = Broker::with(&[]);
     let mut first = broker.connect_to_controller();

@@ -5,6 +5,7 @@
 
 use super::def::{Default, Scope};
 use super::layers::{SAMPLE, Settings};
+use super::listeners::{host_and_port, map_entries};
 use super::table;
 use super::value::{list_entries, parse_host_port};
 
@@ -103,7 +104,7 @@ fn protocol_map(set: &Settings, listeners: &[String], controller: &str) -> Optio
         (None, Default::Text(map)) if listeners.iter().any(is_secured) => map,
         (None, _) => return None,
     };
-    let mut entries = list_entries(map);
+    let mut entries = map_entries(map);
     if entries.iter().any(|entry| name_of(entry) == controller) {
         return None;
     }
@@ -123,7 +124,7 @@ fn port_of(uri: &str) -> Option<u16> {
 fn address_of(uri: &str) -> Option<String> {
     let (host, port) = parse_host_port(uri)?;
     let host = if ["", "0.0.0.0", "::"].contains(&&*host) { "localhost" } else { &host };
-    Some(super::listeners::host_and_port(host, port.ok()?))
+    Some(host_and_port(host, port.ok()?))
 }
 
 fn free_port(listeners: &[String]) -> u16 {

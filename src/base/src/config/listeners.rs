@@ -168,10 +168,7 @@ fn is_ip<A: std::str::FromStr>(endpoint: &Endpoint) -> bool {
 
 /// `Csv.parseCsvMap`: `name:value` pairs between commas.
 pub(crate) fn parse_csv_map(key: &str, text: &str) -> Result<Vec<(String, String)>, ConfigError> {
-    if text.is_empty() {
-        return Ok(Vec::new());
-    }
-    super::value::split_list(text)
+    map_entries(text)
         .into_iter()
         .map(|pair| match pair.rsplit_once(':') {
             Some((name, value)) => Ok((name.trim().to_owned(), value.trim().to_owned())),
@@ -180,6 +177,13 @@ pub(crate) fn parse_csv_map(key: &str, text: &str) -> Result<Vec<(String, String
             ))),
         })
         .collect()
+}
+
+/// Splits a map at its commas. Unlike a list, it may end in commas, because Java's `split` drops empty parts at the end.
+pub(super) fn map_entries(text: &str) -> Vec<String> {
+    let mut entries = super::value::list_entries(text);
+    while entries.pop_if(|entry| entry.is_empty()).is_some() {}
+    entries
 }
 
 /// What follows `listener.name.<listener>.`.
@@ -215,6 +219,20 @@ mod tests {
                     assert_eq!(split_uri(&uri), pattern.captures(&uri).map(|it| it.extract::<3>().1), "{uri:?}");
                 }
             }
+        }
+    }
+
+    #[test]
+    fn a_map_may_have_empty_entries_only_at_its_end() {
+        for text in ["a:1,b:2", "a:1,b:2,", "a:1 , b:2 , ,,"] {
+            let pairs = [("a", "1"), ("b", "2")].map(|(name, value)| (name.to_owned(), value.to_owned()));
+            assert_eq!(parse_csv_map("key", text).unwrap(), pairs, "{text}");
+        }
+        for text in ["", ",", ", ,"] {
+            assert!(parse_csv_map("key", text).unwrap().is_empty(), "{text}");
+        }
+        for text in [",a:1", "a:1,,b:2", "a:1,,b:2,"] {
+            assert!(parse_csv_map("key", text).unwrap_err().0.ends_with("is not of the form name:value"), "{text}");
         }
     }
 

@@ -181,6 +181,7 @@ To use the file for a single node, set these, in place of any earlier values:
             "broker.id=7\nlisteners=PLAINTEXT://:9093",
             "listeners=PLAINTEXT://:9092,SSL://:9093",
             "listeners=IN://:9092\nlistener.security.protocol.map=IN:PLAINTEXT\ninter.broker.listener.name=IN",
+            "listeners=IN://:9092\nlistener.security.protocol.map=IN:PLAINTEXT,\ninter.broker.listener.name=IN",
             "advertised.listeners=PLAINTEXT://kafka:19092",
             "listeners=PLAINTEXT://:9092,CONTROLLER://0.0.0.0:7000",
             "controller.quorum.voters=5@localhost:7000",

@@ -58,6 +58,18 @@ fn with_a_file_missing_keys_have_the_defaults_of_kafka() {
 }
 
 #[test]
+fn a_map_setting_may_end_in_a_comma_but_a_list_may_not() {
+    let maps = [
+        "listener.security.protocol.map=INSIDE:PLAINTEXT,CONTROLLER:PLAINTEXT,",
+        "max.connections.per.ip.overrides=127.0.0.1:3,",
+    ];
+    let config = load(Some(COMBINED), &[], &maps).unwrap();
+    assert_eq!(config.protocol_map, load(Some(COMBINED), &[], &[]).unwrap().protocol_map);
+    assert_eq!(config.sockets.connections_per_ip_overrides, [("127.0.0.1".to_owned(), 3)]);
+    assert!(load(Some(COMBINED), &[], &["log.cleanup.policy=delete,"]).is_err());
+}
+
+#[test]
 fn override_wins_over_environment_over_file() {
     let file = format!("{COMBINED}num.partitions=2\nnum.io.threads=2\nlog.retention.hours=2\n");
     let env = [("KAFKA_NUM_PARTITIONS", "3"), ("KAFKA_LOG_RETENTION_HOURS", "3")];
