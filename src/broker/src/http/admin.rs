@@ -6,7 +6,7 @@
 //! Invariant: the number, memory and duration of connections are bounded. Nothing can be changed without
 //! `--test-controls` or `--ui-write`.
 
-use super::binding::Acceptor;
+use super::binding::{Acceptor, AllBusy, Connection, single_request};
 use super::guard::{Hosts, Refused};
 use super::login::{self, Endpoint};
 use super::{activity, controls, diagnoses, metrics, pandaproxy, probes, redpanda_probes, ui};
@@ -18,15 +18,13 @@ use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use ottla_net::task::boxed;
 use std::io;
-use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
-use tokio::task::JoinHandle;
 
 /// The variable that sets the address if the command line does not.
 pub const VARIABLE: &str = "OTTLA_ADMIN_LISTENER";
@@ -37,12 +35,10 @@ const LOGGER: &str = "kafka.server.KafkaRaftServer";
 const DIAGNOSES_PATH: &str = "/diagnoses";
 const ACTIVITY_PATH: &str = "/activity";
 const CONNECTIONS_MAX: usize = 64;
-const HEAD_BYTES_MAX: usize = 16 << 10;
 /// The most that is read of a rejected control's body.
 const DISCARDED_BYTES_MAX: usize = 64 << 10;
 /// Bounds reading a request and writing its response. The time that a control runs does not count.
 const CONNECTION_TIME_MAX: Duration = Duration::from_secs(30);
-const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// The maximum number of UI queries that are running, or whose responses are still in memory.
 const QUERIES_MAX: usize = 8;
 /// The maximum number of UI queries with a large body, from before it is read until they have been handled.
@@ -88,7 +84,9 @@ pub fn open(
     let queries = Arc::new(Semaphore::new(QUERIES_MAX));
     let large_bodies = Arc::new(Semaphore::new(LARGE_BODIES_MAX));
     let admin = Admin { node: Arc::clone(node), hosts, data, metrics, controls, ui, logins, queries, large_bodies };
-    tokio::spawn(boxed(accept(Acceptor::new(sockets)?, Arc::new(admin))));
+    let admin = Arc::new(admin);
+    let serve = move |stream, connection| serve(stream, connection, Arc::clone(&admin));
+    tokio::spawn(boxed(Acceptor::new(sockets)?.serve_each(CONNECTIONS_MAX, AllBusy::EvictOldest, serve)));
     Ok(())
 }
 
@@ -105,43 +103,14 @@ struct Admin {
     large_bodies: Arc<Semaphore>,
 }
 
-#[derive(Debug)]
-struct Connection {
-    local: SocketAddr,
-    peer: SocketAddr,
-    runs_control: AtomicBool,
-}
-
-async fn accept(mut acceptor: Acceptor, admin: Arc<Admin>) {
-    let mut open: Vec<(Arc<Connection>, JoinHandle<()>)> = Vec::new();
-    loop {
-        let Ok((stream, peer)) = acceptor.accept().await else {
-            time::sleep(ACCEPT_BACKOFF).await;
-            continue;
-        };
-        let Ok(local) = stream.set_nodelay(true).and_then(|()| stream.local_addr()) else { continue };
-        open.retain(|(_, task)| !task.is_finished());
-        if open.len() == CONNECTIONS_MAX {
-            // Evict an old connection. Idle peers must not make a probe fail, because that would restart the node.
-            let oldest = open.iter().position(|(connection, _)| !connection.runs_control.load(Ordering::Relaxed));
-            open.remove(oldest.unwrap_or(0)).1.abort();
-        }
-        let connection = Arc::new(Connection { local, peer, runs_control: AtomicBool::new(false) });
-        open.push((Arc::clone(&connection), tokio::spawn(boxed(serve(stream, connection, Arc::clone(&admin))))));
-    }
-}
-
+/// Serves a connection, which is busy while it runs a control.
 async fn serve(stream: TcpStream, connection: Arc<Connection>, admin: Arc<Admin>) {
     let is_for_programs =
         |path: &str| path == "/metrics" || probes::PATHS.contains(&path) || redpanda_probes::PATHS.contains(&path);
     let service = admin.hosts.service(connection.local, is_for_programs, |request| admin.respond(request, &connection));
-    let mut builder = hyper::server::conn::http1::Builder::new();
-    builder.keep_alive(false).half_close(true).title_case_headers(true).header_read_timeout(None);
-    builder.max_buf_size(HEAD_BYTES_MAX);
-    let mut served = pin!(builder.serve_connection(TokioIo::new(stream), service));
-    while time::timeout(CONNECTION_TIME_MAX, &mut served).await.is_err()
-        && connection.runs_control.load(Ordering::Relaxed)
-    {}
+    let mut served = pin!(single_request().serve_connection(TokioIo::new(stream), service));
+    while time::timeout(CONNECTION_TIME_MAX, &mut served).await.is_err() && connection.is_busy.load(Ordering::Relaxed) {
+    }
 }
 
 impl Admin {
@@ -220,13 +189,13 @@ impl Admin {
                 }
             };
             let body = http::read_json(body).await?;
-            connection.runs_control.store(true, Ordering::Relaxed);
+            connection.is_busy.store(true, Ordering::Relaxed);
             let working = async move {
                 let _permit = permit;
                 controls.handle(&user, &head.method, &path, body).await
             };
             let done = self.data.spawn(boxed(working)).await;
-            connection.runs_control.store(false, Ordering::Relaxed);
+            connection.is_busy.store(false, Ordering::Relaxed);
             return Ok(http::json(StatusCode::OK, format!("{}\n", done.map_err(stops)??).into()));
         }
         let is_large = body.size_hint().upper().is_none_or(|bytes| bytes > SMALL_BODY_BYTES);

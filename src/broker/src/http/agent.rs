@@ -6,7 +6,7 @@
 //!
 //! Invariant: the number, memory and duration of connections are bounded. A response never needs disk access.
 
-use super::binding::Acceptor;
+use super::binding::{Acceptor, single_request};
 use super::guard::{Hosts, Refused};
 use super::{Bound, Refusal, Response, json};
 use crate::node::Node;
@@ -20,11 +20,11 @@ use ottla_replication::broker_lifecycle::Phase;
 use ottla_security::tls;
 use serde_json::{Value, json};
 use std::io;
+use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use tokio::net::TcpStream;
 
 const PATH: &str = "/v1/broker-state";
-const HEAD_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Debug)]
 pub struct Agent {
@@ -39,7 +39,8 @@ impl Agent {
     pub fn open(bound: Bound, tls: Option<tls::Server>, is_broker: bool) -> io::Result<Arc<Agent>> {
         let agent = Arc::new(Agent { hosts: bound.hosts, tls, is_broker, node: OnceLock::new() });
         let shared = Arc::clone(&agent);
-        tokio::spawn(boxed(Acceptor::new(bound.sockets)?.serve_each(move |stream| serve(stream, Arc::clone(&shared)))));
+        let serve = move |stream, local| serve(stream, local, Arc::clone(&shared));
+        tokio::spawn(boxed(Acceptor::new(bound.sockets)?.serve_briefly(serve)));
         Ok(agent)
     }
 
@@ -89,16 +90,11 @@ fn state(phase: Phase, remaining: Option<Remaining>) -> Value {
     json!({ "brokerState": number })
 }
 
-async fn serve(stream: TcpStream, agent: Arc<Agent>) -> io::Result<()> {
-    let local = stream.local_addr()?;
-    stream.set_nodelay(true)?;
+async fn serve(stream: TcpStream, local: SocketAddr, agent: Arc<Agent>) -> io::Result<()> {
     let transport = match &agent.tls {
         Some(tls) => Transport::accept(stream, tls, |_| ()).await?,
         None => Transport::Plain(stream),
     };
     let service = agent.hosts.service(local, |_| true, |request| std::future::ready(agent.respond(request)));
-    let mut builder = hyper::server::conn::http1::Builder::new();
-    builder.keep_alive(false).half_close(true).title_case_headers(true).header_read_timeout(None);
-    builder.max_buf_size(HEAD_BYTES_MAX);
-    builder.serve_connection(TokioIo::new(transport), service).await.map_err(io::Error::other)
+    single_request().serve_connection(TokioIo::new(transport), service).await.map_err(io::Error::other)
 }

@@ -5,11 +5,13 @@
 use super::guard::Hosts;
 use crate::server::listeners::{bind_addresses, bind_host};
 use crate::time;
+use hyper::server::conn::http1;
 use ottla_net::task::boxed;
 use ottla_os::socket::{SocketOptions, connectable, is_port_taken, listen};
-use std::collections::VecDeque;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
@@ -18,6 +20,8 @@ use tokio::task::JoinHandle;
 const OPTIONS: SocketOptions = SocketOptions { backlog: 1024, receive_buffer_bytes: None };
 /// The number of retries for port 0. The port that the system picks for the first address may be in use on another.
 const FREE_PORT_RETRIES: usize = 8;
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+const HEAD_BYTES_MAX: usize = 16 << 10;
 
 /// A port that is bound, but does not accept connections yet.
 #[derive(Debug)]
@@ -94,6 +98,30 @@ fn bind_one(host: &str, port: u16, error: &io::Error) -> Option<(SocketAddr, std
     Some((socket.local_addr().ok()?, socket))
 }
 
+/// Returns the HTTP settings of a port that serves one request for each connection.
+pub(super) fn single_request() -> http1::Builder {
+    let mut builder = http1::Builder::new();
+    builder.keep_alive(false).half_close(true).title_case_headers(true).header_read_timeout(None);
+    builder.max_buf_size(HEAD_BYTES_MAX);
+    builder
+}
+
+#[derive(Debug)]
+pub(super) struct Connection {
+    pub local: SocketAddr,
+    pub peer: SocketAddr,
+    /// Whether a request is in progress that an eviction should spare.
+    pub is_busy: AtomicBool,
+}
+
+/// What a new connection does if a port is at its limit, and all its connections are busy.
+#[derive(Debug, PartialEq)]
+pub(super) enum AllBusy {
+    /// For a port with probes, whose failure would restart the node.
+    EvictOldest,
+    CloseNew,
+}
+
 /// Accepts connections on all sockets of a port, so that they share one connection limit.
 #[derive(Debug)]
 pub struct Acceptor(Vec<TcpListener>);
@@ -104,36 +132,51 @@ impl Acceptor {
         sockets.into_iter().map(TcpListener::from_std).collect::<io::Result<_>>().map(Acceptor)
     }
 
-    /// Runs `serve` in a task for each connection, and limits the number and duration of those tasks.
-    pub(super) async fn serve_each<F>(mut self, serve: impl Fn(TcpStream) -> F)
+    /// Runs `serve` in a task for each connection. At the limit, a new connection evicts the oldest that is not busy, so
+    /// that idle peers cannot lock others out.
+    pub(super) async fn serve_each<F>(
+        mut self,
+        connections_max: usize,
+        all_busy: AllBusy,
+        serve: impl Fn(TcpStream, Arc<Connection>) -> F,
+    ) where
+        F: Future<Output: Send + 'static> + Send + 'static,
+    {
+        let mut open: Vec<(Arc<Connection>, JoinHandle<_>)> = Vec::new();
+        loop {
+            let Ok((stream, peer)) = self.accept().await else {
+                time::sleep(ACCEPT_BACKOFF).await;
+                continue;
+            };
+            let Ok(local) = stream.set_nodelay(true).and_then(|()| stream.local_addr()) else { continue };
+            open.retain(|(_, task)| !task.is_finished());
+            if open.len() == connections_max {
+                let idle = open.iter().position(|(connection, _)| !connection.is_busy.load(Ordering::Relaxed));
+                let Some(evicted) = idle.or((all_busy == AllBusy::EvictOldest).then_some(0)) else { continue };
+                open.remove(evicted).1.abort();
+            }
+            let connection = Arc::new(Connection { local, peer, is_busy: AtomicBool::new(false) });
+            open.push((Arc::clone(&connection), tokio::spawn(boxed(serve(stream, connection)))));
+        }
+    }
+
+    /// Serves a port whose requests are answered at once. `serve` also gets the local address.
+    pub(super) async fn serve_briefly<F>(self, serve: impl Fn(TcpStream, SocketAddr) -> F)
     where
         F: Future<Output = io::Result<()>> + Send + 'static,
     {
         const CONNECTIONS_MAX: usize = 64;
         const CONNECTION_TIME_MAX: Duration = Duration::from_secs(30);
-        const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-        let mut open: VecDeque<JoinHandle<_>> = VecDeque::new();
-        loop {
-            let Ok((stream, _)) = self.accept().await else {
-                time::sleep(ACCEPT_BACKOFF).await;
-                continue;
-            };
-            open.retain(|task| !task.is_finished());
-            // Evict the oldest connection. If idle peers locked Strimzi's operator out, it would restart a recovering
-            // broker.
-            if open.len() == CONNECTIONS_MAX
-                && let Some(oldest) = open.pop_front()
-            {
-                oldest.abort();
-            }
-            let serving = serve(stream);
-            open.push_back(tokio::spawn(boxed(async move { time::timeout(CONNECTION_TIME_MAX, serving).await })));
-        }
+        self.serve_each(CONNECTIONS_MAX, AllBusy::EvictOldest, move |stream, connection| {
+            let serving = serve(stream, connection.local);
+            async move { time::timeout(CONNECTION_TIME_MAX, serving).await }
+        })
+        .await;
     }
 
     /// Returns the next connection and its peer. An IPv4 peer of a dual-stack socket gets its IPv4 address.
-    pub async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
+    async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
         // The sockets take turns in being polled first, so that a busy one cannot starve the others.
         if let Some(last) = self.0.pop() {
             self.0.insert(0, last);
@@ -166,6 +209,46 @@ mod tests {
                 let (_, peer) = runtime.block_on(acceptor.accept()).unwrap();
                 assert_eq!(peer, client.local_addr().unwrap(), "{given}");
             }
+        }
+    }
+
+    #[test]
+    fn a_full_port_evicts_an_idle_connection_before_a_busy_one() {
+        use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+        /// Echoes each byte. A 1 makes the connection busy.
+        async fn echo(mut stream: TcpStream, connection: Arc<Connection>) -> io::Result<()> {
+            loop {
+                let byte = stream.read_u8().await?;
+                connection.is_busy.fetch_or(byte == 1, Ordering::Relaxed);
+                stream.write_u8(byte).await?;
+            }
+        }
+        async fn is_served(stream: &mut TcpStream, byte: u8) -> bool {
+            stream.write_u8(byte).await.is_ok() && stream.read_u8().await.is_ok()
+        }
+
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        for (all_busy, first_bytes, expected) in [
+            (AllBusy::EvictOldest, [0, 0, 0], [false, true, true]),
+            (AllBusy::EvictOldest, [1, 0, 0], [true, false, true]),
+            (AllBusy::EvictOldest, [1, 1, 0], [false, true, true]),
+            (AllBusy::CloseNew, [1, 0, 0], [true, false, true]),
+            (AllBusy::CloseNew, [1, 1, 0], [true, true, false]),
+        ] {
+            runtime.block_on(async {
+                let Bound { sockets, address, .. } = bind("127.0.0.1:0", "the port", "--port").unwrap();
+                tokio::spawn(Acceptor::new(sockets).unwrap().serve_each(2, all_busy, echo));
+                let mut streams = Vec::new();
+                for byte in first_bytes {
+                    let mut stream = TcpStream::connect(address).await.unwrap();
+                    is_served(&mut stream, byte).await;
+                    streams.push(stream);
+                }
+                for (stream, expected) in streams.iter_mut().zip(expected) {
+                    assert_eq!(is_served(stream, 0).await, expected, "{first_bytes:?}");
+                }
+            });
         }
     }
 

@@ -4,7 +4,7 @@
 //!
 //! Invariant: the number, memory and duration of connections are bounded. No request reaches the node.
 
-use super::binding::Acceptor;
+use super::binding::{Acceptor, single_request};
 use super::guard::{Hosts, Refused};
 use super::{Bound, Response, read_body, text};
 use crate::node::{Node, redpanda};
@@ -14,10 +14,10 @@ use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use ottla_net::task::boxed;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::net::TcpStream;
 
-const HEAD_BYTES_MAX: usize = 16 << 10;
 const BODY_BYTES_MAX: usize = 64 << 10;
 
 /// Starts serving `HOST:PORT` on the current runtime.
@@ -25,7 +25,8 @@ pub fn open(address: &str) -> io::Result<()> {
     let Bound { sockets, hosts, .. } =
         super::bind(address, "The HTTP proxy", "--pandaproxy-addr").map_err(io::Error::other)?;
     let hosts = Arc::new(hosts);
-    tokio::spawn(boxed(Acceptor::new(sockets)?.serve_each(move |stream| serve(stream, Arc::clone(&hosts)))));
+    let serve = move |stream, local| serve(stream, local, Arc::clone(&hosts));
+    tokio::spawn(boxed(Acceptor::new(sockets)?.serve_briefly(serve)));
     Ok(())
 }
 
@@ -36,12 +37,9 @@ pub(super) fn is_startup_check(node: &Node, request: &Request<Incoming>) -> bool
         && request.headers().get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Go-http-client/"))
 }
 
-async fn serve(stream: TcpStream, hosts: Arc<Hosts>) -> io::Result<()> {
-    let service = hosts.service(stream.local_addr()?, |_| true, respond);
-    let mut builder = hyper::server::conn::http1::Builder::new();
-    builder.keep_alive(false).half_close(true).title_case_headers(true).header_read_timeout(None);
-    builder.max_buf_size(HEAD_BYTES_MAX);
-    builder.serve_connection(TokioIo::new(stream), service).await.map_err(io::Error::other)
+async fn serve(stream: TcpStream, local: SocketAddr, hosts: Arc<Hosts>) -> io::Result<()> {
+    let service = hosts.service(local, |_| true, respond);
+    single_request().serve_connection(TokioIo::new(stream), service).await.map_err(io::Error::other)
 }
 
 async fn respond(request: Result<Request<Incoming>, Refused>) -> Response {

@@ -3,7 +3,7 @@
 //! Invariant: connections, their bytes and their time are bounded. No body is read before its sender is identified.
 
 use super::timer::HttpTimer;
-use crate::http::binding::Acceptor;
+use crate::http::binding::{Acceptor, AllBusy, Connection};
 use crate::http::guard::{Hosts, Refused};
 use crate::http::{self, Refusal, Response, message};
 use crate::time;
@@ -26,7 +26,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
-use tokio::task::JoinHandle;
 
 const CONNECTIONS_MAX: usize = 1024;
 const HEAD_BYTES_MAX: usize = 32 << 10;
@@ -39,7 +38,6 @@ const DRAIN_TIME: Duration = Duration::from_secs(5);
 /// Requests and responses above this size need a semaphore permit, which bounds their total memory.
 const SMALL_BYTES: usize = 64 << 10;
 const SLOTS: usize = 16;
-const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 
 #[derive(Debug)]
@@ -74,29 +72,16 @@ struct Port<S> {
 }
 
 /// Serves until dropped.
-pub async fn accept<S: Service>(mut acceptor: Acceptor, hosts: Hosts, strictness: Strictness, service: S) {
+pub async fn accept<S: Service>(acceptor: Acceptor, hosts: Hosts, strictness: Strictness, service: S) {
     let response_slots = Arc::new(Semaphore::new(SLOTS));
     let port = Arc::new(Port { service, hosts, strictness, request_slots: Semaphore::new(SLOTS), response_slots });
-    // Each connection's flag says whether a request is in progress.
-    let mut open: Vec<(Arc<AtomicBool>, JoinHandle<_>)> = Vec::new();
-    loop {
-        let Ok((stream, address)) = acceptor.accept().await else {
-            time::sleep(ACCEPT_BACKOFF).await;
-            continue;
-        };
-        open.retain(|(_, task)| !task.is_finished());
-        if open.len() == CONNECTIONS_MAX {
-            let Some(idle) = open.iter().position(|(is_busy, _)| !is_busy.load(Ordering::Relaxed)) else { continue };
-            open.remove(idle).1.abort();
-        }
-        let is_busy = Arc::<AtomicBool>::default();
-        open.push((Arc::clone(&is_busy), tokio::spawn(boxed(Arc::clone(&port).serve(stream, address, is_busy)))));
-    }
+    let serve = move |stream, connection| Arc::clone(&port).serve(stream, connection);
+    acceptor.serve_each(CONNECTIONS_MAX, AllBusy::CloseNew, serve).await;
 }
 
 impl<S: Service> Port<S> {
-    async fn serve(self: Arc<Self>, stream: TcpStream, address: SocketAddr, is_busy: Arc<AtomicBool>) -> Option<()> {
-        let local = stream.set_nodelay(true).and_then(|()| stream.local_addr()).ok()?;
+    async fn serve(self: Arc<Self>, stream: TcpStream, connection: Arc<Connection>) -> Option<()> {
+        let Connection { local, peer: address, ref is_busy } = *connection;
         let (transport, certified) = match self.service.tls().ok()? {
             None => (Transport::Plain(stream), None),
             Some(tls) => {
@@ -113,7 +98,7 @@ impl<S: Service> Port<S> {
         let peer = Peer { address, certified };
         let respond = |request: Result<Request<Incoming>, Refused>| async {
             let call = request.as_ref().ok().map(|request| call_of(request.method(), request.uri()));
-            let reply = self.reply(request, &peer, &is_busy).await.unwrap_or_else(Reply::from);
+            let reply = self.reply(request, &peer, is_busy).await.unwrap_or_else(Reply::from);
             call.iter().for_each(|call| self.service.note(call, &reply));
             is_busy.store(false, Ordering::Relaxed);
             response(reply)
