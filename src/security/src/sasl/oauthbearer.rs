@@ -7,6 +7,7 @@ use crate::jaas::Module;
 use crate::{Keys, Result};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value, json};
 
 const SEPARATOR: char = '\x01';
@@ -125,12 +126,6 @@ fn provider(keys: &Keys, module: &Module) -> Result<Kind> {
 
 /// Percent-encodes a form value.
 pub fn encoded(text: &str) -> String {
-    let byte = |byte: u8| {
-        if byte.is_ascii_alphanumeric() || b"-._*".contains(&byte) {
-            char::from(byte).into()
-        } else {
-            format!("%{byte:02X}")
-        }
-    };
-    text.bytes().map(byte).collect()
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'*');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
