@@ -68,13 +68,8 @@ impl Table {
     }
 
     pub fn print(&self) {
-        let length = |cell: &str| cell.encode_utf16().count();
-        let width = |column: usize| self.0.iter().map(|row| length(&row[column])).fold(0, usize::max);
-        let widths = Vec::from_iter((0..self.0[0].len()).map(width));
-        for row in &self.0 {
-            let cells =
-                row.iter().zip(&widths).map(|(cell, width)| format!("{cell}{}\t", " ".repeat(width - length(cell))));
-            outln!("{}", String::from_iter(cells));
+        for row in ottla_base::words::padded(&self.0, 0, crate::groups::table::length) {
+            outln!("{}\t", row.join("\t"));
         }
     }
 }

@@ -17,11 +17,7 @@ pub fn bytes(count: u64) -> String {
 
 /// Formats a shortened list, as in `a, b, c and 7 more`.
 pub fn some_of<T: Display>(all: &[T]) -> String {
-    let named = all.iter().take(NAMES_MAX).map(T::to_string).collect::<Vec<_>>().join(", ");
-    match all.len().saturating_sub(NAMES_MAX) {
-        0 => named,
-        more => format!("{named} and {more} more"),
-    }
+    ottla_base::words::shortened(all, NAMES_MAX, ", ")
 }
 
 #[cfg(test)]

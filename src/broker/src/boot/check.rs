@@ -16,6 +16,7 @@ use ottla_base::clock::{Clock, Now};
 use ottla_base::config::effect::{Effect, REFUSAL};
 use ottla_base::config::{Scope, dynamic, keys, table};
 use ottla_base::storage::{DiskStorage, Storage, SyncMode};
+use ottla_base::words::shortened;
 use ottla_controller::raft::inspection::Inspection;
 use ottla_metadata::features::{METADATA_VERSION, MetadataVersion, supported_features};
 use ottla_metadata::image::{ConfigResource, MetadataImage, TopicImage};
@@ -223,13 +224,13 @@ impl Verdict {
             if is_here { &mut here } else { &mut elsewhere }.push(topic.name.to_string());
         }
         if !here.is_empty() {
-            let names = listed(&here);
+            let names = shortened(&here, NAMES_MAX, ", ");
             self.obstacles.push(format!(
                 "remote.log.storage.system.enable is false, and replicas of these tiered topics are here: {names}"
             ));
         }
         if !elsewhere.is_empty() {
-            let names = listed(&elsewhere);
+            let names = shortened(&elsewhere, NAMES_MAX, ", ");
             self.differences
                 .push(format!("these topics are tiered, and must stay on brokers with tiered storage: {names}"));
         }
@@ -266,7 +267,8 @@ impl Verdict {
             }
         }
         for ((key, reason), whose) in without_effect {
-            self.differences.push(format!("{key} (set for {}) has no effect: {reason}.", listed(&whose)));
+            self.differences
+                .push(format!("{key} (set for {}) has no effect: {reason}.", shortened(&whose, NAMES_MAX, ", ")));
         }
     }
 
@@ -312,14 +314,6 @@ impl Verdict {
             let advice = "check that kafka-metadata-quorum describe --status lists the same voters before the move";
             self.facts.push(format!("the log ends with a change of the voters: {advice}"));
         }
-    }
-}
-
-/// Formats a shortened list, such as `a, b, c, d, e and 7 more`.
-fn listed(names: &[String]) -> String {
-    match names.split_at_checked(NAMES_MAX) {
-        Some((first, rest)) if !rest.is_empty() => format!("{} and {} more", first.join(", "), rest.len()),
-        _ => names.join(", "),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{Effect, Report, SparedGroup, spared};
 use crate::kinds::Kind;
-use ottla_base::words::counted;
+use ottla_base::words::{counted, shortened};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The types of effect, with the likeliest causes of a failure first, and the maximum number of lines for each. There are
@@ -70,9 +70,7 @@ pub(super) fn of_spared(groups: &[SparedGroup]) -> String {
     let groups = counted(groups.len(), "group");
     let mut lines = vec![format!("Redelivery was not tested for {groups}:")];
     for (reason, names) in by_reason {
-        let (shown, rest) = names.split_at(names.len().min(GROUPS_MAX));
-        let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
-        lines.push(format!("  {}: {}{more}.", spared::explanation(reason), shown.join(", ")));
+        lines.push(format!("  {}: {}.", spared::explanation(reason), shortened(names, GROUPS_MAX, ", ")));
     }
     lines.join("\n")
 }

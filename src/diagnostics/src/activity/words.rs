@@ -2,7 +2,7 @@
 
 use super::history::merged;
 use crate::rules::ClientIds;
-use ottla_base::words::counted;
+use ottla_base::words::{counted, shortened};
 
 const NAME_CHARS_MAX: usize = 48;
 const ITEMS_MAX: usize = 3;
@@ -31,12 +31,8 @@ pub(super) fn client_name(id: Option<&str>) -> String {
 }
 
 /// Joins the first items, and counts the others.
-pub(super) fn listed(mut items: impl Iterator<Item = String>, separator: &str) -> String {
-    let first = Vec::from_iter(items.by_ref().take(ITEMS_MAX)).join(separator);
-    match items.count() {
-        0 => first,
-        more => format!("{first} and {more} more"),
-    }
+pub(super) fn listed(items: impl Iterator<Item = String>, separator: &str) -> String {
+    shortened(items, ITEMS_MAX, separator)
 }
 
 /// Formats `partition 0` or `partitions 0-2, 5`.

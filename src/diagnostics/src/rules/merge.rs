@@ -6,6 +6,7 @@
 use super::words::counted;
 use crate::diagnosis::{Diagnosis, Subject};
 use crate::event::Client;
+use ottla_base::words::shortened;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -141,11 +142,6 @@ fn add_names<'a>(noun: &str, known: &mut BTreeSet<String>, names: impl Iterator<
     let new = Vec::from_iter(names.filter(|name| known.insert((*name).clone())));
     let fits = |count: &usize| new.iter().take(*count).map(|name| name.len()).sum::<usize>() <= LIST_BYTES_MAX;
     let shown = (1..=NAMED_MAX).rfind(fits).unwrap_or(1);
-    let named = Vec::from_iter(new.iter().take(shown).map(|name| format!("{name:?}"))).join(", ");
-    match new.len() {
-        0 => None,
-        1 => Some(format!("{noun} {named}")),
-        count if count <= shown => Some(format!("{noun}s {named}")),
-        count => Some(format!("{noun}s {named} and {} more", count - shown)),
-    }
+    let named = shortened(new.iter().map(|name| format!("{name:?}")), shown, ", ");
+    (!new.is_empty()).then(|| format!("{noun}{} {named}", if new.len() == 1 { "" } else { "s" }))
 }

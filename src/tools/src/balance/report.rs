@@ -53,13 +53,8 @@ pub fn table(snapshot: &Snapshot, proposal: &Proposal, drain: &BTreeSet<i32>) ->
             state(broker) + if drain.contains(id) { ", drain" } else { "" },
         ]);
     }
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).fold(0, usize::max);
-    let widths: Vec<usize> = (0..rows[0].len()).map(width).collect();
-    let line = |row: &[String; 6]| {
-        let cells: Vec<_> = row.iter().zip(&widths).map(|(cell, &width)| format!("{cell:width$}")).collect();
-        cells.join("  ").trim_end().to_owned()
-    };
-    rows.iter().map(line).collect()
+    let rows = ottla_base::words::padded(&rows, 0, |cell| cell.chars().count());
+    rows.iter().map(|row| row.join("  ").trim_end().to_owned()).collect()
 }
 
 fn state(broker: &Broker) -> String {

@@ -7,6 +7,7 @@ use crate::http::{Answer, Refusal, User};
 use crate::node::Node;
 use crate::server::admin_client::{alive_brokers, offsets};
 use ottla_base::errors::ApiError;
+use ottla_base::words::shortened;
 use ottla_metadata::acl::{Operation, Resource};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -49,11 +50,7 @@ pub fn listed_members(status: &GroupStatus) -> String {
     }))
 }
 
-fn listed(mut items: impl Iterator<Item = String>) -> String {
-    let shown = Vec::from_iter(items.by_ref().take(LISTED_MAX)).join(", ");
-    match items.count() {
-        0 if shown.is_empty() => "none".to_owned(),
-        0 => shown,
-        more => format!("{shown} and {more} more"),
-    }
+fn listed(items: impl Iterator<Item = String>) -> String {
+    let list = shortened(items, LISTED_MAX, ", ");
+    if list.is_empty() { "none".to_owned() } else { list }
 }

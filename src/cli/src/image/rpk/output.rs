@@ -1,6 +1,9 @@
 //! The layout of `rpk`'s output, which scripts parse.
 
-const COLUMN_WIDTH_MIN: usize = 6;
+use ottla_base::words::padded;
+
+/// The least width of a column, without the two spaces after it.
+const COLUMN_WIDTH_MIN: usize = 4;
 
 /// Formats a header and sorted rows.
 pub fn table<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
@@ -11,13 +14,7 @@ pub fn table<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [Stri
 }
 
 pub fn columns<const N: usize>(rows: &[[String; N]]) -> String {
-    let widths: [usize; N] =
-        std::array::from_fn(|column| rows.iter().map(|row| row[column].len() + 2).fold(COLUMN_WIDTH_MIN, usize::max));
-    let lines = rows.iter().map(|row| {
-        let cells = row.iter().zip(widths).map(|(cell, width)| cell.clone() + &" ".repeat(width - cell.len()));
-        String::from_iter(cells).trim_end().to_owned() + "\n"
-    });
-    lines.collect()
+    padded(rows, COLUMN_WIDTH_MIN, str::len).iter().map(|row| row.join("  ").trim_end().to_owned() + "\n").collect()
 }
 
 pub fn id_list(ids: &std::collections::BTreeSet<i32>) -> String {

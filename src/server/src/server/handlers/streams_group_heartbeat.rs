@@ -14,6 +14,7 @@ use crate::server::intercept;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::is_internal_topic;
+use ottla_base::words::shortened;
 use ottla_controller::topics::validate_topic_name;
 use ottla_coordinator::group::streams::api::{
     Endpoint, EndpointToPartitions, Heartbeat, HeartbeatResult, KeyValue, StatusCode, TaskOffset,
@@ -116,9 +117,7 @@ fn begin_to_create(mut context: RequestContext, topics: Vec<CreatableTopic>, pau
         context.header.client_id = context.header.client_id.map(|id| text(id.as_str()));
         tokio::spawn(boxed(create(context, topics, pause)));
     }
-    let (shown, more) = failures.split_at(failures.len().min(FAILURES_SHOWN));
-    let more = if more.is_empty() { String::new() } else { format!(" and {} more", more.len()) };
-    (!shown.is_empty()).then(|| format!("; Creation failed: {}{more}.", shown.join(", ")))
+    (!failures.is_empty()).then(|| format!("; Creation failed: {}.", shortened(&failures, FAILURES_SHOWN, ", ")))
 }
 
 async fn create(context: RequestContext, mut topics: Vec<CreatableTopic>, pause: Duration) {
