@@ -1,6 +1,7 @@
 //! Keytab files, in the format 0x0502 that MIT, Heimdal, Java and Active Directory's `ktpass` write.
 
 use super::crypto::{EncryptionType, Key};
+use super::cursor::Cursor;
 use super::name::Principal;
 use std::cmp::Reverse;
 
@@ -39,14 +40,14 @@ pub enum KeytabError {
 impl Keytab {
     /// Parses a keytab. Errors never contain data from the file.
     pub fn parse(bytes: &[u8]) -> Result<Keytab, &'static str> {
-        let mut file = Cursor(bytes.strip_prefix(&[5, 2]).ok_or("it is not a keytab of the format 0x0502")?);
+        let mut file = Cursor::<2>(bytes.strip_prefix(&[5, 2]).ok_or("it is not a keytab of the format 0x0502")?);
         let mut entries = Vec::new();
         // MIT's tools write a record before its length, so a length of 0 ends the file.
         while let Some(len) = file.array().map(i32::from_be_bytes).filter(|len| *len != 0) {
             let record = file.take(len.unsigned_abs() as usize).ok_or("the keytab is truncated")?;
             // A negative length marks the hole that a removed entry has left.
             if len > 0 {
-                entries.push(Cursor(record).entry().ok_or("an entry of the keytab is corrupt")?);
+                entries.push(Cursor::<2>(record).entry().ok_or("an entry of the keytab is corrupt")?);
             }
         }
         Ok(Keytab { entries })
@@ -82,9 +83,7 @@ impl Keytab {
     }
 }
 
-struct Cursor<'a>(&'a [u8]);
-
-impl<'a> Cursor<'a> {
+impl Cursor<'_, 2> {
     fn entry(mut self) -> Option<Entry> {
         let count = self.short()?;
         let realm = self.text()?;
@@ -97,30 +96,8 @@ impl<'a> Cursor<'a> {
             None => None,
         };
         // The 32-bit key version is an optional extension. Zeros in its place are padding from a reused hole.
-        let kvno = self.array().map(u32::from_be_bytes).filter(|kvno| *kvno != 0).unwrap_or(short_kvno.into());
+        let kvno = self.long().filter(|kvno| *kvno != 0).unwrap_or(short_kvno.into());
         Some(Entry { principal: Principal { components, realm }, kvno, etype, key })
-    }
-
-    /// Decodes a name lossily, so that another principal's name in Latin-1 does not make the file unusable.
-    fn text(&mut self) -> Option<String> {
-        self.counted().map(|bytes| String::from_utf8_lossy(bytes).into_owned())
-    }
-
-    fn counted(&mut self) -> Option<&'a [u8]> {
-        let len = self.short()?;
-        self.take(len.into())
-    }
-
-    fn short(&mut self) -> Option<u16> {
-        self.array().map(u16::from_be_bytes)
-    }
-
-    fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
-        self.take(N)?.try_into().ok()
-    }
-
-    fn take(&mut self, len: usize) -> Option<&'a [u8]> {
-        self.0.split_off(..len)
     }
 }
 

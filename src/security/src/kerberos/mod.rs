@@ -1,13 +1,15 @@
 //! Kerberos 5, for SASL's mechanism GSSAPI.
 //!
 //! In reading order: `name`, `config` and `options` (what is configured), `crypto` (the encryption types), `asn1`,
-//! `messages` and `errors` (RFC 4120), `gss` (the tokens of RFC 4121), `keytab`, `acceptor` and `replay` (the server
-//! side), `watch` (keytab reloading), `rules` (from a principal to a user), `initiator` (the client side).
+//! `messages` and `errors` (RFC 4120), `gss` (the tokens of RFC 4121), `cursor` and `keytab` (files), `acceptor` and
+//! `replay` (the server side), `watch` (keytab reloading), `rules` (from a principal to a user), `initiator` (the
+//! client side).
 
 pub(crate) mod acceptor;
 pub(crate) mod asn1;
 pub mod config;
 pub(crate) mod crypto;
+mod cursor;
 pub(crate) mod errors;
 pub(crate) mod gss;
 pub(crate) mod initiator;

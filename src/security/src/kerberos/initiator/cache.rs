@@ -4,6 +4,7 @@ use super::credential::{Credential, ticket_granting_service};
 use super::error::{CacheError, TicketError};
 use crate::kerberos::asn1::{Asn1, Flags};
 use crate::kerberos::crypto::{EncryptionType, Key};
+use crate::kerberos::cursor::Cursor;
 use crate::kerberos::messages::{INVALID, RENEWABLE, Ticket};
 use crate::kerberos::name::Principal;
 use ottla_os::{environment, locations};
@@ -41,12 +42,12 @@ pub fn tgt(bytes: &[u8]) -> Result<Credential, CacheError> {
     let Some((&[5, version @ (3 | 4)], rest)) = bytes.split_first_chunk() else {
         return Err(CacheError::UnknownFormat);
     };
-    let mut file = Cursor { rest, version };
-    let client = file.header().ok_or(CacheError::Corrupt)?;
+    let mut file = Cursor::<4>(rest);
+    let client = file.header(version).ok_or(CacheError::Corrupt)?;
     let service = ticket_granting_service(&client.realm, &client.realm);
     // As in MIT's library, the list ends at a truncated entry: another program may be appending it. Configuration
     // entries are skipped, because they have other service names.
-    let entries = std::iter::from_fn(|| file.entry());
+    let entries = std::iter::from_fn(|| file.entry(version));
     let own = entries.filter(|entry| entry.client == client && entry.server == service && !entry.flags.has(INVALID));
     let entry = own.max_by_key(|entry| entry.end_s).ok_or_else(|| CacheError::NoTicket(service.clone()))?;
     let etype = EncryptionType::from_number(entry.etype).ok_or(CacheError::UnsupportedType { etype: entry.etype })?;
@@ -73,25 +74,20 @@ struct Entry<'a> {
     ticket: &'a [u8],
 }
 
-struct Cursor<'a> {
-    rest: &'a [u8],
-    version: u8,
-}
-
-impl<'a> Cursor<'a> {
+impl<'a> Cursor<'a, 4> {
     /// Returns the cache's principal.
-    fn header(&mut self) -> Option<Principal> {
-        if self.version == 4 {
+    fn header(&mut self, version: u8) -> Option<Principal> {
+        if version == 4 {
             let len = self.short()?;
             self.take(len.into())?;
         }
         self.principal()
     }
 
-    fn entry(&mut self) -> Option<Entry<'a>> {
+    fn entry(&mut self, version: u8) -> Option<Entry<'a>> {
         let client = self.principal()?;
         let server = self.principal()?;
-        if self.version == 3 {
+        if version == 3 {
             // Version 3 stores the key type twice.
             self.short()?;
         }
@@ -122,26 +118,5 @@ impl<'a> Cursor<'a> {
             self.counted()?;
         }
         Some(count)
-    }
-
-    fn text(&mut self) -> Option<String> {
-        self.counted().map(|bytes| String::from_utf8_lossy(bytes).into_owned())
-    }
-
-    fn counted(&mut self) -> Option<&'a [u8]> {
-        let len = self.long()?;
-        self.take(len as usize)
-    }
-
-    fn short(&mut self) -> Option<u16> {
-        self.take(2)?.try_into().ok().map(u16::from_be_bytes)
-    }
-
-    fn long(&mut self) -> Option<u32> {
-        self.take(4)?.try_into().ok().map(u32::from_be_bytes)
-    }
-
-    fn take(&mut self, len: usize) -> Option<&'a [u8]> {
-        self.rest.split_off(..len)
     }
 }
