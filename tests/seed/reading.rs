@@ -227,6 +227,9 @@ fn a_mistake_names_its_line() {
         said(&[("s.yaml", with_schema(String::new()).as_bytes())]).contains("line 2: schemas need the schema registry")
     );
     assert!(said(&[("s.yaml", b"topics:\r\n- name: caf\xe9")]).contains("line 2: this is neither UTF-8 nor UTF-16"));
+    for utf32 in [b"\xff\xfe\0\0a\0\0\0", b"\0\0\xfe\xff\0\0\0a"] {
+        assert!(said(&[("s.yaml", utf32)]).contains("line 1: this is neither UTF-8 nor UTF-16"));
+    }
     assert!(said(&[("s.json", b"{\"topics\":\n[1 2]}")]).starts_with("s.json, line 2: this is not JSON"));
     let lines =
         [("s.yaml", &b"topics: [{name: t, records_file: r}]"[..]), ("r", &b"{\"value\":1}\n\n{\"vaule\":1}"[..])];

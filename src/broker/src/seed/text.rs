@@ -163,6 +163,8 @@ enum Encoding {
 impl Encoding {
     fn of(start: &[u8]) -> Encoding {
         match start {
+            // The mark of UTF-32 starts like that of UTF-16. As UTF-8, it gets the error about the file's encoding.
+            [0xff, 0xfe, 0, 0, ..] => Encoding::Utf8,
             [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => Encoding::Utf16(u16::from_le_bytes),
             [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => Encoding::Utf16(u16::from_be_bytes),
             _ => Encoding::Utf8,
