@@ -333,3 +333,12 @@ fn the_registrys_front_still_opens() {
     let response = std::io::read_to_string(stream).unwrap();
     assert!(response.starts_with("HTTP/1.1 200") && response.ends_with("[]"), "{response}");
 }
+
+#[test]
+fn re2_patterns_compile_at_their_released_path() {
+    use ottla_broker::coordinator::re2::{whole, whole_topic};
+
+    assert!(whole(r"\pL+").unwrap().is_match("größe"));
+    assert!(!whole_topic("orders").unwrap().is_match("orders-1"));
+    assert_eq!(whole("[").err(), Some("missing closing ]"));
+}

@@ -21,8 +21,10 @@ use bytes::Bytes;
 use kafka_protocol::protocol::{Decodable, Encodable};
 use ottla_base::config::BrokerConfig;
 use ottla_base::errors::KafkaError;
+use ottla_base::pattern::re2;
 use ottla_replication::partition::{AppendResult, PartitionAppend};
 use ottla_storage::log::LogSnapshot;
+use regex::Regex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -70,6 +72,20 @@ where
 #[deprecated(note = "use `Node::observations`")]
 pub async fn read(node: &Arc<Node>, part: Part) -> Option<Vec<u8>> {
     read_part(node, part as u8).await
+}
+
+/// Compiles an RE2/J pattern that must match the entire text.
+#[doc(hidden)]
+#[deprecated(note = "use `ottla_base::pattern::re2::whole`")]
+pub fn whole(pattern: &str) -> Result<Regex, &'static str> {
+    re2::whole(pattern)
+}
+
+/// Compiles an RE2/J pattern that must match the entire name of a topic.
+#[doc(hidden)]
+#[deprecated(note = "use `ottla_base::pattern::re2::whole_topic`")]
+pub fn whole_topic(pattern: &str) -> Result<Regex, &'static str> {
+    re2::whole_topic(pattern)
 }
 
 impl Node {

@@ -1,10 +1,12 @@
 //! Regular expressions that users write for `java.util.regex`: principal mapping rules, the options of tools, and more.
 //!
-//! Patterns of consumer groups and of ListTransactions do not use this module, because Kafka parses them with RE2/J.
+//! Patterns of consumer groups and of ListTransactions use `re2` instead, because Kafka parses them with RE2/J.
 //!
 //! Invariant: a search that exceeds the backtracking limit is an error, never "no match". Otherwise a name could bypass
 //! a rule that excludes it.
 
+#[doc(hidden)]
+pub mod re2;
 mod searches;
 mod syntax;
 

@@ -3,8 +3,8 @@
 //!
 //! In reading order: [`shards`] (any coordinator over any internal topic), [`groups`], `end_offsets` (for their lag),
 //! [`transactions`], `verification` and `markers` (between leaders and the transaction coordinator), `brokers`
-//! (connections), [`share_states`] and its client [`persister`], [`re2`] (patterns of clients), [`producing`],
-//! [`group_status`] (for the test controls).
+//! (connections), [`share_states`] and its client [`persister`], [`producing`], [`group_status`]
+//! (for the test controls).
 
 mod brokers;
 mod end_offsets;

@@ -8,10 +8,10 @@
 //! - 1: patterns; the member makes its own id.
 
 use super::{RequestContext, text, typed_api};
-use crate::coordinator::re2;
 use crate::server::intercept;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::pattern::re2;
 use ottla_coordinator::group::consumer::api::{Heartbeat, HeartbeatResult, ResolvedRegexes};
 use ottla_coordinator::group::{GroupRequest, GroupResponse};
 use ottla_metadata::acl::{Operation, Resource};

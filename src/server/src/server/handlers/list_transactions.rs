@@ -6,8 +6,8 @@
 //! - 1: only what began longer ago than a duration. 2: a pattern for the ids.
 
 use super::{RequestContext, text, typed_api};
-use crate::coordinator::re2;
 use ottla_base::errors::KafkaError;
+use ottla_base::pattern::re2;
 use ottla_coordinator::transaction::records::STATE_NAMES;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::list_transactions_response::TransactionState;
