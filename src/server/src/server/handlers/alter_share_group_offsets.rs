@@ -6,9 +6,7 @@
 //! - The response waits until the group has recorded that the partitions are initialized. In Kafka a member that joins
 //!   at once may not get them.
 
-use super::{
-    RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, share_groups, text, topic_name, typed_api, with_default_message,
-};
+use super::{RequestContext, ResponseBudget, share_groups, text, topic_name, typed_api, with_default_message};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::ZERO_UUID;
 use ottla_coordinator::group::share::api::{Operation, OperationResult, Start};
@@ -38,11 +36,7 @@ async fn alter(context: &RequestContext, request: &AlterShareGroupOffsetsRequest
     let mut budget = ResponseBudget::new(context);
     share_groups::admit(context, AclOperation::Read, group_id).map_err(ApiError::bare)?;
     budget.use_up(request.topics.iter().map(|topic| PARTITION_BYTES * topic.partitions.len()).sum());
-    if group_id.is_empty() {
-        return Err(ApiError::bare(KafkaError::InvalidGroupId));
-    } else if !budget.is_left().await {
-        return Err(ApiError::new(KafkaError::InvalidRequest, RESPONSE_TOO_LARGE));
-    }
+    budget.admit_group(group_id).await?;
     let image = node.metadata.image_full();
     // If a partition is named twice, the last offset counts.
     let mut refused = Vec::new();

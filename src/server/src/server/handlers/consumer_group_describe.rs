@@ -6,7 +6,7 @@
 //! - 1: which protocol each member speaks.
 
 use super::described_groups::DescribedGroups;
-use super::{RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, text, topic_name, typed_api};
+use super::{RequestContext, ResponseBudget, text, topic_name, typed_api};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_coordinator::group::modern::{Described, DescribedMember, NamedPartitions, Undescribed};
 use ottla_metadata::acl::{Operation, Resource};
@@ -57,11 +57,7 @@ async fn find(context: &RequestContext, id: &str, budget: &mut ResponseBudget) -
         return Err(ApiError::bare(KafkaError::UnsupportedVersion));
     }
     context.authorize(Operation::Describe, Resource::Group(id)).map_err(ApiError::bare)?;
-    if id.is_empty() {
-        return Err(ApiError::bare(KafkaError::InvalidGroupId));
-    } else if !budget.is_left().await {
-        return Err(ApiError::new(KafkaError::InvalidRequest, RESPONSE_TOO_LARGE));
-    }
+    budget.admit_group(id).await?;
     groups.describe_consumer_group(id).await
 }
 

@@ -16,7 +16,7 @@ use crate::server::intercept::{self, Observation};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID};
-use ottla_coordinator::group::api::{self, FetchedTopic, GroupRequest, GroupResponse, INVALID_OFFSET};
+use ottla_coordinator::group::api::{self, FetchedOffset, FetchedTopic, GroupRequest, GroupResponse, INVALID_OFFSET};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use ottla_protocol::messages::offset_fetch_response::{
@@ -62,49 +62,40 @@ async fn handle(context: RequestContext, request: OffsetFetchRequest) -> OffsetF
         member_epoch: -1,
         topics: topics.clone(),
     };
-    let fetched = fetch(&context, asked, request.require_stable, true).await;
+    let mut fetched = fetch(&context, asked, request.require_stable, true).await;
     if fetched.error != KafkaError::None && version < 2 {
         // Version 1 has no error for the group: every partition carries it.
-        for topic in topics.unwrap_or_default() {
-            response.topics.push(OffsetFetchResponseTopic {
-                name: StrBytes::from_string(topic.name),
-                partitions: topic
-                    .partitions
-                    .into_iter()
-                    .map(|p| old_partition(p, INVALID_OFFSET, -1, String::new(), fetched.error, version))
-                    .collect(),
-            });
-        }
-        return response;
+        fetched.topics = topics.into_iter().flatten().map(|topic| failed(topic, fetched.error)).collect();
+    } else {
+        response.error_code = fetched.error.code();
     }
-    response.error_code = fetched.error.code();
+    let partition = |fetched: FetchedOffset| OffsetFetchResponsePartition {
+        partition_index: fetched.partition,
+        committed_offset: fetched.offset,
+        committed_leader_epoch: if version >= 5 { fetched.leader_epoch } else { -1 },
+        metadata: Some(StrBytes::from_string(fetched.metadata)),
+        error_code: fetched.error.code(),
+    };
     for topic in fetched.topics {
-        response.topics.push(OffsetFetchResponseTopic {
-            name: StrBytes::from_string(topic.name),
-            partitions: topic
-                .partitions
-                .into_iter()
-                .map(|p| old_partition(p.partition, p.offset, p.leader_epoch, p.metadata, p.error, version))
-                .collect(),
-        });
+        let partitions = topic.partitions.into_iter().map(partition).collect();
+        response.topics.push(OffsetFetchResponseTopic { name: StrBytes::from_string(topic.name), partitions });
     }
     response
 }
 
-fn old_partition(
-    index: i32,
-    offset: i64,
-    epoch: i32,
-    metadata: String,
-    error: KafkaError,
-    version: i16,
-) -> OffsetFetchResponsePartition {
-    OffsetFetchResponsePartition {
-        partition_index: index,
-        committed_offset: offset,
-        committed_leader_epoch: if version >= 5 { epoch } else { -1 },
-        metadata: Some(StrBytes::from_string(metadata)),
-        error_code: error.code(),
+/// Returns the result for a topic whose partitions all fail with `error`.
+fn failed(topic: api::OffsetFetchTopic, error: KafkaError) -> FetchedTopic {
+    let none = |partition| FetchedOffset {
+        partition,
+        offset: INVALID_OFFSET,
+        leader_epoch: -1,
+        metadata: String::new(),
+        error,
+    };
+    FetchedTopic {
+        name: topic.name,
+        topic_id: topic.topic_id,
+        partitions: topic.partitions.into_iter().map(none).collect(),
     }
 }
 
@@ -166,15 +157,7 @@ async fn fetch(
         intercept::observe(context, || Observation::GotCommittedOffsets(&fetched));
     }
     for (topic, error) in denied.into_iter().filter(|_| fetched.error.is_none()) {
-        let none = |partition| api::FetchedOffset {
-            partition,
-            offset: INVALID_OFFSET,
-            leader_epoch: -1,
-            metadata: String::new(),
-            error,
-        };
-        let partitions = topic.partitions.into_iter().map(none).collect();
-        fetched.topics.push(FetchedTopic { name: topic.name, topic_id: topic.topic_id, partitions });
+        fetched.topics.push(failed(topic, error));
     }
     fetched
 }
@@ -201,7 +184,7 @@ async fn fetch_group(
                 match image.topic_by_id(t.topic_id).map(|found| found.name.to_string()).or_else(former_name) {
                     Some(name) => Some(api::OffsetFetchTopic { name, topic_id: t.topic_id, partitions }),
                     None => {
-                        unknown.push((t.topic_id, partitions));
+                        unknown.push(api::OffsetFetchTopic { name: String::new(), topic_id: t.topic_id, partitions });
                         None
                     }
                 }
@@ -234,38 +217,23 @@ async fn fetch_group(
         out.topics.push(OffsetFetchResponseTopics {
             name: if version < 10 { StrBytes::from_string(topic.name) } else { StrBytes::default() },
             topic_id: id.unwrap_or_default(),
-            partitions: topic
-                .partitions
-                .into_iter()
-                .map(|p| partition(p.partition, p.offset, p.leader_epoch, p.metadata, p.error))
-                .collect(),
+            partitions: topic.partitions.into_iter().map(partition).collect(),
         });
     }
-    for (topic_id, partitions) in unknown {
-        out.topics.push(OffsetFetchResponseTopics {
-            name: StrBytes::default(),
-            topic_id,
-            partitions: partitions
-                .into_iter()
-                .map(|p| partition(p, INVALID_OFFSET, -1, String::new(), KafkaError::UnknownTopicId))
-                .collect(),
-        });
+    for topic in unknown {
+        let FetchedTopic { topic_id, partitions, .. } = failed(topic, KafkaError::UnknownTopicId);
+        let partitions = partitions.into_iter().map(partition).collect();
+        out.topics.push(OffsetFetchResponseTopics { name: StrBytes::default(), topic_id, partitions });
     }
     out
 }
 
-fn partition(
-    index: i32,
-    offset: i64,
-    epoch: i32,
-    metadata: String,
-    error: KafkaError,
-) -> OffsetFetchResponsePartitions {
+fn partition(fetched: FetchedOffset) -> OffsetFetchResponsePartitions {
     OffsetFetchResponsePartitions {
-        partition_index: index,
-        committed_offset: offset,
-        committed_leader_epoch: epoch,
-        metadata: Some(StrBytes::from_string(metadata)),
-        error_code: error.code(),
+        partition_index: fetched.partition,
+        committed_offset: fetched.offset,
+        committed_leader_epoch: fetched.leader_epoch,
+        metadata: Some(StrBytes::from_string(fetched.metadata)),
+        error_code: fetched.error.code(),
     }
 }

@@ -5,10 +5,8 @@
 
 use super::consumer_group_describe::describe;
 use super::described_groups::DescribedGroups;
-use super::{
-    RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, share_groups, text, topic_name, typed_api, with_default_message,
-};
-use ottla_base::errors::{ApiError, KafkaError};
+use super::{RequestContext, ResponseBudget, share_groups, text, topic_name, typed_api, with_default_message};
+use ottla_base::errors::ApiError;
 use ottla_coordinator::group::modern::{Described, DescribedMember, Undescribed};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::share_group_describe_response::{DescribedGroup, Member, TopicPartitions};
@@ -53,11 +51,7 @@ async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> 
 }
 
 async fn find(context: &RequestContext, id: &str, budget: &mut ResponseBudget) -> Result<Undescribed, ApiError> {
-    if id.is_empty() {
-        return Err(ApiError::bare(KafkaError::InvalidGroupId));
-    } else if !budget.is_left().await {
-        return Err(ApiError::new(KafkaError::InvalidRequest, RESPONSE_TOO_LARGE));
-    }
+    budget.admit_group(id).await?;
     context.node().groups.describe_share_group(id).await.map_err(with_default_message)?
 }
 

@@ -7,7 +7,7 @@
 //! - 1: the assignor; the description of the topology, of which none is ever stored (KIP-1331).
 
 use super::described_groups::DescribedGroups;
-use super::{RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, text, typed_api};
+use super::{RequestContext, ResponseBudget, text, typed_api};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::java;
@@ -62,11 +62,7 @@ async fn find(context: &RequestContext, id: &str, budget: &mut ResponseBudget) -
         return Err(ApiError::bare(KafkaError::UnsupportedVersion));
     }
     context.authorize(Operation::Describe, Resource::Group(id)).map_err(ApiError::bare)?;
-    match () {
-        () if id.is_empty() => return Err(ApiError::bare(KafkaError::InvalidGroupId)),
-        () if !budget.is_left().await => return Err(ApiError::new(KafkaError::InvalidRequest, RESPONSE_TOO_LARGE)),
-        () => {}
-    }
+    budget.admit_group(id).await?;
     groups.describe_streams_group(id).await
 }
 

@@ -4,6 +4,7 @@
 use crate::limits::budget::Budget;
 use crate::server::context::RequestContext;
 use crate::time::{self, Instant};
+use ottla_base::errors::{ApiError, KafkaError};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -58,6 +59,14 @@ impl ResponseBudget {
             }
             time::sleep(BUDGET_CHECK_INTERVAL).await;
         }
+    }
+
+    /// Checks that a group has an id, and then that the response may grow.
+    pub(crate) async fn admit_group(&mut self, id: &str) -> Result<(), ApiError> {
+        if id.is_empty() {
+            return Err(ApiError::bare(KafkaError::InvalidGroupId));
+        }
+        self.is_left().await.then_some(()).ok_or_else(|| ApiError::new(KafkaError::InvalidRequest, RESPONSE_TOO_LARGE))
     }
 }
 
