@@ -59,6 +59,12 @@ fn protobuf_is_decoded_with_defaults_and_with_field_names() {
 }
 
 #[test]
+fn a_schema_id_is_read_from_a_prefix() {
+    use ottla_registry::validation::SchemaId;
+    assert_eq!([SchemaId::read(b"\0\0\0\0\x07x"), SchemaId::read(b"plain")], [Some(SchemaId::Id(7)), None]);
+}
+
+#[test]
 fn credentials_take_their_mechanism_from_the_given_setting() {
     let login = r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b";"#;
     let settings = [("own.mechanism", "PLAIN"), ("sasl.jaas.config", login)];

@@ -360,3 +360,22 @@ fn the_option_and_the_seed_complete_each_other() {
     assert!(with(&["a:::compact"]).unwrap_err().contains("another value for cleanup.policy in --topic a:::compact"));
     assert!(with(&["b:many"]).unwrap_err().starts_with("--topic b:many: PARTITIONS is \"many\""));
 }
+
+#[test]
+fn a_topic_that_validates_schemas_takes_an_id_or_a_guid_in_the_prefix_or_a_header() {
+    let error = |record: &str| {
+        let seed =
+            format!("topics: [{{name: t, config: {{confluent.value.schema.validation: true}}, records: [{record}]}}]");
+        load(&[("s.yaml", seed.as_bytes())], |_| ()).err()
+    };
+    for record in [
+        "{value_base64: AAAAAAE=}",
+        "{value_base64: AQEBAQEBAQEBAQEBAQEBAQE=}",
+        "{value: a, headers: [{key: __value_schema_id, value_base64: AAAAAAE=}]}",
+    ] {
+        assert_eq!(error(record), None, "{record}");
+    }
+    for record in ["{value: a}", "{value: a, headers: {trace: b}}"] {
+        assert!(error(record).unwrap().contains("validates the schema of each value"), "{record}");
+    }
+}

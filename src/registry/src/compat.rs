@@ -1,7 +1,17 @@
 //! Released items that Ottla no longer uses. They keep their paths and signatures for other programs.
 
 use crate::parsed::Parsed;
+use crate::validation::SchemaId;
 use ottla_schema::{Extent, Invalid};
+
+impl SchemaId {
+    /// Reads the wire format: the byte 0 and an id, or the byte 1 and a GUID.
+    #[deprecated(note = "use `validation::for_each_id`, which also reads headers")]
+    #[doc(hidden)]
+    pub fn read(bytes: &[u8]) -> Option<SchemaId> {
+        ottla_record::schema_id::SchemaId::split(bytes).map(|(id, _)| SchemaId::of(id))
+    }
+}
 
 impl Parsed {
     /// Like [`Parsed::decode`], but includes Protobuf fields at their default values, unless that exceeds a limit.

@@ -9,6 +9,7 @@ use ottla_base::json::values_in;
 use ottla_base::work_memory::Reservation;
 use ottla_record::batch::{BatchError, BatchHeader, RecordStream, RecordView, records};
 use ottla_record::compression::CompressionType;
+use ottla_record::schema_id::{self, Side};
 use serde_json::Value;
 use std::fmt;
 
@@ -24,17 +25,18 @@ pub enum Field {
 
 impl Field {
     pub fn name(self) -> &'static str {
-        match self {
-            Field::Key => "key",
-            Field::Value => "value",
-        }
+        self.side().name()
     }
 
     /// Returns the header in which a serializer may put the id, in place of a prefix.
     pub fn header(self) -> &'static str {
+        self.side().header()
+    }
+
+    fn side(self) -> Side {
         match self {
-            Field::Key => "__key_schema_id",
-            Field::Value => "__value_schema_id",
+            Field::Key => Side::Key,
+            Field::Value => Side::Value,
         }
     }
 
@@ -55,12 +57,10 @@ pub enum SchemaId {
 }
 
 impl SchemaId {
-    /// Reads the wire format: the byte 0 and an id, or the byte 1 and a GUID.
-    pub fn read(bytes: &[u8]) -> Option<SchemaId> {
-        match bytes.split_first()? {
-            (0, rest) => rest.first_chunk().map(|id| SchemaId::Id(i32::from_be_bytes(*id))),
-            (1, rest) => rest.first_chunk().map(|guid| SchemaId::Guid(Uuid::from_bytes(*guid))),
-            _ => None,
+    pub(crate) fn of(id: schema_id::SchemaId) -> SchemaId {
+        match id {
+            schema_id::SchemaId::Number(id) => SchemaId::Id(id),
+            schema_id::SchemaId::Guid(guid) => SchemaId::Guid(guid),
         }
     }
 }
@@ -85,11 +85,9 @@ pub fn for_each_id(
 ) -> Result<(), BatchError> {
     let mut index = 0;
     let mut visit = |record: RecordView<'_>| {
-        for (field, bytes) in [(Field::Key, record.key), (Field::Value, record.value)] {
-            if let (Some(bytes), Some(_)) = (bytes, field.strategy(validation)) {
-                // Confluent's deserializers for Java prefer the last header to the prefix, so that is what must be valid.
-                let last = record.headers().filter(|(name, _)| *name == field.header().as_bytes()).last();
-                each(index, field, SchemaId::read(last.and_then(|(_, id)| id).unwrap_or(bytes)));
+        for field in [Field::Key, Field::Value] {
+            if field.side().of(&record).is_some() && field.strategy(validation).is_some() {
+                each(index, field, field.side().framing(&record).map(|framing| SchemaId::of(framing.id)));
             }
         }
         index += 1;

@@ -16,6 +16,7 @@ use chrono::DateTime;
 use ottla_base::config::TopicSettings;
 use ottla_base::config::topic::TimestampType;
 use ottla_record::batch::{self, BatchBuilder, NO_TIMESTAMP};
+use ottla_record::schema_id::Side;
 
 /// The allowed fields of a record. `topic` is ignored, so that an export can be loaded, and so is `offset` unless the
 /// topic has `keep_offsets`.
@@ -184,11 +185,14 @@ impl Records<'_> {
         }
         if let Some(validation) = self.settings.schema_validation.as_ref().filter(|_| !is_kept) {
             for (side, strategy, payload) in
-                [("key", validation.key, &record.key), ("value", validation.value, &record.value)]
+                [(Side::Key, validation.key, &record.key), (Side::Value, validation.value, &record.value)]
             {
-                let has_no_id = |it: &Field<'_>| it.schema.is_none() && it.bytes.first() != Some(&0);
-                if strategy.is_some() && record.headers.is_empty() && payload.as_ref().is_some_and(has_no_id) {
-                    return Err(RecordError::MissingSchema { side });
+                let headers = record.headers.iter().map(|(name, value)| (name.as_bytes(), value.as_deref()));
+                if let Some(Field { schema: None, bytes }) = payload
+                    && strategy.is_some()
+                    && side.framing_in(bytes, headers).is_none()
+                {
+                    return Err(RecordError::MissingSchema { side: side.name() });
                 }
             }
         }

@@ -7,11 +7,12 @@ use super::leaks::{self, Originals};
 use super::mask::{self, Encoding, MaskError, Masked, Masker, Part, Replaced, Report};
 use super::options::{Extras, Options, TopicPattern};
 use super::progress::{clear_line, note};
-use super::schemas::{Framing, Side};
+use super::schemas::{framing, is_plausible};
 use crate::console::schemas::Schema;
 use crate::doctor::text::printable;
 use ottla_client::Error;
 use ottla_client::consumer::ConsumerRecord;
+use ottla_record::schema_id::{Framing, Side};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
@@ -101,7 +102,7 @@ impl Masking {
             let advice = cause.advice(&partition.topic, self.has_registry);
             CopyError::MaskRecord { partition: partition.clone(), offset, cause: Box::new(cause), advice }
         };
-        if let Some(unknown) = Side::Key.framing(&fields).filter(|it| of_key.is_none() && it.is_plausible()) {
+        if let Some(unknown) = framing(Side::Key, &fields).filter(|it| of_key.is_none() && is_plausible(it)) {
             if fields.key.is_some_and(|key| mask::may_be_long(key, unknown.prefix_bytes)) {
                 masker.tally.numeric_keys += 1;
             } else if masker.searches_keys() {

@@ -12,8 +12,8 @@ use super::progress::note;
 use crate::console::schemas::{Schema, SchemaType};
 use crate::words::some_of;
 use futures_util::{StreamExt, stream};
-use ottla_base::ids::Uuid;
 use ottla_client::consumer::RecordView;
+use ottla_record::schema_id::{Framing, SchemaId, Side};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,66 +23,15 @@ const MISSES_MAX: usize = 200;
 const PAGE_SIZE: &str = "200";
 const LISTED_MAX: usize = 500_000;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Side {
-    Key,
-    Value,
+/// Returns how a key or value names its schema. Numbers below 1 do not count: registries do not assign them, and every
+/// small key of `LongSerializer` begins like the id 0.
+pub fn framing<'a>(side: Side, record: &RecordView<'a>) -> Option<Framing<'a>> {
+    side.framing(record).filter(|it| !matches!(it.id, SchemaId::Number(..1)))
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum SchemaId {
-    Number(i64),
-    Guid(Uuid),
-}
-
-/// How a key or value names its schema.
-#[derive(Clone, Copy)]
-pub struct Framing<'a> {
-    pub id: SchemaId,
-    /// The length of the id at the start of the key or value. It is 0 if the id is in a header.
-    pub prefix_bytes: usize,
-    /// Protobuf's message indexes, if they follow the id in a header.
-    pub indexes: &'a [u8],
-}
-
-impl Side {
-    pub const BOTH: [Side; 2] = [Side::Key, Side::Value];
-
-    fn subject(self, topic: &str) -> String {
-        format!("{topic}-{}", if self == Side::Key { "key" } else { "value" })
-    }
-
-    pub fn framing<'a>(self, record: &RecordView<'a>) -> Option<Framing<'a>> {
-        let (bytes, header): (_, &[u8]) = match self {
-            Side::Key => (record.key?, b"__key_schema_id"),
-            Side::Value => (record.value?, b"__value_schema_id"),
-        };
-        match record.headers().filter(|(key, _)| *key == header).last().and_then(|(_, value)| value) {
-            Some(header) => split_id(header).map(|(id, indexes)| Framing { id, prefix_bytes: 0, indexes }),
-            None => {
-                split_id(bytes).map(|(id, rest)| Framing { id, prefix_bytes: bytes.len() - rest.len(), indexes: &[] })
-            }
-        }
-    }
-}
-
-impl Framing<'_> {
-    /// Whether this is probably a real schema id. Registries count up from 1 or 100,000.
-    pub fn is_plausible(&self) -> bool {
-        self.prefix_bytes == 0 || matches!(self.id, SchemaId::Number(1..1_000_000))
-    }
-}
-
-fn split_id(bytes: &[u8]) -> Option<(SchemaId, &[u8])> {
-    match bytes.split_first()? {
-        (0, rest) => {
-            let (id, rest) = rest.split_first_chunk()?;
-            let id = i32::from_be_bytes(*id);
-            (id > 0).then_some((SchemaId::Number(id.into()), rest))
-        }
-        (1, rest) => rest.split_first_chunk().map(|(id, rest)| (SchemaId::Guid(Uuid::from_bytes(*id)), rest)),
-        _ => None,
-    }
+/// Whether this is probably a real schema id. Registries count up from 1 or 100,000.
+pub fn is_plausible(framing: &Framing<'_>) -> bool {
+    framing.prefix_bytes == 0 || matches!(framing.id, SchemaId::Number(1..1_000_000))
 }
 
 /// The ids that were looked up for one topic. `None` marks an id that the registry does not have.
@@ -139,12 +88,12 @@ impl Schemas {
         for (index, chunk) in chunks {
             chunk.for_each(|record| {
                 for side in Side::BOTH {
-                    let Some(framing) = side.framing(&record.fields) else { continue };
+                    let Some(framing) = framing(side, &record.fields) else { continue };
                     // A key of LongSerializer can start like a small id.
                     let may_be_long = side == Side::Key && record.fields.key.is_some_and(|it| it.len() == 8);
                     let (_, is_needed) =
                         found.entry((*index, side, framing.id)).or_insert((&chunk.partition.topic, false));
-                    *is_needed |= framing.is_plausible() && !may_be_long;
+                    *is_needed |= is_plausible(&framing) && !may_be_long;
                 }
                 Ok(())
             })?;
@@ -154,7 +103,7 @@ impl Schemas {
         let mut foreseen = BTreeMap::new();
         for (&(index, side, id), (topic, _)) in &found {
             if let (SchemaId::Number(id), 0) = (id, topics[index].misses[side as usize]) {
-                foreseen.entry(side.subject(topic)).or_insert(id);
+                foreseen.entry(side.subject(topic)).or_insert(i64::from(id));
             }
         }
         self.catalog.prefetch_ids(foreseen.into_iter()).await;
@@ -217,7 +166,7 @@ impl Schemas {
                     break;
                 }
                 for entry in items(&page) {
-                    ids.extend(entry["id"].as_i64().map(SchemaId::Number));
+                    ids.extend(entry["id"].as_i64().and_then(|id| id.try_into().ok()).map(SchemaId::Number));
                     ids.extend(entry["guid"].as_str().and_then(|it| it.parse().ok()).map(SchemaId::Guid));
                     offset += 1;
                 }
@@ -233,7 +182,7 @@ impl Schemas {
     /// Adds a schema to the catalog, and returns its numeric id and the registry's response.
     async fn look_up(&mut self, id: SchemaId, subject: &str) -> Result<Option<(i64, Value)>> {
         let (id, scope) = match id {
-            SchemaId::Number(id) => (id, Some(subject.to_owned())),
+            SchemaId::Number(id) => (id.into(), Some(subject.to_owned())),
             SchemaId::Guid(guid) => {
                 let ids = self.catalog.lookups.get(&["schemas", "guids", &guid.to_string(), "ids"], &[]).await?;
                 let first = items(&ids).filter_map(|it| Some((it["context"].as_str()?, it["id"].as_i64()?))).min();
@@ -257,11 +206,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_is_a_number_or_a_guid() {
-        assert_eq!(split_id(b"\0\0\0\0\x2ax"), Some((SchemaId::Number(42), &b"x"[..])));
-        assert_eq!(split_id(&[1; 17]), Some((SchemaId::Guid(Uuid::from_bytes([1; 16])), &[][..])));
-        for bytes in [&b""[..], b"\0\0\0\x01", b"\0\xff\0\0\0", &[1; 16], b"plain text"] {
-            assert_eq!(split_id(bytes), None);
+    fn an_id_below_one_is_binary_data() {
+        for (id, expected) in [(1, Some(SchemaId::Number(1))), (0, None), (-1, None)] {
+            // The attributes, two deltas, a null key, a value of five bytes, and no headers.
+            let body = [&[0, 0, 0, 1, 10, 0][..], &i32::to_be_bytes(id), &[0]].concat();
+            let record = RecordView::parse_body(&body, body.len() + 1).unwrap();
+            assert_eq!(framing(Side::Value, &record).map(|it| it.id), expected);
         }
     }
 }

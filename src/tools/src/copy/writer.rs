@@ -16,12 +16,13 @@ use super::placement::Placement;
 use super::plan::Topic;
 use super::progress::note;
 use super::repartition::{Moves, Sources};
-use super::schemas::{Framing, Resolved, Side};
+use super::schemas::{Resolved, framing, is_plausible};
 use super::spool::Spool;
 use crate::console::schemas::Schema;
 use crate::words::counted;
 use ottla_client::Error;
 use ottla_client::consumer::ConsumerRecord;
+use ottla_record::schema_id::{Framing, Side};
 use ottla_schema::Language;
 
 /// The state that all topics share.
@@ -81,9 +82,9 @@ impl TopicWriter {
     ) -> Result<()> {
         let (mut is_schema_missing, mut is_long) = (false, false);
         let schemas = Side::BOTH.map(|side| {
-            let framing = side.framing(&record.fields)?;
+            let framing = framing(side, &record.fields)?;
             let schema = resolved.and_then(|it| it.get(&(side, framing.id))?.as_ref());
-            if schema.is_none() && framing.is_plausible() {
+            if schema.is_none() && is_plausible(&framing) {
                 is_long =
                     side == Side::Key && record.fields.key.is_some_and(|key| may_be_long(key, framing.prefix_bytes));
                 is_schema_missing |= !is_long;

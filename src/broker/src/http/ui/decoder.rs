@@ -8,11 +8,12 @@
 use super::schemas;
 use crate::node::Node;
 use crate::time::Instant;
-use ottla_base::ids::Uuid;
 use ottla_base::json::values_in;
 use ottla_base::work_memory::{self, Denied, Reservation};
 use ottla_net::task::boxed;
 use ottla_record::batch::RecordView;
+pub use ottla_record::schema_id::Side as Part;
+use ottla_record::schema_id::{Framing, SchemaId};
 use ottla_registry::call::Reply;
 use ottla_registry::errors::Code;
 use ottla_registry::parsed::Parsed;
@@ -28,36 +29,8 @@ const PARSED_TEXT_BYTES_MAX: usize = 256 << 10;
 const VALUE_BYTES: usize = 128;
 /// The most lookups between two attempts of a scan.
 const WANTED_MAX: usize = 1000;
-/// The size of the longest schema id, a GUID, with its version byte.
-const ID_BYTES_MAX: usize = 17;
 /// The cache limit including unknown ids. Many payloads only look like a schema id, and a miss is cheap to cache.
 const UNKNOWN_MAX: usize = 10_000;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
-    Key,
-    Value,
-}
-
-const PARTS: [Part; 2] = [Part::Key, Part::Value];
-
-impl Part {
-    pub fn of<'a>(self, record: &RecordView<'a>) -> Option<&'a [u8]> {
-        match self {
-            Part::Key => record.key,
-            Part::Value => record.value,
-        }
-    }
-
-    /// Returns the schema id, if the serializer has put it into a header.
-    fn id_header<'a>(self, record: &RecordView<'a>) -> Option<&'a [u8]> {
-        let wanted = match self {
-            Part::Key => "__key_schema_id",
-            Part::Value => "__value_schema_id",
-        };
-        record.headers().find(|(name, _)| *name == wanted.as_bytes()).and_then(|(_, id)| id)
-    }
-}
 
 /// The result of decoding a key or value that carries a schema id.
 #[derive(Debug)]
@@ -143,13 +116,13 @@ impl Decoder {
 
     /// Whether the record can be decoded without a lookup.
     pub fn knows(&self, record: &RecordView<'_>) -> bool {
-        PARTS.iter().filter_map(|part| self.route(record, *part)).all(|(route, _)| self.known.contains_key(&route))
+        Part::BOTH.iter().filter_map(|part| self.route(record, *part)).all(|(route, _)| self.known.contains_key(&route))
     }
 
     /// Notes the record's schemas for [`Decoder::look_up`], after which the first such record is known.
     pub fn want(&mut self, record: &RecordView<'_>) {
         let is_first = self.wanted.is_empty();
-        for part in PARTS {
+        for part in Part::BOTH {
             let Some((route, _)) = self.route(record, part) else { continue };
             let is_missing = !self.known.contains_key(&route) && self.wanted.len() < WANTED_MAX;
             if is_first || (is_missing && !self.wanted.contains(&route)) {
@@ -170,7 +143,7 @@ impl Decoder {
             self.known_bytes = 0;
         }
         for (at, route) in wanted.into_iter().enumerate() {
-            if at >= PARTS.len() && (self.is_full() || Instant::now() >= deadline) {
+            if at >= Part::BOTH.len() && (self.is_full() || Instant::now() >= deadline) {
                 break;
             } else if self.known.contains_key(&route) {
                 continue;
@@ -200,7 +173,7 @@ impl Decoder {
             self.with_schema(record, part, |parsed, payload| parsed.decode_to(payload, extent))?;
         // Treat eight undecodable bytes as a long. Every long below 2^56 starts with a zero byte, as the wire format
         // does.
-        let is_long = text.is_err() && part.id_header(record).is_none() && part.of(record)?.len() == 8;
+        let is_long = text.is_err() && part.of(record)?.len() == 8 && framing(record, part)?.prefix_bytes > 0;
         (!is_long).then_some(Decoded { id, context, text })
     }
 
@@ -242,45 +215,38 @@ impl Decoder {
         part: Part,
         read: impl FnOnce(&Parsed, &[u8]) -> Result<T, Invalid>,
     ) -> Option<(Value, Option<Value>, Result<T, DecodeError>)> {
-        let (route, id_bytes) = self.route(record, part)?;
-        let (header, bytes) = (part.id_header(record).unwrap_or_default(), part.of(record)?);
+        let (route, Framing { indexes, payload, .. }) = self.route(record, part)?;
         let Schema { id, context, parsed } = self.schema(route)?;
         let result = parsed.as_ref().map_err(Clone::clone).and_then(|parsed| {
-            let reading = work_memory::for_request(|| match id_bytes.checked_sub(header.len()) {
-                Some(skipped) => read(parsed, &bytes[skipped..]),
-                // The header also has Protobuf's message indexes.
-                None => {
-                    let _memory = Reservation::new(header.len() + bytes.len()).map_err(|it| Invalid(it.to_string()))?;
-                    read(parsed, &[&header[id_bytes..], bytes].concat())
+            let reading = work_memory::for_request(|| {
+                if indexes.is_empty() {
+                    return read(parsed, payload);
                 }
+                let _memory = Reservation::new(indexes.len() + payload.len()).map_err(|it| Invalid(it.to_string()))?;
+                read(parsed, &[indexes, payload].concat())
             });
             reading.map_err(DecodeError::Memory)?.map_err(DecodeError::InvalidPayload)
         });
         Some((id.clone(), context.clone(), result))
     }
 
-    /// Reads Confluent's wire format. Returns the registry's path for the schema, and the size of the id.
+    /// Returns the registry's path for the schema of a key or value, and its framing.
     ///
     /// A record does not name its context. The lookup therefore asks for the topic's subject in any context, and the
     /// registry rejects it if the id refers to different schemas.
-    fn route(&self, record: &RecordView<'_>, part: Part) -> Option<(String, usize)> {
+    fn route<'a>(&self, record: &RecordView<'a>, part: Part) -> Option<(String, Framing<'a>)> {
         self.registry.as_ref()?;
-        let framed = part.id_header(record).unwrap_or_default().iter().chain(part.of(record)?);
-        let start = Vec::from_iter(framed.take(ID_BYTES_MAX).copied());
-        let (path, id_bytes) = match start.split_first()? {
-            (0, rest) => (format!("ids/{}", i32::from_be_bytes(*rest.first_chunk()?)), 5),
-            (1, rest) => (format!("guids/{}", Uuid::from_bytes(*rest.first_chunk()?)), ID_BYTES_MAX),
-            _ => return None,
-        };
-        let name = if part == Part::Key { "key" } else { "value" };
-        Some((format!("/schemas/{path}?withReferenced=true&subject=:*:{}-{name}", self.topic), id_bytes))
+        let framing = framing(record, part)?;
+        let by = if let SchemaId::Number(_) = framing.id { "ids" } else { "guids" };
+        let subject = part.subject(&self.topic);
+        Some((format!("/schemas/{by}/{}?withReferenced=true&subject=:*:{subject}", framing.id), framing))
     }
 
     fn schema(&mut self, route: String) -> Option<&Schema> {
         if !self.parsed.contains_key(&route) {
             let reply = self.known.get(&route)?.clone()?;
             // The schemas of a key and a value must not displace each other.
-            if self.parsed.len() >= PARTS.len() && self.parsed_text_bytes > PARSED_TEXT_BYTES_MAX {
+            if self.parsed.len() >= Part::BOTH.len() && self.parsed_text_bytes > PARSED_TEXT_BYTES_MAX {
                 self.release();
             }
             self.parsed_text_bytes += reply.as_ref().map_or(0, |reply| reply.body.len());
@@ -300,6 +266,12 @@ impl Decoder {
         self.registry.as_ref()?.blocking_send((route.to_owned(), sender)).ok()?;
         response.blocking_recv().ok()?
     }
+}
+
+/// An empty header counts as null, so that such a record is still shown by its prefix. Some clients write one for the
+/// other.
+fn framing<'a>(record: &RecordView<'a>, part: Part) -> Option<Framing<'a>> {
+    part.framing_in(part.of(record)?, record.headers().map(|(name, id)| (name, id.filter(|id| !id.is_empty()))))
 }
 
 fn schema_of(reply: &Reply) -> Result<Schema, DecodeError> {
@@ -386,6 +358,17 @@ mod tests {
                 assert_eq!(decoder.denied.take(), Some(Denied::TooLarge { limit_bytes }), "schema {id}");
             }
         });
+    }
+
+    #[test]
+    fn the_last_header_names_the_schema_unless_it_is_empty() {
+        let header = |id: &[u8]| [&[34][..], b"__value_schema_id", &[2 * id.len() as u8], id].concat();
+        for (last, id) in [(&[0, 0, 0, 0, 3][..], 3), (&[], 1)] {
+            // The value has the id 1 in its prefix, and two headers follow.
+            let body = [vec![0, 0, 0, 1, 12, 0, 0, 0, 0, 1, b'7', 4], header(&[0, 0, 0, 0, 2]), header(last)].concat();
+            let record = RecordView::parse_body(&body, body.len() + 1).unwrap();
+            assert_eq!(framing(&record, Part::Value).unwrap().id, SchemaId::Number(id));
+        }
     }
 
     #[test]

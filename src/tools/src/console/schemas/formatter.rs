@@ -4,11 +4,10 @@
 //! between two polls.
 
 use std::collections::HashMap;
-use std::fmt;
 
-use ottla_base::ids::Uuid;
 use ottla_client::Properties;
 use ottla_client::consumer::ConsumerRecord;
+use ottla_record::schema_id::{Framing, SchemaId};
 use ottla_schema::protobuf::Style;
 use ottla_schema::{Invalid, json};
 use parking_lot::Mutex;
@@ -42,21 +41,6 @@ pub(in crate::console) struct SchemaKey {
     id: SchemaId,
     /// The subject selects the registry context in which the id is looked up.
     subject: Option<String>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum SchemaId {
-    Number(i32),
-    Guid(Uuid),
-}
-
-impl fmt::Display for SchemaId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            SchemaId::Number(number) => write!(f, "{number}"),
-            SchemaId::Guid(guid) => write!(f, "{guid}"),
-        }
-    }
 }
 
 impl SchemaFormatter {
@@ -198,24 +182,13 @@ impl SchemaFormatter {
         record: &ConsumerRecord<'r>,
         part: Part,
     ) -> Option<Result<(SchemaKey, [&'r [u8]; 2]), Exception>> {
-        let (bytes, header): (_, &[u8]) = match part {
-            Part::Key => (record.fields.key?, b"__key_schema_id"),
-            Part::Value => (record.fields.value?, b"__value_schema_id"),
-        };
-        let in_header = record.fields.headers().filter(|(key, _)| *key == header).last().and_then(|(_, value)| value);
-        let (framed, payload) = in_header.map_or((bytes, &[][..]), |framed| (framed, bytes));
-        let (id, rest) = match framed {
-            [0, rest @ ..] if let Some((id, rest)) = rest.split_first_chunk() => {
-                (SchemaId::Number(i32::from_be_bytes(*id)), rest)
-            }
-            [1, rest @ ..] if let Some((id, rest)) = rest.split_first_chunk() => {
-                (SchemaId::Guid(Uuid::from_bytes(*id)), rest)
-            }
-            _ => return Some(Err(serialization_error("Unknown magic byte!"))),
+        part.of(&record.fields)?;
+        let Some(Framing { id, indexes, payload, .. }) = part.framing(&record.fields) else {
+            return Some(Err(serialization_error("Unknown magic byte!")));
         };
         let is_by_topic = matches!(id, SchemaId::Number(_)) && self.parts.contains(&(part, SubjectStrategy::Topic));
-        let subject = is_by_topic.then(|| format!("{}-{part}", record.partition.topic));
-        Some(Ok((SchemaKey { id, subject }, [rest, payload])))
+        let subject = is_by_topic.then(|| part.subject(&record.partition.topic));
+        Some(Ok((SchemaKey { id, subject }, [indexes, payload])))
     }
 
     fn is_on(&self, key: &str) -> bool {

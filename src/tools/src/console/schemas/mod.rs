@@ -10,6 +10,7 @@ pub(crate) mod registry;
 pub(super) mod serializer;
 mod settings;
 
+use ottla_record::schema_id::Side as Part;
 use ottla_schema::{Invalid, Language, Referenced, Work, avro, json, protobuf};
 
 use crate::failure::{Exception, Outcome};
@@ -119,19 +120,6 @@ impl Schema {
             _ => return Ok(Some("they are of different types".to_owned())),
         };
         Ok(differences.into_iter().next().map(|difference| difference.text))
-    }
-}
-
-/// The key or the value of a record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Part {
-    Key,
-    Value,
-}
-
-impl std::fmt::Display for Part {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(if *self == Part::Key { "key" } else { "value" })
     }
 }
 

@@ -60,6 +60,7 @@ mod times;
 mod typed_tests;
 mod visitor;
 
+use ottla_record::schema_id::Side;
 use ottla_schema::rewrite::{Rewriter, Unreadable};
 use ottla_schema::{avro, json, protobuf};
 
@@ -146,7 +147,7 @@ impl Masker {
         for option in options.iter().map(AsRef::as_ref) {
             tally.matches.insert(option.to_owned(), 0);
             match option.strip_prefix(HEADER) {
-                Some(name @ ("__key_schema_id" | "__value_schema_id")) => {
+                Some(name) if Side::BOTH.map(Side::header).contains(&name) => {
                     return Err(MaskError::SchemaIdHeader(name.to_owned()));
                 }
                 Some(name) if !name.is_empty() => headers.push(name.to_owned()),
