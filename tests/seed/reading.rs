@@ -379,3 +379,11 @@ fn a_topic_that_validates_schemas_takes_an_id_or_a_guid_in_the_prefix_or_a_heade
         assert!(error(record).unwrap().contains("validates the schema of each value"), "{record}");
     }
 }
+
+#[test]
+fn a_timestamp_is_read_as_java_and_postgresql_print_it() {
+    for time in ["2026-03-01T12:00Z", "2026-03-01T13:00:00+01:00[Europe/Prague]", "2026-03-01 12:00:00+00"] {
+        let seed = format!("topics: [{{name: t, records: [{{value: a, timestamp: '{time}'}}]}}]");
+        assert_eq!(records(&[("s.yaml", seed.as_bytes())])[0].timestamp_ms, Some(1_772_366_400_000), "{time}");
+    }
+}

@@ -122,3 +122,9 @@ pub fn local(time: DateTime<Utc>) -> DateTime<FixedOffset> {
     let zone = FixedOffset::east_opt(ottla_os::zone::utc_offset_seconds(time.timestamp()));
     zone.map_or(time.fixed_offset(), |zone| time.with_timezone(&zone))
 }
+
+/// Formats `time` as the log does, in the local time zone.
+#[doc(hidden)]
+pub fn log_time(time: DateTime<Utc>) -> impl std::fmt::Display {
+    local(time).format("%Y-%m-%d %H:%M:%S,%3f")
+}

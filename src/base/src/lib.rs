@@ -1,7 +1,7 @@
 //! The foundation of the other crates: plain types and the interfaces to the outside world.
 //!
 //! Modules in reading order: [`ids`], [`clock`], [`rng`], [`wire`], [`scram`], [`storage`], [`sync`], [`java`], [`json`], [`pattern`],
-//! `strict`, `work_memory`, [`config`].
+//! `strict`, `typed_time`, `work_memory`, [`config`].
 //! Runs on whatever thread calls it. Its only state is the budget of `work_memory`.
 //!
 //! Invariant: nothing here reads the system's clock or draws randomness except the two functions that
@@ -23,6 +23,8 @@ pub mod storage;
 #[doc(hidden)]
 pub mod strict;
 pub mod sync;
+#[doc(hidden)]
+pub mod typed_time;
 pub mod wire;
 #[doc(hidden)]
 pub mod words;

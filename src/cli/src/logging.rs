@@ -36,7 +36,7 @@ where
             Level::DEBUG => "DEBUG",
             Level::TRACE => "TRACE",
         };
-        write!(out, "[{}] {level} ", ottla_base::clock::local(chrono::Utc::now()).format("%Y-%m-%d %H:%M:%S,%3f"))?;
+        write!(out, "[{}] {level} ", ottla_base::clock::log_time(chrono::Utc::now()))?;
         let mut fields = Fields { message: String::new(), rest: String::new() };
         event.record(&mut fields);
         write_message(&mut out, &(fields.message + &fields.rest))?;

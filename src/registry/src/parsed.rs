@@ -153,7 +153,7 @@ impl Parsed {
     pub fn encode_readable(&self, message: Option<&str>, json: &str) -> Result<Option<Vec<u8>>, Invalid> {
         match self {
             Parsed::Avro(schema) => schema.encode_readable(json),
-            Parsed::Protobuf(schema) => schema.encode(message, json).map(Some),
+            Parsed::Protobuf(schema) => schema.encode_readable(message, json).map(Some),
             Parsed::Json(schema) => schema.encode(json).map(|text| Some(text.into_bytes())),
         }
     }

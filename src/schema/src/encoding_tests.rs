@@ -61,6 +61,18 @@ fn protobuf_record_begins_with_the_indexes_of_the_named_message() {
 }
 
 #[test]
+fn only_readable_protobuf_takes_times_beyond_rfc_3339() {
+    let text = r#"syntax = "proto3"; import "google/protobuf/timestamp.proto"; message M { google.protobuf.Timestamp t = 1; }"#;
+    let schema = protobuf::Schema::parse(text, &[]).unwrap();
+    let typed = r#"{"t":"2026-03-01 13:00+01"}"#;
+    assert_eq!(
+        schema.encode_readable(None, typed).unwrap(),
+        schema.encode(None, r#"{"t":"2026-03-01T12:00:00Z"}"#).unwrap()
+    );
+    assert!(schema.encode(None, typed).is_err());
+}
+
+#[test]
 fn protobuf_wrapper_that_wraps_itself_is_rejected() {
     let text = r#"syntax = "proto3"; package google.protobuf; message StringValue { StringValue value = 1; }"#;
     let schema = protobuf::Schema::parse(text, &[]).unwrap();

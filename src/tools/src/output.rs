@@ -46,10 +46,7 @@ pub fn write(bytes: &[u8]) -> bool {
 
 /// Logs a line in the format of Kafka's `config/tools-log4j2.yaml`.
 pub fn log(level: &str, logger: &str, message: &str) {
-    errln!(
-        "[{}] {level} {message} ({logger})",
-        ottla_base::clock::local(chrono::Utc::now()).format("%Y-%m-%d %H:%M:%S,%3f")
-    );
+    errln!("[{}] {level} {message} ({logger})", ottla_base::clock::log_time(chrono::Utc::now()));
 }
 
 /// A table in the format of `ToolsUtils.prettyPrintTable`: each cell is padded to its column's width and ends with a

@@ -12,9 +12,9 @@ use crate::node::declared::scan;
 use crate::node::declared::{Payload, Record};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use chrono::DateTime;
 use ottla_base::config::TopicSettings;
 use ottla_base::config::topic::TimestampType;
+use ottla_base::typed_time;
 use ottla_record::batch::{self, BatchBuilder, NO_TIMESTAMP};
 use ottla_record::schema_id::Side;
 
@@ -142,12 +142,7 @@ impl Records<'_> {
     }
 
     fn timestamp(&mut self, value: &Value) -> Result<i64, LoadError> {
-        // Java's formats and `date +%z` write the zone without a colon, which RFC 3339 does not allow.
-        let as_time = |text| {
-            let time = DateTime::parse_from_rfc3339(text)
-                .or_else(|_| DateTime::parse_from_str(text, "%Y-%m-%dT%H:%M:%S%.f%#z"));
-            time.ok().map(|time| time.timestamp_millis())
-        };
+        let as_time = |text| typed_time::zoned(text).map(|time| time.timestamp_millis());
         let ms = value.scalar().and_then(|text| text.parse::<i64>().ok().or_else(|| as_time(text)));
         let ms = ms.ok_or_else(|| value.invalid("timestamp", TIMESTAMP_FORMS))?;
         self.check_timestamp(ms, &value.place).map_err(|Allowed(allowed)| value.invalid("timestamp", allowed))

@@ -49,7 +49,7 @@ pub fn log_levels() -> String {
 
 /// Returns the current time in the log's format, which sorts chronologically.
 pub fn now() -> String {
-    ottla_base::clock::local(chrono::Utc::now()).format("%Y-%m-%d %H:%M:%S,%3f").to_string()
+    ottla_base::clock::log_time(chrono::Utc::now()).to_string()
 }
 
 /// Calls `each` with every line of a log, with its line break.

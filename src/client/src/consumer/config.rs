@@ -7,6 +7,7 @@ use crate::config::Keys;
 use crate::{Config, Error, Isolation, Properties, Result, codes};
 use ottla_base::config::Type;
 use ottla_base::config::def::Validator;
+use ottla_base::config::value::iso_duration_nanos;
 use std::time::Duration;
 
 #[derive(Clone, Debug)]
@@ -208,15 +209,14 @@ fn reset(keys: Keys) -> Result<Option<Start>> {
 
 /// Parses an ISO 8601 duration with units from days to seconds.
 fn duration(text: &str) -> Option<Duration> {
-    let form =
-        regex::Regex::new(r"^P(?:([0-9]+)D)?(?:T(?:([0-9]+)H)?(?:([0-9]+)M)?(?:([0-9]+(?:\.[0-9]*)?)S)?)?$").ok()?;
-    let text = text.to_ascii_uppercase();
-    let parts = form.captures(&text).filter(|_| !text.ends_with(['P', 'T']))?;
-    let numbers = parts.iter().skip(1).map(|part| part.and_then(|part| part.as_str().parse().ok()).unwrap_or(0.0));
-    Duration::try_from_secs_f64(
-        numbers.zip([86_400.0, 3600.0, 60.0, 1.0]).map(|(number, unit): (f64, f64)| number * unit).sum(),
-    )
-    .ok()
+    // Unlike Java, this client accepts a fraction with more than nine digits.
+    let fraction = text.strip_suffix(['S', 's']).and_then(|it| it.split_once('.'));
+    let nanos = match fraction.filter(|(_, digits)| digits.bytes().all(|byte| byte.is_ascii_digit())) {
+        Some((whole, digits)) => iso_duration_nanos(&format!("{whole}.{digits:.9}S")),
+        None => iso_duration_nanos(text),
+    };
+    let nanos = u128::try_from(nanos?).ok()?;
+    Some(Duration::new((nanos / 1_000_000_000).try_into().ok()?, (nanos % 1_000_000_000) as u32))
 }
 
 #[cfg(test)]
@@ -227,6 +227,9 @@ mod tests {
     fn durations_are_read_from_days_to_fractions_of_seconds() {
         assert_eq!(duration("P1DT2H3M4.5S"), Some(Duration::from_millis(93_784_500)));
         assert_eq!(duration("pt5m"), Some(Duration::from_secs(300)));
+        for text in ["+PT1.5S", "PT1,5S", "PT1M-58.5S", "PT1.5000000001S"] {
+            assert_eq!(duration(text), Some(Duration::from_millis(1500)), "{text}");
+        }
         for wrong in ["", "P", "P1DT", "P1M", "-PT1S", "P99999999999999999999999D"] {
             assert_eq!(duration(wrong), None, "{wrong}");
         }

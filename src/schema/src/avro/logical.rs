@@ -1,6 +1,7 @@
 //! Logical types: which ones are valid, and their values as text. An invalid one is ignored, as Avro prescribes.
 
-use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, SecondsFormat, Timelike};
+use chrono::{DateTime, NaiveDate, NaiveTime, SecondsFormat, Timelike};
+use ottla_base::typed_time;
 
 use super::types::{Kind, Primitive};
 use crate::json_text::{Json, Members};
@@ -87,11 +88,11 @@ impl LogicalType {
                 units(time.num_seconds_from_midnight().into(), time.nanosecond(), per_second)
             }
             LogicalType::Timestamp { per_second } => {
-                let instant = text.parse::<DateTime<FixedOffset>>().ok()?;
+                let instant = typed_time::zoned(text)?;
                 units(instant.timestamp(), instant.timestamp_subsec_nanos(), per_second)
             }
             LogicalType::LocalTimestamp { per_second } => {
-                let instant = text.parse::<NaiveDateTime>().ok()?.and_utc();
+                let instant = typed_time::local(text)?.and_utc();
                 units(instant.timestamp(), instant.timestamp_subsec_nanos(), per_second)
             }
             _ => None,

@@ -246,6 +246,7 @@ mod tests {
     const DECIMAL: &str = r#"{"type":"bytes","logicalType":"decimal","precision":5,"scale":2}"#;
     const FIXED: &str = r#"{"type":"fixed","name":"D","size":20,"logicalType":"decimal","precision":9,"scale":1}"#;
     const MILLIS: &str = r#"{"type":"long","logicalType":"timestamp-millis"}"#;
+    const LOCAL: &str = r#"{"type":"long","logicalType":"local-timestamp-millis"}"#;
     const INNER: &str = r#"["null",{"type":"record","name":"I","fields":[{"name":"n","type":"int","default":7}]}]"#;
 
     #[test]
@@ -284,6 +285,8 @@ mod tests {
             (INNER, "{}", r#"{"n":7}"#),
             (INNER, r#"{"I":{"n":1}}"#, r#"{"n":1}"#),
             (DECIMAL, "1.5", r#""1.50""#),
+            (MILLIS, r#""1970-01-01T01:00+01:00[Europe/Prague]""#, r#""1970-01-01T00:00:00Z""#),
+            (LOCAL, r#""2030-01-31 01:02""#, r#""2030-01-31T01:02:00""#),
             (MILLIS, "1000", r#""1970-01-01T00:00:01Z""#),
             (MILLIS, r#""1970-01-01T02:00:00+02:00""#, r#""1970-01-01T00:00:00Z""#),
         ] {

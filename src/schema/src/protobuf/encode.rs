@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
-use chrono::{DateTime, Datelike};
+use chrono::{DateTime, Datelike, Utc};
 use prost::encoding::encode_varint;
 
 use super::decode::{WellKnown, well_known_type};
@@ -22,8 +22,16 @@ const DURATION_SECONDS_MAX: i64 = 315_576_000_000;
 /// enough, because a schema may declare a well-known wrapper that wraps itself.
 const MESSAGE_DEPTH_MAX: usize = 2 * DEPTH_MAX + 1;
 
+/// Parses the text of a `google.protobuf.Timestamp`.
+pub type TimeParser = fn(&str) -> Option<DateTime<Utc>>;
+
+/// The only form of a time that the JSON mapping has.
+pub fn rfc_3339(text: &str) -> Option<DateTime<Utc>> {
+    DateTime::parse_from_rfc3339(text).ok().map(|time| time.to_utc())
+}
+
 /// Encodes a record of the message `name`, in which the package is optional. The default is the first message.
-pub fn record(pool: &Pool, name: Option<&str>, text: &str) -> Result<Vec<u8>, Invalid> {
+pub fn record(pool: &Pool, name: Option<&str>, text: &str, parse_time: TimeParser) -> Result<Vec<u8>, Invalid> {
     let (indexes, message) = find(pool, name)?;
     let _memory = Memory::for_json(text)?;
     let json = json_text::parse(text, "the record", Dialect::Strict)?;
@@ -33,7 +41,7 @@ pub fn record(pool: &Pool, name: Option<&str>, text: &str) -> Result<Vec<u8>, In
     } else {
         [indexes.len()].iter().chain(&indexes).for_each(|&number| encode_varint(number as u64 * 2, &mut out));
     }
-    out.extend(Encoder { pool, work: Work::default(), depth: 0 }.message(message, &json).map_err(Invalid)?);
+    out.extend(Encoder { pool, parse_time, work: Work::default(), depth: 0 }.message(message, &json).map_err(Invalid)?);
     Ok(out)
 }
 
@@ -83,6 +91,7 @@ type Put<'a> = &'a mut dyn FnMut(Raw<'_>);
 
 struct Encoder<'a> {
     pool: &'a Pool,
+    parse_time: TimeParser,
     work: Work,
     depth: usize,
 }
@@ -110,7 +119,7 @@ impl Encoder<'_> {
                 };
                 self.field(number, field(number)?, json)
             }
-            (Some(kind), Json::String(text)) => of_short_text(kind, text).ok_or_else(unfit),
+            (Some(kind), Json::String(text)) => of_short_text(kind, text, self.parse_time).ok_or_else(unfit),
             _ => Err(unfit()),
         };
         self.depth -= 1;
@@ -261,11 +270,11 @@ fn scalar(pool: &Pool, field: &Field, json: &Json, put: Put<'_>) -> Option<()> {
     Some(())
 }
 
-fn of_short_text(kind: WellKnown, text: &str) -> Option<Vec<u8>> {
+fn of_short_text(kind: WellKnown, text: &str, parse_time: TimeParser) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     let (seconds, nanos) = match kind {
         WellKnown::Timestamp => {
-            let time = DateTime::parse_from_rfc3339(text).ok()?.to_utc();
+            let time = parse_time(text)?;
             let nanos = i64::from(time.timestamp_subsec_nanos());
             ((1..=9999).contains(&time.year()) && nanos < 1_000_000_000).then_some((time.timestamp(), nanos))?
         }

@@ -168,7 +168,13 @@ impl Schema {
 
     /// Converts Protobuf's JSON mapping to the bytes after the schema id. The default message is the first one.
     pub fn encode(&self, message: Option<&str>, json: &str) -> Result<Vec<u8>, Invalid> {
-        encode::record(&self.pool, message, json)
+        encode::record(&self.pool, message, json, encode::rfc_3339)
+    }
+
+    /// Like [`Schema::encode`], but a `Timestamp` may have any form that a person types.
+    #[doc(hidden)]
+    pub fn encode_readable(&self, message: Option<&str>, json: &str) -> Result<Vec<u8>, Invalid> {
+        encode::record(&self.pool, message, json, ottla_base::typed_time::zoned)
     }
 
     /// Replaces the values that `rewriter` selects in the bytes after the schema id. If the id is in a header,

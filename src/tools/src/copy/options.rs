@@ -1,7 +1,8 @@
 //! What the user asks `ottla copy` to do.
 
-use chrono::{DateTime, Utc};
+use chrono::Utc;
 use ottla_base::pattern::Pattern;
+use ottla_base::typed_time;
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -89,9 +90,7 @@ fn time_ms(text: &str, now_ms: i64) -> Option<i64> {
         }
     }
     // A time without a zone is in UTC, as for kafka-consumer-groups.
-    let completed =
-        |rest| DateTime::parse_from_str(&(text.replacen(' ', "T", 1) + rest), "%Y-%m-%dT%H:%M:%S%.f%#z").ok();
-    number(text).or_else(|| Some(["", "Z", ":00Z", "T00:00:00Z"].into_iter().find_map(completed)?.timestamp_millis()))
+    number(text).or_else(|| Some(typed_time::utc_by_default(text)?.timestamp_millis()))
 }
 
 #[cfg(test)]
@@ -103,6 +102,7 @@ mod tests {
         for text in ["2h", "120m", "86400000", "1970-01-02", "1970-01-02 00:00", "1970-01-02T01:00:00.000+01:00"] {
             assert_eq!(time_ms(text, 26 * 3_600_000), Some(86_400_000), "{text}");
         }
+        assert_eq!(time_ms("1970-01-02T01:00+01:00[Europe/Prague]", 0), Some(86_400_000));
         for text in ["", "h", "-1", "-2h", "yesterday", "9223372036854775807d"] {
             assert_eq!(time_ms(text, 0), None, "{text}");
         }

@@ -29,8 +29,7 @@ pub fn controller_failed(node: &Node, what: &str, error: &ApiError) -> Refusal {
 
 /// Formats a time as the node's log does.
 pub fn log_time(ms: i64) -> String {
-    let time = ottla_base::clock::local(DateTime::from_timestamp_millis(ms).unwrap_or_default());
-    time.format("%Y-%m-%d %H:%M:%S,%3f").to_string()
+    ottla_base::clock::log_time(DateTime::from_timestamp_millis(ms).unwrap_or_default()).to_string()
 }
 
 /// Maps a Kafka error to status 503 if it is retriable, and to 409 otherwise.

@@ -219,6 +219,7 @@ mod tests {
             ("partition = 2 or offset = 0 and key = x", "(partition = 2 or offset = 0) and key = x"),
             ("not offset < 100 and partition = 02", "not (offset < 100 or partition = 2)"),
             ("timestamp = 2024-01-01T05:30:00+05:30", "timestamp > 2024-01-01T00:00:00Z"),
+            ("timestamp = 2024-01-01T01:00+0100[Europe/Prague]", "timestamp > '2024-01-01 00:00:00+00'"),
         ] {
             assert!(matches(hit), "{hit}");
             assert!(!matches(miss), "{miss}");

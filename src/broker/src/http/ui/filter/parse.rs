@@ -2,7 +2,7 @@
 
 use super::json::Step;
 use super::{Expression, Filter, Literal, Source, Test};
-use chrono::DateTime;
+use ottla_base::typed_time;
 use std::cmp::Ordering::{self, Equal, Greater, Less};
 
 const DEPTH_MAX: usize = 20;
@@ -138,9 +138,9 @@ impl<'a> Parser<'a> {
         let (needed, hint) = match (source, text.parse::<i64>()) {
             (Source::Key | Source::Value | Source::Header(_), _) => return Ok(Literal::new(text)),
             (_, Ok(integer)) => return Ok(Literal::new(integer.to_string())),
-            (Source::Timestamp, _) => match DateTime::parse_from_rfc3339(&text) {
-                Ok(time) => return Ok(Literal::new(time.timestamp_millis().to_string())),
-                Err(_) => ("milliseconds or a time with its zone", "2030-01-31T23:59:00Z, 2030-01-31T23:59:00+01:00"),
+            (Source::Timestamp, _) => match typed_time::zoned(&text) {
+                Some(time) => return Ok(Literal::new(time.timestamp_millis().to_string())),
+                None => ("milliseconds or a time with its zone", "2030-01-31T23:59:00Z, 2030-01-31T23:59:00+01:00"),
             },
             (Source::Partition | Source::Offset, _) => ("a whole number", ""),
         };
