@@ -18,6 +18,7 @@ mod json_text;
 mod memory;
 pub mod protobuf;
 pub mod rewrite;
+mod zigzag;
 
 #[doc(hidden)]
 pub use memory::{DecodedText, Extent};

@@ -8,7 +8,7 @@ use super::quoted;
 use super::types::{Id, Kind, Primitive, Type, Types};
 use crate::json_text::{self, Json, Keys};
 use crate::memory::{Memory, quoted_bytes};
-use crate::{DEPTH_MAX, DecodedText, Extent, Invalid};
+use crate::{DEPTH_MAX, DecodedText, Extent, Invalid, zigzag};
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Style {
@@ -188,15 +188,7 @@ impl<'a> Decoder<'a> {
     }
 
     fn long(&mut self) -> Result<i64, String> {
-        let mut zigzag = 0u64;
-        for shift in (0..64).step_by(7) {
-            let [byte] = self.array()?;
-            zigzag |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Ok((zigzag >> 1) as i64 ^ -((zigzag & 1) as i64));
-            }
-        }
-        Err("a number has more than 10 bytes".to_owned())
+        zigzag::read(|| self.array())?.ok_or_else(|| "a number has more than 10 bytes".to_owned())
     }
 
     fn array<const N: usize>(&mut self) -> Result<[u8; N], String> {

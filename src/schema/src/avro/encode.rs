@@ -3,13 +3,11 @@
 //! So a union's value is wrapped in the name of its branch, logical types have the values of the types that carry them,
 //! a field's default is not used, and unknown members are ignored.
 
-use prost::encoding::encode_varint;
-
 use super::types::{Id, Kind, Primitive, Type, Types};
 use super::{excerpt, quoted};
 use crate::json_text::{self, Dialect, Json};
 use crate::memory::Memory;
-use crate::{DEPTH_MAX, Invalid};
+use crate::{DEPTH_MAX, Invalid, zigzag};
 
 /// Encodes a record. Returns `None` for a null, which serializers send as a record without a value.
 pub fn record(types: &Types, root: Id, text: &str) -> Result<Option<Vec<u8>>, Invalid> {
@@ -127,7 +125,7 @@ impl<'a> Encoder<'a> {
     }
 
     pub fn long(&mut self, value: i64) {
-        encode_varint(((value << 1) ^ (value >> 63)) as u64, &mut self.out);
+        zigzag::write(value, &mut self.out);
     }
 }
 

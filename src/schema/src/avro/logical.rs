@@ -1,6 +1,7 @@
 //! Logical types: which ones are valid, and their values as text. An invalid one is ignored, as Avro prescribes.
 
 use chrono::{DateTime, NaiveDate, NaiveTime, SecondsFormat, Timelike};
+use ottla_base::ids::Uuid;
 use ottla_base::typed_time;
 
 use super::types::{Kind, Primitive};
@@ -102,10 +103,7 @@ impl LogicalType {
     /// Reverses [`LogicalType::bytes_text`]. `size` is that of a fixed, and `properties` has a decimal's precision.
     pub fn bytes_of(self, text: &str, size: Option<usize>, properties: &Members) -> Option<Vec<u8>> {
         match self {
-            LogicalType::Uuid => {
-                let bytes = u128::from_str_radix(&text.replace('-', ""), 16).ok()?.to_be_bytes();
-                self.bytes_text(&bytes)?.eq_ignore_ascii_case(text).then(|| bytes.to_vec())
-            }
+            LogicalType::Uuid => Uuid::try_parse(text).ok().filter(|_| text.len() == 36).map(Vec::from),
             LogicalType::Decimal { scale: scale @ ..=100 } => {
                 let (whole, places) = text.split_once('.').unwrap_or((text, ""));
                 let places = places.trim_end_matches('0');
@@ -132,10 +130,7 @@ impl LogicalType {
     /// Returns a UUID or a decimal as text, or `None` for a decimal of more than 128 bits or 100 places.
     pub fn bytes_text(self, bytes: &[u8]) -> Option<String> {
         match self {
-            LogicalType::Uuid => {
-                let hex = format!("{:032x}", u128::from_be_bytes(bytes.try_into().ok()?));
-                Some([&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-"))
-            }
+            LogicalType::Uuid => Some(Uuid::from_slice(bytes).ok()?.to_string()),
             LogicalType::Decimal { scale: scale @ ..=100 } => {
                 let (&first, rest) = bytes.split_first()?;
                 let shift_in = |value: i128, &byte| Some(value.checked_mul(256)? | i128::from(byte));

@@ -1,11 +1,9 @@
 //! Replaces values in Avro's binary encoding. Union branches and the blocks of arrays and maps are kept.
 
-use prost::encoding::{decode_varint, encode_varint};
-
 use super::logical::LogicalType;
 use super::types::{Id, Kind, Primitive, Type, Types};
 use crate::rewrite::{self, NANOS_PER_SECOND, Rewriter, SECONDS_PER_DAY, Unreadable};
-use crate::{DEPTH_MAX, Work};
+use crate::{DEPTH_MAX, Work, zigzag};
 
 pub fn record(types: &Types, root: Id, payload: &[u8], rewriter: &mut dyn Rewriter) -> Result<Vec<u8>, Unreadable> {
     let mut walker = Walker { types, rewriter, rest: payload, out: Vec::new(), work: Work::default() };
@@ -182,8 +180,7 @@ impl Walker<'_> {
 }
 
 fn read_long(rest: &mut &[u8]) -> Result<i64, Unreadable> {
-    let zigzag = decode_varint(rest).map_err(|_| Unreadable::Malformed)?;
-    Ok((zigzag >> 1) as i64 ^ -((zigzag & 1) as i64))
+    zigzag::read(|| read_array(rest))?.ok_or(Unreadable::Malformed)
 }
 
 fn read_index(rest: &mut &[u8], count: usize) -> Result<usize, Unreadable> {
@@ -201,7 +198,7 @@ fn read_array<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N], Unreadable> {
 
 fn long(value: i64) -> Vec<u8> {
     let mut out = Vec::new();
-    encode_varint(((value << 1) ^ (value >> 63)) as u64, &mut out);
+    zigzag::write(value, &mut out);
     out
 }
 

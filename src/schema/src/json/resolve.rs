@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 
+use percent_encoding::percent_decode_str;
+
 use super::compile::Draft;
 use super::keywords::KeywordError;
 use super::node::Id;
@@ -53,7 +55,7 @@ impl<'a> Resources<'a> {
 
     pub fn find(&self, from: usize, reference: &str) -> Option<Target<'a>> {
         let (address, fragment) = split(reference);
-        let fragment = unescaped(fragment);
+        let fragment = percent_decode_str(fragment).decode_utf8_lossy();
         let here = &self.all[from];
         if address.is_empty() {
             // Fall back to the document. Some generators put an `$id` on every subschema, but use `#` for the root.
@@ -120,16 +122,4 @@ fn without_dots(path: &str) -> String {
         }
     }
     kept.join("/")
-}
-
-fn unescaped(fragment: &str) -> String {
-    let mut pieces = fragment.split('%');
-    let mut bytes = pieces.next().unwrap_or_default().as_bytes().to_vec();
-    for piece in pieces {
-        match piece.split_at_checked(2).and_then(|(hex, rest)| Some((u8::from_str_radix(hex, 16).ok()?, rest))) {
-            Some((byte, rest)) => bytes.extend([byte].iter().chain(rest.as_bytes())),
-            None => bytes.extend(b"%".iter().chain(piece.as_bytes())),
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }

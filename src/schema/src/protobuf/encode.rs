@@ -15,7 +15,7 @@ use super::values;
 use super::wire::{self, Raw};
 use crate::json_text::{self, Dialect, Json, Keys, Members, integer};
 use crate::memory::Memory;
-use crate::{DEPTH_MAX, Invalid, Work};
+use crate::{DEPTH_MAX, Invalid, Work, zigzag};
 
 const DURATION_SECONDS_MAX: i64 = 315_576_000_000;
 /// The nesting limit for messages. Each JSON level in a `Value` needs two messages. Limiting the JSON depth is not
@@ -238,7 +238,6 @@ fn scalar(pool: &Pool, field: &Field, json: &Json, put: Put<'_>) -> Option<()> {
         Json::Bool(false) => "false",
         Json::Null | Json::Array(_) | Json::Object(_) => return None,
     };
-    let zigzag = |number: i64| ((number << 1) ^ (number >> 63)) as u64;
     let is_in_range = |is_infinite: bool| !is_infinite || !text.contains(|letter: char| letter.is_ascii_digit());
     let bytes;
     put(match field.kind {
@@ -254,8 +253,8 @@ fn scalar(pool: &Pool, field: &Field, json: &Json, put: Put<'_>) -> Option<()> {
         Type::Int64 => Raw::Varint(integer::<i64>(text)? as u64),
         Type::Uint32 => Raw::Varint(integer::<u32>(text)?.into()),
         Type::Uint64 => Raw::Varint(integer(text)?),
-        Type::Sint32 => Raw::Varint(zigzag(integer::<i32>(text)?.into())),
-        Type::Sint64 => Raw::Varint(zigzag(integer(text)?)),
+        Type::Sint32 => Raw::Varint(zigzag::encode(integer::<i32>(text)?.into())),
+        Type::Sint64 => Raw::Varint(zigzag::encode(integer(text)?)),
         Type::Fixed32 => Raw::Fixed32(integer(text)?),
         Type::Fixed64 => Raw::Fixed64(integer(text)?),
         Type::Sfixed32 => Raw::Fixed32(integer::<i32>(text)? as u32),

@@ -15,7 +15,7 @@ use super::options::is_map_entry;
 use super::pool::{Label, Message, Pool, Type};
 use super::values;
 use super::wire::{self, Raw};
-use crate::Invalid;
+use crate::{Invalid, zigzag};
 
 /// Bounds the work for an ambiguous record, which is decoded once for each candidate.
 const CANDIDATES_MAX: usize = 16;
@@ -90,7 +90,7 @@ pub fn move_entries_last(messages: &mut [DescriptorProto]) {
 /// the writer's way of counting cannot be determined. The indexes are a count and that many positions, as zigzag
 /// varints. A count of 0 is short for the first message.
 pub fn messages<'a>(pool: &'a Pool, payload: &mut &[u8]) -> Result<Vec<&'a Message>, Invalid> {
-    let mut next = || match wire::varint(payload).map(wire::from_zigzag).map(usize::try_from) {
+    let mut next = || match wire::varint(payload).map(zigzag::decode).map(usize::try_from) {
         Ok(Ok(number)) => Ok(number),
         _ => Err(Invalid("the record does not begin with the indexes of its message".into())),
     };

@@ -9,7 +9,7 @@ use super::pool::{Field, Label, Message, Pool, Type};
 use super::values::{self, Scalar};
 use super::wire::{self, Raw};
 use crate::rewrite::{self, NANOS_PER_SECOND, Rewriter, Unreadable};
-use crate::{DEPTH_MAX, Work};
+use crate::{DEPTH_MAX, Work, zigzag};
 
 /// The range of `google.protobuf.Duration`, which is 10,000 years.
 const DURATION_SECONDS_MAX: i64 = 315_576_000_000;
@@ -192,8 +192,7 @@ impl Walker<'_> {
         let bits = match (values::scalar(field.kind, Some(&raw)), field.kind) {
             (_, Type::Enum) => i64::from(self.pool.enums[field.target].first) as u64,
             (Scalar::Integer(value), Type::Sint32 | Type::Sint64) => {
-                let new = rewrite::number(self.rewriter, value as i64)?;
-                ((new << 1) ^ (new >> 63)) as u64
+                zigzag::encode(rewrite::number(self.rewriter, value as i64)?)
             }
             (Scalar::Integer(value), _) => rewrite::number(self.rewriter, value)? as u64,
             (Scalar::Float(value), _) => rewrite::float(self.rewriter, value)?.to_bits().into(),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::pool::{Field, Label, Message, Type};
 use super::wire::{self, Raw};
 use crate::memory::Memory;
-use crate::{Invalid, Work};
+use crate::{Invalid, Work, zigzag};
 
 /// The values by field number. A singular field has one value, except that a message has the parts to be merged.
 pub type Values<'a> = BTreeMap<i32, Vec<Raw<'a>>>;
@@ -89,8 +89,8 @@ pub fn scalar<'a>(kind: Type, raw: Option<&Raw<'a>>) -> Scalar<'a> {
         Type::Int64 | Type::Sfixed64 => Scalar::Integer((bits as i64).into()),
         Type::Uint32 | Type::Fixed32 => Scalar::Integer((bits as u32).into()),
         Type::Uint64 | Type::Fixed64 => Scalar::Integer(bits.into()),
-        Type::Sint32 => Scalar::Integer(wire::from_zigzag((bits as u32).into()).into()),
-        Type::Sint64 => Scalar::Integer(wire::from_zigzag(bits).into()),
+        Type::Sint32 => Scalar::Integer(zigzag::decode((bits as u32).into()).into()),
+        Type::Sint64 => Scalar::Integer(zigzag::decode(bits).into()),
         Type::Bool => Scalar::Bool(bits != 0),
         Type::Float => Scalar::Float(f32::from_bits(bits as u32)),
         Type::Double => Scalar::Double(f64::from_bits(bits)),

@@ -88,10 +88,6 @@ pub fn varint(bytes: &mut &[u8]) -> Result<u64, Invalid> {
     decode_varint(bytes).map_err(|_| Invalid("a varint is truncated or too long".into()))
 }
 
-pub fn from_zigzag(number: u64) -> i64 {
-    (number >> 1) as i64 ^ -((number & 1) as i64)
-}
-
 pub fn put(out: &mut Vec<u8>, number: i32, raw: Raw<'_>) {
     encode_varint((number as u64) << 3 | raw.wire_type(), out);
     put_value(out, raw);

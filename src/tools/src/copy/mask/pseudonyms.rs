@@ -4,6 +4,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::RangeInclusive;
 
+use ottla_base::ids::Uuid;
 use ottla_base::scram::ScramMechanism;
 
 use super::{numbers, times};
@@ -28,8 +29,7 @@ impl Pseudonyms {
         }
         let text = str::from_utf8(value).unwrap_or_default();
         let typed = numbers::decimal(&|parts| self.hash(parts), text)
-            .or_else(|| parse_uuid(text).map(|uuid| uuid_text(self.uuid(uuid))))
-            .or_else(|| parse_compact_uuid(text).map(|uuid| format!("{:032x}", self.uuid(uuid))))
+            .or_else(|| self.uuid_text(text))
             .or_else(|| self.time_text(text));
         if let Some(typed) = typed {
             return typed;
@@ -97,6 +97,13 @@ impl Pseudonyms {
         Some(format!("{:02}:{:02}", minute / 60, minute % 60))
     }
 
+    /// Also reads a UUID without hyphens, which Python accepts for Avro's `uuid` type. Other forms are plain text.
+    fn uuid_text(&self, text: &str) -> Option<String> {
+        let uuid = Uuid::try_parse(text).ok().filter(|_| matches!(text.len(), 32 | 36))?;
+        let new = Uuid::from_u128(self.uuid(uuid.as_u128()));
+        Some(if text.len() == 32 { new.simple().to_string() } else { new.to_string() })
+    }
+
     /// Returns a UUID with the version and variant bits of a random one.
     fn uuid(&self, uuid: u128) -> u128 {
         self.hash(&[b"uuid", &uuid.to_be_bytes()]) & !(0xf << 76 | 0x3 << 62) | 0x4 << 76 | 0x2 << 62
@@ -111,7 +118,7 @@ impl Pseudonyms {
 
 /// Returns the integer or UUID that [`Pseudonyms::binary`] takes `value` for.
 pub(super) fn binary_as_text(value: &[u8]) -> Option<String> {
-    let uuid = || Some(uuid_text(u128::from_be_bytes(value.try_into().ok()?)));
+    let uuid = || Some(Uuid::from_slice(value).ok()?.to_string());
     big_endian(value).map(|integer| integer.to_string()).or_else(uuid)
 }
 
@@ -119,19 +126,4 @@ pub(super) fn binary_as_text(value: &[u8]) -> Option<String> {
 fn big_endian(value: &[u8]) -> Option<i128> {
     let int = value.try_into().map(|bytes| i32::from_be_bytes(bytes).into());
     int.or_else(|_| value.try_into().map(|bytes| i64::from_be_bytes(bytes).into())).ok()
-}
-
-fn parse_uuid(text: &str) -> Option<u128> {
-    let hex = (text.len() == 36).then(|| text.replace('-', ""))?;
-    u128::from_str_radix(&hex, 16).ok().filter(|uuid| uuid_text(*uuid).eq_ignore_ascii_case(text))
-}
-
-/// Reads a UUID without hyphens, which Python accepts for Avro's `uuid` type.
-fn parse_compact_uuid(text: &str) -> Option<u128> {
-    u128::from_str_radix(text, 16).ok().filter(|_| text.len() == 32 && !text.starts_with('+'))
-}
-
-fn uuid_text(uuid: u128) -> String {
-    let hex = format!("{uuid:032x}");
-    [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
 }

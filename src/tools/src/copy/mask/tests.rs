@@ -125,6 +125,14 @@ fn avro_gets_the_same_pseudonyms_as_json() {
 }
 
 #[test]
+fn a_uuid_is_recognised_with_and_without_hyphens_but_not_in_braces() {
+    let masked = pseudonym(UUID);
+    assert_eq!((masked.len(), pseudonym(&UUID.to_uppercase())), (36, masked.clone()));
+    assert_eq!(pseudonym(&UUID.replace('-', "")), masked.replace('-', ""));
+    assert_eq!(pseudonym(&format!("{{{UUID}}}")).len(), 24);
+}
+
+#[test]
 fn an_avro_block_gets_its_new_size() {
     let schema = avro::Schema::parse(r#"{"type":"map","values":"string"}"#, &[]).unwrap();
     let expected = [&[1, 54, 2, b'a', 48], pseudonym("X").as_bytes(), &[0]].concat();
