@@ -387,3 +387,11 @@ fn a_timestamp_is_read_as_java_and_postgresql_print_it() {
         assert_eq!(records(&[("s.yaml", seed.as_bytes())])[0].timestamp_ms, Some(1_772_366_400_000), "{time}");
     }
 }
+
+#[test]
+fn a_record_does_not_get_the_defaults_of_its_json_schema() {
+    let seed = "schemas: [{subject: t-value, type: JSON, schema: {properties: {count: {default: 1}}}}]\n\
+                topics: [{name: t, records: [{value: {item: lamp}}]}]";
+    let value = records(&[("s.yaml", seed.as_bytes())]).remove(0).value.unwrap();
+    assert_eq!((value.schema, &value.bytes[..]), (Some(0), &br#"{"item":"lamp"}"#[..]));
+}

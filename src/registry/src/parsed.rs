@@ -154,7 +154,7 @@ impl Parsed {
         match self {
             Parsed::Avro(schema) => schema.encode_readable(json),
             Parsed::Protobuf(schema) => schema.encode_readable(message, json).map(Some),
-            Parsed::Json(schema) => schema.encode(json).map(|text| Some(text.into_bytes())),
+            Parsed::Json(schema) => schema.encode_as_given(json).map(|text| Some(text.into_bytes())),
         }
     }
 

@@ -50,6 +50,15 @@ fn avro_has_no_bytes_for_null_no_length_for_outermost_bytes_and_no_name_for_an_o
 }
 
 #[test]
+fn a_writer_validates_json_but_adds_no_defaults_at_any_depth() {
+    let text = r##"{"properties":{"count":{"type":"integer","default":1},"parts":{"items":{"$ref":"#"}}}}"##;
+    let schema = json::Schema::parse(text, &[]).unwrap();
+    assert_eq!(schema.encode_as_given(r#"{ "parts": [{}] }"#).unwrap(), r#"{"parts":[{}]}"#);
+    assert_eq!(schema.encode(r#"{"parts":[{}]}"#).unwrap(), r#"{"parts":[{"count":1}],"count":1}"#);
+    assert!(schema.encode_as_given(r#"{"count":"one"}"#).is_err());
+}
+
+#[test]
 fn protobuf_record_begins_with_the_indexes_of_the_named_message() {
     let text = r#"syntax = "proto3"; package p; message A {} message AB { message C {} message D { int32 n_o = 1; } }"#;
     let schema = protobuf::Schema::parse(text, &[]).unwrap();

@@ -117,6 +117,16 @@ impl Schema {
 
     /// Validates a record and returns it as compact text, with defaults for its missing properties.
     pub fn encode(&self, json: &str) -> Result<String, Invalid> {
+        self.validated(json, validate::Defaults::Added)
+    }
+
+    /// Like [`Schema::encode`], but adds nothing. Every writer uses this: in Confluent's tools, only readers see defaults.
+    #[doc(hidden)]
+    pub fn encode_as_given(&self, json: &str) -> Result<String, Invalid> {
+        self.validated(json, validate::Defaults::Omitted)
+    }
+
+    fn validated(&self, json: &str, defaults: validate::Defaults) -> Result<String, Invalid> {
         if let Some((keyword, _)) = &self.dynamic {
             return Err(Invalid(format!("records cannot be checked: a `{keyword}` has several possible targets")));
         }
@@ -125,7 +135,7 @@ impl Schema {
             validate::check_patterns(&self.graph)?;
         }
         let memory = Memory::for_json(json)?;
-        validate::record(&self.graph, searches.get_or_insert_default(), read_record(json)?, memory)
+        validate::record(&self.graph, searches.get_or_insert_default(), read_record(json)?, memory, defaults)
     }
 
     /// Returns the names in the root schema's `properties`.

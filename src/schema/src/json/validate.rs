@@ -1,4 +1,4 @@
-//! Validates a value against a schema's graph, and fills in defaults for missing properties.
+//! Validates a value against a schema's graph, and can fill in defaults for missing properties.
 //!
 //! Patterns are Java's, and `format` and `default` count up to draft 7 only, as in Confluent's Java serializers.
 
@@ -39,17 +39,26 @@ fn unusable(pattern: &str, error: &SearchError) -> Invalid {
     })
 }
 
-/// Returns the value as compact text, with its defaults. They are left out if they would make the value invalid.
+/// What happens to a missing property that has a default.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Defaults {
+    Omitted,
+    /// They are still left out if they would make the value invalid.
+    Added,
+}
+
+/// Returns a valid value as compact text.
 pub(super) fn record(
     graph: &Graph,
     searches: &mut Searches,
     mut value: Json,
     memory: Memory,
+    defaults: Defaults,
 ) -> Result<String, Invalid> {
     let mut checker = Checker { graph, searches, work: Work::default(), memory };
     checker.check(ROOT, &value, 0)?;
     let as_given = value.print(Keys::AsWritten);
-    if checker.fill(ROOT, &mut value, 0)? && checker.fits(ROOT, &value, 0)?.is_some() {
+    if defaults == Defaults::Added && checker.fill(ROOT, &mut value, 0)? && checker.fits(ROOT, &value, 0)?.is_some() {
         return Ok(value.print(Keys::AsWritten));
     }
     Ok(as_given)

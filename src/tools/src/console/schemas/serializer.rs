@@ -142,7 +142,7 @@ impl Serializer {
         let encoded = match &self.schema {
             Schema::Avro(schema) => schema.encode(json),
             Schema::Protobuf(schema) => schema.encode(self.message.as_deref(), json).map(Some),
-            Schema::Json(schema) if self.validates => schema.encode(json).map(|text| Some(text.into())),
+            Schema::Json(schema) if self.validates => schema.encode_as_given(json).map(|text| Some(text.into())),
             Schema::Json(_) => json::compact(json).map(|text| Some(text.into())),
         };
         let Some(payload) = encoded.map_err(|why| self.invalid_record(text, why))? else { return Ok(None) };

@@ -271,6 +271,7 @@ fn rewrite(part: Part<'_>, place: &Place, visitor: &mut Visitor<'_>) -> Result<V
 /// Serializers do not validate by default, so a record that was already invalid does not count.
 fn breaks_json_schema(part: Part<'_>, masked: &[u8]) -> bool {
     let Some(Encoding { schema: Schema::Json(schema), prefix_bytes, .. }) = part.encoding else { return false };
-    let is_valid = |bytes: &[u8]| str::from_utf8(&bytes[prefix_bytes..]).is_ok_and(|text| schema.encode(text).is_ok());
+    let is_valid =
+        |bytes: &[u8]| str::from_utf8(&bytes[prefix_bytes..]).is_ok_and(|text| schema.encode_as_given(text).is_ok());
     masked != part.bytes && !is_valid(masked) && is_valid(part.bytes)
 }
