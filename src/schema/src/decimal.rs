@@ -44,8 +44,8 @@ fn spelled(is_negative: bool, digits: &str, exponent: i64) -> String {
 /// `digits` times ten to the `exponent`. The digits neither begin nor end with a zero; zero has none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Decimal {
-    is_negative: bool,
-    digits: String,
+    pub(crate) is_negative: bool,
+    pub(crate) digits: String,
     exponent: i64,
 }
 
@@ -61,6 +61,21 @@ impl Decimal {
                 exponent: exponent + (all.len() - digits.len()) as i64,
             },
         }
+    }
+
+    /// Parses a number as people write it. Unlike in JSON, it may begin with a plus or with zeros, and end with a point.
+    pub fn parse(text: &str) -> Option<Decimal> {
+        let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+        let unsigned = mantissa.strip_prefix(['+', '-']).unwrap_or(mantissa);
+        let (whole, places) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+        let has_digits = !whole.is_empty() && whole.bytes().chain(places.bytes()).all(|byte| byte.is_ascii_digit());
+        (has_digits && exponent.parse::<i32>().is_ok()).then(|| Decimal::of(text.trim_start_matches('+')))
+    }
+
+    /// Returns the number of significant digits if there are `scale` places, or `None` if the number needs more places.
+    pub(crate) fn precision_at(&self, scale: usize) -> Option<usize> {
+        let zeros = usize::try_from(self.exponent + scale as i64).ok()?;
+        Some(if self.digits.is_empty() { 0 } else { self.digits.len() + zeros })
     }
 
     pub fn is_integer(&self) -> bool {

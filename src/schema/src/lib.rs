@@ -18,8 +18,11 @@ mod json_text;
 mod memory;
 pub mod protobuf;
 pub mod rewrite;
+mod unscaled;
 mod zigzag;
 
+#[doc(hidden)]
+pub use decimal::Decimal;
 #[doc(hidden)]
 pub use memory::{DecodedText, Extent};
 

@@ -6,11 +6,15 @@
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
+use crate::unscaled::{DIGITS_MAX, Unscaled};
 use crate::{DEPTH_MAX, Invalid, Work};
 
 pub(crate) const NANOS_PER_SECOND: i128 = 1_000_000_000;
 pub(crate) const SECONDS_PER_DAY: i64 = 86_400;
-const SCALE_MAX: usize = 100;
+/// A decimal that fits in 128 bits is replaced as an integer if it has more places than this. Otherwise one byte could
+/// become thousands of zeros.
+const SHORT_SCALE_MAX: usize = 100;
+const SHORT_DIGITS_MAX: usize = 39;
 
 /// Selects values and supplies their replacements. A selected boolean becomes false, and an enum its first symbol.
 pub trait Rewriter {
@@ -78,7 +82,7 @@ pub enum Unreadable {
     Variant,
     #[error("its message indexes could name several messages of its schema")]
     AmbiguousMessage,
-    #[error("it has a number that exceeds its type or 128 bits")]
+    #[error("it has a number that exceeds its type, or a decimal of more than {DIGITS_MAX} digits")]
     OutOfRange,
 }
 
@@ -101,24 +105,16 @@ pub(crate) fn decimal(
     scale: i64,
     size: Option<usize>,
 ) -> Result<Vec<u8>, Unreadable> {
-    let Some((&first, rest)) = bytes.split_first() else { return Ok(Vec::new()) };
-    let shift_in = |value: i128, &byte| Some(value.checked_mul(256)? | i128::from(byte));
-    let value = rest.iter().try_fold(i128::from(first as i8), shift_in).ok_or(Unreadable::OutOfRange)?;
-    let new = unscaled(rewriter, value, scale)?;
-    let sign_bits = if new < 0 { new.leading_ones() } else { new.leading_zeros() };
-    let needed = (129 - sign_bits as usize).div_ceil(8);
-    let padding = size.unwrap_or(needed).checked_sub(needed).ok_or(Unreadable::OutOfRange)?;
-    let mut out = vec![if new < 0 { 0xff } else { 0 }; padding];
-    out.extend(&new.to_be_bytes()[16 - needed..]);
-    Ok(out)
+    if bytes.is_empty() {
+        return Ok(Vec::new());
+    }
+    let new = Unscaled::of_bytes(bytes).and_then(|value| unscaled(rewriter, &value, scale)?.bytes(size));
+    new.ok_or(Unreadable::OutOfRange)
 }
 
 /// Replaces the digits of a decimal, of which `scale` follow the point.
-pub(crate) fn unscaled(rewriter: &mut dyn Rewriter, unscaled: i128, scale: i64) -> Result<i128, Unreadable> {
-    let scale = usize::try_from(scale).ok().filter(|scale| *scale <= SCALE_MAX).unwrap_or(0);
-    let mut text = format!("{unscaled:00$}", scale + 1 + usize::from(unscaled < 0));
-    if scale > 0 {
-        text.insert(text.len() - scale, '.');
-    }
-    rewriter.number(&text).replace('.', "").parse().map_err(|_| Unreadable::OutOfRange)
+pub(crate) fn unscaled(rewriter: &mut dyn Rewriter, value: &Unscaled, scale: i64) -> Option<Unscaled> {
+    let scale_max = if value.precision() <= SHORT_DIGITS_MAX { SHORT_SCALE_MAX } else { DIGITS_MAX };
+    let scale = usize::try_from(scale).ok().filter(|scale| *scale <= scale_max).unwrap_or(0);
+    Unscaled::of_digits(&rewriter.number(&value.text(scale)))
 }

@@ -5,7 +5,9 @@ use ottla_base::ids::Uuid;
 use ottla_base::typed_time;
 
 use super::types::{Kind, Primitive};
+use crate::decimal::Decimal;
 use crate::json_text::{Json, Members};
+use crate::unscaled::{DIGITS_MAX, Unscaled};
 
 const FIXED_DECIMAL_BYTES_MAX: usize = 1024;
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
@@ -22,6 +24,18 @@ pub enum LogicalType {
     Timestamp { per_second: i64 },
     LocalTimestamp { per_second: i64 },
     Other,
+}
+
+/// Why a text has no bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unfit {
+    #[error("is not a value of the type")]
+    Invalid,
+    #[error(
+        "cannot be written: Ottla supports decimals of up to {DIGITS_MAX} digits and {DIGITS_MAX} places, and in a \
+         fixed of up to {FIXED_DECIMAL_BYTES_MAX} bytes"
+    )]
+    BeyondLimit,
 }
 
 impl LogicalType {
@@ -101,44 +115,33 @@ impl LogicalType {
     }
 
     /// Reverses [`LogicalType::bytes_text`]. `size` is that of a fixed, and `properties` has a decimal's precision.
-    pub fn bytes_of(self, text: &str, size: Option<usize>, properties: &Members) -> Option<Vec<u8>> {
+    pub fn bytes_of(self, text: &str, size: Option<usize>, properties: &Members) -> Result<Vec<u8>, Unfit> {
         match self {
-            LogicalType::Uuid => Uuid::try_parse(text).ok().filter(|_| text.len() == 36).map(Vec::from),
-            LogicalType::Decimal { scale: scale @ ..=100 } => {
-                let (whole, places) = text.split_once('.').unwrap_or((text, ""));
-                let places = places.trim_end_matches('0');
-                if places.len() > scale || !whole.ends_with(|digit: char| digit.is_ascii_digit()) {
-                    return None;
-                }
-                let unscaled: i128 = format!("{whole}{places:0<scale$}").parse().ok()?;
-                let digits = unscaled.unsigned_abs().checked_ilog10().map_or(1, |log| log + 1);
-                let sign_bits = if unscaled < 0 { unscaled.leading_ones() } else { unscaled.leading_zeros() };
-                let needed = (129 - sign_bits as usize).div_ceil(8);
-                let size = size.unwrap_or(needed);
-                let precision = properties.get("precision")?.as_int()?;
-                if i64::from(digits) > precision.into() || !(needed..=FIXED_DECIMAL_BYTES_MAX).contains(&size) {
-                    return None;
-                }
-                let mut bytes = vec![if unscaled < 0 { 0xff } else { 0 }; size - needed];
-                bytes.extend(&unscaled.to_be_bytes()[16 - needed..]);
-                Some(bytes)
+            LogicalType::Uuid => {
+                Uuid::try_parse(text).ok().filter(|_| text.len() == 36).map(Vec::from).ok_or(Unfit::Invalid)
             }
-            _ => None,
+            LogicalType::Decimal { scale } => {
+                let precision = properties.get("precision").and_then(Json::as_int).unwrap_or(0) as usize;
+                let fits = |number: &Decimal| number.precision_at(scale).is_some_and(|digits| digits <= precision);
+                let number = Decimal::parse(text).filter(fits).ok_or(Unfit::Invalid)?;
+                if scale > DIGITS_MAX || size.is_some_and(|size| size > FIXED_DECIMAL_BYTES_MAX) {
+                    return Err(Unfit::BeyondLimit);
+                }
+                Unscaled::of(&number, scale).ok_or(Unfit::BeyondLimit)?.bytes(size).ok_or(Unfit::Invalid)
+            }
+            _ => Err(Unfit::Invalid),
         }
     }
 
-    /// Returns a UUID or a decimal as text, or `None` for a decimal of more than 128 bits or 100 places.
+    /// Returns a UUID or a decimal as text. A decimal beyond the limit becomes a note, so that the rest of its record
+    /// can still be read.
     pub fn bytes_text(self, bytes: &[u8]) -> Option<String> {
         match self {
             LogicalType::Uuid => Some(Uuid::from_slice(bytes).ok()?.to_string()),
-            LogicalType::Decimal { scale: scale @ ..=100 } => {
-                let (&first, rest) = bytes.split_first()?;
-                let shift_in = |value: i128, &byte| Some(value.checked_mul(256)? | i128::from(byte));
-                let unscaled = rest.iter().try_fold(i128::from(first as i8), shift_in)?;
-                let digits = format!("{:01$}", unscaled.unsigned_abs(), scale + 1);
-                let (whole, places) = digits.split_at(digits.len() - scale);
-                Some([if unscaled < 0 { "-" } else { "" }, whole, if scale > 0 { "." } else { "" }, places].concat())
-            }
+            LogicalType::Decimal { scale } if !bytes.is_empty() => Some(match Unscaled::of_bytes(bytes) {
+                Some(value) if scale <= DIGITS_MAX => value.text(scale),
+                _ => format!("(a decimal of more than {DIGITS_MAX} digits or places, which is not shown)"),
+            }),
             _ => None,
         }
     }

@@ -3,13 +3,15 @@
 //! A bare union value uses the first matching branch, and a value wrapped in a branch's name uses that branch. Dates,
 //! times, decimals and UUIDs are strings. A missing field gets its default, and an unknown field is rejected.
 
+use chrono::{DateTime, FixedOffset, NaiveDateTime};
+
 use super::encode::{Encoder, bytes};
-use super::logical::LogicalType;
+use super::logical::{LogicalType, Unfit};
 use super::types::{Id, Kind, Primitive, Type, Types};
 use super::{excerpt, quoted};
 use crate::json_text::{self, Dialect, Json, Members};
 use crate::memory::Memory;
-use crate::{DECODED_BYTES_MAX, DEPTH_MAX, Invalid, Work};
+use crate::{DECODED_BYTES_MAX, DEPTH_MAX, Invalid, Work, unscaled};
 
 /// Reading this many bytes of a name or a value counts as one step.
 const BYTES_PER_STEP: usize = 8;
@@ -111,7 +113,9 @@ impl<'a> Reader<'a> {
     fn union(&mut self, branches: &[Id], json: &Json, depth: usize) -> Result<(), String> {
         let types = self.encoder.types;
         self.spend(branches.len())?;
-        let bare = branches.iter().enumerate().filter_map(|(index, id)| Some((rank(&types[*id], json)?, index, json)));
+        let has_exponent = json.as_str().or(json.as_number()).is_some_and(|text| text.contains(['e', 'E']));
+        let rank = |id: &Id| rank(&types[*id], json, has_exponent);
+        let bare = branches.iter().enumerate().filter_map(|(index, id)| Some((rank(id)?, index, json)));
         let mut attempts = Vec::from_iter(bare);
         // Avro gives a default to the first branch that it fits.
         if !self.is_in_default {
@@ -153,7 +157,7 @@ impl<'a> Reader<'a> {
                 self.encoder.scalar(this, &Json::String(bytes.into_iter().map(char::from).collect()))
             }
             (Kind::Primitive(Primitive::String), Some(logical @ LogicalType::Uuid), Json::String(text))
-                if !self.is_in_default && logical.bytes_of(text, None, &this.properties).is_none() =>
+                if !self.is_in_default && logical.bytes_of(text, None, &this.properties).is_err() =>
             {
                 Err(unfit(json, logical))
             }
@@ -173,23 +177,35 @@ impl<'a> Reader<'a> {
         };
         let size = if let Kind::Fixed(size) = this.kind { Some(size) } else { None };
         let text = json.as_str().or(json.as_number()).unwrap_or_default();
-        if let Some(bytes) = logical.bytes_of(text, size, &this.properties) {
-            return Ok(bytes);
-        }
-        // A decimal of more than 128 bits is printed as raw bytes. Do not mistake a mistyped number for that form.
-        let is_typed = text.chars().all(|letter| !letter.is_control() || letter.is_whitespace());
-        bytes(json)
-            .ok()
-            .filter(|all| !is_typed && logical.bytes_text(all).is_none())
-            .ok_or_else(|| unfit(json, logical))
+        logical.bytes_of(text, size, &this.properties).or_else(|why| match why {
+            Unfit::Invalid => raw_decimal(logical, json).ok_or_else(|| unfit(json, logical)),
+            Unfit::BeyondLimit => Err(format!("{} {why}", brief(json))),
+        })
     }
 }
 
+/// Reads a decimal of more than 128 bits or 100 places as raw bytes, which is how earlier releases print it.
+fn raw_decimal(logical: LogicalType, json: &Json) -> Option<Vec<u8>> {
+    let LogicalType::Decimal { scale } = logical else { return None };
+    // Do not mistake a mistyped number for that form.
+    let is_raw = json.as_str()?.chars().any(|letter| letter.is_control() && !letter.is_whitespace());
+    bytes(json).ok().filter(|all| is_raw && (scale > 100 || unscaled::significant(all).len() > 16))
+}
+
 /// Ranks a union branch for this value: a lower rank loses less information. Returns `None` if the types do not match.
-fn rank(branch: &Type, json: &Json) -> Option<u8> {
+fn rank(branch: &Type, json: &Json, has_exponent: bool) -> Option<u8> {
     use Primitive::{Boolean, Bytes, Double, Float, Int, Long, Null};
     let is_decimal = matches!(branch.logical, Some(LogicalType::Decimal { .. }));
+    // An id such as "12E3" reads as a decimal, and a text of the application as a time. Unless a value is spelled much
+    // as it would be printed, the other branches come first.
+    let is_loose = match (branch.logical, json) {
+        _ if is_decimal => has_exponent,
+        (Some(LogicalType::Timestamp { .. }), Json::String(text)) => text.parse::<DateTime<FixedOffset>>().is_err(),
+        (Some(LogicalType::LocalTimestamp { .. }), Json::String(text)) => text.parse::<NaiveDateTime>().is_err(),
+        _ => false,
+    };
     Some(match (&branch.kind, json) {
+        _ if is_loose => 4,
         (Kind::Primitive(Null), Json::Null) | (Kind::Primitive(Boolean), Json::Bool(_)) => 0,
         (Kind::Array(_), Json::Array(_)) | (Kind::Map(_) | Kind::Record { .. }, Json::Object(_)) => 0,
         (Kind::Primitive(Int | Long), Json::Number(text)) if text.parse::<i64>().is_ok() => 0,
@@ -244,6 +260,7 @@ mod tests {
     }
 
     const DECIMAL: &str = r#"{"type":"bytes","logicalType":"decimal","precision":5,"scale":2}"#;
+    const WIDE: &str = r#"{"type":"bytes","logicalType":"decimal","precision":76,"scale":38}"#;
     const FIXED: &str = r#"{"type":"fixed","name":"D","size":20,"logicalType":"decimal","precision":9,"scale":1}"#;
     const MILLIS: &str = r#"{"type":"long","logicalType":"timestamp-millis"}"#;
     const LOCAL: &str = r#"{"type":"long","logicalType":"local-timestamp-millis"}"#;
@@ -284,6 +301,10 @@ mod tests {
         for (kind, value, shown) in [
             (INNER, "{}", r#"{"n":7}"#),
             (INNER, r#"{"I":{"n":1}}"#, r#"{"n":1}"#),
+            (DECIMAL, r#""0E-8""#, r#""0.00""#),
+            (DECIMAL, r#""+01.25e2""#, r#""125.00""#),
+            (WIDE, "0.00000025", r#""0.00000025000000000000000000000000000000""#),
+            (WIDE, "19.99", r#""19.99000000000000000000000000000000000000""#),
             (DECIMAL, "1.5", r#""1.50""#),
             (MILLIS, r#""1970-01-01T01:00+01:00[Europe/Prague]""#, r#""1970-01-01T00:00:00Z""#),
             (LOCAL, r#""2030-01-31 01:02""#, r#""2030-01-31T01:02:00""#),
@@ -291,6 +312,40 @@ mod tests {
             (MILLIS, r#""1970-01-01T02:00:00+02:00""#, r#""1970-01-01T00:00:00Z""#),
         ] {
             assert_eq!(round_trip(kind, value).as_deref(), Ok(shown));
+        }
+    }
+
+    #[test]
+    fn a_decimal_has_up_to_2000_digits_and_says_so_beyond() {
+        let decimal = |base: &str, precision: usize, scale: usize| {
+            format!(r#"{{{base},"logicalType":"decimal","precision":{precision},"scale":{scale}}}"#)
+        };
+        let value = format!(r#""-{0}.{0}""#, "1234567890".repeat(100));
+        for base in [r#""type":"bytes""#, r#""type":"fixed","name":"D","size":900"#] {
+            assert_eq!(round_trip(&decimal(base, 2100, 1000), &value).as_ref(), Ok(&value));
+            for (scale, value) in [(1001, value.as_str()), (2001, "0")] {
+                let why = round_trip(&decimal(base, 2100, scale), value).unwrap_err();
+                assert!(why.contains("up to 2000 digits"), "{why}");
+            }
+        }
+        let root = Schema::parse(&decimal(r#""type":"bytes""#, 9000, 0), &[]).unwrap();
+        assert!(root.decode(&[1; 1000]).unwrap().contains("more than 2000 digits"));
+    }
+
+    #[test]
+    fn only_a_wide_decimal_may_be_given_as_raw_bytes() {
+        let raw = |zeros: usize| format!(r#""\u0001{}""#, r"\u0000".repeat(zeros));
+        assert_eq!(round_trip(WIDE, &raw(16)).unwrap(), r#""3.40282366920938463463374607431768211456""#);
+        assert!(round_trip(WIDE, &raw(15)).is_err());
+    }
+
+    #[test]
+    fn a_loose_spelling_is_a_string_if_the_union_has_one() {
+        for (kind, value) in
+            [(DECIMAL, r#""1E2""#), (MILLIS, r#""2030-01-31T01:02Z""#), (LOCAL, r#""2030-01-31 01:02""#)]
+        {
+            assert_eq!(round_trip(&format!(r#"[{kind},"string"]"#), value).as_deref(), Ok(value));
+            assert_ne!(round_trip(&format!(r#"["null",{kind}]"#), value).unwrap(), value);
         }
     }
 
@@ -311,6 +366,8 @@ mod tests {
             (INNER, "true", "true does not match any of the types 'null', 'I'"),
             (DECIMAL, r#""1.234""#, "at most 2 places"),
             (DECIMAL, r#""1234""#, "is not a valid decimal"),
+            (DECIMAL, r#""1E-3""#, "at most 2 places"),
+            (DECIMAL, r#""1E+2000000000""#, "is not a valid decimal"),
             (DECIMAL, r#""one""#, "is not a valid decimal"),
             (DECIMAL, r#""1 234 567 890 123,50\u00a0\n""#, "is not a valid decimal"),
             (MILLIS, r#""2030-01-31T00:00:00.0001Z""#, "is not a valid time"),

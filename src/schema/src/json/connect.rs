@@ -8,6 +8,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 
 use crate::json_text::{Json, Members};
 use crate::rewrite::{self, NANOS_PER_SECOND, Rewriter, SECONDS_PER_DAY, Unreadable};
+use crate::unscaled::Unscaled;
 
 /// `POINT(0 0)` as well-known binary, in base64.
 const ORIGIN: &str = "AQEAAAAAAAAAAAAAAAAAAAAAAAAA";
@@ -192,7 +193,7 @@ impl Type {
             let (digits, exponent) = token.split_once(['e', 'E'])?;
             let places = digits.split_once('.').map_or(0, |(_, places)| places.len());
             let scale = places as i64 - i64::from(exponent.parse::<i32>().ok()?);
-            let unscaled = rewrite::unscaled(rewriter, digits.replace('.', "").parse().ok()?, scale).ok()?;
+            let unscaled = rewrite::unscaled(rewriter, &Unscaled::of_digits(digits)?, scale)?.text(0);
             return Some(format!("{unscaled}E{}", -scale));
         }
         let value = rewrite::double(rewriter, token.parse().ok().filter(|value: &f64| value.is_finite())?).ok()?;

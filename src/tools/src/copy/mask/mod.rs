@@ -36,7 +36,7 @@
 //!
 //! - A value is neither empty, nor JSON, nor valid under its schema. This includes trailing bytes, Protobuf fields and
 //!   `Any` types that the schema lacks, `confluent.type.Variant`, more than 100 levels, more than 5,000,000 Avro or
-//!   Protobuf values, and a selected decimal of more than 128 bits.
+//!   Protobuf values, and a selected decimal of more than 2,000 digits.
 //! - A key, header or string has a piece of JSON with a selected name, but cannot be parsed.
 //! - A pseudonym breaks a JSON Schema that the original record satisfies.
 //! - A key or header equals a value that is masked in the same record, or contains one of 8 bytes or more.

@@ -107,6 +107,14 @@ fn avro_gets_the_same_pseudonyms_as_json() {
         (json!({"type": "int", "logicalType": "time-millis"}), json!("04:05:06")),
         (json!({"type": "long", "logicalType": "timestamp-micros"}), json!("2001-02-03T04:05:06Z")),
         (json!({"type": "bytes", "logicalType": "decimal", "precision": 5, "scale": 2}), json!("-123.40")),
+        (
+            json!({"type": "bytes", "logicalType": "decimal", "precision": 76, "scale": 38}),
+            json!(format!("{:0<41}", "19.99")),
+        ),
+        (
+            json!({"type": "fixed", "name": "D", "size": 420, "logicalType": "decimal", "precision": 1000, "scale": 500}),
+            json!(format!("-{0}.{0}", "7".repeat(500))),
+        ),
         (json!({"type": "fixed", "name": "U", "size": 16, "logicalType": "uuid"}), json!(UUID)),
     ] {
         let fields = json!([{"name": "a", "type": kind}, {"name": "kept", "type": "long"}]);
@@ -167,6 +175,28 @@ fn protobuf_gets_the_same_pseudonyms_as_json() {
     assert!(!masked.contains(EMAIL));
     assert_eq!(masked.parse::<Value>().unwrap(), mask_json(&options, &record).unwrap().parse::<Value>().unwrap());
     assert_eq!(mask(&["other"], Schema::Protobuf(&schema), &payload).unwrap(), payload);
+}
+
+#[test]
+fn a_wide_decimal_gets_the_same_pseudonym_in_avro_protobuf_and_connect() {
+    use base64::prelude::{BASE64_STANDARD, Engine};
+    let of_avro =
+        avro::Schema::parse(r#"{"type":"bytes","logicalType":"decimal","precision":76,"scale":38}"#, &[]).unwrap();
+    let in_base64 = |text: &str| BASE64_STANDARD.encode(of_avro.encode_readable(text).unwrap().unwrap());
+    let (old, new) = (in_base64("-1234.99"), in_base64(&pseudonym("-1234.99")));
+
+    let text =
+        r#"syntax = "proto3"; import "confluent/type/decimal.proto"; message M { confluent.type.Decimal a = 1; }"#;
+    let schema = protobuf::Schema::parse(text, &[]).unwrap();
+    let record = |value: &str| schema.encode(None, &json!({"a": {"value": value, "scale": 38}}).to_string()).unwrap();
+    assert_eq!(mask(&["a"], Schema::Protobuf(&schema), &record(&old)).unwrap(), record(&new));
+    let too_long = record(&BASE64_STANDARD.encode([1; 1000]));
+    assert!(reason(mask(&["a"], Schema::Protobuf(&schema), &too_long)).to_string().ends_with("more than 2000 digits"));
+
+    let schema =
+        json!({"type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "38"}});
+    let record = |value: &str| json!({"schema": schema, "payload": value}).to_string();
+    assert_eq!(mask_json(&["payload"], &record(&old)).unwrap(), record(&new));
 }
 
 #[test]

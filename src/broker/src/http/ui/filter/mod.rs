@@ -6,6 +6,8 @@ mod json;
 mod parse;
 
 use json::{Leaf, Step};
+use ottla_registry::Decimal;
+use serde::de::IgnoredAny;
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
@@ -61,6 +63,8 @@ enum Test {
 struct Literal {
     text: String,
     number: Option<Number>,
+    /// The number with all its digits, to be compared with strings.
+    exact: Option<Decimal>,
     /// Whether the text is a valid JSON number. `007` and `+4930123` are not, so they never equal a number.
     is_json_number: bool,
 }
@@ -136,15 +140,16 @@ impl Test {
 
 impl Literal {
     fn new(text: String) -> Literal {
-        Literal { number: Number::parse(&text), is_json_number: serde_json::from_str::<f64>(&text).is_ok(), text }
+        let is_json_number = serde_json::from_str::<f64>(&text).is_ok();
+        Literal { number: Number::parse(&text), exact: exact(&text), is_json_number, text }
     }
 
     /// Compares the leaf with this literal. A numeric literal is also compared with strings, because decimals and
     /// Protobuf's 64-bit numbers are strings in JSON.
     fn order_of(&self, leaf: Leaf<'_>) -> Option<Ordering> {
         let number = match leaf {
-            Leaf::Text(text) if self.number.is_none() => return Some(text.cmp(self.text.as_str())),
-            Leaf::Text(text) => Number::parse(text)?,
+            Leaf::Text(text) if let Some(literal) = &self.exact => return Some(exact(text)?.cmp(literal)),
+            Leaf::Text(text) => return Some(text.cmp(self.text.as_str())),
             Leaf::Integer(number) => Number::Integer(number),
             Leaf::Real(number) => Number::Real(number),
             Leaf::Null | Leaf::Nested => return None,
@@ -154,6 +159,12 @@ impl Literal {
             (field, literal) => field.real().partial_cmp(&literal.real()),
         }
     }
+}
+
+/// Reads a number of any length. With an exponent beyond that of a double, the text is more likely a hexadecimal id.
+fn exact(text: &str) -> Option<Decimal> {
+    let is_plain = || !text.contains(['e', 'E']) && serde_json::from_str::<IgnoredAny>(text).is_ok();
+    Decimal::parse(text.trim_ascii()).filter(|_| is_plain() || Number::parse(text).is_some())
 }
 
 impl Number {
@@ -241,6 +252,20 @@ mod tests {
             let matches =
                 |key: Option<&'static str>| Filter::parse(filter).unwrap().matches(|_| vec![key.map(Cow::Borrowed)]);
             assert!(matches(hit) && !matches(miss), "{filter}");
+        }
+    }
+
+    #[test]
+    fn a_decimal_in_a_string_is_ordered_by_all_its_digits() {
+        let (zeros, nines) = ("0".repeat(900), "9".repeat(900));
+        for (condition, hit, miss) in [
+            ("> 1".to_owned(), format!("1.{zeros}1"), format!("1.{zeros}")),
+            ("> 1e3".to_owned(), format!("{nines}.5"), format!("-{nines}.5")),
+            (format!("< {nines}"), "19.99".to_owned(), format!("1{zeros}")),
+        ] {
+            let filter = Filter::parse(&format!("value.amount {condition}")).unwrap();
+            let matches = |amount: &str| filter.matches(|_| vec![Some(format!(r#"{{"amount":"{amount}"}}"#).into())]);
+            assert!(matches(&hit) && !matches(&miss), "{condition}");
         }
     }
 
