@@ -1,6 +1,6 @@
 //! The rules for arrays. The items of a tuple are added and removed as the properties of an object are.
 
-use super::compare::{Claim, KEYWORD_CHANGED, Pair, Policy};
+use super::compare::{Claim, KEYWORD_CHANGED, Pair};
 use super::node::{Counts, Id, Kinds};
 use crate::Invalid;
 
@@ -46,7 +46,6 @@ impl Pair<'_, '_> {
                 self.claims.push(claim);
                 return Ok(());
             }
-            _ if self.goal.policy == Policy::Lenient => return Ok(()),
             (true, _) if is_open => (
                 "ITEM_ADDED_TO_OPEN_CONTENT_MODEL",
                 "is only in the reader's tuple, and the writer allows anything there",

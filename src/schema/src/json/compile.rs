@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use super::keywords::{KeywordError, Keywords, invalid_value};
 use super::node::{ANYTHING, Graph, Id, Node, ROOT, Union, step};
 use super::resolve::{self, Resource, Resources, Target, URI_BYTES_MAX};
+use super::structural::spellings::Unportable;
 use super::{clipped, pattern, quoted, unevaluated};
 use crate::Invalid;
 use crate::json_text::{Json, Keys};
@@ -25,7 +26,7 @@ pub(super) enum Draft {
 }
 
 impl Draft {
-    fn of(json: &Json) -> Option<Draft> {
+    pub fn of(json: &Json) -> Option<Draft> {
         let Json::Object(members) = json else { return None };
         let uri = members.get("$schema")?.as_str()?;
         match resolve::split(uri).0.split_once("://json-schema.org/")?.1 {
@@ -42,16 +43,10 @@ impl Draft {
 /// Returns the graph, and the keyword of a dynamic reference that has several possible targets, if there is one.
 pub(super) fn compile<'a>(
     root: &'a Json,
-    references: &'a [(&'a str, Json)],
+    references: &'a [(String, Json)],
     memory: &mut Memory,
 ) -> Result<(Graph, Option<&'static str>), Invalid> {
-    let nodes = vec![Node::default(), Node::nothing()];
-    let graph = Graph { nodes, places: vec![(None, "#".to_owned()); ROOT] };
-    let mut compiler = Compiler { graph, memory: std::mem::take(memory), ..Compiler::default() };
-    compiler.document("", root, Draft::Seven)?;
-    for (name, json) in references {
-        compiler.document(resolve::split(name).0, json, Draft::of(root).unwrap_or(Draft::Seven))?;
-    }
+    let mut compiler = Compiler::of(root, references, memory)?;
     let dynamic = compiler.resolve()?;
     *memory = compiler.memory;
     let mut graph = compiler.graph;
@@ -59,6 +54,30 @@ pub(super) fn compile<'a>(
     unevaluated::rewrite(&mut graph);
     graph.nodes.shrink_to_fit();
     Ok((graph, dynamic))
+}
+
+/// The target of each subschema that has a reference, by the address of that subschema.
+pub(super) type Links<'a> = HashMap<*const Json, Link<'a>>;
+
+#[derive(Clone, Copy)]
+pub(super) struct Link<'a> {
+    pub target: &'a Json,
+    /// Whether the target is in one of the referenced documents.
+    pub is_in_reference: bool,
+}
+
+/// Resolves the references of a schema that has already been compiled once.
+pub(super) fn links<'a>(
+    root: &'a Json,
+    references: &'a [(String, Json)],
+    memory: &mut Memory,
+) -> Result<Links<'a>, Invalid> {
+    let mut compiler = Compiler::of(root, references, memory)?;
+    compiler.resolve()?;
+    *memory = compiler.memory;
+    let sources = &compiler.sources;
+    let link = |&(from, to): &(Id, Id)| Some((std::ptr::from_ref(sources.get(&from)?.target), *sources.get(&to)?));
+    Ok(compiler.resolved.iter().filter_map(link).collect())
 }
 
 #[derive(Default)]
@@ -71,6 +90,9 @@ struct Compiler<'a> {
     unread: VecDeque<(Location, &'a Json)>,
     /// References that are still to be resolved, with the keyword and its value.
     unresolved: VecDeque<(Location, &'static str, &'a str)>,
+    /// The nodes with a reference, and their targets.
+    resolved: Vec<(Id, Id)>,
+    sources: HashMap<Id, Link<'a>>,
     /// The number of definitions of each dynamic anchor. `$recursiveAnchor` has the empty name.
     dynamic_anchors: HashMap<&'a str, usize>,
 }
@@ -82,6 +104,18 @@ struct Location {
 }
 
 impl<'a> Compiler<'a> {
+    /// Reads all documents, without resolving their references.
+    fn of(root: &'a Json, references: &'a [(String, Json)], memory: &mut Memory) -> Result<Compiler<'a>, Invalid> {
+        let nodes = vec![Node::default(), Node::nothing()];
+        let graph = Graph { nodes, places: vec![(None, "#".to_owned()); ROOT] };
+        let mut compiler = Compiler { graph, memory: std::mem::take(memory), ..Compiler::default() };
+        compiler.document("", root, Draft::Seven)?;
+        for (name, json) in references {
+            compiler.document(resolve::split(name).0, json, Draft::of(root).unwrap_or(Draft::Seven))?;
+        }
+        Ok(compiler)
+    }
+
     fn document(&mut self, name: &'a str, json: &'a Json, default: Draft) -> Result<(), Invalid> {
         let resource = self.resources.all.len();
         let node = self.add(None, format!("{}#", clipped(name))).map_err(|KeywordError(why)| Invalid(why))?;
@@ -112,6 +146,7 @@ impl<'a> Compiler<'a> {
             let target = target.map_err(|why| self.rejection(at.node, why))?;
             self.read_all()?;
             self.graph.nodes[at.node].parts.push(target);
+            self.resolved.push((at.node, target));
             if keyword != "$ref"
                 && self.dynamic_anchors.get(resolve::split(reference).1).is_some_and(|&count| count > 1)
             {
@@ -123,6 +158,8 @@ impl<'a> Compiler<'a> {
 
     fn read_all(&mut self) -> Result<(), Invalid> {
         while let Some((at, json)) = self.unread.pop_front() {
+            let is_in_reference = self.resources.all[at.resource].document != 0;
+            self.sources.insert(at.node, Link { target: json, is_in_reference });
             self.graph.nodes[at.node] = self.read(at, json).map_err(|why| self.rejection(at.node, why))?;
         }
         Ok(())
@@ -160,6 +197,7 @@ impl<'a> Compiler<'a> {
             let copied = ["default", "enum", "const", "required"].iter().filter_map(|keyword| members.get(*keyword));
             self.memory.add(copied.map(Json::memory_bytes).sum()).map_err(|why| KeywordError(why.0))?;
             node.limits = keywords.limits()?;
+            node.unportable = Unportable::of(keywords);
             if keywords.draft <= Draft::Seven {
                 let is_known = |format: &&str| keywords.draft == Draft::Seven || !matches!(*format, "date" | "time");
                 node.format = keywords.string("format")?.filter(is_known).map(str::to_owned);

@@ -7,7 +7,7 @@
 //! - The reader's `oneOf` is treated as `anyOf`, although it rejects a value that matches two branches.
 //!
 //! `compile` turns the documents into a graph of `node`s, on which `compare` and `validate` work.
-//! Compatibility checks ignore `format` and the `content…` keywords.
+//! `structural` gives Confluent's verdict instead, for strict mode. Compatibility checks ignore `format` and the `content…` keywords.
 
 mod arrays;
 mod compare;
@@ -21,6 +21,7 @@ mod proof;
 mod resolve;
 mod rewrite;
 mod scalars;
+mod structural;
 #[cfg(test)]
 mod tests;
 mod unevaluated;
@@ -41,9 +42,14 @@ use crate::json_text::{self, Dialect, Json, Keys};
 use crate::memory::Memory;
 use crate::{DECODED_BYTES_MAX, DecodedText, Difference, Extent, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
 
+const HARMLESS: &str = ". The change is harmless, but Confluent's registry rejects it (--strict)";
+
 #[derive(Debug)]
 pub struct Schema {
     document: Json,
+    references: Vec<(String, Json)>,
+    /// The size of the schema's text and its references' texts.
+    text_bytes: usize,
     graph: Graph,
     /// The keyword and the text of all documents, if a dynamic reference has several possible targets.
     dynamic: Option<(&'static str, String)>,
@@ -75,14 +81,22 @@ impl Language for Schema {
         for Referenced { name, text } in references {
             let what = format!("the reference {}", quoted(name));
             memory.add_json(text)?;
-            others.push((*name, json_text::parse_schema(text, &what, &mut values)?));
+            others.push(((*name).to_owned(), json_text::parse_schema(text, &what, &mut values)?));
         }
         let (graph, dynamic) = compile::compile(&document, &others, &mut memory)?;
         let dynamic = dynamic.map(|keyword| {
             let others = others.iter().map(|(name, other)| format!("{name:?}{}", other.print(Keys::Sorted)));
             (keyword, document.print(Keys::Sorted) + &others.collect::<String>())
         });
-        Ok(Schema { document, graph, dynamic, searches: Mutex::default(), _memory: memory })
+        Ok(Schema {
+            document,
+            references: others,
+            text_bytes: all_bytes,
+            graph,
+            dynamic,
+            searches: Mutex::default(),
+            _memory: memory,
+        })
     }
 
     fn stored(&self, normalizes: bool) -> String {
@@ -148,10 +162,37 @@ impl Schema {
         members.get("title")?.as_str()
     }
 
-    /// Like [`Language::differences`], for the policy LENIENT. Optional properties and tuple items may be added or
-    /// removed regardless of `additionalProperties` and `additionalItems`.
+    /// Like [`Language::differences`], for the policy LENIENT. An open object may get optional properties or be
+    /// closed, and a closed one may lose properties.
     pub fn lenient_differences(&self, writer: &Schema, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
         self.compare(writer, Policy::Lenient, work)
+    }
+
+    /// Like [`Language::differences`], with exactly the verdict of Confluent's registry.
+    #[doc(hidden)]
+    pub fn differences_as_confluent(
+        &self,
+        writer: &Schema,
+        is_lenient: bool,
+        work: &mut Work,
+    ) -> Result<Vec<Difference>, Invalid> {
+        let mut found = structural::differences(self, writer, is_lenient, work)?;
+        // The hint is optional, so it has a budget of its own and cannot change the verdict.
+        let is_harmless = || self.compare(writer, Policy::Exact, &mut Work::default()).is_ok_and(|it| it.is_empty());
+        if !found.is_empty() && is_harmless() {
+            found.iter_mut().for_each(|difference| difference.text.push_str(HARMLESS));
+        }
+        Ok(found)
+    }
+
+    /// Rejects the spellings that only Ottla understands, and Confluent's registry does not.
+    #[doc(hidden)]
+    pub fn check_as_confluent(&self) -> Result<(), Invalid> {
+        structural::spellings::check(&self.graph, structural::draft_of(&self.document))
+    }
+
+    fn documents(&self) -> impl Iterator<Item = &Json> {
+        [&self.document].into_iter().chain(self.references.iter().map(|(_, json)| json))
     }
 
     fn compare(&self, writer: &Schema, policy: Policy, work: &mut Work) -> Result<Vec<Difference>, Invalid> {

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
 
+use super::structural::spellings::Unportable;
 use super::{clipped, quoted};
 use crate::decimal::Decimal;
 use crate::json_text::{Json, Keys};
@@ -34,6 +35,8 @@ pub(super) struct Node {
     pub format: Option<String>,
     /// Whether the schema has `"connect.type":"bytes"`, as Kafka Connect's decimals do.
     pub is_connect_bytes: bool,
+    /// Why Confluent's registry cannot parse this subschema.
+    pub unportable: Option<Unportable>,
     /// The subschemas for the same value: `$ref`, `allOf`, and a node for each of `anyOf` and `oneOf`.
     pub parts: Vec<Id>,
     /// The branches of `anyOf` or `oneOf`. A node with a union has no other keywords.

@@ -28,7 +28,9 @@ impl<'a> Pair<'a, '_> {
         for (pattern, &schema) in &reader.pattern_properties {
             self.pattern_property(pattern, schema)?;
         }
-        if let Some(schema) = reader.additional_properties {
+        if let Some(schema) = reader.additional_properties
+            && !self.may_limit(schema, |node| node.additional_properties)?
+        {
             self.additional_properties(schema)?;
         }
         for name in &reader.limits.required {
@@ -39,7 +41,20 @@ impl<'a> Pair<'a, '_> {
         self.counts(PROPERTIES, reader.limits.properties, written);
         self.dependencies()?;
         self.property_names()?;
-        self.unevaluated("unevaluatedProperties", reader.unevaluated_properties)
+        match reader.unevaluated_properties {
+            Some(schema) if self.may_limit(schema, |node| node.unevaluated_properties)? => Ok(()),
+            schema => self.unevaluated("unevaluatedProperties", schema),
+        }
+    }
+
+    /// Returns whether the policy LENIENT allows this schema for the properties that the reader does not name: it may
+    /// forbid them, or limit those that the writer does not limit with `keyword`.
+    fn may_limit(&mut self, schema: Id, keyword: impl Fn(&Node) -> Option<Id>) -> Result<bool, Invalid> {
+        if self.goal.policy != Policy::Lenient {
+            return Ok(false);
+        }
+        let is_open = self.writers.flatten(self.of_writer(keyword), self.work)?.is_empty();
+        Ok(is_open || self.kinds(self.readers, [schema])? == Kinds::NONE)
     }
 
     /// Compares a property that the reader or the writer names.
@@ -47,7 +62,8 @@ impl<'a> Pair<'a, '_> {
         let reader = self.reader;
         let named = reader.properties.get(name).copied();
         let is_written = self.writer_has(name, |node| node.properties.contains_key(name))?;
-        if self.goal.policy == Policy::Lenient && named.is_some() != is_written {
+        let is_lenient = self.goal.policy == Policy::Lenient;
+        if is_lenient && !is_written && self.is_open_for(name)? {
             return Ok(());
         }
         let mut claims = Vec::new();
@@ -61,7 +77,9 @@ impl<'a> Pair<'a, '_> {
             }
         }
         let additional = reader.additional_properties.filter(|_| is_additional);
-        if let Some(schema) = additional {
+        if let Some(schema) = additional
+            && !(is_lenient && self.kinds(self.readers, [schema])? == Kinds::NONE)
+        {
             let written =
                 self.writer_schemas(name, |other| reader.pattern_properties.contains_key(other).then_some(false))?;
             claims.push(self.accepts(schema, written)?);

@@ -72,11 +72,15 @@ impl<'a> Resources<'a> {
             return self.anchors.get(&(resource, fragment)).copied().map(Target::Anchor);
         }
         let root = self.all[resource].json;
-        let found = fragment.split('/').skip(1).try_fold(root, |json, step| match json {
-            Json::Object(members) => members.get(&step.replace("~1", "/").replace("~0", "~")),
-            Json::Array(items) => items.get(step.parse::<usize>().ok()?),
-            _ => None,
-        });
+        let find = |pointer: &str| {
+            pointer.split('/').skip(1).try_fold(root, |json, step| match json {
+                Json::Object(members) => members.get(&step.replace("~1", "/").replace("~0", "~")),
+                Json::Array(items) => items.get(step.parse::<usize>().ok()?),
+                _ => None,
+            })
+        };
+        // As in Confluent's registry, `$defs` also finds what is in `definitions`.
+        let found = find(fragment).or_else(|| find(&format!("/definitions/{}", fragment.strip_prefix("/$defs/")?)));
         // Some schemas write `#/` for the root.
         found.or((fragment == "/").then_some(root)).map(|json| Target::Value(resource, json, fragment.to_owned()))
     }

@@ -5,12 +5,12 @@ use super::{json, parse, rules, schema};
 use crate::json::Schema;
 use crate::{DEPTH_MAX, Language, TEXT_BYTES_MAX, Work, on_small_stack};
 
-fn joined(count: usize, each: impl Fn(usize) -> String) -> String {
+pub(super) fn joined(count: usize, each: impl Fn(usize) -> String) -> String {
     (0..count).map(each).collect::<Vec<_>>().join(",")
 }
 
 /// Builds a chain of `count` definitions that ends in `last`. Each is `link`, with `NEXT` referring to the next one.
-fn chain(count: usize, link: &str, last: &str) -> Schema {
+pub(super) fn chain(count: usize, link: &str, last: &str) -> Schema {
     let links = joined(count, |index| {
         format!("'{index}':{}", link.replace("NEXT", &format!("{{'$ref':'#/d/{}'}}", index + 1)))
     });

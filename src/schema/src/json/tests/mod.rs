@@ -3,6 +3,7 @@
 mod limits;
 mod reading;
 mod rules;
+mod structural;
 
 use super::Schema;
 use crate::{Language, Referenced, Work};

@@ -39,19 +39,49 @@ fn a_difference_names_the_place_and_the_property() {
 }
 
 #[test]
-fn the_lenient_policy_allows_optional_additions_and_removals_and_nothing_else() {
+fn the_lenient_policy_relaxes_only_the_rules_for_open_and_closed_objects() {
     let (mut allowed, mut kept) = (0, 0);
     for [first, second, forth, back] in cases() {
         for (writer, reader, strict) in [(first, second, forth), (second, first, back)] {
             let found = schema(reader).lenient_differences(&schema(writer), &mut Work::default()).unwrap();
-            let is_allowed =
-                strict.contains("PROPERTY_") && !strict.starts_with("REQUIRED") || strict.starts_with("ITEM_");
-            assert_eq!(found.is_empty(), is_allowed || strict == "-", "{reader} reads {writer}: {found:?}");
-            allowed += usize::from(is_allowed);
+            let may_relax = |rule: &str| {
+                let rules = ["-", "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL", "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL"];
+                rules.contains(&rule) || rule == "ADDITIONAL_PROPERTIES_REMOVED"
+            };
+            // These depend on whether the writer is open. The next test has them.
+            if strict.contains("ADDITIONAL_PROPERTIES_NARROWED") || reader.contains("unevaluatedProperties") {
+                continue;
+            }
+            let causes = strict.trim_start_matches("COMBINED_TYPE_SUBSCHEMAS_CHANGED ");
+            assert_eq!(found.is_empty(), causes.split(' ').all(may_relax), "{reader} reads {writer}: {found:?}");
+            allowed += usize::from(found.is_empty() && strict != "-");
             kept += usize::from(!found.is_empty());
         }
     }
-    assert!(allowed > 10 && kept > 10);
+    assert!(allowed > 5 && kept > 10);
+}
+
+#[test]
+fn the_lenient_policy_still_compares_types() {
+    let (strings, numbers) = ("{'type':'string'}", "{'type':'number'}");
+    let map = |values: &str| format!("{{'additionalProperties':{values}}}");
+    let named = |value: &str| format!("{{'additionalProperties':{strings},'properties':{{'a':{value}}}}}");
+    let unevaluated =
+        |rest: &str| format!("{{@2020,'anyOf':[{{'properties':{{'a':{{}}}}}},{{}}],'unevaluatedProperties':{rest}}}");
+    for (writer, reader, is_allowed) in [
+        (map("true"), map(strings), true),
+        (map(strings), map("false"), true),
+        (map(strings), map(numbers), false),
+        (map(strings), named(strings), true),
+        (map(strings), named(numbers), false),
+        (named(numbers), map(strings), false),
+        (unevaluated(strings), unevaluated("false"), true),
+        (unevaluated(strings), unevaluated(numbers), false),
+        (format!("{{'items':[{strings}]}}"), format!("{{'items':[{strings},{numbers}]}}"), false),
+    ] {
+        let found = schema(&reader).lenient_differences(&schema(&writer), &mut Work::default()).unwrap();
+        assert_eq!(found.is_empty(), is_allowed, "{reader} reads {writer}: {found:?}");
+    }
 }
 
 #[test]
