@@ -15,6 +15,7 @@ mod offline;
 mod page;
 mod races;
 mod reading;
+mod records;
 mod report;
 mod requests;
 mod reset;

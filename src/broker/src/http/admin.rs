@@ -196,7 +196,7 @@ impl Admin {
             };
             let done = self.data.spawn(boxed(working)).await;
             connection.is_busy.store(false, Ordering::Relaxed);
-            return Ok(http::json(StatusCode::OK, format!("{}\n", done.map_err(stops)??).into()));
+            return Ok(http::json(StatusCode::OK, done.map_err(stops)??));
         }
         let is_large = body.size_hint().upper().is_none_or(|bytes| bytes > SMALL_BODY_BYTES);
         let large_body = if is_large { Arc::clone(&self.large_bodies).acquire_owned().await.ok() } else { None };

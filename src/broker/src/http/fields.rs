@@ -90,16 +90,25 @@ pub fn invalid(name: &str, value: &Value, allowed: &str) -> Refusal {
 
 /// Rejects a name that is not in `allowed`, and suggests the most similar one.
 pub fn unknown(kind: &str, name: &str, allowed: &[&str]) -> Refusal {
-    let typed: String = name.to_lowercase().chars().take(SHOWN_CHARS_MAX).collect();
-    let by_distance = allowed.iter().map(|known| (strsim::levenshtein(&typed, &known.to_lowercase()), known));
-    let nearest = by_distance.min().filter(|(distance, known)| *distance <= 1 + known.len() / 4);
-    let hint = nearest.map(|(_, known)| format!(" (did you mean {known}?)")).unwrap_or_default();
+    let hint = nearest(name, allowed).map(|known| format!(" (did you mean {known}?)")).unwrap_or_default();
     let allowed = if allowed.is_empty() { "none".to_owned() } else { allowed.join(", ") };
     Refusal::bad(format!("the {kind} {} is not known{hint}; expected one of: {allowed}", shown(&name.into())))
 }
 
+/// Returns the most similar name, if `typed` could be a misspelling of it.
+pub fn nearest<'a>(typed: &str, names: &[&'a str]) -> Option<&'a str> {
+    let nearest = names.iter().map(|known| (distance(typed, known), *known)).min();
+    nearest.filter(|(distance, known)| *distance <= 1 + known.len() / 4).map(|(_, known)| known)
+}
+
+/// Returns the edit distance, ignoring case.
+pub fn distance(typed: &str, known: &str) -> usize {
+    let start = |name: &str| String::from_iter(name.chars().take(SHOWN_CHARS_MAX)).to_lowercase();
+    strsim::levenshtein(&start(typed), &start(known))
+}
+
 /// Formats a value as JSON, truncated to [`SHOWN_CHARS_MAX`].
-fn shown(value: &Value) -> String {
+pub fn shown(value: &Value) -> String {
     let text = value.to_string();
     match text.char_indices().nth(SHOWN_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),

@@ -4,6 +4,7 @@
 //! another format.
 
 use super::fields::{invalid, unknown};
+use super::serializer::Schema;
 use super::{Answer, Fields, Refusal, serializer};
 use crate::limits::waits::timeout_ms;
 use crate::node::Node;
@@ -24,7 +25,7 @@ pub const FIELDS: [&str; 9] =
     ["topic", "partition", "key", "value", "headers", "key_format", "value_format", "key_schema", "value_schema"];
 pub const PRODUCE_VERSION: i16 = 9;
 
-const FORMATS: [&str; 3] = ["text", "base64", "schema"];
+const FORMATS: [&str; 5] = ["text", "base64", "schema", "string", "json"];
 
 #[derive(Debug)]
 pub struct NewRecord {
@@ -37,9 +38,13 @@ impl NewRecord {
     /// Builds the record that `fields` describe. Precondition: the user is authorized to learn whether the topic
     /// exists.
     pub async fn of(node: &Arc<Node>, fields: &Fields) -> Answer<NewRecord> {
+        NewRecord::of_producer(node, fields, None).await
+    }
+
+    /// With a `producer_id`, the record is the first of that idempotent producer, so its request can be repeated.
+    pub async fn of_producer(node: &Arc<Node>, fields: &Fields, producer_id: Option<i64>) -> Answer<NewRecord> {
         let name = fields.required_name("topic")?;
-        let allowed = "[[name, value], …], where a value is a string, null or {\"base64\": string}";
-        let mut headers = fields.read("headers", parse_headers, allowed)?.unwrap_or_default();
+        let mut headers = headers(fields)?;
         if is_internal_topic(name) {
             return Err(Refusal::bad(format!("{name} is an internal topic, and only its coordinator writes to it")));
         }
@@ -63,7 +68,11 @@ impl NewRecord {
         let headers = &Vec::from_iter(headers.iter().map(|(name, value)| (*name, value.as_deref())));
         let timestamp = node.data_time().wall_ms;
         let record = Record { timestamp, key: key.as_deref(), value: value.as_deref(), headers };
-        let batch = BatchBuilder::new(0).append(record).build();
+        let mut builder = BatchBuilder::new(0);
+        if let Some(id) = producer_id {
+            builder.producer(id, 0, 0);
+        }
+        let batch = builder.append(record).build();
         let data = PartitionProduceData::default().with_index(partition).with_records(batch.ok());
         let topic = TopicProduceData::default().with_name(text(name).into()).with_partition_data(vec![data]);
         let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(timeout_ms(node.config.waits.record_ack));
@@ -85,6 +94,11 @@ pub fn offset_in(response: &ProduceResponse) -> Result<i64, ApiError> {
 
 type Headers<'a> = Vec<(&'a str, Option<Vec<u8>>)>;
 
+pub fn headers(fields: &Fields) -> Answer<Headers<'_>> {
+    let allowed = "[[name, value], …], where a value is a string, null or {\"base64\": string}";
+    Ok(fields.read("headers", parse_headers, allowed)?.unwrap_or_default())
+}
+
 /// Returns the bytes of `field`, which is `key` or `value`.
 async fn serialize(
     node: &Arc<Node>,
@@ -97,24 +111,33 @@ async fn serialize(
     let choice = fields.get(&format!("{field}_schema"));
     let format = fields.name(&format!("{field}_format"))?.or(choice.map(|_| "schema"));
     let as_text = || Ok(Some(given.as_bytes().to_vec()));
+    let is_json = || serde_json::from_str::<IgnoredAny>(given).is_ok();
     match format {
         Some("text") => return as_text(),
         Some("base64") => return STANDARD.decode(given).map(Some).map_err(|_| invalid(field, &given.into(), "base64")),
         // Text that is not JSON cannot be meant as a decoded record. Tests write such text to see how a consumer fails.
-        None if serde_json::from_str::<IgnoredAny>(given).is_err() => return as_text(),
-        Some("schema") | None => {}
+        None if !is_json() => return as_text(),
+        Some("json") if !is_json() => return Err(invalid(field, &given.into(), "JSON")),
+        Some("schema" | "string" | "json") | None => {}
         Some(other) => return Err(unknown("format", other, &FORMATS)),
     }
     let choice = Fields::parse(choice.cloned().unwrap_or_else(|| json!({})), &serializer::CHOICE)?;
     let schema = match serializer::find(node, topic, field, &choice).await? {
         Some(schema) => schema,
-        None if format.is_none() => return as_text(),
+        None if format != Some("schema") => return as_text(),
         None => return Err(Refusal::missing(format!("there is no subject {topic}-{field}"))),
     };
+    let message = choice.name("message")?;
+    let is_string = format == Some("string");
+    let encoded =
+        if is_string { encode_string(&schema, message, given).await } else { schema.encode(message, given).await };
+    if is_string && !is_json() && encoded.as_ref().is_err_and(|refusal| !refusal.status.is_server_error()) {
+        return as_text();
+    }
     // A deserializer would prefer a schema id in a header, and would then read the id in the payload as data.
     let id_header = format!("__{field}_schema_id");
     headers.retain(|(name, _)| *name != id_header);
-    schema.encode(choice.name("message")?, given).await.map_err(|refusal| {
+    encoded.map_err(|refusal| {
         if refusal.status.is_server_error() {
             return refusal;
         }
@@ -122,6 +145,18 @@ async fn serialize(
             if format.is_none() { format!("; \"{field}_format\": \"text\" writes it as it is") } else { String::new() };
         Refusal::new(refusal.status, format!("the {field} does not match schema {}: {}{hint}", schema.id, refusal.text))
     })
+}
+
+/// Encodes a string as itself or as the JSON that it contains, whichever the schema accepts. An object or array is
+/// tried as JSON first, because a JSON Schema without a `type` accepts any string. The error is that of the JSON.
+async fn encode_string(schema: &Schema, message: Option<&str>, given: &str) -> Answer<Option<Vec<u8>>> {
+    let is_mismatch = |result: &Answer<_>| result.as_ref().is_err_and(|refusal| !refusal.status.is_server_error());
+    let as_json = schema.encode(message, given).await;
+    if !is_mismatch(&as_json) && given.trim_start().starts_with(['{', '[']) {
+        return as_json;
+    }
+    let as_string = schema.encode(message, &json!(given).to_string()).await;
+    if is_mismatch(&as_string) { as_json } else { as_string }
 }
 
 fn parse_headers(all: &Value) -> Option<Headers<'_>> {

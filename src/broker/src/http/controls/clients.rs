@@ -1,17 +1,13 @@
-//! Controls that do what another client could: cause a rebalance, fence a producer, write a record.
+//! Controls that do what another client could: cause a rebalance, or fence a producer.
 
 use super::nodes::{Nodes, Step};
 use super::support::{rejected, retry};
-use crate::http::new_record::{self, NewRecord};
-use crate::http::{Answer, Fields, Refusal, User};
+use crate::http::{Answer, Fields, Refusal};
 use crate::node::Node;
-use crate::server::admin_client::ask;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_coordinator::group::{GroupRequest, GroupResponse};
 use ottla_coordinator::transaction::api::Operation;
-use ottla_metadata::acl::{self, Resource};
 use serde_json::{Value, json};
-use std::sync::Arc;
 
 pub async fn rebalance(nodes: &mut Nodes, body: Value) -> Answer {
     let group = Fields::parse(body, &["group"])?.required_name("group")?.to_owned();
@@ -61,16 +57,4 @@ pub async fn fence_locally(node: &Node, id: &str) -> Answer<()> {
     retry(fence).await.map_err(failed)?;
     tracing::info!("Fenced the producer of {id:?}");
     Ok(())
-}
-
-pub async fn produce(node: &Arc<Node>, user: &User, body: Value) -> Answer {
-    let fields = Fields::parse(body, &new_record::FIELDS)?;
-    let name = fields.required_name("topic")?;
-    user.authorize(acl::Operation::Write, Resource::Topic(name))?;
-    let NewRecord { partition, leader, request } = NewRecord::of(node, &fields).await?;
-    let response = ask(node, leader, &request, new_record::PRODUCE_VERSION).await.map_err(ApiError::bare);
-    let offset = response.and_then(|response| new_record::offset_in(&response));
-    let offset = offset.map_err(|error| rejected("the record was not acknowledged", &error))?;
-    tracing::info!("Wrote a record to {name}-{partition} at offset {offset}");
-    Ok(json!({ "partition": partition, "offset": offset }))
 }

@@ -19,10 +19,13 @@ mod groups;
 mod leaders;
 mod mark;
 mod nodes;
+mod produce;
+mod records;
 mod requests;
 mod reset;
 mod settings;
 mod snapshots;
+mod start;
 mod state_file;
 mod support;
 mod wait;
@@ -30,10 +33,12 @@ mod wait;
 use self::nodes::{LocalNode, Nodes, Step};
 use self::snapshots::LocalSnapshots;
 use super::fields::unknown;
+use super::ui::Allowances;
 use super::{Answer, Fields, Refusal, User};
 use crate::node::Node;
 use crate::server::eviction;
 use crate::time;
+use bytes::Bytes;
 use hyper::Method;
 use ottla_base::ids::is_internal_topic;
 use ottla_base::sync::Mutex;
@@ -56,11 +61,13 @@ const CALLS_MAX: usize = 48;
 const HOLD_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The controls and their methods, for error messages.
-const ROUTES: [(&str, &str); 14] = [
+const ROUTES: [(&str, &str); 16] = [
     ("faults", "GET, POST, DELETE"),
     ("requests", "GET"),
     ("chaos", "GET"),
     ("mark", "POST"),
+    ("start", "POST"),
+    ("records", "POST"),
     ("rebalance", "POST"),
     ("evict", "POST"),
     ("wait", "POST"),
@@ -80,6 +87,8 @@ pub struct TestControls {
     peers: BTreeMap<i32, String>,
     calls: Arc<Semaphore>,
     waits: Semaphore,
+    /// The memory for reading records.
+    allowances: Allowances,
     mutation_lock: tokio::sync::Mutex<()>,
     /// Held while this node skips time.
     clock_lock: tokio::sync::Mutex<()>,
@@ -93,6 +102,7 @@ impl TestControls {
             peers: peers.iter().filter(|(id, _)| *id != node.id).cloned().collect(),
             calls: Arc::new(Semaphore::new(CALLS_MAX)),
             waits: Semaphore::new(wait::WAITS_MAX),
+            allowances: Allowances::new(node.config.memory_plan().available_bytes()),
             mutation_lock: Default::default(),
             clock_lock: Default::default(),
             snapshots: Mutex::default(),
@@ -106,13 +116,21 @@ impl TestControls {
         permit.map_err(|_| Refusal::unavailable(format!("{CALLS_MAX} controls are already in progress")))
     }
 
-    pub async fn handle(self: Arc<Self>, user: &User, method: &Method, path: &str, body: Value) -> Answer {
+    /// Returns the body of the response.
+    pub async fn handle(self: Arc<Self>, user: &User, method: &Method, path: &str, body: Value) -> Answer<Bytes> {
         let route = path.trim_start_matches("/control").trim_matches('/');
+        if method == Method::POST && route == "records" {
+            return Box::pin(records::read(&self.node, user, &self.waits, &self.allowances, body)).await;
+        }
+        Ok(format!("{}\n", self.run_control(user, method, route, body).await?).into())
+    }
+
+    async fn run_control(self: Arc<Self>, user: &User, method: &Method, route: &str, body: Value) -> Answer {
         let (name, item) = route.split_once('/').map_or((route, None), |(name, item)| (name, Some(item)));
         if method == Method::POST && route == nodes::STEP_ROUTE {
             return self.run(Step::decode(&self.node, body)?).await;
         }
-        let is_read_only = method == Method::GET || name == "wait" || name == "mark";
+        let is_read_only = method == Method::GET || ["wait", "mark", "start"].contains(&name);
         let _lock = if is_read_only { None } else { Some(self.mutation_lock.lock().await) };
         let nodes = &mut Nodes::new(&self.node, Arc::<Self>::clone(&self), &self.peers, user);
         // Reject all fields, because an ignored selector would let a DELETE remove more than was intended.
@@ -124,11 +142,12 @@ impl TestControls {
             ("GET", "requests", mark) => requests::list(&self.node, nodes, user, mark).await,
             ("GET", "chaos", None) => chaos::report(nodes, user, Period::SinceStartup).await,
             ("POST", "mark", None) => mark::set(nodes, body).await,
+            ("POST", "start", None) => start::take(&self.node, body).await,
             ("POST", "rebalance", None) => clients::rebalance(nodes, body).await,
             ("POST", "evict", None) => evict::evict(nodes, user, body).await,
             ("POST", "wait", None) => wait::wait(nodes, user, &self.waits, body).await,
             ("POST", "fence", None) => clients::fence(nodes, body).await,
-            ("POST", "produce", None) => clients::produce(&self.node, user, body).await,
+            ("POST", "produce", None) => produce::produce(&self.node, user, body).await,
             ("POST", "leader", None) => leaders::move_leader(nodes, body).await,
             ("POST", "coordinator", None) => leaders::move_coordinator(nodes, body).await,
             ("GET", "clock", None) => Ok(clock::read(&self.node)),

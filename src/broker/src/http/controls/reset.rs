@@ -27,6 +27,7 @@ use self::members::RunningGroups;
 use super::nodes::{Nodes, ResetStep, Step};
 use super::settings;
 use super::snapshots::{self, LocalSnapshots, Snapshot};
+use super::start::Start;
 use super::support::{TIMEOUT, wait_until};
 use crate::http::{Answer, Fields, Refusal};
 use crate::node::Node;
@@ -52,6 +53,8 @@ pub async fn reset(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Value
     if replaced.is_err() {
         let _ = nodes.all(Step::Reset(ResetStep::Resume)).await;
     }
+    // Clients are still held, so whatever they write after the reset is after this start.
+    let start = if replaced.is_ok() { Box::pin(Start::now(&nodes.node)).await } else { Start::default() };
     let released = nodes.all(Step::Release).await;
     Box::pin(replaced?.wait(nodes)).await.and(released)?;
     // Settings come last: restoring them may remove the user whose password the other nodes check.
@@ -65,7 +68,7 @@ pub async fn reset(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Value
         Some(snapshot) => tracing::info!("Reset the cluster to the snapshot {}", snapshot.name),
         None => tracing::info!("Reset the cluster"),
     }
-    Ok(json!({}))
+    Ok(json!({ "start": start.to_text() }))
 }
 
 /// Holds client requests, and performs the steps whose intermediate states clients must not see.

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Half of the limit on all controls, so that the control that would end a wait can still run.
 pub const WAITS_MAX: usize = 24;
@@ -57,14 +57,22 @@ enum Unmet {
 
 pub async fn wait(nodes: &Nodes, user: &User, waits: &Semaphore, body: Value) -> Answer {
     let goal = Goal::parse(body)?;
-    let too_many = |_| Refusal::unavailable(format!("{WAITS_MAX} waits are already in progress"));
-    let _permit = waits.try_acquire().map_err(too_many)?;
+    let _permit = admit(waits)?;
     tokio::select! {
         answer = time::timeout(goal.timeout + GRACE_TIME, goal.poll(nodes, user)) => {
             answer.unwrap_or_else(|_| Err(goal.timed_out("its coordinator or a partition leader does not respond")))
         }
         () = nodes.node.lifecycle.reaches(Phase::PendingControlledShutdown) => Err(Refusal::stopping()),
     }
+}
+
+pub fn admit(waits: &Semaphore) -> Answer<SemaphorePermit<'_>> {
+    waits.try_acquire().map_err(|_| Refusal::unavailable(format!("{WAITS_MAX} waits are already in progress")))
+}
+
+pub fn timeout(fields: &Fields) -> Answer<Duration> {
+    let timeout_ms = fields.number("timeout_ms", 0..=TIMEOUT_MS_MAX)?.unwrap_or(TIMEOUT_MS_DEFAULT);
+    Ok(Duration::from_millis(timeout_ms.unsigned_abs()))
 }
 
 impl Goal {
@@ -74,13 +82,12 @@ impl Goal {
             let list = value.as_array().filter(|list| !list.is_empty())?;
             list.iter().map(|name| name.as_str().map(str::to_owned)).collect()
         };
-        let timeout_ms = fields.number("timeout_ms", 0..=TIMEOUT_MS_MAX)?.unwrap_or(TIMEOUT_MS_DEFAULT);
         let goal = Goal {
             group: fields.required_name("group")?.to_owned(),
             members: fields.index("members")?.map(|count| count as usize),
             caught_up: fields.flag("caught_up")?,
             topics: fields.read("topics", names, "a list of one or more topic names")?,
-            timeout: Duration::from_millis(timeout_ms.unsigned_abs()),
+            timeout: timeout(&fields)?,
         };
         if goal.topics.is_some() && !goal.caught_up {
             return Err(Refusal::bad("the field topics is allowed only with \"caught_up\":true"));

@@ -2,6 +2,7 @@
 
 use super::batches::{Readable, Stored};
 use super::decoder::{DecodeError, Decoded, Decoder, Part, number};
+use super::exact::{self, Exact};
 use super::filter::{Filter, Source, Texts, has_escaped};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -34,17 +35,21 @@ pub struct Truncation {
 pub struct Content {
     pub search: Option<Regex>,
     pub filter: Option<Filter>,
+    /// For the test controls, this replaces the search, the filter and the UI's form of a record.
+    pub exact: Option<Exact>,
     pub truncation: Truncation,
     pub decoder: Decoder,
 }
 
 impl Content {
     pub fn selects_all(&self) -> bool {
-        self.search.is_none() && self.filter.is_none()
+        self.search.is_none() && self.filter.is_none() && self.exact.is_none()
     }
 
     pub fn selects(&mut self, stored: &Stored<'_>) -> Readable<bool> {
-        if stored.batch.header.is_control() || self.selects_all() {
+        if let Some(exact) = &mut self.exact {
+            return exact.selects(&mut self.decoder, stored);
+        } else if stored.batch.header.is_control() || self.selects_all() {
             return Ok(self.selects_all());
         }
         let Content { search, filter, decoder, .. } = self;
@@ -63,6 +68,9 @@ impl Content {
         let Stored { batch, record, .. } = stored;
         let Truncation { field: extent, headers_max } = self.truncation;
         let bytes_max = extent.bytes_max();
+        if self.exact.is_some() {
+            return exact::show(&mut self.decoder, stored, bytes_max);
+        }
         let mut weight = 0;
         let [key, value] = [Part::Key, Part::Value].map(|part| {
             let bytes = part.of(record).filter(|_| !batch.header.is_control())?;

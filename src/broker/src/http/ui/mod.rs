@@ -16,10 +16,12 @@ mod batches;
 mod blockers;
 mod changes;
 mod cluster;
+mod committed;
 mod condition;
 mod content;
 mod decoder;
 mod disks;
+mod exact;
 mod fan_out;
 mod files;
 mod filter;
@@ -39,7 +41,7 @@ mod transactions;
 
 use super::{Answer, Fields, Refusal, User, activity, diagnoses};
 use crate::node::Node;
-use allowance::{Allowances, Lease};
+use allowance::Lease;
 use bytes::Bytes;
 use ottla_base::sync::Mutex;
 use ottla_net::task::boxed;
@@ -49,6 +51,12 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 pub use files::file;
+
+// The test controls read records with the same code.
+pub use allowance::Allowances;
+pub use committed::{Committed, RECORDS_MAX};
+pub use exact::{Key, Selector, Skipped, document};
+pub use transactions::{describe as describe_transactions, ids as transaction_ids};
 
 #[derive(Debug)]
 pub struct Ui {

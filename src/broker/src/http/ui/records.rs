@@ -91,11 +91,11 @@ fn parse_search(text: &str) -> Answer<Regex> {
 }
 
 /// Returns what a query shows of records when it has neither a search nor a filter.
-fn content(node: &Arc<Node>, topic: &TopicImage, need: Need, allowance: Allowance) -> Content {
+pub fn content(node: &Arc<Node>, topic: &TopicImage, need: Need, allowance: Allowance) -> Content {
     let field = Extent::Whole(WHOLE_FIELD_BYTES_MAX.min(allowance.shown_bytes_max()));
     let truncation = if need == Need::Whole { Truncation { field, headers_max: WHOLE_HEADERS_MAX } } else { IN_LIST };
     let decoder = Decoder::start(node, &topic.name, allowance.schema_bytes_max());
-    Content { search: None, filter: None, truncation, decoder }
+    Content { search: None, filter: None, exact: None, truncation, decoder }
 }
 
 /// Waits for the allowance. Also returns how long the query may then read.
@@ -106,7 +106,7 @@ async fn admit(node: &Node, lease: &mut Lease<'_>, need: Need) -> Answer<(Allowa
     Ok((allowance, time.saturating_sub(Instant::now().duration_since(arrived)).max(time / READING_TIME_DIVISOR)))
 }
 
-fn failure(topic: &TopicImage, scan: &Scan) -> Option<String> {
+pub fn failure(topic: &TopicImage, scan: &Scan) -> Option<String> {
     scan.failure.as_ref().map(|(index, why)| format!("{}-{index} cannot be read: {why}", topic.name))
 }
 
@@ -216,7 +216,7 @@ async fn cursors(
     cursors.collect()
 }
 
-async fn read(
+pub async fn read(
     node: &Arc<Node>,
     topic: &TopicImage,
     mut scan: Scan,

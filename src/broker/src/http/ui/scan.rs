@@ -175,6 +175,8 @@ pub struct Scan {
     pub allowance: Allowance,
     /// The first partition that has failed for its data, and the reason.
     pub failure: Option<(i32, Unreadable)>,
+    /// The memory of the records at which the response is full.
+    pub weight_max: usize,
     limit: usize,
     found: BTreeMap<SortKey, Found>,
     weight: usize,
@@ -197,6 +199,7 @@ impl Scan {
             content,
             allowance,
             failure: None,
+            weight_max: SHOWN_BYTES_MAX.min(allowance.shown_bytes_max()),
             limit,
             found: BTreeMap::new(),
             weight: 0,
@@ -454,7 +457,7 @@ impl Scan {
         self.found.insert(place, Found { partition, offset, record, weight });
         self.weight += weight;
         self.cursor(partition).last_found = Some(rank);
-        let weight_max = SHOWN_BYTES_MAX.min(self.allowance.shown_bytes_max());
+        let weight_max = self.weight_max;
         let is_full = self.bound.is_some() || self.found.len() >= self.limit || self.weight > weight_max;
         while self.found.len() > self.limit || (self.weight > weight_max && self.found.len() > 1) {
             self.discard_last_and_rewind();

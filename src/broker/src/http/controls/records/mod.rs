@@ -1,0 +1,169 @@
+//! `/control/records`: waits for the committed records of a topic, and returns them. It changes nothing, and holds no
+//! lock. Its requests are the node's own, so they get no faults and appear in no report.
+//!
+//! Invariant: a wait holds no records, and so no allowance. It only counts them, and reads them again once it has
+//! enough, unless they have all arrived in its last round.
+
+mod logs;
+mod query;
+mod timeout;
+
+use self::query::Query;
+use self::timeout::Progress;
+use super::wait;
+use crate::http::ui::{Allowances, Committed};
+use crate::http::{Answer, Refusal, User};
+use crate::node::Node;
+use crate::time::{self, Instant};
+use bytes::Bytes;
+use hyper::StatusCode;
+use ottla_base::ids::Uuid;
+use ottla_metadata::TopicImage;
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_replication::broker_lifecycle::Phase;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+
+/// How long the last round may run beyond the timeout. A timeout of 0 thus reads once.
+const GRACE_TIME: Duration = Duration::from_secs(10);
+const NO_RECORDS: &str = "{\"records\":[],\"truncated\":null}\n";
+
+struct Reader<'a> {
+    node: &'a Arc<Node>,
+    allowances: &'a Allowances,
+    query: Query,
+    /// The id of the topic that `next` and `progress` belong to.
+    topic_id: Option<Uuid>,
+    /// The offsets at which the next round continues.
+    next: BTreeMap<i32, i64>,
+    progress: Progress,
+}
+
+enum Round {
+    Done(Bytes),
+    /// There are enough records, but earlier rounds have dropped some of them.
+    ReadAgain,
+    TooFew,
+}
+
+/// Returns the body of the response.
+pub async fn read(
+    node: &Arc<Node>,
+    user: &User,
+    waits: &Semaphore,
+    allowances: &Allowances,
+    body: Value,
+) -> Answer<Bytes> {
+    let query = Query::parse(body)?;
+    user.authorize(Operation::Read, Resource::Topic(&query.topic))?;
+    let _permit = wait::admit(waits)?;
+    let deadline = Instant::now() + query.timeout;
+    let mut reader =
+        Reader { node, allowances, query, topic_id: None, next: BTreeMap::new(), progress: Progress::default() };
+    let ended = tokio::select! {
+        ended = time::timeout_at(deadline + GRACE_TIME, Box::pin(reader.wait(deadline))) => ended,
+        () = node.lifecycle.reaches(Phase::PendingControlledShutdown) => return Err(Refusal::stopping()),
+    };
+    match ended {
+        Ok(Ok(Some(body))) => return Ok(body),
+        Ok(Ok(None)) => {}
+        Ok(Err(refusal)) => return Err(refusal),
+        Err(_) => reader.progress.obstacle = Some("the records could not be read in time".to_owned()),
+    }
+    let message = Box::pin(timeout::explain(node, user, reader.query, &reader.progress)).await;
+    Err(Refusal::new(StatusCode::GATEWAY_TIMEOUT, message))
+}
+
+impl Reader<'_> {
+    fn topic(&self) -> Option<Arc<TopicImage>> {
+        self.node.metadata.image().topic(&self.query.topic).cloned()
+    }
+
+    /// Returns `None` after the deadline.
+    async fn wait(&mut self, deadline: Instant) -> Answer<Option<Bytes>> {
+        if self.query.count == 0 {
+            self.settle(deadline).await;
+        }
+        loop {
+            let topic = self.topic();
+            let id = topic.as_ref().map(|topic| topic.id);
+            if std::mem::replace(&mut self.topic_id, id) != id {
+                self.rewind();
+            }
+            let round = match &topic {
+                Some(topic) => self.read_more(topic).await?,
+                None if self.query.count == 0 => Round::Done(NO_RECORDS.into()),
+                None => Round::TooFew,
+            };
+            match round {
+                Round::Done(body) => return Ok(Some(body)),
+                Round::ReadAgain => self.rewind(),
+                Round::TooFew if Instant::now() >= deadline => return Ok(None),
+                Round::TooFew => _ = time::timeout_at(deadline, self.news(topic.as_ref())).await,
+            }
+        }
+    }
+
+    /// Without a count, the caller relies on getting everything that has been acknowledged, on any node.
+    async fn settle(&self, deadline: Instant) {
+        if self.topic().is_none() {
+            self.node.wait_for_existing_topics().await;
+        }
+        if let Some(topic) = self.topic() {
+            _ = time::timeout_at(deadline, logs::settle(self.node, &topic)).await;
+        }
+    }
+
+    fn rewind(&mut self) {
+        self.next.clear();
+        self.progress = Progress::default();
+    }
+
+    async fn read_more(&mut self, topic: &TopicImage) -> Answer<Round> {
+        let mut ranges = BTreeMap::new();
+        for (index, bounds) in logs::bounds(self.node, topic).await {
+            let first = self.query.since.offset(topic.id, index, bounds.log_end).max(bounds.start);
+            // An offset beyond the end of the log dates from before a reset.
+            let next = self.next.get(&index).filter(|next| **next <= bounds.log_end);
+            let from = next.map_or(first, |next| first.max(*next));
+            ranges.insert(index, from..bounds.stable.max(from));
+        }
+        let read = match Committed::read(self.node, self.allowances, topic, &ranges, &self.query.selector).await {
+            Err(refusal) if refusal.status == StatusCode::SERVICE_UNAVAILABLE => {
+                self.progress.obstacle = Some(refusal.text);
+                return Ok(Round::TooFew);
+            }
+            read => read?,
+        };
+        let is_read = |index: &i32| ranges.get(index).is_some_and(|it| read.reached.get(index) == Some(&it.end));
+        let unread = topic.partitions.keys().find(|index| !is_read(index));
+        let has_all = self.progress.found == 0;
+        self.progress.obstacle = unread.map(|index| format!("{}-{index} has no leader that responds", topic.name));
+        self.progress.add(read.records.len(), &read.skipped);
+        self.next.extend(&read.reached);
+        let is_enough = if self.query.count == 0 { unread.is_none() } else { self.progress.found >= self.query.count };
+        Ok(match (is_enough || read.truncated.is_some(), has_all) {
+            (false, _) => Round::TooFew,
+            (true, false) => Round::ReadAgain,
+            (true, true) => Round::Done(read.into_body()),
+        })
+    }
+
+    /// Waits until another round may find more.
+    async fn news(&self, topic: Option<&Arc<TopicImage>>) {
+        let records = async {
+            match topic {
+                None => std::future::pending().await,
+                Some(_) if self.progress.obstacle.is_some() => time::sleep(logs::RETRY_PAUSE).await,
+                Some(topic) => logs::records_arrive(self.node, topic, &self.next).await,
+            }
+        };
+        tokio::select! {
+            () = records => {}
+            () = logs::metadata_changes(self.node, &self.query.topic, topic) => {}
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Runs the web UI's scan for `/control/records`, up to the last stable offsets.
+
+use super::allowance::{Allowances, Lease, Need};
+use super::batches::Unreadable;
+use super::content::Content;
+use super::exact::{Exact, Selector, Skipped};
+use super::records;
+use super::scan::{Cursor, Direction, Scan};
+use crate::http::{Answer, Refusal};
+use crate::node::Node;
+use bytes::Bytes;
+use ottla_base::work_memory::Denied;
+use ottla_metadata::TopicImage;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+
+pub const RECORDS_MAX: usize = 10_000;
+/// The memory of the records in a response. A small node allows less.
+const BYTES_MAX: usize = 16 << 20;
+
+/// The selected records of some ranges of offsets. They keep their allowance until they are dropped or sent.
+#[derive(Debug)]
+pub struct Committed<'a> {
+    pub records: Vec<Value>,
+    /// Why selected records are left out.
+    pub truncated: Option<String>,
+    /// How far each partition has been read. It is before the end of its range if its leader did not respond.
+    pub reached: BTreeMap<i32, i64>,
+    pub skipped: Skipped,
+    lease: Lease<'a>,
+}
+
+impl<'a> Committed<'a> {
+    /// Fails with 503 if another attempt may succeed. Precondition: the user may read the topic, and no range ends
+    /// after its partition's last stable offset.
+    pub async fn read(
+        node: &Arc<Node>,
+        allowances: &'a Allowances,
+        topic: &TopicImage,
+        ranges: &BTreeMap<i32, Range<i64>>,
+        selector: &Arc<Selector>,
+    ) -> Answer<Committed<'a>> {
+        // A control runs to its end, even if its caller has gone.
+        let (caller, _waiting) = oneshot::channel();
+        let mut lease = allowances.lease(caller);
+        let allowance = lease.take(Need::Whole).await?;
+        let exact = Some(Exact { selector: Arc::clone(selector), skipped: Skipped::default() });
+        let content = Content { exact, ..records::content(node, topic, Need::Whole, allowance) };
+        let cursors = ranges.iter().map(|(index, it)| (*index, Cursor::new(it.start, it.start, it.end, it.end)));
+        let mut scan = Scan::new(cursors.collect(), Direction::Newer, content, RECORDS_MAX + 1, allowance);
+        scan.weight_max = BYTES_MAX.min(allowance.shown_bytes_max());
+        while !scan.wanted().is_empty() {
+            scan = records::read(node, topic, scan, node.config.waits.records_query, &lease).await?;
+        }
+        if let Some(why) = records::failure(topic, &scan) {
+            let is_busy = matches!(scan.failure, Some((_, Unreadable::Memory(Denied::Busy))));
+            return Err(if is_busy { Refusal::unavailable(why) } else { Refusal::conflict(why) });
+        } else if scan.content.decoder.has_failed {
+            return Err(Refusal::unavailable("the schema registry does not respond, so the records cannot be decoded"));
+        }
+        let mut records = scan.finish();
+        let kept = records.iter().take(RECORDS_MAX).take_while(|record| !record.is_null()).count();
+        let has_more = scan.cursors.values().any(|it| !it.has_failed && it.left(Direction::Newer) > 0);
+        let truncated = (kept < records.len() || has_more).then(|| {
+            format!(
+                "the response has only the first {kept} matching record(s) of topic {:?}, because it is limited to \
+                 {RECORDS_MAX} records and {} MiB. Filter by key or header, or use a consumer",
+                topic.name,
+                scan.weight_max >> 20
+            )
+        });
+        records.truncate(kept);
+        let reached = scan.cursors.iter().map(|(index, cursor)| (*index, cursor.at)).collect();
+        let skipped = scan.content.exact.take().map(|exact| exact.skipped).unwrap_or_default();
+        Ok(Committed { records, truncated, reached, skipped, lease })
+    }
+
+    pub fn into_body(self) -> Bytes {
+        let mut body = json!({ "records": [], "truncated": self.truncated });
+        // The macro would copy the records.
+        body["records"] = self.records.into();
+        self.lease.into_body(format!("{body}\n"))
+    }
+}

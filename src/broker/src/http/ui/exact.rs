@@ -1,0 +1,144 @@
+//! Selects and writes records for `/control/records`: only committed records, and never a part of one.
+
+use super::batches::{Readable, Stored};
+use super::decoder::{Decoded, Decoder, Part};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use ottla_base::json::values_in;
+use ottla_base::work_memory::{Denied, Reservation};
+use ottla_registry::Extent;
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+/// The approximate memory overhead of a record, a field or a header as JSON, in addition to its bytes.
+const OVERHEAD_BYTES: usize = 256;
+/// How much of the key of a record that does not match is kept for the message of a timeout.
+const NOTED_KEY_CHARS_MAX: usize = 100;
+
+/// What a record must have to be selected.
+#[derive(Debug)]
+pub struct Selector {
+    pub key: Option<Key>,
+    pub headers: Vec<(String, Option<Vec<u8>>)>,
+}
+
+/// A key matches if it has these bytes, or if its JSON equals one of these values.
+#[derive(Debug)]
+pub struct Key {
+    pub bytes: Vec<u8>,
+    pub values: Vec<Value>,
+}
+
+/// The records that were read, but not selected.
+#[derive(Clone, Debug, Default)]
+pub struct Skipped {
+    pub aborted: usize,
+    pub unmatched: usize,
+    /// The key of the last record whose key did not match, as JSON.
+    pub last_key: Option<String>,
+}
+
+#[derive(Debug)]
+pub struct Exact {
+    pub selector: Arc<Selector>,
+    pub skipped: Skipped,
+}
+
+impl Exact {
+    /// Precondition: the record is before the last stable offset.
+    pub fn selects(&mut self, decoder: &mut Decoder, stored: &Stored<'_>) -> Readable<bool> {
+        if stored.batch.header.is_control() {
+            return Ok(false);
+        } else if stored.batch.transaction == Some("aborted") {
+            self.skipped.aborted += 1;
+            return Ok(false);
+        }
+        let has_header = |(name, value): &(String, Option<Vec<u8>>)| {
+            stored.record.headers().any(|header| header == (name.as_bytes(), value.as_deref()))
+        };
+        let is_selected = self.has_key(decoder, stored)? && self.selector.headers.iter().all(has_header);
+        self.skipped.unmatched += usize::from(!is_selected);
+        Ok(is_selected)
+    }
+
+    fn has_key(&mut self, decoder: &mut Decoder, stored: &Stored<'_>) -> Readable<bool> {
+        let Some(wanted) = &self.selector.key else { return Ok(true) };
+        let Some(bytes) = stored.record.key else {
+            self.skipped.last_key = Some(Value::Null.to_string());
+            return Ok(false);
+        };
+        if bytes == wanted.bytes {
+            return Ok(true);
+        }
+        let decoded = decoder.decode(&stored.record, Part::Key, Extent::ALL).and_then(|it| it.text.ok());
+        // A record that could not be examined must not pass for one that does not match.
+        decoder.denied.take().map_or(Ok(()), Err)?;
+        let json = decoded.as_ref().map(|it| it.text.as_str()).or_else(|| document(bytes));
+        // A text with more values than a wanted key can have is not parsed, which bounds the memory.
+        if let Some(json) = json.filter(|json| values_in(json.as_bytes()) <= values_in(&wanted.bytes)) {
+            let _memory = Reservation::new(2 * json.len())?;
+            if serde_json::from_str(json).is_ok_and(|value| wanted.values.contains(&value)) {
+                return Ok(true);
+            }
+        }
+        self.skipped.last_key = Some(match json {
+            Some(json) => json.chars().take(NOTED_KEY_CHARS_MAX).collect(),
+            None => json!(String::from_utf8_lossy(&bytes[..bytes.len().min(NOTED_KEY_CHARS_MAX)])).to_string(),
+        });
+        Ok(false)
+    }
+}
+
+/// Returns the record as JSON, and its approximate memory use. A record of more than `bytes_max` is `null`.
+pub fn show(decoder: &mut Decoder, stored: &Stored<'_>, bytes_max: usize) -> Readable<(Value, usize)> {
+    let record = &stored.record;
+    let mut weight = record.size_in_bytes + OVERHEAD_BYTES * (3 + 2 * record.headers().count());
+    if weight > bytes_max {
+        return Ok((Value::Null, 0));
+    }
+    let [key, value] = [Part::Key, Part::Value].map(|part| {
+        let field = field(part.of(record)?, decoder.decode(record, part, Extent::Whole(bytes_max)));
+        weight += field["json"].as_str().map_or(0, str::len);
+        Some(field)
+    });
+    // Only a lasting reason becomes a `decode_error`.
+    if decoder.denied.take() == Some(Denied::Busy) {
+        return Err(Denied::Busy.into());
+    }
+    let headers = record.headers().map(|(name, value)| {
+        json!({ "name": String::from_utf8_lossy(name), "value": value.map(|it| json!({ "base64": STANDARD.encode(it) })) })
+    });
+    let mut shown = json!({ "partition": stored.partition, "offset": stored.offset, "timestamp": stored.timestamp });
+    // The macro would copy these.
+    shown["key"] = key.into();
+    shown["value"] = value.into();
+    shown["headers"] = headers.collect();
+    Ok((shown, weight))
+}
+
+/// The JSON travels as a string, so that a client's parser of the response cannot round its numbers.
+fn field(bytes: &[u8], decoded: Option<Decoded>) -> Value {
+    let mut shown = json!({ "base64": STANDARD.encode(bytes) });
+    let Some(Decoded { id, text, .. }) = decoded else {
+        if let Some(json) = document(bytes) {
+            shown["json"] = json.into();
+        }
+        return shown;
+    };
+    match text {
+        Ok(decoded) => shown["json"] = decoded.text.into(),
+        Err(why) => shown["decode_error"] = why.to_string().into(),
+    }
+    if !id.is_null() {
+        shown["schema_id"] = id;
+    }
+    shown
+}
+
+/// Returns the bytes if they are a JSON object or array. Other JSON is left as text, because the key `123` is far more
+/// often a string than a number.
+pub fn document(bytes: &[u8]) -> Option<&str> {
+    let text = str::from_utf8(bytes).ok().filter(|text| text.trim_start().starts_with(['{', '[']))?;
+    serde_json::from_str::<IgnoredAny>(text).is_ok().then_some(text)
+}
