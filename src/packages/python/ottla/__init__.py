@@ -16,12 +16,14 @@ from contextlib import AbstractContextManager, suppress
 from pathlib import Path
 
 from ._chaos import Chaos, NoFaultWarning, choose_chaos
-from ._controls import ControlError, Controls, Fault
+from ._controls import ControlError, Controls, Fault, RecordsTimeout
 from ._failure import Server, hold_seconds, warnings_in
+from ._records import Produced, Record
 from ._strict import NOTICE, is_strict
 from ._system import system
 
-__all__ = ["Broker", "Cluster", "ControlError", "Controls", "Fault", "NoFaultWarning", "StartError", "binary"]
+__all__ = ["Broker", "Cluster", "ControlError", "Controls", "Fault", "NoFaultWarning", "Produced", "Record",
+           "RecordsTimeout", "StartError", "binary"]
 
 _PATIENCE_SECONDS = 60
 _SEED_NOTICE = "WARN Seeded records"
@@ -72,6 +74,8 @@ class Broker(Server, AbstractContextManager["Broker"]):
         self.admin_url = "".join(self._process.admin_urls)
         self.schema_registry_url = self._process.registry_url
         super().__init__(self._process.admin_urls, chosen)
+        if seed is not None:
+            self._skip_existing_records()
 
     def log(self) -> str:
         """What the broker has logged so far, also before restarts."""
@@ -162,6 +166,8 @@ class Cluster(Server, AbstractContextManager["Cluster"]):
         self.admin_urls = list(self._process.admin_urls)
         self.schema_registry_url = self._process.registry_url
         super().__init__(self._process.admin_urls, chosen)
+        if seed is not None:
+            self._skip_existing_records()
 
     def log(self, node: int) -> str:
         """What a node has logged so far. `stop` removes it."""

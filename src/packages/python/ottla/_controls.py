@@ -5,17 +5,24 @@ from __future__ import annotations
 import base64
 import json
 from collections.abc import Iterable
-from contextlib import AbstractContextManager, closing
+from contextlib import AbstractContextManager, closing, suppress
 from datetime import timedelta
 from typing import Any
 
+from ._records import Headers, Produced, Record, header_pairs, record_of, value_fields
+
 _TIMEOUT_SECONDS = 120
-# The longest timeout that the broker accepts for `wait`.
+# The longest timeout that the broker accepts for `wait` and `records`.
 _WAIT_SECONDS_MAX = 600
+_TIMED_OUT = 504
 
 
 class ControlError(RuntimeError):
     """A test control was rejected or got no response. The message gives the reason."""
+
+
+class RecordsTimeout(ControlError, AssertionError):
+    """`records` found too few records. The message says what it found, and where records did go."""
 
 
 class Controls:
@@ -28,10 +35,68 @@ class Controls:
         self._headers = {"Content-Type": "application/json"}
         # The latest handle for each fault id. A restarted broker may reuse an id, which invalidates the older handle.
         self._faults: dict[int, Fault] = {}
+        # The offsets from which `records` reads, in the broker's own form. None stands for the beginning.
+        self._start: str | None = None
 
     def login(self, user: str, password: str) -> None:
         """Sets the PLAIN or SCRAM user of later controls, for a broker that requires authentication."""
         self._headers["Authorization"] = "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
+
+    def records(
+        self,
+        topic: str,
+        count: int | None = None,
+        *,
+        key: object = None,
+        headers: Headers | None = None,
+        from_beginning: bool = False,
+        timeout: timedelta | None = None,
+    ) -> list[Record]:
+        """Returns the committed records that were written to a topic since the test began, or since the last reset.
+
+        With `count`, it waits until there are at least so many, and raises `RecordsTimeout` after the `timeout` (30 s
+        by default, at most 10 minutes). It returns all that are there. `key` and `headers` select records, and are
+        given as for `produce`. `from_beginning` includes earlier, seeded and restored records.
+        """
+        __tracebackhide__ = True
+        answer = self._post(
+            "records",
+            topic=topic,
+            count=count,
+            since=None if from_beginning else self._start,
+            headers=header_pairs(headers),
+            timeout_ms=None if timeout is None else _milliseconds("timeout", timeout),
+            **value_fields("key", key),
+        )
+        if answer["truncated"]:
+            raise ControlError(answer["truncated"])
+        return [record_of(topic, shown) for shown in answer["records"]]
+
+    def produce(
+        self,
+        topic: str,
+        value: object = None,
+        *,
+        key: object = None,
+        headers: Headers | None = None,
+        partition: int | None = None,
+    ) -> Produced:
+        """Writes a record, and creates a missing topic if a producer would. A `value` of None is a tombstone.
+
+        Bytes are written as they are, a string as UTF-8, and anything else as JSON. If the subject TOPIC-key or
+        TOPIC-value exists, strings and JSON are encoded with its latest schema.
+        """
+        answer = self._post(
+            "produce",
+            topic=topic,
+            partition=partition,
+            headers=header_pairs(headers),
+            create=True,
+            retry=True,
+            **value_fields("key", key),
+            **value_fields("value", value),
+        )
+        return Produced(answer["partition"], answer["offset"])
 
     def fault(
         self,
@@ -130,7 +195,7 @@ class Controls:
         Snapshots are kept, and the `topics` and `seed` options are applied again. With `keep_topics`, topics are
         emptied instead of deleted.
         """
-        self._post("reset", keep_topics=keep_topics or None)
+        self._start = self._post("reset", keep_topics=keep_topics or None).get("start")
 
     def snapshot(self, name: str) -> None:
         """Saves topics, records and committed offsets for `restore`. The snapshot survives a restart."""
@@ -139,15 +204,23 @@ class Controls:
     def restore(self, name: str, *, keep_topics: bool = False) -> None:
         """Resets the broker, and then restores the named snapshot."""
         # A name of None must be rejected, not treated as a plain reset.
-        self._post("reset", snapshot=name or "", keep_topics=keep_topics or None)
+        self._start = self._post("reset", snapshot=name or "", keep_topics=keep_topics or None).get("start")
+
+    def _skip_existing_records(self) -> None:
+        # An older binary has no such control, a login may be missing, and sockets may be mocked. `records` then also
+        # returns earlier records.
+        with suppress(Exception):
+            self._start = self._post("start")["start"]
 
     def _running_url(self) -> str | None:
         return next((url for node, url in enumerate(self._urls, 1) if node not in self._silent_nodes), None)
 
     def _post(self, path: str, **fields: object) -> Any:
+        __tracebackhide__ = True
         return self._call("POST", path, {key: value for key, value in fields.items() if value is not None})
 
     def _call(self, method: str, path: str, body: object = None) -> Any:
+        __tracebackhide__ = True
         # The import is deferred so that it does not slow the startup of the `ottla` command. Unlike urllib, http.client
         # ignores proxy settings.
         from http.client import HTTPConnection, HTTPException
@@ -156,7 +229,7 @@ class Controls:
             raise ControlError("this ottla has no test controls: OTTLA_BIN names an older binary")
         if not (url := self._running_url()):
             raise ControlError("no broker runs that could take a test control")
-        timeout = _TIMEOUT_SECONDS + (_WAIT_SECONDS_MAX if path == "wait" else 0)
+        timeout = _TIMEOUT_SECONDS + (_WAIT_SECONDS_MAX if path in ("wait", "records") else 0)
         try:
             with closing(HTTPConnection(url.removeprefix("http://"), timeout=timeout)) as connection:
                 content = None if body is None else json.dumps(body).encode()
@@ -165,6 +238,8 @@ class Controls:
                 answer = json.load(response)
         except (OSError, HTTPException, ValueError) as error:
             raise ControlError(f"{url} did not answer a test control: {error}") from error
+        if response.status == _TIMED_OUT and path == "records":
+            raise RecordsTimeout(answer["error"])
         if response.status != 200:
             raise ControlError(answer["error"])
         return answer
