@@ -107,7 +107,8 @@ pub fn show(decoder: &mut Decoder, stored: &Stored<'_>, bytes_max: usize) -> Rea
         return Err(Denied::Busy.into());
     }
     let headers = record.headers().map(|(name, value)| {
-        json!({ "name": String::from_utf8_lossy(name), "value": value.map(|it| json!({ "base64": STANDARD.encode(it) })) })
+        let value = value.map(|bytes| json!({ "base64": STANDARD.encode(bytes) }));
+        json!({ "name": String::from_utf8_lossy(name), "value": value })
     });
     let mut shown = json!({ "partition": stored.partition, "offset": stored.offset, "timestamp": stored.timestamp });
     // The macro would copy these.
