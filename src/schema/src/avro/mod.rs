@@ -104,6 +104,12 @@ impl Schema {
         decode::record(&self.types, self.root, payload, Style::Readable, extent)
     }
 
+    /// Like [`Language::identity`], but equal only for schemas that Confluent's registry takes for the same.
+    #[doc(hidden)]
+    pub fn identity_as_confluent(&self) -> Result<String, Invalid> {
+        print::text(&self.types, self.root, HashSet::new(), Form::Sorted)
+    }
+
     /// Rejects a field whose default does not match its type. The references are not checked.
     pub fn check_defaults(&self) -> Result<(), Invalid> {
         defaults::check(&self.types, self.first_own, &mut Work::default())

@@ -17,6 +17,8 @@ pub enum Form {
     /// Aliases, properties and the keys in values are sorted, a logical type stands first, and the default of a float
     /// or double has a point. Confluent parses its normalized text and prints it again, so the rest is as in Java.
     Normalized,
+    /// Sorted like `Normalized`, but an empty `doc` and the numbers in defaults stay, because Java compares them.
+    Sorted,
 }
 
 /// Prints a schema. The types in `by_name` are printed by name only.
@@ -76,7 +78,7 @@ impl Printer<'_> {
         if let Some(named) = &this.named {
             self.member("name", Some(named.name.simple()));
             self.member("namespace", (namespace != outer_namespace).then_some(namespace));
-            self.member("doc", named.doc.as_deref().filter(|doc| self.form == Form::AsWritten || !doc.is_empty()));
+            self.member("doc", named.doc.as_deref().filter(|doc| self.form != Form::Normalized || !doc.is_empty()));
         }
         match &this.kind {
             Kind::Array(inner) | Kind::Map(inner) => {
@@ -118,7 +120,7 @@ impl Printer<'_> {
         self.member("order", field.order);
         if !field.aliases.is_empty() {
             let mut aliases: Vec<&str> = field.aliases.iter().map(String::as_str).collect();
-            if self.form == Form::Normalized {
+            if self.form != Form::AsWritten {
                 aliases.sort_by(|one, other| java_order(one, other));
             }
             self.list("aliases", aliases.into_iter());
@@ -130,7 +132,7 @@ impl Printer<'_> {
 
     fn type_aliases(&mut self, named: &Named) {
         let mut aliases: Vec<&Name> = named.aliases.iter().collect();
-        if self.form == Form::Normalized {
+        if self.form != Form::AsWritten {
             aliases.sort_by(|one, other| java_order(one.full(), other.full()));
         }
         self.list("aliases", aliases.iter().map(|alias| alias.within(named.name.namespace())));
@@ -138,7 +140,7 @@ impl Printer<'_> {
 
     fn properties(&mut self, properties: &Members, logical: Option<LogicalType>) {
         let mut properties: Vec<_> = properties.iter().collect();
-        if self.form == Form::Normalized {
+        if self.form != Form::AsWritten {
             let leading: &[&str] = match logical {
                 None => &[],
                 Some(LogicalType::Decimal { scale: 0 }) => &["logicalType", "precision"],
@@ -159,7 +161,7 @@ impl Printer<'_> {
             return value.write(Keys::AsWritten, &mut self.out);
         }
         let mut value = value.clone();
-        normalize(&mut value, type_id, self.types);
+        normalize(&mut value, type_id.filter(|_| self.form == Form::Normalized), self.types);
         value.write(Keys::AsWritten, &mut self.out);
     }
 

@@ -1,4 +1,5 @@
-//! Protobuf compatibility, by Confluent's rules: messages match by name, and fields by number.
+//! Protobuf compatibility: messages match by name, and fields by number. The rules are Confluent's, but they follow the
+//! data where Confluent's follow the declarations. `compare_confluent` has the latter.
 //!
 //! Messages from imports are compared where a field leads to them, because the references may differ in version.
 //! A field's message type may move to another package if it keeps its name and its fields stay compatible.
@@ -15,12 +16,8 @@ use crate::{DIFFERENCES_MAX, Difference, Invalid, Work};
 const PAIR_STEPS: usize = 10;
 
 pub fn differences(reader: &Pool, writer: &Pool, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
-    let mut comparison = Comparison { reader, writer, waiting: Vec::new(), seen: HashSet::new(), found: Vec::new() };
-    let read = &reader.file.package;
-    let written = &writer.file.package;
-    if read != written {
-        let text = format!("the reader's package is '{read}', and the writer's is '{written}'");
-        comparison.reject("PACKAGE_CHANGED", written, text);
+    let mut comparison = Comparison::new(reader, writer);
+    if !comparison.has_same_package() {
         return Ok(comparison.found);
     }
     work.spend(writer.messages.len())?;
@@ -33,41 +30,67 @@ pub fn differences(reader: &Pool, writer: &Pool, work: &mut Work) -> Result<Vec<
             }
         }
     }
-    let mut next = 0;
-    while let Some(&(read, written)) = comparison.waiting.get(next).filter(|_| comparison.found.len() < DIFFERENCES_MAX)
-    {
-        work.spend(1 + read.fields.len() + written.fields.len() + read.oneofs.len() + written.oneofs.len())?;
-        let queued = comparison.waiting.len();
+    comparison.finish(work, |comparison, read, written| {
         comparison.messages(read, written);
-        work.spend(PAIR_STEPS * (comparison.waiting.len() - queued))?;
         comparison.oneofs(read, written);
-        next += 1;
-    }
-    Ok(comparison.found)
+        read.oneofs.len() + written.oneofs.len()
+    })
 }
 
-struct Comparison<'a> {
-    reader: &'a Pool,
-    writer: &'a Pool,
+pub struct Comparison<'a> {
+    pub reader: &'a Pool,
+    pub writer: &'a Pool,
     waiting: Vec<(&'a Message, &'a Message)>,
     seen: HashSet<(&'a str, &'a str)>,
     found: Vec<Difference>,
 }
 
 impl<'a> Comparison<'a> {
-    fn enqueue(&mut self, read: &'a Message, written: &'a Message) {
+    pub fn new(reader: &'a Pool, writer: &'a Pool) -> Comparison<'a> {
+        Comparison { reader, writer, waiting: Vec::new(), seen: HashSet::new(), found: Vec::new() }
+    }
+
+    /// Rejects a change of the package.
+    pub fn has_same_package(&mut self) -> bool {
+        let read = &self.reader.file.package;
+        let written = &self.writer.file.package;
+        if read != written {
+            let text = format!("the reader's package is '{read}', and the writer's is '{written}'");
+            self.reject("PACKAGE_CHANGED", written, text);
+        }
+        read == written
+    }
+
+    /// Calls `compare` for each queued pair of messages. It may queue more, and returns its steps beyond the fields.
+    pub fn finish(
+        mut self,
+        work: &mut Work,
+        compare: fn(&mut Comparison<'a>, &'a Message, &'a Message) -> usize,
+    ) -> Result<Vec<Difference>, Invalid> {
+        let mut next = 0;
+        while let Some(&(read, written)) = self.waiting.get(next).filter(|_| self.found.len() < DIFFERENCES_MAX) {
+            work.spend(1 + read.fields.len() + written.fields.len())?;
+            let queued = self.waiting.len();
+            let steps = compare(&mut self, read, written);
+            work.spend(steps + PAIR_STEPS * (self.waiting.len() - queued))?;
+            next += 1;
+        }
+        Ok(self.found)
+    }
+
+    pub fn enqueue(&mut self, read: &'a Message, written: &'a Message) {
         if self.seen.insert((&read.name, &written.name)) {
             self.waiting.push((read, written));
         }
     }
 
-    fn reject(&mut self, rule: &'static str, path: &str, text: String) {
+    pub fn reject(&mut self, rule: &'static str, path: &str, text: String) {
         if self.found.len() < DIFFERENCES_MAX {
             self.found.push(Difference { rule, path: path.into(), text });
         }
     }
 
-    fn reject_field(&mut self, rule: &'static str, message: &Message, number: i32, field: &Field, text: &str) {
+    pub fn reject_field(&mut self, rule: &'static str, message: &Message, number: i32, field: &Field, text: &str) {
         let path = format!("{}.{}", message.name, field.name);
         self.reject(rule, &path, format!("the field '{path}' (number {number}) {text}"));
     }
@@ -97,7 +120,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    fn types(&mut self, read: &'a Field, written: &'a Field) -> Option<(&'static str, String)> {
+    pub fn types(&mut self, read: &'a Field, written: &'a Field) -> Option<(&'static str, String)> {
         let rule = match (self.reader.map(read), self.writer.map(written)) {
             (Some(read), Some(written)) => {
                 self.elements(read.0, written.0).or_else(|| self.elements(read.1, written.1))
@@ -147,12 +170,12 @@ impl<'a> Comparison<'a> {
     }
 }
 
-fn oneof_name<'a>(message: &'a Message, field: &Field) -> Option<&'a str> {
+pub fn oneof_name<'a>(message: &'a Message, field: &Field) -> Option<&'a str> {
     message.oneofs.get(field.oneof?).map(String::as_str)
 }
 
 /// Compares the labels of numeric fields, but only if both schemas spell one out.
-fn labels(read: &Field, written: &Field) -> Option<(&'static str, String)> {
+pub fn labels(read: &Field, written: &Field) -> Option<(&'static str, String)> {
     let has_label = |field: &Field| field.label != Label::Optional || field.has_presence && field.oneof.is_none();
     if read.label == written.label || !read.is_number() || !has_label(read) || !has_label(written) {
         return None;

@@ -49,18 +49,34 @@ impl Constant {
             }
             Constant::List(items) => Constant::List(items.into_iter().map(Constant::reprinted).collect()),
             Constant::Fields(fields) => {
-                let mut lists: IndexMap<String, Vec<Constant>> = IndexMap::new();
-                for (name, value) in fields {
-                    match value.reprinted() {
-                        Constant::List(items) => lists.entry(name).or_default().extend(items),
-                        single => lists.entry(name).or_default().push(single),
-                    }
-                }
-                let each = |(name, mut items): (String, Vec<_>)| match items.len() {
-                    1 => (name, items.remove(0)),
-                    _ => (name, Constant::List(items)),
-                };
-                Constant::Fields(lists.into_iter().map(each).collect())
+                Constant::Fields(gathered(fields.into_iter().map(|(name, value)| (name, value.reprinted()))))
+            }
+        }
+    }
+
+    /// Replaces each field's list of one value by that value.
+    pub fn without_single_lists(self) -> Constant {
+        let field = |(name, value)| match value {
+            Constant::List(mut items) if items.len() == 1 => (name, items.remove(0).without_single_lists()),
+            value => (name, Constant::without_single_lists(value)),
+        };
+        match self {
+            Constant::Word(_) | Constant::Text(_) => self,
+            Constant::List(items) => Constant::List(items.into_iter().map(Constant::without_single_lists).collect()),
+            Constant::Fields(fields) => Constant::Fields(fields.into_iter().map(field).collect()),
+        }
+    }
+
+    /// Sorts the fields by name, and drops empty lists.
+    pub fn sorted(self) -> Constant {
+        match self {
+            Constant::Word(_) | Constant::Text(_) => self,
+            Constant::List(items) => Constant::List(items.into_iter().map(Constant::sorted).collect()),
+            Constant::Fields(fields) => {
+                let mut fields = gathered(fields.into_iter().map(|(name, value)| (name, value.sorted())));
+                fields.retain(|(_, value)| !matches!(value, Constant::List(items) if items.is_empty()));
+                fields.sort_by(|one, other| one.0.cmp(&other.0));
+                Constant::Fields(fields)
             }
         }
     }
@@ -87,6 +103,22 @@ impl Constant {
         }
         *out += brackets[1];
     }
+}
+
+/// Gathers the values of a repeated name in a list.
+fn gathered(fields: impl Iterator<Item = (String, Constant)>) -> Vec<(String, Constant)> {
+    let into_items = |value| if let Constant::List(items) = value { items } else { vec![value] };
+    let mut values: IndexMap<String, Constant> = IndexMap::new();
+    for (name, value) in fields {
+        let Some(earlier) = values.get_mut(&name) else {
+            values.insert(name, value);
+            continue;
+        };
+        let mut items = into_items(std::mem::replace(earlier, Constant::List(Vec::new())));
+        items.extend(into_items(value));
+        *earlier = Constant::List(items);
+    }
+    values.into_iter().collect()
 }
 
 fn fields<'a>(

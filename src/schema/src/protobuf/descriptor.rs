@@ -24,10 +24,19 @@ pub enum Unresolved {
 
 /// Decodes a descriptor. Only the custom options that `pool` declares are kept.
 pub fn read(bytes: &[u8], pool: &Pool) -> Result<FileDescriptorProto, Invalid> {
+    read_with(bytes, pool, |options| options)
+}
+
+/// Like [`read`], but passes the options of each declaration through `adapt`.
+pub fn read_with(
+    bytes: &[u8],
+    pool: &Pool,
+    adapt: fn(Vec<UninterpretedOption>) -> Vec<UninterpretedOption>,
+) -> Result<FileDescriptorProto, Invalid> {
     let mut work = Work::default();
     let mut as_written = |holder: &str, _: &str, mut bytes: &[u8]| {
         let mut out = Vec::new();
-        for option in options::decode(pool, holder, bytes, &mut work)? {
+        for option in adapt(options::decode(pool, holder, bytes, &mut work)?) {
             wire::put(&mut out, UNINTERPRETED, Raw::Bytes(&option.encode_to_vec()));
         }
         while !bytes.is_empty() {

@@ -9,6 +9,9 @@
 //! Editions are not supported, because the parser cannot read them. Comments are not kept.
 
 mod compare;
+mod compare_confluent;
+#[doc(hidden)]
+pub mod confluent;
 mod constant;
 mod decode;
 mod descriptor;
@@ -22,6 +25,7 @@ mod pool;
 mod print;
 mod rewrite;
 mod rules;
+mod spelling;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -75,10 +79,7 @@ impl Language for Schema {
             return Err(Invalid(format!("the references have more than {DECLARATIONS_MAX} declarations")));
         }
         let bytes = as_descriptor(text);
-        let mut memory = Memory::default();
-        memory
-            .add(bytes.as_ref().map_or_else(|| text::memory_bytes(text), |it| it.len() * BYTES_PER_DESCRIPTOR_BYTE))?;
-        memory.add(references.iter().map(|reference| text::memory_bytes(reference.text)).sum())?;
+        let memory = reserve_memory(text, bytes.as_deref(), references)?;
         let mut file = bytes.as_ref().map_or_else(|| text::parse(text), |bytes| read(bytes, references))?;
         let as_written = file.clone();
         let positions = Positions::of(&as_written);
@@ -136,6 +137,13 @@ impl Language for Schema {
 }
 
 impl Schema {
+    /// Like [`Language::differences`], with exactly the verdict of Confluent's registry. The text of a difference says
+    /// if the change is harmless.
+    #[doc(hidden)]
+    pub fn differences_as_confluent(&self, writer: &Schema, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
+        compare_confluent::differences(&self.pool, &writer.pool, work)
+    }
+
     /// Returns the full names of the messages that this file declares, nested ones too.
     pub fn message_names(&self) -> impl Iterator<Item = &str> {
         let own = self.pool.messages.iter().filter(|message| message.file == self.pool.file.index);
@@ -213,6 +221,14 @@ impl Schema {
     pub fn message_name(&self, message: Option<&str>) -> Result<&str, Invalid> {
         encode::find(&self.pool, message).map(|(_, message)| message.name.as_str())
     }
+}
+
+/// Reserves the memory for parsing, linking and printing `text`, or the `descriptor` that it encodes.
+fn reserve_memory(text: &str, descriptor: Option<&[u8]>, references: &[Referenced<'_>]) -> Result<Memory, Invalid> {
+    let mut memory = Memory::default();
+    memory.add(descriptor.map_or_else(|| text::memory_bytes(text), |it| it.len() * BYTES_PER_DESCRIPTOR_BYTE))?;
+    memory.add(references.iter().map(|reference| text::memory_bytes(reference.text)).sum())?;
+    Ok(memory)
 }
 
 fn read(bytes: &[u8], references: &[Referenced<'_>]) -> Result<prost_types::FileDescriptorProto, Invalid> {

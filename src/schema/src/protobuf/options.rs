@@ -215,7 +215,7 @@ fn scalar_constant(pool: &Pool, field: &Field, scalar: Scalar<'_>) -> Constant {
     })
 }
 
-fn uninterpreted(constant: Constant) -> UninterpretedOption {
+pub fn uninterpreted(constant: Constant) -> UninterpretedOption {
     let mut option = UninterpretedOption::default();
     match constant {
         Constant::Text(bytes) => option.string_value = Some(bytes),

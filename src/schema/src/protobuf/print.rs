@@ -7,14 +7,15 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 
 use prost_types::{
-    DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto, ServiceDescriptorProto,
-    UninterpretedOption,
+    DescriptorProto, EnumDescriptorProto, EnumValueDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
+    ServiceDescriptorProto, UninterpretedOption,
 };
 
 use super::constant::Constant;
 use super::options::{is_map_entry, written};
 use super::pool::{Label, Type, camel_case, capitalized, joined, keyword};
 use super::rules::NUMBER_MAX;
+use super::spelling::{Reserved, Spelling};
 use super::tokens::{is_dotted_name, quoted, unescaped};
 use super::{NESTING_MAX, text};
 use crate::Invalid;
@@ -30,13 +31,39 @@ pub enum Layout {
     /// Like `Canonical`, but ignores what changes when Java's client reprints a schema: the positions of maps and
     /// groups, the order of imports, and the spelling of options. This layout is used only for comparisons.
     Identity,
+    /// Like `Sorted`, but as Confluent normalizes: it keeps default JSON names, removes repeated imports, and also
+    /// sorts the first constant and the values of options.
+    ConfluentSorted,
+    /// Like `AsWritten`, but ignores only what Confluent's printer changes. This layout is used only for comparisons.
+    ConfluentIdentity,
+}
+
+impl Layout {
+    fn is_identity(self) -> bool {
+        matches!(self, Layout::Identity | Layout::ConfluentIdentity)
+    }
+
+    fn keeps_map_entries(self) -> bool {
+        matches!(self, Layout::AsWritten | Layout::ConfluentIdentity)
+    }
+
+    fn keeps_json_names(self) -> bool {
+        matches!(self, Layout::AsWritten | Layout::ConfluentSorted | Layout::ConfluentIdentity)
+    }
 }
 
 /// Prints a file. It must have been validated by `link`, but may be a copy taken before linking.
 pub fn file(file: &FileDescriptorProto, layout: Layout) -> Result<String, Invalid> {
+    spelled(file, layout, &Spelling::default())
+}
+
+/// Like [`file()`], with details that the descriptor does not have.
+pub fn spelled(file: &FileDescriptorProto, layout: Layout, spelling: &Spelling) -> Result<String, Invalid> {
     let is_proto3 = file.syntax() == "proto3";
-    let mut printer = Printer { out: String::new(), indent: 0, layout, is_proto3 };
-    printer.line(&format!("syntax = \"{}\";", if is_proto3 { "proto3" } else { "proto2" }))?;
+    let mut printer = Printer { out: String::new(), indent: 0, layout, spelling, is_proto3 };
+    if is_proto3 || !spelling.omits_syntax {
+        printer.line(&format!("syntax = \"{}\";", if is_proto3 { "proto3" } else { "proto2" }))?;
+    }
     if !file.package().is_empty() {
         printer.line(&format!("package {};", file.package()))?;
     }
@@ -45,7 +72,7 @@ pub fn file(file: &FileDescriptorProto, layout: Layout) -> Result<String, Invali
     let mut nested = printer.nested(file.package(), &file.message_type, &[], &file.extension);
     printer.section(|printer| {
         printer.messages_before_implied(&mut nested)?;
-        printer.enums(&file.enum_type)
+        printer.enums(file.package(), &file.enum_type)
     })?;
     printer.section(|printer| printer.extends(&file.extension, &mut nested))?;
     printer.section(|printer| printer.remaining_messages(&mut nested))?;
@@ -55,10 +82,11 @@ pub fn file(file: &FileDescriptorProto, layout: Layout) -> Result<String, Invali
 
 type Printed = Result<(), Invalid>;
 
-struct Printer {
+struct Printer<'s> {
     out: String,
     indent: usize,
     layout: Layout,
+    spelling: &'s Spelling,
     is_proto3: bool,
 }
 
@@ -71,14 +99,14 @@ struct Nested<'a> {
     implied: HashMap<&'a str, &'a DescriptorProto>,
 }
 
-impl Printer {
+impl Printer<'_> {
     fn line(&mut self, line: &str) -> Printed {
         self.out.extend([&"  ".repeat(self.indent), line, "\n"]);
         text::check_size(self.out.len()).map_err(|why| Invalid(format!("in its stored form, {why}")))
     }
 
     /// Sets off the output of `print` by an empty line, unless it comes first in a block.
-    fn section(&mut self, print: impl FnOnce(&mut Printer) -> Printed) -> Printed {
+    fn section(&mut self, print: impl FnOnce(&mut Self) -> Printed) -> Printed {
         let start = self.out.len();
         print(self)?;
         if self.out.len() > start && !self.out[..start].ends_with("{\n") {
@@ -87,7 +115,7 @@ impl Printer {
         Ok(())
     }
 
-    fn block(&mut self, head: &str, print: impl FnOnce(&mut Printer) -> Printed) -> Printed {
+    fn block(&mut self, head: &str, print: impl FnOnce(&mut Self) -> Printed) -> Printed {
         self.line(&format!("{head} {{"))?;
         let start = self.out.len();
         self.indent += 1;
@@ -103,7 +131,7 @@ impl Printer {
     /// Returns the items in their order, or by `key` if the layout is sorted.
     fn ordered<'a, T>(&self, items: &'a [T], key: impl Fn(&'a T) -> (i64, &'a str)) -> Vec<&'a T> {
         let mut keys: Vec<_> = items.iter().map(key).zip(0..items.len()).collect();
-        if self.layout == Layout::Sorted {
+        if matches!(self.layout, Layout::Sorted | Layout::ConfluentSorted) {
             keys.sort_unstable();
         }
         keys.into_iter().map(|(_, position)| &items[position]).collect()
@@ -116,9 +144,15 @@ impl Printer {
                 imports.get_mut(position as usize).into_iter().for_each(|import| import.0 = kind);
             }
         }
-        if self.layout == Layout::Identity {
-            imports.retain(|import| import.0 != 2);
-            imports.sort_unstable();
+        imports.retain(|import| import.0 != 2 || !self.layout.is_identity());
+        match self.layout {
+            Layout::Identity => imports.sort_unstable(),
+            Layout::ConfluentIdentity => imports.sort_by_key(|import| import.0),
+            Layout::ConfluentSorted => {
+                imports.sort_unstable();
+                imports.dedup();
+            }
+            Layout::AsWritten | Layout::Canonical | Layout::Sorted => {}
         }
         for (kind, path) in self.ordered(&imports, |import| *import) {
             self.line(&format!("import {}{};", ["", "public ", "weak "][*kind as usize], quoted(path.as_bytes())))?;
@@ -144,13 +178,13 @@ impl Printer {
             let is_group = field.r#type() == Type::Group && field.name() == name.to_ascii_lowercase();
             let is_written_out = !written!(message).is_empty();
             let stays_written_out =
-                is_written_out && (self.layout == Layout::AsWritten || Some(position) < last_message);
+                is_written_out && (self.layout.keeps_map_entries() || Some(position) < last_message);
             if is_own && (is_group || !stays_written_out && is_map(field, message)) && names.insert(name) {
                 implied.insert(field.name(), message);
             }
         }
         let queue = messages.iter().map(|message| Some(message).filter(|_| !names.contains(message.name())));
-        let queue = queue.filter(|message| message.is_some() || self.layout != Layout::Identity).collect();
+        let queue = queue.filter(|message| message.is_some() || !self.layout.is_identity()).collect();
         Nested { scope, queue, implied }
     }
 
@@ -169,7 +203,7 @@ impl Printer {
     }
 
     fn messages_before_fields(&mut self, fields: &[&FieldDescriptorProto], nested: &mut Nested<'_>) -> Printed {
-        if self.layout != Layout::Identity && fields.iter().any(|field| nested.implied.contains_key(field.name())) {
+        if !self.layout.is_identity() && fields.iter().any(|field| nested.implied.contains_key(field.name())) {
             self.messages_before_implied(nested)?;
         }
         Ok(())
@@ -179,13 +213,13 @@ impl Printer {
         let scope = joined(outer, message.name());
         let nested = &mut self.nested(&scope, &message.nested_type, &message.field, &message.extension);
         let ranges: Vec<_> = message.reserved_range.iter().map(|range| (range.start(), range.end() - 1)).collect();
-        self.reserved(&ranges, NUMBER_MAX, &message.reserved_name)?;
+        self.reserved(&scope, &ranges, NUMBER_MAX, &message.reserved_name)?;
         self.section(|printer| printer.options(written!(message)))?;
 
         let mut plain = Vec::new();
         let mut members = vec![Vec::new(); message.oneof_decl.len()];
         let mut fields = self.ordered(&message.field, |field| (field.number().into(), ""));
-        if self.layout == Layout::Identity {
+        if self.layout.is_identity() {
             fields.sort_by_key(|field| field.r#type() == Type::Group);
         }
         for field in fields {
@@ -213,7 +247,7 @@ impl Printer {
         self.section(|printer| printer.extends(&message.extension, nested))?;
         self.section(|printer| {
             printer.remaining_messages(nested)?;
-            printer.enums(&message.enum_type)
+            printer.enums(&scope, &message.enum_type)
         })
     }
 
@@ -260,7 +294,7 @@ impl Printer {
                 _ => format!("default = {default}"),
             });
         }
-        let is_printed = |name: &&String| self.layout == Layout::AsWritten || **name != camel_case(field.name());
+        let is_printed = |name: &&String| self.layout.keeps_json_names() || **name != camel_case(field.name());
         if let Some(name) = field.json_name.as_ref().filter(is_printed) {
             special.push(format!("json_name = {}", quoted(name.as_bytes())));
         }
@@ -276,7 +310,12 @@ impl Printer {
     }
 
     fn extends(&mut self, extensions: &[FieldDescriptorProto], nested: &mut Nested<'_>) -> Printed {
-        let fields = self.ordered(extensions, |field| (field.number().into(), field.extendee()));
+        let mut fields = self.ordered(extensions, |field| (field.number().into(), field.extendee()));
+        if self.layout == Layout::ConfluentSorted {
+            let firsts: HashMap<&str, usize> =
+                extensions.iter().enumerate().rev().map(|(position, field)| (field.extendee(), position)).collect();
+            fields.sort_by_key(|field| firsts.get(field.extendee()));
+        }
         // Start a new `extend` block at each group, so that messages can be printed before that group.
         for fields in fields.chunk_by(|one, next| one.extendee == next.extendee && next.r#type() != Type::Group) {
             self.messages_before_fields(fields, nested)?;
@@ -287,15 +326,13 @@ impl Printer {
         Ok(())
     }
 
-    fn enums(&mut self, enums: &[EnumDescriptorProto]) -> Printed {
+    fn enums(&mut self, scope: &str, enums: &[EnumDescriptorProto]) -> Printed {
         for declared in enums {
             self.block(&format!("enum {}", declared.name()), |printer| {
                 let ranges: Vec<_> = declared.reserved_range.iter().map(|range| (range.start(), range.end())).collect();
-                printer.reserved(&ranges, i32::MAX, &declared.reserved_name)?;
+                printer.reserved(&joined(scope, declared.name()), &ranges, i32::MAX, &declared.reserved_name)?;
                 printer.options(written!(declared))?;
-                // The first constant is the default, and so stays first.
-                let (first, rest) = declared.value.split_at(declared.value.len().min(1));
-                for constant in first.iter().chain(printer.ordered(rest, |constant| (constant.number().into(), ""))) {
+                for constant in printer.ordered_constants(&declared.value) {
                     let options = printer.bracketed(Vec::new(), written!(constant))?;
                     printer.line(&format!("{} = {}{options};", constant.name(), constant.number()))?;
                 }
@@ -305,12 +342,27 @@ impl Printer {
         Ok(())
     }
 
-    fn reserved(&mut self, ranges: &[(i32, i32)], max: i32, names: &[String]) -> Printed {
-        for (first, last) in self.ordered(ranges, |range| (range.0.into(), "")) {
-            self.line(&format!("reserved {};", range(*first, *last, max)))?;
+    fn ordered_constants<'a>(&self, constants: &'a [EnumValueDescriptorProto]) -> Vec<&'a EnumValueDescriptorProto> {
+        if self.layout == Layout::ConfluentSorted {
+            return self.ordered(constants, |constant| (constant.number().into(), constant.name()));
         }
-        let names = self.ordered(names, |name| (0, name));
-        names.iter().try_for_each(|name| self.line(&format!("reserved \"{name}\";")))
+        // The first constant is the default, and so stays first.
+        let (first, rest) = constants.split_at(constants.len().min(1));
+        first.iter().chain(self.ordered(rest, |constant| (constant.number().into(), ""))).collect()
+    }
+
+    fn reserved(&mut self, scope: &str, ranges: &[(i32, i32)], max: i32, names: &[String]) -> Printed {
+        let ranges = self.ordered(ranges, |range| (range.0.into(), ""));
+        let mut ranges = ranges.into_iter().map(|(first, last)| range(*first, *last, max));
+        let mut names = self.ordered(names, |name| (0, name)).into_iter().map(|name| format!("\"{name}\""));
+        for statement in self.spelling.reserved.get(scope).into_iter().flatten() {
+            let values: Vec<_> = match *statement {
+                Reserved::Ranges(count) => ranges.by_ref().take(count).collect(),
+                Reserved::Names(count) => names.by_ref().take(count).collect(),
+            };
+            self.line(&format!("reserved {};", values.join(", ")))?;
+        }
+        ranges.chain(names).try_for_each(|value| self.line(&format!("reserved {value};")))
     }
 
     fn service(&mut self, service: &ServiceDescriptorProto) -> Printed {
@@ -358,7 +410,12 @@ impl Printer {
                 let rule = format!("is malformed, or nested more than {NESTING_MAX} deep");
                 return Err(Invalid(format!("the option `{name:.300}` {rule}")));
             };
-            let value = if self.layout == Layout::Identity { value.reprinted() } else { value };
+            let value = match self.layout {
+                Layout::Identity => value.reprinted().without_single_lists(),
+                Layout::ConfluentIdentity => value.reprinted(),
+                Layout::ConfluentSorted => value.sorted().without_single_lists(),
+                Layout::AsWritten | Layout::Canonical | Layout::Sorted => value,
+            };
             let mut assignment = name + " = ";
             value.print(&mut assignment, indent);
             assignments.push(assignment);
@@ -374,7 +431,9 @@ fn is_map(field: &FieldDescriptorProto, entry: &DescriptorProto) -> bool {
 }
 
 fn type_name(field: &FieldDescriptorProto) -> String {
-    field.type_name.clone().unwrap_or_else(|| keyword(field.r#type()))
+    // Until it is linked, a descriptor may have a name beside a scalar type.
+    let is_named = field.r#type.is_none() || matches!(field.r#type(), Type::Message | Type::Group | Type::Enum);
+    field.type_name.clone().filter(|_| is_named).unwrap_or_else(|| keyword(field.r#type()))
 }
 
 fn range(first: i32, last: i32, max: i32) -> String {

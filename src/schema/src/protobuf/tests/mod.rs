@@ -1,6 +1,7 @@
 //! Tests through `Language`. The suite `protobuf-oracle` compares with protoc and Python's runtime.
 
 mod compatibility;
+mod confluent;
 mod forms;
 mod java;
 mod limits;
