@@ -86,6 +86,12 @@ leniencies! {
     RegistryOldClients = "registry-old-clients",
     /// A new Avro schema may have any namespace, and letters outside ASCII in its names.
     AvroNames = "avro-names",
+    /// The schema registry accepts harmless changes of JSON Schema and Protobuf that Confluent's rules reject.
+    RegistryCompatibility = "registry-compatibility",
+    /// The schema registry finds a schema in another spelling, or without its metadata.
+    RegistryLookup = "registry-lookup",
+    /// The schema registry inherits each setting separately, even if the subject has a configuration.
+    RegistryConfig = "registry-config",
 }
 
 /// Whether a node is in strict mode. By default it is not.

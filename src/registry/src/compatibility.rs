@@ -25,8 +25,9 @@ fn incompatibilities(
     level: CompatibilityLevel,
     only: Option<(i32, &Stored)>,
 ) -> Result<Vec<String>> {
+    let settings = state.settings(Some(subject), submitted.strictness);
     // Reserved fields are checked at every level, and across compatibility groups.
-    if state.setting(subject, VALIDATE_FIELDS) == Some(&Value::Bool(true)) {
+    if settings.get(VALIDATE_FIELDS) == Some(&Value::Bool(true)) {
         reserved_fields::check_names(&submitted.parsed)?;
         let previous = only.or_else(|| state.versions(subject, false).next_back()).map(|(_, it)| &*it.content);
         let violations = reserved_fields::violations(&submitted.content, &submitted.parsed, previous);
@@ -37,7 +38,7 @@ fn incompatibilities(
     if !level.is_backward() && !level.is_forward() {
         return Ok(Vec::new());
     }
-    let text = |name| state.setting(subject, name).and_then(Value::as_str).filter(|text| !text.is_empty());
+    let text = |name| settings.get(name).and_then(Value::as_str).filter(|text| !text.is_empty());
     let is_lenient = text("compatibilityPolicy").is_some_and(|policy| policy.eq_ignore_ascii_case("LENIENT"));
     let group = text("compatibilityGroup").map(|name| (name, submitted.content.property(name)));
     let is_in_group = |it: &Stored| group.as_ref().is_none_or(|(name, own)| it.content.property(name) == *own);
@@ -79,7 +80,7 @@ fn incompatibilities(
 }
 
 pub fn require(state: &State, request: &Request, subject: &str, submitted: &SubmittedSchema) -> Result<()> {
-    let level = state.level(subject);
+    let level = state.settings(Some(subject), submitted.strictness).level();
     let code = if legacy::applies_to(request) { Code::Conflict } else { Code::Incompatible };
     match incompatibilities(state, subject, submitted, level, None)?.join("; ") {
         none if none.is_empty() => Ok(()),
@@ -100,10 +101,11 @@ pub fn check(state: &State, request: &Request, subject: &str, version: Option<Ve
     let mut submitted = SchemaRequest::of(state, request, subject, false)?.parse(state)?;
     submitted.check_text(state, request, subject)?;
     submitted.inherit(state, subject);
-    if let Some(configured) = ConfiguredMetadata::of(state, subject) {
+    let settings = state.settings(Some(subject), submitted.strictness);
+    if let Some(configured) = ConfiguredMetadata::of(&settings) {
         submitted.content.metadata = Some(configured.apply(submitted.content.metadata.as_deref())?);
     }
-    let messages = incompatibilities(state, subject, &submitted, state.level(subject), only)?;
+    let messages = incompatibilities(state, subject, &submitted, settings.level(), only)?;
     let mut response = json!({ "is_compatible": messages.is_empty() });
     if request.parameters.verbose {
         response["messages"] = messages.into();

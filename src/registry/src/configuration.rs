@@ -9,10 +9,10 @@ use crate::names::{self, DEFAULT, GLOBAL};
 use crate::records::Record;
 use crate::request::Request;
 use crate::reserved_fields::VALIDATE_FIELDS;
-use crate::settings::{CompatibilityLevel, IMPORT, LEVEL, MODES, scopes};
+use crate::settings::{CompatibilityLevel, IMPORT, LEVEL, MODES};
 use crate::state::State;
-use ottla_base::strict::Leniency;
-use serde_json::{Map, Value, json};
+use ottla_base::strict::{Leniency, Strictness};
+use serde_json::{Value, json};
 
 const SETTINGS: &str = "compatibility, normalize, alias, compatibilityGroup, compatibilityPolicy, defaultMetadata, \
                         overrideMetadata and validateFields";
@@ -27,14 +27,19 @@ fn no_mode(subject: &str) -> Error {
     Code::NoMode.says(format!("Subject '{subject}' does not have subject-level mode configured"))
 }
 
-pub fn config(state: &State, subject: &Option<String>, defaults_to_global: bool) -> Result<Value> {
-    if let Some(name) = subject.as_ref().filter(|name| !defaults_to_global && *name != GLOBAL) {
-        return state.configs.get(subject).cloned().map(Value::Object).ok_or_else(|| no_level(name));
-    }
-    let mut settings = Map::from_iter([(LEVEL.to_owned(), state.default_level.name().into())]);
-    settings.extend(
-        scopes(subject.as_deref()).iter().rev().filter_map(|scope| state.configs.get(scope).cloned()).flatten(),
-    );
+/// Returns the settings of a subject or a context. They always include the compatibility level that is applied.
+pub fn config(
+    state: &State,
+    subject: &Option<String>,
+    defaults_to_global: bool,
+    strictness: Strictness,
+) -> Result<Value> {
+    let applied = state.settings(subject.as_deref(), strictness);
+    let mut settings = match subject.as_ref().filter(|name| !defaults_to_global && *name != GLOBAL) {
+        Some(name) => state.configs.get(subject).cloned().ok_or_else(|| no_level(name))?,
+        None => applied.merged(),
+    };
+    settings.shift_insert(0, LEVEL.to_owned(), applied.level().name().into());
     Ok(settings.into())
 }
 
@@ -94,8 +99,8 @@ pub fn set_config(state: &State, request: &Request, subject: Option<String>) -> 
 }
 
 /// Deletes the configuration of a subject or context, and responds with its previous value.
-pub fn delete_config(state: &State, subject: Option<String>) -> Result<Decision> {
-    let before = config(state, &subject, false).map_err(|it| Code::SubjectNotFound.says(it.message))?;
+pub fn delete_config(state: &State, subject: Option<String>, strictness: Strictness) -> Result<Decision> {
+    let before = config(state, &subject, false, strictness).map_err(|it| Code::SubjectNotFound.says(it.message))?;
     state.check_writable(subject.as_deref())?;
     let records = state.configs.contains_key(&subject).then_some(Record::Config { subject, settings: None });
     Ok(Decision { records: records.into_iter().collect(), reply: before.into() })

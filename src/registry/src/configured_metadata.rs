@@ -5,7 +5,7 @@
 use crate::content::Content;
 use crate::contract::METADATA;
 use crate::errors::Result;
-use crate::state::State;
+use crate::settings::Settings;
 use crate::version_property;
 use serde_json::{Value, json};
 
@@ -19,10 +19,10 @@ pub struct ConfiguredMetadata {
 }
 
 impl ConfiguredMetadata {
-    /// Returns `None` if both settings are unset or empty for the subject.
-    pub fn of(state: &State, subject: &str) -> Option<ConfiguredMetadata> {
+    /// Returns `None` if both settings are unset or empty.
+    pub fn of(settings: &Settings<'_>) -> Option<ConfiguredMetadata> {
         let read = |name| {
-            let json = state.setting(subject, name)?.to_string();
+            let json = settings.get(name)?.to_string();
             // The registry sets `confluent:version` itself, so no stored version could match a configured value.
             METADATA.canonical(name, &version_property::removed(&json).unwrap_or(json)).ok()
         };

@@ -80,6 +80,19 @@ impl Fingerprints {
         (self.metadata.is_none() || [stored().metadata, stored().unversioned_metadata].contains(&self.metadata))
             && (self.rules.is_none() || self.rules == stored().rules)
     }
+
+    /// Confluent's rule: a part that was not submitted must be absent. Only `confluent:version` may be missing on one
+    /// side, and if it was submitted, it must name the stored version.
+    pub fn are_exactly_in(&self, stored: &Content, names_its_version: bool) -> bool {
+        let stored = stored.fingerprints.get_or_init(|| Fingerprints::of(stored));
+        let or_empty = |metadata: Option<[u8; 16]>| metadata.unwrap_or_else(|| METADATA.fingerprint("{}"));
+        let has_metadata = match (self.unversioned_metadata, stored.unversioned_metadata) {
+            (None, Some(unversioned)) => or_empty(self.metadata) == unversioned,
+            (Some(unversioned), None) => names_its_version && or_empty(stored.metadata) == unversioned,
+            _ => self.metadata == stored.metadata,
+        };
+        has_metadata && self.rules == stored.rules
+    }
 }
 
 impl Shape {
@@ -187,7 +200,7 @@ fn is_empty(value: &Value) -> bool {
     value.as_array().is_some_and(Vec::is_empty) || value.as_object().is_some_and(Map::is_empty)
 }
 
-fn java_order(one: &str, other: &str) -> Ordering {
+pub fn java_order(one: &str, other: &str) -> Ordering {
     one.encode_utf16().cmp(other.encode_utf16())
 }
 

@@ -37,7 +37,7 @@ pub fn delete_subject(state: &State, subject: &str, is_permanent: bool) -> Resul
 }
 
 pub fn delete_version(state: &State, subject: &str, version: Version, is_permanent: bool) -> Result<Decision> {
-    let (version, stored) = state.find(subject, version, is_permanent || version != Version::Latest)?;
+    let (version, stored) = state.find(subject, version, true)?;
     state.check_writable(Some(subject))?;
     let rejected =
         |code: Code, why: &str| Err(code.says(format!("Version {version} of the subject '{subject}' {why}")));

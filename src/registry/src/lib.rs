@@ -20,6 +20,7 @@ mod configured_metadata;
 mod content;
 mod contract;
 mod deletion;
+mod encrypted;
 pub mod errors;
 pub mod legacy;
 mod lookup;

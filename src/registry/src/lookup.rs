@@ -2,6 +2,8 @@
 //!
 //! The search is by text first, and only then by meaning. So a version is always found by its own text, even if another
 //! registry has stored it and Ottla cannot parse it.
+//!
+//! Strict mode finds only what Confluent's registry finds.
 
 use crate::content::{AVRO, Content, Reference};
 use crate::contract::Fingerprints;
@@ -10,20 +12,46 @@ use crate::names;
 use crate::parsed::{Parsed, referenced};
 use crate::records::Stored;
 use crate::state::State;
+use crate::version_property;
+use ottla_base::strict::{Leniency, Strictness};
 use ottla_base::work_memory::Denied;
 use ottla_schema::Work;
 
 type Found<'a> = Option<(i32, &'a Stored)>;
 
+/// A submitted schema, for a search by meaning.
+#[derive(Clone, Copy, Debug)]
+pub struct Sought<'a> {
+    /// The stored form of `parsed`, which may be normalized.
+    pub content: &'a Content,
+    pub parsed: &'a Parsed,
+    /// See [`Parsed::may_find_ambiguous`]. It depends on the form in which the schema was sent.
+    pub may_find_ambiguous: bool,
+    pub strictness: Strictness,
+}
+
+/// The hashes by which a stored version matches.
+struct Hashes {
+    identities: [[u8; 16]; 2],
+    /// In strict mode, the version must also have one of these as its [`Parsed::identity_as_confluent`].
+    as_confluent: Option<[[u8; 16]; 2]>,
+}
+
 /// Finds `sent` by its text, without parsing. `versions` has the newest first.
-pub fn by_text<'a>(sent: &Content, versions: impl Iterator<Item = (i32, &'a Stored)>) -> Found<'a> {
-    let is_match = matcher(sent);
+pub fn by_text<'a>(
+    sent: &Content,
+    strictness: Strictness,
+    versions: impl Iterator<Item = (i32, &'a Stored)>,
+) -> Found<'a> {
+    let is_match = matcher(sent, strictness);
     let mut newest = None;
     for (version, stored) in versions {
         let content = &*stored.content;
-        if content.text == sent.text && has_same_references(content, sent) && is_match(content) {
+        if content.text == sent.text && has_same_references(content, sent) && is_match(version, content) {
             // Earlier releases created a new version if metadata or rules were only spelled differently.
-            let has_same_spelling = |own: &Option<String>, other: &Option<String>| own.is_none() || own == other;
+            let has_same_spelling = |own: &Option<String>, other: &Option<String>| {
+                own == other || own.is_none() && strictness.allows(Leniency::RegistryLookup)
+            };
             if has_same_spelling(&sent.metadata, &content.metadata) && has_same_spelling(&sent.rules, &content.rules) {
                 return Some((version, stored));
             }
@@ -33,23 +61,20 @@ pub fn by_text<'a>(sent: &Content, versions: impl Iterator<Item = (i32, &'a Stor
     newest
 }
 
-/// Finds a schema that is stored in another layout. `own` is `parsed` in its stored form, which may be normalized.
+/// Finds a schema that is stored in another layout.
 pub fn by_meaning<'a>(
     state: &State,
-    own: &Content,
-    parsed: &Parsed,
+    sought: Sought<'_>,
     versions: impl Iterator<Item = (i32, &'a Stored)>,
     work: &mut Work,
 ) -> Result<Found<'a>> {
-    let is_match = matcher(own);
-    let mut alike = versions.filter(|(_, stored)| is_match(&stored.content)).peekable();
+    let own = sought.content;
+    let is_match = matcher(own, sought.strictness);
+    let mut alike = versions.filter(|(version, stored)| is_match(*version, &stored.content)).peekable();
     if alike.peek().is_none() {
         return Ok(None);
     }
-    let mut hashes = vec![parsed.identity().hash];
-    if own.text != parsed.stored(false) {
-        hashes.push(Parsed::of(own, state, &mut Work::default())?.identity().hash);
-    }
+    let hashes = Hashes::of(state, sought)?;
     for (version, stored) in alike {
         let content = &*stored.content;
         if content.identity.get().is_none() {
@@ -65,14 +90,33 @@ pub fn by_meaning<'a>(
             };
             content.identity.get_or_init(|| parsed.map(|it| it.identity()));
         }
-        if let Some(Some(identity)) = content.identity.get()
-            && hashes.contains(&identity.hash)
-            && (!identity.is_ambiguous || parsed.may_find_ambiguous())
-        {
-            return Ok(Some((version, stored)));
+        let Some(Some(identity)) = content.identity.get() else { continue };
+        // Equal texts have different identities if only one has the references that declare its options.
+        let is_same = content.text == own.text || hashes.identities.contains(&identity.hash);
+        if !is_same || identity.is_ambiguous && !sought.may_find_ambiguous {
+            continue;
+        }
+        match hashes.as_confluent {
+            Some(all) if !all.contains(&Parsed::of(content, state, work)?.identity_as_confluent(&content.text)?) => {}
+            _ => return Ok(Some((version, stored))),
         }
     }
     Ok(None)
+}
+
+impl Hashes {
+    fn of(state: &State, Sought { content, parsed, strictness, .. }: Sought<'_>) -> Result<Hashes> {
+        let is_changed = content.text != parsed.stored(false);
+        let reparsed = is_changed.then(|| Parsed::of(content, state, &mut Work::default())).transpose()?;
+        let stored = reparsed.as_ref().unwrap_or(parsed);
+        let identities = [parsed.identity().hash, stored.identity().hash];
+        if strictness.allows(Leniency::RegistryLookup) {
+            return Ok(Hashes { identities, as_confluent: None });
+        }
+        // A seed is not strict, so it stores Confluent's text in the default layout.
+        let seeded = stored.identity_as_confluent(&stored.stored(false))?;
+        Ok(Hashes { identities, as_confluent: Some([stored.identity_as_confluent(&content.text)?, seeded]) })
+    }
 }
 
 /// Whether two such schemas fit into the smallest memory budget.
@@ -82,14 +126,21 @@ fn is_small(content: &Content, state: &State) -> bool {
         .is_ok_and(|all| content.text.len() + all.iter().map(|it| it.text.len()).sum::<usize>() <= BYTES_MAX)
 }
 
-/// Returns a predicate that compares everything but the text.
-fn matcher(sent: &Content) -> impl Fn(&Content) -> bool {
+/// Returns a predicate for a version and its content, which compares everything but the text.
+fn matcher(sent: &Content, strictness: Strictness) -> impl Fn(i32, &Content) -> bool {
     let fingerprints = Fingerprints::of(sent);
-    move |stored| {
-        // An Avro schema may be submitted with its references inlined.
+    let named_version = version_property::number(sent);
+    // An Avro schema may be submitted with its references inlined. Confluent lets every type omit its references.
+    let ignores_references =
+        sent.references.is_empty() && (sent.schema_type == AVRO || !strictness.allows(Leniency::RegistryLookup));
+    move |version, stored| {
         stored.schema_type == sent.schema_type
-            && (has_same_references(stored, sent) || sent.schema_type == AVRO && sent.references.is_empty())
-            && fingerprints.are_found_in(stored)
+            && (ignores_references || has_same_references(stored, sent))
+            && if strictness.allows(Leniency::RegistryLookup) {
+                fingerprints.are_found_in(stored)
+            } else {
+                fingerprints.are_exactly_in(stored, named_version == Some(version))
+            }
     }
 }
 

@@ -8,7 +8,7 @@ use crate::records::{Record, Stored};
 use crate::request::{Aspect, Request, Route};
 use crate::settings::CompatibilityLevel;
 use crate::state::State;
-use crate::{TOPIC, compatibility, configuration, deletion, reads, register, retired, search};
+use crate::{TOPIC, compatibility, configuration, deletion, encrypted, reads, register, retired, search};
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::entries::Entries;
 use ottla_coordinator::runtime::{Cx, Replay, ReplayEnv, RequestToken, STEPS_LARGE, StateMachine, WriteFailure};
@@ -36,6 +36,7 @@ pub struct Registry {
     state: State,
     /// How many records could not be read, and the offset of the first.
     unreadable: Option<(u64, i64)>,
+    is_loaded: bool,
     high_watermark: i64,
     /// The offset of the record that assigned each uncommitted id, by context and id.
     uncommitted_ids: BTreeMap<(String, i32), i64>,
@@ -58,7 +59,14 @@ impl Registry {
     pub fn new(config: RegistryConfig) -> Registry {
         let mut state = State::default();
         state.default_level = config.default_level;
-        Registry { config, state, unreadable: None, high_watermark: 0, uncommitted_ids: BTreeMap::new() }
+        Registry {
+            config,
+            state,
+            unreadable: None,
+            is_loaded: false,
+            high_watermark: 0,
+            uncommitted_ids: BTreeMap::new(),
+        }
     }
 
     /// Supplies the cluster metadata, which holds the schemas that a reset of the test controls has removed.
@@ -132,7 +140,7 @@ impl Registry {
 
     fn route(&self, request: &Request) -> Result<Decision> {
         let state = &self.state;
-        let Parameters { permanent, default_to_global, .. } = request.parameters;
+        let Parameters { permanent, default_to_global, strictness, .. } = request.parameters;
         let unaliased = |subject: &str| state.unaliased(subject);
         let response = |value: Result<Value>| value.map(Decision::response);
         match request.route.clone() {
@@ -164,9 +172,9 @@ impl Registry {
             Route::Delete(subject, Some(version)) => {
                 deletion::delete_version(state, &unaliased(&subject), version, permanent)
             }
-            Route::Config(subject) => response(configuration::config(state, &subject, default_to_global)),
+            Route::Config(subject) => response(configuration::config(state, &subject, default_to_global, strictness)),
             Route::SetConfig(subject) => configuration::set_config(state, request, subject),
-            Route::DeleteConfig(subject) => configuration::delete_config(state, subject),
+            Route::DeleteConfig(subject) => configuration::delete_config(state, subject, strictness),
             Route::Mode(subject) => response(configuration::mode(state, &subject, default_to_global)),
             Route::SetMode(subject) => configuration::set_mode(state, request, subject),
             Route::DeleteMode(subject) => configuration::delete_mode(state, request, subject),
@@ -209,6 +217,9 @@ impl StateMachine for Registry {
     }
 
     fn replay(&mut self, offset: i64, _: i64, record: Record, _: &mut ReplayEnv<'_, Self>) {
+        if self.is_loaded {
+            encrypted::warn_of_record(&self.state, &record);
+        }
         match &record {
             Record::Unreadable { .. } => self.unreadable.get_or_insert((0, offset)).0 += 1,
             Record::Schema { stored: Some(Stored { id, content, .. }), .. }
@@ -222,6 +233,8 @@ impl StateMachine for Registry {
     }
 
     fn on_loaded(&mut self, _: &mut Cx<'_, Self>) {
+        self.is_loaded = true;
+        encrypted::warn_of_all(&self.state);
         if let Some((count, offset)) = self.unreadable {
             tracing::warn!(
                 "Skipped {count} record(s) of {TOPIC} that are not in the schema registry's format, the first at \

@@ -6,6 +6,7 @@ use crate::names;
 use crate::state::State;
 use ottla_base::strict::{Leniency, Strictness};
 use ottla_base::work_memory::{self, Denied};
+use ottla_schema::protobuf::confluent::Normalization;
 use ottla_schema::{
     DecodedText, Difference, Extent, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work, avro, json, protobuf,
 };
@@ -80,6 +81,28 @@ impl Parsed {
             }
             _ => Ok(self),
         }
+    }
+
+    /// Returns the text that strict mode stores for a valid Protobuf schema.
+    pub(crate) fn protobuf_as_confluent(
+        content: &Content,
+        state: &State,
+        normalization: Normalization,
+    ) -> Result<String> {
+        let references = referenced(content, state)?;
+        let print = || protobuf::confluent::stored(&content.text, &references, normalization);
+        work_memory::for_request(print).map_err(without_memory)?.map_err(invalid)
+    }
+
+    /// Returns a hash that is equal for two stored texts if Confluent's registry takes them for the same schema. `text`
+    /// is a stored form of this schema.
+    pub(crate) fn identity_as_confluent(&self, text: &str) -> Result<[u8; 16]> {
+        let print = || match self {
+            Parsed::Avro(schema) => schema.identity_as_confluent(),
+            Parsed::Protobuf(_) => protobuf::confluent::identity(text),
+            Parsed::Json(schema) => Ok(schema.identity()),
+        };
+        Ok(hash(&work_memory::for_request(print).map_err(without_memory)?.map_err(invalid)?))
     }
 
     /// Runs the checks that only new versions must pass.

@@ -123,7 +123,9 @@ pub fn versions(state: &State, request: &Request, subject: &str) -> Result<Reply
 
 pub fn version(state: &State, request: &Request, subject: &str, version: Version, aspect: Aspect) -> Result<Reply> {
     let parameters = &request.parameters;
-    let Found { subject, version, stored } = search::by_version(state, subject, version, parameters.deleted)?;
+    // On this route, Confluent counts a soft-deleted subject as present, and so reports a missing version.
+    let with_deleted = parameters.deleted || (version, aspect) == (Version::Latest, Aspect::ReferencedBy);
+    let Found { subject, version, stored } = search::by_version(state, subject, version, with_deleted)?;
     match aspect {
         Aspect::Text => text_reply(state, request, &stored.content),
         Aspect::ReferencedBy => {

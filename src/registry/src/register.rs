@@ -2,9 +2,10 @@
 
 use crate::compatibility;
 use crate::configured_metadata::ConfiguredMetadata;
-use crate::content::{Content, as_i32};
+use crate::content::{Content, Reference, as_i32};
+use crate::contract::java_order;
 use crate::errors::{Code, Result, no_subject};
-use crate::lookup;
+use crate::lookup::{self, Sought};
 use crate::machine::Decision;
 use crate::names::{self, DEFAULT};
 use crate::parsed::{Parsed, invalid};
@@ -16,9 +17,11 @@ use crate::search;
 use crate::settings::IMPORT;
 use crate::state::State;
 use crate::version_property;
-use ottla_base::strict::Leniency;
+use ottla_base::strict::{Leniency, Strictness};
+use ottla_schema::protobuf::confluent::Normalization;
 use ottla_schema::{TEXT_BYTES_MAX, Work};
 use serde_json::{Map, Value, json};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// These fields are rejected, because Confluent's server would act on them. Unknown fields are ignored by both.
@@ -35,14 +38,7 @@ pub struct SchemaRequest {
     normalization: Normalization,
     id: Option<i32>,
     version: Option<Version>,
-}
-
-/// The source of a request for normalization. A client that asks for it may count Protobuf's messages differently.
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum Normalization {
-    None,
-    BySetting,
-    ByClient,
+    strictness: Strictness,
 }
 
 enum Lookup<'a> {
@@ -56,6 +52,9 @@ pub struct SubmittedSchema {
     pub content: Content,
     pub parsed: Parsed,
     pub work: Work,
+    pub strictness: Strictness,
+    /// See [`Parsed::may_find_ambiguous`].
+    may_find_ambiguous: bool,
     /// The id that an import asks for.
     id: Option<i32>,
     /// `Latest` asks for a new version unless the latest one has the schema.
@@ -66,9 +65,8 @@ impl SchemaRequest {
     /// Reads the request's body. With `with_deleted`, references may name soft-deleted versions.
     pub fn of(state: &State, request: &Request, subject: &str, with_deleted: bool) -> Result<SchemaRequest> {
         let body = request.body_without(&UNSUPPORTED)?;
-        if !request.parameters.strictness.allows(Leniency::RegistryApi)
-            && body.get("schemaType").is_some_and(|name| name == "")
-        {
+        let strictness = request.parameters.strictness;
+        if !strictness.allows(Leniency::RegistryApi) && body.get("schemaType").is_some_and(|name| name == "") {
             return Err(invalid("schemaType is empty, but must be AVRO, PROTOBUF, JSON or absent (--strict)"));
         }
         let types = "schema and schemaType must be strings, references a list of {name, subject, version}, metadata and ruleSet objects";
@@ -88,45 +86,64 @@ impl SchemaRequest {
             reference.subject = names::target(&content.context, &reference.subject)?;
             let version = if reference.version == -1 { Version::Latest } else { Version::Number(reference.version) };
             let target = names::within(&content.context, &reference.subject);
-            let found = state.find(&target, version, with_deleted && version != Version::Latest);
+            let found = state.find(&target, version, with_deleted);
             let missing = |why: crate::errors::Error| {
                 invalid(format!("the reference {:?} to the subject {target:?}: {}", reference.name, why.message))
             };
             reference.version = found.map_err(missing)?.0;
         }
-        let normalization = match state.setting(subject, "normalize") {
+        let normalization = match state.settings(Some(subject), strictness).get("normalize") {
             _ if request.parameters.normalize => Normalization::ByClient,
             Some(Value::Bool(true)) => Normalization::BySetting,
             _ => Normalization::None,
         };
+        let id = positive(&body, "id")?;
         if normalization != Normalization::None {
-            content.references.sort();
-            content.references.dedup();
+            let by_name = sorted_by_name(&content.references);
+            // An import that an earlier release has stored must remain the same schema when it is repeated.
+            let imported = id.and_then(|id| state.of_id(&content.context, id).next());
+            let is_stored_by_name = imported.is_some_and(|(_, it)| it.content.references == by_name);
+            content.references = if is_stored_by_name { by_name } else { sorted_by_subject(&content.references) };
         }
         let version = match body.get("version").and_then(as_i32) {
             Some(-1) => Some(Version::Latest),
             _ => positive(&body, "version")?.map(Version::Number),
         };
-        Ok(SchemaRequest { content, normalization, id: positive(&body, "id")?, version })
+        Ok(SchemaRequest { content, normalization, id, version, strictness })
     }
 
     pub fn parse(self, state: &State) -> Result<SubmittedSchema> {
-        let SchemaRequest { mut content, normalization, id, version } = self;
+        let SchemaRequest { mut content, normalization, id, version, strictness } = self;
         let mut work = Work::default();
         let mut parsed = Parsed::of(&content, state, &mut work)?;
         if normalization == Normalization::ByClient {
             parsed = parsed.for_normalizing_client(&content, state, &mut work)?;
         }
-        content.text = parsed.stored(normalization != Normalization::None);
+        let may_find_ambiguous = parsed.may_find_ambiguous();
+        if !strictness.allows(Leniency::RegistryLookup) && matches!(parsed, Parsed::Protobuf(_)) {
+            drop(parsed);
+            content.text = Parsed::protobuf_as_confluent(&content, state, normalization)?;
+            parsed = Parsed::of(&content, state, &mut work)?;
+        } else {
+            content.text = parsed.stored(normalization != Normalization::None);
+        }
         check_size(&content)?;
-        Ok(SubmittedSchema { content, parsed, work, id, version })
+        Ok(SubmittedSchema { content, parsed, work, strictness, may_find_ambiguous, id, version })
+    }
+
+    fn configured_metadata(&self, state: &State, subject: &str) -> Option<ConfiguredMetadata> {
+        ConfiguredMetadata::of(&state.settings(Some(subject), self.strictness))
     }
 
     /// Looks for the version that makes a registration unnecessary. A version without the configured metadata counts
     /// only if the subject is read-only. A schema that is missing is returned with that metadata.
     fn find_registered<'a>(mut self, state: &'a State, subject: &str) -> Result<Lookup<'a>> {
-        if let Some(configured) = ConfiguredMetadata::of(state, subject).filter(|_| state.mode(Some(subject)) != IMPORT)
-        {
+        if state.mode(Some(subject)) == IMPORT {
+            return self.find_in(state, subject, false);
+        } else if !self.strictness.allows(Leniency::RegistryLookup) {
+            return self.find_registered_as_confluent(state, subject);
+        }
+        if let Some(configured) = self.configured_metadata(state, subject) {
             let is_read_only = state.check_writable(Some(subject)).is_err();
             if let Lookup::Found(version, stored) = self.clone().find_in(state, subject, false)? {
                 if is_read_only || configured.is_applied_to(&stored.content) {
@@ -146,10 +163,49 @@ impl SchemaRequest {
         self.find_in(state, subject, false)
     }
 
+    /// Confluent looks for the schema as it was sent, unless metadata is configured. Then it begins the registration,
+    /// and looks for the completed schema. By then, it has set `confluent:version` to a version that does not exist.
+    fn find_registered_as_confluent<'a>(self, state: &'a State, subject: &str) -> Result<Lookup<'a>> {
+        let Some(completed) = self.completed(state, subject)? else { return self.find_in(state, subject, false) };
+        if self.configured_metadata(state, subject).is_none()
+            && let found @ Lookup::Found(..) = self.find_in(state, subject, false)?
+        {
+            return Ok(found);
+        }
+        let is_versioned = completed.version.is_some() || version_property::is_set(&completed.content);
+        if is_versioned || state.check_writable(Some(subject)).is_err() {
+            return Ok(Lookup::Missing(Box::new(completed.parse(state)?)));
+        }
+        completed.find_in(state, subject, false)
+    }
+
+    /// Adds the metadata and rules that a new version would get. Returns `None` if there is nothing to add.
+    fn completed(&self, state: &State, subject: &str) -> Result<Option<SchemaRequest>> {
+        let mut completed = self.clone();
+        inherit(&mut completed.content, state, subject);
+        if let Some(configured) = self.configured_metadata(state, subject) {
+            completed.content.metadata = Some(configured.apply(completed.content.metadata.as_deref())?);
+        } else if completed.content == self.content {
+            return Ok(None);
+        }
+        Ok(Some(completed))
+    }
+
+    /// Confluent's lookup: it looks for the schema as it was sent, and then for the completed one.
+    fn find_sent_or_completed<'a>(self, state: &'a State, subject: &str, with_deleted: bool) -> Result<Lookup<'a>> {
+        let Some(completed) = self.completed(state, subject)? else {
+            return self.find_in(state, subject, with_deleted);
+        };
+        if let found @ Lookup::Found(..) = self.find_in(state, subject, with_deleted)? {
+            return Ok(found);
+        }
+        completed.find_in(state, subject, with_deleted)
+    }
+
     /// Looks for the schema with the metadata that a registration would have stored, and then as it was sent.
     fn find_merged_or_sent<'a>(self, state: &'a State, subject: &str, with_deleted: bool) -> Result<Lookup<'a>> {
         if let Some(sent) = &self.content.metadata
-            && let Some(Ok(metadata)) = ConfiguredMetadata::of(state, subject).map(|it| it.apply(Some(sent)))
+            && let Some(Ok(metadata)) = self.configured_metadata(state, subject).map(|it| it.apply(Some(sent)))
         {
             let mut merged = self.clone();
             merged.content.metadata = Some(metadata);
@@ -168,14 +224,32 @@ impl SchemaRequest {
     }
 
     /// Like `find_in`, but considers only the versions above `after`.
+    ///
+    /// Earlier releases sorted normalized references by name. That order is tried first, so that a client keeps its id.
     fn find_after<'a>(self, state: &'a State, subject: &str, with_deleted: bool, after: i32) -> Result<Lookup<'a>> {
-        let id = self.id;
+        if self.normalization != Normalization::None {
+            let references = sorted_by_name(&self.content.references);
+            if references != self.content.references {
+                let mut by_name = self.clone();
+                by_name.content.references = references;
+                if let found @ Lookup::Found(..) = by_name.find_in_order(state, subject, with_deleted, after)? {
+                    return Ok(found);
+                }
+            }
+        }
+        self.find_in_order(state, subject, with_deleted, after)
+    }
+
+    /// Like `find_after`, for the references in their present order.
+    fn find_in_order<'a>(self, state: &'a State, subject: &str, with_deleted: bool, after: i32) -> Result<Lookup<'a>> {
+        let SchemaRequest { id, strictness, .. } = self;
         let asked = self.version.map(|asked| state.find(subject, asked, false).ok().map(|(version, _)| version));
         let is_asked = |(version, stored): &(i32, &Stored)| {
             *version > after && id.is_none_or(|id| id == stored.id) && asked.is_none_or(|it| it == Some(*version))
         };
         let versions = || state.versions(subject, with_deleted).rev().filter(is_asked);
-        let as_sent = lookup::by_text(&self.content, versions()).map(|(version, it)| Lookup::Found(version, it));
+        let as_sent =
+            lookup::by_text(&self.content, strictness, versions()).map(|(version, it)| Lookup::Found(version, it));
         let mut submitted = match as_sent {
             Some(found) if self.normalization == Normalization::None => return Ok(found),
             _ => match self.parse(state) {
@@ -183,8 +257,11 @@ impl SchemaRequest {
                 Err(error) => return as_sent.ok_or(error),
             },
         };
-        let found = match lookup::by_text(&submitted.content, versions()) {
-            None => lookup::by_meaning(state, &submitted.content, &submitted.parsed, versions(), &mut submitted.work)?,
+        let SubmittedSchema { ref content, ref parsed, may_find_ambiguous, ref mut work, .. } = submitted;
+        let found = match lookup::by_text(content, strictness, versions()) {
+            None => {
+                lookup::by_meaning(state, Sought { content, parsed, may_find_ambiguous, strictness }, versions(), work)?
+            }
             found => found,
         };
         Ok(found.map_or_else(|| Lookup::Missing(Box::new(submitted)), |(version, it)| Lookup::Found(version, it)))
@@ -198,14 +275,30 @@ impl SubmittedSchema {
         if is_stored { Ok(()) } else { self.parsed.check_new(request.parameters.strictness) }
     }
 
-    /// Takes the metadata and the rule set from the latest version, where the client has sent none.
     pub fn inherit(&mut self, state: &State, subject: &str) {
-        if let Some((_, latest)) = state.versions(subject, false).next_back() {
-            let Content { metadata, rules, .. } = &mut self.content;
-            *metadata = metadata.take().or_else(|| latest.content.metadata.clone());
-            *rules = rules.take().or_else(|| latest.content.rules.clone());
-        }
+        inherit(&mut self.content, state, subject);
     }
+}
+
+/// Takes the metadata and the rule set from the latest version, where the client has sent none.
+fn inherit(Content { metadata, rules, .. }: &mut Content, state: &State, subject: &str) {
+    if let Some((_, latest)) = state.versions(subject, false).next_back() {
+        *metadata = metadata.take().or_else(|| latest.content.metadata.clone());
+        *rules = rules.take().or_else(|| latest.content.rules.clone());
+    }
+}
+
+/// Normalizes references as Confluent does. Those to the same version keep their order.
+fn sorted_by_subject(references: &[Reference]) -> Vec<Reference> {
+    let mut seen = BTreeSet::new();
+    let mut sorted = Vec::from_iter(references.iter().filter(|reference| seen.insert(*reference)).cloned());
+    sorted.sort_by(|one, other| java_order(&one.subject, &other.subject).then(one.version.cmp(&other.version)));
+    sorted
+}
+
+/// Normalizes references as earlier releases did.
+fn sorted_by_name(references: &[Reference]) -> Vec<Reference> {
+    BTreeSet::from_iter(references).into_iter().cloned().collect()
 }
 
 fn check_size(content: &Content) -> Result<()> {
@@ -228,8 +321,26 @@ fn positive(body: &Map<String, Value>, name: &str) -> Result<Option<i32>> {
     Ok(body.get(name).map(read).transpose()?.filter(|number| *number > 0))
 }
 
-/// Looks in the subject, and then in the subjects of the same name in other contexts.
+/// Handles a lookup. If only strict mode hides the schema, the error says so.
 pub fn look_up(state: &State, request: &Request, subject: &str) -> Result<Value> {
+    look_up_in_contexts(state, request, subject).map_err(|error| {
+        if error.code != Code::SchemaNotFound || request.parameters.strictness.allows(Leniency::RegistryLookup) {
+            return error;
+        }
+        let mut lenient = request.clone();
+        lenient.parameters.strictness = Strictness::default();
+        let Ok(found) = look_up_in_contexts(state, &lenient, subject) else { return error };
+        error.code.says(format!(
+            "{}. Version {} is the same schema, but Confluent's registry does not find it, because it is written \
+             differently or has other metadata or rules (--strict). Register and look up the schema with \
+             normalize=true (normalize.schemas=true in a serializer), or register exactly what the client sends",
+            error.message, found["version"]
+        ))
+    })
+}
+
+/// Looks in the subject, and then in the subjects of the same name in other contexts.
+fn look_up_in_contexts(state: &State, request: &Request, subject: &str) -> Result<Value> {
     let with_deleted = request.parameters.deleted;
     let subjects = std::iter::once(subject.to_owned()).chain(search::in_other_contexts(state, subject));
     let mut first_error = None;
@@ -238,8 +349,14 @@ pub fn look_up(state: &State, request: &Request, subject: &str) -> Result<Value>
         if steps > Work::STEPS_MAX {
             return Err(Code::TooLarge.says("Too many contexts have a subject of this name: name the context"));
         }
-        let find =
-            |sent| SchemaRequest { id: None, version: None, ..sent }.find_merged_or_sent(state, &subject, with_deleted);
+        let find = |sent| {
+            let sent = SchemaRequest { id: None, version: None, ..sent };
+            if sent.strictness.allows(Leniency::RegistryLookup) {
+                sent.find_merged_or_sent(state, &subject, with_deleted)
+            } else {
+                sent.find_sent_or_completed(state, &subject, with_deleted)
+            }
+        };
         let error = match SchemaRequest::of(state, request, &subject, true).and_then(find) {
             Ok(Lookup::Found(version, stored)) => return version_json(state, request, &subject, version, stored),
             Ok(Lookup::Missing(submitted)) => {

@@ -3,7 +3,8 @@
 use crate::errors::{Code, Result};
 use crate::names::{self, DEFAULT, GLOBAL};
 use crate::state::State;
-use serde_json::Value;
+use ottla_base::strict::{Leniency, Strictness};
+use serde_json::{Map, Value};
 
 /// The field name of the compatibility level in a record and in a GET response.
 pub(crate) const LEVEL: &str = "compatibilityLevel";
@@ -61,14 +62,37 @@ pub(crate) fn scopes(scope: Option<&str>) -> [Option<String>; 3] {
     [scope, context, Some(GLOBAL)].map(|scope| scope.map(str::to_owned))
 }
 
-impl State {
-    pub fn setting(&self, subject: &str, name: &str) -> Option<&Value> {
-        scopes(Some(subject)).iter().find_map(|scope| self.configs.get(scope)?.get(name))
+/// The settings that apply to a subject or a context.
+#[derive(Debug)]
+pub(crate) struct Settings<'a> {
+    /// The stored configurations, the narrowest first.
+    configs: Vec<&'a Map<String, Value>>,
+    default_level: CompatibilityLevel,
+}
+
+impl<'a> Settings<'a> {
+    pub fn get(&self, name: &str) -> Option<&'a Value> {
+        self.configs.iter().find_map(|config| config.get(name))
     }
 
-    pub fn level(&self, subject: &str) -> CompatibilityLevel {
-        let stored = self.setting(subject, LEVEL).and_then(|level| CompatibilityLevel::parse(level.as_str()?).ok());
+    pub fn level(&self) -> CompatibilityLevel {
+        let stored = self.get(LEVEL).and_then(|level| CompatibilityLevel::parse(level.as_str()?).ok());
         stored.unwrap_or(self.default_level)
+    }
+
+    /// Returns every setting with the value that applies.
+    pub fn merged(&self) -> Map<String, Value> {
+        self.configs.iter().rev().flat_map(|config| Map::clone(config)).collect()
+    }
+}
+
+impl State {
+    /// Returns the settings of a subject or a context. By default, each setting falls back to the wider scopes. Strict
+    /// mode takes only the narrowest configuration that exists, as Confluent does.
+    pub(crate) fn settings(&self, scope: Option<&str>, strictness: Strictness) -> Settings<'_> {
+        let count = if strictness.allows(Leniency::RegistryConfig) { usize::MAX } else { 1 };
+        let configs = scopes(scope).iter().filter_map(|scope| self.configs.get(scope)).take(count).collect();
+        Settings { configs, default_level: self.default_level }
     }
 
     /// Returns the subject that this name is an alias for, or else the name itself.

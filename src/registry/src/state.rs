@@ -193,10 +193,11 @@ impl State {
         self.subjects.get(subject)?.get(&version)
     }
 
+    /// Finds a version. As in Confluent, `Latest` is never a soft-deleted one, even `with_deleted`.
     pub fn find(&self, subject: &str, version: Version, with_deleted: bool) -> Result<(i32, &Stored)> {
-        let latest = self.versions(subject, with_deleted).next_back().ok_or_else(|| no_subject(subject))?;
+        self.versions(subject, with_deleted).next_back().ok_or_else(|| no_subject(subject))?;
         match version {
-            Version::Latest => Ok(latest),
+            Version::Latest => self.versions(subject, false).next_back().ok_or_else(|| no_version(-1)),
             Version::Number(number) => {
                 let found = self.at(subject, number).filter(|stored| with_deleted || !stored.is_deleted);
                 Ok((number, found.ok_or_else(|| no_version(number))?))

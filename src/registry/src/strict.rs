@@ -1,7 +1,7 @@
 //! Strict mode at the registry's port: the headers and routes that Confluent's server rejects.
 //!
 //! The remaining checks need the registry's state, so the port marks the call with a query parameter for the leader of
-//! `_schemas`. A node's own calls, such as those of a seed, do not pass the port and are never strict.
+//! `_schemas`. A node's own calls, such as those of a seed, do not pass the port, so they are not strict.
 
 use crate::call::{Call, Reply};
 use crate::errors::{Code, Result};
@@ -35,11 +35,16 @@ pub fn admit<'a>(call: &mut Call, strictness: Strictness, header: impl Fn(&str) 
     if !strictness.allows(Leniency::RegistryMediaTypes) {
         check_media_types(&call.method, header("content-type"), header("accept"))?;
     }
-    if strictness.is_strict() {
-        let separator = if call.target.contains('?') { '&' } else { '?' };
-        call.target = format!("{}{separator}{STRICT_MARK}", call.target);
-    }
+    mark(&mut call.target, strictness);
     Ok(())
+}
+
+/// Makes the leader handle the call with this `target` in strict mode, if that is on.
+pub fn mark(target: &mut String, strictness: Strictness) {
+    if strictness.is_strict() {
+        let separator = if target.contains('?') { "&" } else { "?" };
+        target.extend([separator, STRICT_MARK]);
+    }
 }
 
 fn check_route(route: &Route) -> Result<()> {

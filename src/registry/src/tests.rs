@@ -1,6 +1,8 @@
 //! Tests the registry on a simulated `_schemas`: leaders crash with unreplicated records, batches are split or
 //! rejected, and the log is compacted. The suite `schema-registry` checks the responses with real clients.
 
+mod confluent;
+
 use crate::call::{Call, Reply};
 use crate::machine::{Registry, RegistryConfig};
 use crate::names::context_of;

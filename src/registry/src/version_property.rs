@@ -3,7 +3,7 @@
 //! `"version":-1` makes an earlier schema the latest one again. The property gives that version an id of its own, as in
 //! Confluent, whose server knows only one version for each id and subject.
 
-use crate::content::Content;
+use crate::content::{Content, as_i32};
 use crate::state::State;
 use serde_json::{Map, Value};
 
@@ -11,9 +11,18 @@ const NAME: &str = "confluent:version";
 
 /// Sets the property of a new version if an older one has the same content, or if the metadata has the property.
 pub fn update(state: &State, subject: &str, version: i32, content: &mut Content) {
-    if content.property(NAME).is_some() || state.versions(subject, false).any(|(_, it)| *it.content == *content) {
+    if is_set(content) || state.versions(subject, false).any(|(_, it)| *it.content == *content) {
         content.metadata = Some(metadata_with(content, version.to_string().into()));
     }
+}
+
+pub fn is_set(content: &Content) -> bool {
+    content.property(NAME).is_some()
+}
+
+/// Returns the version that the property names.
+pub fn number(content: &Content) -> Option<i32> {
+    as_i32(&content.property(NAME)?)
 }
 
 /// Returns stored metadata without the property, as the registering client sent it.

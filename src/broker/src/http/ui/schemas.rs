@@ -41,7 +41,9 @@ async fn describe_version(node: &Arc<Node>, subject: &str, version: Option<i64>)
         Err(refusal) if refusal.status.is_client_error() => json!([]),
         versions => versions?,
     };
-    let mut config = get(node, format!("/config/{name}?defaultToGlobal=true")).await?;
+    let mut target = format!("/config/{name}?defaultToGlobal=true");
+    ottla_registry::strict::mark(&mut target, node.config.strictness());
+    let mut config = get(node, target).await?;
     Ok(json!({
         "subject": subject, "version": it["version"], "id": it["id"], "type": it["schemaType"],
         "schema": it["schema"].take(), "references": it.get("references").unwrap_or(&json!([])),
