@@ -7,6 +7,7 @@
 //! over Kafka's metadata logs. Version 4 adds those of [`damaged`] and [`controls`], and a cluster after `ottla recover-quorum`.
 //! Version 5 adds an accepted loss, the seed of [`copied`], and the checksums and entries of [`recovery`].
 //! Version 6 adds the entries of [`histories`], the directory of [`settings`], and a seed that detects its own truncation.
+//! [`lookups`] has archives of its own.
 //! [`peer`], [`brokers`] and [`replicas`] hold the bytes between nodes, and [`notes`] those of short-lived files.
 
 mod brokers;
@@ -14,6 +15,7 @@ mod controls;
 mod copied;
 mod damaged;
 mod histories;
+mod lookups;
 mod notes;
 mod peer;
 mod recovery;
