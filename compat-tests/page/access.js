@@ -130,4 +130,23 @@ module.exports = {
     // A topic that she may not describe is refused alike whether or not it exists.
     assert.equal((await call(ALICE, 'api/topic', { topic: 'absent' })).status, 403)
   },
+
+  async 'a user who may only read a topic produces its record again to a topic that the user may write'({ start, tab }) {
+    const broker = await secured(start)
+    const { admin } = await broker.topic('retries')
+    await admin.createAcls({ acl: [{
+      resourceType: Resource.TOPIC, resourceName: 'retries', operation: Operation.WRITE,
+      resourcePatternType: ResourcePatternTypes.LITERAL, principal: 'User:alice', host: '*', permissionType: AclPermissionTypes.ALLOW,
+    }] })
+    const { records } = await broker.member('check', 'retries')
+    tab.expected = /40[13]/
+    await tab.visit(broker.url, 'topics/open?record=0-0')
+    await logIn(tab, ...ALICE)
+    await tab.click('button', 'Produce again')
+    await tab.click('button', 'Produce')
+    await tab.sees('TOPIC_AUTHORIZATION_FAILED')
+    await tab.page.getByRole('combobox', { name: 'Topic' }).fill('retries')
+    await tab.click('button', 'Produce')
+    await eventually(() => assert.deepEqual(records.map(it => `${it.value}`), ['for all']))
+  },
 }

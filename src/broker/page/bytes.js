@@ -116,7 +116,7 @@ export function save(parts, file) {
 }
 
 /** @param {Uint8Array} bytes */
-const hex = (bytes) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
+export const hex = (bytes) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
 
 /** @param {Uint8Array} bytes @param {number} width bytes in a row */
 export function hexDump(bytes, width) {

@@ -15,6 +15,8 @@ let isWritable = false;
 /** @param {NodeInfo} node */
 export const noteNode = (node) => (isWritable = node.writes);
 
+export const allowsChanges = () => isWritable;
+
 /**
  * The buttons for those changes of a topic, a group or a subject that the user may make.
  * @param {AbortSignal} signal @param {{ topic: string } | { group: string } | { subject: string }} of

@@ -1,71 +1,98 @@
 // The form that writes one record: as text, as bytes, or by a schema. It may start from a record that exists.
 
 import { Failure, write } from "./api.js";
-import { asText, decode, preview } from "./bytes.js";
-import { actions, even, later, warning, wide } from "./changes.js";
+import { asText, decode, hex, preview } from "./bytes.js";
+import { allowsChanges, even, later, warning, wide } from "./changes.js";
 import { h, patch } from "./dom.js";
 import { field, form, input, numberInput, numberOf, select, toggle } from "./forms.js";
 import { pretty } from "./pretty.js";
+import { FRAMING_BYTES } from "./protobuf.js";
 import { digits, line } from "./text.js";
-import { drawer } from "./widgets.js";
+import { button, drawer, link } from "./widgets.js";
 
 const FORMATS = [["text", "Text"], ["hex", "Hex"]];
 const SCHEMA_FORMATS = [["schema", "By its schema"], ["subject", "By another subject"]];
 const TYPES = new Map([["AVRO", "Avro"], ["PROTOBUF", "Protobuf"], ["JSON", "JSON Schema"]]);
-/** A magic byte and an id. */
-const FRAMING_BYTES = 5;
+/** Where Spring, Kafka Connect, Kafka Streams and Quarkus note the topic that a dead letter came from. */
+const ORIGIN_HEADER = /^(kafka_(dlt-)?original-topic|__(connect|streams)\.errors\.topic|dead-letter-topic)$/;
 
 /**
- * Adds a button to the drawer of an open record.
+ * Adds a button to the drawer of an open record. It needs no permission on this topic: the record may go to another.
  * @param {HTMLDialogElement} dialog @param {string} topic @param {KafkaRecord} record
  */
 export function offerAgain(dialog, topic, record) {
-  if (record.marker || !dialog.open) return;
-  const shown = new AbortController();
-  dialog.addEventListener("close", () => shown.abort());
+  if (record.marker || !dialog.open || !allowsChanges()) return;
   const open = () => {
     dialog.addEventListener("close", () => openProducer(topic, () => {}, record));
     dialog.close();
   };
-  dialog.querySelector("h2")?.after(actions(shown.signal, { topic }, [["produce", "Produce again", open]]) ?? "");
+  dialog.querySelector("h2")?.after(h("div", { class: "actions" }, button("Produce again", open)));
 }
 
 /** @param {string} topic @param {() => unknown} written @param {KafkaRecord} [like] */
 export function openProducer(topic, written, like) {
-  drawer(["Produce to ", line(topic)], later(async () => {
+  drawer(like ? ["Produce a record of ", line(topic), " again"] : ["Produce to ", line(topic)], later(async () => {
     const parts = like ? [like.key, like.value, ...like.headers.map((it) => it.value)] : [];
     if (parts.some((it) => it && decode(it).length < it.size) || (like && like.header_count > like.headers.length)) {
       throw new Failure(413, "The page has only a part of this record, so it cannot produce it again.");
     }
-    const [key, value] = await Promise.all([editor(topic, "key", like?.key), editor(topic, "value", like?.value)]);
     const partition = numberInput({ placeholder: "by the key", value: like?.partition });
+    const destination = like && topicChooser(topic, like, partition);
+    const target = () => destination?.read() ?? topic;
+    const [key, value] = await Promise.all([editor(target, "key", like?.key), editor(target, "value", like?.value)]);
     const headers = headersEditor(like?.headers ?? []);
     const isTombstone = like?.value === null;
     const tombstone = toggle("Null value (tombstone)", isTombstone, (checked) => (value.text.disabled = checked));
     value.text.disabled = isTombstone;
     const submit = async () => {
-      const answer = await write("produce", { topic, partition: numberOf(partition), headers: headers.read(),
+      const to = target();
+      const answer = await write("produce", { topic: to, partition: numberOf(partition), headers: headers.read(),
         ...key.read(), ...(tombstone.box.checked ? {} : value.read()) });
       written();
-      return `Written to partition ${answer.partition} at offset ${digits(answer.offset)}.`;
+      const where = to !== topic && [" of ", link("topics", to, { record: `${answer.partition}-${answer.offset}` })];
+      return [`Written to partition ${answer.partition}`, where, ` at offset ${digits(answer.offset)}.`];
     };
     return even(form("Produce", submit, key.element, value.element, tombstone.element, headers.element,
-      field("Partition", partition)));
+      destination?.element, field("Partition", partition)));
   }));
 }
 
 /**
- * The key or the value. While it is as `original` was shown, it is written with the very bytes of that.
- * @param {string} topic @param {"key" | "value"} name @param {Bytes | null} [original]
+ * The topic to which a record is produced again. Its partition means nothing in another topic, so the key chooses one.
+ * @param {string} topic @param {KafkaRecord} record @param {HTMLInputElement} partition
  */
-async function editor(topic, name, original) {
+function topicChooser(topic, record, partition) {
+  const box = input({ required: true, value: topic, list: "original-topics" });
+  const read = () => box.value.trim();
+  let isPartitionTyped = false;
+  partition.oninput = () => (isPartitionTyped = true);
+  box.oninput = () => {
+    if (!isPartitionTyped) partition.value = read() === topic ? `${record.partition}` : "";
+  };
+  const origins = record.headers.filter((it) => ORIGIN_HEADER.test(it.name))
+    .map(({ value }) => value && asText(decode(value), value.size));
+  const options = [...new Set([topic, ...origins])].map((it) => it && h("option", { value: it }));
+  return { read, element: [field("Topic", box), h("datalist", { id: "original-topics" }, options)] };
+}
+
+/**
+ * The key or the value. While it is as `original` was shown, it is written with the very bytes of that.
+ * @param {() => string} target the topic that the form names @param {"key" | "value"} name
+ * @param {Bytes | null} [original]
+ */
+async function editor(target, name, original) {
+  const topic = target();
   const label = name === "key" ? "Key" : "Value";
   const bytes = original ? decode(original) : new Uint8Array();
   const id = original?.decoded === undefined ? undefined : original.schema_id;
   const like = base64(bytes.subarray(FRAMING_BYTES, 64));
   const find = async (/** @type {object} */ schema) =>
-    (await write("serializer", { topic, field: name, schema, like })).schema;
-  const own = await find({ id });
+    (await write("serializer", { topic: target(), field: name, schema, like })).schema;
+  const own = await find({ id }).catch((error) => {
+    // The user may be allowed to write the bytes to another topic.
+    if (error instanceof Failure && error.status === 403) return null;
+    throw error;
+  });
   const plain = asText(bytes, bytes.length);
   const first = own && (!original || id !== undefined) ? "schema" : plain === null ? "hex" : "text";
   const format = select([...SCHEMA_FORMATS.slice(own ? 0 : 1), ...FORMATS], first);
@@ -90,7 +117,8 @@ async function editor(topic, name, original) {
       `JSON, encoded as ${TYPES.get(shown.type) ?? shown.type} with schema ${shown.id}`,
       shown.subject !== null && [" (", line(shown.subject), ` v${shown.version})`], ". ",
       h("button", { type: "button", class: "link", onclick: example }, "Insert an example"),
-    ], own && !isBySchema && warning(`The ${name}s of this topic have a schema. Its consumers may fail on this one.`));
+    ], own && !isBySchema
+      && warning(`The ${name}s of `, line(topic), " have a schema. Its consumers may fail on this one."));
   };
   const choice = () => (format.value === "subject" ? { subject: subject.value.trim() } : { id });
   const choose = async (/** @type {string | undefined} */ named) => {
@@ -169,9 +197,6 @@ function header(text) {
 
 /** @param {Uint8Array} bytes */
 const base64 = (bytes) => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
-
-/** @param {Uint8Array} bytes */
-const hex = (bytes) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
 
 /** @param {string} text @param {string} name */
 function unhex(text, name) {

@@ -1,9 +1,11 @@
 // One record in full, in a drawer.
 
 import { ask, Failure } from "./api.js";
-import { asText, decode, hexDump, indented, isJson, numbers, preview, save } from "./bytes.js";
+import { asText, decode, hex, hexDump, indented, isJson, numbers, preview, save } from "./bytes.js";
+import { copyButton } from "./clipboard.js";
 import { h, patch } from "./dom.js";
 import { offerAgain } from "./produce.js";
+import { fieldsOf, lines } from "./protobuf.js";
 import { schemaLink } from "./schemas.js";
 import { absent, block, counted, digits, line, plain, size, time } from "./text.js";
 import { badge, button, drawer, empty, facts, footer, problem, state, table } from "./widgets.js";
@@ -69,10 +71,19 @@ function headersOf({ headers, header_count }, file) {
         { title: "Size", kind: "number", by: ([, it]) => it.value?.size ?? null, cell: ([at, { value }]) => (value?.size
           ? h("button", { class: "link", title: "Show the whole header", onclick: () => goTo(at) }, size(value.size))
           : absent()) },
+        { title: "", kind: "tight", cell: ([, { name, value }]) => (value?.size
+          ? copyButton(`Copy header ${plain(name)}`, decode(value).length === value.size && (() => asPreviewed(value)))
+          : null) },
       ]),
       header_count > headers.length && absent(`and ${counted(header_count - headers.length, "more header")}`)),
     below,
   ];
+}
+
+/** All of a header, in the format of its row. @param {Bytes} value */
+function asPreviewed(value) {
+  const bytes = decode(value);
+  return value.number?.digits ?? asText(bytes, value.size) ?? hex(bytes);
 }
 
 /** @param {KafkaRecord["headers"][number]} header */
@@ -91,12 +102,23 @@ function viewer(label, field, file, title = label) {
   const { decoded, decode_error, number, schema_id, schema_context } = field;
   const likely = number && number.type[0].toUpperCase() + number.type.slice(1);
   const readings = { ...numbers(bytes), ...(likely && { [likely]: number.digits }) };
-  let format = decoded ? "Decoded" : likely ?? (json ? "JSON" : text === null ? "Hex" : "Text");
+  const fields = decoded ? null : fieldsOf(bytes, field.size);
+  const protobuf = fields && lines(fields).join("\n");
+  // Bytes that a known schema rejects are likely to be corrupt Avro or JSON.
+  const guess = protobuf && !decode_error ? "Protobuf" : json ? "JSON" : text === null ? "Hex" : "Text";
+  let format = decoded ? "Decoded" : likely ?? guess;
   let shown = SHOWN_FIRST;
+
+  const derived = () => (format === "Decoded" ? decoded : format === "Protobuf" && protobuf);
+  const isComplete = () => (format === "Decoded" ? isJson(decoded ?? "") : bytes.length === field.size);
+  // JSON is copied as it was written, and hex as the form for a new record takes it.
+  const copied = () => derived() || (readings[format]
+    ?? (format === "Hex" ? hex(bytes) : new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes)));
 
   const content = () => {
     if (decoded && format === "Decoded") return indented(decoded, shown);
     if (json && format === "JSON") return indented(json, shown);
+    if (protobuf && format === "Protobuf") return block(protobuf.slice(0, shown));
     if (format in readings) return readings[format];
     if (format === "Hex") return hexDump(bytes.subarray(0, shown), innerWidth < 720 ? 8 : 16);
     const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -112,16 +134,22 @@ function viewer(label, field, file, title = label) {
   };
   const pager = (/** @type {number} */ loaded, /** @type {number} */ all) => all > SHOWN_FIRST
     && footer(`${size(Math.min(shown, loaded))} of ${size(all)}`, button("Show more", shown < loaded && showMore));
+  const extent = () => {
+    const all = derived();
+    return all ? pager(all.length, all.length) : pager(bytes.length, field.size);
+  };
   const draw = () => patch(element,
     h("div", { class: "heading" }, h("h3", {}, title, " ", absent(size(field.size)),
       schema_id !== undefined && [absent(" · "), schemaLink(schema_id, schema_context)]),
       h("div", { class: "choices", role: "group", "aria-label": "Format" },
-        decoded && choice("Decoded"), json && choice("JSON"), [...Object.keys(readings), "Text", "Hex"].map(choice)),
+        decoded && choice("Decoded"), json && choice("JSON"), protobuf && choice("Protobuf"),
+        [...Object.keys(readings), "Text", "Hex"].map(choice)),
+      copyButton(`Copy ${label[0].toLowerCase()}${label.slice(1)}`, isComplete() && copied),
       button("Save", bytes.length === field.size && (() => save([bytes], file)))),
     decode_error && problem(schema_id === undefined ? `These bytes are not decoded. ${decode_error}`
       : `Schema ${schema_id} cannot decode these bytes: ${decode_error}`),
     h("pre", { "data-key": format, class: format.toLowerCase(), tabindex: 0 }, content()),
-    decoded && format === "Decoded" ? pager(decoded.length, decoded.length) : pager(bytes.length, field.size));
+    extent());
   draw();
   return element;
 }

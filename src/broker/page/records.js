@@ -5,6 +5,7 @@ import { h, patch } from "./dom.js";
 import { openExport } from "./export.js";
 import { field, input, numberInput, select, toggle } from "./forms.js";
 import { isScrolledPast, live } from "./poll.js";
+import { fieldsOf, lines } from "./protobuf.js";
 import { place, Reader } from "./reader.js";
 import { openRecord, outcome } from "./record.js";
 import { current, remember, whole } from "./route.js";
@@ -215,8 +216,15 @@ function gist({ value, headers }) {
     : textOf(headers.find((it) => it.name === "ce_type")?.value);
   // The member is named, because a filter needs it: value.data.id.
   const name = isStructured && ["data", "subject", "id"].find((it) => event?.has(it));
-  return [type && badge(line(type, 60), "event"),
-    h("code", {}, name ? [absent(`${name} `), line(event?.get(name) ?? "", 200)] : preview(value))];
+  return [type && badge(line(type, 60), "event"), h("code", {},
+    name ? [absent(`${name} `), line(event?.get(name) ?? "", 200)] : wireFields(value) ?? preview(value))];
+}
+
+/** Protobuf without a schema on one line. @param {Bytes | null} value */
+function wireFields(value) {
+  if (!value || value.decoded !== undefined || value.decode_error || value.number) return null;
+  const fields = fieldsOf(decode(value), value.size);
+  return fields && [absent("protobuf "), line(lines(fields).map((it) => it.trimStart()).join(" "), 200)];
 }
 
 /** @param {Reader} reader @param {() => unknown} refresh */
