@@ -71,6 +71,9 @@ func (o Options) NewCluster(nodes int, settings Settings) (*Cluster, error) {
 		directory:         id.directory(),
 		process:           process,
 	}
+	if o.Seed != "" {
+		c.starts.replaceAll(c.askStart())
+	}
 	c.reporter = &reporter{address: process.address, controls: c.Controls, warnings: c.warningsOfNodes, chaos: chaos}
 	return c, nil
 }

@@ -15,7 +15,7 @@ import (
 // AnyNode as the target of a move is the next in-sync replica.
 const AnyNode = 0
 
-// waitMax is the longest timeout that the broker accepts for Wait.
+// waitMax is the longest timeout that the broker accepts for Wait and Records.
 const waitMax = 10 * time.Minute
 
 // A transport of its own uses no proxy, and keeps no connection to a broker that is killed.
@@ -24,7 +24,8 @@ var transport = &http.Transport{DisableKeepAlives: true}
 // Controls are the test controls that Broker and Cluster have in common. The error of a rejected control is the
 // broker's message.
 type Controls struct {
-	urls []string // of the admin listeners of the nodes 1, 2, …
+	urls   []string // of the admin listeners of the nodes 1, 2, …
+	starts starts
 
 	mu             sync.Mutex   // guards what follows
 	isSilent       map[int]bool // nodes that are down are not tried: another test's broker may have their port
@@ -57,7 +58,7 @@ type FaultSpec struct {
 	Duration time.Duration `json:"-"`
 }
 
-// Partition returns a value for FaultSpec.Partition.
+// Partition returns a value for FaultSpec.Partition or Message.Partition.
 func Partition(index int32) *int32 { return &index }
 
 // Until says what Wait waits for. Without Members and CaughtUp, the group must be stable with at least one member.
@@ -165,20 +166,20 @@ func (c *Controls) Advance(by time.Duration) error {
 
 // Reset deletes all topics, groups, transactions and faults, and sets the clock back. Snapshots stay, and what
 // Options.Topics and Options.Seed declare comes back.
-func (c *Controls) Reset() error { return c.post("reset", fields{}) }
+func (c *Controls) Reset() error { return c.reset(fields{}) }
 
 // ResetKeepingTopics is Reset, but empties the topics instead of deleting them.
-func (c *Controls) ResetKeepingTopics() error { return c.post("reset", fields{"keep_topics": true}) }
+func (c *Controls) ResetKeepingTopics() error { return c.reset(fields{"keep_topics": true}) }
 
 // Snapshot keeps topics, records and committed offsets for Restore, also through a restart.
 func (c *Controls) Snapshot(name string) error { return c.post("snapshots", fields{"name": name}) }
 
 // Restore resets, and then brings back what a snapshot has.
-func (c *Controls) Restore(name string) error { return c.post("reset", fields{"snapshot": name}) }
+func (c *Controls) Restore(name string) error { return c.reset(fields{"snapshot": name}) }
 
 // RestoreKeepingTopics is Restore, but empties the topics instead of deleting them.
 func (c *Controls) RestoreKeepingTopics(name string) error {
-	return c.post("reset", fields{"snapshot": name, "keep_topics": true})
+	return c.reset(fields{"snapshot": name, "keep_topics": true})
 }
 
 // MoveLeader makes a node, or AnyNode, the leader of a partition, and returns the new leader.
@@ -255,6 +256,15 @@ func (f *Fault) askHits() (*int, error) {
 	return nil, nil
 }
 
+func (c *Controls) reset(body fields) error {
+	var response struct{ Start string }
+	if err := c.call("POST", "reset", body, &response); err != nil {
+		return err
+	}
+	c.starts.replaceAll(response.Start)
+	return nil
+}
+
 func (c *Controls) evict(body fields) ([]string, error) {
 	var response struct{ Evicted []string }
 	err := c.call("POST", "evict", body, &response)
@@ -323,7 +333,7 @@ func (c *Controls) call(method, path string, body, answer any) (err error) {
 		request.SetBasicAuth(user, password)
 	}
 	client := http.Client{Transport: transport, Timeout: 2 * patience}
-	if path == "wait" {
+	if path == "wait" || path == "records" {
 		client.Timeout += waitMax
 	}
 	response, err := client.Do(request)

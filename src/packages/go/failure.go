@@ -88,9 +88,10 @@ func section(title string, entries []entry) string {
 
 // ReportOnFailure logs the report at the end of a test that has failed, and with $OTTLA_UI_ON_FAILURE waits while the
 // user looks at the web UI. Start and StartCluster do it for their test; call it at the start of each test that shares
-// a broker. The report shows what happened to the records after this call.
+// a broker. The report and Records leave out the records from before this call.
 func (r *reporter) ReportOnFailure(t testing.TB) {
 	t.Helper()
+	r.controls.starts.begin(t, r.controls.askStart())
 	r.reportOnFailureSince(t, r.mark())
 }
 

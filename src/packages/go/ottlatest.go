@@ -133,6 +133,9 @@ func (o Options) New(settings Settings) (*Broker, error) {
 	}
 	b.process, b.BootstrapServers, b.SchemaRegistryURL = process, process.address, process.registryURL
 	b.Controls, b.AdminURL = newControls(process.adminURLs), strings.Join(process.adminURLs, "")
+	if o.Seed != "" {
+		b.starts.replaceAll(b.askStart())
+	}
 	warnings := func() []string { return warningsIn(b.Log()) }
 	b.reporter = &reporter{address: process.address, controls: b.Controls, warnings: warnings, chaos: chaos}
 	return b, nil

@@ -5,9 +5,10 @@ const { once } = require("node:events");
 const { Agent, request } = require("node:http");
 const { json } = require("node:stream/consumers");
 const { keepsTopics } = require("./options");
+const { produceFields, queryFields, storedRecord } = require("./records");
 
 const PATIENCE_MS = 120_000;
-// The longest timeout that the broker accepts for `wait`.
+// The longest timeout that the broker accepts for `wait` and `records`.
 const WAIT_MS_MAX = 600_000;
 
 /**
@@ -22,6 +23,11 @@ function connect(urls, runs) {
    * @type {Map<number, import("./index").Fault>}
    */
   const faults = new Map();
+  /**
+   * Where `records` begins: an opaque string from the broker, or undefined for the beginning.
+   * @type {string | undefined}
+   */
+  let start;
   const runningUrl = () => urls.find((_, at) => runs(at + 1));
   const allRun = () => urls.every((_, at) => runs(at + 1));
 
@@ -31,7 +37,7 @@ function connect(urls, runs) {
     const url = runningUrl();
     if (!url) throw new Error("no broker runs that could take a test control");
     const body = fields && JSON.stringify(inSnakeCase(fields));
-    const options = { method, auth, timeout: PATIENCE_MS + (path === "wait" ? WAIT_MS_MAX : 0) };
+    const options = { method, auth, timeout: PATIENCE_MS + (["wait", "records"].includes(path) ? WAIT_MS_MAX : 0) };
     const { status, answer } = await exchange(`${url}/control/${path}`, options, body).catch((cause) => {
       throw new Error(`${url} did not answer a test control: ${cause.message}`, { cause });
     });
@@ -41,7 +47,27 @@ function connect(urls, runs) {
 
   // It declares no parameter: as a hook, Jest would take that for a callback, and Vitest and Playwright for fixtures.
   async function reset() {
-    await call("POST", "reset", { keepTopics: keepsTopics(arguments[0]) });
+    ({ start } = await call("POST", "reset", { keepTopics: keepsTopics(arguments[0]) }));
+  }
+
+  /** @type {(name: string, options?: import("./index").ResetOptions) => Promise<void>} */
+  async function restore(name, options = {}) {
+    // A missing name must be rejected, not treated as a plain reset.
+    ({ start } = await call("POST", "reset", { snapshot: name ?? "", keepTopics: keepsTopics(options) }));
+  }
+
+  /** Makes `records` leave out what has been written so far. */
+  async function moveStart() {
+    // A paused node would delay every test by seconds, and an older binary has no such control.
+    const response = allRun() ? await call("POST", "start", {}).catch(() => undefined) : undefined;
+    if (response) start = response.start;
+  }
+
+  /** @type {import("./index").Controls["records"]} */
+  async function records(topic, query = {}) {
+    const response = await call("POST", "records", { ...queryFields(query, start), topic });
+    if (response.truncated) throw new Error(response.truncated);
+    return response.records.map((/** @type {object} */ each) => storedRecord(topic, each));
   }
 
   /** @type {import("./index").Controls["fault"]} */
@@ -79,6 +105,8 @@ function connect(urls, runs) {
   /** @type {import("./index").Controls} */
   const controls = {
     login: (user, password) => void (auth = `${user}:${password}`),
+    produce: async (topic, record) => call("POST", "produce", { ...produceFields(record), topic }),
+    records,
     fault,
     clearFaults: async () => void (await call("DELETE", "faults")),
     rebalance: async (group) => void (await call("POST", "rebalance", { group })),
@@ -88,9 +116,7 @@ function connect(urls, runs) {
     advance: async (advanceMs) => void (await call("POST", "clock", { advanceMs })),
     reset,
     snapshot: async (name) => void (await call("POST", "snapshots", { name })),
-    // A missing name must be rejected, not treated as a plain reset.
-    restore: async (name, options = {}) =>
-      void (await call("POST", "reset", { snapshot: name ?? "", keepTopics: keepsTopics(options) })),
+    restore,
   };
   /** @type {Pick<import("./index").Cluster, "moveLeader" | "moveCoordinator">} */
   const moves = {
@@ -114,7 +140,7 @@ function connect(urls, runs) {
   }
   /** @type {() => Promise<{count: number, text: string}>} */
   const chaosSinceStartup = () => call("GET", "chaos");
-  return { controls, moves, runningUrl, allRun, mark, requests, chaosSinceStartup };
+  return { controls, moves, runningUrl, allRun, mark, moveStart, requests, chaosSinceStartup };
 }
 
 /** @type {(url: string, options: {timeout: number}, body?: string) => Promise<{status: number, answer: any}>} */

@@ -19,6 +19,7 @@ const JEST_TEST = {};
  * @property {string} address
  * @property {() => string | undefined} runningUrl
  * @property {(test: object) => Promise<void>} markStartOf
+ * @property {() => Promise<void>} moveStart
  * @property {(test: object) => Promise<string>} reportOf
  * @property {boolean} isNew Whether it was started since the last test ended.
  * @property {boolean} isStopped
@@ -30,6 +31,13 @@ const JEST_TEST = {};
  */
 const servers = new Set();
 let hasHook = false;
+/**
+ * The tests that have begun and not ended.
+ * @type {Set<{signal?: AbortSignal}>}
+ */
+const runningTests = new Set();
+/** @type {Promise<unknown> | undefined} */
+let startsMoved;
 
 /**
  * Makes a broker or cluster known to the hook of `reportFailures`.
@@ -38,7 +46,7 @@ let hasHook = false;
  * @param {() => string[]} warnings
  * @param {string} [howToRepeat] The last line of the chaos report, or undefined without chaos.
  */
-function watch(address, { runningUrl, allRun, mark, requests, chaosSinceStartup }, warnings, howToRepeat) {
+function watch(address, { runningUrl, allRun, mark, moveStart, requests, chaosSinceStartup }, warnings, howToRepeat) {
   /** @typedef {{diagnoses: string[], activity?: string[], failed: string[], chaos?: string[]}} Requests */
   /** @type {(since?: number) => Promise<Requests>} */
   const askRequests = (since) =>
@@ -103,7 +111,7 @@ function watch(address, { runningUrl, allRun, mark, requests, chaosSinceStartup 
     isFaultCountComplete = false;
   }
 
-  const server = { address, runningUrl, markStartOf, reportOf, isNew: true, isStopped: false };
+  const server = { address, runningUrl, markStartOf, moveStart, reportOf, isNew: true, isStopped: false };
   servers.add(server);
   return { report, beforeStop, forgetFaultCount };
 }
@@ -114,10 +122,12 @@ function reportFailures(afterEach, beforeEach) {
   // The hooks declare no parameter: Jest would wait for it to be called, and Vitest would look for fixtures in it.
   async function markStart() {
     const test = arguments[0] ?? JEST_TEST;
+    await moveStarts(test);
     await Promise.all([...servers].map((server) => server.markStartOf(test)));
   }
   async function hook() {
     const context = arguments[0];
+    runningTests.delete(context ?? JEST_TEST);
     const current = [...servers];
     for (const server of current) {
       server.isNew = false;
@@ -135,6 +145,18 @@ function reportFailures(afterEach, beforeEach) {
   // Jest and Vitest take a timeout here. node:test has none, and ignores a number.
   afterEach(hook, holdSeconds() * 1000 + REPORT_MS);
   beforeEach?.(markStart, REPORT_MS);
+}
+
+/**
+ * `records` cannot know which test calls it, so tests that overlap share the start of the first.
+ * @param {object} test
+ */
+function moveStarts(test) {
+  // node:test runs no `afterEach` for a test that skips itself, but aborts its signal.
+  for (const each of runningTests) if (each === test || each.signal?.aborted) runningTests.delete(each);
+  if (runningTests.size === 0) startsMoved = Promise.all([...servers].map((server) => server.moveStart()));
+  runningTests.add(test);
+  return startsMoved;
 }
 
 /**

@@ -34,6 +34,64 @@ export interface Until {
   readonly timeoutMs?: number;
 }
 
+/** An object, or pairs for a name that repeats. A value is text, bytes or null. */
+export type RecordHeaders =
+  | Readonly<Record<string, string | Uint8Array | null>>
+  | Iterable<readonly [string, string | Uint8Array | null]>;
+
+/**
+ * As a key or value, bytes are written as they are, and a string as UTF-8. Anything else is written as JSON, in which
+ * a BigInt stays exact. It is encoded with the schema of the subject TOPIC-key or TOPIC-value if that exists.
+ */
+export interface NewRecord {
+  readonly key?: unknown;
+  /** Without a value, or with null, the record is a tombstone. */
+  readonly value?: unknown;
+  readonly headers?: RecordHeaders;
+  /** By default, the key chooses the partition. */
+  readonly partition?: number;
+}
+
+/** Which records `records` returns. Without `count`, it returns at once those that are there. */
+export interface RecordQuery {
+  /** Waits until this many records match. More are returned if they are there. */
+  readonly count?: number;
+  /** Selects the records with this key, which is encoded as in `produce`. */
+  readonly key?: unknown;
+  /** Selects the records that have all these headers. */
+  readonly headers?: RecordHeaders;
+  /** Includes the records of earlier tests, of the seed and of a restored snapshot. */
+  readonly fromBeginning?: boolean;
+  /** 30 seconds by default, and at most 10 minutes. */
+  readonly timeoutMs?: number;
+}
+
+/** A committed record. A tombstone's value and a missing key are null in every form. */
+export interface StoredRecord {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+  /** Milliseconds since 1970. */
+  readonly timestamp: number;
+  /** Decoded as `value` is. */
+  readonly key: any;
+  /**
+   * Parsed JSON, also from Avro, Protobuf or JSON Schema, or else a string, or else a Buffer. An unsafe integer is a
+   * BigInt, and any other number that would be rounded is a string. Reading it throws if its schema cannot decode it.
+   */
+  readonly value: any;
+  /** The headers as text. Of a repeated name, it has the last. */
+  readonly headers: Readonly<Record<string, string | null>>;
+  /** UTF-8, with invalid bytes replaced. */
+  readonly keyText: string | null;
+  readonly valueText: string | null;
+  /** A Buffer with the bytes as they are stored. */
+  readonly keyBytes: Uint8Array | null;
+  readonly valueBytes: Uint8Array | null;
+  /** All headers in their order. */
+  readonly rawHeaders: readonly (readonly [string, Uint8Array | null])[];
+}
+
 export interface ResetOptions {
   /** Empties the topics instead of deleting them. */
   readonly keepTopics?: boolean;
@@ -73,6 +131,13 @@ export interface Fault extends AsyncDisposable {
 export interface Controls {
   /** Sets the PLAIN or SCRAM user of later controls, for a broker that requires authentication. */
   login(user: string, password: string): void;
+  /** Writes a record, and creates a missing topic where a producer would. */
+  produce(topic: string, record: NewRecord): Promise<{ partition: number; offset: number }>;
+  /**
+   * A topic's committed records, oldest first. After the timeout, it rejects with what was found instead.
+   * It leaves out what was written before the last reset and, with `reportFailures`, before the test began.
+   */
+  records(topic: string, query?: RecordQuery): Promise<StoredRecord[]>;
   /** Makes requests of an API, such as "Produce", fail. */
   fault(api: string, options: FaultOptions): Promise<Fault>;
   /** Removes all faults. */
@@ -165,7 +230,7 @@ export function startCluster(nodes?: number, settings?: Settings, options?: Opti
 /**
  * Makes each failed test show the reports of its brokers and, with $OTTLA_UI_ON_FAILURE, keep their web UI open.
  * Call it at the top of a test file or in a setup file, with the `afterEach` of node:test, Jest or Vitest.
- * With `beforeEach`, the report of a shared broker leaves out the records of earlier tests.
+ * With `beforeEach`, the report and the `records` of a shared broker leave out the records of earlier tests.
  */
 export function reportFailures(
   afterEach: (hook: () => Promise<void>, timeout?: any) => unknown,

@@ -45,6 +45,7 @@ async function start(settings = {}, options = {}) {
   let janitor;
   const log = () => earlierLog + running.log();
   const admin = connect(running.adminUrls, () => isRunning);
+  if (options.seed !== undefined) await admin.moveStart();
   const warnings = () => warningsIn(log());
   const { report, beforeStop, forgetFaultCount } = watch(bootstrapServers, admin, warnings, chaos?.howToRepeat);
 
@@ -114,6 +115,7 @@ async function startCluster(nodes = 3, settings = {}, options = {}) {
   const { address, adminUrls, schemaRegistryUrl, end } = await serve(words, id, settings, registryPort);
   const runningNodes = new Set(adminUrls.map((_, at) => at + 1));
   const admin = connect([...adminUrls], (node) => runningNodes.has(node));
+  if (options.seed !== undefined) await admin.moveStart();
   const log = (/** @type {number} */ node) => readFileSync(join(directory, `node-${node}`, "log"), "utf8");
   const ask = (/** @type {string} */ action) => async (/** @type {number} */ node) => {
     const args = ["cluster", action, `${node}`, `--dir=${directory}`];

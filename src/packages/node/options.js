@@ -38,6 +38,15 @@ function keepsTopics(options) {
   return Boolean(options.keepTopics);
 }
 
+/**
+ * Without this check, `records(topic, 1)` would wait for nothing, and `produce(topic, "text")` would write a tombstone.
+ * @type {(what: string, options: object, allowed: string[]) => void}
+ */
+function checkObject(what, options, allowed) {
+  if (!isLiteral(options)) throw new TypeError(`${what} is ${inspect(options)}: expected { ${allowed.join(", ")} }`);
+  refuseUnknown(options, allowed);
+}
+
 /** @type {(options: object, allowed: string[]) => void} */
 function refuseUnknown(options, allowed) {
   const given = isLiteral(options) ? Object.entries(options) : [];
@@ -73,4 +82,4 @@ function isLiteral(value) {
   return prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
-module.exports = { flagsOf, keepsTopics };
+module.exports = { checkObject, flagsOf, keepsTopics };

@@ -46,6 +46,9 @@ impl Broker {
         command.args(chaos.iter().flat_map(Chaos::flags));
         let (process, addresses) = Process::serve(command, &home, &output)?;
         let controls = Controls::new(addresses.admin_urls.clone(), chaos);
+        if options.seed.is_some() {
+            controls.skip_seed();
+        }
         failure::announce_ui(&controls);
         let state = Mutex::new(State::Running(process));
         Ok(Broker { home, options, addresses, output, controls, ui_on_failure, state })
@@ -114,10 +117,10 @@ impl Broker {
     }
 
     /// For a broker that no test drops, such as one in a `static`: prints the report if a panic drops the result.
-    /// The report shows what happened to the records after this call.
+    /// The report and [`Controls::records`] leave out the records from before this call.
     pub fn report_on_panic(&self) -> ReportOnPanic<'_> {
         let mark = self.controls.mark();
-        ReportOnPanic::new(&self.controls, self.ui_on_failure, move || self.report_since(mark))
+        ReportOnPanic::new(&self.controls, self.ui_on_failure, move || self.report_since(mark)).beginning_test()
     }
 
     fn kill_in(&self, state: &mut State) -> Result {

@@ -38,6 +38,9 @@ impl Cluster {
         command.args(chaos.iter().flat_map(Chaos::flags));
         let (process, addresses) = Process::serve(command, &home, &Output::default())?;
         let controls = Controls::new(addresses.admin_urls.clone(), chaos);
+        if options.seed.is_some() {
+            controls.skip_seed();
+        }
         failure::announce_ui(&controls);
         let cluster = Cluster { home, nodes, addresses, controls, ui_on_failure, process: Mutex::new(Some(process)) };
         cluster.log(1).unwrap_or_default().lines().for_each(process::show_setup_warning);
@@ -125,10 +128,10 @@ impl Cluster {
     }
 
     /// For a cluster that no test drops, such as one in a `static`: prints the report if a panic drops the result.
-    /// The report shows what happened to the records after this call.
+    /// The report and [`Controls::records`] leave out the records from before this call.
     pub fn report_on_panic(&self) -> ReportOnPanic<'_> {
         let mark = self.controls.mark();
-        ReportOnPanic::new(&self.controls, self.ui_on_failure, move || self.report_since(mark))
+        ReportOnPanic::new(&self.controls, self.ui_on_failure, move || self.report_since(mark)).beginning_test()
     }
 
     fn ask(&self, action: &str, node: u16) -> Result {

@@ -2,7 +2,8 @@
 
 use crate::chaos::Chaos;
 use crate::fault::{FaultBuilder, Handles};
-use crate::{Error, PATIENCE, Result, Until, http, lock};
+use crate::starts::Starts;
+use crate::{Error, NewRecord, PATIENCE, Produced, Record, RecordQuery, Result, Until, http, lock};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,7 +11,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// The longest timeout that the broker accepts for [`Controls::wait`].
+/// The longest timeout that the broker accepts for [`Controls::wait`] and [`Controls::records`].
 const WAIT_MAX: Duration = Duration::from_secs(600);
 
 /// The test controls of a [`Broker`](crate::Broker) or [`Cluster`](crate::Cluster). The error of a rejected control is
@@ -23,6 +24,7 @@ pub struct Controls {
     /// `user:password`.
     login: Mutex<Option<String>>,
     pub(crate) handles: Mutex<Handles>,
+    pub(crate) starts: Mutex<Starts>,
     pub(crate) chaos: Option<Chaos>,
     /// False once a node was killed, paused or restarted, because its count of faults is then lost or out of reach.
     is_fault_count_complete: AtomicBool,
@@ -35,6 +37,7 @@ impl Controls {
             silent: Mutex::default(),
             login: Mutex::default(),
             handles: Mutex::default(),
+            starts: Mutex::default(),
             chaos,
             is_fault_count_complete: AtomicBool::new(true),
         }
@@ -43,6 +46,26 @@ impl Controls {
     /// Sets the PLAIN or SCRAM user of later controls, for a broker that requires authentication.
     pub fn login(&self, user: &str, password: &str) {
         *lock(&self.login) = Some(format!("{user}:{password}"));
+    }
+
+    /// Writes a record, and creates a missing topic where a producer would.
+    pub fn produce(&self, topic: &str, record: NewRecord) -> Result<Produced> {
+        let response = self.call("POST", "produce", Some(record.into_body(topic)))?;
+        Produced::parse(&response).ok_or_else(|| Error(format!("the response has no offset: {response}")))
+    }
+
+    /// Returns a topic's committed records, oldest first. After the timeout, the error says what was found instead.
+    ///
+    /// It leaves out what was written before the last reset, and before the test called `report_on_panic`.
+    pub fn records(&self, topic: &str, query: RecordQuery) -> Result<Vec<Record>> {
+        let start = lock(&self.starts).current();
+        let response = self.call("POST", "records", Some(query.into_body(topic, start)))?;
+        if let Some(reason) = response["truncated"].as_str() {
+            return Err(Error(reason.to_owned()));
+        }
+        let records = response["records"].as_array();
+        let records = records.and_then(|all| all.iter().map(|record| Record::parse(topic, record)).collect());
+        records.ok_or_else(|| Error(format!("the response is not a list of records: {response}")))
     }
 
     /// Begins a fault for requests of an API, by Kafka's name, such as `"Produce"`. Choosing an effect activates it.
@@ -88,12 +111,12 @@ impl Controls {
     /// Deletes all topics, groups, transactions and faults, and sets the clock back. Declared topics and the seed
     /// come back, and snapshots stay.
     pub fn reset(&self) -> Result {
-        self.post("reset", json!({}))
+        self.reset_with(json!({}))
     }
 
     /// As [`Controls::reset`], but the topics stay, without their records.
     pub fn reset_keeping_topics(&self) -> Result {
-        self.post("reset", json!({"keep_topics": true}))
+        self.reset_with(json!({"keep_topics": true}))
     }
 
     /// Saves topics, records and committed offsets for [`Controls::restore`].
@@ -103,12 +126,12 @@ impl Controls {
 
     /// Resets, and then brings back what a snapshot has.
     pub fn restore(&self, name: &str) -> Result {
-        self.post("reset", json!({"snapshot": name}))
+        self.reset_with(json!({"snapshot": name}))
     }
 
     /// As [`Controls::restore`], but topics that are not in the snapshot stay, without their records.
     pub fn restore_keeping_topics(&self, name: &str) -> Result {
-        self.post("reset", json!({"snapshot": name, "keep_topics": true}))
+        self.reset_with(json!({"snapshot": name, "keep_topics": true}))
     }
 
     /// Returns the broker's mark for this moment, with which a later report leaves out earlier records.
@@ -119,6 +142,20 @@ impl Controls {
         }
         // An older binary has no marks.
         self.call("POST", "mark", Some(json!({}))).ok()?["mark"].as_u64()
+    }
+
+    /// Returns the broker's start for this moment, with which `records` leaves out earlier records.
+    pub(crate) fn ask_start(&self) -> Option<String> {
+        if !lock(&self.silent).is_empty() {
+            return None;
+        }
+        start_in(&self.call("POST", "start", Some(json!({}))).ok()?)
+    }
+
+    /// Makes `records` leave out what the seed has written.
+    pub(crate) fn skip_seed(&self) {
+        let start = self.ask_start();
+        lock(&self.starts).replace_all(start);
     }
 
     /// The broker's warning, if chaos is on and is known to have injected no fault since startup.
@@ -151,7 +188,7 @@ impl Controls {
         }
         let url = self.running_url().ok_or_else(|| Error("no broker runs that could take a test control".into()))?;
         let login = lock(&self.login).clone();
-        let timeout = 2 * PATIENCE + if control == "wait" { WAIT_MAX } else { Duration::ZERO };
+        let timeout = 2 * PATIENCE + if ["wait", "records"].contains(&control) { WAIT_MAX } else { Duration::ZERO };
         let (status, answer) = http::call(url, method, &format!("/control/{control}"), login.as_deref(), body, timeout)
             .map_err(|error| Error(format!("{url} did not answer a test control: {error}")))?;
         match status {
@@ -166,6 +203,12 @@ impl Controls {
             .map_err(|_| Error(format!("the response lists no members: {response}")))
     }
 
+    fn reset_with(&self, body: Value) -> Result {
+        let response = self.call("POST", "reset", Some(body))?;
+        lock(&self.starts).replace_all(start_in(&response));
+        Ok(())
+    }
+
     fn post(&self, control: &str, body: Value) -> Result {
         self.call("POST", control, Some(body)).map(drop)
     }
@@ -176,6 +219,10 @@ impl fmt::Debug for Controls {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Controls").field("urls", &self.urls).finish_non_exhaustive()
     }
+}
+
+fn start_in(response: &Value) -> Option<String> {
+    response["start"].as_str().map(str::to_owned)
 }
 
 /// Rounds up, so that a short time does not become zero.

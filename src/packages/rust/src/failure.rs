@@ -19,6 +19,7 @@ pub struct ReportOnPanic<'a> {
     controls: &'a Controls,
     ui_time: Option<Duration>,
     report: Box<dyn Fn() -> String + Send + Sync + 'a>,
+    test: Option<thread::ThreadId>,
 }
 
 impl<'a> ReportOnPanic<'a> {
@@ -27,12 +28,22 @@ impl<'a> ReportOnPanic<'a> {
         ui_time: Option<Duration>,
         report: impl Fn() -> String + Send + Sync + 'a,
     ) -> Self {
-        ReportOnPanic { controls, ui_time, report: Box::new(report) }
+        ReportOnPanic { controls, ui_time, report: Box::new(report), test: None }
+    }
+
+    /// Until this is dropped, `records` on this thread leaves out what has been written so far.
+    pub(crate) fn beginning_test(mut self) -> Self {
+        let start = self.controls.ask_start();
+        self.test = Some(lock(&self.controls.starts).begin(start));
+        self
     }
 }
 
 impl Drop for ReportOnPanic<'_> {
     fn drop(&mut self) {
+        if let Some(test) = self.test {
+            lock(&self.controls.starts).end(test);
+        }
         if !thread::panicking() {
             return;
         }

@@ -3,6 +3,7 @@
 //! It speaks HTTP/1.0, whose response is not chunked and ends with the connection. So the crate needs no HTTP client,
 //! whose build would take longer than most test runs, and no proxy of the environment gets in the way.
 
+use crate::base64;
 use serde_json::Value;
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -21,7 +22,7 @@ pub(crate) fn call(
     let body = body.map(|body| body.to_string()).unwrap_or_default();
     let mut head = format!("{method} {path} HTTP/1.0\r\nHost: {host}\r\nContent-Length: {}\r\n", body.len());
     if let Some(login) = login {
-        head += &format!("Authorization: Basic {}\r\n", base64(login.as_bytes()));
+        head += &format!("Authorization: Basic {}\r\n", base64::encode(login.as_bytes()));
     }
     let mut stream = TcpStream::connect(host)?;
     stream.set_read_timeout(Some(timeout))?;
@@ -31,16 +32,4 @@ pub(crate) fn call(
     let (head, body) = answer.split_once("\r\n\r\n").ok_or(io::ErrorKind::UnexpectedEof)?;
     let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).ok_or(io::ErrorKind::InvalidData)?;
     Ok((status, serde_json::from_str(body).unwrap_or_else(|_| body.trim().into())))
-}
-
-fn base64(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = String::new();
-    for chunk in bytes.chunks(3) {
-        let bits = chunk.iter().zip([16, 8, 0]).fold(0, |bits, (byte, shift)| bits | (usize::from(*byte) << shift));
-        for (at, shift) in [18, 12, 6, 0].into_iter().enumerate() {
-            text.push(if at <= chunk.len() { char::from(DIGITS[(bits >> shift) & 63]) } else { '=' });
-        }
-    }
-    text
 }

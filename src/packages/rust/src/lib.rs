@@ -1,10 +1,13 @@
 //! Starts a Kafka broker or a cluster for a test. It runs the binary that `$OTTLA_BIN` names, or `ottla` on the path.
 //!
 //! ```no_run
-//! let broker = ottla_test::Options::new().topic("orders:3").start()?;
-//! let fault = broker.fault("Produce").times(1).error("NOT_ENOUGH_REPLICAS")?;
-//! // Let the code under test write to `broker.bootstrap_servers()`.
-//! assert_eq!(fault.hits()?, 1);
+//! use ottla_test::{Broker, NewRecord, RecordQuery, json};
+//!
+//! let broker = Broker::start()?;
+//! // Start the code under test with `broker.bootstrap_servers()`.
+//! broker.produce("carts", NewRecord::new().key("c1").value(json!({"items": 2})))?;
+//! let orders = broker.records("orders", RecordQuery::new().count(1))?;
+//! assert_eq!(orders[0].value()?["total"], "19.99");
 //! # Ok::<(), ottla_test::Error>(())
 //! ```
 //!
@@ -14,15 +17,20 @@
 #![forbid(unsafe_code)]
 #![warn(missing_debug_implementations, missing_docs)]
 
+mod base64;
 mod broker;
 mod chaos;
 mod cluster;
 mod controls;
+mod exact;
 mod failure;
 mod fault;
 mod http;
+mod new_record;
 mod options;
 mod process;
+mod record;
+mod starts;
 mod strict;
 #[cfg(unix)]
 mod unix;
@@ -40,7 +48,11 @@ pub use cluster::Cluster;
 pub use controls::Controls;
 pub use failure::ReportOnPanic;
 pub use fault::{Fault, FaultBuilder};
+pub use new_record::{NewRecord, Payload, RecordQuery};
 pub use options::Options;
+pub use record::{Produced, Record};
+/// Builds a JSON key or value, so that a test needs no dependency on serde_json.
+pub use serde_json::json;
 pub use until::Until;
 
 use std::fmt;

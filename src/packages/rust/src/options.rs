@@ -17,7 +17,7 @@ pub struct Options {
     pub(crate) strict: Option<bool>,
     as_version: Option<String>,
     topics: Vec<String>,
-    seed: Option<PathBuf>,
+    pub(crate) seed: Option<PathBuf>,
 }
 
 impl Options {

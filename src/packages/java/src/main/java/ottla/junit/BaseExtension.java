@@ -22,9 +22,17 @@ abstract class BaseExtension implements TestExecutionExceptionHandler, Lifecycle
 
     abstract Optional<? extends Controls> brokerOf(ExtensionContext context);
 
-    /** Makes the report of this test leave out the records of earlier tests. */
+    /** Makes the report and the {@link Controls#records} of this test leave out the records of earlier tests. */
     void markTestStart(ExtensionContext test) {
-        brokerOf(test).ifPresent(broker -> broker.mark().ifPresent(mark -> test.getStore(MARKS).put(broker, mark)));
+        brokerOf(test).ifPresent(broker -> {
+            broker.mark().ifPresent(mark -> test.getStore(MARKS).put(broker, mark));
+            test.getStore(MARKS).put(this, broker.starts().begin(broker.askStart()));
+        });
+    }
+
+    /** It does not look for the broker, because that would reload a Spring context that the test has closed. */
+    void markTestEnd(ExtensionContext test) {
+        Optional.ofNullable(test.getStore(MARKS).remove(this, Runnable.class)).ifPresent(Runnable::run);
     }
 
     /** Whether Spring's extension is declared for the test's class, or for one that encloses it. */

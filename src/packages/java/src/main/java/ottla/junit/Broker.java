@@ -39,6 +39,7 @@ public final class Broker extends Controls implements AutoCloseable {
         this.settings = new HashMap<>(settings);
         this.settings.putIfAbsent("listeners", "PLAINTEXT://127.0.0.1:0");
         serve(options.portArguments(), "0");
+        skipSeed(options);
     }
 
     /** The value for {@code bootstrap.servers}. */

@@ -59,6 +59,7 @@ public final class Cluster extends Controls implements AutoCloseable {
                 throw error;
             }
         }
+        skipSeed(options);
     }
 
     /** The value for {@code bootstrap.servers}: the addresses of all nodes. */

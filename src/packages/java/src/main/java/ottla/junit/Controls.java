@@ -28,7 +28,7 @@ import java.util.stream.Stream;
  */
 public abstract class Controls {
     private static final int PATIENCE_MS = 120_000;
-    /** The longest timeout that the broker accepts for {@link #waitFor}. */
+    /** The longest timeout that the broker accepts for {@link #waitFor} and {@link #records}. */
     private static final int WAIT_MS_MAX = 600_000;
     private static final Pattern WARNING = Pattern.compile("\\[[^]]*] (WARN|ERROR) (?!The test controls are on)");
     private static final int WARNINGS_SHOWN = 20;
@@ -38,6 +38,7 @@ public abstract class Controls {
     final Set<Integer> silentNodes = ConcurrentHashMap.newKeySet();
     /** A restarted broker may give out an id again, which then belongs to the newer handle. */
     private final Map<String, Fault> faults = new ConcurrentHashMap<>();
+    private final Starts starts = new Starts();
     private volatile String authorization;
     /** False once a node was killed, paused or restarted, because its count of faults is then lost or out of reach. */
     volatile boolean isFaultCountComplete = true;
@@ -53,9 +54,49 @@ public abstract class Controls {
     /** Empty if chaos is off. */
     abstract Optional<Chaos> chaos();
 
+    Starts starts() {
+        return starts;
+    }
+
     /** Sets the PLAIN or SCRAM user of later controls, for a broker that requires authentication. */
     public void login(String user, String password) {
         authorization = "Basic " + Base64.getEncoder().encodeToString((user + ":" + password).getBytes(UTF_8));
+    }
+
+    /** Writes a record with a key and a value as {@link NewRecord} describes them. A null value is a tombstone. */
+    public RecordPosition produce(String topic, Object key, Object value) {
+        return produce(topic, new NewRecord().key(key).value(value));
+    }
+
+    /** Writes a record, and creates a missing topic where a producer would. */
+    public RecordPosition produce(String topic, NewRecord record) {
+        return new RecordPosition(post("produce", record.fieldsFor(topic)));
+    }
+
+    /** Returns at once the records that are there, as {@link #records(String, RecordQuery)} describes them. */
+    public List<StoredRecord> records(String topic) {
+        return records(topic, new RecordQuery());
+    }
+
+    /** As {@link #records(String)}, but waits up to 30 seconds until there are at least {@code count} records. */
+    public List<StoredRecord> records(String topic, int count) {
+        return records(topic, new RecordQuery().count(count));
+    }
+
+    /**
+     * Returns a topic's committed records, oldest first. It leaves out what was written before the last reset and, with
+     * {@link OttlaExtension} or {@link EmbeddedOttla}, before the test began.
+     *
+     * @throws AssertionError after the timeout, with what was found instead
+     */
+    public List<StoredRecord> records(String topic, RecordQuery query) {
+        Json response = post("records", query.fieldsFor(topic, starts().current()));
+        if (!response.get("truncated").isNull()) {
+            throw new IllegalStateException(response.get("truncated").text());
+        }
+        return response.get("records").items().stream()
+                .map(record -> new StoredRecord(topic, record))
+                .collect(Collectors.toList());
     }
 
     /** Begins a fault for the requests of an API, such as "Produce". The call that names its effect sets it. */
@@ -108,12 +149,12 @@ public abstract class Controls {
      * back. Snapshots stay.
      */
     public void reset() {
-        post("reset", Map.of());
+        resetWith(Map.of());
     }
 
     /** As {@link #reset}, but the topics stay. They have only the records of the seed. */
     public void resetKeepingTopics() {
-        post("reset", Map.of("keep_topics", true));
+        resetWith(Map.of("keep_topics", true));
     }
 
     /** Keeps topics, records and committed offsets for {@link #restore}. */
@@ -123,12 +164,12 @@ public abstract class Controls {
 
     /** Resets, and then brings back what a snapshot has. */
     public void restore(String name) {
-        post("reset", Map.of("snapshot", name));
+        resetWith(Map.of("snapshot", name));
     }
 
     /** As {@link #restore}, but topics that the snapshot lacks stay, without their records. */
     public void restoreKeepingTopics(String name) {
-        post("reset", Map.of("snapshot", name, "keep_topics", true));
+        resetWith(Map.of("snapshot", name, "keep_topics", true));
     }
 
     /** The diagnoses, the last warnings, errors and failed requests, and the chaos report. Empty if there are none. */
@@ -182,11 +223,32 @@ public abstract class Controls {
     Optional<String> mark() {
         try {
             // A paused node would delay every test by seconds.
-            return silentNodes.isEmpty() ? Optional.of(post("mark", Map.of()).get("mark").text()) : Optional.empty();
+            return allRun() ? Optional.of(post("mark", Map.of()).get("mark").text()) : Optional.empty();
         } catch (IllegalStateException error) {
             // The test must run even if the binary is too old for marks, or requires a login.
             return Optional.empty();
         }
+    }
+
+    /** Returns the broker's start for this moment, with which {@link #records} leaves out earlier records. */
+    Optional<String> askStart() {
+        try {
+            return allRun() ? Optional.of(post("start", Map.of()).get("start").text()) : Optional.empty();
+        } catch (IllegalStateException error) {
+            // The test must run even if the binary is too old, or requires a login.
+            return Optional.empty();
+        }
+    }
+
+    /** Makes {@link #records} leave out what the seed has written. */
+    void skipSeed(Options options) {
+        if (options.seed != null) {
+            askStart().ifPresent(starts()::replaceAll);
+        }
+    }
+
+    boolean allRun() {
+        return silentNodes.isEmpty();
     }
 
     void showFailure(String test, Optional<String> mark) {
@@ -211,6 +273,10 @@ public abstract class Controls {
         } catch (IllegalStateException ignored) {
             // The broker must stop even if it rejects the request, for example because it requires a login.
         }
+    }
+
+    private void resetWith(Map<String, ?> fields) {
+        starts().replaceAll(post("reset", fields).get("start").text());
     }
 
     private List<String> evictMatching(Map<String, ?> fields) {
@@ -361,7 +427,7 @@ public abstract class Controls {
             var http = (HttpURLConnection) URI.create(url + "/control/" + path).toURL().openConnection(Proxy.NO_PROXY);
             http.setRequestMethod(method);
             http.setConnectTimeout(PATIENCE_MS);
-            http.setReadTimeout(PATIENCE_MS + (path.equals("wait") ? WAIT_MS_MAX : 0));
+            http.setReadTimeout(PATIENCE_MS + (path.equals("wait") || path.equals("records") ? WAIT_MS_MAX : 0));
             http.setRequestProperty("Connection", "close");
             if (authorization != null) {
                 http.setRequestProperty("Authorization", authorization);
@@ -377,6 +443,9 @@ public abstract class Controls {
                     throw new IOException("status " + http.getResponseCode() + " without JSON");
                 }
                 Json response = Json.parse(content);
+                if (path.equals("records") && http.getResponseCode() == HttpURLConnection.HTTP_GATEWAY_TIMEOUT) {
+                    throw new AssertionError(response.get("error").text());
+                }
                 if (!isDone) {
                     throw new IllegalStateException(response.get("error").text());
                 }

@@ -305,6 +305,16 @@ public final class EmbeddedOttlaBroker extends Controls implements EmbeddedKafka
     }
 
     @Override
+    Starts starts() {
+        return started().starts();
+    }
+
+    @Override
+    boolean allRun() {
+        return started().allRun();
+    }
+
+    @Override
     List<String> urls() {
         return started().urls();
     }

@@ -3,6 +3,7 @@ package ottla.junit;
 import java.util.Optional;
 import java.util.function.UnaryOperator;
 import org.junit.jupiter.api.extension.AfterAllCallback;
+import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.ConditionEvaluationResult;
 import org.junit.jupiter.api.extension.ExecutionCondition;
@@ -18,7 +19,7 @@ import org.springframework.util.ReflectionUtils;
 
 /** JUnit's side of {@link EmbeddedOttla}. It shows failures, and owns the broker of a class without a context. */
 final class EmbeddedOttlaExtension extends BaseExtension
-        implements ExecutionCondition, BeforeEachCallback, ParameterResolver, AfterAllCallback {
+        implements ExecutionCondition, BeforeEachCallback, AfterEachCallback, ParameterResolver, AfterAllCallback {
     private static final ExtensionContext.Namespace BROKERS = ExtensionContext.Namespace.create(EmbeddedOttla.class);
     private static final String BROKER = "broker";
     private static final String CONDITIONS_FIELD = "BROKERS";
@@ -45,6 +46,11 @@ final class EmbeddedOttlaExtension extends BaseExtension
                     + " hide those of @EmbeddedOttla: move one of the two annotations to a superclass");
         }
         markTestStart(context);
+    }
+
+    @Override
+    public void afterEach(ExtensionContext context) {
+        markTestEnd(context);
     }
 
     @Override

@@ -1,13 +1,22 @@
 package ottla.junit;
 
 import java.io.IOException;
+import java.lang.reflect.Array;
+import java.lang.reflect.Field;
+import java.lang.reflect.Modifier;
+import java.math.BigDecimal;
+import java.math.BigInteger;
+import java.time.temporal.Temporal;
 import java.util.ArrayList;
-import java.util.HashMap;
+import java.util.Collection;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.UUID;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
+import java.util.stream.IntStream;
 
 /** A JSON value of the test controls. The JDK has no JSON parser, and this package has no dependencies. */
 final class Json {
@@ -15,11 +24,14 @@ final class Json {
     /** A string, a bracket, or a bare value such as a number. Commas and colons are skipped. */
     private static final Pattern TOKEN = Pattern.compile(STRING + "|[{}\\[\\]]|[\\w.+-]+");
     private static final Pattern ESCAPE = Pattern.compile("\\\\(?:u(\\p{XDigit}{4})|(.))");
-    private static final int DEPTH_MAX = 32;
+    private static final Pattern NUMBER = Pattern.compile("-?\\d[\\d.eE+-]*");
+    private static final int DEPTH_MAX = 256;
 
-    private final Map<String, Json> fields = new HashMap<>();
+    private final Map<String, Json> fields = new LinkedHashMap<>();
     private final List<Json> items = new ArrayList<>();
     private String text = "";
+    /** The first character, which tells the type. A missing value counts as null. */
+    private char first = 'n';
 
     private Json() {}
 
@@ -38,28 +50,116 @@ final class Json {
         return text;
     }
 
+    boolean isNull() {
+        return first == 'n';
+    }
+
+    /** As maps, lists, strings, booleans and numbers that are not rounded. */
+    Object toJava() {
+        switch (first) {
+            case '{':
+                Map<String, Object> map = new LinkedHashMap<>();
+                fields.forEach((name, field) -> map.put(name, field.toJava()));
+                return map;
+            case '[':
+                return items.stream().map(Json::toJava).collect(Collectors.toList());
+            case '"':
+                return text;
+            case 'n':
+                return null;
+            case 't':
+            case 'f':
+                return first == 't';
+            default:
+                return toNumber();
+        }
+    }
+
+    private Number toNumber() {
+        if (!text.matches("-?\\d+")) {
+            return new BigDecimal(text);
+        }
+        BigInteger integer = new BigInteger(text);
+        return integer.bitLength() < Long.SIZE ? Long.valueOf(integer.longValue()) : integer;
+    }
+
     static Json parse(String json) throws IOException {
         Matcher token = TOKEN.matcher(json);
         advance(token);
         return read(token, 0);
     }
 
-    /** Encodes maps, lists, strings, numbers and booleans. */
+    /**
+     * Encodes maps, collections, arrays, Java records, text, numbers, booleans and null.
+     *
+     * @throws IllegalArgumentException for anything else
+     */
     static String encode(Object value) {
         if (value instanceof Map) {
             return ((Map<?, ?>) value).entrySet().stream()
-                    .map(field -> encode(field.getKey()) + ":" + encode(field.getValue()))
+                    .map(field -> quote(String.valueOf(field.getKey())) + ":" + encode(field.getValue()))
                     .collect(Collectors.joining(",", "{", "}"));
         }
-        if (value instanceof List) {
-            return ((List<?>) value).stream().map(Json::encode).collect(Collectors.joining(",", "[", "]"));
+        if (value instanceof Collection) {
+            return ((Collection<?>) value).stream().map(Json::encode).collect(Collectors.joining(",", "[", "]"));
         }
-        if (!(value instanceof String)) {
-            return value.toString();
+        if (isText(value)) {
+            return quote(value.toString());
         }
-        return value.toString().chars()
-                .mapToObj(c -> c < ' ' || c > '~' || c == '"' || c == '\\' ? String.format("\\u%04x", c) : "" + (char) c)
-                .collect(Collectors.joining("", "\"", "\""));
+        if (value instanceof BigDecimal) {
+            return ((BigDecimal) value).toPlainString();
+        }
+        if (value == null || value instanceof Boolean || value instanceof Number && NUMBER.matcher("" + value).matches()) {
+            return String.valueOf(value);
+        }
+        if (value.getClass().isArray() && !(value instanceof byte[])) {
+            return encode(IntStream.range(0, Array.getLength(value))
+                    .mapToObj(at -> Array.get(value, at))
+                    .collect(Collectors.toList()));
+        }
+        return encode(componentsOf(value));
+    }
+
+    /** Whether a value is written as its {@code toString}. */
+    static boolean isText(Object value) {
+        return value instanceof CharSequence || value instanceof Character || value instanceof Enum
+                || value instanceof UUID || value instanceof Temporal;
+    }
+
+    /** This package is compiled for Java 11, which has no records. */
+    private static Map<String, Object> componentsOf(Object record) {
+        Class<?> type = record.getClass();
+        if (type.getSuperclass() == null || !type.getSuperclass().getName().equals("java.lang.Record")) {
+            throw new IllegalArgumentException("the " + type.getSimpleName() + " " + record + " cannot be written as"
+                    + " JSON: expected a Map, a Collection, a record, a String, a finite number or a Boolean");
+        }
+        Map<String, Object> components = new LinkedHashMap<>();
+        try {
+            for (Field field : type.getDeclaredFields()) {
+                if (!Modifier.isStatic(field.getModifiers())) {
+                    field.setAccessible(true);
+                    components.put(field.getName(), field.get(record));
+                }
+            }
+        } catch (IllegalAccessException error) {
+            throw new IllegalArgumentException("the components of " + type.getName() + " cannot be read", error);
+        }
+        return components;
+    }
+
+    private static String quote(String text) {
+        StringBuilder quoted = new StringBuilder("\"");
+        for (char c : text.toCharArray()) {
+            int at = "\"\\\b\f\n\r\t".indexOf(c);
+            if (at >= 0) {
+                quoted.append('\\').append("\"\\bfnrt".charAt(at));
+            } else if (c < ' ') {
+                quoted.append(String.format("\\u%04x", (int) c));
+            } else {
+                quoted.append(c);
+            }
+        }
+        return quoted.append('"').toString();
     }
 
     /** Reads the value that begins at the current token, and stops at its last token. */
@@ -68,6 +168,7 @@ final class Json {
             throw new IOException("the JSON is nested more than " + DEPTH_MAX + " levels deep");
         }
         Json value = new Json();
+        value.first = token.group().charAt(0);
         if (token.group().equals("{")) {
             while (!advance(token).equals("}")) {
                 String name = read(token, depth + 1).text;

@@ -90,6 +90,7 @@ public final class OttlaExtension extends BaseExtension
 
     @Override
     public void afterEach(ExtensionContext context) {
+        markTestEnd(context);
         release(context.getUniqueId());
     }
 
