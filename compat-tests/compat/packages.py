@@ -29,10 +29,10 @@ DOCS = cache.ROOT / "docs"
 # Of each use: its section of docs/tests.md, and where its files of docs/examples/tests go.
 SECTIONS = {"run": "Any command", "python": "Python", "node": "Node.js", "java": "Java", "go": "Go", "rust": "Rust", "dotnet": ".NET"}
 EXAMPLES = {
-    "python": ["test_failures.py"],
-    "node": ["failures.test.mjs", "recipes.test.mjs"],
-    "java": ["src/test/java/FailuresTest.java", "src/test/java/RecipesTest.java"],
-    "go": ["failures_test.go", "recipes_test.go"],
+    "python": ["checkout.py", "test_failures.py"],
+    "node": ["checkout.mjs", "failures.test.mjs", "recipes.test.mjs"],
+    "java": ["src/test/java/Checkout.java", "src/test/java/FailuresTest.java", "src/test/java/RecipesTest.java"],
+    "go": ["checkout.go", "failures_test.go", "recipes_test.go"],
 }
 # Headers that stand in for the binaries which cannot run here: by target, with npm's and pip's names of the platform.
 FOREIGN = {
@@ -169,7 +169,7 @@ def python(project: Project) -> None:
     project.build_foreign()
     fixtures.write_recipes(project.directory)
     shutil.copy(strict_probe.__file__, project.directory)
-    project.follow_page(says="= 61 passed in")
+    project.follow_page(says="= 74 passed in")
     for header, _, platform in FOREIGN.values():
         with project.case(f"pip chooses the wheel for {platform}"):
             project.shell('pip install --no-index --find-links "$DIST" --platform "$1" --only-binary :all: --target "$2" ottla',

@@ -15,6 +15,8 @@ def use(project: "Project") -> None:
     target = cache.directory() / "cargo-target-packages"
     project.env.update(CARGO_TARGET_DIR=str(target), CFLAGS="-O0", CXXFLAGS="-O0", RUST_TEST_THREADS="2")
     project.put_on_path(nodes.ottla_binary())
+    (project.directory / "tests" / "checkout").mkdir()
+    shutil.copy(cache.ROOT / "docs/examples/tests/checkout.rs", project.directory / "tests/checkout/mod.rs")
     project.build()
     project.shell(project.blocks["install"], tries=3)
     with target.with_suffix(".lock").open("w") as lock:
