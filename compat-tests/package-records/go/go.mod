@@ -1,0 +1,7 @@
+module records
+
+go 1.22
+
+require ottla/ottlatest v0.0.0
+
+replace ottla/ottlatest => ../../../src/packages/go

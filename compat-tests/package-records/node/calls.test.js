@@ -1,0 +1,113 @@
+"use strict";
+
+const assert = require("node:assert/strict");
+const { after, afterEach, before, beforeEach, describe, it } = require("node:test");
+const { reportFailures, start, startCluster } = require("../../../src/packages/node");
+
+const LONG = 9007199254740993n;
+const BINARY = Buffer.from([0, 255, 254, 10]);
+const values = (records) => records.map((record) => record.value);
+
+describe("records and produce", () => {
+  let broker;
+  before(async () => (broker = await start({}, { seed: process.env.SEED })));
+  after(() => broker.stop());
+  reportFailures(afterEach, beforeEach);
+
+  it("keep bytes, text, empty fields and tombstones", async () => {
+    const view = new Uint8Array([9, ...BINARY]).subarray(1);
+    for (const value of [view, 'é "\n🙂', "", "123", null, false]) await broker.produce("plain", { key: value, value });
+    const records = await broker.records("plain");
+    const expected = [BINARY, 'é "\n🙂', "", "123", null, "false"];
+    assert.deepEqual([records.map((record) => record.key), values(records)], [expected, expected]);
+    assert.deepEqual([records[0].valueBytes, records[0].keyText], [BINARY, "\0\ufffd\ufffd\n"]);
+    assert.deepEqual([records[2].valueBytes, records[4].valueBytes, records[4].valueText], [Buffer.alloc(0), null, null]);
+  });
+
+  it("keep headers, the partition and the time", async () => {
+    const headers = [["a", "1"], ["binary", BINARY], ["none", null], ["a", "é"]];
+    const begin = Date.now();
+    assert.deepEqual(await broker.produce("wide", { headers, partition: 2 }), { partition: 2, offset: 0 });
+    const [record] = await broker.records("wide");
+    assert.deepEqual([record.topic, record.partition, record.offset], ["wide", 2, 0]);
+    assert.ok(Math.abs(record.timestamp - begin) < 3_600_000);
+    assert.deepEqual(record.rawHeaders, headers.map(([name, value]) => [name, value && Buffer.from(value)]));
+    assert.deepEqual([record.headers.a, record.headers.none], ["é", null]);
+  });
+
+  it("round no number", async () => {
+    await broker.produce("numbers", { value: { id: LONG, in: new Set([-LONG]), by: new Map([["é", 0.1]]) } });
+    await broker.produce("numbers", { value: '[19.90, 1e3, -0.0, 0.1234567890123456789012, 1e400, "9007199254740993\\""]' });
+    const [first, second] = await broker.records("numbers");
+    assert.equal(first.valueText, '{"id":9007199254740993,"in":[-9007199254740993],"by":{"é":0.1}}');
+    assert.deepEqual(first.value, { id: LONG, in: [-LONG], by: { é: 0.1 } });
+    assert.deepEqual(second.value, [19.9, 1000, -0, "0.1234567890123456789012", "1e400", '9007199254740993"']);
+  });
+
+  it("use the topic's schema", async () => {
+    const payment = { id: LONG, amount: "12345678901234567890.10" };
+    await broker.produce("payments", { value: payment });
+    await broker.produce("payments", { value: Buffer.from([0, 0, 0, 0, 1, 255]) });
+    await assert.rejects(broker.produce("payments", { value: { id: "x" } }), /does not match schema 1/);
+    const [good, corrupt] = await broker.records("payments");
+    assert.deepEqual([good.value, good.valueBytes[0]], [payment, 0]);
+    assert.throws(() => corrupt.value, /the value at offset 1 of payments-0 cannot be decoded: ./);
+    assert.equal(corrupt.valueBytes.length, 6);
+  });
+
+  it("filter by key and header, and wait for a record", async () => {
+    const waiting = broker.records("filtered", { count: 1, key: { id: LONG }, headers: { trace: BINARY } });
+    await broker.produce("filtered", { key: "a", value: "one", headers: { trace: BINARY } });
+    await broker.produce("filtered", { key: { id: LONG }, value: "two", headers: { trace: null } });
+    await broker.produce("filtered", { key: { id: LONG }, value: "three", headers: { trace: BINARY } });
+    assert.deepEqual(values(await waiting), ["three"]);
+    assert.deepEqual(values(await broker.records("filtered", { key: "a" })), ["one"]);
+    assert.deepEqual(values(await broker.records("filtered", { headers: { trace: null } })), ["two"]);
+  });
+
+  it("explain a timeout, and never return a truncated list", async () => {
+    await broker.produce("invoice", { value: "misplaced" });
+    const explanation = /^Error: Expected 1 record in topic "invoices", but found 0 within 1 ms\.\n.*invoice\b/s;
+    await assert.rejects(broker.records("invoices", { count: 1, timeoutMs: 1 }), explanation);
+    await assert.rejects(broker.records("many", { fromBeginning: true }), /limited to 10000 records/);
+  });
+
+  it("reject arguments that would silently mean something else", async () => {
+    await assert.rejects(broker.records("plain", 1), /the query is 1: expected \{ count,/);
+    await assert.rejects(broker.produce("plain", "text"), /the record is 'text': expected \{ key,/);
+    await assert.rejects(broker.produce("plain", { items: 2 }), /there is no option items/);
+    await assert.rejects(broker.produce("plain", { value: { price: NaN } }), /NaN cannot be written as JSON/);
+    await assert.rejects(broker.produce("plain", { value: { raw: BINARY } }), /the field raw has bytes/);
+    await assert.rejects(broker.produce("plain", { headers: { attempt: 1 } }), /the header attempt is 1/);
+  });
+
+  for (const own of ["first", "second"]) {
+    it(`see only the records of the ${own} test`, async (t) => {
+      await broker.produce("shared", { value: own });
+      assert.deepEqual(values(await broker.records("shared")), [own]);
+      assert.equal((await broker.records("shared", { fromBeginning: true }))[0].value, "first");
+      // node:test then runs no `afterEach`, and the next test must still get its own start.
+      if (own === "first") t.skip();
+    });
+  }
+
+  it("leave out the seed, also after a reset or a restore", async (t) => {
+    const own = await start({}, { seed: process.env.SEED });
+    t.after(own.stop);
+    await own.snapshot("seeded");
+    for (const rewind of [() => {}, own.reset, () => own.restore("seeded")]) {
+      await rewind();
+      await own.produce("seeded", { value: "new" });
+      assert.deepEqual(values(await own.records("seeded")), ["new"]);
+      assert.deepEqual(values(await own.records("seeded", { fromBeginning: true })), ["old", "new"]);
+    }
+  });
+
+  it("work on a cluster", async (t) => {
+    const cluster = await startCluster(3, {}, { seed: process.env.SEED });
+    t.after(cluster.stop);
+    for (const partition of [0, 1, 2]) await cluster.produce("wide", { value: `${partition}`, partition });
+    assert.deepEqual(values(await cluster.records("wide", { count: 3 })).sort(), ["0", "1", "2"]);
+    assert.deepEqual(await cluster.records("seeded"), []);
+  });
+});
