@@ -69,7 +69,8 @@ fn incompatibilities(
         let mut found = Vec::new();
         for (_, reader, writer, direction) in directions.iter().filter(|(is_required, ..)| *is_required) {
             let describe = |Difference { rule, path, text }| format!("{rule} at {path}, with {direction}: {text}");
-            found.extend(reader.differences(writer, is_lenient, &mut work)?.into_iter().map(describe));
+            let differences = reader.differences(writer, is_lenient, submitted.strictness, &mut work)?;
+            found.extend(differences.into_iter().map(describe));
         }
         if !found.is_empty() {
             return Ok(found);

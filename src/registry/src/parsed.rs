@@ -107,6 +107,11 @@ impl Parsed {
 
     /// Runs the checks that only new versions must pass.
     pub(crate) fn check_new(&self, strictness: Strictness) -> Result<()> {
+        if let Parsed::Json(schema) = self
+            && !strictness.allows(Leniency::RegistryApi)
+        {
+            return schema.check_as_confluent().map_err(|why| invalid(format!("{why} (--strict)")));
+        }
         let Parsed::Avro(schema) = self else { return Ok(()) };
         if !strictness.allows(Leniency::AvroNames) {
             schema.check_names().map_err(|why| invalid(format!("{why} (--strict)")))?;
@@ -206,10 +211,23 @@ impl Parsed {
     }
 
     /// Returns the reasons why this schema cannot read data of `writer`.
-    pub(crate) fn differences(&self, writer: &Parsed, is_lenient: bool, work: &mut Work) -> Result<Vec<Difference>> {
+    pub(crate) fn differences(
+        &self,
+        writer: &Parsed,
+        is_lenient: bool,
+        strictness: Strictness,
+        work: &mut Work,
+    ) -> Result<Vec<Difference>> {
+        let as_confluent = !strictness.allows(Leniency::RegistryCompatibility);
         let compare = || match (self, writer) {
             (Parsed::Avro(reader), Parsed::Avro(writer)) => reader.differences(writer, work),
+            (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) if as_confluent => {
+                reader.differences_as_confluent(writer, work)
+            }
             (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) => reader.differences(writer, work),
+            (Parsed::Json(reader), Parsed::Json(writer)) if as_confluent => {
+                reader.differences_as_confluent(writer, is_lenient, work)
+            }
             (Parsed::Json(reader), Parsed::Json(writer)) if is_lenient => reader.lenient_differences(writer, work),
             (Parsed::Json(reader), Parsed::Json(writer)) => reader.differences(writer, work),
             _ => {

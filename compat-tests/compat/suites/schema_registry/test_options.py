@@ -8,7 +8,7 @@ from compat import nodes
 from compat.harness import same
 from compat.waiting import until
 
-from .stage import TIMEOUT_SECONDS, Registry, avro, has
+from .stage import TIMEOUT_SECONDS, Registry, avro, has, json_schema, proto
 
 
 def test_variables_do_what_the_options_do(stage):
@@ -77,3 +77,21 @@ def test_a_port_of_its_own_can_be_strict(stage):
     registry = Registry(f"http://127.0.0.1:{port}")
     registry.refuses(42201, "POST /subjects/s/versions", {"schema": '{"type":"fixed","name":"my-shop.Id","size":1}'})
     same(registry.register("s", avro(a="int")), 1)
+
+
+def test_strict_mode_compares_schemas_as_confluent_does(stage):
+    lenient, strict = stage.registry(), stage.node("--ephemeral", "--strict").registry
+    harmless = [
+        (json_schema({"const": "a"}), json_schema({"enum": ["a", "b"]})),
+        (proto("message A { oneof o { int32 a = 1; int32 b = 2; } }"), proto("message A { oneof o { int32 a = 1; } int32 b = 2; }")),
+    ]
+    for subject, (old, new) in zip("ab", harmless, strict=True):
+        for registry in (lenient, strict):
+            registry.register(subject, old)
+            verdict = registry.call(f"POST /compatibility/subjects/{subject}/versions", new)["is_compatible"]
+            same(verdict, registry is lenient)
+        lenient.register(subject, new)
+        strict.refuses(40901, f"POST /subjects/{subject}/versions", new, "harmless", "Confluent")
+    draft_4_bound = json_schema({"minimum": 0, "exclusiveMinimum": True})
+    lenient.register("c", draft_4_bound)
+    strict.refuses(42201, "POST /subjects/c/versions", draft_4_bound, "draft 4", "--strict")

@@ -40,9 +40,9 @@ pub use self::rewrite::rewrite;
 pub use self::rewrite::rewrite_connect;
 use crate::json_text::{self, Dialect, Json, Keys};
 use crate::memory::Memory;
-use crate::{DECODED_BYTES_MAX, DecodedText, Difference, Extent, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work};
-
-const HARMLESS: &str = ". The change is harmless, but Confluent's registry rejects it (--strict)";
+use crate::{
+    DECODED_BYTES_MAX, DecodedText, Difference, Extent, HARMLESS, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work,
+};
 
 #[derive(Debug)]
 pub struct Schema {

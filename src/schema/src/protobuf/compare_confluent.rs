@@ -13,9 +13,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use super::compare::{self, Comparison, labels, oneof_name};
 use super::pool::{Field, Label, Message, Pool, Type};
-use crate::{Difference, Invalid, Work};
-
-const HARMLESS: &str = ". The change is harmless, but Confluent's registry rejects it (--strict)";
+use crate::{Difference, HARMLESS, Invalid, Work};
 
 pub fn differences(reader: &Pool, writer: &Pool, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
     let mut comparison = Comparison::new(reader, writer);
