@@ -51,7 +51,7 @@ impl<'a> Comparison<'a, '_> {
     fn match_members(&mut self, reader: &Side<'a>, writer: &Side<'a>) -> Flow {
         let (read, written) = (reader.distinct.len(), writer.distinct.len());
         self.work.spend((read + written) / 8)?;
-        let may_fail = self.may_fail;
+        let is_exhaustive = self.is_exhaustive;
         let mut known = HashMap::new();
         let mut fits = |read: usize, written: usize| {
             if let Some(&is_compatible) = known.get(&(read, written)) {
@@ -64,7 +64,7 @@ impl<'a> Comparison<'a, '_> {
             }
             Ok::<_, Stop>(is_compatible)
         };
-        if may_fail {
+        if is_exhaustive {
             (0..read).try_for_each(|read| (0..written).try_for_each(|written| fits(read, written).map(drop)))?;
         }
         let (side, name, other, unmatched) = if written <= read {

@@ -63,20 +63,24 @@ pub(super) fn differences(
     let mut outlines = Outlines::new(links, memory);
     let mut root = |schema| outlines.of(schema, Scope::root(draft_of(schema)), work);
     let (read, written) = (root(&reader.document)?, root(&writer.document)?);
-    let mut documents = [reader, writer].into_iter().flat_map(Schema::documents);
     let mut comparison = Comparison {
         outlines,
         searches: Searches::default(),
         work,
         is_lenient,
-        may_fail: documents.any(scalars::may_fail),
+        is_exhaustive: false,
         open: Vec::new(),
         levels: 0,
         path: "#".to_owned(),
         trial: None,
         found: Vec::new(),
     };
-    match comparison.compare(&read, &written) {
+    let mut flow = comparison.compare(&read, &written);
+    let mut documents = [reader, writer].into_iter().flat_map(Schema::documents);
+    if flow.is_ok() && comparison.found.is_empty() && documents.any(scalars::may_fail) {
+        flow = comparison.search_for_failure(&read, &written);
+    }
+    match flow {
         Ok(()) | Err(Stop::Differs) => Ok(comparison.found),
         Err(Stop::Fails(difference)) => Ok(vec![*difference]),
         Err(Stop::Invalid(why)) => Err(why),
@@ -95,8 +99,8 @@ struct Comparison<'a, 'w> {
     searches: Searches,
     work: &'w mut Work,
     is_lenient: bool,
-    /// Whether a schema has a keyword on which Confluent can fail. Only then must every branch be tried to its end.
-    may_fail: bool,
+    /// Whether every pair of branches is compared to its end, as Confluent does.
+    is_exhaustive: bool,
     /// The writer's outlines that are being compared. Meeting one of them again ends a cycle.
     open: Vec<*const Outline<'a>>,
     levels: usize,
@@ -107,6 +111,17 @@ struct Comparison<'a, 'w> {
 }
 
 impl<'a> Comparison<'a, '_> {
+    /// Confluent also fails on a pair of branches that the verdict does not depend on. There are quadratically many,
+    /// so the search gets an eighth of the remaining steps, and gives up when they are spent.
+    fn search_for_failure(&mut self, reader: &Side<'a>, writer: &Side<'a>) -> Flow {
+        let kept = self.work.0 / 8 * 7;
+        self.work.0 -= kept;
+        self.is_exhaustive = true;
+        let flow = self.compare(reader, writer);
+        self.work.0 += kept;
+        if let Err(Stop::Fails(_)) = flow { flow } else { Ok(()) }
+    }
+
     fn compare(&mut self, reader: &Side<'a>, writer: &Side<'a>) -> Flow {
         self.work.spend(1 + self.open.len() / 32)?;
         if self.levels == LEVELS_MAX {
@@ -185,7 +200,7 @@ impl<'a> Comparison<'a, '_> {
     fn reject(&mut self, rule: &'static str, step: &str, text: impl FnOnce() -> String) -> Flow {
         if let Some(is_compatible) = &mut self.trial {
             *is_compatible = false;
-            return if self.may_fail { Ok(()) } else { Err(Stop::Differs) };
+            return if self.is_exhaustive { Ok(()) } else { Err(Stop::Differs) };
         }
         if self.found.len() < DIFFERENCES_MAX {
             self.found.push(self.difference(rule, step, &text()));

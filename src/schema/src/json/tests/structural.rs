@@ -102,3 +102,10 @@ fn a_large_union_takes_linear_work() {
     assert_eq!(union(10_001).differences_as_confluent(&union(10_000), false, &mut work), Ok(Vec::new()));
     assert!(work.spent() < 200_000, "{}", work.spent());
 }
+
+#[test]
+fn a_keyword_on_which_confluent_can_fail_leaves_a_large_union_checkable() {
+    let codes = joined(3000, |index| format!("{{'const':{index}}}"));
+    let order = || schema(&format!("{{'properties':{{'code':{{'oneOf':[{codes}]}},'price':{{'multipleOf':0.01}}}}}}"));
+    assert_eq!(compare(&order(), &order(), false), Ok(Vec::new()));
+}
