@@ -3,7 +3,6 @@
 use crate::client::Client;
 use crate::fixture::*;
 use crate::{quotas, security};
-use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
@@ -70,19 +69,10 @@ fn acls_are_sorted_only_by_default() {
 }
 
 #[test]
-fn config_resources_users_and_quotas_are_sorted_only_by_default() {
+fn config_resources_and_quotas_are_sorted_only_by_default() {
     on_both(|client, is_strict| {
         let listed = client.call(&ListConfigResourcesRequest::default().with_resource_types(vec![2]), 1);
         assert_lists_all(listed.config_resources.iter().map(|it| it.resource_name.as_str()), is_strict);
-
-        let users = TOPICS.map(|user| {
-            let credential =
-                ScramCredentialUpsertion::default().with_name(s(user)).with_mechanism(1).with_iterations(4096);
-            credential.with_salt(vec![1; 16].into()).with_salted_password(vec![2; 32].into())
-        });
-        client.call(&AlterUserScramCredentialsRequest::default().with_upsertions(users.into()), 0);
-        let described = client.call(&DescribeUserScramCredentialsRequest::default().with_users(None), 0);
-        assert_lists_all(described.results.iter().map(|it| it.user.as_str()), is_strict);
 
         let user = ("user", Some("User1"));
         for entity in [&[user][..], &[("client-id", Some("Client1")), user]] {

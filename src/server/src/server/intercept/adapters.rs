@@ -8,9 +8,9 @@ use kafka_protocol::protocol::Request;
 use ottla_base::strict::Leniency;
 use ottla_protocol::messages::{
     ApiVersionsRequest, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, DescribeAclsRequest,
-    DescribeClientQuotasRequest, DescribeLogDirsRequest, DescribeUserScramCredentialsRequest,
-    ListConfigResourcesRequest, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest, MetadataResponse,
-    OffsetFetchRequest, ProduceRequest, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
+    DescribeClientQuotasRequest, DescribeLogDirsRequest, ListConfigResourcesRequest, ListOffsetsRequest,
+    ListOffsetsResponse, MetadataRequest, MetadataResponse, OffsetFetchRequest, ProduceRequest,
+    StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
 };
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -43,7 +43,6 @@ fn run_adapter(context: &RequestContext, request: &dyn Any) -> Option<OnResponse
             let is_filtered = !typed(request.downcast_ref::<DescribeClientQuotasRequest>())?.components.is_empty();
             then(move |_, response| order::quotas(is_filtered, response))
         }
-        DescribeUserScramCredentialsRequest::KEY if reorders => then(|_, response| order::scram_users(response)),
         ListConfigResourcesRequest::KEY if reorders => then(|_, response| order::config_resources(response)),
         DescribeAclsRequest::KEY if reorders => then(|_, response| order::acls(response)),
         DescribeLogDirsRequest::KEY if reorders => then(|_, response| order::log_dirs(response)),

@@ -9,8 +9,8 @@ use ottla_metadata::MetadataImage;
 use ottla_protocol::messages::describe_client_quotas_response::EntryData;
 use ottla_protocol::messages::metadata_response::MetadataResponseTopic;
 use ottla_protocol::messages::{
-    DescribeAclsResponse, DescribeClientQuotasResponse, DescribeLogDirsResponse, DescribeUserScramCredentialsResponse,
-    ListConfigResourcesResponse, MetadataRequest, MetadataResponse, OffsetFetchRequest, OffsetFetchResponse,
+    DescribeAclsResponse, DescribeClientQuotasResponse, DescribeLogDirsResponse, ListConfigResourcesResponse,
+    MetadataRequest, MetadataResponse, OffsetFetchRequest, OffsetFetchResponse,
 };
 
 /// A Scala set of up to this many items keeps their order.
@@ -75,10 +75,6 @@ pub(super) fn quotas(is_filtered: bool, response: &mut DescribeClientQuotasRespo
         let capacity = entries.len() * 4 / 3 + 1;
         hash_order_sized(entries, capacity, hash);
     }
-}
-
-pub(super) fn scram_users(response: &mut DescribeUserScramCredentialsResponse) {
-    hash_order(&mut response.results, |result| string_hash(&result.user));
 }
 
 /// The types keep their order.
