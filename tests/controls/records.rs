@@ -34,6 +34,15 @@ impl Controlled {
         self.control("start", json!({}))["start"].take()
     }
 
+    fn completed(&self, start: &Value) -> Value {
+        self.control("start", json!({ "complete": start }))["start"].take()
+    }
+
+    fn check_unknown_start(&self, topic: &str, since: &Value) {
+        let (status, message) = self.refusal("/control/records", json!({ "topic": topic, "since": since }));
+        assert!(status == 409 && message.starts_with("the test's start is unknown"), "{message}");
+    }
+
     fn timeout(&self, topic: &str, mut body: Value) -> String {
         (body["topic"], body["timeout_ms"]) = (topic.into(), 0.into());
         let (status, message) = self.refusal("/control/records", body);
@@ -203,7 +212,8 @@ fn strict_mode_hides_neither_a_new_topic_nor_a_commit_whose_markers_are_late() {
     let mut producer = Producer::first_retrying(&node.broker);
     for count in 1..=5 {
         assert_eq!([producer.write(), producer.end(COMMIT)], [0; 2]);
-        assert_eq!(node.texts("t", json!({})).len(), count);
+        let response = node.control("records", json!({ "topic": "t", "timeout_ms": 0 }));
+        assert_eq!(response["records"].as_array().unwrap().len(), count);
     }
 }
 
@@ -244,7 +254,122 @@ fn a_truncated_response_says_so() {
         assert_eq!(response["records"].as_array().unwrap().len(), count);
         let truncated = response["truncated"].as_str().unwrap();
         assert!(truncated.contains(&format!("only the first {count} ")), "{truncated}");
+        assert!(truncated.contains("limited to 10000 records and 16 MiB"), "{truncated}");
     }
+}
+
+#[test]
+fn headers_count_with_their_bytes_unless_they_exhaust_the_memory() {
+    let node = without_ui(&[]);
+    let mut client = node.broker.connect();
+    for (topic, count, headers) in [("usual", 10_000, 5), ("extreme", 1, 400_000)] {
+        let headers = &vec![("", Some(&b""[..])); headers];
+        let mut builder = ottla_record::batch::BatchBuilder::new(0);
+        for _ in 0..count {
+            builder.append(ottla_record::batch::Record { timestamp: 1, key: None, value: Some(b"v"), headers });
+        }
+        create(&mut client, topic, 1, &[("retention.ms", "-1")]);
+        assert_eq!(produce(&mut client, topic, builder.build().unwrap()).error_code, 0);
+    }
+    assert_eq!(node.texts("usual", json!({})).len(), 10_000);
+    let response = node.control("records", json!({ "topic": "extreme" }));
+    assert!(response["truncated"].as_str().unwrap().contains("the node's memory"), "{response}");
+}
+
+#[test]
+fn a_client_that_is_still_sending_a_large_body_gets_the_reason() {
+    let body = json!({ "topic": "t", "value": "v".repeat(30 << 20) });
+    let refusal = without_ui(&[]).refusal("/control/produce", body);
+    assert_eq!(refusal, (413, "a body may have at most 4194304 bytes".to_owned()));
+}
+
+#[test]
+fn a_call_that_need_not_wait_needs_no_permit() {
+    let node = without_ui(&[]);
+    node.put("t", json!({ "value": "v" }));
+    let (rejected, rejection) = std::sync::mpsc::channel();
+    let wait = json!({ "topic": "late", "count": 1, "timeout_ms": LONG_MS }).to_string();
+    thread::scope(|scope| {
+        for _ in 0..25 {
+            scope.spawn(|| rejected.send(node.send("POST", "/control/records", &wait).0).unwrap());
+        }
+        assert_eq!(rejection.recv().unwrap(), 503, "the other 24 hold all permits");
+        assert_eq!([node.texts("t", json!({})), node.texts("t", json!({ "count": 1 }))], [["v"]; 2]);
+        node.put("late", json!({}));
+    });
+}
+
+#[test]
+fn an_unknown_start_fails_until_it_is_completed() {
+    let node = without_ui(&["num.partitions=2"]);
+    let put = |partition: i32, value: &str| node.put("t", json!({ "partition": partition, "value": value }));
+    put(0, "old");
+    put(1, "old");
+    let partial = json!(node.start().as_str().unwrap().replace(":1,1", ":1,?"));
+    put(0, "own");
+    for (since, expected) in [(partial, &["own"][..]), (json!("?"), &[])] {
+        node.check_unknown_start("t", &since);
+        assert_eq!(node.texts("t", json!({ "since": node.completed(&since) })), expected);
+    }
+}
+
+#[test]
+fn a_transaction_from_before_the_start_does_not_make_a_topic_look_empty() {
+    let node = without_ui(&[]);
+    let mut producer = Producer::first(&node.broker);
+    assert_eq!(producer.write(), 0);
+    let since = json!({ "since": node.start() });
+    assert_eq!(node.records("t", since.clone()), json!([]));
+    node.put("t", json!({ "value": "dead letter" }));
+    let message = node.timeout("t", since.clone());
+    assert!(message.contains("from offset 0: the transaction of \"x\" is still open"), "{message}");
+    thread::scope(|scope| {
+        let waiting = scope.spawn(|| node.texts("t", since));
+        assert_eq!(producer.end(ABORT), 0);
+        assert_eq!(waiting.join().unwrap(), ["dead letter"]);
+    });
+}
+
+#[test]
+fn a_key_selects_what_produce_writes_for_it() {
+    let node = Controlled::of(&[], |options| options.schema_registry = Some("0".into()));
+    let protobuf = r#"syntax = "proto3"; message K { int64 id = 1; string order_id = 2; }"#;
+    let defaults = r#"{"type":"record","name":"K","fields":[{"name":"id","type":"long"},
+        {"name":"region","type":"string","default":"eu"},{"name":"rate","type":"double","default":1}]}"#;
+    let decimal = r#"{"type":"bytes","logicalType":"decimal","precision":9,"scale":2}"#;
+    for (topic, schema, wanted, other) in [
+        ("protobuf", Some(("PROTOBUF", protobuf)), r#"{"id":7,"order_id":"a"}"#, r#"{"id":8,"order_id":"a"}"#),
+        ("defaults", Some(("AVRO", defaults)), r#"{"id":1}"#, r#"{"id":1,"rate":2}"#),
+        ("decimal", Some(("AVRO", decimal)), "1.5", "1.51"),
+        ("plain", None, r#"{"id":100000000000000000001}"#, r#"{"id":100000000000000000002}"#),
+    ] {
+        let by_key = json!({ "key": wanted, "key_format": "json", "count": 1 });
+        thread::scope(|scope| {
+            let waiting = scope.spawn(|| node.texts(topic, by_key.clone()));
+            if let Some((kind, schema)) = schema {
+                node.register(&format!("{topic}-key"), kind, schema);
+            }
+            for key in [other, wanted] {
+                node.put(topic, json!({ "key": key, "key_format": "json", "value": key }));
+            }
+            assert_eq!(waiting.join().unwrap(), [wanted]);
+        });
+    }
+    // The bytes now differ in their schema id.
+    node.register("protobuf-key", "PROTOBUF", &format!("{protobuf} message Other {{}}"));
+    assert_eq!(node.texts("protobuf", json!({ "key": r#"{"id":7,"order_id":"a"}"# })).len(), 1);
+    assert_eq!(node.texts("plain", json!({ "key": r#"{"id": 1.00000000000000000001e20}"# })).len(), 1);
+    assert_eq!(node.records("defaults", json!({ "key": r#"{"unknown":1}"# })), json!([]));
+}
+
+#[test]
+fn only_the_format_json_truncates_a_time_to_its_type() {
+    let node = Controlled::of(&[], |options| options.schema_registry = Some("0".into()));
+    node.register("t-value", "AVRO", r#"{"type":"long","logicalType":"timestamp-millis"}"#);
+    let time = r#""2030-01-31T23:59:59.999999999+01:00""#;
+    node.put("t", json!({ "value": time, "value_format": "json" }));
+    assert_eq!(node.records("t", json!({}))[0]["value"]["json"], r#""2030-01-31T22:59:59.999Z""#);
+    assert_eq!(node.refusal("/control/produce", json!({ "topic": "t", "value": time })).0, 400);
 }
 
 #[test]
@@ -281,6 +406,15 @@ fn a_user_needs_the_permissions_of_a_client_and_learns_of_no_other_topic() {
     assert_eq!(node.refusal("/control/produce", json!({ "topic": "secrets", "create": true })).0, 403);
     let message = node.timeout("secrets", json!({ "count": 1 }));
     assert!(!message.contains("\"secret\""), "{message}");
+
+    let since = node.start();
+    assert!(!since.as_str().unwrap().contains(':'), "it has the id and the offsets of a topic: {since}");
+    assert_eq!(node.records("secrets", json!({ "since": since })), json!([]));
+    node.log_in("admin", "admin");
+    node.check_unknown_start("secret", &since);
+    let since = node.completed(&since);
+    node.put("secret", json!({ "value": "b" }));
+    assert_eq!(node.texts("secret", json!({ "since": since })), ["b"]);
 }
 
 /// Checks that faults for every API miss the controls, and that no report has their requests.

@@ -49,6 +49,6 @@ mod version_property;
 /// The error type of [`parsed::Parsed`].
 pub use ottla_schema::Invalid;
 #[doc(hidden)]
-pub use ottla_schema::{Decimal, DecodedText, Extent};
+pub use ottla_schema::{Decimal, DecodedText, Extent, canonical_json};
 
 pub const TOPIC: &str = ottla_base::ids::SCHEMAS_TOPIC;

@@ -62,6 +62,11 @@ pub fn parse_schema(text: &str, what: &str, values: &mut usize) -> Result<Json, 
     schema
 }
 
+/// Returns a text that is the same for equal JSON values, or `None` if `text` is not JSON. No number is rounded.
+pub fn canonical_json(text: &str) -> Option<String> {
+    parse(text, "the text", Dialect::Strict).ok().map(|json| json.print(Keys::Canonical))
+}
+
 /// Checks that `text` is one JSON value, without building it.
 pub fn check(text: &str, what: &str) -> Result<(), Invalid> {
     Parser { keeps_values: false, ..Parser::new(text, what, Dialect::Strict) }.document().map(drop)

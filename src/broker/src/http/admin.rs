@@ -22,6 +22,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
@@ -35,8 +36,9 @@ const LOGGER: &str = "kafka.server.KafkaRaftServer";
 const DIAGNOSES_PATH: &str = "/diagnoses";
 const ACTIVITY_PATH: &str = "/activity";
 const CONNECTIONS_MAX: usize = 64;
-/// The most that is read of a rejected control's body.
-const DISCARDED_BYTES_MAX: usize = 64 << 10;
+/// The limits for discarding the rest of a request after its response.
+const DISCARDED_BYTES_MAX: u64 = 64 << 20;
+const DISCARD_TIME_MAX: Duration = Duration::from_secs(5);
 /// Bounds reading a request and writing its response. The time that a control runs does not count.
 const CONNECTION_TIME_MAX: Duration = Duration::from_secs(30);
 /// The maximum number of UI queries that are running, or whose responses are still in memory.
@@ -104,13 +106,23 @@ struct Admin {
 }
 
 /// Serves a connection, which is busy while it runs a control.
-async fn serve(stream: TcpStream, connection: Arc<Connection>, admin: Arc<Admin>) {
+async fn serve(mut stream: TcpStream, connection: Arc<Connection>, admin: Arc<Admin>) {
     let is_for_programs =
         |path: &str| path == "/metrics" || probes::PATHS.contains(&path) || redpanda_probes::PATHS.contains(&path);
     let service = admin.hosts.service(connection.local, is_for_programs, |request| admin.respond(request, &connection));
-    let mut served = pin!(single_request().serve_connection(TokioIo::new(stream), service));
-    while time::timeout(CONNECTION_TIME_MAX, &mut served).await.is_err() && connection.is_busy.load(Ordering::Relaxed) {
+    {
+        let mut served = pin!(single_request().serve_connection(TokioIo::new(&mut stream), service));
+        while time::timeout(CONNECTION_TIME_MAX, &mut served).await.is_err() {
+            if !connection.is_busy.load(Ordering::Relaxed) {
+                return;
+            }
+        }
     }
+    // Closing a socket with unread data resets the connection. A client that is still sending a rejected body would
+    // then see a broken pipe instead of the reason.
+    _ = stream.shutdown().await;
+    let (mut rest, mut sink) = (stream.take(DISCARDED_BYTES_MAX), tokio::io::sink());
+    _ = time::timeout(DISCARD_TIME_MAX, tokio::io::copy(&mut rest, &mut sink)).await;
 }
 
 impl Admin {
@@ -174,20 +186,13 @@ impl Admin {
         } else if !node.serves.load(Ordering::Acquire) {
             return Err(Refusal::unavailable("the node is starting"));
         }
-        let (head, mut body) = request.into_parts();
+        let (head, body) = request.into_parts();
         let path = head.uri.path().to_owned();
         let endpoint = if path.starts_with("/control") { Endpoint::Controls } else { Endpoint::Page };
         let user = self.logins.user(node, &head.headers, connection.peer, endpoint).await?;
         let stops = |_| Refusal::stopping();
         if let Some(controls) = self.controls.clone().filter(|_| endpoint == Endpoint::Controls) {
-            let permit = match controls.admit(&user) {
-                Ok(permit) => permit,
-                Err(refusal) => {
-                    // Closing a socket with unread data resets the connection, and the client could lose the response.
-                    let _ = http::read_body(&mut body, DISCARDED_BYTES_MAX).await;
-                    return Err(refusal);
-                }
-            };
+            let permit = controls.admit(&user)?;
             let body = http::read_json(body).await?;
             connection.is_busy.store(true, Ordering::Relaxed);
             let working = async move {

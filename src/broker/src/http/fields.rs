@@ -109,9 +109,12 @@ pub fn distance(typed: &str, known: &str) -> usize {
 
 /// Formats a value as JSON, truncated to [`SHOWN_CHARS_MAX`].
 pub fn shown(value: &Value) -> String {
-    let text = value.to_string();
+    shortened(&value.to_string())
+}
+
+pub fn shortened(text: &str) -> String {
     match text.char_indices().nth(SHOWN_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
+        None => text.to_owned(),
     }
 }

@@ -15,6 +15,7 @@
 //! | `origins` | the web sites that the operator trusts, and CORS for them |
 //! | `binding`, `message`, `fields` | sockets; responses and request bodies; the fields of a JSON body |
 //! | `new_record`, `serializer` | a record in a JSON body, and its encoding by a schema |
+//! | `fault_names` | the APIs and errors of faults, for the controls and the UI |
 //! | `damage` | replicas that have lost offsets, for probes, metrics and the UI |
 //!
 //! Invariant: every request passes the guard before it reaches a route.
@@ -26,6 +27,7 @@ mod binding;
 mod controls;
 mod damage;
 mod diagnoses;
+mod fault_names;
 mod fields;
 pub mod guard;
 pub mod login;

@@ -4,7 +4,7 @@
 //! another format.
 
 use super::fields::{invalid, unknown};
-use super::serializer::Schema;
+use super::serializer::{Schema, Times};
 use super::{Answer, Fields, Refusal, serializer};
 use crate::limits::waits::timeout_ms;
 use crate::node::Node;
@@ -100,7 +100,7 @@ pub fn headers(fields: &Fields) -> Answer<Headers<'_>> {
 }
 
 /// Returns the bytes of `field`, which is `key` or `value`.
-async fn serialize(
+pub async fn serialize(
     node: &Arc<Node>,
     topic: &str,
     field: &str,
@@ -129,8 +129,13 @@ async fn serialize(
     };
     let message = choice.name("message")?;
     let is_string = format == Some("string");
-    let encoded =
-        if is_string { encode_string(&schema, message, given).await } else { schema.encode(message, given).await };
+    // The test packages send their language's values as `json`, and its clock has microseconds or nanoseconds.
+    let times = if format == Some("json") { Times::Truncated } else { Times::Exact };
+    let encoded = if is_string {
+        encode_string(&schema, message, given).await
+    } else {
+        schema.encode(message, given, times).await
+    };
     if is_string && !is_json() && encoded.as_ref().is_err_and(|refusal| !refusal.status.is_server_error()) {
         return as_text();
     }
@@ -151,11 +156,11 @@ async fn serialize(
 /// tried as JSON first, because a JSON Schema without a `type` accepts any string. The error is that of the JSON.
 async fn encode_string(schema: &Schema, message: Option<&str>, given: &str) -> Answer<Option<Vec<u8>>> {
     let is_mismatch = |result: &Answer<_>| result.as_ref().is_err_and(|refusal| !refusal.status.is_server_error());
-    let as_json = schema.encode(message, given).await;
+    let as_json = schema.encode(message, given, Times::Exact).await;
     if !is_mismatch(&as_json) && given.trim_start().starts_with(['{', '[']) {
         return as_json;
     }
-    let as_string = schema.encode(message, &json!(given).to_string()).await;
+    let as_string = schema.encode(message, &json!(given).to_string(), Times::Exact).await;
     if is_mismatch(&as_string) { as_json } else { as_string }
 }
 

@@ -16,6 +16,13 @@ pub const CHOICE: [&str; 3] = ["id", "subject", "message"];
 /// An encoded record is copied into its wire format, its batch and its request.
 const COPIES: usize = 4;
 
+/// What happens to a time that has more digits than its Avro type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Times {
+    Exact,
+    Truncated,
+}
+
 #[derive(Debug)]
 pub struct Schema {
     pub id: i32,
@@ -77,11 +84,15 @@ impl Schema {
 
     /// Encodes `json` in the wire format, or returns `None` for an Avro null. `message` selects the Protobuf message
     /// type, and defaults to the first.
-    pub async fn encode(&self, message: Option<&str>, json: &str) -> Answer<Option<Vec<u8>>> {
+    pub async fn encode(&self, message: Option<&str>, json: &str, times: Times) -> Answer<Option<Vec<u8>>> {
         let (message, json) = (message.map(str::to_owned), json.to_owned());
         let id = self.id.to_be_bytes();
         let encode = move |parsed: &Parsed| {
-            let Some(payload) = parsed.encode_readable(message.as_deref(), &json)? else { return Ok(None) };
+            let payload = match parsed {
+                Parsed::Avro(schema) if times == Times::Truncated => schema.encode_truncating_times(&json),
+                _ => parsed.encode_readable(message.as_deref(), &json),
+            };
+            let Some(payload) = payload? else { return Ok(None) };
             // Defaults can expand a record. One whose copies would not fit is rejected here.
             let _memory = Reservation::new(COPIES * payload.len()).map_err(|denied| Invalid(denied.to_string()))?;
             Ok(Some([&[0][..], &id, &payload].concat()))

@@ -26,6 +26,13 @@ pub enum LogicalType {
     Other,
 }
 
+/// What happens to a time that has more digits than its type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExtraDigits {
+    Reject,
+    Truncate,
+}
+
 /// Why a text has no bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unfit {
@@ -87,12 +94,14 @@ impl LogicalType {
         }
     }
 
-    /// Reverses [`LogicalType::number_text`]. Returns `None` for a time with more digits than the type has.
-    pub fn number_of(self, text: &str) -> Option<i64> {
+    /// Reverses [`LogicalType::number_text`].
+    pub fn number_of(self, text: &str, extra: ExtraDigits) -> Option<i64> {
         let units = |seconds: i64, nanos: u32, per_second: i64| {
             let (nanos, unit) = (i64::from(nanos), NANOS_PER_SECOND / per_second);
             let all = i128::from(seconds) * i128::from(per_second) + i128::from(nanos / unit);
-            i64::try_from(all).ok().filter(|_| nanos % unit == 0 && nanos < NANOS_PER_SECOND)
+            i64::try_from(all)
+                .ok()
+                .filter(|_| (extra == ExtraDigits::Truncate || nanos % unit == 0) && nanos < NANOS_PER_SECOND)
         };
         match self {
             LogicalType::Date => {

@@ -21,6 +21,7 @@ mod types;
 use std::collections::HashSet;
 
 use self::decode::Style;
+use self::logical::ExtraDigits;
 use self::parse::Parser;
 use self::print::Form;
 use self::types::{Id, Types};
@@ -147,7 +148,13 @@ impl Schema {
 
     /// Like [`Schema::encode`], for the JSON that [`Language::decode`] prints. Fields with a default may be left out.
     pub fn encode_readable(&self, json: &str) -> Result<Option<Vec<u8>>, Invalid> {
-        readable::record(&self.types, self.root, json)
+        readable::record(&self.types, self.root, json, ExtraDigits::Reject)
+    }
+
+    /// Like [`Schema::encode_readable`], but truncates a time to the precision of its type, as serializers do.
+    #[doc(hidden)]
+    pub fn encode_truncating_times(&self, json: &str) -> Result<Option<Vec<u8>>, Invalid> {
+        readable::record(&self.types, self.root, json, ExtraDigits::Truncate)
     }
 
     /// Replaces the values that `rewriter` selects in the bytes after the schema id.

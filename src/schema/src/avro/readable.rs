@@ -6,7 +6,7 @@
 use chrono::{DateTime, FixedOffset, NaiveDateTime};
 
 use super::encode::{Encoder, bytes};
-use super::logical::{LogicalType, Unfit};
+use super::logical::{ExtraDigits, LogicalType, Unfit};
 use super::types::{Id, Kind, Primitive, Type, Types};
 use super::{excerpt, quoted};
 use crate::json_text::{self, Dialect, Json, Members};
@@ -19,11 +19,11 @@ const BYTES_PER_STEP: usize = 8;
 const STEPS_PER_FAILURE: usize = 16;
 
 /// Encodes a record. Returns `None` for a null, which serializers send as a record without a value.
-pub fn record(types: &Types, root: Id, text: &str) -> Result<Option<Vec<u8>>, Invalid> {
+pub fn record(types: &Types, root: Id, text: &str, extra: ExtraDigits) -> Result<Option<Vec<u8>>, Invalid> {
     let memory = Memory::for_json(text)?;
     let json = json_text::parse(text, "the record", Dialect::Strict)?;
     let encoder = Encoder { types, path: Vec::new(), out: Vec::new() };
-    let mut reader = Reader { encoder, work: Work::default(), memory, is_in_default: false };
+    let mut reader = Reader { encoder, work: Work::default(), memory, extra, is_in_default: false };
     let encoded = match types[root].kind {
         // Confluent's serializers write the bytes of this schema without their length.
         Kind::Primitive(Primitive::Bytes) => reader.bytes(&types[root], &json).map(|all| reader.encoder.out = all),
@@ -42,6 +42,7 @@ struct Reader<'a> {
     /// The work budget. Without it, trying the branches of nested unions could take exponential time.
     work: Work,
     memory: Memory,
+    extra: ExtraDigits,
     /// Whether a field's default is being encoded. In a default, a decimal is given as raw bytes instead of digits.
     is_in_default: bool,
 }
@@ -148,7 +149,7 @@ impl<'a> Reader<'a> {
     fn scalar(&mut self, this: &Type, json: &Json) -> Result<(), String> {
         match (&this.kind, this.logical, json) {
             (Kind::Primitive(Primitive::Int | Primitive::Long), Some(logical), Json::String(text)) => {
-                let number = logical.number_of(text).ok_or_else(|| unfit(json, logical))?;
+                let number = logical.number_of(text, self.extra).ok_or_else(|| unfit(json, logical))?;
                 self.encoder.scalar(this, &Json::Number(number.to_string()))
             }
             (Kind::Primitive(Primitive::Bytes) | Kind::Fixed(_), Some(_), _) => {

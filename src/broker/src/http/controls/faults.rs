@@ -3,6 +3,7 @@
 //! Each node counts `times` by itself: a shared count would add a call to another node to every request.
 
 use super::nodes::{Nodes, Step};
+use crate::http::fault_names::{api_names, error_names};
 use crate::http::fields::{invalid, unknown};
 use crate::http::{Answer, Fields, Refusal};
 use crate::node::controls::{Controls, Effect, Fault, Subject};
@@ -10,7 +11,6 @@ use crate::security::authorization::OneLine;
 use crate::server::registry::APIS;
 use crate::time::Instant;
 use ottla_base::errors::KafkaError;
-use ottla_protocol::api::Listener;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +21,6 @@ use std::time::Duration;
 const FAULTS_MAX: usize = 1000;
 const DELAY_MS_MAX: i64 = 3_600_000;
 const PERIOD_MS_MAX: i64 = 365 * 24 * 3_600_000;
-const EVERY_API: &str = "*";
 
 const TOPIC: &str = "topic";
 const PARTITION: &str = "partition";
@@ -67,17 +66,6 @@ const SELECTORS: &[(&str, &[&str])] = &[
     ("ShareAcknowledge", &[GROUP]),
     ("StreamsGroupHeartbeat", &[GROUP]),
 ];
-
-/// Lists the APIs that a fault may name. The SASL APIs are omitted, because they are handled before the client is
-/// known.
-pub fn api_names() -> Vec<&'static str> {
-    let served = APIS.iter().filter(|api| api.is_served_on(Listener::Broker) && !api.name.starts_with("Sasl"));
-    served.map(|api| api.name).chain([EVERY_API]).collect()
-}
-
-pub fn error_names() -> Vec<&'static str> {
-    KafkaError::ALL.iter().filter(|error| !error.is_none()).map(|error| error.name()).collect()
-}
 
 /// Returns the fault, and the node that it selects.
 fn parse(id: u64, body: Value) -> Answer<(Fault, Option<i32>)> {

@@ -52,7 +52,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-pub use faults::{api_names, error_names};
 pub use first_start::{FIRST_SETTINGS_FILE, note_first_settings};
 
 /// The maximum number of controls that are running or waiting.
@@ -142,7 +141,7 @@ impl TestControls {
             ("GET", "requests", mark) => requests::list(&self.node, nodes, user, mark).await,
             ("GET", "chaos", None) => chaos::report(nodes, user, Period::SinceStartup).await,
             ("POST", "mark", None) => mark::set(nodes, body).await,
-            ("POST", "start", None) => start::take(&self.node, body).await,
+            ("POST", "start", None) => start::take(&self.node, user, body).await,
             ("POST", "rebalance", None) => clients::rebalance(nodes, body).await,
             ("POST", "evict", None) => evict::evict(nodes, user, body).await,
             ("POST", "wait", None) => wait::wait(nodes, user, &self.waits, body).await,
@@ -152,7 +151,7 @@ impl TestControls {
             ("POST", "coordinator", None) => leaders::move_coordinator(nodes, body).await,
             ("GET", "clock", None) => Ok(clock::read(&self.node)),
             ("POST", "clock", None) => clock::advance(nodes, body).await,
-            ("POST", "reset", None) => reset::reset(nodes, &self.snapshots, body).await,
+            ("POST", "reset", None) => reset::reset(nodes, user, &self.snapshots, body).await,
             ("POST", "snapshots", None) => snapshots::create(nodes, &self.snapshots, body).await,
             ("GET", "snapshots", None) => snapshots::list(nodes).await,
             ("DELETE", "snapshots", Some(name)) => snapshots::remove(nodes, name).await,

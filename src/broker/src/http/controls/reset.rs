@@ -29,7 +29,7 @@ use super::settings;
 use super::snapshots::{self, LocalSnapshots, Snapshot};
 use super::start::Start;
 use super::support::{TIMEOUT, wait_until};
-use crate::http::{Answer, Fields, Refusal};
+use crate::http::{Answer, Fields, Refusal, User};
 use crate::node::Node;
 use crate::node::controls::Controls;
 use crate::time::Instant;
@@ -41,7 +41,7 @@ use std::time::Duration;
 /// Fetches resume after this time, in case the node that runs the reset has died.
 const PAUSE_TIME_MAX: Duration = Duration::from_secs(60);
 
-pub async fn reset(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Value) -> Answer {
+pub async fn reset(nodes: &mut Nodes, user: &User, local: &Mutex<LocalSnapshots>, body: Value) -> Answer {
     let fields = Fields::parse(body, &["snapshot", "keep_topics"])?;
     let keeps_topics = fields.flag("keep_topics")?;
     nodes.check_known("a reset")?;
@@ -54,7 +54,7 @@ pub async fn reset(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Value
         let _ = nodes.all(Step::Reset(ResetStep::Resume)).await;
     }
     // Clients are still held, so whatever they write after the reset is after this start.
-    let start = if replaced.is_ok() { Box::pin(Start::now(&nodes.node)).await } else { Start::default() };
+    let start = if replaced.is_ok() { Box::pin(Start::now(&nodes.node, user)).await } else { Start::default() };
     let released = nodes.all(Step::Release).await;
     Box::pin(replaced?.wait(nodes)).await.and(released)?;
     // Settings come last: restoring them may remove the user whose password the other nodes check.

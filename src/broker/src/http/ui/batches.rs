@@ -1,7 +1,8 @@
 //! Streams the records of a Fetch response, and determines the transaction state of each batch. This runs on the
 //! blocking pool, because it decompresses.
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes, BytesMut};
+use ottla_base::wire::Sink;
 use ottla_base::work_memory::{Denied, Reservation};
 use ottla_protocol::messages::fetch_response::PartitionData;
 use ottla_record::batch::{
@@ -113,7 +114,7 @@ pub struct Copied {
     pub offset: i64,
     batch: BatchInfo,
     /// The record in Kafka's format, without its length.
-    body: Vec<u8>,
+    body: BytesMut,
 }
 
 impl Copied {
@@ -128,13 +129,13 @@ impl Copied {
 
     pub fn new(stored: &Stored<'_>) -> Copied {
         let record = &stored.record;
-        let mut body = Vec::with_capacity(record.size_in_bytes);
-        body.push(record.attributes as u8);
-        put_number(&mut body, record.timestamp_delta);
-        put_number(&mut body, record.offset_delta.into());
+        let mut body = BytesMut::with_capacity(record.size_in_bytes);
+        body.put_u8(record.attributes as u8);
+        body.put_varlong(record.timestamp_delta);
+        body.put_varint(record.offset_delta);
         put_field(&mut body, record.key);
         put_field(&mut body, record.value);
-        put_number(&mut body, record.header_count as i64);
+        body.put_varlong(record.header_count as i64);
         for (name, value) in record.headers() {
             put_field(&mut body, Some(name));
             put_field(&mut body, value);
@@ -147,18 +148,9 @@ impl Copied {
     }
 }
 
-fn put_field(out: &mut Vec<u8>, field: Option<&[u8]>) {
-    put_number(out, field.map_or(-1, |bytes| bytes.len() as i64));
+fn put_field(out: &mut BytesMut, field: Option<&[u8]>) {
+    out.put_varlong(field.map_or(-1, |bytes| bytes.len() as i64));
     out.extend_from_slice(field.unwrap_or_default());
-}
-
-fn put_number(out: &mut Vec<u8>, number: i64) {
-    let mut zigzag = ((number << 1) ^ (number >> 63)) as u64;
-    while zigzag >= 0x80 {
-        out.push(zigzag as u8 | 0x80);
-        zigzag >>= 7;
-    }
-    out.push(zigzag as u8);
 }
 
 /// Returns the complete batches. `is_decided` says that the fetch began before the last stable offset.

@@ -3,7 +3,7 @@
 use super::offline::OfflineReplicas;
 use super::rows::{ROWS_MAX, Rows, may_describe};
 use crate::http::damage::damaged_replicas;
-use crate::http::{Answer, Fields, Refusal, User, controls};
+use crate::http::{Answer, Fields, Refusal, User, fault_names};
 use crate::node::Node;
 use crate::server::admin_client::{ask, checked};
 use crate::telemetry::request_log::Logged;
@@ -34,8 +34,8 @@ pub fn describe_node(node: &Node, user: &User) -> Value {
         "schemas": node.schemas.is_in_use(),
         "now_ms": now.wall_ms,
         "ahead_ms": now.ahead_ms,
-        "apis": controls::api_names(),
-        "errors": controls::error_names(),
+        "apis": fault_names::api_names(),
+        "errors": fault_names::error_names(),
     })
 }
 

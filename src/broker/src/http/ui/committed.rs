@@ -18,13 +18,14 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 pub const RECORDS_MAX: usize = 10_000;
-/// The memory of the records in a response. A small node allows less.
+/// The size of the records in a response: their bytes, and their decoded JSON.
 const BYTES_MAX: usize = 16 << 20;
 
 /// The selected records of some ranges of offsets. They keep their allowance until they are dropped or sent.
 #[derive(Debug)]
 pub struct Committed<'a> {
-    pub records: Vec<Value>,
+    /// Each as JSON.
+    pub records: Vec<String>,
     /// Why selected records are left out.
     pub truncated: Option<String>,
     /// How far each partition has been read. It is before the end of its range if its leader did not respond.
@@ -51,7 +52,8 @@ impl<'a> Committed<'a> {
         let content = Content { exact, ..records::content(node, topic, Need::Whole, allowance) };
         let cursors = ranges.iter().map(|(index, it)| (*index, Cursor::new(it.start, it.start, it.end, it.end)));
         let mut scan = Scan::new(cursors.collect(), Direction::Newer, content, RECORDS_MAX + 1, allowance);
-        scan.weight_max = BYTES_MAX.min(allowance.shown_bytes_max());
+        // Unlike in the web UI, a record is kept only as text, so twice as much fits into the allowance.
+        scan.weight_max = 2 * allowance.shown_bytes_max();
         while !scan.wanted().is_empty() {
             scan = records::read(node, topic, scan, node.config.waits.records_query, &lease).await?;
         }
@@ -61,27 +63,51 @@ impl<'a> Committed<'a> {
         } else if scan.content.decoder.has_failed {
             return Err(Refusal::unavailable("the schema registry does not respond, so the records cannot be decoded"));
         }
-        let mut records = scan.finish();
-        let kept = records.iter().take(RECORDS_MAX).take_while(|record| !record.is_null()).count();
+        let (records, limit) = within_limits(scan.finish());
         let has_more = scan.cursors.values().any(|it| !it.has_failed && it.left(Direction::Newer) > 0);
-        let truncated = (kept < records.len() || has_more).then(|| {
+        let truncated = limit.or(has_more.then_some(Limit::Memory)).map(|limit| {
             format!(
-                "the response has only the first {kept} matching record(s) of topic {:?}, because it is limited to \
-                 {RECORDS_MAX} records and {} MiB. Filter by key or header, or use a consumer",
-                topic.name,
-                scan.weight_max >> 20
+                "the response has only the first {} matching record(s) of topic {:?}, because {limit}. Filter by key \
+                 or header, or use a consumer",
+                records.len(),
+                topic.name
             )
         });
-        records.truncate(kept);
         let reached = scan.cursors.iter().map(|(index, cursor)| (*index, cursor.at)).collect();
         let skipped = scan.content.exact.take().map(|exact| exact.skipped).unwrap_or_default();
         Ok(Committed { records, truncated, reached, skipped, lease })
     }
 
     pub fn into_body(self) -> Bytes {
-        let mut body = json!({ "records": [], "truncated": self.truncated });
-        // The macro would copy the records.
-        body["records"] = self.records.into();
-        self.lease.into_body(format!("{body}\n"))
+        let mut body = String::with_capacity(self.records.iter().map(|it| it.len() + 1).sum::<usize>() + 1024);
+        body.push_str("{\"records\":[");
+        for (at, record) in self.records.into_iter().enumerate() {
+            body.extend([if at == 0 { "" } else { "," }, &record]);
+        }
+        body.push_str(&format!("],\"truncated\":{}}}\n", json!(self.truncated)));
+        self.lease.into_body(body)
     }
+}
+
+/// Why a response is truncated.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+enum Limit {
+    #[error("it is limited to {RECORDS_MAX} records and {} MiB", BYTES_MAX >> 20)]
+    Response,
+    #[error("more would not fit into the node's memory for reading records, in which headers take extra space")]
+    Memory,
+}
+
+/// Takes the results of [`super::exact::show`], up to the first that exceeds a limit.
+fn within_limits(shown: Vec<Value>) -> (Vec<String>, Option<Limit>) {
+    let (mut records, mut size) = (Vec::new(), 0);
+    for mut pair in shown {
+        size += pair[0].as_u64().unwrap_or(0);
+        if records.len() == RECORDS_MAX || size > BYTES_MAX as u64 {
+            return (records, Some(Limit::Response));
+        }
+        let Value::String(text) = pair[1].take() else { return (records, Some(Limit::Memory)) };
+        records.push(text);
+    }
+    (records, None)
 }

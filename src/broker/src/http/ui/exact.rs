@@ -6,28 +6,31 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ottla_base::json::values_in;
 use ottla_base::work_memory::{Denied, Reservation};
-use ottla_registry::Extent;
+use ottla_registry::{Extent, canonical_json};
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// The approximate memory overhead of a record, a field or a header as JSON, in addition to its bytes.
+/// The approximate memory overhead of a JSON value, in addition to its bytes.
 const OVERHEAD_BYTES: usize = 256;
 /// How much of the key of a record that does not match is kept for the message of a timeout.
 const NOTED_KEY_CHARS_MAX: usize = 100;
 
 /// What a record must have to be selected.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Selector {
     pub key: Option<Key>,
     pub headers: Vec<(String, Option<Vec<u8>>)>,
 }
 
-/// A key matches if it has these bytes, or if its JSON equals one of these values.
-#[derive(Debug)]
+/// A key matches if it has the bytes of `given` or `encoded`, or if its JSON is in `jsons`.
+#[derive(Clone, Debug)]
 pub struct Key {
-    pub bytes: Vec<u8>,
-    pub values: Vec<Value>,
+    pub given: Vec<u8>,
+    /// The key as the topic's schema encodes it.
+    pub encoded: Option<Vec<u8>>,
+    /// In the form of [`canonical_json`].
+    pub jsons: Vec<String>,
 }
 
 /// The records that were read, but not selected.
@@ -68,7 +71,7 @@ impl Exact {
             self.skipped.last_key = Some(Value::Null.to_string());
             return Ok(false);
         };
-        if bytes == wanted.bytes {
+        if bytes == wanted.given || Some(bytes) == wanted.encoded.as_deref() {
             return Ok(true);
         }
         let decoded = decoder.decode(&stored.record, Part::Key, Extent::ALL).and_then(|it| it.text.ok());
@@ -76,9 +79,10 @@ impl Exact {
         decoder.denied.take().map_or(Ok(()), Err)?;
         let json = decoded.as_ref().map(|it| it.text.as_str()).or_else(|| document(bytes));
         // A text with more values than a wanted key can have is not parsed, which bounds the memory.
-        if let Some(json) = json.filter(|json| values_in(json.as_bytes()) <= values_in(&wanted.bytes)) {
-            let _memory = Reservation::new(2 * json.len())?;
-            if serde_json::from_str(json).is_ok_and(|value| wanted.values.contains(&value)) {
+        let values = json.map_or(0, |json| values_in(json.as_bytes()));
+        if let Some(json) = json.filter(|_| wanted.jsons.iter().any(|it| values <= values_in(it.as_bytes()))) {
+            let _memory = Reservation::new(3 * json.len() + values * OVERHEAD_BYTES)?;
+            if canonical_json(json).is_some_and(|json| wanted.jsons.contains(&json)) {
                 return Ok(true);
             }
         }
@@ -90,16 +94,18 @@ impl Exact {
     }
 }
 
-/// Returns the record as JSON, and its approximate memory use. A record of more than `bytes_max` is `null`.
+/// Returns `[size, text]`, and its approximate memory use. The size is that of the record's bytes and decoded JSON. The
+/// text is the record as JSON, which takes far less memory than a tree of values. It is `null` if building it would
+/// take more than `bytes_max`.
 pub fn show(decoder: &mut Decoder, stored: &Stored<'_>, bytes_max: usize) -> Readable<(Value, usize)> {
     let record = &stored.record;
-    let mut weight = record.size_in_bytes + OVERHEAD_BYTES * (3 + 2 * record.headers().count());
-    if weight > bytes_max {
-        return Ok((Value::Null, 0));
+    let mut size = record.size_in_bytes;
+    if size + OVERHEAD_BYTES * (3 + 2 * record.headers().count()) > bytes_max {
+        return Ok((json!([size, null]), 0));
     }
     let [key, value] = [Part::Key, Part::Value].map(|part| {
         let field = field(part.of(record)?, decoder.decode(record, part, Extent::Whole(bytes_max)));
-        weight += field["json"].as_str().map_or(0, str::len);
+        size += field["json"].as_str().map_or(0, str::len);
         Some(field)
     });
     // Only a lasting reason becomes a `decode_error`.
@@ -115,7 +121,10 @@ pub fn show(decoder: &mut Decoder, stored: &Stored<'_>, bytes_max: usize) -> Rea
     shown["key"] = key.into();
     shown["value"] = value.into();
     shown["headers"] = headers.collect();
-    Ok((shown, weight))
+    let mut text = shown.to_string();
+    text.shrink_to_fit();
+    let weight = text.len() + 2 * OVERHEAD_BYTES;
+    Ok((Value::Array(vec![size.into(), text.into()]), weight))
 }
 
 /// The JSON travels as a string, so that a client's parser of the response cannot round its numbers.

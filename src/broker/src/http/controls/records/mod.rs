@@ -10,7 +10,7 @@ mod timeout;
 
 use self::query::Query;
 use self::timeout::Progress;
-use super::wait;
+use super::{start, wait};
 use crate::http::ui::{Allowances, Committed};
 use crate::http::{Answer, Refusal, User};
 use crate::node::Node;
@@ -33,6 +33,7 @@ const NO_RECORDS: &str = "{\"records\":[],\"truncated\":null}\n";
 
 struct Reader<'a> {
     node: &'a Arc<Node>,
+    waits: &'a Semaphore,
     allowances: &'a Allowances,
     query: Query,
     /// The id of the topic that `next` and `progress` belong to.
@@ -59,10 +60,12 @@ pub async fn read(
 ) -> Answer<Bytes> {
     let query = Query::parse(body)?;
     user.authorize(Operation::Read, Resource::Topic(&query.topic))?;
-    let _permit = wait::admit(waits)?;
+    if query.since.is_unknown() {
+        return Err(start::unknown());
+    }
     let deadline = Instant::now() + query.timeout;
     let mut reader =
-        Reader { node, allowances, query, topic_id: None, next: BTreeMap::new(), progress: Progress::default() };
+        Reader { node, waits, allowances, query, topic_id: None, next: BTreeMap::new(), progress: Progress::default() };
     let ended = tokio::select! {
         ended = time::timeout_at(deadline + GRACE_TIME, Box::pin(reader.wait(deadline))) => ended,
         () = node.lifecycle.reaches(Phase::PendingControlledShutdown) => return Err(Refusal::stopping()),
@@ -71,7 +74,9 @@ pub async fn read(
         Ok(Ok(Some(body))) => return Ok(body),
         Ok(Ok(None)) => {}
         Ok(Err(refusal)) => return Err(refusal),
-        Err(_) => reader.progress.obstacle = Some("the records could not be read in time".to_owned()),
+        Err(_) => {
+            _ = reader.progress.obstacle.get_or_insert_with(|| "the records could not be read in time".to_owned())
+        }
     }
     let message = Box::pin(timeout::explain(node, user, reader.query, &reader.progress)).await;
     Err(Refusal::new(StatusCode::GATEWAY_TIMEOUT, message))
@@ -84,10 +89,12 @@ impl Reader<'_> {
 
     /// Returns `None` after the deadline.
     async fn wait(&mut self, deadline: Instant) -> Answer<Option<Bytes>> {
-        if self.query.count == 0 {
-            self.settle(deadline).await;
-        }
+        // Only a call that has to wait takes a permit.
+        let mut permit = None;
         loop {
+            if self.query.count == 0 {
+                self.settle().await;
+            }
             let topic = self.topic();
             let id = topic.as_ref().map(|topic| topic.id);
             if std::mem::replace(&mut self.topic_id, id) != id {
@@ -102,18 +109,26 @@ impl Reader<'_> {
                 Round::Done(body) => return Ok(Some(body)),
                 Round::ReadAgain => self.rewind(),
                 Round::TooFew if Instant::now() >= deadline => return Ok(None),
-                Round::TooFew => _ = time::timeout_at(deadline, self.news(topic.as_ref())).await,
+                Round::TooFew => {
+                    if permit.is_none() {
+                        permit = Some(wait::admit(self.waits)?);
+                    }
+                    _ = time::timeout_at(deadline, self.news(topic.as_ref())).await;
+                }
             }
         }
     }
 
-    /// Without a count, the caller relies on getting everything that has been acknowledged, on any node.
-    async fn settle(&self, deadline: Instant) {
+    /// Without a count, the caller relies on getting everything that has been acknowledged, on any node. Like
+    /// a round, this may run into the grace time.
+    async fn settle(&mut self) {
         if self.topic().is_none() {
             self.node.wait_for_existing_topics().await;
         }
         if let Some(topic) = self.topic() {
-            _ = time::timeout_at(deadline, logs::settle(self.node, &topic)).await;
+            self.progress.obstacle = Some("acknowledged writes or commits are not readable yet".to_owned());
+            logs::settle(self.node, &topic).await;
+            self.progress.obstacle = None;
         }
     }
 
@@ -124,14 +139,23 @@ impl Reader<'_> {
 
     async fn read_more(&mut self, topic: &TopicImage) -> Answer<Round> {
         let mut ranges = BTreeMap::new();
+        let mut is_hidden = false;
         for (index, bounds) in logs::bounds(self.node, topic).await {
-            let first = self.query.since.offset(topic.id, index, bounds.log_end).max(bounds.start);
+            let since = self.query.since.offset(topic.id, index, bounds.log_end).ok_or_else(start::unknown)?;
+            let first = since.max(bounds.start);
+            // A transaction that an earlier test has left open hides all records of this one.
+            is_hidden |= bounds.stable < first && first < bounds.log_end;
             // An offset beyond the end of the log dates from before a reset.
             let next = self.next.get(&index).filter(|next| **next <= bounds.log_end);
             let from = next.map_or(first, |next| first.max(*next));
             ranges.insert(index, from..bounds.stable.max(from));
         }
-        let read = match Committed::read(self.node, self.allowances, topic, &ranges, &self.query.selector).await {
+        let reading = async {
+            // This follows the bounds, so the schema of each record within them has been registered.
+            Box::pin(self.query.encode_key(self.node)).await?;
+            Committed::read(self.node, self.allowances, topic, &ranges, &self.query.selector).await
+        };
+        let read = match reading.await {
             Err(refusal) if refusal.status == StatusCode::SERVICE_UNAVAILABLE => {
                 self.progress.obstacle = Some(refusal.text);
                 return Ok(Round::TooFew);
@@ -144,7 +168,11 @@ impl Reader<'_> {
         self.progress.obstacle = unread.map(|index| format!("{}-{index} has no leader that responds", topic.name));
         self.progress.add(read.records.len(), &read.skipped);
         self.next.extend(&read.reached);
-        let is_enough = if self.query.count == 0 { unread.is_none() } else { self.progress.found >= self.query.count };
+        let is_enough = if self.query.count == 0 {
+            unread.is_none() && !is_hidden
+        } else {
+            self.progress.found >= self.query.count
+        };
         Ok(match (is_enough || read.truncated.is_some(), has_all) {
             (false, _) => Round::TooFew,
             (true, false) => Round::ReadAgain,

@@ -82,11 +82,12 @@ fn estimate(node: &Node, offsets: i64) -> String {
 }
 
 fn conditions(selector: &Selector) -> String {
-    let text = |bytes: &[u8]| match document(bytes).and_then(|json| serde_json::from_str(json).ok()) {
-        Some(value) => fields::shown(&value),
+    let text = |bytes: &[u8]| match document(bytes) {
+        // Parsing it would round its numbers.
+        Some(json) => fields::shortened(json),
         None => fields::shown(&String::from_utf8_lossy(bytes).into()),
     };
-    let key = selector.key.iter().map(|key| format!("the key {}", text(&key.bytes)));
+    let key = selector.key.iter().map(|key| format!("the key {}", text(&key.given)));
     let headers = selector.headers.iter().take(LISTED_MAX).map(|(name, value)| {
         let value = value.as_deref().map(String::from_utf8_lossy);
         format!("the header {}: {}", fields::shown(&name.as_str().into()), fields::shown(&value.into()))
@@ -112,7 +113,9 @@ async fn unread(node: &Arc<Node>, user: &User, query: &mut Query, topic: &TopicI
         };
         lines.push(format!("{}-{index} has uncommitted records from offset {}: {why}.", topic.name, first.stable));
     }
-    let earlier = bounds.iter().map(|(index, it)| (query.since.offset(topic.id, *index, it.log_end) - it.start).max(0));
+    let earlier = bounds
+        .iter()
+        .filter_map(|(index, it)| Some((query.since.offset(topic.id, *index, it.log_end)? - it.start).max(0)));
     if let earlier @ 1.. = earlier.sum() {
         let earlier = estimate(node, earlier);
         lines
@@ -133,7 +136,8 @@ async fn other_topics(node: &Arc<Node>, user: &User, query: &mut Query) -> Vec<S
     let mut written = BTreeMap::<&str, i64>::new();
     for (partition @ (name, index), end) in &ends {
         let Some((topic, start)) = image.topic(name).zip(starts.get(partition)) else { continue };
-        if let count @ 1.. = end - query.since.offset(topic.id, *index, *end).max(*start) {
+        let Some(since) = query.since.offset(topic.id, *index, *end) else { continue };
+        if let count @ 1.. = end - since.max(*start) {
             *written.entry(name).or_default() += count;
         }
     }
