@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -137,6 +138,49 @@ func TestCallsWorkOnACluster(t *testing.T) {
 	slices.Sort(partitions)
 	equal(t, partitions, []int32{0, 1, 2})
 	equal(t, len(cluster.Records(t, "seeded", Query{})), 0)
+}
+
+func TestCallsNeverReturnAnEarlierTestsRecordsIfANodeIsDown(t *testing.T) {
+	cluster := StartCluster(t, 3, Settings{"default.replication.factor": "3"})
+	cluster.Produce(t, "orders", Message{Value: "first"})
+	must(t, cluster.Kill(3))
+	cluster.ReportOnFailure(t)
+	cluster.Produce(t, "orders", Message{Value: "second"})
+	must(t, cluster.Restart(3))
+	equal(t, values(t, cluster.Records(t, "orders", Query{})), []any{"second"})
+}
+
+func TestCallsLeaveOutTheSeedAfterALoginAndEarlierTestsAfterARestart(t *testing.T) {
+	broker := seeded.Start(t, Settings{
+		"listeners":                                           "SASL_PLAINTEXT://127.0.0.1:0",
+		"inter.broker.listener.name":                          "SASL_PLAINTEXT",
+		"sasl.enabled.mechanisms":                             "PLAIN",
+		"sasl.mechanism.inter.broker.protocol":                "PLAIN",
+		"listener.name.sasl_plaintext.plain.sasl.jaas.config": "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"ann\" password=\"a\" user_ann=\"a\";",
+	})
+	broker.Login("ann", "a")
+	broker.Produce(t, "seeded", Message{Value: "new"})
+	equal(t, values(t, broker.Records(t, "seeded", Query{})), []any{"new"})
+	must(t, broker.Kill())
+	broker.ReportOnFailure(t)
+	must(t, broker.Restart())
+	equal(t, len(broker.Records(t, "seeded", Query{})), 0)
+}
+
+func TestCallsProduceFromManyGoroutines(t *testing.T) {
+	broker := Start(t, nil)
+	var all sync.WaitGroup
+	for range 200 {
+		all.Add(1)
+		go func() {
+			defer all.Done()
+			if _, err := broker.TryProduce("parallel", Message{}); err != nil {
+				t.Error(err)
+			}
+		}()
+	}
+	all.Wait()
+	equal(t, len(broker.Records(t, "parallel", Query{})), 200)
 }
 
 func values(t *testing.T, records []Record) []any {

@@ -15,6 +15,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.RepeatedTest;
 import org.junit.jupiter.api.RepetitionInfo;
 import org.junit.jupiter.api.Test;
@@ -139,6 +140,39 @@ class CallsTest {
             List.of(0, 1, 2).forEach(partition -> cluster.produce("wide", new NewRecord().partition(partition)));
             assertEquals(List.of(0, 1, 2), cluster.records("wide", 3).stream().map(StoredRecord::partition).sorted().toList());
             assertEquals(List.of(), cluster.records("seeded"));
+        }
+    }
+
+    @Test
+    void produceFromManyThreads() {
+        Runnable write = () -> broker.produce("parallel", null, "v");
+        Stream.generate(() -> CompletableFuture.runAsync(write, task -> new Thread(task).start()))
+                .limit(200).toList().forEach(CompletableFuture::join);
+        assertEquals(200, broker.records("parallel").size());
+    }
+
+    @Test
+    void leaveOutTheSeedAfterALogin() {
+        Map<String, Object> sasl = Map.of(
+                "listeners", "SASL_PLAINTEXT://127.0.0.1:0",
+                "inter.broker.listener.name", "SASL_PLAINTEXT",
+                "sasl.enabled.mechanisms", "PLAIN",
+                "sasl.mechanism.inter.broker.protocol", "PLAIN",
+                "listener.name.sasl_plaintext.plain.sasl.jaas.config", "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"ann\" password=\"a\" user_ann=\"a\";");
+        try (Broker own = SEEDED.start(sasl)) {
+            own.login("ann", "a");
+            own.produce("seeded", null, "new");
+            assertEquals(List.of("new"), values(own.records("seeded")));
+        }
+    }
+
+    @RepeatedTest(2)
+    void seeNoEarlierTestIfTheyBeginWithTheBrokerDown(RepetitionInfo repetition) {
+        broker.restart();
+        broker.produce("restarted", null, "v");
+        assertEquals(List.of("v"), values(broker.records("restarted")));
+        if (repetition.getCurrentRepetition() == 1) {
+            broker.kill();
         }
     }
 

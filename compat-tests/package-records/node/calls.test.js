@@ -6,6 +6,13 @@ const { reportFailures, start, startCluster } = require("../../../src/packages/n
 
 const LONG = 9007199254740993n;
 const BINARY = Buffer.from([0, 255, 254, 10]);
+const SASL = {
+  "listeners": "SASL_PLAINTEXT://127.0.0.1:0",
+  "inter.broker.listener.name": "SASL_PLAINTEXT",
+  "sasl.enabled.mechanisms": "PLAIN",
+  "sasl.mechanism.inter.broker.protocol": "PLAIN",
+  "listener.name.sasl_plaintext.plain.sasl.jaas.config": "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"ann\" password=\"a\" user_ann=\"a\";",
+};
 const values = (records) => records.map((record) => record.value);
 
 describe("records and produce", () => {
@@ -103,6 +110,34 @@ describe("records and produce", () => {
     }
   });
 
+  it("keep the order of many concurrent writes", async () => {
+    const sent = Array.from({ length: 200 }, (_, at) => `${at}`);
+    await Promise.all(sent.map((value) => broker.produce("ordered", { value })));
+    for (const records of await Promise.all(sent.slice(0, 30).map(() => broker.records("ordered")))) {
+      assert.deepEqual(values(records), sent);
+    }
+  });
+
+  it("leave out the seed after a login", async (t) => {
+    const own = await start(SASL, { seed: process.env.SEED });
+    t.after(own.stop);
+    own.login("ann", "a");
+    await own.produce("seeded", { value: "new" });
+    assert.deepEqual(values(await own.records("seeded")), ["new"]);
+  });
+
+  it("explain a pending call in the report of a test that the runner has ended", async () => {
+    let afterTest;
+    reportFailures((hook) => (afterTest = hook));
+    const waiting = broker.records("late", { count: 1 });
+    await broker.produce("lately", { value: "misplaced" });
+    const lines = [];
+    await afterTest({ name: "slow", error: new Error("timeout"), diagnostic: (line) => lines.push(line) });
+    assert.match(lines.join("\n"), /Still waiting for records:\n  Expected 1 record in topic "late", but found 0 so far\..*lately/s);
+    await broker.produce("late", { value: "v" });
+    await waiting;
+  });
+
   it("work on a cluster", async (t) => {
     const cluster = await startCluster(3, {}, { seed: process.env.SEED });
     t.after(cluster.stop);
@@ -110,4 +145,22 @@ describe("records and produce", () => {
     assert.deepEqual(values(await cluster.records("wide", { count: 3 })).sort(), ["0", "1", "2"]);
     assert.deepEqual(await cluster.records("seeded"), []);
   });
+});
+
+it("records never returns an earlier test's records if a node is down", async (t) => {
+  const cluster = await startCluster(3, { "default.replication.factor": 3 });
+  t.after(cluster.stop);
+  let beforeTest;
+  reportFailures(() => {}, (hook) => (beforeTest = hook));
+  await cluster.produce("orders", { value: "first" });
+  await cluster.kill(3);
+  await beforeTest(t);
+  await cluster.produce("orders", { value: "second" });
+  await cluster.restart(3);
+  assert.deepEqual(values(await cluster.records("orders")), ["second"]);
+  await cluster.pause(3);
+  await beforeTest(t);
+  await assert.rejects(cluster.records("orders"), /the test's start is unknown/);
+  await cluster.resume(3);
+  assert.deepEqual(await cluster.records("orders"), []);
 });

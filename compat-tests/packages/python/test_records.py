@@ -4,8 +4,9 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta
 from decimal import Decimal
+from enum import Enum
 from threading import Event
 from uuid import UUID
 
@@ -14,6 +15,14 @@ import pytest
 from confluent_kafka import Consumer, KafkaException, Producer
 
 TIMEOUT = timedelta(minutes=2)
+SASL = {
+    "listeners": "SASL_PLAINTEXT://127.0.0.1:0",
+    "inter.broker.listener.name": "SASL_PLAINTEXT",
+    "sasl.enabled.mechanisms": "PLAIN",
+    "sasl.mechanism.inter.broker.protocol": "PLAIN",
+    "listener.name.sasl_plaintext.plain.sasl.jaas.config": "org.apache.kafka.common.security.plain.PlainLoginModule"
+    ' required username="ann" password="a" user_ann="a";',
+}
 ORDER = {
     "type": "record",
     "name": "Order",
@@ -154,6 +163,69 @@ class TestSharedBroker:
         shared_broker.restart()
         assert values(shared_broker, "orders") == ["new"]
         assert values(shared_broker, "orders", from_beginning=True) == ["saved", "new"]
+
+
+@pytest.fixture(scope="class")
+def shared_cluster():
+    with ottla.Cluster(3, {"default.replication.factor": 3}) as cluster:
+        yield cluster
+
+
+class TestNodeDownAtTheStart:
+    """Each test leaves a node down for the next one."""
+
+    def test_the_first_test_writes(self, shared_cluster):
+        shared_cluster.produce("orders", "first")
+        assert values(shared_cluster, "orders") == ["first"]
+        shared_cluster.kill(3)
+
+    def test_the_start_is_taken_with_a_killed_node(self, shared_cluster):
+        shared_cluster.restart(3)
+        shared_cluster.produce("orders", "second")
+        assert values(shared_cluster, "orders") == ["second"]
+        shared_cluster.pause(3)
+
+    def test_the_start_is_unknown_until_a_paused_node_resumes(self, shared_cluster):
+        with pytest.raises(ottla.ControlError, match="the test's start is unknown"):
+            shared_cluster.records("orders")
+        shared_cluster.resume(3)
+        shared_cluster.produce("orders", "third")
+        assert values(shared_cluster, "orders") == ["third"]
+
+
+def test_the_seed_is_skipped_after_a_login(tmp_path):
+    (tmp_path / "seed.yaml").write_text("topics: [{name: orders, records: [{value: old}]}]")
+    with ottla.Broker(SASL, seed=tmp_path / "seed.yaml") as broker:
+        broker.login("ann", "a")
+        broker.produce("orders", "new")
+        assert values(broker, "orders") == ["new"]
+
+
+def test_many_threads_can_produce(ottla_broker):
+    with ThreadPoolExecutor(200) as pool:
+        list(pool.map(lambda number: ottla_broker.produce("many", [number]), range(400)))
+    assert sorted(values(ottla_broker, "many")) == [[number] for number in range(400)]
+
+
+def test_an_enum_is_its_value_and_nested_bytes_are_explained(ottla_broker):
+    paid = Enum("State", {"PAID": "paid"}).PAID
+    ottla_broker.produce("orders", {paid: [paid]}, key=paid)
+    assert values(ottla_broker, "orders", key="paid") == [{"paid": ["paid"]}]
+    with pytest.raises(TypeError, match="the field raw has the type bytes"):
+        ottla_broker.produce("orders", {"raw": [b"a"]})
+
+
+def test_a_value_that_is_too_large_gets_the_brokers_message(ottla_broker):
+    with pytest.raises(ottla.ControlError, match="a body may have at most"):
+        ottla_broker.produce("large", b"v" * 5_000_000)
+
+
+def test_a_time_is_truncated_to_its_avro_type(tmp_path):
+    schema = {"subject": "times-value", "schema": {"type": "long", "logicalType": "timestamp-millis"}}
+    (tmp_path / "seed.json").write_text(json.dumps({"schemas": [schema]}))
+    with ottla.Broker(seed=tmp_path / "seed.json", schema_registry=True) as broker:
+        broker.produce("times", datetime.fromisoformat("2026-01-31T00:00:00.123999+00:00"))
+        assert values(broker, "times") == ["2026-01-31T00:00:00.123Z"]
 
 
 def test_a_timeout_is_an_assertion_error_with_the_brokers_message(ottla_broker):

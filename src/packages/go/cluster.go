@@ -139,6 +139,11 @@ func (c *Cluster) ask(action string, node int) error {
 		return fmt.Errorf("%s (%w)", strings.TrimSpace(string(said)), err)
 	}
 	c.skipsFaultCount.Store(true)
-	c.setSilent(node, action == "kill" || action == "pause")
+	isSilent := action == "kill" || action == "pause"
+	c.setSilent(node, isSilent)
+	c.setPaused(node, action == "pause")
+	if !isSilent {
+		c.completeStarts()
+	}
 	return nil
 }

@@ -26,9 +26,12 @@ var transport = &http.Transport{DisableKeepAlives: true}
 type Controls struct {
 	urls   []string // of the admin listeners of the nodes 1, 2, …
 	starts starts
+	// The broker limits the number of controls in progress, and writes one record at a time anyway.
+	producing sync.Mutex
 
 	mu             sync.Mutex   // guards what follows
 	isSilent       map[int]bool // nodes that are down are not tried: another test's broker may have their port
+	isPaused       map[int]bool
 	user, password string
 	faults         map[int64]*Fault // a restarted broker may give out an id again, which belongs to the newer handle
 }
@@ -88,14 +91,15 @@ type Fault struct {
 type fields map[string]any
 
 func newControls(urls []string) *Controls {
-	return &Controls{urls: urls, isSilent: map[int]bool{}, faults: map[int64]*Fault{}}
+	return &Controls{urls: urls, isSilent: map[int]bool{}, isPaused: map[int]bool{}, faults: map[int64]*Fault{}}
 }
 
 // Login sets the PLAIN or SCRAM user of later controls, for a broker that requires authentication.
 func (c *Controls) Login(user, password string) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	c.user, c.password = user, password
+	c.mu.Unlock()
+	c.completeStarts()
 }
 
 // Fault sets a fault, and removes it when the test ends. If it cannot, the test fails with the reason.
@@ -284,6 +288,22 @@ func (c *Controls) setSilent(node int, isSilent bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.isSilent[node] = isSilent
+}
+
+func (c *Controls) setPaused(node int, isPaused bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if isPaused {
+		c.isPaused[node] = true
+	} else {
+		delete(c.isPaused, node)
+	}
+}
+
+func (c *Controls) hasPausedNode() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.isPaused) > 0
 }
 
 func (c *Controls) allRun() bool {

@@ -172,6 +172,7 @@ func (b *Broker) Restart() error {
 	if err == nil {
 		b.setSilent(1, false)
 		_, _ = io.WriteString(b.janitorInput, "keep\n") // fails only when it has ended already
+		b.completeStarts()
 	}
 	b.endJanitor()
 	return err

@@ -83,6 +83,8 @@ func (c *Controls) TryProduce(topic string, message Message) (produced Produced,
 	body := fields{"topic": topic, "partition": message.Partition, "create": true, "retry": true}
 	body["headers"] = headerPairs(message.Headers)
 	if err = errors.Join(body.setData("key", message.Key), body.setData("value", message.Value)); err == nil {
+		c.producing.Lock()
+		defer c.producing.Unlock()
 		err = c.call("POST", "produce", body, &produced)
 	}
 	return produced, err

@@ -1,11 +1,14 @@
 package ottlatest
 
 import (
-	"cmp"
 	"strings"
 	"sync"
 	"testing"
 )
+
+// unknownStart is a start that could not be taken, or the part of one. The broker rejects Records for it with an
+// explanation.
+const unknownStart = "?"
 
 // starts says where Records begins. A start is an opaque string from the broker, or empty for the beginning.
 type starts struct {
@@ -15,12 +18,36 @@ type starts struct {
 	ofTests map[string]string // by the names of the running tests
 }
 
-// askStart returns the broker's start for this moment. It is empty if the binary is too old, or a node is down.
-func (c *Controls) askStart() string {
+// askStart returns the broker's start for this moment.
+func (c *Controls) askStart() string { return c.askStartOr(unknownStart, fields{}) }
+
+// completeStarts takes what is unknown of each start. Call it when a node has returned, or after a login.
+func (c *Controls) completeStarts() {
+	s := &c.starts
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	completed := map[string]string{}
+	complete := func(start string) string {
+		if !strings.Contains(start, unknownStart) {
+			return start
+		}
+		if _, isDone := completed[start]; !isDone {
+			completed[start] = c.askStartOr(start, fields{"complete": start})
+		}
+		return completed[start]
+	}
+	s.shared = complete(s.shared)
+	for name, start := range s.ofTests {
+		s.ofTests[name] = complete(start)
+	}
+}
+
+// askStartOr does not fail, because the test must run even if the binary is too old, or a login is missing.
+func (c *Controls) askStartOr(fallback string, body fields) string {
 	var response struct{ Start string }
 	// A paused node would delay every test by seconds.
-	if !c.allRun() || c.call("POST", "start", fields{}, &response) != nil {
-		return ""
+	if c.hasPausedNode() || c.call("POST", "start", body, &response) != nil {
+		return fallback
 	}
 	return response.Start
 }
@@ -28,7 +55,6 @@ func (c *Controls) askStart() string {
 func (s *starts) begin(t testing.TB, start string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	start = cmp.Or(start, s.shared)
 	if len(s.ofTests) == 0 {
 		s.shared, s.ofTests = start, map[string]string{}
 	}

@@ -10,12 +10,15 @@ const { produceFields, queryFields, storedRecord } = require("./records");
 const PATIENCE_MS = 120_000;
 // The longest timeout that the broker accepts for `wait` and `records`.
 const WAIT_MS_MAX = 600_000;
+// A start that could not be taken, or the part of one. The broker rejects `records` for it with an explanation.
+const UNKNOWN = "?";
 
 /**
  * @param {string[]} urls The admin listeners of the nodes 1, 2, …
  * @param {(node: number) => boolean} runs Nodes that are down are not tried: another test's broker may have their port.
+ * @param {() => boolean} hasPausedNode
  */
-function connect(urls, runs) {
+function connect(urls, runs, hasPausedNode = () => false) {
   /** @type {string | undefined} */
   let auth;
   /**
@@ -28,6 +31,16 @@ function connect(urls, runs) {
    * @type {string | undefined}
    */
   let start;
+  /**
+   * Writes and changes of the start run in the order of their calls. The broker limits the controls in progress.
+   * @type {Promise<unknown>}
+   */
+  let queue = Promise.resolve();
+  /**
+   * The requests of the `records` calls that have not ended.
+   * @type {Set<object>}
+   */
+  const pending = new Set();
   const runningUrl = () => urls.find((_, at) => runs(at + 1));
   const allRun = () => urls.every((_, at) => runs(at + 1));
 
@@ -47,25 +60,75 @@ function connect(urls, runs) {
 
   // It declares no parameter: as a hook, Jest would take that for a callback, and Vitest and Playwright for fixtures.
   async function reset() {
-    ({ start } = await call("POST", "reset", { keepTopics: keepsTopics(arguments[0]) }));
+    await resetWith({ keepTopics: keepsTopics(arguments[0]) });
   }
 
   /** @type {(name: string, options?: import("./index").ResetOptions) => Promise<void>} */
   async function restore(name, options = {}) {
     // A missing name must be rejected, not treated as a plain reset.
-    ({ start } = await call("POST", "reset", { snapshot: name ?? "", keepTopics: keepsTopics(options) }));
+    await resetWith({ snapshot: name ?? "", keepTopics: keepsTopics(options) });
+  }
+
+  /** @param {object} fields */
+  function resetWith(fields) {
+    return queued(async () => ({ start } = await call("POST", "reset", fields)));
+  }
+
+  /** @type {<T>(action: () => Promise<T>) => Promise<T>} */
+  function queued(action) {
+    const done = queue.then(action);
+    queue = done.catch(() => {});
+    return done;
+  }
+
+  /** @param {string} [complete] An incomplete start. */
+  async function takeStart(complete) {
+    // A paused node would delay every test by seconds. The test must run even without a login, or with an older binary.
+    const response = hasPausedNode() ? undefined : await call("POST", "start", { complete }).catch(() => undefined);
+    start = response?.start ?? complete ?? UNKNOWN;
   }
 
   /** Makes `records` leave out what has been written so far. */
-  async function moveStart() {
-    // A paused node would delay every test by seconds, and an older binary has no such control.
-    const response = allRun() ? await call("POST", "start", {}).catch(() => undefined) : undefined;
-    if (response) start = response.start;
+  function moveStart() {
+    pending.clear();
+    return queued(() => takeStart());
+  }
+
+  /** Takes what is unknown of the start. Call this when a node has returned, or after a login. */
+  async function completeStart() {
+    if (start?.includes(UNKNOWN)) await queued(async () => start?.includes(UNKNOWN) && takeStart(start));
+  }
+
+  /** @type {import("./index").Controls["login"]} */
+  function login(user, password) {
+    auth = `${user}:${password}`;
+    void completeStart();
+  }
+
+  /** @type {import("./index").Controls["produce"]} */
+  async function produce(topic, record) {
+    const fields = { ...produceFields(record), topic };
+    return queued(() => call("POST", "produce", fields));
+  }
+
+  /** Returns, once, the timeout messages of the `records` calls that still wait. A runner's timeout often comes first. */
+  async function explainPending() {
+    const requests = [...pending];
+    pending.clear();
+    const lines = [];
+    for (const fields of requests) {
+      const error = await call("POST", "records", { ...fields, timeoutMs: 0 }).then(() => undefined, (cause) => cause);
+      if (error) lines.push(...error.message.replace(" within 0 ms.", " so far.").split("\n"));
+    }
+    return lines;
   }
 
   /** @type {import("./index").Controls["records"]} */
   async function records(topic, query = {}) {
-    const response = await call("POST", "records", { ...queryFields(query, start), topic });
+    await queue;
+    const fields = { ...queryFields(query, start), topic };
+    pending.add(fields);
+    const response = await call("POST", "records", fields).finally(() => pending.delete(fields));
     if (response.truncated) throw new Error(response.truncated);
     return response.records.map((/** @type {object} */ each) => storedRecord(topic, each));
   }
@@ -104,8 +167,8 @@ function connect(urls, runs) {
 
   /** @type {import("./index").Controls} */
   const controls = {
-    login: (user, password) => void (auth = `${user}:${password}`),
-    produce: async (topic, record) => call("POST", "produce", { ...produceFields(record), topic }),
+    login,
+    produce,
     records,
     fault,
     clearFaults: async () => void (await call("DELETE", "faults")),
@@ -140,7 +203,8 @@ function connect(urls, runs) {
   }
   /** @type {() => Promise<{count: number, text: string}>} */
   const chaosSinceStartup = () => call("GET", "chaos");
-  return { controls, moves, runningUrl, allRun, mark, moveStart, requests, chaosSinceStartup };
+  const forReports = { runningUrl, allRun, mark, moveStart, requests, explainPending, chaosSinceStartup };
+  return { controls, moves, completeStart, ...forReports };
 }
 
 /** @type {(url: string, options: {timeout: number}, body?: string) => Promise<{status: number, answer: any}>} */

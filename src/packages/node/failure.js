@@ -46,8 +46,9 @@ let startsMoved;
  * @param {() => string[]} warnings
  * @param {string} [howToRepeat] The last line of the chaos report, or undefined without chaos.
  */
-function watch(address, { runningUrl, allRun, mark, moveStart, requests, chaosSinceStartup }, warnings, howToRepeat) {
-  /** @typedef {{diagnoses: string[], activity?: string[], failed: string[], chaos?: string[]}} Requests */
+function watch(address, admin, warnings, howToRepeat) {
+  const { runningUrl, allRun, mark, moveStart, requests, explainPending, chaosSinceStartup } = admin;
+  /** @typedef {{pending?: string[], diagnoses: string[], activity?: string[], failed: string[], chaos?: string[]}} Requests */
   /** @type {(since?: number) => Promise<Requests>} */
   const askRequests = (since) =>
     requests(since).catch((error) => ({ diagnoses: [], failed: [`unknown: ${error.message}`] }));
@@ -68,17 +69,18 @@ function watch(address, { runningUrl, allRun, mark, moveStart, requests, chaosSi
 
   /** @param {object} test */
   async function reportOf(test) {
-    return render(requestsAtStop ?? (await askRequests(marks.get(test))));
+    return render(requestsAtStop ?? { pending: await explainPending(), ...(await askRequests(marks.get(test))) });
   }
 
   /** Tests compare this text to check that nothing went wrong, so it omits the activity, which is never empty. */
   async function report() {
-    return render({ ...(requestsAtStop ?? (await askRequests())), activity: [] });
+    return render({ ...(requestsAtStop ?? (await askRequests())), activity: [], pending: [] });
   }
 
   /** @param {Requests} response */
-  function render({ diagnoses, activity = [], failed, chaos = [] }) {
+  function render({ pending = [], diagnoses, activity = [], failed, chaos = [] }) {
     const parts = {
+      "Still waiting for records:": pending,
       "Diagnoses:": diagnoses,
       "What happened to the records:": activity,
       "Failed requests:": failed,
@@ -96,7 +98,7 @@ function watch(address, { runningUrl, allRun, mark, moveStart, requests, chaosSi
     // With `await using` or `finally`, a test stops its broker before the runner hears of the failure.
     if (!hasHook || !server.isNew) servers.delete(server);
     // A paused node would delay the response by seconds, also for a test that passes.
-    else if (allRun()) requestsAtStop = await askRequests();
+    else if (allRun()) requestsAtStop = { pending: await explainPending(), ...(await askRequests()) };
     if (howToRepeat && isFaultCountComplete) await warnIfNoFault();
   }
 

@@ -73,6 +73,7 @@ async function start(settings = {}, options = {}) {
     janitor?.child.stdin.write("keep\n");
     await janitor?.end(0);
     janitor = undefined;
+    await admin.completeStart();
   }
 
   async function stop() {
@@ -114,15 +115,20 @@ async function startCluster(nodes = 3, settings = {}, options = {}) {
   const registryPort = options.schemaRegistry ? "0" : "";
   const { address, adminUrls, schemaRegistryUrl, end } = await serve(words, id, settings, registryPort);
   const runningNodes = new Set(adminUrls.map((_, at) => at + 1));
-  const admin = connect([...adminUrls], (node) => runningNodes.has(node));
+  /** @type {Set<number>} */
+  const pausedNodes = new Set();
+  const admin = connect([...adminUrls], (node) => runningNodes.has(node), () => pausedNodes.size > 0);
   if (options.seed !== undefined) await admin.moveStart();
   const log = (/** @type {number} */ node) => readFileSync(join(directory, `node-${node}`, "log"), "utf8");
   const ask = (/** @type {string} */ action) => async (/** @type {number} */ node) => {
     const args = ["cluster", action, `${node}`, `--dir=${directory}`];
     await promisify(execFile)(binary(), args, { env: environment(), windowsHide: true });
     forgetFaultCount();
-    if (action === "kill" || action === "pause") runningNodes.delete(Number(node));
-    else runningNodes.add(Number(node));
+    if (action === "pause") pausedNodes.add(Number(node));
+    else pausedNodes.delete(Number(node));
+    if (action === "kill" || action === "pause") return void runningNodes.delete(Number(node));
+    runningNodes.add(Number(node));
+    await admin.completeStart();
   };
   const hasLog = (/** @type {number} */ node) => existsSync(join(directory, `node-${node}`, "log"));
   const logged = () => address.split(",").map((_, at) => at + 1).filter(hasLog);

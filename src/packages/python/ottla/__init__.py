@@ -114,6 +114,7 @@ class Broker(Server, AbstractContextManager["Broker"]):
             if self._janitor:
                 self._janitor.communicate(b"keep\n")
                 self._janitor = None
+            self._complete_start()
 
     def stop(self) -> None:
         """Ends the broker and removes its data. A second call does nothing."""
@@ -237,10 +238,15 @@ class Cluster(Server, AbstractContextManager["Cluster"]):
         if done.returncode:
             raise RuntimeError(done.stderr.strip())
         self._is_fault_count_complete = False
+        if action == "pause":
+            self._paused_nodes.add(int(node))
+        else:
+            self._paused_nodes.discard(int(node))
         if action in ("kill", "pause"):
             self._silent_nodes.add(int(node))
         else:
             self._silent_nodes.discard(int(node))
+            self._complete_start()
 
 
 class _Process:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import threading
 from collections.abc import Iterable
 from contextlib import AbstractContextManager, closing, suppress
 from datetime import timedelta
@@ -15,6 +16,8 @@ _TIMEOUT_SECONDS = 120
 # The longest timeout that the broker accepts for `wait` and `records`.
 _WAIT_SECONDS_MAX = 600
 _TIMED_OUT = 504
+# A start that could not be taken, or the part of one. The broker rejects `records` for it with an explanation.
+_UNKNOWN = "?"
 
 
 class ControlError(RuntimeError):
@@ -32,6 +35,10 @@ class Controls:
         self._urls = urls
         # Nodes that are down are not tried: another test's broker may have their port by now.
         self._silent_nodes: set[int] = set()
+        # A paused node would delay every test by seconds, so no start is taken while there is one.
+        self._paused_nodes: set[int] = set()
+        # The broker limits the number of controls in progress, and writes one record at a time anyway.
+        self._produce_lock = threading.Lock()
         self._headers = {"Content-Type": "application/json"}
         # The latest handle for each fault id. A restarted broker may reuse an id, which invalidates the older handle.
         self._faults: dict[int, Fault] = {}
@@ -41,6 +48,7 @@ class Controls:
     def login(self, user: str, password: str) -> None:
         """Sets the PLAIN or SCRAM user of later controls, for a broker that requires authentication."""
         self._headers["Authorization"] = "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
+        self._complete_start()
 
     def records(
         self,
@@ -84,18 +92,12 @@ class Controls:
         """Writes a record, and creates a missing topic if a producer would. A `value` of None is a tombstone.
 
         Bytes are written as they are, a string as UTF-8, and anything else as JSON. If the subject TOPIC-key or
-        TOPIC-value exists, strings and JSON are encoded with its latest schema.
+        TOPIC-value exists, JSON is encoded with its latest schema. So is a string that contains JSON, or that the
+        schema accepts as a string. Other text is written as it is.
         """
-        answer = self._post(
-            "produce",
-            topic=topic,
-            partition=partition,
-            headers=header_pairs(headers),
-            create=True,
-            retry=True,
-            **value_fields("key", key),
-            **value_fields("value", value),
-        )
+        fields = {"headers": header_pairs(headers), **value_fields("key", key), **value_fields("value", value)}
+        with self._produce_lock:
+            answer = self._post("produce", topic=topic, partition=partition, create=True, retry=True, **fields)
         return Produced(answer["partition"], answer["offset"])
 
     def fault(
@@ -207,10 +209,19 @@ class Controls:
         self._start = self._post("reset", snapshot=name or "", keep_topics=keep_topics or None).get("start")
 
     def _skip_existing_records(self) -> None:
-        # An older binary has no such control, a login may be missing, and sockets may be mocked. `records` then also
-        # returns earlier records.
-        with suppress(Exception):
-            self._start = self._post("start")["start"]
+        self._start = self._ask_start(None)
+
+    def _complete_start(self) -> None:
+        """Takes what is unknown of the start. Call this when a node has returned, or after a login."""
+        if self._start and _UNKNOWN in self._start:
+            self._start = self._ask_start(self._start)
+
+    def _ask_start(self, incomplete: str | None) -> str:
+        if not self._paused_nodes:
+            # The test must run even if the binary is too old, a login is missing, or sockets are mocked.
+            with suppress(Exception):
+                return str(self._post("start", complete=incomplete)["start"])
+        return incomplete or _UNKNOWN
 
     def _running_url(self) -> str | None:
         return next((url for node, url in enumerate(self._urls, 1) if node not in self._silent_nodes), None)

@@ -72,7 +72,7 @@ class Server(Controls):
             # An older binary has no marks, and sockets may be mocked. The report then includes earlier tests.
             with suppress(Exception):
                 self._mark = self._post("mark")["mark"]
-            self._skip_existing_records()
+        self._skip_existing_records()
 
     def _render(self, sections: dict[str, list[str]]) -> str:
         parts = {**sections, "Warnings and errors:": self._warnings()[-_WARNINGS_MAX:]}

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, is_dataclass
 from datetime import date, time
 from decimal import Decimal
+from enum import Enum
 from functools import cached_property
 from typing import Any, NamedTuple
 
@@ -98,13 +99,14 @@ def record_of(topic: str, shown: Mapping[str, Any]) -> Record:
 
 def value_fields(name: str, value: object) -> dict[str, str]:
     """Returns the fields of a request for a key or a value."""
+    value = _unwrapped(value)
     if value is None:
         return {}
     if isinstance(value, bytes | bytearray | memoryview):
         return {name: base64.b64encode(value).decode(), f"{name}_format": "base64"}
     if isinstance(value, str) or _is_uuid(value):
         return {name: value if isinstance(value, str) else str(value), f"{name}_format": "string"}
-    return {name: _json(value), f"{name}_format": "json"}
+    return {name: _json(value, name), f"{name}_format": "json"}
 
 
 def header_pairs(headers: Headers | None) -> list[tuple[str, object]] | None:
@@ -114,20 +116,32 @@ def header_pairs(headers: Headers | None) -> list[tuple[str, object]] | None:
     return [(name, {"base64": base64.b64encode(it).decode()} if isinstance(it, bytes) else it) for name, it in pairs]
 
 
-def _json(value: object) -> str:
+def _json(value: object, field: str) -> str:
     """Like json.dumps, which cannot write a Decimal as a number."""
+    value = _unwrapped(value)
     if is_dataclass(value) and not isinstance(value, type):
         value = asdict(value)
     if isinstance(value, Mapping):
-        members = (f"{_json(name if isinstance(name, str) else str(name))}:{_json(it)}" for name, it in value.items())
-        return "{" + ",".join(members) + "}"
+        members = ((str(_unwrapped(name)), it) for name, it in value.items())
+        return "{" + ",".join(f"{_json(name, field)}:{_json(it, name)}" for name, it in members) + "}"
     if isinstance(value, list | tuple):
-        return "[" + ",".join(map(_json, value)) + "]"
+        return "[" + ",".join(_json(it, field) for it in value) + "]"
     if isinstance(value, Decimal):
         return f"{value:f}"
     if isinstance(value, date | time):
         value = value.isoformat()
-    return json.dumps(str(value) if _is_uuid(value) else value, ensure_ascii=False, allow_nan=False)
+    elif _is_uuid(value):
+        value = str(value)
+    elif not isinstance(value, str | int | float | None):
+        raise TypeError(
+            f"the field {field} has the type {type(value).__name__}, which cannot be written as JSON: expected a "
+            "string, number, date, time, UUID, enum, list, mapping or dataclass. Only a whole key or value can be bytes"
+        )
+    return json.dumps(value, ensure_ascii=False, allow_nan=False)
+
+
+def _unwrapped(value: object) -> object:
+    return value.value if isinstance(value, Enum) else value
 
 
 def _is_uuid(value: object) -> bool:

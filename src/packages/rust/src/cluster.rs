@@ -76,7 +76,7 @@ impl Cluster {
 
     /// Freezes a node: its connections stay open, and it sends no responses.
     pub fn pause(&self, node: u16) -> Result {
-        self.ask("pause", node).map(|()| self.controls.set_silent(node))
+        self.ask("pause", node).map(|()| self.controls.set_paused(node))
     }
 
     /// Lets a paused node go on.

@@ -2,7 +2,7 @@
 
 use crate::chaos::Chaos;
 use crate::fault::{FaultBuilder, Handles};
-use crate::starts::Starts;
+use crate::starts::{Starts, UNKNOWN};
 use crate::{Error, NewRecord, PATIENCE, Produced, Record, RecordQuery, Result, Until, http, lock};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -21,6 +21,10 @@ pub struct Controls {
     urls: Vec<String>,
     /// Nodes that are down or paused are not tried: another test's broker may have their port.
     silent: Mutex<BTreeSet<u16>>,
+    /// A paused node would delay every test by seconds, so no start is taken while there is one.
+    paused: Mutex<BTreeSet<u16>>,
+    /// The broker limits the number of controls in progress, and writes one record at a time anyway.
+    producing: Mutex<()>,
     /// `user:password`.
     login: Mutex<Option<String>>,
     pub(crate) handles: Mutex<Handles>,
@@ -35,6 +39,8 @@ impl Controls {
         Controls {
             urls,
             silent: Mutex::default(),
+            paused: Mutex::default(),
+            producing: Mutex::default(),
             login: Mutex::default(),
             handles: Mutex::default(),
             starts: Mutex::default(),
@@ -46,10 +52,12 @@ impl Controls {
     /// Sets the PLAIN or SCRAM user of later controls, for a broker that requires authentication.
     pub fn login(&self, user: &str, password: &str) {
         *lock(&self.login) = Some(format!("{user}:{password}"));
+        self.complete_starts();
     }
 
     /// Writes a record, and creates a missing topic where a producer would.
     pub fn produce(&self, topic: &str, record: NewRecord) -> Result<Produced> {
+        let _turn = lock(&self.producing);
         let response = self.call("POST", "produce", Some(record.into_body(topic)))?;
         Produced::parse(&response).ok_or_else(|| Error(format!("the response has no offset: {response}")))
     }
@@ -145,17 +153,27 @@ impl Controls {
     }
 
     /// Returns the broker's start for this moment, with which `records` leaves out earlier records.
-    pub(crate) fn ask_start(&self) -> Option<String> {
-        if !lock(&self.silent).is_empty() {
+    pub(crate) fn ask_start(&self) -> String {
+        self.try_start(json!({})).unwrap_or_else(|| UNKNOWN.to_owned())
+    }
+
+    /// Takes what is unknown of each start. Call this when a node has returned, or after a login.
+    fn complete_starts(&self) {
+        lock(&self.starts).complete(|start| self.try_start(json!({"complete": start})));
+    }
+
+    /// The test must run even if the binary is too old, or a login is missing.
+    fn try_start(&self, body: Value) -> Option<String> {
+        if !lock(&self.paused).is_empty() {
             return None;
         }
-        start_in(&self.call("POST", "start", Some(json!({}))).ok()?)
+        start_in(&self.call("POST", "start", Some(body)).ok()?)
     }
 
     /// Makes `records` leave out what the seed has written.
     pub(crate) fn skip_seed(&self) {
         let start = self.ask_start();
-        lock(&self.starts).replace_all(start);
+        lock(&self.starts).replace_all(Some(start));
     }
 
     /// The broker's warning, if chaos is on and is known to have injected no fault since startup.
@@ -170,11 +188,19 @@ impl Controls {
     pub(crate) fn set_silent(&self, node: u16) {
         self.is_fault_count_complete.store(false, Ordering::Relaxed);
         lock(&self.silent).insert(node);
+        lock(&self.paused).remove(&node);
+    }
+
+    pub(crate) fn set_paused(&self, node: u16) {
+        self.set_silent(node);
+        lock(&self.paused).insert(node);
     }
 
     pub(crate) fn set_running(&self, node: u16) {
         self.is_fault_count_complete.store(false, Ordering::Relaxed);
         lock(&self.silent).remove(&node);
+        lock(&self.paused).remove(&node);
+        self.complete_starts();
     }
 
     pub(crate) fn running_url(&self) -> Option<&str> {

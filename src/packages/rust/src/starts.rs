@@ -5,6 +5,9 @@
 use std::collections::HashMap;
 use std::thread::{self, ThreadId};
 
+/// A start that could not be taken, or the part of one. The broker rejects `records` for it with an explanation.
+pub(crate) const UNKNOWN: &str = "?";
+
 #[derive(Default)]
 pub(crate) struct Starts {
     /// For threads without a start of their own. It is no later than the start of any running test.
@@ -13,9 +16,9 @@ pub(crate) struct Starts {
 }
 
 impl Starts {
-    /// Begins the test of this thread. Without a new start, it keeps the previous one.
-    pub(crate) fn begin(&mut self, start: Option<String>) -> ThreadId {
-        let (test, start) = (thread::current().id(), start.or_else(|| self.shared.clone()));
+    /// Begins the test of this thread.
+    pub(crate) fn begin(&mut self, start: String) -> ThreadId {
+        let (test, start) = (thread::current().id(), Some(start));
         if self.of_tests.is_empty() {
             self.shared.clone_from(&start);
         }
@@ -31,6 +34,17 @@ impl Starts {
     pub(crate) fn replace_all(&mut self, start: Option<String>) {
         self.of_tests.values_mut().for_each(|each| each.clone_from(&start));
         self.shared = start;
+    }
+
+    /// Replaces each start that has unknown parts.
+    pub(crate) fn complete(&mut self, ask: impl Fn(&str) -> Option<String>) {
+        let mut completed = HashMap::new();
+        let all = self.of_tests.values_mut().chain([&mut self.shared]).flatten();
+        for start in all.filter(|start| start.contains(UNKNOWN)) {
+            if let Some(new) = completed.entry(start.clone()).or_insert_with(|| ask(start)) {
+                start.clone_from(new);
+            }
+        }
     }
 
     pub(crate) fn current(&self) -> Option<String> {

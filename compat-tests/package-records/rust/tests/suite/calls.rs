@@ -129,6 +129,41 @@ fn work_on_a_cluster() {
     assert_eq!(cluster.records("seeded", RecordQuery::new()).unwrap(), []);
 }
 
+#[test]
+fn never_return_an_earlier_tests_records_if_a_node_is_down() {
+    let cluster = Options::new().set("default.replication.factor", 3).start_cluster(3).unwrap();
+    cluster.produce("orders", NewRecord::new().value("first")).unwrap();
+    cluster.kill(3).unwrap();
+    let report = cluster.report_on_panic();
+    cluster.produce("orders", NewRecord::new().value("second")).unwrap();
+    cluster.restart(3).unwrap();
+    assert_eq!(texts(&cluster, "orders", RecordQuery::new()), ["second"]);
+    drop(report);
+    cluster.pause(3).unwrap();
+    let _report = cluster.report_on_panic();
+    fails(cluster.records("orders", RecordQuery::new()), "the test's start is unknown");
+    cluster.resume(3).unwrap();
+    assert_eq!(cluster.records("orders", RecordQuery::new()).unwrap(), []);
+}
+
+#[test]
+fn leave_out_the_seed_after_a_login() {
+    let options = seeded().set("listeners", "SASL_PLAINTEXT://127.0.0.1:0").set("inter.broker.listener.name", "SASL_PLAINTEXT").set("sasl.enabled.mechanisms", "PLAIN").set("sasl.mechanism.inter.broker.protocol", "PLAIN").set("listener.name.sasl_plaintext.plain.sasl.jaas.config", "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"ann\" password=\"a\" user_ann=\"a\";");
+    let broker = options.start().unwrap();
+    broker.login("ann", "a");
+    broker.produce("seeded", NewRecord::new().value("new")).unwrap();
+    assert_eq!(texts(&broker, "seeded", RecordQuery::new()), ["new"]);
+}
+
+#[test]
+fn produce_from_many_threads() {
+    let broker = Broker::start().unwrap();
+    thread::scope(|scope| {
+        (0..200).for_each(|_| drop(scope.spawn(|| broker.produce("parallel", NewRecord::new()).unwrap())));
+    });
+    assert_eq!(broker.records("parallel", RecordQuery::new()).unwrap().len(), 200);
+}
+
 fn seeded() -> Options {
     Options::new().seed(std::env::var("SEED").unwrap())
 }

@@ -113,6 +113,7 @@ public final class Broker extends Controls implements AutoCloseable {
         silentNodes.clear();
         janitor.dismiss();
         janitor = null;
+        completeStarts();
     }
 
     /** Ends the broker and removes its data. A second call does nothing. */

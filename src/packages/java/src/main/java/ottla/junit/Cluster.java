@@ -111,25 +111,27 @@ public final class Cluster extends Controls implements AutoCloseable {
     /** Ends a node as a crash does. */
     public void kill(int node) {
         ask("kill", node);
+        pausedNodes.remove(node);
         silentNodes.add(node);
     }
 
     /** Freezes a node: its connections stay open, and it answers nothing. */
     public void pause(int node) {
         ask("pause", node);
+        pausedNodes.add(node);
         silentNodes.add(node);
     }
 
     /** Lets a paused node go on. */
     public void resume(int node) {
         ask("resume", node);
-        silentNodes.remove(node);
+        setRunning(node);
     }
 
     /** Stops a node cleanly if it runs, and starts it. Waits until it serves, unless most of the nodes are down. */
     public void restart(int node) {
         ask("restart", node);
-        silentNodes.remove(node);
+        setRunning(node);
     }
 
     /** Makes the next in-sync replica the leader of a partition, and returns it. */
@@ -172,6 +174,12 @@ public final class Cluster extends Controls implements AutoCloseable {
         }
         IntStream.rangeClosed(1, urls().size()).forEach(silentNodes::add);
         run.stop();
+    }
+
+    private void setRunning(int node) {
+        silentNodes.remove(node);
+        pausedNodes.remove(node);
+        completeStarts();
     }
 
     private int move(String path, Map<String, ?> fields) {

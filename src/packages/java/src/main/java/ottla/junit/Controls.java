@@ -36,6 +36,10 @@ public abstract class Controls {
 
     /** Nodes that are down are not tried: another test's broker may have their port by now. */
     final Set<Integer> silentNodes = ConcurrentHashMap.newKeySet();
+    /** A paused node would delay every test by seconds, so no start is taken while there is one. */
+    final Set<Integer> pausedNodes = ConcurrentHashMap.newKeySet();
+    /** The broker limits the number of controls in progress, and writes one record at a time anyway. */
+    private final Object producing = new Object();
     /** A restarted broker may give out an id again, which then belongs to the newer handle. */
     private final Map<String, Fault> faults = new ConcurrentHashMap<>();
     private final Starts starts = new Starts();
@@ -61,6 +65,7 @@ public abstract class Controls {
     /** Sets the PLAIN or SCRAM user of later controls, for a broker that requires authentication. */
     public void login(String user, String password) {
         authorization = "Basic " + Base64.getEncoder().encodeToString((user + ":" + password).getBytes(UTF_8));
+        completeStarts();
     }
 
     /** Writes a record with a key and a value as {@link NewRecord} describes them. A null value is a tombstone. */
@@ -70,7 +75,9 @@ public abstract class Controls {
 
     /** Writes a record, and creates a missing topic where a producer would. */
     public RecordPosition produce(String topic, NewRecord record) {
-        return new RecordPosition(post("produce", record.fieldsFor(topic)));
+        synchronized (producing) {
+            return new RecordPosition(post("produce", record.fieldsFor(topic)));
+        }
     }
 
     /** Returns at once the records that are there, as {@link #records(String, RecordQuery)} describes them. */
@@ -231,19 +238,28 @@ public abstract class Controls {
     }
 
     /** Returns the broker's start for this moment, with which {@link #records} leaves out earlier records. */
-    Optional<String> askStart() {
+    String askStart() {
+        return askStart(Map.of(), Starts.UNKNOWN);
+    }
+
+    /** Takes what is unknown of each start. Call this when a node has returned, or after a login. */
+    void completeStarts() {
+        starts.complete(start -> askStart(Map.of("complete", start), start));
+    }
+
+    private String askStart(Map<String, ?> fields, String fallback) {
         try {
-            return allRun() ? Optional.of(post("start", Map.of()).get("start").text()) : Optional.empty();
+            return pausedNodes.isEmpty() ? post("start", fields).get("start").text() : fallback;
         } catch (IllegalStateException error) {
             // The test must run even if the binary is too old, or requires a login.
-            return Optional.empty();
+            return fallback;
         }
     }
 
     /** Makes {@link #records} leave out what the seed has written. */
     void skipSeed(Options options) {
         if (options.seed != null) {
-            askStart().ifPresent(starts()::replaceAll);
+            starts().replaceAll(askStart());
         }
     }
 

@@ -310,6 +310,11 @@ public final class EmbeddedOttlaBroker extends Controls implements EmbeddedKafka
     }
 
     @Override
+    String askStart() {
+        return started().askStart();
+    }
+
+    @Override
     boolean allRun() {
         return started().allRun();
     }
