@@ -2,10 +2,11 @@
 //!
 //! The form is a date, a `T` or a space, and `HH:MM`, optionally with seconds and their fraction after a point or a
 //! comma. The zone is `Z`, `UTC`, `+01`, `+0100` or `+01:00`. A region after it, such as `[Europe/Prague]`, is ignored.
-//! The functions differ only in what a missing zone means.
+//! The year has at least four digits, or a sign. The parsers differ only in what a missing zone means.
 
 use chrono::format::{Parsed, StrftimeItems, parse};
 use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, Offset, Utc};
+use std::borrow::Cow;
 
 /// Parses a time that must have a zone.
 pub fn zoned(text: &str) -> Option<DateTime<Utc>> {
@@ -20,13 +21,30 @@ pub fn local(text: &str) -> Option<NaiveDateTime> {
 
 /// Parses a time that is in UTC unless it has a zone. A date alone is its midnight.
 pub fn utc_by_default(text: &str) -> Option<DateTime<Utc>> {
-    let midnight = || Some(text.parse::<NaiveDate>().ok()?.and_time(NaiveTime::MIN));
+    let midnight =
+        || date(text).filter(|(_, rest)| rest.trim().is_empty()).map(|(date, _)| date.and_time(NaiveTime::MIN));
     zoned(text).or_else(|| Some(local(text).or_else(midnight)?.and_utc()))
 }
 
-/// Returns the date with the time, and the text after them. A space in chrono's formats matches any white space or none.
+/// Pads a year of three digits, which Avro's timestamps accept. Unlike a shorter one, it cannot be a day or a month.
+pub fn with_padded_year(text: &str) -> Cow<'_, str> {
+    if leading_digits(text) == 3 { format!("0{}", text.trim_start()).into() } else { text.into() }
+}
+
+fn leading_digits(text: &str) -> usize {
+    text.trim_start().bytes().take_while(u8::is_ascii_digit).count()
+}
+
+/// Returns the date and the text after it. A space in chrono's formats matches any white space or none.
+fn date(text: &str) -> Option<(NaiveDate, &str)> {
+    // chrono would read `01-03-26` as a date in the year 1.
+    let is_short = (1..4).contains(&leading_digits(text));
+    NaiveDate::parse_and_remainder(text, "%Y -%m -%d").ok().filter(|_| !is_short)
+}
+
+/// Returns the date with the time, and the text after them.
 fn split(text: &str) -> Option<(NaiveDateTime, String)> {
-    let (date, rest) = NaiveDate::parse_and_remainder(text, "%Y -%m -%d").ok()?;
+    let (date, rest) = date(text)?;
     let rest = rest.trim_start().strip_prefix(['T', 't']).or_else(|| rest.strip_prefix(' '))?.replacen(',', ".", 1);
     let clock = |format| NaiveTime::parse_and_remainder(&rest, format).ok();
     let (time, zone) = clock("%H :%M :%S%.f").or_else(|| clock("%H :%M"))?;
@@ -83,6 +101,17 @@ mod tests {
         }
         let text = "2026-03-01 T 12:00:00 ";
         assert_eq!(local(text), Some(text.parse().unwrap()));
+    }
+
+    #[test]
+    fn a_short_year_is_rejected() {
+        for date in ["01-03-26", "1-3-26", " 26-03-01", "202-03-01"] {
+            for time in ["", " 12:00", " 12:00Z", "T12:00:00+01:00"] {
+                assert_eq!(utc_by_default(&format!("{date}{time}")), None, "{date}{time}");
+            }
+        }
+        assert_eq!(zoned("0001-01-01T00:00Z").map(|it| it.timestamp()), Some(-62_135_596_800));
+        assert_eq!([" 800-12-25", "80-12-25"].map(with_padded_year), ["0800-12-25", "80-12-25"]);
     }
 
     #[test]

@@ -112,11 +112,11 @@ impl LogicalType {
                 units(time.num_seconds_from_midnight().into(), time.nanosecond(), per_second)
             }
             LogicalType::Timestamp { per_second } => {
-                let instant = typed_time::zoned(text)?;
+                let instant = typed_time::zoned(&typed_time::with_padded_year(text))?;
                 units(instant.timestamp(), instant.timestamp_subsec_nanos(), per_second)
             }
             LogicalType::LocalTimestamp { per_second } => {
-                let instant = typed_time::local(text)?.and_utc();
+                let instant = typed_time::local(&typed_time::with_padded_year(text))?.and_utc();
                 units(instant.timestamp(), instant.timestamp_subsec_nanos(), per_second)
             }
             _ => None,
