@@ -90,6 +90,19 @@ fn a_topic_that_was_left_half_written_is_completed_unless_a_client_has_written_t
 }
 
 #[test]
+fn a_schema_that_gets_normalize_is_registered_once_more() {
+    let dir = tempfile::tempdir().unwrap();
+    let schema = "syntax = 'proto3'; package shop; message Order { Item item = 1; } message Item {}";
+    for (normalize, expected) in [(false, &[false][..]), (true, &[false, true]), (true, &[false, true])] {
+        let seed = format!(r#"schemas: [{{subject: s, type: PROTOBUF, normalize: {normalize}, schema: "{schema}"}}]"#);
+        let broker = start(dir.path(), &seed);
+        let versions = texts(&mut broker.connect(), "_schemas").into_iter().filter(|it| it.contains("message Order"));
+        assert_eq!(Vec::from_iter(versions.map(|it| it.contains(".shop.Item item"))), expected);
+        broker.stop();
+    }
+}
+
+#[test]
 fn a_mistake_changes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let refusal = |seed: &str| boot::start(options(dir.path(), seed, &[])).unwrap_err().message;

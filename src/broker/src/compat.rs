@@ -56,7 +56,7 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
 #[doc(hidden)]
 #[deprecated(note = "set `boot::Options::seed`")]
 pub fn load_with_level(sources: &Sources<'_>, level: CompatibilityLevel) -> Result<Loaded, LoadError> {
-    let (Seed { declared, contents }, warnings) = load_spooled(sources, level)?;
+    let (Seed { declared, contents, .. }, warnings) = load_spooled(sources, level)?;
     let mut declared = Arc::into_inner(declared).expect("a new seed is not shared");
     for topic in &mut declared.topics {
         let Some(content) = contents.get(&topic.name) else { continue };

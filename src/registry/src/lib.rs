@@ -3,9 +3,9 @@
 //!
 //! A [`call::Call`] is parsed into a [`request::Request`]. [`machine`] passes it to a handler in `reads`, `register`,
 //! `compatibility`, `deletion` or `configuration`, which reads the `state` and returns [`records`] and a reply.
-//! `search` finds a schema by id, GUID or version, and `lookup` by its text. [`parsed`] leads to the three schema
-//! languages. [`validation`] serves a broker that checks the schema ids of records. `retired` has the schemas
-//! that a reset of the test controls has removed. `outcome` describes a call for the report of a failed test.
+//! `search` finds a schema by id, GUID or version, and `lookup` and `strict_text` by its text. [`parsed`] leads to the
+//! three schema languages. [`validation`] serves a broker that checks the schema ids of records. `retired` has the
+//! schemas that a reset of the test controls has removed. `outcome` describes a call for the report of a failed test.
 //!
 //! Invariants
 //! - The state changes only when a record is replayed. Handlers return records.
@@ -41,6 +41,7 @@ pub mod settings;
 mod state;
 #[doc(hidden)]
 pub mod strict;
+mod strict_text;
 #[cfg(test)]
 mod tests;
 pub mod validation;

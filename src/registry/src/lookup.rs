@@ -17,7 +17,7 @@ use ottla_base::strict::{Leniency, Strictness};
 use ottla_base::work_memory::Denied;
 use ottla_schema::Work;
 
-type Found<'a> = Option<(i32, &'a Stored)>;
+pub type Found<'a> = Option<(i32, &'a Stored)>;
 
 /// A submitted schema, for a search by meaning.
 #[derive(Clone, Copy, Debug)]

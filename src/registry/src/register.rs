@@ -11,11 +11,12 @@ use crate::names::{self, DEFAULT};
 use crate::parsed::{Parsed, invalid};
 use crate::reads::version_json;
 use crate::records::{Record, Stored};
-use crate::request::{Request, Version};
+use crate::request::{NORMALIZE_FIELD, Request, Version};
 use crate::retired;
 use crate::search;
 use crate::settings::IMPORT;
 use crate::state::State;
+use crate::strict_text::{self, Purpose};
 use crate::version_property;
 use ottla_base::strict::{Leniency, Strictness};
 use ottla_schema::protobuf::confluent::Normalization;
@@ -39,6 +40,9 @@ pub struct SchemaRequest {
     id: Option<i32>,
     version: Option<Version>,
     strictness: Strictness,
+    /// Whether the body has the field [`NORMALIZE_FIELD`].
+    is_normalizing_seed: bool,
+    purpose: Purpose,
 }
 
 enum Lookup<'a> {
@@ -92,8 +96,9 @@ impl SchemaRequest {
             };
             reference.version = found.map_err(missing)?.0;
         }
+        let is_normalizing_seed = body.get(NORMALIZE_FIELD) == Some(&Value::Bool(true));
         let normalization = match state.settings(Some(subject), strictness).get("normalize") {
-            _ if request.parameters.normalize => Normalization::ByClient,
+            _ if request.parameters.normalize || is_normalizing_seed => Normalization::ByClient,
             Some(Value::Bool(true)) => Normalization::BySetting,
             _ => Normalization::None,
         };
@@ -109,18 +114,20 @@ impl SchemaRequest {
             Some(-1) => Some(Version::Latest),
             _ => positive(&body, "version")?.map(Version::Number),
         };
-        Ok(SchemaRequest { content, normalization, id, version, strictness })
+        let purpose = Purpose::Register;
+        Ok(SchemaRequest { content, normalization, id, version, strictness, is_normalizing_seed, purpose })
     }
 
     pub fn parse(self, state: &State) -> Result<SubmittedSchema> {
-        let SchemaRequest { mut content, normalization, id, version, strictness } = self;
+        let SchemaRequest { mut content, normalization, id, version, strictness, is_normalizing_seed, .. } = self;
         let mut work = Work::default();
         let mut parsed = Parsed::of(&content, state, &mut work)?;
         if normalization == Normalization::ByClient {
             parsed = parsed.for_normalizing_client(&content, state, &mut work)?;
         }
         let may_find_ambiguous = parsed.may_find_ambiguous();
-        if !strictness.allows(Leniency::RegistryLookup) && matches!(parsed, Parsed::Protobuf(_)) {
+        let as_confluent = is_normalizing_seed || !strictness.allows(Leniency::RegistryLookup);
+        if as_confluent && matches!(parsed, Parsed::Protobuf(_)) {
             drop(parsed);
             content.text = Parsed::protobuf_as_confluent(&content, state, normalization)?;
             parsed = Parsed::of(&content, state, &mut work)?;
@@ -138,13 +145,16 @@ impl SchemaRequest {
     /// Looks for the version that makes a registration unnecessary. A version without the configured metadata counts
     /// only if the subject is read-only. A schema that is missing is returned with that metadata.
     fn find_registered<'a>(mut self, state: &'a State, subject: &str) -> Result<Lookup<'a>> {
+        let is_read_only = state.check_writable(Some(subject)).is_err();
+        if is_read_only {
+            self.purpose = Purpose::LookUp;
+        }
         if state.mode(Some(subject)) == IMPORT {
             return self.find_in(state, subject, false);
         } else if !self.strictness.allows(Leniency::RegistryLookup) {
             return self.find_registered_as_confluent(state, subject);
         }
         if let Some(configured) = self.configured_metadata(state, subject) {
-            let is_read_only = state.check_writable(Some(subject)).is_err();
             if let Lookup::Found(version, stored) = self.clone().find_in(state, subject, false)? {
                 if is_read_only || configured.is_applied_to(&stored.content) {
                     return Ok(Lookup::Found(version, stored));
@@ -242,7 +252,7 @@ impl SchemaRequest {
 
     /// Like `find_after`, for the references in their present order.
     fn find_in_order<'a>(self, state: &'a State, subject: &str, with_deleted: bool, after: i32) -> Result<Lookup<'a>> {
-        let SchemaRequest { id, strictness, .. } = self;
+        let SchemaRequest { id, strictness, normalization, purpose, .. } = self;
         let asked = self.version.map(|asked| state.find(subject, asked, false).ok().map(|(version, _)| version));
         let is_asked = |(version, stored): &(i32, &Stored)| {
             *version > after && id.is_none_or(|id| id == stored.id) && asked.is_none_or(|it| it == Some(*version))
@@ -251,16 +261,19 @@ impl SchemaRequest {
         let as_sent =
             lookup::by_text(&self.content, strictness, versions()).map(|(version, it)| Lookup::Found(version, it));
         let mut submitted = match as_sent {
-            Some(found) if self.normalization == Normalization::None => return Ok(found),
-            _ => match self.parse(state) {
+            Some(found) if normalization == Normalization::None => return Ok(found),
+            _ => match self.clone().parse(state) {
                 Ok(submitted) => submitted,
                 Err(error) => return as_sent.ok_or(error),
             },
         };
         let SubmittedSchema { ref content, ref parsed, may_find_ambiguous, ref mut work, .. } = submitted;
         let found = match lookup::by_text(content, strictness, versions()) {
-            None => {
-                lookup::by_meaning(state, Sought { content, parsed, may_find_ambiguous, strictness }, versions(), work)?
+            // Another layout must not count for such a seed, because a strict lookup may miss it.
+            None if !self.is_normalizing_seed => {
+                let sought = Sought { content, parsed, may_find_ambiguous, strictness };
+                lookup::by_meaning(state, sought, versions(), work)?
+                    .or_else(|| strict_text::find(state, &self.content, normalization, purpose, sought, versions))
             }
             found => found,
         };
@@ -333,7 +346,8 @@ pub fn look_up(state: &State, request: &Request, subject: &str) -> Result<Value>
         error.code.says(format!(
             "{}. Version {} is the same schema, but Confluent's registry does not find it, because it is written \
              differently or has other metadata or rules (--strict). Register and look up the schema with \
-             normalize=true (normalize.schemas=true in a serializer), or register exactly what the client sends",
+             normalize=true (normalize.schemas=true in a serializer, `normalize: true` for a schema in a seed), or \
+             register exactly what the client sends",
             error.message, found["version"]
         ))
     })
@@ -350,7 +364,7 @@ fn look_up_in_contexts(state: &State, request: &Request, subject: &str) -> Resul
             return Err(Code::TooLarge.says("Too many contexts have a subject of this name: name the context"));
         }
         let find = |sent| {
-            let sent = SchemaRequest { id: None, version: None, ..sent };
+            let sent = SchemaRequest { id: None, version: None, purpose: Purpose::LookUp, ..sent };
             if sent.strictness.allows(Leniency::RegistryLookup) {
                 sent.find_merged_or_sent(state, &subject, with_deleted)
             } else {
@@ -430,7 +444,8 @@ pub fn seed(state: &State, request: &Request, subject: &str) -> Result<Decision>
     let body = request.body()?;
     let is_set = |name: &str| body.get(name) == Some(&Value::Bool(true));
     let sent = SchemaRequest::of(state, request, subject, true)?;
-    let mut submitted = SchemaRequest { normalization: Normalization::None, ..sent }.parse(state)?;
+    let normalization = if sent.is_normalizing_seed { sent.normalization } else { Normalization::None };
+    let mut submitted = SchemaRequest { normalization, ..sent }.parse(state)?;
     submitted.content.canonicalize_contract()?;
     check_size(&submitted.content)?;
     let guid = body.get("guid").and_then(|guid| guid.as_str()?.parse().ok());

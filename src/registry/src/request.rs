@@ -15,6 +15,10 @@ use serde_json::{Map, Value};
 const BODY_VALUES_MAX: usize = 50_000;
 /// The method of [`Route::Seed`]. HTTP allows no parentheses in a method, so this route is not part of the REST API.
 pub const SEED_METHOD: &str = "(SEED)";
+/// A field in the body of a seed's request. If it is `true`, the schema is normalized as in strict mode, but checked by
+/// the default rules. Clients in both modes find that text.
+#[doc(hidden)]
+pub const NORMALIZE_FIELD: &str = "normalizeSeed";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Version {

@@ -312,7 +312,7 @@ impl<'a> Run<'a> {
             let why = format!("schemas need {replicas} brokers, by offsets.topic.replication.factor");
             return Err(Failure::TooFewBrokers(why));
         }
-        self.schema_ids = register(self.node, &self.seed.declared.schemas).await?;
+        self.schema_ids = register(self.node, &self.seed.declared.schemas, &self.seed.normalized).await?;
         Ok(())
     }
 

@@ -4,7 +4,7 @@ use super::error::{LoadError, SchemaError};
 use crate::node::declared::Schema;
 use ottla_registry::call::{Call, Reply};
 use ottla_registry::machine::Registry;
-use ottla_registry::request::SEED_METHOD;
+use ottla_registry::request::{NORMALIZE_FIELD, SEED_METHOD};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
@@ -39,7 +39,7 @@ pub enum Purpose {
 
 /// Builds a request that carries the schema. `earlier` holds the schemas that are declared before it. Returns `None` if
 /// a referenced schema is not registered.
-pub fn submit(purpose: Purpose, schema: &Schema, earlier: &[Option<Registered>]) -> Option<Call> {
+pub fn submit(purpose: Purpose, schema: &Schema, normalizes: bool, earlier: &[Option<Registered>]) -> Option<Call> {
     let references = schema.references.iter().map(|(name, index)| {
         let target = earlier.get(*index)?.as_ref()?;
         Some(json!({ "name": name, "subject": target.subject, "version": target.version }))
@@ -53,6 +53,7 @@ pub fn submit(purpose: Purpose, schema: &Schema, earlier: &[Option<Registered>])
         "metadata": schema.metadata,
         "ruleSet": schema.rule_set,
     });
+    body[NORMALIZE_FIELD] = normalizes.into();
     if let Some(import) = schema.import {
         body["id"] = import.id.into();
         body["version"] = import.version.into();
@@ -82,10 +83,11 @@ pub fn set_compatibility(schema: &Schema) -> Option<Call> {
 pub fn rehearse(
     registry: &mut Registry,
     schema: &Schema,
+    normalizes: bool,
     earlier: &[Option<Registered>],
 ) -> Result<Option<Registered>, Reply> {
     let mut registered = None;
-    for call in set_compatibility(schema).into_iter().chain(submit(Purpose::Register, schema, earlier)) {
+    for call in set_compatibility(schema).into_iter().chain(submit(Purpose::Register, schema, normalizes, earlier)) {
         let reply = registry.rehearse(&call);
         if reply.status != 200 {
             return Err(reply);

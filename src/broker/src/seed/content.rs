@@ -23,7 +23,7 @@ pub fn spool_all(declared: Arc<Declared>, config: &BrokerConfig) -> Seed {
         topic.records.iter().for_each(|record| collector.push(&Entry::of(record)));
         (topic.name.clone(), collector.finish(topic))
     };
-    Seed { contents: declared.topics.iter().map(content).collect(), declared }
+    Seed { contents: declared.topics.iter().map(content).collect(), declared, ..Seed::default() }
 }
 
 /// The checksum covers everything that determines the partitions and offsets of the records, so that an incomplete

@@ -12,7 +12,7 @@ use crate::node::declared::spool::Spool;
 use crate::node::declared::{Content, Declared, Seed, Topic};
 use ottla_base::config::{BrokerConfig, TopicSettings};
 use ottla_registry::settings::CompatibilityLevel;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -46,8 +46,8 @@ pub struct Loaded {
 /// Reads and validates all declarations, and returns them with the warnings. The records stay in a temporary file.
 /// `level` is the default compatibility level, also of a registry that only the seed enables.
 pub(crate) fn load_spooled(sources: &Sources<'_>, level: CompatibilityLevel) -> Result<(Seed, Vec<String>), LoadError> {
-    let Loader { loaded, contents, .. } = read(sources, level)?;
-    Ok((Seed { declared: Arc::new(loaded.declared), contents }, loaded.warnings))
+    let Loader { loaded, contents, normalized, .. } = read(sources, level)?;
+    Ok((Seed { declared: Arc::new(loaded.declared), contents, normalized }, loaded.warnings))
 }
 
 fn read<'a>(sources: &'a Sources<'a>, level: CompatibilityLevel) -> Result<Loader<'a>, LoadError> {
@@ -63,6 +63,7 @@ fn read<'a>(sources: &'a Sources<'a>, level: CompatibilityLevel) -> Result<Loade
         sources,
         loaded: Loaded::default(),
         contents: BTreeMap::new(),
+        normalized: BTreeSet::new(),
         option_topics,
         names: BTreeMap::new(),
         bytes: 0,
@@ -117,6 +118,8 @@ struct Loader<'a> {
     sources: &'a Sources<'a>,
     loaded: Loaded,
     contents: BTreeMap<String, Content>,
+    /// See [`Seed::normalized`].
+    normalized: BTreeSet<usize>,
     /// The topics of `--topic` that the seed has not named so far.
     option_topics: Vec<Topic>,
     /// The name of each topic and where it is declared. The key has `_` for `.`, because such names collide in Kafka.
@@ -158,6 +161,7 @@ impl Loader<'_> {
             groups::add(group, &mut self.loaded.declared.topics, self.sources.config)?;
         }
         self.loaded.declared.schemas = schemas.declared;
+        self.normalized = schemas.normalized;
         Ok(())
     }
 

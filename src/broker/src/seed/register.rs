@@ -6,20 +6,21 @@ use crate::node::Node;
 use crate::node::declared::Schema;
 use crate::server::schema_registry::calls::answer_at_once;
 use ottla_registry::call::{Call, Reply};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Registers the missing schemas, and returns the ids of all schemas. Nothing is registered if the preliminary checks
-/// find that a schema would be rejected.
-pub async fn register(node: &Arc<Node>, schemas: &[Schema]) -> Result<Vec<i32>, Failure> {
-    let mut registered = look_up(node, schemas).await?;
+/// find that a schema would be rejected. `normalized` has the indexes of the schemas to normalize.
+pub async fn register(node: &Arc<Node>, schemas: &[Schema], normalized: &BTreeSet<usize>) -> Result<Vec<i32>, Failure> {
+    let mut registered = look_up(node, schemas, normalized).await?;
     if registered.iter().any(Option::is_none) {
-        rehearse(node, schemas, registered.clone()).await?;
+        rehearse(node, schemas, normalized, registered.clone()).await?;
     }
     for (index, schema) in schemas.iter().enumerate() {
         if registered[index].is_some() {
             continue;
         }
-        let register = calls::submit(Purpose::Register, schema, &registered);
+        let register = calls::submit(Purpose::Register, schema, normalized.contains(&index), &registered);
         for call in calls::set_compatibility(schema).into_iter().chain(register) {
             let reply = ask(node, schema, &call).await?;
             if reply.status != 200 {
@@ -33,13 +34,18 @@ pub async fn register(node: &Arc<Node>, schemas: &[Schema]) -> Result<Vec<i32>, 
 }
 
 /// Finds the schemas that are registered, and checks the others against the versions of their subjects.
-async fn look_up(node: &Arc<Node>, schemas: &[Schema]) -> Result<Vec<Option<Registered>>, Failure> {
+async fn look_up(
+    node: &Arc<Node>,
+    schemas: &[Schema],
+    normalized: &BTreeSet<usize>,
+) -> Result<Vec<Option<Registered>>, Failure> {
     let mut registered = vec![None; schemas.len()];
     if node.metadata.image().topic(ottla_registry::TOPIC).is_none() {
         return Ok(registered);
     }
     for (index, schema) in schemas.iter().enumerate() {
-        let Some(call) = calls::submit(Purpose::LookUp, schema, &registered) else { continue };
+        let normalizes = normalized.contains(&index);
+        let Some(call) = calls::submit(Purpose::LookUp, schema, normalizes, &registered) else { continue };
         let reply = ask(node, schema, &call).await?;
         registered[index] = Registered::of(schema, &reply);
         // An import has no compatibility check, and its look-up fails if another schema has its id or version.
@@ -56,7 +62,7 @@ async fn look_up(node: &Arc<Node>, schemas: &[Schema]) -> Result<Vec<Option<Regi
         if registered[index].is_some() || (0..=index).any(may_change) {
             continue;
         }
-        let Some(call) = calls::submit(Purpose::CheckCompatibility, schema, &registered) else { continue };
+        let Some(call) = calls::submit(Purpose::CheckCompatibility, schema, normalizes, &registered) else { continue };
         let verdict = ask(node, schema, &call).await?.json();
         if verdict["is_compatible"] == false {
             let Schema { place, subject, .. } = schema;
@@ -71,14 +77,19 @@ async fn look_up(node: &Arc<Node>, schemas: &[Schema]) -> Result<Vec<Option<Regi
 
 /// Performs a dry run on a copy of the registry. This also finds errors that depend on an earlier request, such as a
 /// new compatibility level or reference. Only the leader does it, because a follower's log may be lagging.
-async fn rehearse(node: &Node, schemas: &[Schema], mut registered: Vec<Option<Registered>>) -> Result<(), Failure> {
+async fn rehearse(
+    node: &Node,
+    schemas: &[Schema],
+    normalized: &BTreeSet<usize>,
+    mut registered: Vec<Option<Registered>>,
+) -> Result<(), Failure> {
     let replica = node.find_replica(ottla_registry::TOPIC, 0).ok().filter(|replica| replica.is_leader());
     let Some(replica) = replica else { return Ok(()) };
-    let schemas = schemas.to_vec();
+    let (schemas, normalized) = (schemas.to_vec(), normalized.clone());
     let rehearsing = node.schemas.with_copy(replica, move |mut registry| {
         for (index, schema) in schemas.iter().enumerate() {
             if registered[index].is_none() {
-                let rehearsed = calls::rehearse(&mut registry, schema, &registered);
+                let rehearsed = calls::rehearse(&mut registry, schema, normalized.contains(&index), &registered);
                 registered[index] = rehearsed.map_err(|reply| rejected(schema, &reply))?;
             }
         }

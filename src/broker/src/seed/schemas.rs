@@ -13,15 +13,17 @@ use ottla_registry::machine::{Registry, RegistryConfig};
 use ottla_registry::names;
 use ottla_registry::parsed::Parsed;
 use ottla_registry::settings::CompatibilityLevel;
+use std::collections::BTreeSet;
 use std::path::Path;
 
-const FIELDS: [&str; 12] = [
+const FIELDS: [&str; 13] = [
     "subject",
     "schema",
     "file",
     "type",
     "references",
     "compatibility",
+    "normalize",
     "metadata",
     "rule_set",
     "id",
@@ -34,6 +36,8 @@ const TYPES: [&str; 3] = ["AVRO", "PROTOBUF", "JSON"];
 #[derive(Debug)]
 pub struct Schemas {
     pub declared: Vec<Schema>,
+    /// The indexes of the declared schemas with `normalize: true`.
+    pub normalized: BTreeSet<usize>,
     registered: Vec<Option<Registered>>,
     registry: Registry,
 }
@@ -51,7 +55,7 @@ pub struct Encoder {
 impl Schemas {
     pub fn new(default_level: CompatibilityLevel) -> Schemas {
         let registry = Registry::new(RegistryConfig { default_level, ..RegistryConfig::default() });
-        Schemas { declared: Vec::new(), registered: Vec::new(), registry }
+        Schemas { declared: Vec::new(), normalized: BTreeSet::new(), registered: Vec::new(), registry }
     }
 
     /// Parses and validates a schema declaration. File names are relative to `dir`, the seed's directory.
@@ -91,10 +95,13 @@ impl Schemas {
             rule_set: object(fields, "rule_set")?,
             import: import(fields)?,
         };
-        let registered = calls::rehearse(&mut self.registry, &schema, &self.registered).map_err(|reply| {
-            let is_guessed = fields.get("type").is_none() && reply.status == 422 && !is_conflict(&reply);
-            calls::rejection(&schema, &reply, is_guessed.then_some(schema_type))
-        })?;
+        let normalizes = fields.flag("normalize")?;
+        let registered =
+            calls::rehearse(&mut self.registry, &schema, normalizes, &self.registered).map_err(|reply| {
+                let is_guessed = fields.get("type").is_none() && reply.status == 422 && !is_conflict(&reply);
+                calls::rejection(&schema, &reply, is_guessed.then_some(schema_type))
+            })?;
+        self.normalized.extend(normalizes.then_some(self.declared.len()));
         self.registered.push(registered);
         self.declared.push(schema);
         Ok(())

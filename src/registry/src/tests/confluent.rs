@@ -2,6 +2,7 @@
 
 use crate::call::Call;
 use crate::machine::{Registry, RegistryConfig};
+use crate::request::NORMALIZE_FIELD;
 use crate::strict;
 use ottla_base::strict::Strictness;
 use serde_json::{Value, json};
@@ -220,6 +221,109 @@ fn strict_mode_finds_what_confluent_takes_for_the_same_schema() {
     client.must("POST /subjects/s/versions", &referrer);
     assert_eq!(client.version("POST /subjects/s", &with(referrer, "references", json!([]))), 1);
     assert_eq!(client.call("POST /subjects/s", &avro(r#""int""#))["message"], "Schema not found");
+}
+
+/// Schemas in which Confluent's normalization moves an enum's first constant.
+const UNSORTED_ENUMS: [&str; 3] = [
+    "syntax = 'proto3'; enum E { Z = 0; N = -1; } message A { E e = 1; }",
+    "syntax = 'proto3'; enum E { option allow_alias = true; UNKNOWN = 0; DEFAULT = 0; } message A { E e = 1; }",
+    "syntax = 'proto2'; enum E { HIGH = 2; LOW = 1; } message A { optional E e = 1; }",
+];
+/// The descriptor of a proto2 message with a group, a nested message and another group.
+const GROUPS: &str = "CgdhLnByb3RvEgFzIl4KAUESEQoBZxgCIAEoCjIGLnMuQS5HEhEKAWgYASABKAoyBi5zLkEuSBoOCgFHEgkKAXgYASABKAUaDgoB\
+    SRIJCgFpGAEgASgFGhMKAUgSCQoBeBgBIAEoBRoDCgFL";
+/// A text that declares the option `pii`, and the descriptor from protoc after the field has got that option.
+const WITHOUT_OPTION: &str = "syntax = 'proto3'; package s; import 'google/protobuf/descriptor.proto'; \
+    message A { string a = 1; } extend .google.protobuf.FieldOptions { string pii = 50000; }";
+const WITH_OPTION: &str = "CgdhLnByb3RvEgFzGiBnb29nbGUvcHJvdG9idWYvZGVzY3JpcHRvci5wcm90byIVCgFBEhAKAWEYASABKAlCBYK1GAF5\
+    OiwKA3BpaRIdLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE9wdGlvbnMY0IYDIAEoCWIGcHJvdG8z";
+
+fn proto(text: &str) -> Value {
+    schema("PROTOBUF", text)
+}
+
+/// Returns a descriptor with default JSON names.
+fn descriptor(text: &str) -> Value {
+    let mut client = Client::new(DEFAULT);
+    client.must("POST /subjects/s/versions", &proto(text));
+    proto(client.must("GET /schemas/ids/1?format=serialized", &Value::Null)["schema"].as_str().unwrap())
+}
+
+#[test]
+fn a_strict_registration_is_found_in_both_modes_and_in_a_copy() {
+    let enums = UNSORTED_ENUMS.into_iter().flat_map(|text| [(proto(text), true), (descriptor(text), true)]);
+    for (body, normalize) in enums.chain([(proto(GROUPS), false), (proto(GROUPS), true)]) {
+        let mut source = Client::new(STRICT);
+        let stored = source.must(&format!("POST /subjects/s/versions?normalize={normalize}"), &body);
+        let mut copy = Client::new(DEFAULT);
+        copy.must("(SEED) /subjects/s/versions", &stored);
+        for (name, client) in [("source", &mut source), ("copy", &mut copy)] {
+            for (is_strict, route) in [(STRICT, ""), (STRICT, "/versions"), (DEFAULT, ""), (DEFAULT, "/versions")] {
+                client.is_strict = is_strict;
+                let line = format!("POST /subjects/s{route}?normalize={normalize}");
+                assert_eq!(client.version(&line, &body), 1, "{name} {is_strict} {line} {body}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_descriptor_finds_the_version_without_its_options_unless_it_can_register_them() {
+    let with_option = proto(WITH_OPTION);
+    for (is_strict, first) in [(STRICT, with_option.clone()), (DEFAULT, proto(WITHOUT_OPTION))] {
+        let mut client = Client::new(is_strict);
+        client.must("POST /subjects/s/versions", &first);
+        client.is_strict = DEFAULT;
+        assert_eq!(client.version("POST /subjects/s", &with_option), 1);
+        for (mode, version) in [("READONLY", 1), ("READWRITE", 2)] {
+            client.must("PUT /mode/s", &json!({ "mode": mode }));
+            assert_eq!(client.version("POST /subjects/s/versions", &with_option), version, "{mode}");
+        }
+    }
+}
+
+#[test]
+fn by_default_another_first_constant_is_another_version() {
+    let mut client = Client::new(DEFAULT);
+    for (version, constants) in [(1, "LOW = 1; HIGH = 2;"), (2, "HIGH = 2; LOW = 1;")] {
+        let body = proto(&format!("enum E {{ {constants} }} message A {{ optional E e = 1; }}"));
+        assert_eq!(client.version("POST /subjects/s/versions?normalize=true", &body), version);
+    }
+}
+
+#[test]
+fn strict_mode_does_not_find_what_only_the_default_mode_normalizes_alike() {
+    let mut client = Client::new(STRICT);
+    let body = proto("syntax = 'proto3'; enum E { Z = 0; N = -1; } message A { .E e = 1; }");
+    client.must("POST /subjects/s/versions", &body);
+    assert_eq!(client.version("POST /subjects/s?normalize=true", &body), 40403);
+}
+
+#[test]
+fn a_normalized_seed_is_found_by_normalizing_clients_in_both_modes() {
+    let plain = "syntax = 'proto3'; package shop; message Order { Item item = 1; } message Item {}";
+    for text in UNSORTED_ENUMS.into_iter().chain([plain]) {
+        let seeded = with(proto(text), NORMALIZE_FIELD, json!(true));
+        let mut client = Client::new(DEFAULT);
+        client.must("(SEED) /subjects/imported/versions", &with(seeded.clone(), "id", json!(7)));
+        client.must("POST /subjects/earlier/versions", &proto(text));
+        for (subject, version) in [("imported", 1), ("new", 1), ("earlier", 2)] {
+            client.is_strict = DEFAULT;
+            assert_eq!(client.version(&format!("POST /subjects/{subject}/versions"), &seeded), version, "{text}");
+            for (is_strict, route) in [(STRICT, ""), (STRICT, "/versions"), (DEFAULT, ""), (DEFAULT, "/versions")] {
+                client.is_strict = is_strict;
+                let line = format!("POST /subjects/{subject}{route}?normalize=true");
+                let found = client.version(&line, &proto(&text.replace("Item item", ".shop.Item item")));
+                // The default mode may prefer the earlier version, which is the same schema.
+                assert!(found == version || found == 1 && !is_strict, "{found} {is_strict} {line} {text}");
+            }
+        }
+    }
+
+    let mut client = Client::new(DEFAULT);
+    let text = WITHOUT_OPTION.replace("a = 1", "a = 1 [(pii) = 'y']") + " enum E { Z = 0; N = -1; }";
+    client.must("POST /subjects/s/versions", &with(proto(&text), NORMALIZE_FIELD, json!(true)));
+    assert_eq!(client.version("POST /subjects/s/versions?normalize=true", &descriptor(&text)), 1);
 }
 
 #[test]

@@ -13,7 +13,7 @@ pub mod spool;
 
 use ottla_base::config::TopicOverrides;
 use ottla_base::ids::Uuid;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -70,6 +70,8 @@ pub struct Seed {
     pub declared: Arc<Declared>,
     /// By topic name. Only the topics of a seed file have an entry.
     pub contents: BTreeMap<String, Content>,
+    /// The schemas with `normalize: true`, as indexes into [`Declared::schemas`].
+    pub normalized: BTreeSet<usize>,
 }
 
 impl Seed {
