@@ -188,7 +188,7 @@ impl EffectRunner {
 const NO_DEADLINE: u64 = u64::MAX;
 
 /// The earliest of many deadlines on the monotonic clock, for one task that sleeps until then.
-#[doc(hidden)]
+// If this type is hidden, cargo-semver-checks reports that it has lost its auto traits.
 #[deprecated(note = "use one of tokio's timers for each deadline")]
 #[derive(Debug)]
 pub struct EarliestDeadline {
