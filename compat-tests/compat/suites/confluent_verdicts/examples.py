@@ -50,7 +50,7 @@ def json_schema(source: Path, policy: str) -> list[Example]:
         return Version({"schemaType": "JSON", "schema": json.dumps(schema)}, {})
 
     def example(name: str, entry: Entry) -> Example:
-        is_compatible = entry.get(f"compatible_{policy.lower()}", entry["compatible"])
+        is_compatible = bool(entry.get(f"compatible_{policy.lower()}", entry["compatible"]))
         return Example(name, version(entry["original_schema"]), version(entry["update_schema"]), policy, is_compatible)
 
     files = sorted((source / "json-schema-provider/src/test/resources").glob("diff-*.json"))

@@ -83,7 +83,10 @@ def test_strict_mode_compares_schemas_as_confluent_does(stage):
     lenient, strict = stage.registry(), stage.node("--ephemeral", "--strict").registry
     harmless = [
         (json_schema({"const": "a"}), json_schema({"enum": ["a", "b"]})),
-        (proto("message A { oneof o { int32 a = 1; int32 b = 2; } }"), proto("message A { oneof o { int32 a = 1; } int32 b = 2; }")),
+        (
+            proto("message A { oneof o { int32 a = 1; int32 b = 2; } }"),
+            proto("message A { oneof o { int32 a = 1; } int32 b = 2; }"),
+        ),
     ]
     for subject, (old, new) in zip("ab", harmless, strict=True):
         for registry in (lenient, strict):
