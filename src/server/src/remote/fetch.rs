@@ -100,7 +100,7 @@ impl RemoteLogManager {
         Ok(Source::Local(offset))
     }
 
-    /// As [`RemoteLogManager::try_source`], but waits for the store up to `deadline`.
+    /// As `try_source`, but waits for the store up to `deadline`.
     pub async fn source_by(self: &Arc<Self>, replica: &Arc<Replica>, offset: i64, deadline: Instant) -> Source {
         let mut loads = self.loads();
         loop {
