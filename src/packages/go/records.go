@@ -93,7 +93,7 @@ func (c *Controls) TryProduce(topic string, message Message) (produced Produced,
 // Records returns a topic's committed records, oldest first. After the timeout, the test fails with what was found
 // instead.
 //
-// It leaves out what was written before the last reset, and before this test or its parent called ReportOnFailure.
+// The result omits records from before the last reset, and from before this test or its parent called ReportOnFailure.
 func (c *Controls) Records(t testing.TB, topic string, query Query) []Record {
 	t.Helper()
 	records, err := c.records(topic, query, c.starts.of(t.Name()))

@@ -64,7 +64,7 @@ impl Controls {
 
     /// Returns a topic's committed records, oldest first. After the timeout, the error says what was found instead.
     ///
-    /// It leaves out what was written before the last reset, and before the test called `report_on_panic`.
+    /// The result omits records from before the last reset, and from before the test called `report_on_panic`.
     pub fn records(&self, topic: &str, query: RecordQuery) -> Result<Vec<Record>> {
         let start = lock(&self.starts).current();
         let response = self.call("POST", "records", Some(query.into_body(topic, start)))?;

@@ -43,7 +43,7 @@ impl Record {
     /// The decoded value: JSON, also from Avro, Protobuf or JSON Schema, or else a string. A tombstone is `Null`.
     /// A number that [`Value`] would round is a string.
     ///
-    /// It fails for other bytes, and if the value's schema cannot decode it.
+    /// Returns an error if the value's schema cannot decode it, or if it has no schema and is not UTF-8.
     pub fn value(&self) -> Result<Value> {
         self.decode("value", self.value.as_ref())
     }

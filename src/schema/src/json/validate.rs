@@ -43,7 +43,7 @@ fn unusable(pattern: &str, error: &SearchError) -> Invalid {
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Defaults {
     Omitted,
-    /// They are still left out if they would make the value invalid.
+    /// Defaults are added, unless they would make the value invalid.
     Added,
 }
 
