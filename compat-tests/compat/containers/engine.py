@@ -35,9 +35,20 @@ log_driver = "k8s-file"
 runtime = "runc"
 cgroup_manager = "cgroupfs"
 events_logger = "file"
+helper_binaries_dir = ["/run/helpers", "/usr/lib/podman", "/usr/libexec/podman"]
 [network]
 network_backend = "netavark"
 network_config_dir = "/run/networks"
+"""
+# With the netavark of Debian 12, a bridge takes the lowest MAC address of its ports, which changes as containers come and go.
+# The others then lose DNS for a minute, until their ARP entry expires. Later versions give the bridge a fixed address, as this does.
+NETAVARK = Path("/run/helpers/netavark")
+NETAVARK_SCRIPT = f"""#!/bin/sh
+{PACKAGES["netavark"]} "$@" || exit
+for bridge in $(ip -brief link show type bridge | cut -d ' ' -f 1); do
+    # Another container's teardown may have removed the bridge.
+    ip link set "$bridge" address 02:00:00:00:00:01 2>/dev/null || true
+done
 """
 # In memory, because overlays do not stack on every file system, and because it then goes with the namespace.
 STORAGE_CONF = """
@@ -123,6 +134,9 @@ def running(archive: str | None = ARCHIVE) -> Iterator[None]:
     os.umask(0o022)
     Path(ENVIRONMENT["CONTAINERS_CONF"]).write_text(CONTAINERS_CONF)
     Path(ENVIRONMENT["CONTAINERS_STORAGE_CONF"]).write_text(STORAGE_CONF)
+    NETAVARK.parent.mkdir()
+    NETAVARK.write_text(NETAVARK_SCRIPT)
+    NETAVARK.chmod(0o755)
     Path(ENVIRONMENT["DOCKER_CONFIG"], "config.json").write_text("{}")
     if archive:
         podman("load", "--input", archive)
