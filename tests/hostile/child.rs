@@ -43,6 +43,9 @@ impl Node {
                     command.arg("--override").arg(setting);
                 }
                 command.arg("--ready-file").arg(&ready);
+                // The Linux release keeps free pages for a second, so its peak would depend on how many requests fit
+                // into one. The suite `memory-limit` tests it with those pages, under a real limit.
+                command.env("MIMALLOC_PURGE_DELAY", "0");
                 command
             }
             None => {
