@@ -123,7 +123,7 @@ def unoptimised_notice(report: summary.Report) -> None:
     done = shell("ottla --version && ottla config && ottla random-uuid && ottla run --nodes 2 -- ottla cluster status")
     is_quiet = done.returncode == 0 and UNOPTIMISED not in done.stdout + done.stderr
     report.check("tools, --version and `ottla run` do not mention the build", is_quiet, done)
-    expected = {"debug": 1, "release": 0, "dist": 0}.get(cargo_profile())
+    expected = {"debug": 1, "release": 0, "dist": 0, "tested": 0}.get(cargo_profile())
     if expected is None:
         report.skip("the notice of an unoptimised build", "the binary's directory does not name its cargo profile")
         return
