@@ -2,9 +2,12 @@
 
 import contextlib
 import errno
+import os
 import re
 import shutil
 import socket
+import subprocess
+from pathlib import Path
 
 from compat import nodes
 from compat.scripts import PATIENCE
@@ -39,6 +42,27 @@ def test_the_command_controls_its_cluster(job: Job) -> None:
     done = job.shell(f"ottla run --nodes 3 -- sh -ec '{'; '.join(f'ottla cluster {step}' for step in steps)}'")
     states = re.findall(r"^\d +(\w+) +localhost:\d+ +[-\d]+ +/\S+/node-\d/log$", done.stdout, re.MULTILINE)
     assert (done.returncode, states) == (0, ["serving", "down", "paused", *["serving"] * 3]), done
+
+
+def test_pause_returns_when_every_thread_has_stopped(job: Job) -> None:
+    with job.started("cluster", "--nodes", "1", "--dir", "data", "--ready-file", "ready"):
+        job.wait_for("ready")
+        node = int(job.shell("ottla cluster status --dir data").stdout.splitlines()[1].split()[3])
+        # The main thread gets the signal and stops the others, so let it wait for a busy core.
+        core = min(os.sched_getaffinity(0))
+        busy = ["taskset", "--cpu-list", str(core), "timeout", str(PATIENCE), "sh", "-c", "while :; do :; done"]
+        with subprocess.Popen(busy) as rival:
+            os.sched_setaffinity(node, {core})
+            os.setpriority(os.PRIO_PROCESS, node, 19)
+            try:
+                for _ in range(20):
+                    assert job.shell("ottla cluster pause 1 --dir data").returncode == 0
+                    threads = Path(f"/proc/{node}/task").glob("*/stat")
+                    states = [stat.read_text().rpartition(") ")[2][0] for stat in threads]
+                    assert set(states) == {"T"}, states
+                    assert job.shell("ottla cluster resume 1 --dir data").returncode == 0
+            finally:
+                rival.terminate()
 
 
 def test_the_port_of_a_killed_node_stays_reserved_and_refuses_connections(job: Job) -> None:

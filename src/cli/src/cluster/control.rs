@@ -103,7 +103,7 @@ fn status(nodes: &[Mutex<Node>]) -> String {
         format!("{id:<6}{state:<10}{address:<17} {process:<9}{log}\n")
     };
     let rows = (1..).zip(nodes).map(|(id, node): (u16, _)| {
-        // A node that is locked is being restarted.
+        // A node that is locked is being restarted, or for a moment killed or paused.
         let cells = node.try_lock().map(|mut node| node.status());
         row(&id.to_string(), cells.unwrap_or_else(|_| ["starting", "-", "-", "-"].map(str::to_owned)))
     });
@@ -119,8 +119,8 @@ async fn act(nodes: &[Mutex<Node>], line: &str) -> io::Result<String> {
     let mut node = target.lock().await;
     match action {
         "kill" => node.kill().await.map(|()| format!("node {id} is killed")),
-        "pause" => node.set_paused(true).map(|()| format!("node {id} is held")),
-        "resume" => node.set_paused(false).map(|()| format!("node {id} goes on")),
+        "pause" => node.pause().await.map(|()| format!("node {id} is held")),
+        "resume" => node.resume().map(|()| format!("node {id} goes on")),
         "restart" => {
             node.stop().await;
             node.start()?;

@@ -6,7 +6,7 @@ use ottla_base::storage::lock::{DirLock, LockError};
 use ottla_broker::http::FIRST_SETTINGS_FILE;
 use ottla_broker::http::schema_registry::VARIABLE;
 use ottla_broker::server::listeners::ADDRESS_IN_USE;
-use ottla_os::child::{Job, Terminal, spawn_in_job};
+use ottla_os::child::{Job, Terminal, has_stopped, spawn_in_job};
 use ottla_os::signal::Signal;
 use std::io::{self, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -21,6 +21,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 const SEEDED_START_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long a node may take to stop before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a pause waits for the last thread. Only one that is blocked in the kernel, such as by a disk, takes longer.
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a ready node may take to write the log of its startup, whose last line a log level can hide.
 const LOG_TIMEOUT: Duration = Duration::from_millis(200);
 /// The loggers that warn when an existing topic or a dynamic setting keeps an option from taking effect.
@@ -150,9 +152,20 @@ impl Node {
         signal.send_to(id)
     }
 
-    pub fn set_paused(&mut self, is_paused: bool) -> io::Result<()> {
-        self.signal(if is_paused { Signal::STOP } else { Signal::CONT })?;
-        self.is_paused = is_paused;
+    /// Returns when the node has stopped, so that it answers no request that is sent afterwards.
+    pub async fn pause(&mut self) -> io::Result<()> {
+        self.signal(Signal::STOP)?;
+        self.is_paused = true;
+        let deadline = tokio::time::Instant::now() + PAUSE_TIMEOUT;
+        while !self.child.as_ref().map_or(Ok(true), has_stopped)? && tokio::time::Instant::now() < deadline {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        Ok(())
+    }
+
+    pub fn resume(&mut self) -> io::Result<()> {
+        self.signal(Signal::CONT)?;
+        self.is_paused = false;
         Ok(())
     }
 

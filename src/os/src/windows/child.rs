@@ -34,6 +34,11 @@ pub fn spawn_in_job(command: &mut Command, is_detached: bool) -> io::Result<(Chi
     Ok((child, job))
 }
 
+/// Windows has no state to wait for: the call that emulates SIGSTOP suspends each thread itself.
+pub fn has_stopped(_process_id: u32) -> io::Result<bool> {
+    Ok(true)
+}
+
 fn new_job() -> io::Result<Job> {
     // SAFETY: both arguments are optional, and the handle is new.
     let job = unsafe { owned(CreateJobObjectW(null(), null())) }?;
