@@ -44,6 +44,18 @@ def test_the_command_controls_its_cluster(job: Job) -> None:
     assert (done.returncode, states) == (0, ["serving", "down", "paused", *["serving"] * 3]), done
 
 
+def thread_states(process: int) -> list[str]:
+    """Leaves out the threads that are exiting, because Linux does not stop those."""
+    pf_exiting = 4
+    states = []
+    for thread in Path(f"/proc/{process}/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            fields = (thread / "stat").read_text().rpartition(") ")[2].split()
+            if not int(fields[6]) & pf_exiting:
+                states.append(fields[0])
+    return states
+
+
 def test_pause_returns_when_every_thread_has_stopped(job: Job) -> None:
     with job.started("cluster", "--nodes", "1", "--dir", "data", "--ready-file", "ready"):
         job.wait_for("ready")
@@ -57,8 +69,7 @@ def test_pause_returns_when_every_thread_has_stopped(job: Job) -> None:
             try:
                 for _ in range(20):
                     assert job.shell("ottla cluster pause 1 --dir data").returncode == 0
-                    threads = Path(f"/proc/{node}/task").glob("*/stat")
-                    states = [stat.read_text().rpartition(") ")[2][0] for stat in threads]
+                    states = thread_states(node)
                     assert set(states) == {"T"}, states
                     assert job.shell("ottla cluster resume 1 --dir data").returncode == 0
             finally:
