@@ -152,7 +152,7 @@ impl Node {
         signal.send_to(id)
     }
 
-    /// Returns when the node has stopped, so that it answers no request that is sent afterwards.
+    /// Waits up to [`PAUSE_TIMEOUT`] until the node has stopped, so that it answers no request that is sent afterwards.
     pub async fn pause(&mut self) -> io::Result<()> {
         self.signal(Signal::STOP)?;
         self.is_paused = true;
