@@ -365,6 +365,28 @@ fn a_broker_with_a_replica_out_of_sync_is_ready_and_not_in_sync() {
 }
 
 #[test]
+fn the_probe_of_a_secured_broker_counts_replicas_without_naming_them() {
+    let (dir, address) = (tempfile::tempdir().unwrap(), reserved_address());
+    // The test acts on the open listeners, and a third one makes the node a secured one.
+    let listeners =
+        format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0,USERS://{}", reserved_address());
+    let settings = [
+        "broker.session.timeout.ms=600000",
+        &listeners,
+        "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,USERS:SASL_PLAINTEXT",
+        "sasl.enabled.mechanisms=SCRAM-SHA-256",
+        "listener.name.users.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
+    ];
+    let options = Broker::options(dir.path(), &settings);
+    let broker = Broker::of(Options { admin_listener: Some(address.to_string()), ..options });
+    let _follower = Follower::join(&broker);
+    replicated_on(&mut broker.connect(), "t", 1, [2, 1]);
+    leave_only_the_other_in_sync(&broker, broker.node().unwrap().node().metadata.image().topic("t").unwrap().id);
+    let answer = get(address, "/in-sync");
+    assert!(answer.starts_with("HTTP/1.1 503") && answer.ends_with("not in sync: 1\n"), "{answer}");
+}
+
+#[test]
 fn replication_progresses_while_partitions_keep_being_added() {
     let broker = leader();
     let node = broker.node().unwrap().node();

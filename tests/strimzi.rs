@@ -194,6 +194,39 @@ fn metrics_are_served_if_the_resource_asks_for_them() {
 }
 
 #[test]
+fn a_secured_pod_shows_names_without_a_login_only_at_the_port_of_the_resource() {
+    let place = Place::new();
+    place.fill();
+    let listeners = format!(
+        "listeners=CONTROLPLANE-9090://{},PLAIN-9092://127.0.0.1:0,SCRAM-9093://{}\n\
+         listener.security.protocol.map=CONTROLPLANE-9090:PLAINTEXT,PLAIN-9092:PLAINTEXT,SCRAM-9093:SASL_PLAINTEXT\n\
+         listener.name.scram-9093.sasl.enabled.mechanisms=SCRAM-SHA-512\n\
+         listener.name.scram-9093.scram-sha-512.sasl.jaas.config=\
+         org.apache.kafka.common.security.scram.ScramLoginModule required;",
+        place.controller,
+        reserved_address()
+    );
+    place.configure(&[0], &listeners);
+    let shows_names = |variables: &[(&str, &str)]| {
+        let node = place.start_with(variables).unwrap();
+        let is_complete = |page: &str| page.contains("\nottla_metrics_hidden_series 0.0\n");
+        let mut page = String::new();
+        wait_for("the replica's series", || {
+            page = get(place.metrics, "/metrics");
+            page.contains("\nkafka_server_replicamanager_partitioncount 1.0\n")
+        });
+        node.stop().unwrap();
+        assert_eq!(page.contains(r#"topic="t""#), is_complete(&page), "{page}");
+        is_complete(&page)
+    };
+    let exporter = ("KAFKA_JMX_EXPORTER_ENABLED", "true");
+    assert!(shows_names(&[exporter]));
+    assert!(!shows_names(&[("OTTLA_ADMIN_LISTENER", &place.metrics.to_string())]));
+    place.give("token", "a-token-for-prometheus");
+    assert!(!shows_names(&[exporter, ("OTTLA_METRICS_TOKEN_FILE", place.dir.path().join("token").to_str().unwrap())]));
+}
+
+#[test]
 fn a_taken_metrics_port_is_reported_with_the_option_of_this_command() {
     let place = Place::new();
     let _taken = TcpListener::bind(place.metrics).unwrap();

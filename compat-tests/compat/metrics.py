@@ -130,17 +130,18 @@ def compare(report: summary.Report, ours: dict[str, float]) -> None:
 
 
 @contextlib.contextmanager
-def scraping(targets: list[str]) -> Iterator[Callable[[str], list[float]]]:
-    """A Prometheus that scrapes the targets; yields the way to ask it."""
+def scraping(targets: list[str], logins: dict[str, dict[str, object]] | None = None) -> Iterator[Callable[[str], list[float]]]:
+    """A Prometheus that scrapes the targets, with a job for each of `logins`; yields the way to ask it."""
     address = f"127.0.0.1:{nodes.free_ports(1)[0]}"
 
     def query(text: str) -> list[float]:
         answer = json.loads(get(f"http://{address}/api/v1/query?query={urllib.parse.quote(text)}"))
         return [float(series["value"][1]) for series in answer["data"]["result"]]
 
-    job = {"job_name": "kafka", "scrape_interval": "1s", "static_configs": [{"targets": targets}]}
+    job = {"scrape_interval": "1s", "static_configs": [{"targets": targets}]}
+    jobs = [{"job_name": name, **job, **login} for name, login in (logins or {"kafka": {}}).items()]
     with tempfile.TemporaryDirectory() as scratch:
-        Path(scratch, "prometheus.yml").write_text(json.dumps({"global": {"evaluation_interval": "1s"}, "rule_files": [str(ALERTS)], "scrape_configs": [job]}))
+        Path(scratch, "prometheus.yml").write_text(json.dumps({"global": {"evaluation_interval": "1s"}, "rule_files": [str(ALERTS)], "scrape_configs": jobs}))
         options = ["--config.file=prometheus.yml", "--storage.tsdb.path=data", f"--web.listen-address={address}", "--log.level=error"]
         with subprocess.Popen([prometheus(), *options], cwd=scratch) as server:
             try:
@@ -195,6 +196,42 @@ def watch_a_cluster(report: summary.Report, jvm: tools.ToolJvm) -> None:
         controller.start()
 
 
+def watch_a_secured_cluster(report: summary.Report, jvm: tools.ToolJvm) -> None:
+    """One job scrapes all nodes, so the dedicated controller gets the credentials too."""
+    cluster = nodes.Cluster("ottla", controllers=1, settings=SETTINGS)
+    targets = [watched(node) for node in cluster.nodes]
+    token = "the-token-of-prometheus"
+    logins: dict[str, dict[str, object]] = {
+        "anonymous": {},
+        "token": {"authorization": {"credentials": token}},
+        "user": {"basic_auth": {"username": "prometheus", "password": "secret"}},
+        "wrong": {"basic_auth": {"username": "prometheus", "password": "wrong"}},
+    }
+    for node in cluster.nodes:
+        (node.directory / "token").write_text(token)
+        node.host.append(f"OTTLA_METRICS_TOKEN_FILE={node.directory / 'token'}")
+        if "broker" in node.roles:
+            node.settings |= {
+                "listeners": f"PLAINTEXT://$BROKER,USERS://127.0.0.1:{nodes.free_ports(1)[0]}",
+                "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,USERS:SASL_PLAINTEXT",
+                "sasl.enabled.mechanisms": "PLAIN",
+                "listener.name.users.plain.sasl.jaas.config":
+                    'org.apache.kafka.common.security.plain.PlainLoginModule required user_prometheus="secret";',
+            }
+    with cluster, scraping(targets, logins) as query:
+        use(jvm, cluster.bootstrap)
+        for text in [
+            'sum(up{job!="wrong"}) == 12',
+            'sum(up{job="wrong"}) == 1',
+            'count(kafka_consumergroup_lag{job=~"token|user", consumergroup="g"}) == 2',
+            'absent({job="anonymous", topic!=""})',
+            'sum(kafka_server_replicamanager_leadercount{job="anonymous"}) == sum(kafka_server_replicamanager_leadercount{job="token"})',
+            'count(ALERTS{alertname="OttlaMetricsHidden", job="anonymous"}) == 3',
+            'absent(ALERTS{alertname="OttlaMetricsHidden", job!="anonymous"})',
+        ]:
+            report.check(f"secured: {text}", eventually(lambda: bool(query(text))), "finds no series")
+
+
 def check_alerts(report: summary.Report, ours: dict[str, float]) -> None:
     tested = subprocess.run([prometheus().with_name("promtool"), "test", "rules", FOLDER / "alerts.yml"], capture_output=True, text=True, check=False)
     report.check("alerts that need time fire for their causes alone", tested.returncode == 0, tested.stdout + tested.stderr)
@@ -213,4 +250,5 @@ def main() -> int:
         compare(report, ours)
         check_alerts(report, ours)
         watch_a_cluster(report, jvm)
+        watch_a_secured_cluster(report, jvm)
     return report.close()

@@ -24,6 +24,9 @@ tests:
       - {series: 'ottla_leader_handovers_total{instance="long-ago"}', values: 3x30}
       - {series: 'ottla_damaged_replicas{instance="stays-damaged"}', values: 1x30}
       - {series: 'ottla_damaged_replicas{instance="repaired"}', values: 0x20 1x4 0x5}
+      - {series: 'ottla_metrics_hidden_series{instance="without-login"}', values: 40x30}
+      - {series: 'ottla_metrics_hidden_series{instance="login-added"}', values: 40x20 0x9}
+      - {series: 'ottla_metrics_hidden_series{instance="starting"}', values: 0x28 40x1}
     promql_expr_test:
       - expr: count(ALERTS{alertstate="firing"})
         eval_time: 4m
@@ -37,6 +40,7 @@ tests:
           - {labels: '{alertname="OttlaConsumerGroupStuck", consumergroup="stuck"}', value: 1}
           - {labels: '{alertname="OttlaHangingTransaction", topic="hangs"}', value: 1}
           - {labels: '{alertname="OttlaReplicaDamaged", instance="stays-damaged"}', value: 1}
+          - {labels: '{alertname="OttlaMetricsHidden", instance="without-login"}', value: 1}
   - interval: 1m
     input_series:
       - {series: 'ottla_truncations_refused_total{instance="refuses"}', values: 0x100 1x20}

@@ -3,6 +3,7 @@
 
 mod keytabs;
 mod logins;
+mod metrics;
 mod oracle;
 mod provider;
 mod registry;

@@ -91,6 +91,17 @@ groups:
           summary: "Less than 15 % of {{ $labels.path }} on {{ $labels.instance }} is free"
           description: A full disk refuses writes. Enlarge it, lower retention.ms or retention.bytes, or move partitions.
 
+      # The three alerts below need the series of topics and groups.
+      - alert: OttlaMetricsHidden
+        expr: ottla_metrics_hidden_series > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} hides {{ $value }} series of topics and groups from Prometheus"
+          description: >-
+            Alerts about stuck groups, hanging transactions and lagging uploads cannot fire for them. Give Prometheus the token of
+            OTTLA_METRICS_TOKEN_FILE (metrics.secretName in the Helm chart), or a user with DESCRIBE on all topics and groups.
+
       # With remote.copy.lag.ms or remote.copy.lag.bytes some lag is normal, so it has to grow, or uploads have to fail.
       - alert: OttlaRemoteCopyLagging
         expr: >-

@@ -103,9 +103,14 @@ external:
   # Without SASL or required client certificates, the chart rejects external access unless this is true.
   allowAnonymous: false
 
-# /metrics is on port 9404 of the Service NAME-metrics, without TLS or authentication.
-# The two resources below need the Prometheus Operator, which usually selects them by labels.
+# /metrics is on port 9404 of the Service NAME-metrics, without TLS. With `tls` or `sasl`, the series of topics and
+# groups need a login.
 metrics:
+  # A Secret whose key `token` has at least 16 characters. A scraper that sends it as a Bearer token gets all series. If
+  # empty, the chart creates one for the ServiceMonitor of a secured release. Set it with Argo CD or `helm template`,
+  # which would generate another token each time.
+  secretName: ""
+  # These two resources need the Prometheus Operator, which usually selects them by labels.
   serviceMonitor:
     enabled: false
     interval: 30s

@@ -96,6 +96,7 @@ pub fn random<const N: usize>() -> [u8; N] {
     bytes
 }
 
-fn is_equal(one: &[u8], other: &[u8]) -> bool {
+/// Compares secrets in constant time.
+pub fn is_equal(one: &[u8], other: &[u8]) -> bool {
     subtle::ConstantTimeEq::ct_eq(one, other).into()
 }

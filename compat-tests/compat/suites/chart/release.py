@@ -118,10 +118,12 @@ def is_ready(pod: Json) -> bool:
     return conditions.get("Ready") == "True" and "deletionTimestamp" not in pod["metadata"]
 
 
-def admin_page(host: str, path: str) -> str | None:
+def admin_page(host: str, path: str, authorization: str = "") -> str | None:
     """Returns None unless the admin listener responds with 200."""
+    headers = {"Authorization": authorization} if authorization else {}
+    request = urllib.request.Request(f"http://{host}:9404{path}", headers=headers)
     try:
-        with urllib.request.urlopen(f"http://{host}:9404{path}", timeout=10) as answer:
+        with urllib.request.urlopen(request, timeout=10) as answer:
             return str(answer.read().decode())
     except OSError:
         return None

@@ -1,5 +1,6 @@
 """Checks that need only helm: lint, reproducible manifests, and rejection of invalid values."""
 
+import base64
 import json
 import re
 import shlex
@@ -210,6 +211,30 @@ def test_the_pods_run_with_the_account_that_is_asked_for(_: object) -> None:
         assert ("ServiceAccount" in kinds(manifests)) == is_made, values
         assert ("role: tiered" in manifests) == ("tiered" in str(values)), values
         assert (f'- kind: ServiceAccount\n    name: "{name}"' in manifests) == ("rack" in values), values
+
+
+def test_the_monitor_of_a_secured_release_gets_the_pods_token(_: object) -> None:
+    def assert_shared(manifests: str, secret: str) -> None:
+        assert f'credentials: {{name: "{secret}", key: token}}' in manifests, manifests
+        assert re.search(rf'name: metrics-token\s+secret:\s+secretName: "{secret}"', manifests), manifests
+        assert "{name: metrics-token, mountPath: /etc/ottla/metrics, readOnly: true}" in manifests, manifests
+        assert re.search(r"name: OTTLA_METRICS_TOKEN_FILE\s+value: /etc/ottla/metrics/token", manifests), manifests
+
+    authorizer = {"config": {"authorizer": {"class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}}}
+    cases: list[dict[str, Any]] = [EVERYTHING, {"tls": SECURED["tls"]}, {"sasl": SECURED["sasl"]}, authorizer]
+    tokens = set()
+    for values in cases:
+        manifests = render({**values, **MONITORED})
+        assert_shared(manifests, "kafka-ottla-metrics")
+        [token] = re.findall(r'(?s)kind: Secret\nmetadata:\n  name: kafka-ottla-metrics\n.*?token: "(.*?)"', manifests)
+        tokens.add(base64.b64decode(token))
+    assert len(tokens) == len(cases) and all(len(token) == 32 for token in tokens), tokens
+
+    own = {**SECURED, "metrics": {**MONITORED["metrics"], "secretName": "scraper"}}
+    assert_shared(render(own), "scraper")
+    assert "Secret" not in kinds(render(own)) and render(own) == render(own), "a token is generated"
+    for manifests in (render(MONITORED), render(SECURED)):
+        assert "Secret" not in kinds(manifests) and "metrics-token" not in manifests and "Bearer" not in manifests
 
 
 def test_the_network_policy_opens_only_the_ports_that_others_need(_: object) -> None:

@@ -8,7 +8,7 @@ from compat.containers.engine import run
 
 from . import traffic
 from .kubernetes import NODE_IP, STATE
-from .release import NAME, Release
+from .release import NAME, Release, admin_page
 
 # Every password contains this text, so that leaks can be found.
 MARK = "hunter2"
@@ -18,6 +18,7 @@ USERS = {
     "1st.app_x-y": f'{MARK} "; user_eve="x\' $(id) `id` & ${{directory:/run/ottla:nodes.jaas}} ü\n// *',
 }
 BALANCER_IP = "192.0.2.1"
+TOKEN = f"{MARK}-of-prometheus"
 
 
 def test_tls_sasl_acls_and_node_ports(release: Release) -> None:
@@ -79,7 +80,9 @@ def test_client_certificates_and_load_balancers(release: Release) -> None:
     addresses = [BALANCER_IP, "192.0.2.2"]
     release.secret("tls", certificate(release, "mutual", *addresses))
     external = {"type": "LoadBalancer", "port": 443, "pods": [{"host": address} for address in addresses]}
-    release.upgrade(replicas=2, tls={"secretName": "tls", "clientAuth": "required"}, external=external)
+    release.secret("scraper", {"token": TOKEN})
+    tls = {"secretName": "tls", "clientAuth": "required"}
+    release.upgrade(replicas=2, tls=tls, external=external, metrics={"secretName": "scraper"})
     # Act as a cloud's load balancer controller. kube-proxy then accepts connections to that address.
     for pod, address in enumerate(addresses):
         status = json.dumps({"status": {"loadBalancer": {"ingress": [{"ip": address}]}}})
@@ -89,6 +92,13 @@ def test_client_certificates_and_load_balancers(release: Release) -> None:
     traffic.round_trip({**anonymous, **key("mutual")}, "outside")
     for address in (f"{BALANCER_IP}:443", release.bootstrap, f"{release.host(0)}:9091", f"{release.host(0)}:9093"):
         traffic.refusal({**anonymous, "bootstrap.servers": address}, "certificate required")
+
+    # This release has no passwords, so only the token reveals its topics.
+    for pod in range(2):
+        without, complete = (admin_page(release.host(pod), "/metrics", it) or "" for it in ("", f"Bearer {TOKEN}"))
+        assert "kafka_server_kafkaserver_brokerstate 3" in without and 'topic="' not in without, without
+        assert 'topic="outside"' in complete and "\nottla_metrics_hidden_series 0.0\n" in complete, complete
+        assert admin_page(release.host(pod), "/metrics", f"Bearer {TOKEN}x") is None
 
 
 def test_sasl_is_switched_on_later(release: Release) -> None:

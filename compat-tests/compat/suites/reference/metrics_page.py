@@ -20,7 +20,7 @@ Names that end in `_total` are counters, and all others are gauges. Labels are i
 
 Metrics of remote storage need tiered storage, and those of authentication need a listener with TLS or SASL. Some
 metrics of the process exist only on Linux. While a disk is hung, those of disk space, groups and transactions are
-omitted.
+omitted. On a secured node, series with a topic or a group [need a login](../run/monitoring.md#secured-nodes).
 """
 # The heading of each section, and a pattern for the start of its metrics' names.
 SECTIONS = {
@@ -42,6 +42,8 @@ LABELS_WITHOUT_SERIES = {
     "ottla_partition_lost_offsets": ["partition", "topic"],
     "ottla_partition_open_transaction_offset": ["partition", "topic"],
 }
+# The listener with SASL makes the node a secured one, whose topics only a login reveals.
+TOKEN = "the-token-of-the-scraper"
 # The page says this once, instead of for each metric.
 SUM_OF_TOPICS = " The series without a topic is the sum for this broker."
 
@@ -60,9 +62,12 @@ def scrape(case: Case) -> str:
         "memory.limit.bytes": str(1 << 30),
     }
     words = [f"--override={key}={value}" for key, value in settings.items()]
-    node = case.process("--ephemeral", "--port=0", "--topic=orders", f"--admin-file={home / 'admin'}", *words)
+    words += ["--ephemeral", "--port=0", "--topic=orders", f"--admin-file={home / 'admin'}"]
+    (home / "token").write_text(TOKEN)
+    node = case.process(*words, OTTLA_METRICS_TOKEN_FILE=str(home / "token"))
     node.tool("kafka-get-offsets --topic orders")
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    direct.addheaders = [("Authorization", f"Bearer {TOKEN}")]
     with direct.open(f"{(home / 'admin').read_text().strip()}/metrics", timeout=60) as response:
         return str(response.read().decode())
 

@@ -9,12 +9,13 @@
 use super::binding::{Acceptor, AllBusy, Connection, single_request};
 use super::guard::{Hosts, Refused};
 use super::login::{self, Endpoint};
+use super::reader::Reader;
 use super::{activity, controls, diagnoses, metrics, pandaproxy, probes, redpanda_probes, ui};
 use crate::http::{self, Answer, BindError, Bound, Refusal, Response};
 use crate::node::{Node, redpanda};
 use crate::time;
 use hyper::body::{Body, Incoming};
-use hyper::{Method, Request, StatusCode};
+use hyper::{HeaderMap, Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use ottla_net::task::boxed;
 use std::io;
@@ -127,12 +128,13 @@ async fn serve(mut stream: TcpStream, connection: Arc<Connection>, admin: Arc<Ad
 
 impl Admin {
     async fn respond(&self, request: Result<Request<Incoming>, Refused>, connection: &Connection) -> Response {
+        let anonymous = || Reader::anonymous(&self.node, connection.peer);
         let request = match request {
             Ok(request) => request,
-            // A failed probe restarts the node, so every caller gets the status. The body is omitted because it names
-            // topics.
+            // A failed probe restarts the node, so every caller gets the status. The body is omitted because it can
+            // name topics.
             Err(Refused { path, .. }) if probes::PATHS.contains(&path.as_str()) => {
-                return http::text(probes::answer(&self.node, &path).0, "");
+                return http::text(probes::answer(&self.node, &path, &anonymous()).0, "");
             }
             Err(refused) => return refused.refusal.response(),
         };
@@ -149,19 +151,16 @@ impl Admin {
                 http::text(StatusCode::METHOD_NOT_ALLOWED, "the method must be GET or HEAD\n")
             }
             _ if probes::PATHS.contains(&path) => {
-                let (status, text) = probes::answer(&self.node, path);
+                let (status, text) = probes::answer(&self.node, path, &anonymous());
                 http::text(status, text)
             }
             _ if file.is_some() && pandaproxy::is_startup_check(&self.node, &request) => {
                 http::text(StatusCode::NOT_FOUND, "open the web UI in a browser\n")
             }
             _ if redpanda_probes::PATHS.contains(&path) && redpanda::is_active(&self.node.config) => {
-                redpanda_probes::respond(&self.node, path)
+                redpanda_probes::respond(&self.node, path, &anonymous())
             }
-            "/metrics" => match Arc::clone(&self.metrics).scrape().await {
-                Some(page) => http::text(StatusCode::OK, page),
-                None => http::text(StatusCode::SERVICE_UNAVAILABLE, "the node is shutting down\n"),
-            },
+            "/metrics" => self.scrape(request.headers(), connection).await.unwrap_or_else(Refusal::response),
             _ => file.unwrap_or_else(|| {
                 let hint = match path {
                     "/" => "the web UI needs --ui; ",
@@ -176,6 +175,14 @@ impl Admin {
                 )
             }),
         }
+    }
+
+    async fn scrape(&self, headers: &HeaderMap, connection: &Connection) -> Answer<Response> {
+        let reader = Reader::of_scrape(&self.node, &self.logins, headers, connection.peer).await?;
+        Ok(match Arc::clone(&self.metrics).scrape(reader).await {
+            Some(page) => http::text(StatusCode::OK, page),
+            None => http::text(StatusCode::SERVICE_UNAVAILABLE, "the node is shutting down\n"),
+        })
     }
 
     /// Handles a control, a request for the diagnoses or the record activity, or a query of the UI.

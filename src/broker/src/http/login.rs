@@ -47,6 +47,10 @@ impl User {
         User { node: Arc::clone(node), caller, authorization }
     }
 
+    pub(super) fn anonymous(node: &Arc<Node>, peer: SocketAddr) -> User {
+        User::new(node, Principal::anonymous(), peer, None)
+    }
+
     /// Returns the user's name, or `None` if the request carried no credentials.
     pub fn name(&self) -> Option<&str> {
         self.authorization.as_ref().map(|_| self.caller.principal.name())
@@ -59,6 +63,13 @@ impl User {
     /// Checks a permission without logging a denial, for filtering lists.
     pub fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.is_allowed(operation, resource, Audit::Quiet)
+    }
+
+    /// Whether an ACL or `super.users` grants a permission to this user in particular.
+    pub(super) fn is_granted_by_name(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        let Caller { principal, address, .. } = &self.caller;
+        let authorization = self.node.security.authorization.as_ref();
+        authorization.is_some_and(|all| all.with(|acls| acls.grants_by_name(principal, *address, operation, resource)))
     }
 
     pub fn authorize(&self, operation: Operation, resource: Resource<'_>) -> Answer<()> {
@@ -89,8 +100,16 @@ pub enum Endpoint {
 pub use Endpoint as Door;
 
 fn needs_login(node: &Node, guards: &[Option<Arc<Guard>>], endpoint: Endpoint) -> bool {
-    let admits_anonymous = guards.iter().all(|guard| guard.as_deref().is_some_and(Guard::is_open));
-    !admits_anonymous || endpoint == Endpoint::Page && node.security.authorization.is_some()
+    !are_open(guards) || endpoint == Endpoint::Page && node.security.authorization.is_some()
+}
+
+/// Whether no listener of the broker asks its clients to authenticate.
+pub(super) fn admits_anonymous(node: &Node) -> bool {
+    are_open(&Vec::from_iter(node.security.of_broker(&node.config).into_values()))
+}
+
+fn are_open(guards: &[Option<Arc<Guard>>]) -> bool {
+    guards.iter().all(|guard| guard.as_deref().is_some_and(Guard::is_open))
 }
 
 /// Keeps the listeners at which a password is all that a client needs.
@@ -128,7 +147,7 @@ impl Logins {
     ) -> Answer<User> {
         let guards = Vec::from_iter(node.security.of_broker(&node.config).into_values());
         if !needs_login(node, &guards, endpoint) {
-            return Ok(User::new(node, Principal::anonymous(), peer, None));
+            return Ok(User::anonymous(node, peer));
         }
         let guards = with_passwords(guards);
         if guards.is_empty() {
@@ -137,6 +156,21 @@ impl Logins {
         let given = headers.get(AUTHORIZATION).and_then(|header| basic(header).map(|given| (header, given)));
         let needed = || unauthorized("this node needs a login: a user of PLAIN or SCRAM, by HTTP Basic");
         self.check(node, guards, given.ok_or_else(needed)?, peer).await
+    }
+
+    /// Returns whether a request has the token that opens `/metrics`. Any other Bearer token is an error.
+    pub(super) async fn is_scraper(&self, node: &Arc<Node>, headers: &HeaderMap) -> Answer<bool> {
+        let Some(Credentials::Token(token)) = headers.get(AUTHORIZATION).and_then(bearer) else { return Ok(false) };
+        let (node, permit) = (Arc::clone(node), Arc::clone(&self.0).acquire_owned().await);
+        let checking = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            node.security.scrapers.has_token(&token)
+        });
+        match checking.await {
+            Ok(true) => Ok(true),
+            Ok(false) => Err(unauthorized("the token is not that of OTTLA_METRICS_TOKEN_FILE")),
+            Err(_) => Err(Refusal::stopping()),
+        }
     }
 
     /// Authenticates a call at a port with the TLS and logins of `guard`. `certified` is the client certificate's user.

@@ -12,6 +12,7 @@
 //! | [`agent`] | the broker's state for Strimzi's operator, on a port of its own |
 //! | `pandaproxy` | 501 on the port of Redpanda's HTTP proxy, in the image |
 //! | [`guard`], [`login`] | protection against other web sites; authentication and authorization |
+//! | `reader` | the names that probes and metrics may show to a request |
 //! | `origins` | the web sites that the operator trusts, and CORS for them |
 //! | `binding`, `message`, `fields` | sockets; responses and request bodies; the fields of a JSON body |
 //! | `new_record`, `serializer` | a record in a JSON body, and its encoding by a schema |
@@ -38,6 +39,7 @@ mod origins;
 #[doc(hidden)]
 pub mod pandaproxy;
 mod probes;
+mod reader;
 mod redpanda_probes;
 pub mod schema_registry;
 mod serializer;

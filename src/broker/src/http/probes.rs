@@ -1,8 +1,10 @@
 //! The probes `/health`, `/ready` and `/in-sync`. They read only memory, so a hung disk cannot delay a response.
 
 use super::damage::damaged_replicas;
+use super::reader::Reader;
 use crate::node::Node;
 use hyper::StatusCode;
+use ottla_metadata::acl::Resource;
 use ottla_replication::broker_lifecycle::Phase;
 use ottla_replication::progress::Pace;
 use std::sync::atomic::Ordering;
@@ -12,12 +14,12 @@ const REDPANDA_READY: &str = "/v1/status/ready";
 pub const PATHS: [&str; 4] = ["/health", "/ready", "/in-sync", REDPANDA_READY];
 
 /// Returns the status and the text for one of [`PATHS`].
-pub fn answer(node: &Node, path: &str) -> (StatusCode, String) {
+pub fn answer(node: &Node, path: &str, reader: &Reader) -> (StatusCode, String) {
     let (why_not, yes) = match path {
         "/ready" => (why_not_ready(node), "ready"),
         REDPANDA_READY => (why_not_ready(node), r#"{"status":"ready"}"#),
         // Scripts may match this text, which compat-tests/released.toml pins.
-        "/in-sync" => (why_not_ready(node).or_else(|| why_not_in_sync(node)), "in sync"),
+        "/in-sync" => (why_not_ready(node).or_else(|| why_not_in_sync(node, reader)), "in sync"),
         _ => (None, "ok"),
     };
     match why_not {
@@ -51,7 +53,7 @@ pub fn why_not_ready(node: &Node) -> Option<String> {
 
 /// Returns why `/in-sync` fails, if it does. A rolling restart waits for this probe before it stops the next node.
 /// Replicas that a reassignment is adding are ignored, as are partitions without a leader.
-fn why_not_in_sync(node: &Node) -> Option<String> {
+fn why_not_in_sync(node: &Node, reader: &Reader) -> Option<String> {
     let image = node.metadata.image();
     let mut behind = image.topics().flat_map(|topic| {
         let behind = topic.partitions.iter().filter(|(_, it)| {
@@ -62,14 +64,22 @@ fn why_not_in_sync(node: &Node) -> Option<String> {
         });
         behind.map(|(index, _)| (&topic.name, index))
     });
-    let Some((topic, index)) = behind.next() else { return why_not_repaired(node) };
-    Some(format!("replicas that are not in sync: {}, such as {topic}-{index}", 1 + behind.count()))
+    let Some((topic, index)) = behind.next() else { return why_not_repaired(node, reader) };
+    Some(format!("replicas that are not in sync: {}{}", 1 + behind.count(), example(reader, topic, *index)))
 }
 
 /// Checks for pending repairs, because a corrupt replica leaves the ISR only after a short delay. Offsets that the
 /// leader is missing too are ignored.
-fn why_not_repaired(node: &Node) -> Option<String> {
+fn why_not_repaired(node: &Node, reader: &Reader) -> Option<String> {
     let mut waiting = damaged_replicas(node).into_iter().filter(|replica| replica.peer.is_some());
     let first = waiting.next()?;
-    Some(format!("replicas that wait for repair: {}, such as {}-{}", 1 + waiting.count(), first.topic, first.index))
+    Some(format!(
+        "replicas that wait for repair: {}{}",
+        1 + waiting.count(),
+        example(reader, &first.topic, first.index)
+    ))
+}
+
+fn example(reader: &Reader, topic: &str, index: i32) -> String {
+    if reader.may_describe(Resource::Topic(topic)) { format!(", such as {topic}-{index}") } else { String::new() }
 }

@@ -1,10 +1,12 @@
 //! The two reports of Redpanda's Admin API that health checks poll. They describe the cluster without a login, so only
-//! a node of `redpanda start`, which has no authentication, serves them.
+//! a node of `redpanda start`, which starts without authentication, serves them.
 
 use super::probes;
+use super::reader::Reader;
 use crate::http::{self, Response};
 use crate::node::Node;
 use hyper::StatusCode;
+use ottla_metadata::acl::Resource;
 use ottla_metadata::image::MetadataImage;
 use serde_json::{Value, json};
 
@@ -13,12 +15,12 @@ pub const PATHS: [&str; 2] = [BROKERS, "/v1/cluster/health_overview"];
 const LISTED_PARTITIONS_MAX: usize = 128;
 
 /// Returns the response for one of [`PATHS`].
-pub fn respond(node: &Node, path: &str) -> Response {
+pub fn respond(node: &Node, path: &str, reader: &Reader) -> Response {
     if let Some(why) = probes::why_not_ready(node) {
         return http::text(StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n"));
     }
     let image = node.metadata.image();
-    let report = if path == BROKERS { brokers(&image) } else { health(node, &image) };
+    let report = if path == BROKERS { brokers(&image) } else { health(node, &image, reader) };
     // Scripts search the text, in which Redpanda puts a space after each key. No value contains a quote.
     http::json(StatusCode::OK, format!("{report}\n").replace("\":", "\": ").into())
 }
@@ -27,14 +29,16 @@ fn brokers(image: &MetadataImage) -> Value {
     image.brokers().map(|it| json!({"node_id": it.id, "membership_status": "active", "is_alive": !it.fenced})).collect()
 }
 
-fn health(node: &Node, image: &MetadataImage) -> Value {
+fn health(node: &Node, image: &MetadataImage, reader: &Reader) -> Value {
     let (mut leaderless, mut under_replicated) = (Partitions::default(), Partitions::default());
     for topic in image.topics() {
+        // A secured listener can be added at runtime.
+        let name = Some(&*topic.name).filter(|name| reader.may_describe(Resource::Topic(name)));
         for (index, partition) in &topic.partitions {
             if partition.leader < 0 {
-                leaderless.add(&topic.name, *index);
+                leaderless.add(name, *index);
             } else if partition.isr.len() < partition.replicas.len() {
-                under_replicated.add(&topic.name, *index);
+                under_replicated.add(name, *index);
             }
         }
     }
@@ -67,9 +71,9 @@ struct Partitions {
 }
 
 impl Partitions {
-    fn add(&mut self, topic: &str, index: i32) {
+    fn add(&mut self, topic: Option<&str>, index: i32) {
         self.count += 1;
-        if self.names.len() < LISTED_PARTITIONS_MAX {
+        if let Some(topic) = topic.filter(|_| self.names.len() < LISTED_PARTITIONS_MAX) {
             self.names.push(format!("kafka/{topic}/{index}"));
         }
     }

@@ -150,6 +150,26 @@ impl Authorizer {
         rule
     }
 
+    /// Whether the principal is a super user, or an ALLOW entry for the operation names it instead of `User:*`. DENY
+    /// entries are left to [`Authorizer::decide`].
+    pub fn grants_by_name(
+        &self,
+        principal: &Principal,
+        address: IpAddr,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> bool {
+        let (kind, name) = resource.parts();
+        let grants = |record: &AccessControlEntryRecord| {
+            let own = Operation::from_code(record.operation);
+            record.principal != EVERY_USER
+                && Rule::Matching(record).allows()
+                && (own == Operation::All || own == operation || implies(own, operation))
+        };
+        self.is_super_user(principal)
+            || self.patterns[kind as usize].matching(name).any(|entries| entries.of(principal, address).any(grants))
+    }
+
     /// Returns the operations that [`Authorizer::decide`] allows on a resource, as a bit field indexed by operation
     /// code.
     pub fn allowed_operations(&self, principal: &Principal, address: IpAddr, resource: Resource<'_>) -> i32 {

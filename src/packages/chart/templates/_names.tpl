@@ -44,6 +44,18 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- $names | compact | uniq | join "," -}}
 {{- end -}}
 
+{{/* The Secret with the scrapers' token, or empty if none is needed. Pods notice a new token without a restart. */}}
+{{- define "ottla.metricsSecret" -}}
+{{- $config := dict -}}
+{{- include "ottla.flatten" (list $config "" .Values.config) -}}
+{{- $isSecured := or .Values.tls.secretName .Values.sasl.secretName (get $config "authorizer.class.name") -}}
+{{- if (.Values.metrics).secretName -}}
+{{ .Values.metrics.secretName }}
+{{- else if and $isSecured ((.Values.metrics).serviceMonitor).enabled -}}
+{{ include "ottla.name" . }}-metrics
+{{- end -}}
+{{- end -}}
+
 {{/* Not empty if the chart makes an account. Unasked, it does not: an installed release may rely on `default`. */}}
 {{- define "ottla.createsServiceAccount" -}}
 {{- $account := .Values.serviceAccount | default dict -}}

@@ -1,5 +1,6 @@
 {{- $name := include "ottla.name" . -}}
 {{- $labels := include "ottla.labels" . | fromYaml -}}
+{{- $secret := include "ottla.metricsSecret" . -}}
 apiVersion: v1
 kind: Service
 metadata:
@@ -15,6 +16,17 @@ spec:
   selector: {{- include "ottla.selector" . | nindent 4 }}
   ports:
     - {name: http-metrics, port: 9404, targetPort: admin}
+{{- if and $secret (not .Values.metrics.secretName) }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $secret }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "ottla.labels" . | nindent 4 }}
+data:
+  token: {{ lookup "v1" "Secret" .Release.Namespace $secret | dig "data" "token" (randAlphaNum 32 | b64enc) | quote }}
+{{- end }}
 {{- with .Values.metrics.serviceMonitor }}
 {{- if .enabled }}
 ---
@@ -35,6 +47,11 @@ spec:
     - port: http-metrics
       path: /metrics
       interval: {{ .interval }}
+      {{- with $secret }}
+      authorization:
+        type: Bearer
+        credentials: {name: {{ quote . }}, key: token}
+      {{- end }}
 {{- end }}
 {{- end }}
 {{- with .Values.metrics.prometheusRule }}

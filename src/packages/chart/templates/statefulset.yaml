@@ -1,6 +1,7 @@
 {{- include "ottla.refusals" . -}}
 {{- $name := include "ottla.name" . -}}
 {{- $secrets := include "ottla.secrets" . -}}
+{{- $metricsSecret := include "ottla.metricsSecret" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -125,6 +126,10 @@ spec:
             - name: OTTLA_SCHEMA_REGISTRY
               value: "8081"
             {{- end }}
+            {{- if $metricsSecret }}
+            - name: OTTLA_METRICS_TOKEN_FILE
+              value: /etc/ottla/metrics/token
+            {{- end }}
             {{- with .Values.external }}
             {{- if .type }}
             {{- $hosts := list }}
@@ -183,6 +188,9 @@ spec:
             {{- if .Values.sasl.secretName }}
             - {name: users, mountPath: /etc/ottla/users, readOnly: true}
             {{- end }}
+            {{- if $metricsSecret }}
+            - {name: metrics-token, mountPath: /etc/ottla/metrics, readOnly: true}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - name: chart
@@ -214,6 +222,14 @@ spec:
           secret:
             secretName: {{ quote . }}
             defaultMode: 288 # 0440
+        {{- end }}
+        {{- with $metricsSecret }}
+        - name: metrics-token
+          secret:
+            secretName: {{ quote . }}
+            defaultMode: 288 # 0440
+            items:
+              - {key: token, path: token}
         {{- end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:

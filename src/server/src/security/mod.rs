@@ -1,5 +1,5 @@
 //! A node's security: TLS and logins of its listeners ([`listeners`], built from `settings`), the users that may
-//! log in ([`accounts`]), and what they may do ([`authorization`]).
+//! log in ([`accounts`]), and what they may do ([`authorization`]). [`scrapers`] may read only the metrics.
 //!
 //! Owner: the metadata publisher changes it; connections read it. One thread retries the dynamic settings that could
 //! not be applied. Another reloads the Kubernetes Secrets that applied settings refer to.
@@ -7,6 +7,7 @@
 pub mod accounts;
 pub mod authorization;
 pub mod listeners;
+pub mod scrapers;
 mod settings;
 
 use crate::client::Dialer;
@@ -19,6 +20,7 @@ use ottla_base::sync::Mutex;
 use ottla_metadata::MetadataImage;
 use ottla_security::JavaOptions;
 use ottla_security::sasl::Replays;
+use scrapers::Scrapers;
 use settings::{Component, RawSettings, ResolvedSettings, Surroundings, is_security_setting};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -56,6 +58,7 @@ pub struct Security {
     pub accounts: Accounts,
     /// `None` without `authorizer.class.name`: everybody may do everything.
     pub authorization: Option<Authorization>,
+    pub scrapers: Scrapers,
 }
 
 #[derive(Debug, Default)]
@@ -112,6 +115,7 @@ impl Security {
             controllers: Arc::default(),
             accounts: Accounts::new(config),
             authorization: Authorization::new(config)?,
+            scrapers: Scrapers::new(environment)?,
         };
         security.put_in_force(builders);
         Ok(security)

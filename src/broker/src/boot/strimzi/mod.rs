@@ -107,6 +107,10 @@ impl Pod {
 
     /// Starts the agent, and checks and prepares the volumes for startup.
     pub(super) fn prepare(&self, node: &Starting<'_>, rng: &mut Rng) -> Result<Arc<Agent>, StartError> {
+        if node.options.admin_listener.as_ref() == Some(&self.metrics_listener) {
+            // `metricsConfig` asks for Kafka's exporter, which has no login, so Strimzi's PodMonitors send none.
+            node.security.scrapers.admit_all_by_default();
+        }
         let agent = self.open_agent(node)?;
         let volumes = Volumes::find(node.config, node.storage, self.read("cluster.id")?)?;
         takeover::check(node, &volumes)?;

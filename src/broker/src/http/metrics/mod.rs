@@ -2,8 +2,9 @@
 //!
 //! Events are counted in `telemetry::metrics`. State is not kept twice: each scrape reads it, on the control runtime's
 //! blocking pool. [`series`] covers the node, [`groups`] and [`lag`] its groups, [`raft`] the metadata quorum,
-//! [`memory`] its budgets, and [`process`] its process.
+//! [`memory`] its budgets, and [`process`] its process. [`filter`] hides the series that the scraper may not see.
 
+mod filter;
 mod groups;
 mod lag;
 mod memory;
@@ -12,6 +13,7 @@ mod process;
 mod raft;
 mod series;
 
+use super::reader::Reader;
 use super::with_slot;
 use crate::node::Node;
 use bytes::Bytes;
@@ -39,13 +41,13 @@ impl Exporter {
         Exporter { node: Arc::clone(node), process, scrapes: Arc::new(Semaphore::new(SCRAPES_MAX)) }
     }
 
-    /// Renders all metrics. Returns `None` when the node stops.
-    pub async fn scrape(self: Arc<Self>) -> Option<Bytes> {
+    /// Renders the metrics that `reader` may see. Returns `None` when the node stops.
+    pub async fn scrape(self: Arc<Self>, reader: Reader) -> Option<Bytes> {
         let permit = Arc::clone(&self.scrapes).acquire_owned().await.ok()?;
         // The task owns the permit, because it goes on if the connection is dropped.
         let rendering = tokio::task::spawn_blocking(move || {
             let mut registry = Registry::default();
-            registry.register_collector(Box::new(self));
+            registry.register_collector(Box::new(Scrape { exporter: self, reader }));
             let mut text = String::new();
             prometheus_text::encode(&mut text, &registry).ok()?;
             Some(with_slot(text, Some(permit)))
@@ -54,11 +56,19 @@ impl Exporter {
     }
 }
 
-impl Collector for Exporter {
+#[derive(Debug)]
+struct Scrape {
+    exporter: Arc<Exporter>,
+    reader: Reader,
+}
+
+impl Collector for Scrape {
     fn encode(&self, encoder: DescriptorEncoder) -> std::fmt::Result {
-        let mut page = page::Page(encoder);
-        series::write(&mut page, &self.node)?;
-        memory::write(&mut page, &self.node)?;
-        self.process.write(&mut page, self.node.clock.now())
+        let Exporter { node, process, .. } = &*self.exporter;
+        let mut page = page::Page::new(encoder, &self.reader);
+        series::write(&mut page, node)?;
+        memory::write(&mut page, node)?;
+        process.write(&mut page, node.clock.now())?;
+        page.finish()
     }
 }

@@ -1,5 +1,7 @@
 //! Writes metrics in Prometheus's text format.
 
+use super::filter::Filter;
+use crate::http::reader::Reader;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
 pub use prometheus_client::metrics::MetricType::{self, Counter, Gauge};
 use std::fmt;
@@ -11,9 +13,23 @@ pub type Sample = (Vec<(&'static str, String)>, f64);
 /// the JMX exporter's rules. Counters get `_total` in place of Kafka's `PerSec`.
 ///
 /// Every metric needs its `help`: a sentence that says what it measures. Kafka's name is appended to it.
-pub struct Page<'a>(pub DescriptorEncoder<'a>);
+pub struct Page<'a> {
+    encoder: DescriptorEncoder<'a>,
+    filter: Filter,
+    hidden: usize,
+}
 
-impl Page<'_> {
+impl<'a> Page<'a> {
+    pub fn new(encoder: DescriptorEncoder<'a>, reader: &Reader) -> Page<'a> {
+        Page { encoder, filter: Filter::new(reader.clone()), hidden: 0 }
+    }
+
+    /// Reports what was hidden, so that an alert cannot lose its series unnoticed.
+    pub fn finish(mut self) -> fmt::Result {
+        let help = "Series that this scrape omits, because its user may not describe their topic or group.";
+        self.gauge("ottla_metrics_hidden_series", help, self.hidden as f64)
+    }
+
     pub fn gauge(&mut self, name: &str, help: &str, value: f64) -> fmt::Result {
         self.family(name, help, Gauge, &mut [(Vec::new(), value)].into_iter())
     }
@@ -32,8 +48,12 @@ impl Page<'_> {
         debug_assert!(help.contains(' ') && help.ends_with('.'), "the help of {name} is not a sentence");
         let help = if name.contains(':') { &format!("{help} In Kafka: {name}") } else { help };
         let exported = name.trim_end_matches("PerSec").to_ascii_lowercase().replace(['.', ':', '-', '='], "_");
-        let mut family = self.0.encode_descriptor(&exported, help, None, kind)?;
+        let mut family = self.encoder.encode_descriptor(&exported, help, None, kind)?;
         for (labels, value) in samples {
+            if !self.filter.shows(&labels) {
+                self.hidden += 1;
+                continue;
+            }
             let mut series = family.encode_family(&labels)?;
             match kind {
                 Counter => series.encode_counter::<NoLabelSet, f64, f64>(&value, None)?,
