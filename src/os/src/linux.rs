@@ -4,7 +4,7 @@ use crate::process::Process;
 use crate::usage::Usage;
 use libc::{SO_RCVLOWAT, SOL_SOCKET};
 use rustix::fs::{FallocateFlags, fallocate, sendfile, syncfs};
-use rustix::io::{Errno, ReadWriteFlags, ioctl_fionread, preadv2};
+use rustix::io::{Errno, ReadWriteFlags, ioctl_fionread, preadv2, retry_on_intr};
 use rustix::net::{SendFlags, send};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setrlimit};
 use rustix::system::uname;
@@ -25,8 +25,11 @@ pub fn read_cached_at(file: &File, buf: &mut [u8], offset: u64) -> io::Result<Op
         Ok(0) => Ok((offset >= file.metadata()?.len()).then_some(0)),
         Ok(read) => Ok(Some(read)),
         Err(Errno::AGAIN | Errno::INTR) => Ok(None),
-        // If the file system or kernel does not support non-blocking reads, read as if everything were cached.
-        Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => crate::file::read_at(file, buf, offset).map(Some),
+        // If the file system or kernel does not support non-blocking reads, read as if everything were cached. A
+        // seccomp filter that does not list the call returns EPERM.
+        Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL | Errno::PERM) => {
+            crate::file::read_at(file, buf, offset).map(Some)
+        }
         Err(error) => Err(error.into()),
     }
 }
@@ -61,11 +64,33 @@ fn has_lasting_mount(mountinfo: &str, wanted: &str) -> bool {
     })
 }
 
-/// Takes both an flock and a POSIX record lock, which are independent on Linux. The record lock keeps Apache Kafka out.
-/// flock keeps a second node out, also if something in this process has closed another descriptor of the file.
+/// Takes an open file description lock. It conflicts with Apache Kafka's record lock, but unlike that one it survives
+/// when this process closes another descriptor of the file. It must be the only lock: NFS and SMB turn an flock into a
+/// lock of the same kind, so the process would conflict with itself.
 pub fn try_lock(file: &File) -> Result<(), TryLockError> {
-    file.try_lock()?;
-    crate::lock::try_record_lock(file)
+    match set_description_lock(file, libc::F_WRLCK) {
+        Ok(()) => Ok(()),
+        Err(Errno::AGAIN | Errno::ACCESS) => Err(TryLockError::WouldBlock),
+        // gVisor and WSL 1 may have only record locks.
+        Err(Errno::INVAL) => crate::lock::try_record_lock(file),
+        Err(error) => Err(TryLockError::Error(error.into())),
+    }
+}
+
+/// Closing the file is not enough, because a forked child shares the lock until it calls `exec`.
+pub fn unlock(file: File) {
+    let _ = set_description_lock(&file, libc::F_UNLCK);
+}
+
+#[allow(unsafe_code)]
+fn set_description_lock(file: &File, kind: libc::c_int) -> Result<(), Errno> {
+    let (l_type, l_whence) = (kind as libc::c_short, libc::SEEK_SET as libc::c_short);
+    let whole_file = libc::flock { l_type, l_whence, l_start: 0, l_len: 0, l_pid: 0 };
+    // SAFETY: the call reads `whole_file`, and keeps no pointer.
+    retry_on_intr(|| match unsafe { libc::fcntl(file.as_raw_fd(), libc::F_OFD_SETLK, &raw const whole_file) } {
+        0 => Ok(()),
+        _ => Err(Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::IO)),
+    })
 }
 
 pub fn limit_unacknowledged(socket: &Socket, limit: Duration) -> io::Result<()> {
@@ -177,6 +202,55 @@ pub fn thread_clock() -> Option<libc::clockid_t> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::io::Write;
+
+    #[test]
+    fn one_lock_keeps_out_this_process_too_and_survives_the_closing_of_another_descriptor() {
+        let holder = tempfile::NamedTempFile::new().unwrap();
+        let open = || File::options().write(true).open(holder.path()).unwrap();
+        try_lock(holder.as_file()).unwrap();
+        drop(open());
+        assert!(matches!(try_lock(&open()), Err(TryLockError::WouldBlock)));
+        assert!(matches!(crate::lock::try_record_lock(&open()), Err(TryLockError::WouldBlock)));
+        assert!(open().try_lock().is_ok(), "on NFS and SMB, an flock would conflict with the node's other lock");
+        unlock(holder.as_file().try_clone().unwrap());
+        try_lock(&open()).unwrap();
+    }
+
+    /// Makes `preadv2` fail with EPERM in the calling thread. False if the kernel has no seccomp filters.
+    #[allow(unsafe_code)]
+    fn deny_preadv2() -> bool {
+        let step = |code: u32, jf, k| libc::sock_filter { code: code as u16, jt: 0, jf, k };
+        let mut steps = [
+            step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0),
+            step(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, 1, libc::SYS_preadv2 as u32),
+            step(libc::BPF_RET | libc::BPF_K, 0, libc::SECCOMP_RET_ERRNO | libc::EPERM as u32),
+            step(libc::BPF_RET | libc::BPF_K, 0, libc::SECCOMP_RET_ALLOW),
+        ];
+        let filter = libc::sock_fprog { len: steps.len() as u16, filter: steps.as_mut_ptr() };
+        let (on, unused, mode): (libc::c_ulong, libc::c_ulong, libc::c_ulong) =
+            (1, 0, libc::SECCOMP_MODE_FILTER.into());
+        // SAFETY: the second call reads `filter` and `steps`, and keeps no pointer.
+        unsafe {
+            libc::prctl(libc::PR_SET_NO_NEW_PRIVS, on, unused, unused, unused) == 0
+                && libc::prctl(libc::PR_SET_SECCOMP, mode, &raw const filter) == 0
+        }
+    }
+
+    #[test]
+    fn a_file_is_read_although_a_seccomp_filter_denies_the_non_blocking_call() {
+        let mut file = tempfile::tempfile().unwrap();
+        file.write_all(b"abcdef").unwrap();
+        let reader = std::thread::spawn(move || {
+            let mut buf = [0; 4];
+            if deny_preadv2() {
+                let denied = preadv2(&file, &mut [IoSliceMut::new(&mut buf)], 0, ReadWriteFlags::NOWAIT);
+                assert_eq!(denied, Err(Errno::PERM));
+            }
+            (read_cached_at(&file, &mut buf, 1).unwrap(), buf)
+        });
+        assert_eq!(reader.join().unwrap(), (Some(4), *b"bcde"));
+    }
 
     #[test]
     fn the_low_water_mark_is_used_from_linux_5_12_on() {

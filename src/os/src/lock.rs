@@ -1,8 +1,9 @@
 //! The lock file (`.lock`) that keeps two nodes from using the same log directory. Simulated disks do not use it.
 //!
-//! Java's `FileChannel.tryLock` is a POSIX record lock (fcntl), so each variant takes one to keep Apache Kafka out. A
-//! record lock does not keep out its own process, and ends as soon as *any* descriptor of the file is closed there. So
-//! this process keeps a list of the directories that it has locked, and checks it before it opens the file.
+//! Java's `FileChannel.tryLock` is a POSIX record lock (fcntl), so each variant takes one lock that conflicts with it.
+//! Where that is a record lock itself, it does not keep out its own process, and ends as soon as *any* descriptor of
+//! the file is closed there. So this process keeps a list of the directories that it has locked, and checks it before
+//! it opens the file.
 //! On Windows, both Java and Ottla use `LockFileEx`.
 
 use crate::file::{is_busy, retry_while};
@@ -75,8 +76,7 @@ impl Drop for DirLock {
         // this process.
         let mut all = HELD.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(file) = all.remove(&self.key).flatten() {
-            // Unlock explicitly, because a forked child shares the flock until it calls `exec`.
-            let _ = file.unlock();
+            system::unlock(file);
         }
     }
 }

@@ -95,6 +95,9 @@ pub fn try_lock(file: &File) -> Result<(), TryLockError> {
     crate::lock::try_record_lock(file)
 }
 
+/// Closing the file ends a record lock, which no child shares.
+pub fn unlock(_: File) {}
+
 pub fn set_low_water(_: BorrowedFd<'_>, _: usize) -> io::Result<()> {
     Ok(())
 }

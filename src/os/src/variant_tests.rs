@@ -88,8 +88,9 @@ macro_rules! tests_of {
             #[test]
             fn a_lock_keeps_a_node_and_kafka_out_also_after_a_sync_of_its_directory() {
                 if let Some(dir) = std::env::var_os(ROLE) {
-                    let file = open_lock_file(dir.as_ref());
-                    match (try_record_lock(&file), variant::try_lock(&file)) {
+                    let as_kafka = try_record_lock(&open_lock_file(dir.as_ref()));
+                    let as_node = variant::try_lock(&open_lock_file(dir.as_ref()));
+                    match (as_kafka, as_node) {
                         (Err(TryLockError::WouldBlock), Err(TryLockError::WouldBlock)) => println!("is held"),
                         (Ok(()), Ok(())) => println!("is free"),
                         other => panic!("{other:?}"),
@@ -107,6 +108,8 @@ macro_rules! tests_of {
                 crate::file::symlink(Path::new("missing"), &dir.path().join("broken")).unwrap();
                 variant::sync_tree(dir.path()).unwrap();
                 assert!(other_says("is held"));
+                variant::unlock(file);
+                assert!(other_says("is free"));
                 assert!(variant::sync_tree(&dir.path().join("missing")).is_err());
             }
 

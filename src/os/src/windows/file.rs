@@ -178,6 +178,11 @@ pub fn try_lock(file: &File) -> Result<(), TryLockError> {
     file.try_lock()
 }
 
+/// Windows may release the lock of a closed file only later.
+pub fn unlock(file: File) {
+    let _ = file.unlock();
+}
+
 pub fn symlink(target: &Path, link: &Path) -> io::Result<()> {
     let is_dir = link.parent().unwrap_or(link).join(target).is_dir();
     if is_dir { symlink_dir(target, link) } else { symlink_file(target, link) }
