@@ -170,6 +170,12 @@ pub trait Storage: Send + Sync + Debug {
         Err(io::ErrorKind::Unsupported.into())
     }
 
+    /// Gives a file a second name. Only the storage that [`Storage::open_dir`] returns supports this.
+    #[doc(hidden)]
+    fn hard_link(&self, _from: &Path, _to: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Returns which file or directory `path` leads to now.
     #[doc(hidden)]
     fn identity(&self, _path: &Path) -> io::Result<Identity> {

@@ -120,6 +120,11 @@ impl Dir {
     pub fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.handle.rename(from, to)
     }
+
+    /// Gives a file a second name. A symbolic link is not followed.
+    pub fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.handle.hard_link(from, to)
+    }
 }
 
 #[cfg(all(test, unix))]
@@ -155,6 +160,8 @@ mod tests {
         assert_eq!(fs::metadata(moved.join("a/b/c/file")).unwrap().len(), 3);
         assert!(dir.is_writable(Path::new(".")));
         assert_eq!(fs::read_dir(&path).unwrap().count(), 0);
+        dir.hard_link(Path::new("new"), Path::new("a/linked")).unwrap();
+        assert_eq!(id(&dir, Path::new("a/linked")), id(&dir, Path::new("new")));
         dir.remove_dir_all(Path::new("a")).unwrap();
         dir.remove_file(Path::new("new")).unwrap();
         assert_eq!(fs::read_dir(&moved).unwrap().count(), 0);

@@ -132,6 +132,10 @@ impl SystemVolume {
         SystemVolume { sync, dir: Dir::CURRENT }
     }
 
+    fn fsync(&self, file: &fs::File, path: &Path) -> io::Result<()> {
+        os::sync_all(file).map_err(|error| failed_sync("fsync", &self.dir.full_path(path), error))
+    }
+
     /// Describes `path`, or its target if `status` says that it is a symbolic link.
     fn entry(&self, path: &Path, status: Status) -> io::Result<DirEntry> {
         let (status, link) = match status.is_symlink.then(|| self.dir.status(path)) {
@@ -154,6 +158,14 @@ impl SystemVolume {
 struct DiskFile {
     file: fs::File,
     sync: SyncMode,
+    /// The path at which the file was opened, for error messages.
+    path: Box<Path>,
+}
+
+/// Adds the system call and the path to the error of a sync, because the operating system's text has neither.
+fn failed_sync(call: &str, path: &Path, error: io::Error) -> io::Error {
+    let path = PathBuf::from_iter(path.components());
+    sync_error(io::Error::new(error.kind(), format!("{call} of {} failed: {error}", path.display())))
 }
 
 impl File for DiskFile {
@@ -185,8 +197,10 @@ impl File for DiskFile {
     fn sync(&self) -> io::Result<()> {
         match self.sync {
             // A file system may treat directory entries as metadata, which `fdatasync` can skip. Use a full sync.
-            SyncMode::Durable if self.file.metadata()?.is_dir() => os::sync_all(&self.file).map_err(sync_error),
-            SyncMode::Durable => os::sync_data(&self.file).map_err(sync_error),
+            SyncMode::Durable if self.file.metadata()?.is_dir() => {
+                os::sync_all(&self.file).map_err(|error| failed_sync("fsync", &self.path, error))
+            }
+            SyncMode::Durable => os::sync_data(&self.file).map_err(|error| failed_sync("fdatasync", &self.path, error)),
             SyncMode::Ephemeral => Ok(()),
         }
     }
@@ -208,7 +222,8 @@ impl Storage for SystemVolume {
             OpenMode::Create => Access::Create,
             OpenMode::CreateNew => Access::CreateNew,
         };
-        Ok(Arc::new(DiskFile { file: self.dir.open(path, access)?, sync: self.sync }))
+        let file = self.dir.open(path, access)?;
+        Ok(Arc::new(DiskFile { file, sync: self.sync, path: self.dir.full_path(path).into() }))
     }
 
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
@@ -234,9 +249,13 @@ impl Storage for SystemVolume {
         self.dir.rename(from, to)
     }
 
+    fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.dir.hard_link(from, to)
+    }
+
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         match self.sync {
-            SyncMode::Durable => os::sync_all(&self.dir.open(path, Access::Read)?).map_err(sync_error),
+            SyncMode::Durable => self.fsync(&self.dir.open(path, Access::Read)?, path),
             SyncMode::Ephemeral => Ok(()),
         }
     }
@@ -285,7 +304,7 @@ impl Storage for SystemVolume {
         let file = self.dir.open(&tmp, Access::Overwrite)?;
         os::write_all_at(&file, &[IoSlice::new(content)], 0)?;
         if self.sync == SyncMode::Durable {
-            os::sync_all(&file)?;
+            self.fsync(&file, &tmp)?;
         }
         drop(file);
         self.dir.rename(&tmp, path)?;
@@ -346,6 +365,22 @@ mod tests {
             assert_eq!(reader.len().unwrap(), 3);
         }
         assert_eq!(fs::read_dir(root.path()).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn a_failed_sync_names_the_call_and_the_path_and_keeps_its_class() {
+        use io::ErrorKind::{InvalidInput, OutOfMemory, ResourceBusy, StorageFull};
+        let path = Path::new("data").join("t-0");
+        for (kind, failure) in [
+            (InvalidInput, Failure::File),
+            (StorageFull, Failure::Room),
+            (OutOfMemory, Failure::Device),
+            (ResourceBusy, Failure::Device),
+        ] {
+            let error = failed_sync("fsync", Path::new("data/./t-0"), kind.into());
+            assert_eq!(error.to_string(), format!("fsync of {} failed: {kind}", path.display()));
+            assert_eq!(Failure::of(&error), failure, "{kind}");
+        }
     }
 
     #[test]

@@ -10,7 +10,7 @@ pub enum Failure {
     Process,
     /// The device is full, or a disk quota is exhausted.
     Room,
-    /// One file is missing, has the wrong type or an unexpected length, or access to it is denied.
+    /// One file is missing, has the wrong type or an unexpected length, cannot be renamed, or access to it is denied.
     File,
     /// The device has failed. As in Kafka, any unrecognised error is classified this way.
     Device,
@@ -31,6 +31,7 @@ impl Failure {
             | Kind::IsADirectory
             | Kind::NotADirectory
             | Kind::DirectoryNotEmpty
+            | Kind::CrossesDevices
             | Kind::PermissionDenied
             | Kind::InvalidFilename
             | Kind::InvalidInput
@@ -63,6 +64,7 @@ mod tests {
         {
             assert_eq!(Failure::of(&io::Error::from_raw_os_error(code)), failure, "{code}");
         }
+        assert_eq!(Failure::of(&io::ErrorKind::CrossesDevices.into()), Failure::File);
         assert!(Failure::Process.passes() && Failure::Room.passes());
         assert!(!Failure::File.passes() && !Failure::Device.passes());
         let of_a_sync = super::super::sync_error(io::Error::from_raw_os_error(12));

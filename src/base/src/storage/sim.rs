@@ -9,7 +9,7 @@
 //!   n, or has the n-th fail ([`SimStorage::fail_at`]). The disk can be made small, the process can run
 //!   out of descriptors, and bits can be flipped.
 //! - A directory's path can come to lead elsewhere ([`SimStorage::exchange`]), and a directory can lose its write
-//!   permission ([`SimStorage::set_writable`]).
+//!   permission ([`SimStorage::set_writable`]) or refuse to be renamed ([`SimStorage::commit_layer`]).
 //! - With `OTTLA_TEST_WINDOWS_FILES=1`, the disk has the rules of Windows and their emulation (`storage::windows`).
 //!
 //! `state` has the files and what a power failure does to them, and `volume` the file system calls.
@@ -24,7 +24,7 @@ pub use state::Bounds;
 use super::windows::{self, Emulated, Strict, Volume};
 use super::{DirEntry, File, Identity, OpenMode, Storage};
 use crate::rng::Rng;
-use state::{DirOp, Disk, ROOT, apply_dir_op};
+use state::{DirOp, Disk, Node, ROOT, apply_dir_op};
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -223,6 +223,14 @@ impl SimStorage {
         let nodes = disk.reachable(disk.node_of(ROOT, path)?, |dir| dir.entries.values().copied().collect());
         disk.unwritable = if is_writable { &disk.unwritable - &nodes } else { &disk.unwritable | &nodes };
         Ok(())
+    }
+
+    /// Makes all that exists a lower layer of an overlayfs, as `docker commit` does. Its directories cannot be renamed.
+    #[doc(hidden)]
+    pub fn commit_layer(&self) {
+        let mut disk = self.lock();
+        disk.nodes.values_mut().for_each(Node::sync);
+        disk.lower_layer = disk.nodes.keys().copied().collect();
     }
 
     /// Flips one bit of a file, including its durable copy.

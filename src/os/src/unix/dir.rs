@@ -94,6 +94,10 @@ impl Handle {
     pub fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         Ok(fs::renameat(self.fd(), from, self.fd(), to)?)
     }
+
+    pub fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        Ok(fs::linkat(self.fd(), from, self.fd(), to, AtFlags::empty())?)
+    }
 }
 
 fn open_dir(dir: BorrowedFd<'_>, path: &Path, flags: OFlags) -> Result<OwnedFd, Errno> {

@@ -16,9 +16,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 
-/// Directories that hold no log: that of Kafka's tiered storage, and those that file systems and their servers make at
-/// the root of a volume.
-const NOT_LOGS: [&str; 15] = [
+/// Directories that hold no log: that of an interrupted rename, that of Kafka's tiered storage, and those that file
+/// systems and their servers make at the root of a volume.
+const NOT_LOGS: [&str; 16] = [
+    super::verified::relink::WORK_DIR,
     "remote-log-index-cache",
     "lost+found",
     ".snapshot",

@@ -92,6 +92,8 @@ pub(super) struct Disk {
     pub(super) clock_ms: i64,
     /// The nodes without write permission.
     pub(super) unwritable: BTreeSet<u64>,
+    /// The nodes of a lower layer of an overlayfs.
+    pub(super) lower_layer: BTreeSet<u64>,
 }
 
 /// Truncates `content` or pads it with zeros. In an unoptimised build, `Vec::resize` writes one byte at a time.
@@ -150,6 +152,7 @@ impl Disk {
             clock_ms: 0,
             handles: BTreeMap::new(),
             unwritable: BTreeSet::new(),
+            lower_layer: BTreeSet::new(),
         }
     }
 

@@ -225,12 +225,24 @@ impl Storage for SimVolume {
             let node = disk.node_of(self.root, from)?;
             let ((parent, old), (new_parent, new)) = (disk.parent_of(self.root, from)?, disk.parent_of(self.root, to)?);
             disk.dir(new_parent)?;
+            if disk.lower_layer.contains(&node) && disk.dir(node).is_ok() {
+                return Err(io::ErrorKind::CrossesDevices.into());
+            }
             disk.step_atomic()?;
             if parent == new_parent {
                 return disk.change_dir(parent, DirOp::Rename(old, new, node));
             }
             disk.change_dir(new_parent, DirOp::Link(new, node))?;
             disk.change_dir(parent, DirOp::Unlink(old))
+        })
+    }
+
+    fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.run(|disk| {
+            let (node, (parent, name)) = (disk.node_of(self.root, from)?, disk.parent_of(self.root, to)?);
+            disk.file(node)?;
+            disk.step_atomic()?;
+            disk.change_dir(parent, DirOp::Link(name, node))
         })
     }
 

@@ -34,6 +34,8 @@ pub(super) struct VerifiedDir {
     by_path: Arc<dyn Storage>,
     held: Option<Held>,
     lost: OnceLock<String>,
+    /// Held while the directory has the files of `relink`, which serve one rename at a time.
+    pub relinking: Mutex<()>,
 }
 
 /// A directory that is held open.
@@ -71,7 +73,14 @@ impl VerifiedDir {
             Err(error) if error.kind() == ErrorKind::Unsupported => None,
             Err(error) => return Err(error),
         };
-        let dir = VerifiedDir { path: path.to_owned(), id, by_path: Arc::clone(storage), held, lost: OnceLock::new() };
+        let dir = VerifiedDir {
+            path: path.to_owned(),
+            id,
+            by_path: Arc::clone(storage),
+            held,
+            lost: OnceLock::new(),
+            relinking: Mutex::default(),
+        };
         match dir.check_id() {
             Err(Doubt::Lost(reason)) => Err(io::Error::other(reason)),
             Ok(()) | Err(Doubt::Inconclusive) => Ok(dir),
@@ -92,12 +101,22 @@ impl VerifiedDir {
         if inside.as_os_str().is_empty() { root.to_owned() } else { root.join(inside) }
     }
 
+    /// Returns the name of a path from [`VerifiedDir::locate`], if it lies directly in this directory.
+    pub fn entry_name<'a>(&self, located: &'a Path) -> Option<&'a str> {
+        located.file_name()?.to_str().filter(|name| self.locate(Path::new(name)) == located)
+    }
+
+    /// Rejects all further changes.
+    pub fn lose(&self, reason: String) {
+        let _ = self.lost.set(reason);
+    }
+
     /// Fails if the directory is lost. The error has no kind, so it counts as a failure of the device.
     pub fn verify(&self) -> io::Result<()> {
         if self.lost.get().is_none()
             && let Err(Doubt::Lost(reason)) = self.check()
         {
-            let _ = self.lost.set(reason);
+            self.lose(reason);
         }
         self.lost.get().map_or(Ok(()), |reason| Err(io::Error::other(reason.clone())))
     }

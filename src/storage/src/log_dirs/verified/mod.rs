@@ -1,8 +1,8 @@
 //! A [`Storage`] that reaches only the log directories that were verified at startup. A path is not enough for that,
 //! because it can come to lead to an empty mount point, to another disk or to nothing.
 //!
-//! `dir` holds one directory and decides whether it is lost. This file sends each call to its directory. Any thread
-//! may call it.
+//! `dir` holds one directory and decides whether it is lost. `relink` renames a directory where the file system
+//! does not. This file sends each call to its directory. Any thread may call it.
 //!
 //! Invariants
 //! - A file or directory is created, opened for writing, renamed or removed only after its log directory has been
@@ -13,6 +13,7 @@
 //! - A log directory is never created.
 
 mod dir;
+pub(super) mod relink;
 #[cfg(test)]
 mod tests;
 
@@ -38,9 +39,12 @@ impl VerifiedStorage {
         VerifiedStorage { storage, dirs: Vec::new() }
     }
 
-    /// Adds the directory `path`, whose `meta.properties` must have the directory id `id`.
+    /// Adds the directory `path`, whose `meta.properties` must have the directory id `id`. Completes or undoes a
+    /// rename that a crash has interrupted there.
     pub fn add(&mut self, path: &Path, id: Uuid) -> io::Result<()> {
-        self.dirs.push(VerifiedDir::open(&self.storage, path, id)?);
+        let dir = VerifiedDir::open(&self.storage, path, id)?;
+        relink::recover(&dir)?;
+        self.dirs.push(dir);
         Ok(())
     }
 
@@ -101,7 +105,15 @@ impl Storage for VerifiedStorage {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "a rename cannot leave its log directory"));
         }
         dir.forget(&to);
-        dir.storage().rename(&from, &to)
+        match dir.storage().rename(&from, &to) {
+            Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
+                match [&from, &to].map(|it| dir.entry_name(it)) {
+                    [Some(from), Some(to)] => relink::rename(dir, from, to),
+                    _ => Err(error),
+                }
+            }
+            result => result,
+        }
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {

@@ -1,8 +1,11 @@
 use super::*;
 use crate::log::Damage;
 use crate::log_dirs::MetaProperties;
+use crate::log_dirs::names::parse_dir_name;
 use ottla_base::clock::Now;
+use ottla_base::rng::Rng;
 use ottla_base::storage::{SimStorage, copy_file};
+use std::collections::BTreeSet;
 
 const ID: Uuid = Uuid::from_u128(200);
 const OTHER_ID: Uuid = Uuid::from_u128(300);
@@ -168,4 +171,132 @@ fn a_directory_inside_another_is_verified_by_itself() {
     disk.exchange(path("/data/inner"), path("/empty")).unwrap();
     assert!(storage.create_dir_all(path("/data/inner/t-1")).is_err());
     storage.create_dir_all(path("/data/t-1")).unwrap();
+}
+
+const STRAY: &str = "t-0.1-stray";
+const FILES: [&str; 3] = ["0.log", "5.log", "nested/file"];
+
+/// Returns a disk whose log in `/data/t-0` is part of an image. `None` under the rules of Windows, which has no
+/// overlayfs.
+fn image() -> Option<SimStorage> {
+    let disk = SimStorage::new();
+    format(&disk, "/data", ID);
+    disk.create_dir_all(path("/data/t-0/nested")).unwrap();
+    for name in FILES {
+        disk.write_atomically(&path("/data/t-0").join(name), name.as_bytes()).unwrap();
+    }
+    disk.commit_layer();
+    holds_directories(&disk).then_some(disk)
+}
+
+fn open(disk: &SimStorage) -> io::Result<VerifiedStorage> {
+    let mut storage = VerifiedStorage::new(Arc::new(disk.clone()));
+    storage.add(path("/data"), ID).map(|()| storage)
+}
+
+fn rename_to_stray(storage: &VerifiedStorage) -> io::Result<()> {
+    storage.rename(path("/data/t-0"), &path("/data").join(STRAY))
+}
+
+fn directories(disk: &SimStorage) -> Vec<String> {
+    disk.read_dir(path("/data")).unwrap().into_iter().filter(|entry| entry.is_dir).map(|entry| entry.name).collect()
+}
+
+/// Checks that the log directory has exactly one directory, with all files, and returns its name.
+fn only_log(disk: &SimStorage) -> String {
+    let [name] = <[String; 1]>::try_from(directories(disk)).unwrap();
+    for file in FILES {
+        assert_eq!(disk.read(&path("/data").join(&name).join(file)).unwrap(), file.as_bytes());
+    }
+    name
+}
+
+#[test]
+fn a_directory_of_an_image_is_renamed_with_its_open_files_and_its_name_is_free() {
+    let Some(disk) = image() else { return };
+    let storage = open(&disk).unwrap();
+    assert_eq!(disk.rename(path("/data/t-0"), path("/data/u-0")).unwrap_err().kind(), io::ErrorKind::CrossesDevices);
+    let segment = storage.open(path(SEGMENT), OpenMode::ReadWrite).unwrap();
+    rename_to_stray(&storage).unwrap();
+    assert_eq!(only_log(&disk), STRAY);
+    segment.write_all_at(b"+", 5).unwrap();
+    assert_eq!(disk.read(&path("/data").join(STRAY).join("0.log")).unwrap(), b"0.log+");
+    storage.create_dir_all(path("/data/t-0")).unwrap();
+    disk.kill();
+    open(&disk).unwrap();
+    assert_eq!(directories(&disk), ["t-0", STRAY]);
+}
+
+#[test]
+fn a_crash_anywhere_in_the_rename_of_an_image_directory_or_in_its_recovery_leaves_one_intact_log() {
+    let Some(image) = image() else { return };
+    let mut names = BTreeSet::new();
+    for step in 0.. {
+        let stopped = image.fork();
+        let storage = open(&stopped).unwrap();
+        stopped.stop_at(stopped.ops() + step);
+        let is_done = rename_to_stray(&storage).is_ok();
+        for seed in 0..60 {
+            let (disk, mut rng) = (stopped.fork(), Rng::from_seed(seed));
+            let mut end = || if rng.one_in(2) { disk.kill() } else { disk.crash(&mut rng) };
+            end();
+            disk.stop_at(disk.ops() + seed % 6);
+            drop(open(&disk));
+            end();
+            if disk.exists(&path("/data").join(STRAY)) {
+                // The simulated disk removes a directory at once, and a real one file by file.
+                let _ = disk.remove_file(path(SEGMENT));
+            }
+            open(&disk).unwrap();
+            let name = only_log(&disk);
+            assert!(!is_done || name == STRAY, "step {step}, seed {seed}");
+            names.insert(name);
+        }
+        if is_done {
+            break;
+        }
+    }
+    assert_eq!(Vec::from_iter(names), ["t-0", STRAY]);
+}
+
+#[test]
+fn a_failed_rename_of_an_image_directory_can_be_retried_or_takes_the_log_directory_offline() {
+    let Some(image) = image() else { return };
+    let mut outcomes = BTreeSet::new();
+    for step in 0.. {
+        let disk = image.fork();
+        let storage = open(&disk).unwrap();
+        disk.fail_at(disk.ops() + step, io::ErrorKind::StorageFull);
+        let Err(error) = rename_to_stray(&storage) else { break };
+        let is_offline = storage.check(path("/data")).is_err();
+        if is_offline {
+            assert_eq!(StorageError::new("/data/t-0", error).damage(), Damage::Directory);
+            assert!(storage.create_dir_all(path("/data/t-0")).is_err());
+            disk.kill();
+            open(&disk).unwrap();
+        } else {
+            assert_eq!(only_log(&disk), "t-0");
+            rename_to_stray(&storage).unwrap();
+        }
+        assert_eq!(only_log(&disk), STRAY, "step {step}");
+        outcomes.insert(is_offline);
+    }
+    assert_eq!(outcomes.len(), 2);
+}
+
+#[test]
+fn a_directory_of_an_image_is_not_removed_for_another_log_or_a_corrupt_note() {
+    let Some(disk) = image() else { return };
+    disk.create_dir_all(&path("/data").join(STRAY)).unwrap();
+    assert_eq!(rename_to_stray(&open(&disk).unwrap()).unwrap_err().kind(), io::ErrorKind::AlreadyExists);
+    disk.remove_dir_all(&path("/data").join(STRAY)).unwrap();
+    let work_dir = path("/data").join(relink::WORK_DIR);
+    disk.create_dir_all(&work_dir).unwrap();
+    for note in ["", "t-0\n", "t-0\n\n", "t-0\nt-0\n", "t-0\n./t-0\n", ".\nt-0\n"] {
+        disk.write_atomically(&work_dir.join("names"), note.as_bytes()).unwrap();
+        assert!(open(&disk).unwrap_err().to_string().ends_with("is corrupt"), "{note:?}");
+    }
+    assert!(parse_dir_name(relink::WORK_DIR).is_none(), "an earlier release must not start");
+    disk.remove_dir_all(&work_dir).unwrap();
+    assert_eq!(only_log(&disk), "t-0");
 }
