@@ -300,6 +300,24 @@ fn a_static_member_comes_back_without_a_rebalance_and_fences_its_old_instance() 
 }
 
 #[test]
+fn a_topic_that_a_commit_names_twice_is_merged_if_a_partition_is_unknown() {
+    let broker = Broker::start();
+    let mut client = broker.connect();
+    let (topic, g) = (&unique("topic"), &unique("group"));
+    create(&mut client, topic, 2, &[]);
+    find_coordinator(&mut client, g);
+    let mut commit_both = |first: i32, second: i32| {
+        let mut request = commit_request(g, topic, "", -1, &[(first, 1)]);
+        request.topics.extend(commit_request(g, topic, "", -1, &[(second, 1)]).topics);
+        let topics = client.call(&request, 8).topics.into_iter();
+        Vec::from_iter(topics.map(|it| Vec::from_iter(it.partitions.iter().map(|p| (p.partition_index, p.error_code)))))
+    };
+    assert_eq!(commit_both(0, 1), [[(0, 0)], [(1, 0)]]);
+    assert_eq!(commit_both(0, 7), [[(7, 3), (0, 0)]]);
+    assert_eq!(commit_both(7, 8), [[(7, 3), (8, 3)]]);
+}
+
+#[test]
 fn offsets_are_committed_and_fetched_in_every_version() {
     let broker = Broker::start();
     let mut client = broker.connect();

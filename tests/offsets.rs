@@ -21,6 +21,20 @@ fn topic(client: &mut Client) -> String {
 }
 
 #[test]
+fn a_topic_that_is_asked_for_twice_has_one_entry() {
+    let broker = Broker::start();
+    let mut client = broker.connect();
+    let topic = topic(&mut client);
+    let mut request = list_offsets_request(&topic, &[(1, -1), (2, -1)]);
+    request.topics.extend(list_offsets_request("missing", &[(0, -1)]).topics);
+    request.topics.extend(list_offsets_request(&topic, &[(2, -1), (0, T0 + 30)]).topics);
+    let topics = client.call(&request, 11).topics;
+    assert_eq!(Vec::from_iter(topics.iter().map(|it| it.name.as_str())), [&*topic, "missing"]);
+    let found = Vec::from_iter(topics[0].partitions.iter().map(|it| (it.partition_index, it.error_code, it.offset)));
+    assert_eq!(found, [(1, 3, -1), (2, 42, -1), (0, 0, 1)]);
+}
+
+#[test]
 fn special_timestamps_are_known_from_their_versions_on() {
     let broker = Broker::start();
     let mut client = broker.connect();

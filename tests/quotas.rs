@@ -301,6 +301,8 @@ fn mutations_above_their_quota_are_rejected_or_throttled() {
     };
     assert_eq!(of(&first).0, 0, "the first mutation may exceed the quota");
     assert_eq!(of(&second), (89, Some("The throttling quota has been exceeded.".to_owned())));
+    let sizes = Vec::from_iter(response.topics.iter().map(|t| (t.error_code, t.num_partitions, t.replication_factor)));
+    assert_eq!(sizes, [(0, 10, 1), (89, -1, -1)]);
     // The bucket is 9.8 tokens in debt, and each token takes ten seconds to refill.
     assert!((93_000..=98_000).contains(&response.throttle_time_ms), "{}", response.throttle_time_ms);
     // Other clients with the same name share the debt, and their requests are not counted.

@@ -153,6 +153,26 @@ fn transactions_follow_each_other_without_a_retry() {
 }
 
 #[test]
+fn another_producer_id_on_an_unknown_partition_fails_only_that_partition() {
+    let broker = Broker::start();
+    let mut producer = Producer::first(&broker);
+    for (topic, index) in [("t", 7), ("missing", 0)] {
+        let other = build(|b| {
+            b.producer(producer.id + 1, 0, 0).transactional(true).append_kv(now_ms(), None, Some(b"v"));
+        });
+        let mut request = produce_request(topic, index, other, -1).with_transactional_id(Some(id()));
+        request.topic_data.extend(producer.record().topic_data);
+        let topics = producer.client.call(&request, 12).responses;
+        let partitions = topics.iter().flat_map(|topic| &topic.partition_responses);
+        let mut codes = Vec::from_iter(partitions.map(|partition| partition.error_code));
+        codes.sort_unstable();
+        assert_eq!(codes, [0, 3], "{topic}-{index}");
+    }
+    assert_eq!(producer.end(COMMIT), 0);
+    assert_eq!(producer.completed(), (3, vec![]));
+}
+
+#[test]
 fn a_successor_aborts_what_is_open_and_fences_its_producer() {
     let broker = Broker::start();
     let mut zombie = Producer::first(&broker);

@@ -66,11 +66,10 @@ async fn handle(context: RequestContext, request: CreateTopicsRequest) -> Create
         if let Ok(Response::CreateTopics(results)) =
             node.controller.request(Request::CreateTopics(validated), request.timeout_ms).await
         {
-            for mut result in results.into_iter().filter(|r| !r.error.is_failure()) {
-                if let Err(error) = quota.record(usize::try_from(result.num_partitions).unwrap_or(0)) {
-                    asked.topics.retain(|t| t.name != result.name);
-                    result.error = error;
-                    throttled.push(result);
+            for valid in results.into_iter().filter(|r| !r.error.is_failure()) {
+                if let Err(error) = quota.record(usize::try_from(valid.num_partitions).unwrap_or(0)) {
+                    asked.topics.retain(|t| t.name != valid.name);
+                    throttled.push(result(&valid.name, &error));
                 }
             }
         }
@@ -81,7 +80,7 @@ async fn handle(context: RequestContext, request: CreateTopicsRequest) -> Create
         other => return refusals::create_topics(&request, &failure_of(other)),
     };
     let image = node.metadata.image();
-    let decided = results.into_iter().chain(throttled).map(|r| {
+    let decided = results.into_iter().map(|r| {
         let ok = !r.error.is_failure();
         let mut out = result(&r.name, &r.error);
         if version >= 7 && ok {
@@ -108,7 +107,7 @@ async fn handle(context: RequestContext, request: CreateTopicsRequest) -> Create
     });
     let denied =
         denied.iter().map(|(topic, error)| result(&topic.name, &ApiError::new(*error, "Authorization failed.")));
-    response.with_topics(decided.chain(rejected).chain(invalid).chain(denied).collect())
+    response.with_topics(decided.chain(throttled).chain(rejected).chain(invalid).chain(denied).collect())
 }
 
 /// Removes duplicate names and the metadata topic, and returns one result for each name. Kafka rejects them before it

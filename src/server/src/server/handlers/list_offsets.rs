@@ -4,14 +4,15 @@
 //! - Special timestamps: −1 latest (by isolation), −2 earliest, −3 the record with the largest timestamp, −4 earliest
 //!   local, −5 latest tiered and −6 earliest pending upload (both −1 without tiering). One that the
 //!   version does not know is UNSUPPORTED_VERSION for its partition.
-//! - A partition that occurs twice in the request is INVALID_REQUEST, once.
+//! - A partition that occurs twice in the request is INVALID_REQUEST, once. A topic that occurs twice has one entry in
+//!   the response, unless it is denied.
 //! - A new leader whose high watermark has not reached its epoch's start: OFFSET_NOT_AVAILABLE (LEADER_NOT_AVAILABLE
 //!   below version 5).
 //! - A search waits for its turn. It fails with MESSAGE_TOO_LARGE for a batch that the memory limit does not allow to read.
 //! Versions
 //! - 2: isolation level. 4: leader epochs. 7: −3. 8: −4. 9: −5. 10: timeout for searches in remote storage. 11: −6.
 
-use super::{RequestContext, typed_api};
+use super::{RequestContext, merge_topics, typed_api};
 use crate::remote::Search;
 use crate::replica::Replica;
 use crate::server::faults::FaultTarget;
@@ -81,6 +82,11 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
     if !searches.is_empty() {
         // The future is boxed, so that it does not enlarge that of every ListOffsets.
         Box::pin(complete(&context, searches, request.timeout_ms, &mut response)).await;
+    }
+    if is_isolation_known {
+        let denied = KafkaError::TopicAuthorizationFailed.code();
+        let is_denied = |topic: &ListOffsetsTopicResponse| topic.partitions.iter().any(|p| p.error_code == denied);
+        merge_topics(&mut response.topics, |it| (!is_denied(it)).then(|| it.name.clone()), |it| &mut it.partitions);
     }
     if context.version() < 4 {
         for partition in response.topics.iter_mut().flat_map(|t| &mut t.partitions) {

@@ -101,4 +101,5 @@ use support::authorization::{OPERATIONS_NOT_ASKED, as_member, cluster_operations
 use support::cluster::{any_controller, change_voters, decide_for_broker, failure_of, wait_for_latest_metadata};
 use support::fields::{INVALID_REQUEST_TEXT, broker_ids, producer_code, text, topic_name, with_default_message};
 use support::macros::{permissions, typed_api};
+use support::repetitions::merge_topics;
 use support::response_budget::{RESPONSE_TOO_LARGE, ResponseBudget};

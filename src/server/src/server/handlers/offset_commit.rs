@@ -2,10 +2,12 @@
 //!
 //! Behaviour
 //! - Topics that do not exist are answered here; the rest goes to the group's coordinator as one operation.
+//! - A topic that occurs twice has one entry in the response if any partition is rejected here, and two otherwise, as
+//!   in Kafka.
 //! Versions
 //! - 2–4: retention time. 6: leader epoch. 7: static members. 9: KIP-848 errors. 10: topic ids (UNKNOWN_TOPIC_ID).
 
-use super::{RequestContext, typed_api};
+use super::{RequestContext, merge_topics, typed_api};
 use crate::server::faults::FaultTarget;
 use crate::server::intercept;
 use ottla_base::errors::KafkaError;
@@ -76,9 +78,13 @@ pub(super) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>
         }
         response.topics.push(out);
     }
-    if allowed.is_err() || known.is_empty() && !request.topics.is_empty() {
+    if allowed.is_err() {
         return response;
     }
+    if known.is_empty() && !request.topics.is_empty() {
+        return merged(response);
+    }
+    let has_rejections = response.topics.iter().flat_map(|topic| &topic.partitions).any(|p| p.error_code != 0);
     let asked = api::OffsetCommitRequest {
         group_id: request.group_id.as_str().to_owned(),
         generation_id: request.generation_id_or_member_epoch,
@@ -98,5 +104,10 @@ pub(super) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>
     for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions).filter(|p| p.error_code == 0) {
         partition.error_code = errors.next().unwrap_or(failed).code();
     }
+    if has_rejections { merged(response) } else { response }
+}
+
+fn merged(mut response: OffsetCommitResponse) -> OffsetCommitResponse {
+    merge_topics(&mut response.topics, |it| Some((it.name.clone(), it.topic_id)), |it| &mut it.partitions);
     response
 }

@@ -24,7 +24,7 @@ mod transactional;
 
 use self::append::{Shared, Target, append, find_topic};
 use self::respond::{Outcome, TopicOutcomes, respond, response_with_message};
-use super::{permissions, take_denied};
+use super::{merge_topics, permissions, take_denied};
 use crate::server::context::{Api, Forwarding, PRODUCE_KEY, RequestContext};
 use crate::server::dispatch;
 use crate::server::reply::{HandlerFuture, Reply};
@@ -39,7 +39,6 @@ use ottla_record::batch::validate::{MAX_RECORD_ERRORS, ProduceErrorCode, check_r
 use ottla_storage::log::TxnCheck;
 use smallvec::SmallVec;
 use std::collections::HashMap;
-use std::collections::hash_map::Entry;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -228,22 +227,8 @@ fn without_repetitions(mut request: ProduceRequest) -> ProduceRequest {
     if !may_repeat(&request.topic_data) {
         return request;
     }
-    let mut topic_at = HashMap::with_capacity(request.topic_data.len());
-    let mut topics: Vec<TopicProduceData> = Vec::with_capacity(request.topic_data.len());
-    for topic in std::mem::take(&mut request.topic_data) {
-        match topic_at.entry((topic.name.clone(), topic.topic_id)) {
-            Entry::Vacant(at) => {
-                at.insert(topics.len());
-                topics.push(topic);
-            }
-            Entry::Occupied(at) => {
-                if let Some(first) = topics.get_mut(*at.get()) {
-                    first.partition_data.extend(topic.partition_data);
-                }
-            }
-        }
-    }
-    for topic in &mut topics {
+    merge_topics(&mut request.topic_data, |it| Some((it.name.clone(), it.topic_id)), |it| &mut it.partition_data);
+    for topic in &mut request.topic_data {
         if topic.partition_data.is_sorted_by(|a, b| a.index < b.index) {
             continue;
         }
@@ -257,7 +242,6 @@ fn without_repetitions(mut request: ProduceRequest) -> ProduceRequest {
             *left == 0
         });
     }
-    request.topic_data = topics;
     request
 }
 

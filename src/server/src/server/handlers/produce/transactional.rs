@@ -23,7 +23,8 @@ fn protocol(context: &RequestContext) -> ClientProtocol {
     ClientProtocol::of(context.version(), 11)
 }
 
-/// Returns a verdict for each partition, in the request's order. `None` if it has batches of several producers.
+/// Returns a verdict for each partition, in the request's order. `None` if the partitions that exist have batches of
+/// several producers.
 pub async fn verify(context: &RequestContext, request: &ProduceRequest, id: &str) -> Option<Vec<Verdict>> {
     let node = context.node();
     let mut verdicts = Vec::new();
@@ -31,13 +32,18 @@ pub async fn verify(context: &RequestContext, request: &ProduceRequest, id: &str
     let mut batches = Vec::new();
     let mut producer = None;
     for topic in &request.topic_data {
-        let topic_id = find_topic(&node.metadata.image(), &topic.name, topic.topic_id).map(|topic| topic.id);
+        let found = find_topic(&node.metadata.image(), &topic.name, topic.topic_id).cloned();
         for partition in &topic.partition_data {
             let records =
                 partition.records.as_deref().filter(|records| check_request(records, context.version()).is_ok());
             let header = records.and_then(|records| BatchHeader::parse(records).ok());
             let Some(header) = header.filter(|header| header.is_transactional() && header.has_producer_id()) else {
                 verdicts.push(Ok(TxnCheck::None));
+                continue;
+            };
+            let Some(found) = found.as_ref().filter(|found| found.partition(partition.index).is_some()) else {
+                // The partition fails by itself, whoever its producer is. If it appears meanwhile, the client retries.
+                verdicts.push(Err(KafkaError::NotLeaderOrFollower));
                 continue;
             };
             let own = Producer::of(&header);
@@ -48,7 +54,7 @@ pub async fn verify(context: &RequestContext, request: &ProduceRequest, id: &str
             if *producer.get_or_insert(own) != own {
                 return None;
             }
-            let replica = topic_id.and_then(|id| node.replicas.get(id, partition.index));
+            let replica = node.replicas.get(found.id, partition.index);
             let known = replica.as_ref().and_then(|replica| context.connection.cork.verified(replica, own));
             if let (Some(replica), None) = (replica, known) {
                 places.push(verdicts.len());

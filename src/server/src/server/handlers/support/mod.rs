@@ -4,4 +4,5 @@ pub mod authorization;
 pub mod cluster;
 pub mod fields;
 pub mod macros;
+pub mod repetitions;
 pub mod response_budget;
