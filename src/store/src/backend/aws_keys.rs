@@ -125,7 +125,7 @@ impl<'a> Chain<'a> {
                 Variables => self.keys()?.map(Source::Keys),
                 WebIdentity => self.web_identity()?,
                 Profile => self.profile.read().map_err(|why| self.of_profile(why))?.map(Source::Profile),
-                Container => self.container(),
+                Container => self.container()?,
                 Instance => self.instance(),
             };
             if let Some(source) = found {
@@ -171,24 +171,39 @@ impl<'a> Chain<'a> {
             }
             (Some(_), None) => Err(CredentialError::Incomplete { set: id, missing: secret }),
             (None, Some(_)) => Err(CredentialError::Incomplete { set: secret, missing: id }),
+            (None, None) if self.get(Key::Token).is_some() => {
+                Err(CredentialError::Incomplete { set: "AWS_SESSION_TOKEN", missing: id })
+            }
             (None, None) => Ok(None),
         }
     }
 
     fn web_identity(&self) -> Result<Option<Source>, CredentialError> {
-        let Some(token_file) = self.get(Key::WebIdentityTokenFile) else { return Ok(None) };
-        let incomplete = CredentialError::Incomplete { set: "AWS_WEB_IDENTITY_TOKEN_FILE", missing: "AWS_ROLE_ARN" };
-        let role = self.get(Key::RoleArn).ok_or(incomplete)?;
-        Ok(Some(Source::WebIdentity(WebIdentity { role, token_file, session: None })))
+        let (file, arn) = ("AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN");
+        match (self.get(Key::WebIdentityTokenFile), self.get(Key::RoleArn)) {
+            (Some(token_file), Some(role)) => {
+                Ok(Some(Source::WebIdentity(WebIdentity { role, token_file, session: None })))
+            }
+            (Some(_), None) => Err(CredentialError::Incomplete { set: file, missing: arn }),
+            (None, Some(_)) => Err(CredentialError::Incomplete { set: arn, missing: file }),
+            (None, None) => Ok(None),
+        }
     }
 
-    fn container(&self) -> Option<Source> {
+    fn container(&self) -> Result<Option<Source>, CredentialError> {
         let all = |keys: &[Key]| keys.iter().map(|key| Some((*key, self.get(*key)?))).collect::<Option<_>>();
         let of_eks = || all(&[Key::ContainerCredentialsFullUri, Key::ContainerAuthorizationTokenFile]);
         if let Some(options) = all(&[Key::ContainerCredentialsRelativeUri]).or_else(of_eks) {
-            return Some(Source::Container(options));
+            return Ok(Some(Source::Container(options)));
         }
-        self.get(Key::ContainerCredentialsFullUri).map(|_| Source::OtherContainer)
+        if self.get(Key::ContainerCredentialsFullUri).is_some() {
+            return Ok(Some(Source::OtherContainer));
+        }
+        let tokens = ["AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "AWS_CONTAINER_AUTHORIZATION_TOKEN"];
+        match tokens.into_iter().find(|name| variable(self.environment, name).is_some()) {
+            Some(set) => Err(CredentialError::Incomplete { set, missing: "AWS_CONTAINER_CREDENTIALS_FULL_URI" }),
+            None => Ok(None),
+        }
     }
 
     fn instance(&self) -> Option<Source> {
@@ -280,7 +295,13 @@ mod tests {
     #[test]
     fn an_unusable_source_is_an_error_without_secrets() {
         let dir = tempfile::tempdir().unwrap();
-        let cases: [(&[(&str, &str)], &str); 5] = [
+        let missing = dir.path().join("missing");
+        let cases: [(&[(&str, &str)], &str); 10] = [
+            (&[("AWS_SESSION_TOKEN", "hidden")], "AWS_ACCESS_KEY_ID is not"),
+            (&[("AWS_ROLE_ARN", "role")], "AWS_WEB_IDENTITY_TOKEN_FILE is not"),
+            (&[("AWS_CONTAINER_AUTHORIZATION_TOKEN", "hidden")], "AWS_CONTAINER_CREDENTIALS_FULL_URI is not"),
+            (&[("AWS_SHARED_CREDENTIALS_FILE", missing.to_str().unwrap())], "missing cannot be read"),
+            (&[("AWS_CONFIG_FILE", missing.to_str().unwrap())], "missing cannot be read"),
             (&[("AWS_SECRET_ACCESS_KEY", "hidden")], "AWS_ACCESS_KEY_ID is not"),
             (&[("AWS_WEB_IDENTITY_TOKEN_FILE", "token")], "AWS_ROLE_ARN is not"),
             (&[("AWS_PROFILE", "typo"), ("AWS_CONFIG_FILE", "/dev/null")], "neither the config file nor"),

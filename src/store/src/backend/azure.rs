@@ -35,7 +35,7 @@ type Options = Vec<(Key, String)>;
 pub(super) fn build(settings: &Settings, environment: Environment<'_>, container: &str, http: Connector) -> Built {
     let options = all_options(settings, environment);
     let mut builder = MicrosoftAzureBuilder::new();
-    if let Err(why) = check_identity(&options, environment) {
+    if let Err(why) = check_identity(&options, settings, environment) {
         builder = builder.with_credentials(unusable("Azure", why));
     }
     if let Some(account) = account(&options) {
@@ -93,7 +93,7 @@ fn with_connection_string(mut values: BTreeMap<String, String>, text: &str) -> O
 }
 
 /// Rejects an incomplete or unsupported identity, which `object_store` would replace with the managed identity.
-fn check_identity(options: &Options, environment: Environment<'_>) -> Result<(), CredentialError> {
+fn check_identity(options: &Options, settings: &Settings, environment: Environment<'_>) -> Result<(), CredentialError> {
     let has = |key| get(options, key).is_some();
     let is_decided = has_secret(options)
         || has(Key::Token)
@@ -102,6 +102,14 @@ fn check_identity(options: &Options, environment: Environment<'_>) -> Result<(),
         || get(options, Key::UseAzureCli).is_some_and(super::is_true);
     if is_decided {
         return Ok(());
+    }
+    let is_for_this_account = |text: &&str| {
+        account(&with_connection_string(BTreeMap::new(), text)).is_none_or(|name| Some(name) == account(options))
+    };
+    let of_variable = variable(environment, "AZURE_STORAGE_CONNECTION_STRING").filter(is_for_this_account);
+    let is_emulator = get(options, Key::UseEmulator).is_some_and(super::is_true);
+    if settings.get("storage.azure.connection.string").or(of_variable).is_some() && !is_emulator {
+        return Err(CredentialError::NoSecretInConnectionString);
     }
     let proofs = [(Key::FederatedTokenFile, "AZURE_FEDERATED_TOKEN_FILE"), (Key::ClientSecret, "AZURE_CLIENT_SECRET")];
     let Some((_, set)) = proofs.into_iter().find(|(key, _)| has(*key)) else {

@@ -49,6 +49,10 @@ pub(super) enum CredentialError {
     IncompleteProfileKeys,
     #[error("it has no keys any more")]
     ProfileKeysRemoved,
+    #[error("the connection string has neither an AccountKey nor a SharedAccessSignature for this account")]
+    NoSecretInConnectionString,
+    #[error("CLOUDSDK_CONFIG has no application default credentials, and those in {0} may be another user's")]
+    OtherGcloudConfig(String),
     #[error("{set} is set, but {missing} is not")]
     Incomplete { set: &'static str, missing: &'static str },
 

@@ -1,7 +1,7 @@
 //! Google Cloud Storage. `object_store` reads the credentials of service accounts and users, and `federation` those of
 //! the type `external_account`. A bare `access_token` is read here.
 
-use super::error::CredentialError;
+use super::error::{CredentialError, unusable};
 use super::federation::Federation;
 use super::{Built, Environment, options, retries, variable};
 use crate::http::Connector;
@@ -12,6 +12,8 @@ use object_store::gcp::{GcpCredential, GoogleCloudStorageBuilder, GoogleConfigKe
 use ottla_base::config::ConfigError;
 use serde_json::Value;
 use std::sync::Arc;
+
+const GCLOUD_FILE: &str = "application_default_credentials.json";
 
 pub(super) fn build(
     settings: &Settings,
@@ -32,6 +34,9 @@ pub(super) fn build(
         && std::path::Path::new(path).exists()
     {
         builder = builder.with_application_credentials(path);
+    }
+    if let Some(path) = source.as_ref().filter(|_| !has_own).and_then(|it| it.replaced_by(environment)) {
+        builder = builder.with_credentials(unusable("GCS", CredentialError::OtherGcloudConfig(path)));
     }
     match (json["type"].as_str(), source) {
         (Some("external_account"), _) => {
@@ -66,6 +71,11 @@ fn is_login(name: &str) -> bool {
     name.starts_with("GOOGLE_") && matches!(key, Ok(BearerToken | ServiceAccount | ServiceAccountKey))
 }
 
+fn usual_gcloud_file(environment: Environment<'_>) -> Option<String> {
+    let (base_variable, dir) = ottla_os::locations::GCLOUD_DIR;
+    variable(environment, base_variable).map(|base| format!("{base}/{dir}/{GCLOUD_FILE}"))
+}
+
 /// The location of the JSON credentials.
 enum Source {
     Text(String),
@@ -95,10 +105,15 @@ impl Source {
             return None;
         }
         let named = variable(environment, "GOOGLE_APPLICATION_CREDENTIALS").map(str::to_owned);
-        let (base_variable, dir) = ottla_os::locations::GCLOUD_DIR;
-        let usual = || variable(environment, base_variable).map(|base| format!("{base}/{dir}"));
-        let of_gcloud = variable(environment, "CLOUDSDK_CONFIG").map(str::to_owned).or_else(usual);
-        named.or(of_gcloud.map(|dir| format!("{dir}/application_default_credentials.json"))).map(Source::File)
+        let moved = variable(environment, "CLOUDSDK_CONFIG").map(|dir| format!("{dir}/{GCLOUD_FILE}"));
+        named.or(moved).or_else(|| usual_gcloud_file(environment)).map(Source::File)
+    }
+
+    /// Returns the file in gcloud's usual directory, if `object_store` would use it because this one is missing.
+    fn replaced_by(&self, environment: Environment<'_>) -> Option<String> {
+        let exists = |path: &String| std::path::Path::new(path).exists();
+        usual_gcloud_file(environment)
+            .filter(|usual| matches!(self, Source::File(own) if !exists(own)) && exists(usual))
     }
 
     fn read(&self) -> Result<Value, CredentialError> {
@@ -138,5 +153,17 @@ mod tests {
         let variables = [(ottla_os::locations::GCLOUD_DIR.0, "/home"), ("CLOUDSDK_CONFIG", "/moved")];
         let source = Source::find(&settings, &owned(&variables)).unwrap();
         assert_eq!(format!("{source:?}"), "/moved/application_default_credentials.json");
+    }
+
+    #[test]
+    fn the_usual_file_of_gcloud_never_replaces_a_missing_one() {
+        let settings = Settings::of(&config(&[("~storage.url", "gs://bucket")])).unwrap();
+        let (home, (base_variable, dir)) = (tempfile::tempdir().unwrap(), ottla_os::locations::GCLOUD_DIR);
+        let variables = owned(&[(base_variable, home.path().to_str().unwrap()), ("CLOUDSDK_CONFIG", "/missing")]);
+        let is_rejected = |variables| Source::find(&settings, variables).unwrap().replaced_by(variables).is_some();
+        assert!(!is_rejected(&variables));
+        std::fs::create_dir_all(home.path().join(dir)).unwrap();
+        std::fs::write(home.path().join(dir).join(GCLOUD_FILE), "{}").unwrap();
+        assert!(is_rejected(&variables) && !is_rejected(&variables[..1]));
     }
 }

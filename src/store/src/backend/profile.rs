@@ -2,9 +2,9 @@
 //!
 //! Not done: `aws login`, and prompts for MFA codes.
 //!
-//! A profile without any credential setting counts as not configured. So do missing files, and unreadable ones if
-//! neither they nor a profile are named. The error output of a `credential_process` is not shown, because it may
-//! contain secrets. If the process hangs, a broker starts another after five minutes, and kills neither.
+//! A profile without any credential setting counts as not configured. So do missing files that no variable names, and
+//! unreadable ones if no profile is named either. The error output of a `credential_process` is not shown, because it
+//! may contain secrets. If the process hangs, a broker starts another after five minutes, and kills neither.
 
 use super::error::CredentialError;
 use super::{Environment, variable};
@@ -86,6 +86,10 @@ impl Profile {
 
     /// Returns the credentials, or `None` if the profile has none or is a missing default profile.
     pub fn read(&self) -> Result<Option<ProfileCredentials>, CredentialError> {
+        // A missing file may have held the intended identity. `get` still reads the region from the other file.
+        for File { path, .. } in self.files.iter().flatten().filter(|file| file.is_named) {
+            std::fs::metadata(path).map_err(|error| CredentialError::ProfileFile { path: path.clone(), error })?;
+        }
         let values = self.values()?;
         if values.is_empty() && self.is_named {
             return Err(CredentialError::NoProfile);

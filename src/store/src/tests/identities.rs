@@ -208,12 +208,16 @@ async fn the_managed_identity_never_replaces_an_incomplete_or_unsupported_one() 
     for (name, words) in [
         ("AZURE_FEDERATED_TOKEN_FILE", "AZURE_TENANT_ID is not"),
         ("AZURE_CLIENT_SECRET", "AZURE_TENANT_ID is not"),
+        ("AZURE_STORAGE_CONNECTION_STRING", "neither an AccountKey nor"),
         ("AZURE_CLIENT_CERTIFICATE_PATH", "AZURE_CLIENT_CERTIFICATE_PATH is set, but only"),
     ] {
         let fault = azure(&server, &[], &[("AZURE_CLIENT_ID", "client"), (name, "hidden")]).probe().await;
         let is_explained = |why: &str| why.contains(words) && !why.contains("hidden");
         assert!(matches!(&fault, Err(Fault::Certain(why)) if is_explained(&why.0)), "{fault:?}");
     }
+    let misspelled = [("~storage.azure.connection.string", "AccountName=account;AcountKey=a2V5")];
+    let fault = azure(&server, &misspelled, &[]).probe().await.unwrap_err().to_string();
+    assert!(fault.contains("neither an AccountKey nor"), "{fault}");
     assert!(server.seen("").is_empty());
     let managed = azure(&server, &[], &[("AZURE_CLIENT_ID", "client")]);
     assert_eq!(probe(&managed, &server).await.header("authorization"), "Bearer identity");
