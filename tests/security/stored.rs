@@ -267,6 +267,12 @@ fn requesting_an_unsupported_certificate_check_fails_startup() {
     write_store(dir.path(), "store.pem");
     for (setting, variable, why) in [
         ("ssl.trustmanager.algorithm=PKIX", "-Dcom.sun.net.ssl.checkRevocation=true", "cannot check the revocation"),
+        (
+            "ssl.trustmanager.algorithm=PKIX",
+            "-Djdk.tls.namedGroups=secp384r1",
+            "-Djdk.tls.namedGroups may restrict TLS",
+        ),
+        ("security.providers=com.example.Fips", "", "cannot load Java's providers"),
         ("ssl.trustmanager.algorithm=Spiffe", "", "cannot load Java's trust managers"),
         ("ssl.trustmanager.algorithm=SunX509", "-Djavax.net.ssl.trustStore=/absent.jks", "/absent.jks"),
     ] {

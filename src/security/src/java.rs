@@ -1,5 +1,6 @@
 //! Java's system properties: the `-Dname=value` that Kafka's scripts would hand to the JVM.
 
+use ottla_base::config::properties;
 use ottla_os::environment::{HOME, USER};
 use std::collections::BTreeMap;
 
@@ -47,6 +48,18 @@ const HONOURED: [&str; 9] = [
     "javax.net.ssl.trustStoreType",
 ];
 pub(crate) const REVOCATION: &str = "com.sun.net.ssl.checkRevocation";
+/// The system properties with which Java limits what a TLS handshake of Kafka may agree on.
+const TLS_LIMITS: [&str; 5] = [
+    "jdk.tls.client.SignatureSchemes",
+    "jdk.tls.client.cipherSuites",
+    "jdk.tls.namedGroups",
+    "jdk.tls.server.SignatureSchemes",
+    "jdk.tls.server.cipherSuites",
+];
+/// The system property that names a file of Java's security properties.
+const SECURITY_FILE: &str = "java.security.properties";
+/// Prefixes of the properties in that file that affect TLS. Such files often set only the lifetime of DNS entries.
+const TLS_PREFIXES: [&str; 6] = ["include", "jdk.certpath.", "jdk.tls.", "ocsp.", "security.provider.", "ssl."];
 
 /// The program that splits a variable into arguments.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -130,6 +143,21 @@ impl JavaOptions {
         self.oauth_variables.get(name).map(String::as_str)
     }
 
+    /// Returns an option that may make Java's TLS stricter, and that Ottla cannot apply.
+    pub(crate) fn unapplied_tls_limit(&self) -> Option<String> {
+        let limits_tls = |path: &str| {
+            // A second `=` tells Java to read only this file.
+            let path = path.trim_start_matches('=');
+            let bytes = crate::read_file(path.strip_prefix("file:").map_or(path, ottla_os::path::from_url_path));
+            let set = bytes.ok().and_then(|bytes| properties::parse(&bytes).ok());
+            set.is_none_or(|set| set.iter().any(|it| TLS_PREFIXES.iter().any(|start| it.key.starts_with(start))))
+        };
+        let value = |name: &str| self.get(name).filter(|value| !value.is_empty());
+        let limit = TLS_LIMITS.into_iter().find(|name| value(name).is_some());
+        let name = limit.or_else(|| value(SECURITY_FILE).is_some_and(limits_tls).then_some(SECURITY_FILE));
+        name.map(|name| format!("-D{name}")).or_else(|| self.files.first().cloned())
+    }
+
     /// Returns the names of security options that affect Kafka but are ignored here. Values are omitted, as they may be
     /// secrets.
     pub fn passed_over(&self) -> Vec<String> {
@@ -189,6 +217,21 @@ mod tests {
         ]);
         let values = ["a", "b", "c", "d", "e", "f"].map(|name| options.get(name).unwrap());
         assert_eq!(values, ["/my files/it's", "", "1", "2", "3", "4"]);
+    }
+
+    #[test]
+    fn only_options_that_may_limit_tls_are_unapplied_limits() {
+        let limit = |text: &str| of(&[("KAFKA_OPTS", text)]).unapplied_tls_limit();
+        assert_eq!(limit("-Djdk.tls.client.protocols=TLSv1.2 -Djdk.tls.ephemeralDHKeySize=2048 -Xmx1g"), None);
+        assert_eq!(limit("-Djdk.tls.namedGroups=secp384r1").unwrap(), "-Djdk.tls.namedGroups");
+        assert_eq!(limit("@more").unwrap(), "@more");
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let values = [(SECURITY_FILE.to_owned(), file.path().display().to_string())].into();
+        let options = JavaOptions { values, ..JavaOptions::default() };
+        for (text, is_limit) in [("networkaddress.cache.ttl=30", false), ("jdk.tls.disabledAlgorithms=TLSv1.2", true)] {
+            std::fs::write(file.path(), text).unwrap();
+            assert_eq!(options.unapplied_tls_limit().is_some(), is_limit, "{text}");
+        }
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Warnings about a configuration that a node starts with: unknown keys, keys without an effect, directories that are
-//! probably mistakes.
+//! probably mistakes. `protections` rejects the mistakes that would weaken security.
+
+mod protections;
 
 use super::broker::BrokerConfig;
 use super::def::{ConfigDef, Scope};
@@ -12,6 +14,9 @@ use crate::java;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
+
+/// The prefix of the variables of Bitnami's image.
+const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
 
 /// One sentence for the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -106,8 +111,6 @@ pub(super) fn suggested_key(name: &str) -> Option<&'static str> {
 
 /// Returns notices for environment variables that begin with `KAFKA_` but match no setting.
 fn variables(settings: &Settings) -> Vec<Notice> {
-    /// The prefix of the variables of Bitnami's image.
-    const PREFIX: &str = "KAFKA_CFG_";
     /// Variables that set no key, and that the broker reads for its declared topics.
     const DECLARING: [&str; 2] = ["KAFKA_CREATE_TOPICS", "KAFKA_CREATE_TOPICS_SEPARATOR"];
     /// Variables of other images, with advice for each.
@@ -122,7 +125,7 @@ fn variables(settings: &Settings) -> Vec<Notice> {
     let (mut of_another_image, mut others) = (Vec::new(), Vec::new());
     for name in settings.unread_variables().filter(|name| !DECLARING.contains(name)) {
         let key = name.strip_prefix("KAFKA_").unwrap_or(name);
-        if name.starts_with(PREFIX) {
+        if name.starts_with(BITNAMI_PREFIX) {
             of_another_image.push(name);
         } else if let Some((_, instead)) = FOREIGN.iter().find(|(foreign, _)| *foreign == name) {
             notices.push(Notice::Warning(format!("The variable {name} is ignored. {instead}.")));
@@ -139,7 +142,7 @@ fn variables(settings: &Settings) -> Vec<Notice> {
         notices.push(Notice::Warning(format!(
             "These variables are ignored: {}. Use the names of Apache Kafka's image, such as KAFKA_{} instead of {first}.",
             of_another_image.join(", "),
-            first.strip_prefix(PREFIX).unwrap_or(first)
+            first.strip_prefix(BITNAMI_PREFIX).unwrap_or(first)
         )));
     }
     if !others.is_empty() {

@@ -13,7 +13,7 @@ const SELECTOR: &str = "replica.selector.class";
 
 impl BrokerConfig {
     /// Rejects unsupported settings that are unsafe to ignore: Java classes that protect the cluster or select
-    /// replicas.
+    /// replicas, and security settings under a wrong name.
     pub fn check_supported(&self) -> Result<(), ConfigError> {
         let authorizer = self.values.string(AUTHORIZER);
         if !["", STANDARD_AUTHORIZER].contains(&authorizer) {
@@ -43,7 +43,7 @@ impl BrokerConfig {
             ([key, ..], [purpose, ..]) => {
                 Err(self.refused(&format!("{key} is set to {purpose}, but {}", super::effect::REFUSAL), &keys))
             }
-            _ => Ok(()),
+            _ => self.check_protections(),
         }
     }
 

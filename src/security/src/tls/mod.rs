@@ -237,6 +237,15 @@ fn provider(keys: &Keys) -> Result<(Arc<CryptoProvider>, Vec<&'static SupportedP
     if keys.get("ssl.provider").is_some_and(|provider| provider != "SunJSSE") {
         return Err(keys.invalid("ssl.provider", "Ottla cannot load Java's providers"));
     }
+    if keys.get("security.providers").is_some() {
+        return Err(keys.invalid("security.providers", "Ottla cannot load Java's providers"));
+    }
+    if let Some(option) = keys.java.unapplied_tls_limit() {
+        return Err(ConfigError(format!(
+            "Java's option {option} may restrict TLS, but Ottla cannot apply it. Remove it, and use {PROTOCOLS} and \
+             {SUITES}. Put the options of an argument file directly into KAFKA_OPTS"
+        )));
+    }
     let (mut provider, suites, protocols) = (cryptography(), keys.list(SUITES), keys.list(PROTOCOLS));
     if !suites.is_empty() {
         let all = provider.cipher_suites;
