@@ -62,8 +62,8 @@ enum TakeoverError {
     #[error("node {node_id} last ran a Kafka before 4.3: raise spec.kafka.version with Strimzi's image first")]
     OldRelease { node_id: i32 },
     #[error(
-        "Apache Kafka was not stopped cleanly on {}, and Ottla's recovery could truncate a compacted log. Start Kafka \
-         again and give it time to stop, or accept that with the variable {UNCLEAN_VARIABLE}=true",
+        "Apache Kafka was not stopped cleanly on {}, so a compacted log may need a repair from another replica. Start \
+         Kafka again and give it time to stop, or accept that with the variable {UNCLEAN_VARIABLE}=true",
         .dir.display()
     )]
     UncleanShutdown { dir: PathBuf },

@@ -35,6 +35,8 @@ pub(in crate::log) struct Suspicion<'a> {
     listing: Listing,
     pub history: StoredHistory,
     pub gaps: StoredGaps,
+    /// Whether Kafka or an early release wrote the log last, so that its cleaner may have passed the checkpoints.
+    pub is_inherited: bool,
     /// The offsets of segments in [`Listing::wanted`] that exist again. They are checked, but a gap within them is not
     /// a loss.
     returned: Vec<Range<i64>>,
@@ -53,6 +55,7 @@ impl<'a> Suspicion<'a> {
             listing: Listing::default(),
             history: StoredHistory::default(),
             gaps: StoredGaps::default(),
+            is_inherited: false,
             returned: Vec::new(),
             offsets: LostOffsets::default(),
             absent: LostOffsets::default(),
@@ -162,6 +165,8 @@ impl<'a> Suspicion<'a> {
     /// Judges a gap between `segment` and the next one.
     pub fn gap_after(&self, segment: &Segment, next_base: i64) -> GapAfter {
         match self.gaps.after(segment, next_base) {
+            // Kafka may have been killed after a compaction, and before it wrote its checkpoints.
+            _ if self.is_inherited => GapAfter::Unknown,
             // A recovery point shows which segments were unsynced. The metadata log has no manifest and no gaps.
             GapAfter::Unknown if self.context.knows_recovery_point() || !self.context.tracks_losses() => {
                 GapAfter::Unsynced

@@ -100,7 +100,9 @@ impl Log {
         }
         unsynced.into_iter().for_each(|name| log.note_change(Some(name)));
         log.load_topic_id(params.topic_id, loaded.has_partition_metadata)?;
-        if loaded.epochs_changed {
+        // The epoch checkpoint shows that the log is inherited, so it must stay until the manifest has the gaps.
+        let has_inherited_gaps = loader.suspicion.is_inherited && !loader.suspicion.absent.is_empty();
+        if loaded.epochs_changed && !has_inherited_gaps {
             log.write_epochs_unless_disk_full()?;
         }
         // Recovery may have truncated a segment.
@@ -110,6 +112,9 @@ impl Log {
             log.confirm_losses(loader.suspicion)?;
         } else {
             log.segments.iter().for_each(|segment| *segment.checked() = Checked::new(0));
+        }
+        if loaded.epochs_changed && has_inherited_gaps {
+            log.write_epochs_unless_disk_full()?;
         }
         log.restore_deleted_prefix()?;
         log.end_deleted_transactions(is_batch_missing)?;
@@ -431,7 +436,7 @@ impl Loader<'_> {
         Ok(segments)
     }
 
-    fn load_epochs(&self, exists: bool, segments: &[Arc<Segment>]) -> Result<(EpochCache, bool), LogError> {
+    fn load_epochs(&mut self, exists: bool, segments: &[Arc<Segment>]) -> Result<(EpochCache, bool), LogError> {
         // Unflushed segments may have torn headers, so their epochs are left to recovery, which verifies each batch.
         let flushed_end =
             segments.get(self.context.first_unflushed(segments)).map_or(i64::MAX, |first| first.base_offset);
@@ -440,6 +445,11 @@ impl Loader<'_> {
             let bytes = self.context.files.storage.read(&path).map_err(|e| StorageError::new(&path, e))?;
             let text = String::from_utf8_lossy(&bytes);
             let checksum = Checksum::of(&text);
+            // Kafka removes the manifest and writes no checksum. A checkpoint without entries never has one.
+            self.suspicion.is_inherited = checksum == Checksum::Absent
+                && self.suspicion.gaps.listed.is_empty()
+                && self.context.tracks_losses()
+                && EpochCache::parse(&text).is_some_and(|cache| !cache.entries().is_empty());
             let parsed = EpochCache::parse(&text).filter(|cache| match checksum {
                 Checksum::Matches => true,
                 Checksum::Absent => batches_confirm(cache, &segments[..self.context.first_unflushed(segments)]),

@@ -425,8 +425,8 @@ impl SegmentRecovery<'_> {
         // A gap that is larger than any segment's offset range cannot come from a shortened segment.
         let too_far = next_segment - next_offset > i64::from(i32::MAX);
         // Ottla's cleaner leaves gaps only below the checkpointed recovery point. Kafka's cleaner may pass it, so a
-        // sole replica is not truncated. A replicated log must be truncated, or it would count as in sync without these
-        // records.
+        // sole replica is not truncated. A replicated log must be truncated or repaired, or it would count as in sync
+        // without these records.
         let is_uncleaned = self.context.params.is_replicated
             && self.context.knows_recovery_point()
             && !self.context.was_flushed(next_offset);

@@ -225,6 +225,35 @@ fn the_gaps_in_a_log_from_kafka_stay() {
 }
 
 #[test]
+fn a_killed_kafkas_log_is_not_truncated_at_a_gap_that_its_checkpoints_have_not_passed() {
+    let disk = without_gaps();
+    shorten(&disk, 3, 1);
+    disk.remove_file(&path(3, ".index")).unwrap();
+    remove_manifest(&disk);
+    let epochs = Path::new(DIR).join("leader-epoch-checkpoint");
+    disk.write_atomically(&epochs, format!("0\n1\n{EPOCH} 0\n").as_bytes()).unwrap();
+    disk.sync_all(Path::new("/")).unwrap();
+    for (config, is_replicated) in [(compacted(), true), (compacted(), false), (plain(), true), (plain(), false)] {
+        let open = |disk: &SimStorage| {
+            let params =
+                OpenParams { clean_shutdown: false, recovery_point: 3, is_replicated, ..OpenParams::default() };
+            Log::open(Arc::new(disk.clone()), Path::new(DIR), config.clone(), params, now(1))
+        };
+        crash_everywhere(
+            &disk,
+            |disk| drop(open(disk)),
+            |disk, _, case| {
+                let case = format!("compacted: {}, replicated: {is_replicated}, {case}", config.compact);
+                let mut log = open(disk).unwrap();
+                assert_eq!(offsets_of(&mut log), [0, 1, 2, 3, 6, 7, 8, 9, 10, 11], "{case}");
+                // A power failure leaves the same gap, so a replica must ask its leader.
+                assert_eq!(log.lost().overlaps(4..6), is_replicated, "{case}");
+            },
+        );
+    }
+}
+
+#[test]
 fn the_gap_of_an_accepted_loss_stays() {
     let disk = without_gaps();
     let mut log = REPLICA.after_shutdown_at(12).open(&disk);
