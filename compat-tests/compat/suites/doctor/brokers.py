@@ -123,6 +123,31 @@ def a_cluster_without_its_controller_is_not_healthy(_: Case) -> None:
         user.expect(0, [])
 
 
+def each_dedicated_controller_is_missed(_: Case) -> None:
+    with Cluster([OTTLA], [OTTLA] * 3, SMALL) as cluster:
+        user = User(cluster.bootstrap)
+        # The active controller is among them, and its successor has never heard from it.
+        for id in (2, 3, 4):
+            user.expect(0, [])
+            cluster.node(id).kill()
+            finding = user.expect(3, ["controller-down"]).finding("controller-down")
+            assert f"Controller {id} " in finding["evidence"], finding
+            cluster.start(cluster.node(id))
+
+
+def the_advised_command_replicates_the_committed_offsets(case: Case) -> None:
+    with Cluster([OTTLA, OTTLA], [], SMALL | {"offsets.topic.replication.factor": "1"}) as cluster:
+        user = User(cluster.bootstrap)
+        user.fill("orders", "billing", 10)
+        user.tool("kafka-topics --delete --topic orders")
+        finding = user.expect(0, ["internal-topic-replicas"]).finding("internal-topic-replicas")
+        plan = case.directory() / "replicas.json"
+        plan.write_text(finding["advice"].rpartition("replicas.json: ")[2])
+        follow({"advice": finding["advice"].replace("replicas.json", shlex.quote(str(plan)), 1)})
+        user.expect(0, [])
+        assert "ReplicationFactor: 2" in user.tool("kafka-topics --describe --topic __consumer_offsets")
+
+
 def connections_outlast_an_interval_above_the_idle_timeout(_: Case) -> None:
     with single(OTTLA, {"connections.max.idle.ms": "5000"}) as cluster:
         user = User(cluster.bootstrap)

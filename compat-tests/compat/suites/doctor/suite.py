@@ -17,6 +17,8 @@ CASES: dict[str, Callable[[Case], None]] = {
     "hanging": groups.a_hanging_transaction_is_ended_by_the_advised_command,
     "coordinator": groups.a_coordinator_that_cannot_be_loaded_is_reported_and_no_abort_is_advised,
     "controller": brokers.a_cluster_without_its_controller_is_not_healthy,
+    "voters": brokers.each_dedicated_controller_is_missed,
+    "internal-topics": brokers.the_advised_command_replicates_the_committed_offsets,
     "offline-disk": disks.an_offline_log_directory_is_reported_once_with_its_partitions,
     "offline-replica": disks.a_log_that_cannot_be_opened_is_a_problem_and_not_a_gap,
     "idle": brokers.connections_outlast_an_interval_above_the_idle_timeout,

@@ -19,6 +19,7 @@ pub struct Snapshot {
     pub fenced: BTreeSet<i32>,
     /// The bootstrap address, if the broker there reaches no active controller.
     pub without_controller: Option<String>,
+    pub quorum: Quorum,
     pub topics: BTreeMap<String, Topic>,
     /// For each running reassignment, the replicas that it adds.
     pub reassignments: Option<BTreeMap<TopicPartition, Vec<i32>>>,
@@ -48,6 +49,14 @@ impl Snapshot {
     pub fn has_no_authorizer(&self) -> bool {
         self.broker_settings().next().is_some() && self.broker_settings().all(|it| it.has_no_authorizer)
     }
+}
+
+/// The controllers that vote. It is empty if the active controller could not be asked.
+#[derive(Clone, Debug, Default)]
+pub struct Quorum {
+    pub voter_count: usize,
+    /// The voters that do not follow the active controller.
+    pub silent: BTreeSet<i32>,
 }
 
 /// Whether the user appears to see everything. Listings silently omit what the user may not describe, so a field is

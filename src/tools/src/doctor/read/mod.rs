@@ -81,12 +81,13 @@ impl<'a> Reader<'a> {
             topics::layout(&mut bootstrap_link, config, timeout, gaps).await.map_err(NoCluster::NoMetadata)?;
         let search = brokers::Search { config, timeout, gaps, cluster_id: snapshot.cluster_id.as_deref() };
         let bootstrap_node = bootstrap_link.node().clone();
-        let controller = controller::unreached_from(&bootstrap_node, config, timeout, gaps);
-        let (found, without_controller, ()) = tokio::join!(search.find(&nodes, &bootstrap), controller, async {
+        let controller = controller::quorum_from(&bootstrap_node, config, timeout, gaps);
+        let (found, quorum, ()) = tokio::join!(search.find(&nodes, &bootstrap), controller, async {
             snapshot.fenced = brokers::fenced(&mut bootstrap_link, gaps).await;
             topics::read_settings(&mut bootstrap_link, &mut snapshot.topics, gaps).await;
         });
-        snapshot.without_controller = without_controller;
+        snapshot.without_controller = quorum.is_none().then(|| address_of(&bootstrap_node));
+        snapshot.quorum = quorum.unwrap_or_default();
         let mut reader = Reader { peers: Vec::new(), gaps };
         for (node, (broker, link)) in nodes.iter().zip(found) {
             snapshot.brokers.insert(node.id, broker);

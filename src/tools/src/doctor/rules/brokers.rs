@@ -16,6 +16,13 @@ pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
             in_sync.extend(partition.isr.iter().copied());
         }
     }
+    // A combined node is reported once, as a broker.
+    let is_reported = |id: &i32| match snapshot.brokers.get(id) {
+        Some(broker) => broker.fault.is_some(),
+        None => replica_counts.get(id).is_some_and(|count| *count > 0),
+    };
+    let silent = snapshot.quorum.silent.iter().filter(|id| !is_reported(id));
+    findings.extend(silent.map(|id| controller_down(snapshot, *id)));
     for (id, replica_count) in replica_counts.into_iter().filter(|(id, _)| !snapshot.brokers.contains_key(id)) {
         // A fenced broker leaves every ISR that has a leader, so one that is still there is running.
         let is_running = in_sync.contains(&id) && !snapshot.fenced.contains(&id);
@@ -34,6 +41,24 @@ fn no_controller(address: &str) -> Finding {
              no topic is created. The brokers, leaders and ISRs in this report may be out of date."
         ),
         advice: "Check that a majority of the controllers is running, and that this broker can reach them.".to_owned(),
+    }
+}
+
+fn controller_down(Snapshot { quorum, tool_options, .. }: &Snapshot, id: i32) -> Finding {
+    let (count, majority) = (quorum.voter_count, quorum.voter_count / 2 + 1);
+    Finding {
+        severity: Severity::Problem,
+        kind: Kind::ControllerDown,
+        subject: Subject::default(),
+        evidence: format!(
+            "Controller {id} does not follow the active controller. That leaves {} of {count} voters, and the cluster \
+             needs {majority} to elect leaders and to change metadata.",
+            count.saturating_sub(quorum.silent.len())
+        ),
+        advice: format!(
+            "Start controller {id}, or look in its log why it cannot reach the others. `ottla kafka-metadata-quorum \
+             {tool_options} describe --replication` shows when it was last seen."
+        ),
     }
 }
 

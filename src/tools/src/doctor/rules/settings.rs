@@ -4,6 +4,8 @@ use crate::doctor::finding::{Finding, Kind, Severity, Subject};
 use crate::doctor::snapshot::{BrokerSettings, OFFSETS_TOPIC, Snapshot, TRANSACTIONS_TOPIC, Topic};
 use crate::doctor::text::option;
 use crate::words::counted;
+use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC};
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// The lowest replication factor that survives one failure without losing records or rejecting writes.
@@ -31,19 +33,29 @@ fn replication(snapshot: &Snapshot, name: &str, topic: &Topic) -> Vec<Finding> {
     };
     let broker_count = snapshot.brokers.len();
     let possible = broker_count.min(SAFE_FACTOR);
-    let raise = || format!("Raise the replication factor to {possible} with kafka-reassign-partitions.");
-    if topic.is_internal && factor < possible {
+    let is_internal = topic.is_internal || [SCHEMAS_TOPIC, REMOTE_LOG_METADATA_TOPIC].contains(&name);
+    if is_internal && factor < possible {
         let evidence = format!(
             "The internal topic {name} has replication factor {factor} on a cluster of {broker_count} brokers. \
-             The groups or transactions that it stores are only as safe as that."
+             What it stores for the entire cluster is only as safe as that."
         );
-        warn(Kind::InternalTopicReplicas, evidence, raise());
+        let advice = format!(
+            "Raise the replication factor to {possible} with `ottla kafka-reassign-partitions {} --execute \
+             --reassignment-json-file replicas.json`, after you have saved this as replicas.json: {}",
+            snapshot.tool_options,
+            reassignment(snapshot, name, topic, possible)
+        );
+        warn(Kind::InternalTopicReplicas, evidence, advice);
     } else if factor == 1 && possible > 1 {
         let evidence = format!(
             "Topic {name} has replication factor 1. It is offline while its broker is down, and lost with that \
              broker's disk."
         );
-        warn(Kind::SingleReplica, evidence, raise() + " For new topics, set default.replication.factor.");
+        let advice = format!(
+            "Raise the replication factor to {possible} with kafka-reassign-partitions. For new topics, set \
+             default.replication.factor."
+        );
+        warn(Kind::SingleReplica, evidence, advice);
     }
     match topic.min_isr {
         Some(min) if min >= factor && min > 1 => {
@@ -88,6 +100,17 @@ fn replication(snapshot: &Snapshot, name: &str, topic: &Topic) -> Vec<Finding> {
         warn(Kind::UncleanElection, evidence, advice);
     }
     findings
+}
+
+/// Returns a reassignment that keeps every replica, and adds running brokers in turn until there are `factor`.
+fn reassignment(snapshot: &Snapshot, name: &str, topic: &Topic, factor: usize) -> Value {
+    let mut brokers = snapshot.brokers.keys().copied().cycle();
+    let partitions = topic.partitions.iter().filter(|it| it.replicas.len() < factor).map(|partition| {
+        let added = brokers.by_ref().filter(|id| !partition.replicas.contains(id));
+        let replicas = Vec::from_iter(partition.replicas.iter().copied().chain(added).take(factor));
+        json!({"topic": name, "partition": partition.index, "replicas": replicas})
+    });
+    json!({"version": 1, "partitions": Vec::from_iter(partitions)})
 }
 
 /// Reports the internal topics that cannot be created because there are too few brokers. An internal topic is created

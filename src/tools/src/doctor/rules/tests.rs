@@ -273,6 +273,16 @@ fn brokers_that_are_not_listed() {
             |it| it.without_controller = Some("b:1".into()),
             &["problem no-controller: The broker at b:1"],
         ),
+        (
+            "a dedicated controller",
+            |it| it.quorum = Quorum { voter_count: 3, silent: [9].into() },
+            &["problem controller-down: leaves 2 of 3 voters, and the cluster needs 2"],
+        ),
+        (
+            "a combined node",
+            |it| it.fence(3).place(&[1, 2, 3], &[1, 2], 2).quorum = Quorum { voter_count: 3, silent: [3].into() },
+            &["problem broker-down", "problem under-replicated"],
+        ),
         ("without replicas", |it| _ = it.fence(4), &["warning broker-down: unregister"]),
         (
             "with hidden topics",
@@ -327,7 +337,16 @@ fn unsafe_settings() {
         (
             "an internal topic",
             |it| it.place(&[1, 2], &[1, 2], 1).topic().is_internal = true,
-            &["warning internal-topic-replicas"],
+            &[r#"warning internal-topic-replicas: "replicas":[1,2,3]"#],
+        ),
+        (
+            "the schemas",
+            |it| {
+                let only =
+                    Partition { index: 0, leader: Leader::Broker(2), replicas: vec![2], isr: vec![2], offline: vec![] };
+                it.topics.insert("_schemas".into(), Topic { partitions: vec![only], ..Topic::default() });
+            },
+            &[r#"warning internal-topic-replicas: "replicas":[2,1,3]"#],
         ),
         (
             "min ISR 3 with three replicas",
