@@ -71,8 +71,8 @@ def its_variables_paths_and_volume_work() -> None:
     )
     second = start("/entrypoint.sh", "sh", "-ec", edits, env=OPEN, options=volume)
     assert "kept" in second.shell(f"{TOPICS} --list").split() and "broker.rack=edited" in second.log()
-    old = start(env=["KAFKA_CFG_ZOOKEEPER_CONNECT=localhost:2181", "KAFKA_BROKER_ID=7", "ALLOW_PLAINTEXT_LISTENER=yes"])
-    old.wait_for_line("[KafkaServer id=7] started")
+    old = start(env=["KAFKA_CFG_ZOOKEEPER_CONNECT=localhost:2181", "KAFKA_BROKER_ID=1", "ALLOW_PLAINTEXT_LISTENER=yes"])
+    old.wait_for_line("[KafkaServer id=1] started")
 
 
 def users_and_certificates_guard_the_node() -> None:
@@ -140,7 +140,7 @@ def a_leftover_is_a_warning_and_a_guard_is_never_passed_over() -> None:
     expect_refusal(create(env=OPEN, options=own_file), "Set listeners and security in one place")
 
 
-def spare_variables_are_a_warning_where_clients_log_in() -> None:
+def spare_variables_prevent_startup_even_where_clients_log_in() -> None:
     spare = [
         "KAFKA_CFG_LISTENERS=CLIENT://:9092,INTERNAL://:9094,CONTROLLER://:9093,",
         "KAFKA_CFG_ADVERTISED_LISTENERS=CLIENT://localhost:9092,INTERNAL://localhost:9094",
@@ -149,9 +149,8 @@ def spare_variables_are_a_warning_where_clients_log_in() -> None:
         "KAFKA_INTER_BROKER_PASSWORD=two",
     ]
     absent_file = "KAFKA_OPTS=-Djava.security.auth.login.config=/opt/bitnami/kafka/config/kafka_jaas.conf"
-    for env in (spare, [*spare, absent_file]):
+    for env in (spare[:3], [*spare[:3], absent_file]):
         node = start(env=[*SASL, *env])
-        assert "These listeners let everybody in: CONTROLLER INTERNAL." in node.log()
         for user, password, is_let_in in (("shop", "one", True), ("shop", "two", False), ("node", "two", False)):
             assert with_login(node, f"{TOPICS} --list", "PLAIN", user, password) == is_let_in, (user, password)
     only_nodes = [
@@ -161,6 +160,7 @@ def spare_variables_are_a_warning_where_clients_log_in() -> None:
     controller = ["KAFKA_CFG_PROCESS_ROLES=controller", "KAFKA_CFG_LISTENERS=CONTROLLER://:9093"]
     for env in (
         [*OPEN, *spare[-2:]],
+        [*SASL, *spare],
         [*SASL, *spare[:3], *only_nodes],
         [*controller, "KAFKA_CONTROLLER_USER=node", "KAFKA_CONTROLLER_PASSWORD=two"],
     ):
@@ -196,7 +196,7 @@ def a_single_node_needs_no_user_for_nodes() -> None:
 
 
 CASES = [
-    spare_variables_are_a_warning_where_clients_log_in,
+    spare_variables_prevent_startup_even_where_clients_log_in,
     a_single_node_needs_no_user_for_nodes,
     its_variables_paths_and_volume_work,
     users_and_certificates_guard_the_node,

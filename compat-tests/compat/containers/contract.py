@@ -171,20 +171,23 @@ def the_data_are_in_the_volume_unless_something_is_mounted_at_the_usual_place() 
     for command, env, options, usual in (([], KRAFT, [], "kafka-logs"), ([], [], [], "kraft-combined-logs"), ([], [], file, "kafka-logs"),
                                          (["ottla"], [], [], "ottla-logs")):
         assert start(*command, env=env, options=[*options, "--tmpfs=/tmp"]).shell(found) == "/var/lib/kafka/data/meta.properties", usual
-        kept = start(*command, env=env, options=[*options, f"--tmpfs=/tmp/{usual}:mode=1777"])
+        directory = Path(tempfile.mkdtemp(dir=Path.cwd()))
+        directory.chmod(0o777)
+        kept = start(*command, env=env, options=[*options, f"--volume={directory}:/tmp/{usual}"])
         assert kept.shell(found) == f"/tmp/{usual}/meta.properties"
-    for command, usual in (([], "kraft-combined-logs"), (["ottla"], "ottla-logs")):
-        assert start(*command, options=["--volume=/tmp"]).shell(found) == f"/tmp/{usual}/meta.properties"
+    for command in ([], ["ottla"]):
+        assert start(*command, options=["--volume=/tmp"]).shell(found) == "/var/lib/kafka/data/meta.properties"
 
 
 @case
-def a_node_does_not_leave_the_data_of_its_volume_without_a_word() -> None:
+def a_node_does_not_leave_the_data_of_its_volume() -> None:
     volume, elsewhere = ["-v", "left:/var/lib/kafka/data"], "/var/log/kafka"
     first = start(env=KRAFT, options=volume)
     first.shell(f"{TOPICS} --create --topic kept")
     first.stop()
-    log = start(env=[*KRAFT, f"KAFKA_LOG_DIRS={elsewhere}"], options=volume).log()
-    assert f"this node starts without data in {elsewhere}" in log and f"{elsewhere} is in no volume" in log
+    moved = [*KRAFT, f"KAFKA_LOG_DIRS={elsewhere}"]
+    expect_refusal(create(env=moved, options=volume), f"this node would start without data in {elsewhere}")
+    assert f"{elsewhere} is in no volume" in start(env=moved).log()
     assert start(env=[*KRAFT, f"KAFKA_LOG_DIR={elsewhere}"], options=volume).shell(f"{TOPICS} --list") == "kept"
 
 

@@ -58,8 +58,7 @@ def other_files_keep_kafkas_three_replicas() -> None:
 def files_that_expect_guards_get_no_open_listeners() -> None:
     for guard in ("KAFKA_CLIENT_USERS=shop", "KAFKA_SASL_ENABLED_MECHANISMS=PLAIN"):
         container = create("sleep", "1000", env=[ROLES, guard])
-        container.shell(CONFIGURE)
-        assert "listeners" not in properties(container), guard
+        assert guard.partition("=")[0] in container.shell(f"! {CONFIGURE} 2>&1"), guard
 
 
 def a_missing_variable_does_not_move_the_data() -> None:
@@ -123,21 +122,21 @@ def several_brokers_do_not_silently_become_several_clusters() -> None:
         "BROKER_ID_COMMAND=true",
         "KAFKA_ADVERTISED_HOST_NAME=kafka-2",
         "KAFKA_ADVERTISED_HOST_NAME=kafka_b",
-        "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092",
+        "KAFKA_BROKER_ID=2 KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1",
         "KAFKA_DEFAULT_REPLICATION_FACTOR=3",
         f"{CONNECT},localhost:2182",
     ):
         assert "seems to have several brokers" in shell(f"! {sign} {CONFIGURE} 2>&1"), sign
-    for alone in ("KAFKA_ADVERTISED_HOST_NAME=kafka1", "KAFKA_BROKER_ID=2 KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1"):
-        assert "WARNING: KAFKA_ZOOKEEPER_CONNECT is set" in shell(f"{alone} {CONFIGURE} 2>&1"), alone
+    assert "must be 1, not 3" in shell(f"! KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092 {CONFIGURE} 2>&1")
+    for alone in ("KAFKA_ADVERTISED_HOST_NAME=kafka1", "KAFKA_BROKER_ID=2 OTTLA_SINGLE_BROKER=true"):
+        assert "ZooKeeper is not used" in shell(f"{alone} {CONFIGURE} 2>&1"), alone
 
 
 def unread_security_settings_prevent_startup() -> None:
-    shell = create("sleep", "1000", env=[CONNECT]).shell
-    for source in ("CUSTOM_INIT_SCRIPT=true", "KAFKA_ADVERTISED_PROTOCOL_NAME=SSL", "KAFKA_CLIENT_USERS=shop"):
-        assert "without its authentication" in shell(f"! {source} {CONFIGURE} 2>&1"), source
-        output = shell(f"{source} KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1 {CONFIGURE} 2>&1")
-        assert "If it configures authentication" in output, source
+    directory = mounted("/opt/kafka/config", {"server.properties": "num.partitions=2"})[1].partition(":")[0]
+    own_file = ["-v", f"{directory}/server.properties:/opt/kafka/config/server.properties"]
+    expect_refusal(create(env=ZOOKEEPER, options=own_file), "would be overwritten")
+    shell = create("sleep", "1000", env=ZOOKEEPER).shell
     for directory in ("/opt/kafka/config", "/opt/bitnami/kafka/config"):
         file, line = f"{directory}/server.properties", "listeners=SSL://:9092"
         assert "server.properties is not read" in shell(f"echo {line} >{file}; ! {CONFIGURE} 2>&1"), file
@@ -158,8 +157,7 @@ def wurstmeisters_volume_outlives_the_container() -> None:
     assert first.stop() == 0
     usage.read_again("localhost:9092", start(env=[*ZOOKEEPER, "KAFKA_BROKER_ID=-1"], options=volume), topic, value)
     read_only = create("sleep", "1000", env=[CONNECT], options=mounted("/kafka", {}))
-    assert "cannot write to /kafka" in read_only.shell(f"{CONFIGURE} 2>&1")
-    assert properties(read_only)["log.dirs"] == "/var/lib/kafka/data"
+    assert "cannot write to /kafka" in read_only.shell(f"! {CONFIGURE} 2>&1")
 
 
 def removed_security_names_are_translated() -> None:

@@ -43,7 +43,7 @@ def measure(options: list[str]) -> list[float]:
         Path(data).chmod(0o777)
         asked = time.time()
         times = engine.podman("run", "--rm", "--no-healthcheck", "-p", "9092:9092", "-v", f"{data}:/tmp/kraft-combined-logs", *options,
-                              engine.IMAGE, "bash", "-c", script)
+                              "--env=KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0", engine.IMAGE, "bash", "-c", script)
     began, served, read = map(float, times.split())
     return [began - asked, served - began, read - began]
 

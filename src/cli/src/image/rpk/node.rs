@@ -8,6 +8,7 @@ use super::command_line::CommandLine;
 use super::error::Error;
 use super::security;
 use super::settings::Settings;
+use ottla_base::config::layers::environment_key;
 
 const CONTROLLER: &str = ottla_broker::node::redpanda::CONTROLLER_LISTENER;
 const FLAGS: &str = "--kafka-addr --advertise-kafka-addr --schema-registry-addr --rpc-addr --advertise-rpc-addr \
@@ -110,7 +111,9 @@ impl Node {
         let is_own = |seed: &Address| {
             seed.port == advertised_rpc.port && (seed.host == advertised_rpc.host || is_local(&seed.host))
         };
-        let first_seed = inputs.addresses(&SEEDS)?.into_iter().next();
+        let seeds = inputs.addresses(&SEEDS)?;
+        node.replicate_internal_topics(1 + seeds.iter().filter(|seed| !is_own(seed)).count(), inputs.environment);
+        let first_seed = seeds.into_iter().next();
         let id = inputs.node_id()?;
         if let Some(controller) = first_seed.filter(|seed| !is_own(seed)) {
             node.warnings.push(format!(
@@ -147,11 +150,9 @@ impl Node {
             let entry = advertised.iter_mut().find(|it| is_single || it.name == address.name).ok_or_else(unknown)?;
             *entry = Address { name: entry.name.clone(), ..address.connectable() };
         }
-        for Address { name, .. } in listeners.iter().chain(given).filter(|it| security::names_secure_protocol(&it.name))
-        {
-            self.warnings.push(format!(
-                "The listener {name} has neither TLS nor authentication. As in Redpanda, its name selects no protocol."
-            ));
+        // In Redpanda a name selects no protocol, but whoever has chosen this one expects it to.
+        if let Some(secure) = listeners.iter().chain(given).find(|it| security::names_secure_protocol(&it.name)) {
+            return Err(Error::Security(format!("The listener name {}", secure.name)));
         }
         // Other nodes can reach the RPC host, so they can also reach a listener that advertises it.
         let inter_broker = advertised.iter().find(|it| it.host == rpc_host && rpc_host != "localhost");
@@ -163,6 +164,24 @@ impl Node {
         self.set("inter.broker.listener.name", &inter_broker.unwrap_or(&advertised[0]).name);
         self.set("advertised.listeners", listener_list(&advertised));
         Ok(())
+    }
+
+    /// Gives the internal topics a replica on each node that this one knows of, up to Kafka's default of three.
+    fn replicate_internal_topics(&mut self, known_nodes: usize, environment: &[(String, String)]) {
+        let replicas = known_nodes.min(3);
+        let min_isr = if replicas == 3 { 2 } else { 1 };
+        for (property, value) in [
+            ("offsets.topic.replication.factor", replicas),
+            ("transaction.state.log.replication.factor", replicas),
+            ("transaction.state.log.min.isr", min_isr),
+            ("share.coordinator.state.topic.replication.factor", replicas),
+            ("share.coordinator.state.topic.min.isr", min_isr),
+        ] {
+            // An override would take precedence over the user's variable.
+            if !environment.iter().any(|(name, _)| environment_key(name).is_some_and(|key| key == property)) {
+                self.set(property, value);
+            }
+        }
     }
 
     fn translate_settings(&mut self, mut settings: Settings) {
@@ -186,9 +205,12 @@ impl Inputs<'_> {
     fn check(&self) -> Result<(), Error> {
         self.line.allow_only(&[FLAGS, IGNORED_FLAGS])?;
         for (name, value) in self.environment {
-            // The plaintext listeners would override such a variable.
+            // The plaintext listeners would override such a variable, or leave it without effect.
             let sets_listeners = name.ends_with("_LISTENERS") || name.ends_with("_PROTOCOL_MAP");
-            if name.starts_with("KAFKA_") && sets_listeners && security::names_secure_protocol(value) {
+            let is_secure = (sets_listeners && security::names_secure_protocol(value))
+                || (!value.is_empty() && (name.contains("_SASL_") || name.contains("_SSL_")))
+                || value.contains("java.security.auth.login.config=");
+            if name.starts_with("KAFKA_") && is_secure {
                 return Err(Error::Security(name.clone()));
             }
         }

@@ -65,6 +65,22 @@ fn only_the_first_seed_is_a_controller() {
 }
 
 #[test]
+fn internal_topics_are_replicated_to_the_known_nodes() {
+    for (seeds, host, replicas, min_isr) in [
+        ("bus-1", "bus-1", 1, 1),
+        ("bus-1", "bus-2", 2, 1),
+        ("bus-1,bus-2,bus-3", "bus-1", 3, 2),
+        ("bus-1,bus-2,bus-3", "bus-4", 3, 2),
+    ] {
+        let node = translate(&format!("--seeds {seeds} --advertise-rpc-addr {host}"), "", "").unwrap();
+        let expected = format!("offsets.topic.replication.factor={replicas} transaction.state.log.min.isr={min_isr}");
+        assert_properties(&node, &expected);
+    }
+    let node = translate("", "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3", "").unwrap();
+    assert!(!node.overrides.iter().any(|it| it.starts_with("offsets.topic.replication.factor=")));
+}
+
+#[test]
 fn settings_are_translated_or_reported() {
     let flags = "--set redpanda.default_topic_partitions=4 --set redpanda.enable_sasl=false";
     let node = translate(flags, "", "auto_create_topics_enabled: false\ncloud_storage_disable_tls: true").unwrap();
@@ -90,6 +106,9 @@ fn authentication_and_tls_are_rejected_from_every_source() {
         ("-X pass=secret", "", ""),
         ("", "RP_BOOTSTRAP_USER=admin:secret", ""),
         ("", "KAFKA_LISTENERS=SASL_SSL://:9092", ""),
+        ("", "KAFKA_SSL_CLIENT_AUTH=required", ""),
+        ("", "KAFKA_OPTS=-Djava.security.auth.login.config=/secret", ""),
+        ("--kafka-addr sasl_ssl://0.0.0.0:9092", "", ""),
         ("", "", "kafka_enable_authorization: true"),
         ("", "", "redpanda:\n  admin_api_tls:\n    - enabled: true"),
     ] {

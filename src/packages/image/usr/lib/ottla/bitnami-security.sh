@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2004,SC2154
-# Bitnami's variables for users, passwords and TLS become Kafka's keys. A variable that no listener uses stops the
-# start, unless clients have to log in all the same. Unlike Bitnami's image, this one has no default passwords.
+# Bitnami's variables for users, passwords and TLS become Kafka's keys. A variable that no listener uses
+# prevents startup. Unlike Bitnami's image, this one has no default passwords.
 #
 # The arrays are the callers': `given` and `unused` by the names of variables, `settings`, and `format_options`.
 . /usr/lib/ottla/common.sh
@@ -35,7 +35,7 @@ add_security() {
     local pair listener protocol has_tls='' map=${settings[listener.security.protocol.map]:-$PROTOCOLS}
     local listeners=,${settings[listeners]:-PLAINTEXT://:9092} controllers=,${settings[controller.listener.names]:-CONTROLLER},
     local between=${settings[inter.broker.listener.name]:-${settings[security.inter.broker.protocol]:-PLAINTEXT}}
-    local -a pairs used=()
+    local -a pairs
     local -A scram_users=()
     unset 'settings[client.listener.name]' 'settings[client.listener]' 'settings[client.sasl.mechanism]'
     map=${map^^} listeners=${listeners^^} controllers=${controllers^^}
@@ -46,16 +46,15 @@ add_security() {
         listener=${pair%:*} protocol=${pair#*:}
         # A broker logs in at the controllers' listener without having it.
         [[ ${listeners//[[:space:]]/} == *,"$listener":* || $controllers == *,"$listener",* ]] || continue
-        if [[ $protocol == PLAINTEXT && $controllers != *,"$listener",* ]] && ! is_yes "${ALLOW_PLAINTEXT_LISTENER:-yes}"; then
-            refuse "The listener $listener is PLAINTEXT, and ALLOW_PLAINTEXT_LISTENER is $ALLOW_PLAINTEXT_LISTENER."
+        if [[ $protocol == PLAINTEXT && $controllers != *,"$listener",* ]] && ! is_yes "$allows_plaintext"; then
+            refuse "The listener $listener is PLAINTEXT, and ALLOW_PLAINTEXT_LISTENER is $allows_plaintext."
         fi
         if [[ $protocol == *SSL ]]; then
             has_tls=1
             use "KAFKA_TLS_${listener}_CLIENT_AUTH"
-            if [[ -n $REPLY ]]; then settings[listener.name.${listener,,}.ssl.client.auth]=$REPLY; fi
+            set_client_auth "listener.name.${listener,,}.ssl.client.auth" "$REPLY"
         fi
         if [[ $protocol == SASL_* ]]; then add_logins "$listener"; fi
-        used+=("$pair")
     done
     if [[ -n $has_tls ]]; then add_tls; fi
     if [[ ${settings[process.roles]-} == controller && -z $text && $map == *SASL_* ]]; then add_users_of_brokers; fi
@@ -65,36 +64,21 @@ add_security() {
     for pair in "${!scram_users[@]}"; do
         format_options+=("--add-scram=${pair%% *}=[name=${pair#* },password=\"${scram_users[$pair]}\"]")
     done
-    if ((${#unused[@]})); then report_unused "${used[@]}"; fi
+    reject_unused
 }
 
-# report_unused LISTENER:PROTOCOL…: stops a node that authenticates no client, because the user may believe that it is
-# secured.
-report_unused() {
-    local pair listener client_auth name is_guarded='' open='' has_open_clients=''
-    for pair; do
-        listener=${pair%:*}
-        client_auth=${settings[listener.name.${listener,,}.ssl.client.auth]:-${settings[ssl.client.auth]-}}
-        if [[ $pair != *:SASL_* && ($pair != *:SSL || $client_auth != required) ]]; then
-            open+=" $listener"
-            if [[ $controllers != *,"$listener",* && $listener != "${between^^}" ]]; then has_open_clients=1; fi
-        elif [[ $controllers != *,"$listener",* ]]; then
-            is_guarded=1
-        fi
-    done
-    # A controller has no listener for clients, and often shares its variables with the brokers.
+# The user expects these variables to secure the node.
+reject_unused() {
+    local name
+    # A controller has no listener for clients, and often shares its variables with the brokers, which use them.
     if [[ ${settings[process.roles]-} == controller && -z $text && $map == *SASL_* && $map != "$PROTOCOLS" ]]; then
-        is_guarded=1
+        for name in "${!unused[@]}"; do
+            if [[ $name != *_CONTROLLER_* ]]; then unset "unused[$name]"; fi
+        done
     fi
-    # If a client listener has no authentication, only the nodes' own users may be unused. Other users may be meant for
-    # that listener.
-    for name in "${!unused[@]}"; do
-        if [[ -n $has_open_clients && ! $name =~ ^KAFKA_(INTER_BROKER|CONTROLLER)_ ]]; then is_guarded=''; fi
-    done
-    [[ -n $is_guarded ]] || refuse "These variables are set, but no listener would use them: ${unused[*]}." \
+    ((${#unused[@]} == 0)) || refuse "These variables are set, but no listener would use them: ${unused[*]}." \
         "Choose SASL or SSL in KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, or remove them." \
         "Your own JAAS options, stores or server.properties take their place."
-    warn "No listener uses these variables: ${unused[*]}.${open:+ These listeners let everybody in:$open.}"
 }
 
 # add_logins LISTENER
@@ -115,10 +99,12 @@ add_logins() {
     key=listener.name.${1,,}.plain.sasl.jaas.config
     if [[ ,${mechanisms// /}, == *,PLAIN,* && -z ${settings[$key]-} ]]; then has_plain=1; fi
     if has_jaas_file; then
-        # As in Bitnami's image, the variables win. Files name the JAAS file that it wrote, and do not supply one.
+        # Many files name the JAAS file that Bitnami's image wrote from the variables, and do not supply one.
         if [[ $own == KAFKA_CONTROLLER ]]; then key=KAFKA_CONTROLLER_USER; else key=KAFKA_CLIENT_USERS; fi
         [[ -n ${given[$key]-} ]] || return 0
-        warn "$key is set, so the listener $1 does not take its users for PLAIN from the JAAS file."
+        if [[ $key == KAFKA_CLIENT_USERS ]] && find_server_jaas_file; then
+            refuse "Both $key and $REPLY define users, and the listener $1 would ignore the file. Remove one of them."
+        fi
     fi
     for mechanism in ${mechanisms//,/ }; do
         [[ $mechanism == PLAIN || $mechanism == SCRAM-* ]] || continue
@@ -234,7 +220,7 @@ has_jaas_file() {
 # A mounted JAAS file is used even if no option names it.
 name_jaas_file() {
     local file
-    for file in {"${KAFKA_MOUNTED_CONF_DIR:-/bitnami/kafka/config}",/opt/bitnami/kafka/config}/kafka_jaas.conf; do
+    for file in {"${KAFKA_MOUNTED_CONF_DIR:-$BITNAMI_MOUNTED_DIR}",/opt/bitnami/kafka/config}/kafka_jaas.conf; do
         if [[ -f $file ]] && ! has_jaas_file; then export KAFKA_OPTS="-Djava.security.auth.login.config=$file ${KAFKA_OPTS-}"; fi
     done
 }
@@ -242,13 +228,16 @@ name_jaas_file() {
 add_tls() {
     local certs=$BITNAMI_CONFIG/certs type trusted password
     use KAFKA_TLS_CLIENT_AUTH
-    settings[ssl.client.auth]=${REPLY:-${settings[ssl.client.auth]:-required}}
+    set_client_auth ssl.client.auth "$REPLY"
+    : "${settings[ssl.client.auth]:=required}"
     # Key stores and trust stores that are configured with Kafka's own settings also take precedence.
     if [[ -n ${settings[ssl.keystore.location]-}${settings[ssl.keystore.key]-} && ! -e $certs/kafka.keystore.jks &&
         ! -e $certs/kafka.keystore.key ]]; then return; fi
     use KAFKA_TLS_TYPE && type=${REPLY:-JKS} && type=${type^^}
     use KAFKA_TLS_TRUSTSTORE_FILE && trusted=${REPLY:-$certs/kafka.truststore.${type,,}}
     use KAFKA_CERTIFICATE_PASSWORD && escape "$REPLY" && password=$REPLY
+    cmp -s "${settings[ssl.truststore.location]:-$trusted}" "$trusted" || [[ ! -r $trusted ]] ||
+        refuse "A variable sets ssl.truststore.location, but $trusted would be used. Name the trust store in KAFKA_TLS_TRUSTSTORE_FILE."
     settings+=([ssl.keystore.type]="$type" [ssl.truststore.type]="$type" [ssl.truststore.location]="$trusted")
     if [[ -n $password ]]; then settings[ssl.key.password]=$password; fi
     case $type in
@@ -265,6 +254,12 @@ add_tls() {
             ;;
         *) refuse "KAFKA_TLS_TYPE is $type, but must be JKS or PEM." ;;
     esac
+}
+
+# set_client_auth KEY VALUE
+set_client_auth() {
+    [[ -n $2 ]] || return 0
+    [[ ${settings[$1]:=$2} == "$2" ]] || refuse "A variable sets $1 to ${settings[$1]}, and one of KAFKA_TLS_* to $2. Remove one of them."
 }
 
 expect_certificates() {

@@ -5,35 +5,29 @@
 . /usr/lib/ottla/bitnami-security.sh
 
 BITNAMI_CONFIG=/opt/bitnami/kafka/config
-# Users also mount their own server.properties there. This line marks the generated file.
-MARK="# Written by setup.sh, anew at each start."
 # setup.sh leaves the path of the properties file here, for run.sh.
 SETUP_FILE=/dev/shm/ottla.bitnami
 
 # Writes the configuration, formats what is not formatted, and runs the user's scripts.
 set_up() {
-    local mounted_dir=${KAFKA_MOUNTED_CONF_DIR:-/bitnami/kafka/config} written=$BITNAMI_CONFIG/server.properties path
-    local own_file=$mounted_dir/server.properties
+    local mounted_dir=${KAFKA_MOUNTED_CONF_DIR:-$BITNAMI_MOUNTED_DIR} written=$BITNAMI_CONFIG/server.properties path
+    local own_file=$mounted_dir/server.properties allows_plaintext=${ALLOW_PLAINTEXT_LISTENER:-yes}
     local -a format_options=()
     local -A given=() unused=()
     for path in "$mounted_dir"/*; do
         if [[ -e $path && $path != "$own_file" ]]; then cp -fLr "$path" "$BITNAMI_CONFIG"; fi
     done
-    # A mounted file may be an edited copy of ours, with the mark still in it.
-    if [[ -e $written && ($(<"$written") != *"$MARK"* || $(</proc/self/mountinfo) == *" $written "*) ]]; then own_file=$written; fi
-    if [[ $own_file == "$written" || ! -w $BITNAMI_CONFIG ]]; then written=/opt/kafka/config/server.properties; fi
+    # Users also mount their own server.properties where this script writes one.
+    if [[ -e $written ]] && ! is_generated "$written"; then own_file=$written; fi
+    if [[ $own_file == "$written" || ! -w $BITNAMI_CONFIG ]]; then written=$WRITTEN_FILE; fi
+    unset ALLOW_PLAINTEXT_LISTENER
     take_guards
     rename_variables
     complete_variables
     write_properties "$written" "$own_file" add_bitnami_settings
-    echo "$MARK" >>"$written"
     is_yes "${KAFKA_SKIP_KRAFT_STORAGE_INIT-}" || format_as_bitnami "$written"
     run_init_scripts
     echo "$written" >"$SETUP_FILE"
-}
-
-is_yes() {
-    [[ ${1,,} =~ ^(1|yes|true)$ ]]
 }
 
 # KAFKA_CFG_KEY becomes KAFKA_KEY, unless that is set: it wins in Bitnami's image too.
@@ -56,7 +50,11 @@ rename_variables() {
         # Every underscore is a dot to Bitnami, except in these two names of listeners.
         plain=${plain/_NAME_SASL_SSL_/_NAME_SASL__SSL_}
         plain=${plain/_NAME_SASL_PLAINTEXT_/_NAME_SASL__PLAINTEXT_}
-        if [[ -z ${!plain-} ]]; then export "$plain=${!name}"; fi
+        if [[ -z ${!plain-} ]]; then
+            export "$plain=${!name}"
+        elif [[ ${!plain} != "${!name}" ]] && is_security_variable "$name"; then
+            refuse "$name concerns security, and $plain would override it. Remove one of them."
+        fi
         unset "$name"
     done
     # Bitnami's directory of log4j's files.
@@ -78,15 +76,30 @@ add_bitnami_settings() {
             refuse "$mounted is the configuration, and a variable sets $key. Set listeners and security in one place."
         fi
     done
-    if [[ -z $text ]]; then
-        # Bitnami begins with Kafka's sample file, also in a cluster.
-        for key in offsets.topic.replication.factor {transaction.state.log,share.coordinator.state.topic}.{replication.factor,min.isr}; do
-            : "${settings[$key]:=1}"
-        done
+    if [[ -n $text ]]; then
+        is_yes "$allows_plaintext" ||
+            refuse "$mounted is the configuration, so ALLOW_PLAINTEXT_LISTENER is not applied. Remove the variable."
+    else
+        default_replicas
         mount_kind "$BITNAMI_DATA"
         if [[ -n $REPLY ]]; then : "${settings[log.dirs]:=$BITNAMI_DATA}"; fi
     fi
     add_security
+}
+
+# Bitnami's image has the single replicas of Kafka's sample file even in a cluster. Here, only a single node has them.
+default_replicas() {
+    local key quorum=${settings[controller.quorum.voters]-}${KAFKA_INITIAL_CONTROLLERS-}
+    is_alone && [[ $quorum != *,* ]] || return 0
+    [[ -n $quorum ]] || is_own_server "${settings[controller.quorum.bootstrap.servers]-}" || return 0
+    for key in offsets.topic.replication.factor {transaction.state.log,share.coordinator.state.topic}.{replication.factor,min.isr}; do
+        : "${settings[$key]:=1}"
+    done
+}
+
+# is_own_server SERVERS: whether the bootstrap servers of the quorum name no other node.
+is_own_server() {
+    [[ $1 =~ ^((localhost|127\.0\.0\.1|"$HOSTNAME"):[0-9]+)?$ ]]
 }
 
 # format_as_bitnami FILE
@@ -108,7 +121,7 @@ format_as_bitnami() {
     if [[ $REPLY == *controller* && -z $voters ]]; then
         if [[ -n ${KAFKA_INITIAL_CONTROLLERS-} ]]; then
             format_options+=("--initial-controllers=$KAFKA_INITIAL_CONTROLLERS")
-        elif [[ $servers =~ ^((localhost|127\.0\.0\.1|"$HOSTNAME"):[0-9]+)?$ ]]; then
+        elif is_own_server "$servers"; then
             format_options+=(--standalone)
         else
             [[ -e $directory/meta.properties ]] ||

@@ -3,6 +3,11 @@
 
 DEFAULT_CLUSTER_ID=5L6g3nShT-eMCtK--X86sw
 MOUNTED_FILE=/mnt/shared/config/server.properties
+BITNAMI_MOUNTED_DIR=/bitnami/kafka/config
+WRITTEN_FILE=/opt/kafka/config/server.properties
+# The last lines of a generated file. Another process may launch the node, so the file says what kind of node it is.
+GENERATED_MARK="# Written by the image at each startup."
+DEVELOPMENT_MARK="# Nobody gave this node its roles, so it starts with OTTLA_DEVELOPMENT=true."
 # While `zookeeper-mode` runs: its process id and its properties file.
 ZOOKEEPER_MODE_FILE=/dev/shm/ottla.zookeeper-mode
 
@@ -50,10 +55,45 @@ is_zookeeper_mode() {
     [[ -n ${KAFKA_ZOOKEEPER_CONNECT-} && -z ${KAFKA_PROCESS_ROLES-} ]]
 }
 
-# In strict mode, the image's defaults must keep Kafka's initial rebalance delay. The node rejects an invalid value.
-is_strict() {
-    local value=${OTTLA_STRICT-}
-    [[ ${value,,} =~ ^[[:space:]]*(1|true|yes|on)[[:space:]]*$ ]]
+is_yes() {
+    [[ ${1,,} =~ ^(1|yes|true)$ ]]
+}
+
+is_disabled() {
+    [[ ${1,,} =~ ^(0|no|false|off|none)?$ ]]
+}
+
+is_mount_point() {
+    [[ $(</proc/self/mountinfo) == *" $1 "* ]]
+}
+
+# is_generated FILE: whether these scripts wrote it. A mounted file may be an edited copy, with the mark still in it.
+# Earlier releases marked only Bitnami's file, with the second text.
+is_generated() {
+    local text
+    text=$(<"$1")
+    [[ $text == *"$GENERATED_MARK"* || $text == *"# Written by setup.sh"* ]] && ! is_mount_point "$1"
+}
+
+# has_protocol PATTERN LISTENERS MAP: whether the security protocol of one of the listeners matches.
+has_protocol() {
+    local listener protocol listeners=${2^^} map=,${3^^}
+    local -a all
+    map=${map//[[:space:]]/}
+    IFS=, read -r -a all <<<"${listeners//[[:space:]]/}"
+    for listener in "${all[@]}"; do
+        protocol=${listener%%:*}
+        if [[ $map =~ ,"$protocol":([^,]*) ]]; then protocol=${BASH_REMATCH[1]}; fi
+        if [[ $protocol =~ $1 ]]; then return 0; fi
+    done
+    return 1
+}
+
+# The JAAS file that KAFKA_OPTS names, in REPLY. It fails unless that file has a section for a broker.
+find_server_jaas_file() {
+    [[ ${KAFKA_OPTS-} =~ .*java\.security\.auth\.login\.config=+[\"\']?([^[:space:]\"\']+) ]] || return 1
+    REPLY=${BASH_REMATCH[1]}
+    [[ -f $REPLY && -r $REPLY && $(<"$REPLY") == *KafkaServer* ]]
 }
 
 # Whether the configuration was written for Bitnami's image. That one takes roles, ZooKeeper and listeners without CFG_ too.
@@ -82,11 +122,13 @@ find_bitnami_guards() {
     done
 }
 
-# property FILE KEY: its last value in REPLY, without blanks around it. For lines KEY=VALUE, as these scripts write them.
+# property FILE KEY: its last value in REPLY, without blanks around it.
 property() {
     local key value
     REPLY=
-    while IFS=$'= \t\r' read -r key value || [[ -n $key ]]; do
+    # As in a properties file, a backslash escapes a character or continues the line.
+    # shellcheck disable=SC2162
+    while IFS=$'=: \t\r' read key value || [[ -n $key ]]; do
         if [[ $key == "$2" ]]; then REPLY=$value; fi
     done <"$1"
 }

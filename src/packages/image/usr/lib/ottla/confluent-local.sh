@@ -1,8 +1,7 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2034
 # confluentinc/confluent-local has a default for each variable, and Kafka's other images have none. Nothing tells its
 # files from theirs, so its defaults count only for a node that could not start without one of them.
 . /usr/lib/ottla/common.sh
-. /usr/lib/ottla/storage.sh
 
 take_defaults_of_confluent_local() {
     local taken=() listeners=${KAFKA_LISTENERS-},${KAFKA_ADVERTISED_LISTENERS-}
@@ -39,9 +38,8 @@ has_unusual_names() {
 # The defaults have no authentication. They do not complete Bitnami's files, or choose protocols when security settings
 # are present.
 may_expect_guards() {
-    local guards=() names="${!KAFKA_*}"
-    find_bitnami_guards
-    [[ -z ${!KAFKA_CFG_*}${guards[*]} ]] || return 0
+    local names="${!KAFKA_*}"
+    [[ -z ${!KAFKA_CFG_*} ]] || return 0
     [[ ! -e /bitnami/kafka/config/server.properties && ! -e /opt/bitnami/kafka/config/server.properties ]] || return 0
     [[ -z ${KAFKA_LISTENER_SECURITY_PROTOCOL_MAP-} && ($names =~ _(SSL|SASL)_ || ${KAFKA_OPTS-} == *auth.login.config=*) ]]
 }
@@ -77,21 +75,16 @@ default_combined_node() {
     fi
 }
 
+# Also sets two variables for write_properties.
 default_the_rest() {
     local name
-    is_strict || default GROUP_INITIAL_REBALANCE_DELAY_MS 0
-    if [[ -d /tmp/kraft-combined-logs && -z ${KAFKA_LOG_DIR-} ]] && ! has_data_elsewhere; then
-        default LOG_DIRS /tmp/kraft-combined-logs
-    fi
-    # A cluster with three voters keeps Kafka's three replicas: its file may only have forgotten a variable.
-    [[ ${KAFKA_CONTROLLER_QUORUM_VOTERS-}${KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS-} != *,*,* ]] || return 0
+    usual_data_dir=/tmp/kraft-combined-logs
+    # A node of a cluster keeps Kafka's three replicas: its file may only have forgotten a variable.
+    [[ $KAFKA_PROCESS_ROLES == *,* && ${KAFKA_CONTROLLER_QUORUM_VOTERS-}${KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS-} != *,* ]] ||
+        return 0
+    if [[ ${taken[*]} == *KAFKA_PROCESS_ROLES=* ]]; then has_default_roles=1; fi
     default OFFSETS_TOPIC_REPLICATION_FACTOR 1
     for name in {TRANSACTION_STATE_LOG,SHARE_COORDINATOR_STATE_TOPIC}_{REPLICATION_FACTOR,MIN_ISR}; do
         default "$name" 1
     done
-}
-
-# Whether the node has data from a start that needed no default.
-has_data_elsewhere() {
-    [[ ! -e /tmp/kraft-combined-logs/meta.properties && (-e $VOLUME/meta.properties || -e /tmp/kafka-logs/meta.properties) ]]
 }

@@ -11,7 +11,7 @@ is_formatted() {
 # Further arguments are those of kafka-storage.
 format_storage() {
     local id=${CLUSTER_ID:-$DEFAULT_CLUSTER_ID}
-    if is_formatted "$1"; then refuse_data_of_zookeeper "$1"; else warn_of_data_dir "$REPLY"; fi
+    if is_formatted "$1"; then refuse_data_of_zookeeper "$1"; else check_new_data_dir "$1"; fi
     echo "===> Using provided cluster id $id ..."
     kafka-storage format --ignore-formatted --cluster-id="$id" --config "$@" || exit
 }

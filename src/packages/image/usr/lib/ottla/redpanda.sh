@@ -15,8 +15,7 @@ become_redpanda_if_meant() {
     of_kafka+=${KAFKA_ZOOKEEPER_CONNECT-}${KAFKA_NODE_ID-}${KAFKA_BROKER_ID-}${KAFKA_LOG_DIR-}${KAFKA_LISTENER_SECURITY_PROTOCOL_MAP-}
     if [[ -n $of_kafka || -e $MOUNTED_FILE ]] || is_bitnami; then
         if has_redpanda_settings; then
-            warn "This container is configured as Kafka, so Redpanda's files and variables have no effect," \
-                "including those for authentication and TLS."
+            warn "This container is configured as Kafka, so Redpanda's files and variables have no effect."
         fi
     elif has_redpanda_settings; then
         exec rpk redpanda start

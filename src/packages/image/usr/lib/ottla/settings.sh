@@ -2,6 +2,7 @@
 # From KAFKA_* variables to a properties file, by the rules of apache/kafka and confluentinc/cp-kafka.
 . /usr/lib/ottla/common.sh
 . /usr/lib/ottla/storage.sh
+. /usr/lib/ottla/unapplied.sh
 . /usr/lib/ottla/confluent-local.sh
 . /usr/lib/ottla/wurstmeister.sh
 
@@ -11,7 +12,8 @@ PROTOCOLS=PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SAS
 # complete_variables [FUNCTION]: refuses what cannot work, and sets the variables that follow from others.
 # FUNCTION may set defaults first.
 complete_variables() {
-    check_leftovers
+    reject_bitnami_variables
+    reject_redpanda_security
     drop_empty_entries
     "${1:-:}"
     if [[ -n ${KAFKA_PROCESS_ROLES-} ]]; then echo "Running in KRaft mode..."; fi
@@ -24,33 +26,10 @@ complete_variables() {
     if [[ ${KAFKA_CONTROLLER_QUORUM_VOTERS-} == *@0.0.0.0:* && $KAFKA_CONTROLLER_QUORUM_VOTERS != *,* ]]; then
         KAFKA_CONTROLLER_QUORUM_VOTERS=${KAFKA_CONTROLLER_QUORUM_VOTERS/@0.0.0.0:/@localhost:}
     fi
-    if [[ ${KAFKA_ADVERTISED_LISTENERS-} == *SSL://* ]]; then read_secrets; fi
-}
-
-# Bitnami's variables beside a configuration under Kafka's names. Kafka's images pass them over. So do we, unless that
-# could leave a node open that somebody believes to be guarded.
-check_leftovers() {
-    local name plain guards=()
-    local -a leftovers=("${!KAFKA_CFG_@}")
-    find_bitnami_guards
-    for name in "${leftovers[@]}"; do
-        plain=KAFKA_${name#KAFKA_CFG_}
-        if [[ -z ${!plain-} && $name=${!name} =~ SSL|SASL|AUTHORIZER|SUPER_USERS|ALLOW_EVERYONE ]]; then
-            refuse "$name is Bitnami's variable, and the node is configured under Kafka's names. It concerns security," \
-                "so it is not passed over: rename it to $plain, or remove it."
-        fi
-    done
-    if ((${#leftovers[@]} && ${#guards[@]})); then
-        refuse "These variables for users and TLS are Bitnami's, and the node is configured under Kafka's names:" \
-            "${guards[*]}. Remove them, or configure the node with KAFKA_CFG_* alone."
+    if [[ ${KAFKA_ADVERTISED_LISTENERS-} == *SSL://* || -e $MOUNTED_FILE ]] ||
+        has_protocol SSL "${KAFKA_LISTENERS-},${KAFKA_CONTROLLER_LISTENER_NAMES-}" "${KAFKA_LISTENER_SECURITY_PROTOCOL_MAP-}"; then
+        read_secrets
     fi
-    if [[ -n ${KAFKA_CFG_LOG_DIRS-} && -z ${KAFKA_LOG_DIRS-} && ! -e $MOUNTED_FILE ]]; then
-        refuse "KAFKA_CFG_LOG_DIRS is Bitnami's variable, and the node is configured under Kafka's names. The data would be" \
-            "elsewhere: rename it to KAFKA_LOG_DIRS, or remove it."
-    fi
-    leftovers+=("${guards[@]}")
-    ((${#leftovers[@]} == 0)) ||
-        warn "The node is configured under Kafka's names, so these variables of Bitnami's have no effect: ${leftovers[*]}."
 }
 
 # Kafka 3 passed over the empty entries of a list, and Kafka 4 refuses them. Testcontainers for .NET writes one.
@@ -103,7 +82,7 @@ read_secrets() {
 # write_properties FILE [MOUNTED [FUNCTION]]: the mounted file or the image's defaults, and then the variables.
 # FUNCTION may add to `settings`. Functions below work on `settings` and `text` too.
 write_properties() {
-    local mounted=${2:-$MOUNTED_FILE} text='' key
+    local mounted=${2:-$MOUNTED_FILE} text='' key is_development=${has_default_roles-}
     local -A settings=()
     read_variables
     if [[ -e $mounted ]]; then
@@ -112,7 +91,10 @@ write_properties() {
     fi
     "${3:-add_wurstmeister_settings}"
     rename_token_key
-    if is_zookeeper_mode; then replace_zookeeper; fi
+    if is_zookeeper_mode; then
+        replace_zookeeper
+        is_development=1
+    fi
     if [[ -n ${settings[log.dir]-} ]]; then keep_data_of_cp_kafka; fi
     if [[ $text != *[![:space:]]* ]]; then
         text=
@@ -120,7 +102,12 @@ write_properties() {
     fi
     default_log_dirs
     for key in "${!settings[@]}"; do text+="$key=${settings[$key]}"$'\n'; done
-    printf %s "$text" >"$1" || refuse "$1 file not writable"
+    reject_unread_sources "$text" "$mounted"
+    if [[ $1 -ef $WRITTEN_FILE ]] && is_mount_point "$WRITTEN_FILE"; then
+        refuse "Your $WRITTEN_FILE is not read, and would be overwritten. Mount it at $MOUNTED_FILE instead, or remove it."
+    fi
+    printf '%s\n' "$text$GENERATED_MARK" ${is_development:+"$DEVELOPMENT_MARK"} >"$1" || refuse "$1 file not writable"
+    reject_unused_security "$1" "$mounted"
 }
 
 # Fills the caller's `settings`.
@@ -160,20 +147,15 @@ rename_token_key() {
 default_log_dirs() {
     local named=$'(^|[\r\n])([^#!\r\n]*[^#!.\r\n])?log\\.dirs?[=: \t]'
     if [[ -n ${settings[log.dirs]-}${settings[log.dir]-} || $text =~ $named ]]; then return; fi
-    if [[ -n $text || -e $mounted ]]; then
-        choose_data_dir /tmp/kafka-logs
-        settings[log.dirs]=$REPLY
-    elif [[ ! -d /tmp/kafka-logs ]]; then
-        # That is where apache/kafka has them. It is there only if somebody has mounted it.
-        settings[log.dirs]=$VOLUME
-    fi
+    choose_data_dir ${usual_data_dir:+"$usual_data_dir"} /tmp/kafka-logs
+    settings[log.dirs]=$REPLY
 }
 
 # cp-kafka sets log.dirs itself, so KAFKA_LOG_DIR never counted there. Who comes from there has the data in the volume.
 keep_data_of_cp_kafka() {
     local named=${settings[log.dir]}
     if [[ -z $text${settings[log.dirs]-} && -e $VOLUME/meta.properties && ! -e ${named%%,*}/meta.properties ]]; then
-        warn "KAFKA_LOG_DIR names $named, but the data are in $VOLUME, and stay there. KAFKA_LOG_DIRS would move the node."
+        warn "KAFKA_LOG_DIR names $named, but the data are in $VOLUME, and stay there."
         settings[log.dirs]=$VOLUME
     fi
 }
@@ -190,11 +172,10 @@ lay_over_defaults() {
     if [[ -n ${settings[listeners]-}${settings[listener.security.protocol.map]-} ]]; then follow_listeners "${id:-1}"; fi
     if [[ -n ${settings[security.inter.broker.protocol]-} ]]; then dropped[inter.broker.listener.name]=1; fi
     if [[ -n ${settings[log.dir]-} ]]; then dropped[log.dirs]=1; fi
-    if is_strict; then dropped[group.initial.rebalance.delay.ms]=1; fi
+    is_development=1
     while IFS= read -r line || [[ -n $line ]]; do
-        if [[ $line == "log.dirs=$usual" ]]; then
-            if ((${#settings[@]})) && [[ -d /tmp/kafka-logs && ! -d $usual ]]; then usual=/tmp/kafka-logs; fi
-            choose_data_dir "$usual"
+        if [[ $line == "log.dirs=$usual" && -z ${settings[log.dirs]-}${settings[log.dir]-} ]]; then
+            choose_data_dir "$usual" /tmp/kafka-logs
             line=log.dirs=$REPLY
         fi
         key=${line%%=*}
@@ -238,14 +219,29 @@ add_own_controller() {
 
 # A broker that expects ZooKeeper becomes its own controller.
 replace_zookeeper() {
-    # 1001 is the first id that ZooKeeper gave to a broker without one.
-    local id=${settings[broker.id]:-${settings[node.id]:-1001}} replicas=${settings[offsets.topic.replication.factor]-}
+    local id key replicas=${settings[offsets.topic.replication.factor]-}
+    # The settings that are derived below override the mounted file, so they must start from its values.
+    if [[ -n $text ]]; then
+        for key in broker.id listeners advertised.listeners listener.security.protocol.map authorizer.class.name; do
+            property "$mounted" "$key"
+            if [[ -n $REPLY ]]; then : "${settings[$key]:=$REPLY}"; fi
+        done
+    fi
+    [[ -z ${CUSTOM_INIT_SCRIPT-} ]] ||
+        refuse "CUSTOM_INIT_SCRIPT is not run, so the broker could start without its authentication or TLS." \
+            "Remove it, and use KAFKA_* variables instead."
+    if ! is_yes "${OTTLA_SINGLE_BROKER-}" && find_sign_of_cluster; then
+        refuse "This file seems to have several brokers, because $REPLY. Ottla does not use ZooKeeper, so each" \
+            "would form a separate cluster. For one cluster, set KAFKA_PROCESS_ROLES and KAFKA_CONTROLLER_QUORUM_VOTERS." \
+            "If no other broker uses this ZooKeeper, set OTTLA_SINGLE_BROKER=true."
+    fi
     # With Kafka's default of 3 no group would ever work: such a file was written for several brokers.
     [[ $replicas == 1 ]] || refuse "With KAFKA_ZOOKEEPER_CONNECT a broker is a cluster of its own, so" \
         "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR must be 1, not ${replicas:-3 (the default)}." \
         "For several brokers set KAFKA_PROCESS_ROLES and KAFKA_CONTROLLER_QUORUM_VOTERS instead."
-    warn "KAFKA_ZOOKEEPER_CONNECT is set, but ZooKeeper is not used: this broker is a cluster of its own, and shares" \
-        "no topics with other brokers. For several brokers, set KAFKA_PROCESS_ROLES and KAFKA_CONTROLLER_QUORUM_VOTERS."
+    echo "ZooKeeper is not used: this broker is its own controller."
+    # 1001 is the first id that ZooKeeper gave to a broker without one.
+    id=${settings[broker.id]:-${settings[node.id]:-1001}}
     if [[ $id == -1 ]]; then id=1001; fi
     unset 'settings[zookeeper.connect]' 'settings[broker.id]'
     add_own_controller "$id"

@@ -4,6 +4,10 @@
 
 VOLUME=/var/lib/kafka/data
 BITNAMI_DATA=/bitnami/kafka/data
+# wurstmeister/kafka puts the host name in the directory's name, which would lose the data when the container is replaced.
+WURSTMEISTER_DATA=/kafka/ottla-logs
+# Every directory that a node gets without naming it, in some configuration.
+DEFAULT_DATA_DIRS=("$VOLUME" /tmp/kafka-logs /tmp/kraft-combined-logs "$BITNAMI_DATA" "$WURSTMEISTER_DATA")
 
 # mount_kind PATH: `memory` or `lasting` for the mount that PATH lies in, or nothing for the container's own files.
 # A directory that is bound from a tmpfs of the host outlives the container too.
@@ -20,18 +24,28 @@ mount_kind() {
     done
 }
 
-# choose_data_dir USUAL: chooses the volume. Kafka's usual directory is kept if it has data or a mount, or if the volume
-# is not writable. A tmpfs at /tmp does not count: with --read-only, podman mounts one unasked.
+# choose_data_dir USUAL…: the directory that has data, or else the first of Kafka's usual directories that is a mount or
+# a link, or else the volume. A mount at /tmp does not count, because it is usually scratch space.
 choose_data_dir() {
-    mount_kind /tmp
-    if [[ -e $1 || ! -w $VOLUME ]]; then
-        REPLY=$1
-    elif [[ $REPLY == lasting && ! -e $VOLUME/meta.properties ]]; then
-        warn "/tmp is a mount, so the data are in $1, not in $VOLUME. If /tmp is scratch space, set KAFKA_LOG_DIRS=$VOLUME."
-        REPLY=$1
-    else
-        REPLY=$VOLUME
-    fi
+    local usual
+    if find_data; then return; fi
+    REPLY=$VOLUME
+    for usual; do
+        if [[ -L $usual ]] || is_mount_point "$usual"; then REPLY=$usual && return; fi
+    done
+}
+
+# The default directory that has a node's data. It fails if there is none, and stops the container if there are several.
+find_data() {
+    local directory
+    REPLY=
+    for directory in "${DEFAULT_DATA_DIRS[@]}"; do
+        [[ -e $directory/meta.properties && ! $directory -ef $REPLY ]] || continue
+        [[ -z $REPLY ]] || refuse "Both $REPLY and $directory contain a node's data. Choose one with KAFKA_LOG_DIRS=$REPLY" \
+            "or KAFKA_LOG_DIRS=$directory, or remove the other."
+        REPLY=$directory
+    done
+    [[ -n $REPLY ]]
 }
 
 # first_data_dir FILE
@@ -42,19 +56,25 @@ first_data_dir() {
     REPLY=${REPLY%%,*}
 }
 
-# warn_of_data_dir DIRECTORY: before it is formatted.
-warn_of_data_dir() {
-    local other existing=$1
+# check_new_data_dir FILE: before the first data directory is formatted.
+check_new_data_dir() {
+    local directory existing other own
+    first_data_dir "$1"
+    directory=$REPLY existing=$REPLY
+    property "$1" log.dirs && own=$REPLY
+    property "$1" metadata.log.dir && own=,${own//[[:space:]]/},$REPLY,
+    for other in "${DEFAULT_DATA_DIRS[@]}"; do
+        [[ ! -e $other/meta.properties || ${own//\/,/,} == *,"$other",* ]] ||
+            refuse "$other contains a node's data, but this node would start without data in $directory. To keep the" \
+                "data, set KAFKA_LOG_DIRS=$other, or move it. To start without it, remove that volume."
+    done
     while [[ ! -e $existing && $existing == /*/* ]]; do existing=${existing%/*}; done
     if [[ -e $existing && ! -w $existing ]]; then
         warn "User $EUID cannot write to $existing, so formatting will fail. Make it writable, or use a named volume."
     fi
-    for other in "$VOLUME" "$BITNAMI_DATA" /tmp/kraft-combined-logs; do
-        if [[ -e $other/meta.properties ]]; then warn "$other contains a node's data, but this node starts without data in $1."; fi
-    done
-    if [[ $1 == "$VOLUME" ]]; then return; fi
-    mount_kind "$1"
-    [[ -n $REPLY ]] || warn "$1 is in no volume: the data go away with the container. The image's volume is $VOLUME."
+    if [[ $directory == "$VOLUME" ]]; then return; fi
+    mount_kind "$directory"
+    [[ -n $REPLY ]] || warn "$directory is in no volume: the data go away with the container. The image's volume is $VOLUME."
 }
 
 # refuse_data_of_zookeeper FILE: a new controller knows none of the topics, and the broker would set their logs aside.

@@ -3,77 +3,47 @@
 . /usr/lib/ottla/common.sh
 . /usr/lib/ottla/storage.sh
 
-# That image puts the host name in the directory's name, which would lose the data when the container is replaced.
-WURSTMEISTER_DATA=/kafka/ottla-logs
-
 # Many such files look like those for cp-kafka, so this applies to any broker that has ZooKeeper and no mounted file.
 add_wurstmeister_settings() {
     local key
     if ! is_zookeeper_mode || [[ -n ${text-} ]]; then return; fi
-    if find_unread_configuration; then
-        # Earlier releases started any file with this variable.
-        [[ -n ${settings["offsets.topic.replication.factor"]-} ]] ||
-            refuse "$REPLY, so the broker could start without its authentication or TLS." \
-                "Remove it, and use KAFKA_LISTENERS and other KAFKA_* variables instead."
-        warn "$REPLY. If it configures authentication or TLS, use KAFKA_* variables instead."
-    fi
+    reject_secure_protocol_name
     choose_wurstmeister_data_dir
     expand_commands
     translate_address
-    if [[ -z ${settings["offsets.topic.replication.factor"]-} ]]; then
-        if find_sign_of_cluster; then
-            refuse "This file seems to have several brokers, because $REPLY. Ottla does not use ZooKeeper, so each" \
-                "would form a separate cluster. For one cluster, set KAFKA_PROCESS_ROLES and" \
-                "KAFKA_CONTROLLER_QUORUM_VOTERS. To run this broker alone, set KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1."
-        fi
-        settings["offsets.topic.replication.factor"]=1
-        is_strict || : "${settings["group.initial.rebalance.delay.ms"]:=0}"
+    # wurstmeister/kafka rejects advertised listeners without KAFKA_LISTENERS. Such a file is for cp-kafka, and has its default.
+    if [[ -z ${listeners_are_derived-} || -n ${KAFKA_ADVERTISED_HOST_NAME-}${HOSTNAME_COMMAND-} ]]; then
+        : "${settings["offsets.topic.replication.factor"]:=1}"
     fi
     for key in {transaction.state.log,share.coordinator.state.topic}.{replication.factor,min.isr}; do
         : "${settings[$key]:=1}"
     done
 }
 
-# Finds a source of security settings that the replaced image would have applied. The description is in REPLY.
-find_unread_configuration() {
-    local file=/opt/kafka/config/server.properties guards=()
+reject_secure_protocol_name() {
     local protocols=${KAFKA_PROTOCOL_NAME-}${KAFKA_ADVERTISED_PROTOCOL_NAME-}
-    find_bitnami_guards
-    # The image's sample and the generated file both have roles.
-    if [[ -s $file && $(<"$file") != *process.roles* ]]; then
-        REPLY="Your $file is not read"
-    elif [[ -n ${CUSTOM_INIT_SCRIPT-} ]]; then
-        REPLY="CUSTOM_INIT_SCRIPT is not run"
-    elif [[ -e /bitnami/kafka/config/server.properties || -e /opt/bitnami/kafka/config/server.properties ]]; then
-        REPLY="Bitnami's server.properties is not read"
-    elif [[ -n ${settings["listeners"]-} ]]; then
-        return 1
-    elif ((${#guards[@]})); then
-        REPLY="${guards[0]} has no effect"
-    elif [[ -n ${protocols//PLAINTEXT/} ]]; then
-        REPLY="KAFKA_PROTOCOL_NAME or KAFKA_ADVERTISED_PROTOCOL_NAME has no effect"
-    else
-        return 1
-    fi
+    [[ -z ${protocols//PLAINTEXT/} ]] ||
+        refuse "KAFKA_PROTOCOL_NAME and KAFKA_ADVERTISED_PROTOCOL_NAME have no effect, so the broker could start without" \
+            "its authentication or TLS. Remove them, and use KAFKA_LISTENERS instead."
 }
 
 choose_wurstmeister_data_dir() {
-    [[ -z ${settings["log.dirs"]-}${settings["log.dir"]-} ]] || return 0
-    [[ ! -e $VOLUME/meta.properties && ! -d /tmp/kafka-logs ]] || return 0
-    if [[ ! -e $WURSTMEISTER_DATA ]]; then
-        # A file for cp-kafka sets the replication factor, and may mount something else at /kafka.
-        [[ -z ${KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR-} || -n ${KAFKA_ADVERTISED_HOST_NAME-} ]] || return 0
-        mount_kind /kafka
-        [[ -n $REPLY ]] || return 0
-        if compgen -G '/kafka/kafka-logs*/meta.properties' >/dev/null; then
-            warn "/kafka contains another broker's data, which is left unchanged. This broker starts without topics."
-        fi
-        if [[ ! -w /kafka ]]; then
-            warn "User $EUID cannot write to /kafka, so data is stored in $VOLUME. To keep the data when the" \
-                "container is replaced, mount a named volume at $VOLUME."
-            return
-        fi
+    local entry
+    if [[ -n ${settings["log.dirs"]-}${settings["log.dir"]-} ]] || find_data || is_mount_point /tmp/kafka-logs; then return; fi
+    mount_kind /kafka
+    [[ -n $REPLY ]] || return 0
+    if compgen -G '/kafka/kafka-logs*/meta.properties' >/dev/null; then
+        refuse "/kafka contains another broker's data, which Ottla cannot use. Nothing was changed. Use a new, empty" \
+            "volume, or set KAFKA_LOG_DIRS=$WURSTMEISTER_DATA to start beside it without topics."
     fi
+    # A file for cp-kafka sets the replication factor, and may mount its scripts at /kafka.
+    if [[ -n ${KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR-} && -z ${KAFKA_ADVERTISED_HOST_NAME-} ]]; then
+        for entry in /kafka/*; do
+            [[ ! -e $entry || $entry == */lost+found || $entry == "$WURSTMEISTER_DATA" ]] || return 0
+        done
+    fi
+    [[ -w /kafka || -w $WURSTMEISTER_DATA ]] ||
+        refuse "User $EUID cannot write to /kafka. Make it writable, or mount a named volume at $VOLUME instead."
     settings["log.dirs"]=$WURSTMEISTER_DATA
 }
 
@@ -116,9 +86,11 @@ translate_address() {
 }
 
 # A container cannot see the other services of its file, so this judges by its own settings. The reason is in REPLY.
+# The brokers of one cluster have different ids, so one with the id 1 can start: the others do not.
 find_sign_of_cluster() {
-    local key id=${settings["broker.id"]:-${settings["node.id"]:-1}}
+    local key id=${settings["broker.id"]:-${settings["node.id"]:--1}}
     local names="$HOSTNAME,${settings["advertised.listeners"]-},${settings["listeners"]-},"
+    local prefix='(kafka|broker|node)' end='(,|\.|:[0-9])'
     for key in default.replication.factor min.insync.replicas transaction.state.log.{replication.factor,min.isr}; do
         REPLY="$key is ${settings[$key]-}"
         [[ ${settings[$key]:-1} == 1 ]] || return 0
@@ -127,14 +99,29 @@ find_sign_of_cluster() {
         REPLY="the broker id is $id"
     elif [[ -n ${BROKER_ID_COMMAND-} ]]; then
         REPLY="BROKER_ID_COMMAND is set"
-    elif [[ ${KAFKA_ZOOKEEPER_CONNECT-} == *,* ]]; then
+    elif [[ $id != 1 && ${KAFKA_ZOOKEEPER_CONNECT-} == *,* ]]; then
         REPLY="it lists several ZooKeeper servers"
-    elif [[ $names =~ ((kafka|broker|node)([-_]?0?[2-9]|[-_](b|c|two|three)))(,|\.|:[0-9]) ]]; then
+    elif [[ $names =~ ($prefix([-_]?0?[2-9]|[-_](b|c|two|three)))$end ]] ||
+        [[ $id != 1 && $names =~ (${prefix}[-_]?0?0)$end ]] ||
+        [[ $id == 0 && $names =~ ($prefix([-_]?0?1|[-_](a|one)))$end ]]; then
         REPLY="this one is named ${BASH_REMATCH[1]}"
-    elif [[ -n ${listeners_are_derived-} && -z ${KAFKA_ADVERTISED_HOST_NAME-}${HOSTNAME_COMMAND-} ]]; then
-        # wurstmeister/kafka rejects advertised listeners without KAFKA_LISTENERS.
-        REPLY="it is written for cp-kafka, where the offsets topic has 3 replicas by default"
     else
-        return 1
+        find_shared_name
     fi
+}
+
+# The containers of a scaled service have the same settings, but the service's name resolves to all of them.
+find_shared_name() {
+    local host address own='' has_own has_other listeners=${settings["advertised.listeners"]-}
+    while [[ $listeners =~ ://([[:alpha:]][[:alnum:]_-]*):(.*) ]]; do
+        host=${BASH_REMATCH[1]} listeners=${BASH_REMATCH[2]} has_own='' has_other=''
+        [[ $host != localhost && $host != "$HOSTNAME" ]] || continue
+        while read -r address _; do
+            own=${own:-" $(hostname -I) "}
+            if [[ $own == *" $address "* ]]; then has_own=1; else has_other=1; fi
+        done < <(timeout 2 getent ahostsv4 "$host")
+        REPLY="another container is also named $host"
+        [[ -z $has_own || -z $has_other ]] || return 0
+    done
+    return 1
 }
